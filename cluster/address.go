@@ -30,8 +30,10 @@ func (c *Cluster) keepAddress(ctx context.Context) {
 	if c.cfg.Addresses == nil {
 		return
 	}
+
 	tick := time.NewTicker(addressCheck)
 	defer tick.Stop()
+
 	missed := false
 	for {
 		moved := c.lookAround()
@@ -61,10 +63,12 @@ func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
 	if !st.Clustered {
 		return nil
 	}
+
 	at, moved := maps.Clone(st.Interfaces), map[netip.Addr]netip.Addr{}
 	if at == nil {
 		at = map[netip.Addr]string{}
 	}
+
 	for _, a := range []netip.Addr{st.Self.Addr.Addr(), st.Self.DataPath} {
 		if name, ok := c.cfg.Addresses.Interface(a); ok {
 			at[a] = name
@@ -72,12 +76,15 @@ func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
 			moved[a] = now
 		}
 	}
+
 	maps.DeleteFunc(at, func(a netip.Addr, _ string) bool { return a != st.Self.Addr.Addr() && a != st.Self.DataPath })
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.st.Self.ID != st.Self.ID || maps.Equal(at, c.st.Interfaces) {
 		return moved
 	}
+
 	c.st.Interfaces = at
 	if err := c.files.save(c.st); err != nil {
 		c.log.Warn("cannot remember where this host's addresses are", "err", err)
@@ -95,11 +102,13 @@ func (c *Cluster) Find(ctx context.Context, node, addr string) error {
 	if s == nil {
 		return fmt.Errorf("find %s: this host is in no cluster with others: %w", node, errdefs.ErrFailedPrecondition)
 	}
+
 	id := c.named(node)
 	at := c.known()[id].Addr
 	if id == "" || id == c.Self().ID {
 		return fmt.Errorf("find %s: no other node of this cluster has that name or ID (minictl node ls): %w", node, errdefs.ErrNotFound)
 	}
+
 	if a, err := netip.ParseAddr(addr); err == nil {
 		at = netip.AddrPortFrom(a, at.Port())
 	} else if at, err = netip.ParseAddrPort(addr); err != nil {
@@ -108,8 +117,10 @@ func (c *Cluster) Find(ctx context.Context, node, addr string) error {
 		}
 		return fmt.Errorf("find %s: %q is no address, such as %s: %w", node, addr, c.Self().Addr.Addr(), errdefs.ErrInvalidArgument)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
+
 	if _, err := s.gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
 		return fmt.Errorf("find %s at %s: %w", node, at, err)
 	}
@@ -125,26 +136,32 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 		return false
 	}
 	defer c.op.Unlock()
+
 	if ctx.Err() != nil || !c.Clustered() {
 		return true
 	}
+
 	if s := c.session(); s != nil {
 		// The others need not find out that nobody answers where this host was.
 		if err := s.gossip.Leave(leaveNotice); err != nil {
 			c.log.Debug("leave gossip", "err", err)
 		}
 	}
+
 	c.stopSession()
 	c.suspendOthers(ctx)
+
 	c.mu.Lock()
 	was := c.st.Self
 	now := was
 	if a, ok := moved[was.Addr.Addr()]; ok {
 		now.Addr = netip.AddrPortFrom(a, was.Addr.Port())
 	}
+
 	if a, ok := moved[was.DataPath]; ok {
 		now.DataPath = a
 	}
+
 	c.st.Self, c.nodes[now.ID] = now, now
 	at := map[netip.Addr]string{} // it may move again before the next look around
 	for old, name := range c.st.Interfaces {
@@ -153,9 +170,11 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 		}
 		at[old] = name
 	}
+
 	c.st.Interfaces = at
 	err := c.files.save(c.st)
 	c.mu.Unlock()
+
 	c.log.Warn("this host's address has changed", "was", was.Addr.String(), "addr", now.Addr.String(), "dataPath", now.DataPath.String(), "err", err)
 	c.resume()
 	c.wg.Go(func() { c.writeSelf(c.ctx, now) })

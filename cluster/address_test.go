@@ -94,6 +94,7 @@ func heard(t *testing.T, network string, hosts ...*host) {
 		want = append(want, h.cfg.Name)
 		at[h.Self().ID] = h.addr.Addr()
 	}
+
 	slices.Sort(want)
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" hears all", func() bool {
@@ -118,9 +119,11 @@ func TestAddressChanges(t *testing.T) {
 	b.join(t, a)
 	converse(t, a, b)
 	heard(t, "n", a, b)
+
 	noted := func(h *host) func() bool {
 		return func() bool { return h.snapshotState().Interfaces[h.addr.Addr()] == "eth0" }
 	}
+
 	for name, move := range map[string]struct {
 		h *host
 		c *cards
@@ -143,6 +146,7 @@ func TestAddressChanges(t *testing.T) {
 		heard(t, "n", a, b)
 		converse(t, a, b)
 	}
+
 	eventually(t, "the record says so", func() bool {
 		p, ok, err := store.Get(t.Context(), a.Store(), nodeKey(b.Self().ID), true)
 		return err == nil && ok && strings.Contains(string(p.Value), b.addr.String())
@@ -174,27 +178,34 @@ func TestAllAddressesChange(t *testing.T) {
 	for _, h := range hosts {
 		at = append(at, carded(t, h))
 	}
+
 	a, b, c := hosts[0], hosts[1], hosts[2]
 	a.init(t)
 	b.join(t, a)
 	c.join(t, a)
 	converse(t, a, b)
+
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" notes its interface", func() bool { return h.snapshotState().Interfaces[h.addr.Addr()] == "eth0" })
 	}
+
 	for _, h := range hosts {
 		h.close(t)
 	}
+
 	for i, h := range hosts {
 		h.addr = freePort(t)
 		at[i].set("eth0", h.addr.Addr())
 	}
+
 	for _, h := range hosts {
 		h.open(t)
 	}
+
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" is where it is, alone", func() bool { return h.Self().Addr == h.addr && h.alive() == h.cfg.Name })
 	}
+
 	for _, bad := range []struct {
 		node, addr string
 		is         func(error) bool
@@ -209,9 +220,11 @@ func TestAllAddressesChange(t *testing.T) {
 			t.Errorf("find %s at %s: %v", bad.node, bad.addr, err)
 		}
 	}
+
 	for _, h := range []*host{b, c} {
 		eventually(t, "a finds "+h.cfg.Name, func() bool { return a.Find(t.Context(), h.cfg.Name, h.addr.Addr().String()) == nil })
 	}
+
 	for _, h := range hosts {
 		// Raft calls those that it has not reached for a while every ten seconds, and no sooner.
 		within(t, 5*time.Minute, h.cfg.Name+" sees all, and is heard by who decides", func() bool {
@@ -219,6 +232,7 @@ func TestAllAddressesChange(t *testing.T) {
 			return h.alive() == "a b c" && err == nil
 		})
 	}
+
 	converse(t, a, b)
 	converse(t, c, b)
 }
@@ -238,9 +252,11 @@ func TestCopyOfAMember(t *testing.T) {
 	if err := os.RemoveAll(copied.cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.CopyFS(copied.cfg.Dir, os.DirFS(b.cfg.Dir)); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	heardBy := func() bool { return a.alive() == "a b" && b.alive() == "a b" }
 	eventually(t, "b is back", heardBy)
@@ -249,11 +265,13 @@ func TestCopyOfAMember(t *testing.T) {
 	if copied.Self().ID != b.Self().ID {
 		t.Fatal("not a copy")
 	}
+
 	eventually(t, "the copy is told", func() bool {
 		said := copied.Refused()
 		return strings.Contains(said, "node b ("+b.addr.Addr().String()+") is up, and this host has its key") && strings.Contains(said, "minictl cluster leave --force") &&
 			strings.HasSuffix(said, "and join it") // no class of an error
 	})
+
 	converse(t, a, b)
 	if n, ok := a.session().gossip.Address(string(b.Self().ID)); !heardBy() || !ok || n != b.addr {
 		t.Errorf("a sees %q, b at %v", a.alive(), n)
@@ -261,6 +279,7 @@ func TestCopyOfAMember(t *testing.T) {
 	if err := copied.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
+
 	copied.join(t, a)
 	eventually(t, "three", func() bool { return a.alive() == "a b b-copy" && b.alive() == "a b b-copy" })
 }
@@ -283,15 +302,19 @@ func TestCopiedBeforeJoining(t *testing.T) {
 		h.open(t)
 		all = append(all, h)
 	}
+
 	if all[0].Self().ID != all[1].Self().ID {
 		t.Fatal("not from one image")
 	}
+
 	for _, h := range all {
 		h.join(t, a)
 	}
+
 	if all[0].Self().ID == all[1].Self().ID || len(a.Members()) != 3 {
 		t.Errorf("%v", names(a.Members()))
 	}
+
 	converse(t, a, all[0], all[1])
 	all[1].close(t)
 	all[1].open(t)
@@ -315,6 +338,7 @@ func TestJoinsAtOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	for _, h := range all {
 		seen := map[string]bool{} // not all at one time: a busy machine lets one look dead for a moment
 		eventually(t, h.cfg.Name+" sees all", func() bool {
@@ -324,6 +348,7 @@ func TestJoinsAtOnce(t *testing.T) {
 			return len(seen) == len(all) && !slices.Contains(slices.Collect(maps.Values(seen)), false)
 		})
 	}
+
 	eventually(t, "five vote", func() bool {
 		voters := 0
 		for _, m := range a.Members() {

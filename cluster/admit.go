@@ -56,23 +56,28 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 	if err := c.checkSecret(ctx, r.Secret); err != nil {
 		return admitReply{}, err
 	}
+
 	ca, err := c.authority(ctx)
 	if err != nil {
 		return admitReply{}, err
 	}
+
 	cert, id, err := ca.Sign(r.Request, c.now())
 	if err != nil {
 		return admitReply{}, err
 	}
+
 	n := r.Node
 	n.ID, n.Joined = NodeID(id), time.Now().UTC().Truncate(time.Second)
 	if err := n.check(); err != nil {
 		return admitReply{}, err
 	}
+
 	if self := c.Self(); n.DataPath.Is4() != self.DataPath.Is4() {
 		return admitReply{}, fmt.Errorf("the data path of %s, %s, and those of this cluster, such as %s, are of different IP families, and a tunnel is of one: join with --advertise-addr or --data-path-addr of the cluster's: %w",
 			n.Name, n.DataPath, self.DataPath, errdefs.ErrInvalidArgument)
 	}
+
 	if s := c.session(); s != nil {
 		if up, ok := s.gossip.Address(id); ok && up != n.Addr || n.ID == c.Self().ID {
 			return admitReply{Copy: true}, nil
@@ -81,12 +86,14 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 	if err := c.cfg.Step("admit"); err != nil {
 		return admitReply{}, err
 	}
+
 	if err := c.register(ctx, n); err != nil {
 		return admitReply{}, err
 	}
 	if err := c.cfg.Step("admit-registered"); err != nil {
 		return admitReply{}, err
 	}
+
 	c.log.Info("admitted node", "node", n.ID, "name", n.Name, "addr", n.Addr.String())
 	welcome, err := c.welcome(ctx)
 	welcome.Certificate, welcome.Authority = cert, ca.Cert.Raw
@@ -130,6 +137,7 @@ func (c *Cluster) register(ctx context.Context, n Node) error {
 		if err != nil {
 			return fmt.Errorf("register node %s: %w", n.Name, err)
 		}
+
 		if ok {
 			var holder NodeID
 			if err := json.Unmarshal(p.Value, &holder); err != nil || holder != n.ID {
@@ -137,14 +145,17 @@ func (c *Cluster) register(ctx context.Context, n Node) error {
 			}
 			cond.Rev = p.Rev
 		}
+
 		record, err := json.Marshal(n)
 		if err != nil {
 			return fmt.Errorf("encode node: %w", err)
 		}
+
 		name, err := json.Marshal(n.ID)
 		if err != nil {
 			return fmt.Errorf("encode node: %w", err)
 		}
+
 		t := store.Txn{
 			If:   []store.Cond{cond},
 			Then: append(c.formerName(ctx, n), store.Op{Key: nodeKey(n.ID), Value: record}, store.Op{Key: cond.Key, Value: name}),
@@ -152,6 +163,7 @@ func (c *Cluster) register(ctx context.Context, n Node) error {
 		if err := c.notMissing(ctx, n.ID, &t); err != nil {
 			return err
 		}
+
 		_, err = c.store.Txn(ctx, t)
 		if !errdefs.IsConflict(err) {
 			return err
@@ -187,6 +199,7 @@ func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
 	if err != nil {
 		return admitReply{}, err
 	}
+
 	st := c.snapshotState()
 	r := admitReply{
 		Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past, Keys: st.Keys, Member: st.Self.ID, Alive: []NodeID{st.Self.ID},
@@ -197,9 +210,11 @@ func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
 			r.Nodes = append(r.Nodes, other)
 		}
 	}
+
 	if s, err := c.readSecrets(ctx, false); err == nil {
 		r.Roots = s.roots
 	}
+
 	for _, other := range c.live() {
 		r.Alive = append(r.Alive, other.ID)
 	}

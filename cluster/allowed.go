@@ -49,6 +49,7 @@ func (f facts) allow(caller NodeID, op store.Op, last map[string]store.Op) error
 		}
 		return nil
 	}
+
 	if op.Key == keyPools || op.Key == keyCluster {
 		return fmt.Errorf("it was decided when the cluster began")
 	}
@@ -58,6 +59,7 @@ func (f facts) allow(caller NodeID, op store.Op, last map[string]store.Op) error
 	if _, ok := below(prefixName); ok {
 		return f.allowName(caller, op, last)
 	}
+
 	if _, ok := below(prefixNetwork); ok {
 		if _, there := f.at(op.Key); there && !op.Delete {
 			return fmt.Errorf("a network stays as it was made")
@@ -80,15 +82,18 @@ func (f facts) allowNode(caller, id NodeID, op store.Op) error {
 	if op.Delete {
 		return nil
 	}
+
 	old, there := f.at(op.Key)
 	now, err := decodeNode(op.Value)
 	if err != nil || now.ID != id {
 		return fmt.Errorf("that is no record of this node")
 	}
+
 	var holder NodeID
 	if name, taken := f.at(nameKey(now.Name)); taken && json.Unmarshal(name, &holder) == nil && holder != id && f.busy(holder) {
 		return fmt.Errorf("the name %s is node %s's", now.Name, holder)
 	}
+
 	if was, err := decodeNode(old); there && f.others(caller, id) && (err != nil || was.Name != now.Name || was.Addr != now.Addr || was.DataPath != now.DataPath || was.DataPathPort != now.DataPathPort) {
 		return fmt.Errorf("the node takes part, and its record is its own")
 	}
@@ -126,6 +131,7 @@ func (f facts) allowAddress(caller NodeID, op store.Op, network string, last map
 	if there && json.Unmarshal(old, &was) != nil {
 		return nil // nobody's
 	}
+
 	if change, ok := last[network]; ok {
 		_, before := f.at(network)
 		if !before && !change.Delete || change.Delete && op.Delete && was.Endpoint == "" {
@@ -135,6 +141,7 @@ func (f facts) allowAddress(caller NodeID, op store.Op, network string, last map
 	if there && !f.others(caller, was.Node) || !there && op.Delete || op.Delete && last[nodeKey(was.Node)].Delete {
 		return nil
 	}
+
 	if !there {
 		if json.Unmarshal(op.Value, &now) != nil || now.Node != caller && now.Node != "" { // a service's is no node's
 			return fmt.Errorf("whoever wants a free address takes it by itself")

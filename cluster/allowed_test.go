@@ -21,6 +21,7 @@ func TestAllowed(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	state := map[string]string{
 		"node/a": node("a", "host1", "10.0.0.1"), "node/b": node("b", "host2", "10.0.0.2"), "node/c": node("c", "host3", "10.0.0.3"),
 		"node-name/host1": `"a"`, "node-name/host2": `"b"`, "node-name/host3": `"c"`,
@@ -32,22 +33,26 @@ func TestAllowed(t *testing.T) {
 		"address/n/10.1.0.8": `{"node":"a","endpoint":"","container":"","name":""}`,
 		"address/n/10.1.0.9": `{"node":"a","endpoint":"e","container":"x","name":"x","heir":{"node":"c","container":"z","name":"z"}}`,
 	}
+
 	f := facts{
 		at:   func(key string) ([]byte, bool) { v, ok := state[key]; return []byte(v), ok },
 		busy: func(id NodeID) bool { return id == "a" || id == "b" },
 	}
+
 	put := func(kv ...string) (ops []store.Op) {
 		for i := 0; i < len(kv); i += 2 {
 			ops = append(ops, store.Op{Key: kv[i], Value: []byte(kv[i+1])})
 		}
 		return ops
 	}
+
 	del := func(keys ...string) (ops []store.Op) {
 		for _, key := range keys {
 			ops = append(ops, store.Op{Key: key, Delete: true})
 		}
 		return ops
 	}
+
 	for _, c := range []struct {
 		what string
 		ops  []store.Op
@@ -106,6 +111,7 @@ func TestMayAsk(t *testing.T) {
 	if err := mayAsk("b", store.Txn{If: cond, Then: []store.Op{take, {Key: "use/n", Value: []byte("e")}}}); err != nil {
 		t.Error(err)
 	}
+
 	for what, op := range map[string]store.Op{
 		"for a third":        {Key: take.Key, Value: []byte(`{"node":"c"}`)},
 		"freed":              {Key: take.Key, Delete: true},
@@ -131,6 +137,7 @@ func TestOthersAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for key, op := range map[string]store.Op{
 		"its node record": {Key: nodeKey(a.Self().ID), Value: record},
 		"its address":     {Key: "address/n/10.1.0.1", Delete: true},
@@ -140,18 +147,22 @@ func TestOthersAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
+
 	if !has(t, b, "address/n/10.1.0.1", true) {
 		t.Error("the address is gone")
 	}
+
 	// What had been done when it was allowed is done, for whoever asks again.
 	give := store.Txn{ID: store.NewID(), Then: []store.Op{{Key: "address/n/10.1.0.2", Value: []byte(`{"node":"` + string(a.Self().ID) + `","endpoint":"e"}`)}}}
 	first, err := b.Store().Txn(t.Context(), give)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if again, err := b.Store().Txn(t.Context(), give); err != nil || again != first {
 		t.Errorf("asked again: %d, %v; the first time %d", again, err, first)
 	}
+
 	_, err = b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "address/n/10.1.0.1"}}, Then: []store.Op{{Key: "address/n/10.1.0.1", Value: []byte(`{"node":"b"}`)}}})
 	if !errdefs.IsConflict(err) {
 		t.Errorf("too late for a free address: %v", err)

@@ -43,6 +43,7 @@ func (c *Cluster) openBackend(ctx context.Context, id NodeID, bootstrap bool) (b
 		b, err := c.openExternal(id)
 		return b, s, err
 	}
+
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: c.files.raft(), NodeID: string(id), Log: c.log.With("component", "raft"),
 		Stream: s, Bootstrap: bootstrap, Forward: forwarder{c},
@@ -50,6 +51,7 @@ func (c *Cluster) openBackend(ctx context.Context, id NodeID, bootstrap bool) (b
 	if err != nil {
 		return nil, nil, err
 	}
+
 	c.mu.Lock()
 	c.opened = time.Now()
 	c.mu.Unlock()

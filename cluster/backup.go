@@ -55,17 +55,21 @@ func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 	if !c.Clustered() {
 		return Backup{}, fmt.Errorf("back up cluster: this host is a cluster of its own: run `minictl cluster init` first: %w", errdefs.ErrFailedPrecondition)
 	}
+
 	pairs, _, err := c.store.Range(ctx, "", true)
 	if err != nil {
 		return Backup{}, fmt.Errorf("back up cluster: %w", err)
 	}
+
 	c.mu.Lock()
 	st, node := c.st, c.node
 	c.mu.Unlock()
+
 	key, err := node.Key()
 	if err != nil {
 		return Backup{}, fmt.Errorf("back up cluster: %w", err)
 	}
+
 	b := Backup{
 		Format: backupFormat, Version: backupVersion, Made: c.now().UTC().Truncate(time.Second), By: c.cfg.Version,
 		Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past, Self: st.Self, Key: key, Sealing: c.ring.Keys(),
@@ -92,12 +96,14 @@ func ReadBackup(r io.Reader) (Backup, error) {
 	if err != nil {
 		return Backup{}, fmt.Errorf("read backup: %w", err)
 	}
+
 	bad := func(format string, args ...any) (Backup, error) {
 		return Backup{}, fmt.Errorf("read backup: "+format+": %w", append(args, errdefs.ErrInvalidArgument)...)
 	}
 	if len(raw) > maxBackup {
 		return bad("more than %d bytes", maxBackup)
 	}
+
 	var head struct {
 		Format  string `json:"format"`
 		Version int    `json:"version"`
@@ -106,14 +112,17 @@ func ReadBackup(r io.Reader) (Backup, error) {
 	if json.Unmarshal(raw, &head) != nil || head.Format != backupFormat {
 		return bad("this is not what minictl cluster backup writes, or not all of it")
 	}
+
 	if head.Version != backupVersion {
 		return Backup{}, fmt.Errorf("read backup: it has version %d, written by minictl %.40q, and this minictl knows %d; upgrade minictl on this host: %w",
 			head.Version, head.By, backupVersion, errdefs.ErrNotImplemented)
 	}
+
 	var b Backup
 	if err := json.Unmarshal(raw, &b); err != nil {
 		return bad("%w", err)
 	}
+
 	if err := b.check(); err != nil {
 		return bad("%w", err)
 	}
@@ -129,23 +138,27 @@ func (b Backup) check() error {
 	if NodeID(node.ID) != b.Self.ID {
 		return fmt.Errorf("it is of node %s and holds the key of node %s", b.Self.ID, node.ID)
 	}
+
 	if err := b.Self.check(); err != nil {
 		return err
 	}
 	if b.Cluster == "" || b.Epoch == "" {
 		return errors.New("no cluster or epoch")
 	}
+
 	for _, p := range b.Pairs {
 		if err := (store.Txn{Then: []store.Op{{Key: p.Key, Value: p.Value}}}).Validate(); err != nil {
 			return err
 		}
 	}
+
 	if err := keyring.Check(b.Sealing); err != nil {
 		return err
 	}
 	if _, err := b.authority(); err != nil {
 		return err
 	}
+
 	_, err = b.gossipKeys()
 	return err
 }
@@ -195,6 +208,7 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	if err := c.errExternal("restore"); err != nil {
 		return err
 	}
@@ -204,19 +218,23 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 	if err := c.checkNoNetworks(ctx); err != nil {
 		return fmt.Errorf("restore cluster: %w", err)
 	}
+
 	if err := b.check(); err != nil {
 		return fmt.Errorf("restore cluster: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	o.DataPathPort = b.Self.DataPathPort // the others send there
 	self := o.node(b.Self)
 	self.Joined, self.Version = b.Self.Joined, c.cfg.Version
 	if err := self.check(); err != nil {
 		return fmt.Errorf("restore cluster: %w", err)
 	}
+
 	if err := c.becomeBackup(ctx, b, describe(self)); err != nil {
 		c.stopSession()
 		return errors.Join(fmt.Errorf("restore cluster: %w", err), c.closeBackend(), c.startAfresh())
 	}
+
 	c.log.Warn("restored the cluster from a backup", "made", b.Made, "before", b.Epoch, "epoch", c.Epoch())
 	return nil
 }
@@ -232,19 +250,23 @@ func (c *Cluster) becomeBackup(ctx context.Context, b Backup, self Node) error {
 	if err := c.files.save(state{Version: stateVersion, Reset: true}); err != nil {
 		return err
 	}
+
 	if err := errors.Join(c.closeBackend(), os.RemoveAll(c.files.raft()), removeFile(c.files.records()), c.ring.Forget()); err != nil {
 		return err
 	}
 	if err := c.ring.Add(b.Sealing...); err != nil {
 		return err
 	}
+
 	node, cred, err := b.identify(c.files.identity(), c.now())
 	if err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	c.node = node
 	c.mu.Unlock()
+
 	c.restoreState(st)
 	c.pub.restart(node.ID, st.Incarnation)
 	if err := c.reopenBackend(ctx, true); err != nil {
@@ -253,12 +275,14 @@ func (c *Cluster) becomeBackup(ctx context.Context, b Backup, self Node) error {
 	if err := c.startSession(cred); err != nil { // before the Store is written: the address may be wrong
 		return err
 	}
+
 	if err := c.writeBackup(ctx, b, st); err != nil {
 		return err
 	}
 	if err := c.saveState(); err != nil {
 		return err
 	}
+
 	c.suspendOthers(ctx)
 	return nil
 }
@@ -288,6 +312,7 @@ func (c *Cluster) writeBackup(ctx context.Context, b Backup, st state) error {
 			return fmt.Errorf("decode %s: %w", keyTakeover, err)
 		}
 	}
+
 	var ops []store.Op
 	size := 0
 	flush := func() error {
@@ -298,6 +323,7 @@ func (c *Cluster) writeBackup(ctx context.Context, b Backup, st state) error {
 		ops, size = nil, 0
 		return err
 	}
+
 	for _, p := range b.Pairs {
 		if p.Key == keyGossip || p.Key == keyFresh {
 			continue
@@ -312,9 +338,11 @@ func (c *Cluster) writeBackup(ctx context.Context, b Backup, st state) error {
 			t.add(p.Key)
 		}
 	}
+
 	if err := flush(); err != nil {
 		return err
 	}
+
 	t.Epoch, t.Node, t.At, t.Missing, t.Unaccepted = st.Epoch, st.Self.ID, c.now().UTC().Truncate(time.Second), nil, nil
 	for _, n := range st.Nodes {
 		t.add(nodeKey(n.ID))

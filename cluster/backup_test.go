@@ -55,14 +55,17 @@ func TestRestore(t *testing.T) {
 	if err := again.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm own") {
 		t.Fatalf("networks of its own: %v", err)
 	}
+
 	if err := b.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Fatalf("a member: %v", err)
 	}
+
 	restored := newHost(t, "elsewhere")
 	o.Advertise = restored.addr
 	if err := restored.Restore(t.Context(), backup, o); err != nil {
 		t.Fatal(err)
 	}
+
 	if self := restored.Self(); self.ID != id || self.Name != "a" || self.Addr != restored.addr || self.MTU != 1400 {
 		t.Errorf("restored as %+v", self)
 	}
@@ -72,6 +75,7 @@ func TestRestore(t *testing.T) {
 	if !has(t, restored, "network/known", true) || !has(t, restored, "address/known/10.0.0.2", true) || has(t, restored, "network/later", true) {
 		t.Error("the Store is not that of the backup")
 	}
+
 	if got := restored.token(t); got == token {
 		t.Error("the tokens of the backup are good still")
 	}
@@ -81,6 +85,7 @@ func TestRestore(t *testing.T) {
 	if st := restored.Standing(); !slices.Equal(st.Missing, []NodeID{b.Self().ID}) {
 		t.Errorf("missing %v", st.Missing)
 	}
+
 	restored.close(t)
 	restored.open(t)
 	for _, h := range []*host{restored, b} {
@@ -89,6 +94,7 @@ func TestRestore(t *testing.T) {
 			return len(e) == 1 && e[0].How == transport.Split
 		})
 	}
+
 	if !has(t, b, "network/later", false) || b.Epoch() != epoch {
 		t.Error("b follows a backup without being told")
 	}
@@ -98,18 +104,21 @@ func TestRestore(t *testing.T) {
 	if err := restored.Accept(t.Context(), "c"); !errdefs.IsNotFound(err) {
 		t.Errorf("accept nobody: %v", err)
 	}
+
 	if err := restored.Accept(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.Rejoin(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b is back", func() bool { return b.Epoch() == restored.Epoch() && b.alive() == "a b" && restored.alive() == "a b" })
 	put(t, b, "x", "1")
 	pairs, err := b.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/later" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
+
 	newcomer := newHost(t, "c")
 	newcomer.join(t, restored)
 	if !has(t, newcomer, "network/known", false) {
@@ -124,6 +133,7 @@ func TestRestoreFails(t *testing.T) {
 	if _, err := a.Backup(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 		t.Fatalf("back up a host alone: %v", err)
 	}
+
 	a.init(t)
 	backup := backedUp(t, a)
 	b := newHost(t, "b")
@@ -133,9 +143,11 @@ func TestRestoreFails(t *testing.T) {
 	if b.Clustered() || b.session() != nil || b.Self().ID == a.Self().ID || b.Self().Name != "b" {
 		t.Errorf("after a failure b is %+v", b.Self())
 	}
+
 	put(t, b, "x", "1")
 	a.close(t)
 	b.close(t)
+
 	// All was written but the last: cluster.json still says that it is under way.
 	if _, _, err := backup.identify(b.cfg.Dir+"/identity", time.Now()); err != nil {
 		t.Fatal(err)
@@ -143,6 +155,7 @@ func TestRestoreFails(t *testing.T) {
 	if err := (files{b.cfg.Dir}).save(state{Version: stateVersion, Reset: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	if b.Clustered() || b.Self().ID == a.Self().ID {
 		t.Errorf("after a crash b is %+v", b.Self())
@@ -192,14 +205,17 @@ func FuzzReadBackup(f *testing.F) {
 		f.Fatal(err)
 	}
 	defer c.Close()
+
 	ca, err := json.Marshal(Backup{Format: backupFormat, Version: backupVersion, Self: c.Self()})
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(ca)
 	if b, err := os.ReadFile(dir + "/cluster.json"); err == nil {
 		f.Add(b)
 	}
+
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		b, err := ReadBackup(bytes.NewReader(raw))
 		if err == nil && (b.check() != nil || len(b.nodes(b.Self)) == 0) {

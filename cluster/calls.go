@@ -88,6 +88,7 @@ func (c *Cluster) handleCalls(s *rpc.Server) {
 		pairs, rev, err := c.decider().LocalRange(ctx, r.Prefix)
 		return rangeReply{Pairs: pairs, Rev: rev}, err
 	})
+
 	rpc.Handle(s, callRecords, c.serveRecords)
 	rpc.Handle(s, callSnapshots, c.serveSnapshots)
 	rpc.Handle(s, callApplied, func(ctx context.Context, r appliedBody) (appliedBody, error) {
@@ -103,19 +104,23 @@ func (c *Cluster) handleCalls(s *rpc.Server) {
 		}
 		return reply, nil
 	})
+
 	rpc.Handle(s, callTrust, func(context.Context, struct{}) (trust, error) { return c.trusts() })
 	rpc.Handle(s, callLearner, func(ctx context.Context, r memberRequest) (appliedBody, error) {
 		return c.onLeader(ctx, callLearner, r, c.addLearner)
 	})
+
 	rpc.Handle(s, callMet, c.serveMet)
 	rpc.Handle(s, callSealing, c.serveSealing)
 	rpc.Handle(s, callMembers, func(ctx context.Context, _ struct{}) (rangeReply, error) {
 		pairs, rev, err := c.store.Range(ctx, prefixNode, false)
 		return rangeReply{Pairs: pairs, Rev: rev}, err
 	})
+
 	rpc.Handle(s, callRemove, func(ctx context.Context, r memberRequest) (appliedBody, error) {
 		return c.onLeader(ctx, callRemove, r, c.removePeer)
 	})
+
 	rpc.Handle(s, callForget, func(ctx context.Context, r memberRequest) (appliedBody, error) {
 		return c.serveForget(ctx, r, rpc.Peer(ctx))
 	})
@@ -143,6 +148,7 @@ func (c *Cluster) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 		if err != nil {
 			return txnReply{}, err
 		}
+
 		seen := []store.Cond{member} // by what was seen it is allowed
 		refusal := allowed(id, t.Then, facts{busy: c.takesPart, at: func(key string) ([]byte, bool) {
 			p, there, _ := store.Get(ctx, b, key, false) // the replica always answers
@@ -152,12 +158,14 @@ func (c *Cluster) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 		if refusal != nil { // never true: the Store tells whether it has happened before, or is too late anyway
 			seen = []store.Cond{{Key: member.Key}}
 		}
+
 		t.If = append(wish, seen...)
 		rev, err := b.LocalTxn(ctx, t)
 		var conflict *store.ConflictError
 		if !errors.As(err, &conflict) || slices.Contains(wish, store.Cond{Key: conflict.Key, Rev: conflict.Want}) {
 			return replyTo(rev, err)
 		}
+
 		if refusal != nil && fresh {
 			c.log.Warn("refused what a member asked for", "node", id, "name", c.nameOf(id), "err", refusal)
 			return txnReply{}, refusal
@@ -317,6 +325,7 @@ func (c *Cluster) Synced(ctx context.Context) error {
 	if s == nil {
 		return nil
 	}
+
 	index := b.AppliedIndex()
 	if !b.IsLeader() {
 		leader, ok := b.Leader()
@@ -329,6 +338,7 @@ func (c *Cluster) Synced(ctx context.Context) error {
 		}
 		index = reply.Index
 	}
+
 	live := c.live()
 	errs := make(chan error, len(live)+1)
 	go func() { errs <- b.WaitApplied(ctx, index) }()
@@ -341,10 +351,12 @@ func (c *Cluster) Synced(ctx context.Context) error {
 			errs <- err
 		}()
 	}
+
 	var all []error
 	for range len(live) + 1 {
 		all = append(all, <-errs)
 	}
+
 	if err := errors.Join(all...); err != nil {
 		return fmt.Errorf("wait for all members: %w", err)
 	}

@@ -19,14 +19,17 @@ func TestNewerFieldsSurvive(t *testing.T) {
 	if err != nil || specs[id].Labels["rack"] != "1" {
 		t.Fatalf("%v, %v", specs, err)
 	}
+
 	if err := PutNodeSpec(t.Context(), b.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
 		t.Fatal(err)
 	}
+
 	theirs := a.snapshotState().fence()
 	theirs.Epoch = "0.y"
 	if err := a.absorb(t.Context(), id, theirs); err != nil {
 		t.Fatal(err)
 	}
+
 	for key, want := range map[string][]string{
 		nodeSpecKey(id): {`"rack":"2"`, `"taints":["x"]`},
 		keyTakeover:     {`"witness":"w"`, `"missing":[]`},
@@ -41,11 +44,13 @@ func TestNewerFieldsSurvive(t *testing.T) {
 			}
 		}
 	}
+
 	// A node record of a newer release is a member's all the same.
 	p, _, err := store.Get(t.Context(), a.Store(), nodeKey(id), true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, a, nodeKey(id), strings.Replace(string(p.Value), "{", `{"zone":"north",`, 1))
 	converse(t, a, b)
 }

@@ -108,6 +108,7 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+
 	if cfg.Wire == nil {
 		cfg.Wire = transport.Kernel{}
 	}
@@ -117,18 +118,22 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open cluster: %w", err)
 	}
+
 	if cfg.Step == nil {
 		cfg.Step = func(string) error { return nil }
 	}
+
 	c := &Cluster{cfg: cfg, log: cfg.Log.With("component", "cluster"), files: files{cfg.Dir}, op: newOpLock(), news: make(chan struct{}), nodes: map[NodeID]Node{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.ending, c.end = context.WithCancel(c.ctx)
 	c.events = newEvents(c)
 	c.pub.init()
+
 	if err := c.load(ctx); err != nil {
 		c.cancel()
 		return nil, fmt.Errorf("open cluster: %w", err)
 	}
+
 	c.store = newStable(c.backend)
 	c.store.told = c.awaitLearner
 	if err := c.start(); err != nil {
@@ -148,6 +153,7 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 	if c.ring, err = keyring.Load(c.files.sealing()); err != nil {
 		c.log.Error("the keys of secrets are lost here: other members are asked for them", "err", err)
 	}
+
 	c.st.Incarnation = nextIncarnation(c.st.Incarnation, time.Now())
 	if !c.st.Clustered {
 		c.st.Self = describe(Node{ID: NodeID(c.node.ID), Name: c.cfg.Name, Version: c.cfg.Version, Witness: c.cfg.Witness})
@@ -158,20 +164,25 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 	if err := c.files.save(c.st); err != nil {
 		return err
 	}
+
 	if err := c.finishEpoch(ctx); err != nil {
 		return err
 	}
+
 	own, err := c.files.loadRecords()
 	if err != nil {
 		c.log.Warn("own endpoint records lost; they return as they are published", "err", err)
 	}
+
 	c.pub.table = records.New(c.node.ID, c.st.Incarnation, own)
 	for _, n := range c.st.Nodes {
 		c.nodes[n.ID] = n
 	}
+
 	if err := c.chooseStore(ctx); err != nil {
 		return err
 	}
+
 	c.backend, c.streams, err = c.openBackend(ctx, c.st.Self.ID, !c.st.Clustered)
 	return err
 }
@@ -194,22 +205,27 @@ func (c *Cluster) start() error {
 	if err != nil {
 		return err
 	}
+
 	keys, err := c.store.Watch(c.ctx, keyGossip)
 	if err != nil {
 		return err
 	}
+
 	epochs, err := c.store.Watch(c.ctx, keyEpochs)
 	if err != nil {
 		return err
 	}
+
 	authority, err := c.store.Watch(c.ctx, keyCA)
 	if err != nil {
 		return err
 	}
+
 	sealing, err := c.store.Watch(c.ctx, keySealing)
 	if err != nil {
 		return err
 	}
+
 	c.wg.Go(func() { c.watchSealing(c.ctx, sealing) })
 	c.wg.Go(func() { c.watchAuthority(authority) })
 	c.wg.Go(func() { c.keepRotating(c.ctx) })
@@ -223,6 +239,7 @@ func (c *Cluster) start() error {
 	c.wg.Go(func() { c.keepCertificate(c.ctx) })
 	c.wg.Go(func() { c.keepOthers(c.ctx) })
 	c.resumeOthers()
+
 	switch {
 	case c.ExternalStore() != "":
 		return c.startExternal()
@@ -240,6 +257,7 @@ func (c *Cluster) resume() {
 		c.log.Warn("cannot take part in the cluster yet, trying again", "err", err)
 		c.wg.Go(func() { c.listenLater(c.ctx) })
 	}
+
 	c.wg.Go(func() { c.noteLater(c.ctx) })
 	c.wg.Go(func() { c.introduceLater(c.ctx) })
 	c.wg.Go(func() {
@@ -301,8 +319,10 @@ func (c *Cluster) Close() error {
 		c.op.Unlock()
 		return nil
 	}
+
 	c.closed = true
 	c.mu.Unlock()
+
 	c.handOver(c.ctx)
 	c.cancel()
 	c.store.close()
@@ -372,6 +392,7 @@ func (c *Cluster) Members() []Member {
 	for _, p := range b.Configuration() {
 		voters[NodeID(p.ID)] = p.Voter
 	}
+
 	leader, led := b.Leader()
 	self := c.Self()
 	nodes := c.known()
@@ -384,6 +405,7 @@ func (c *Cluster) Members() []Member {
 			Endpoints: c.pub.count(id),
 		})
 	}
+
 	slices.SortFunc(members, func(a, b Member) int {
 		if d := strings.Compare(a.Name, b.Name); d != 0 {
 			return d

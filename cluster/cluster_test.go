@@ -158,6 +158,7 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 	if h.Clustered() || h.session() != nil {
 		t.Fatal("a fresh host is in a cluster")
 	}
+
 	if _, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -167,10 +168,12 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 	if m := h.Members(); len(m) != 1 || !m[0].Alive || !m[0].Voter || m[0].Name != "alone" || m[0].Endpoints != 1 || m[0].CPUs == 0 {
 		t.Errorf("members: %+v", m)
 	}
+
 	id, cluster := h.Self().ID, h.ID()
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	h.open(t)
 	if h.Self().ID != id || h.ID() != cluster {
 		t.Error("another identity after a restart")
@@ -189,17 +192,20 @@ func TestInitJoinPublish(t *testing.T) {
 	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	a.init(t)
 	watch, err := b.Store().Watch(t.Context(), "network/")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if first := <-watch; len(first) != 0 {
 		t.Fatalf("b begins with %v", first)
 	}
 	if _, err := a.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	start := time.Now()
 	b.join(t, a)
 	t.Logf("joined in %v", time.Since(start))
@@ -211,17 +217,20 @@ func TestInitJoinPublish(t *testing.T) {
 			t.Errorf("%s: leader %s, %v", h.cfg.Name, l, ok)
 		}
 	}
+
 	if got := b.Records("n1"); len(got) != 1 || got[0].VTEP != a.addr.Addr() || got[0].Owner != a.Self().ID {
 		t.Errorf("b's records after joining: %+v", got)
 	}
 	if batch := <-watch; len(batch) != 1 || batch[0].Pair.Key != "network/n1" {
 		t.Errorf("b's watcher: %v", batch)
 	}
+
 	start = time.Now()
 	missing, err := b.Publish(t.Context(), []Record{record("e2", "n1", 3)}, nil)
 	if err != nil || len(missing) > 0 {
 		t.Fatalf("publish: %v, %v", missing, err)
 	}
+
 	t.Logf("first publish in %v", time.Since(start))
 	start = time.Now()
 	const rounds = 50
@@ -233,6 +242,7 @@ func TestInitJoinPublish(t *testing.T) {
 			t.Fatalf("a's records when b's publish returned: %+v", got)
 		}
 	}
+
 	t.Logf("publish in %v", time.Since(start)/rounds)
 	if a.appliedCount("n1") != rounds+1 {
 		t.Errorf("a applied n1 %d times", a.appliedCount("n1"))
@@ -243,10 +253,12 @@ func TestInitJoinPublish(t *testing.T) {
 	if err := b.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
 	if !errdefs.IsConflict(err) || !strings.Contains(fmt.Sprint(err), `"x"`) {
 		t.Errorf("conflict across hosts: %v", err)
 	}
+
 	if !slices.Equal([]string{"a", "b"}, names(a.Members())) {
 		t.Errorf("members %v", names(a.Members()))
 	}

@@ -32,6 +32,7 @@ func (c *Cluster) Deciding(ctx context.Context, doubt time.Duration) (context.Co
 		cancel(errUndecided)
 		return out, done
 	}
+
 	began := time.Now()
 	go func() { // ends with the context
 		tick := time.NewTicker(decideCheck)

@@ -16,14 +16,17 @@ func TestStandingOfWhoLed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
+
 		for i := range 3 {
 			s.add(dir, 1, i)
 		}
+
 		a := s.hosts[0]
 		pass(time.Minute)
 		if st := a.up().Standing(); !st.Decides || st.Led != a.up().Self().ID {
 			t.Fatalf("it leads: %+v", st)
 		}
+
 		s.cutOff(a, true)
 		pass(10 * time.Second)
 		st := a.up().Standing()

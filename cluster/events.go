@@ -62,6 +62,7 @@ func (e *events) take() []event {
 func (e *events) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for {
 		select {
 		case <-e.wake:
@@ -119,6 +120,7 @@ func (e *events) act(ctx context.Context, wg *sync.WaitGroup, ev event) {
 func (e *events) bring(wg *sync.WaitGroup, id NodeID, catchUp func(more <-chan struct{})) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	if more := e.behind[id]; more != nil {
 		select {
 		case more <- struct{}{}:
@@ -126,6 +128,7 @@ func (e *events) bring(wg *sync.WaitGroup, id NodeID, catchUp func(more <-chan s
 		}
 		return
 	}
+
 	more := make(chan struct{}, 1)
 	e.behind[id] = more
 	again := func() bool {
@@ -139,6 +142,7 @@ func (e *events) bring(wg *sync.WaitGroup, id NodeID, catchUp func(more <-chan s
 			return false
 		}
 	}
+
 	wg.Go(func() {
 		catchUp(more)
 		for again() {
@@ -174,6 +178,7 @@ func (c *Cluster) catchUp(ctx context.Context, id NodeID, more <-chan struct{}) 
 		if s != nil && !s.gossip.Alive(string(id)) {
 			return // MemberUp starts anew
 		}
+
 		err := errListening
 		if s != nil {
 			call, cancel := context.WithTimeout(ctx, callTimeout)
@@ -188,6 +193,7 @@ func (c *Cluster) catchUp(ctx context.Context, id NodeID, more <-chan struct{}) 
 			c.pub.setLate(id, false)
 			return
 		}
+
 		c.log.Debug("member does not take records", "node", id, "err", err)
 		select {
 		case <-time.After(pause):
@@ -205,11 +211,13 @@ func (c *Cluster) compare(ctx context.Context, v versions) {
 	if s == nil {
 		return
 	}
+
 	if c.pub.outdo(v.Versions[string(c.Self().ID)]) {
 		for _, n := range c.live() {
 			c.events.add(event{behind: n.ID})
 		}
 	}
+
 	missing := slices.DeleteFunc(c.pub.missing(v.Versions), func(owner string) bool {
 		if owner == string(v.From) || !s.gossip.Alive(owner) {
 			return false
@@ -222,8 +230,10 @@ func (c *Cluster) compare(ctx context.Context, v versions) {
 	if len(missing) == 0 {
 		return
 	}
+
 	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	if err := c.fetch(call, s.client, v.From, missing); err != nil {
 		c.log.Debug("could not fetch records", "node", v.From, "err", err)
 	}

@@ -22,16 +22,19 @@ func TestOneBringsAMemberUpToDate(t *testing.T) {
 	for range 10 {
 		bring("slow")
 	}
+
 	<-began
 	bring("other")
 	if id := <-began; id != "other" {
 		t.Errorf("began with %s a second time while the first went on", id)
 	}
+
 	close(answer)
 	wg.Wait()
 	if n := len(began); n != 1 {
 		t.Errorf("brought up to date %d times more, want once", n)
 	}
+
 	bring("slow")
 	wg.Wait()
 	if n := len(began); n != 2 {
@@ -49,6 +52,7 @@ func TestOwnerIsAsked(t *testing.T) {
 	if _, err := a.Publish(t.Context(), []Record{record("web", "n", 3)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	b.pub.mu.Lock()
 	_, err := b.pub.table.Merge(records.Update{
 		Owner: string(a.Self().ID), Version: records.Version{Incarnation: 1 << 60, Counter: 1}, Full: true, Put: []Record{record("web", "n", 66)},
@@ -57,6 +61,7 @@ func TestOwnerIsAsked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.compare(t.Context(), versions{From: b.Self().ID, Versions: b.pub.digest()})
 	if got := c.Records("n"); len(got) != 1 || got[0].Address.String() != "10.0.0.3" {
 		t.Errorf("after the word of another: %+v", got)

@@ -185,6 +185,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 			return err
 		}
 	}
+
 	c.st.Store = ""
 	if x != nil {
 		c.st.Store = x.Name
@@ -229,21 +230,26 @@ func (c *Cluster) startExternal() error {
 			c.log.Warn("cannot take part in the cluster yet, trying again", "err", err)
 			c.wg.Go(func() { c.listenLater(c.ctx) })
 		}
+
 		self := describe(c.Self())
 		self.Version = c.cfg.Version
+
 		c.mu.Lock()
 		c.st.Self = self
 		c.mu.Unlock()
+
 		c.wg.Go(func() {
 			c.writeSelf(c.ctx, self)
 			c.warnIfRemoved(c.ctx)
 		})
 		return nil
 	}
+
 	err := c.enlist(c.ctx)
 	if err == nil || !mayPass(err) {
 		return err
 	}
+
 	c.log.Warn("cannot come into the cluster yet, trying again", "store", c.ExternalStore(), "err", err)
 	c.wg.Go(func() { c.enlistLater(c.ctx) })
 	return nil
@@ -281,6 +287,7 @@ func (c *Cluster) readdress() {
 func (c *Cluster) enlistLater(ctx context.Context) {
 	tick := time.NewTicker(enlistPause)
 	defer tick.Stop()
+
 	said := ""
 	for {
 		select {
@@ -288,6 +295,7 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		c.op.Lock()
 		var err error
 		if ctx.Err() == nil {
@@ -297,6 +305,7 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 		if err == nil {
 			return
 		}
+
 		if now := err.Error(); now != said && c.StoreError() == nil {
 			c.log.Warn("cannot come into the cluster yet", "store", c.ExternalStore(), "err", err)
 			said = now
@@ -308,36 +317,44 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 func (c *Cluster) enlist(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
+
 	o, err := c.cfg.External.Advertise()
 	if err != nil {
 		return err
 	}
+
 	self := o.node(c.Self())
 	if err := self.check(); err != nil {
 		return err
 	}
+
 	f, ca, err := c.findOrFound(ctx)
 	if err != nil {
 		return err
 	}
+
 	cred, err := ca.Issue(c.node, c.now())
 	if err != nil {
 		return err
 	}
+
 	if err := cred.Save(c.files.identity()); err != nil {
 		return err
 	}
 	if err := c.register(ctx, self); err != nil {
 		return err
 	}
+
 	before := c.snapshotState()
 	if err := c.belong(ctx, f, self); err != nil {
 		return err
 	}
+
 	if err := c.startSession(cred); err != nil {
 		c.restoreState(before)
 		return errors.Join(err, c.saveState())
 	}
+
 	c.greet(ctx)
 	c.events.add(event{members: true})
 	c.log.Info("this host is a member of the cluster in the store", "store", c.ExternalStore(), "cluster", f.Cluster)
@@ -351,6 +368,7 @@ func (c *Cluster) findOrFound(ctx context.Context) (founding, *identity.Authorit
 		if err != nil {
 			return founding{}, nil, err
 		}
+
 		if ok {
 			f, err := decodeFounding(p.Value)
 			if err != nil {
@@ -359,6 +377,7 @@ func (c *Cluster) findOrFound(ctx context.Context) (founding, *identity.Authorit
 			ca, err := c.authority(ctx)
 			return f, ca, err
 		}
+
 		if err := c.foundOutside(ctx); err != nil && !errdefs.IsConflict(err) {
 			return founding{}, nil, err
 		}
@@ -370,6 +389,7 @@ func (c *Cluster) foundOutside(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	key := newGossipKey()
 	t := store.Txn{If: []store.Cond{{Key: keyCluster}}}
 	for _, kv := range []struct {
@@ -386,6 +406,7 @@ func (c *Cluster) foundOutside(ctx context.Context) error {
 		}
 		t.Then = append(t.Then, store.Op{Key: kv.key, Value: b})
 	}
+
 	_, err = c.store.Txn(ctx, t)
 	return err
 }
@@ -396,16 +417,20 @@ func (c *Cluster) belong(ctx context.Context, f founding, self Node) error {
 	if err != nil || !ok {
 		return fmt.Errorf("read gossip keys: there are none (%w): %w", errOr(err), errdefs.ErrDataLoss)
 	}
+
 	var keys [][]byte
 	if err := json.Unmarshal(p.Value, &keys); err != nil || len(keys) == 0 {
 		return fmt.Errorf("read gossip keys: %w: %w", errOr(err), errdefs.ErrDataLoss)
 	}
+
 	pairs, _, err := c.store.Range(ctx, prefixNode, false)
 	if err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.st.Cluster, c.st.Epoch, c.st.Clustered, c.st.Self, c.st.Keys = f.Cluster, f.Epoch, true, self, keys
 	c.st.Nodes, c.nodes = nil, map[NodeID]Node{}
 	for _, p := range pairs {
@@ -429,6 +454,7 @@ func errOr(err error) error {
 func (c *Cluster) greet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	self, s := c.Self().ID, c.session()
 	var peers []gossip.Peer
 	for id, n := range c.known() {
@@ -439,9 +465,11 @@ func (c *Cluster) greet(ctx context.Context) {
 	if len(peers) == 0 {
 		return
 	}
+
 	if _, err := s.gossip.Join(ctx, peers); err != nil {
 		c.log.Debug("some members do not answer yet", "err", err)
 	}
+
 	for _, n := range c.live() {
 		if err := c.fetch(ctx, s.client, n.ID, nil); err == nil {
 			return

@@ -85,6 +85,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 	var hosts []*host
 	var wg, ready sync.WaitGroup
 	ready.Add(3)
+
 	for _, name := range []string{"a", "b", "c"} {
 		h := outsideHost(t, name, r)
 		h.cfg.External.Dial = func() (external.Remote, error) { return &together{remote: remote{r}, ready: &ready}, nil }
@@ -92,6 +93,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 		wg.Go(func() { h.open(t) })
 	}
 	wg.Wait()
+
 	for _, h := range hosts {
 		if !h.Clustered() || h.ID() != hosts[0].ID() || h.Epoch() != hosts[0].Epoch() {
 			t.Fatalf("%s is in cluster %s, a in %s", h.cfg.Name, h.ID(), hosts[0].ID())
@@ -101,22 +103,27 @@ func TestExternalFoundsOnce(t *testing.T) {
 		}
 		eventually(t, h.cfg.Name+" sees all alive", func() bool { return h.alive() == "a b c" })
 	}
+
 	a, b, c := hosts[0], hosts[1], hosts[2]
 	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
 		t.Fatalf("publish: %v, %v", missing, err)
 	}
+
 	if got := c.Records("n1"); len(got) != 1 || got[0].VTEP != b.addr.Addr() {
 		t.Errorf("c's records: %+v", got)
 	}
+
 	put(t, a, "network/n1", `{"name":"n1"}`)
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range hosts {
 		if !has(t, h, "network/n1", false) {
 			t.Errorf("%s has not got the network when a's Synced returned", h.cfg.Name)
 		}
 	}
+
 	late := outsideHost(t, "late", r)
 	late.open(t)
 	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Records("n1")) == 1 })
@@ -130,22 +137,27 @@ func TestExternalAway(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Down(true)
 	b.reopen(t)
 	if !has(t, b, "network/n1", false) {
 		t.Error("the replica is lost with the store")
 	}
+
 	_, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 		t.Errorf("txn without the store: %v", err)
 	}
+
 	if err := b.StoreError(); !errdefs.IsUnavailable(err) {
 		t.Errorf("store error: %v", err)
 	}
+
 	eventually(t, "the hosts see each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
 		t.Errorf("publish without the store: %v, %v", missing, err)
 	}
+
 	r.Down(false)
 	eventually(t, "the store answers again", func() bool { return b.StoreError() == nil })
 	put(t, b, "network/n2", "{}")
@@ -161,16 +173,19 @@ func TestExternalComesLate(t *testing.T) {
 	if h.Clustered() {
 		t.Fatal("a member of what is not there")
 	}
+
 	_, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 		t.Errorf("txn before the store is there: %v", err)
 	}
+
 	r.Down(false)
 	select {
 	case <-h.members:
 	case <-time.After(20 * time.Second):
 		t.Fatal("it never came in")
 	}
+
 	if !h.Clustered() || h.alive() != "h" {
 		t.Errorf("clustered %v, alive %q", h.Clustered(), h.alive())
 	}
@@ -190,10 +205,12 @@ func TestExternalCloseWhileComingIn(t *testing.T) {
 		}
 		return InitOptions{}, errdefs.ErrUnavailable
 	}
+
 	c, err := Open(t.Context(), h.cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	<-trying
 	closed := make(chan error, 1)
 	go func() { closed <- c.Close() }()
@@ -225,9 +242,11 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	a, b, r := outsidePair(t)
 	c := outsideHost(t, "c", r)
 	c.open(t)
+
 	for _, h := range []*host{b, c} {
 		put(t, h, "address/n1/"+h.cfg.Name, `{"node":"`+string(h.Self().ID)+`"}`)
 	}
+
 	left := b.Self().ID
 	if err := b.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
@@ -235,6 +254,7 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	if b.Clustered() || b.ExternalStore() != "" || b.Self().ID == left {
 		t.Errorf("after leaving: clustered %v, store %q", b.Clustered(), b.ExternalStore())
 	}
+
 	put(t, b, "x", "alone")
 	eventually(t, "a sees b gone", func() bool { return a.alive() == "a c" && !has(t, a, nodeKey(left), true) })
 	if has(t, a, "address/n1/b", true) || has(t, a, nameKey("b"), true) || has(t, a, "x", true) {
@@ -243,17 +263,21 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	if err := b.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("init between leaving and the next start: %v", err)
 	}
+
 	b.reopen(t)
 	if got := b.alive(); !strings.Contains(got, "b") || b.ID() != a.ID() || has(t, b, "x", true) {
 		t.Errorf("b came again, sees %q", got)
 	}
+
 	gone := c.Self().ID
 	if err := a.Remove(t.Context(), "c", false); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a live node was removed: %v", err)
 	}
+
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "c is seen dead", func() bool { return a.alive() == "a b" })
 	if err := a.Remove(t.Context(), "c", false); err != nil {
 		t.Fatal(err)
@@ -321,6 +345,7 @@ func TestExternalChange(t *testing.T) {
 	never := outsideHost(t, "never", &journaltest.Remote{})
 	never.cfg.External.Advertise = func() (InitOptions, error) { return InitOptions{}, errdefs.ErrUnavailable }
 	never.open(t)
+
 	for _, c := range []struct {
 		name  string
 		host  *host
@@ -340,6 +365,7 @@ func TestExternalChange(t *testing.T) {
 			if err := c.host.Close(); err != nil {
 				t.Fatal(err)
 			}
+
 			cfg := c.host.cfg
 			cfg.External = c.store
 			cl, err := Open(t.Context(), cfg)
@@ -354,6 +380,7 @@ func TestExternalChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer cl.Close()
+
 			name := ""
 			if c.store != nil {
 				name = c.store.Name

@@ -34,22 +34,26 @@ func (c *Cluster) Init(ctx context.Context, o InitOptions) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	if err := c.errExternal("init"); err != nil {
 		return err
 	}
 	if c.Clustered() {
 		return c.errClustered("init")
 	}
+
 	self := o.node(c.Self())
 	if err := self.check(); err != nil {
 		return fmt.Errorf("init cluster: %w", err)
 	}
+
 	before := c.snapshotState()
 	if err := c.found(ctx, self); err != nil {
 		c.stopSession()
 		c.restoreState(before)
 		return fmt.Errorf("init cluster: %w", err)
 	}
+
 	c.noteInterfaces()
 	return nil
 }
@@ -61,31 +65,37 @@ func (c *Cluster) found(ctx context.Context, self Node) error {
 	if err != nil {
 		return err
 	}
+
 	cred, err := ca.Issue(c.node, now)
 	if err != nil {
 		return err
 	}
+
 	if err := cred.Save(c.files.identity()); err != nil {
 		return err
 	}
 	if err := c.cfg.Step("init-credentials"); err != nil {
 		return err
 	}
+
 	key := newGossipKey()
 	c.mu.Lock()
 	c.st.Self, c.st.Keys, c.st.Clustered = self, [][]byte{key}, true
 	c.st.Nodes, c.nodes = []Node{self}, map[NodeID]Node{self.ID: self}
 	c.mu.Unlock()
+
 	if err := c.startSession(cred); err != nil { // before the Store is written: the address may be wrong
 		return err
 	}
 	if err := c.cfg.Step("init-listening"); err != nil {
 		return err
 	}
+
 	tok, err := identity.NewToken(ca.Cert, now.Add(identity.TokenLifetime))
 	if err != nil {
 		return err
 	}
+
 	if err := c.writeFoundation(ctx, self, ca, key, tok); err != nil {
 		return err
 	}
@@ -113,6 +123,7 @@ func (c *Cluster) writeFoundation(ctx context.Context, self Node, ca *identity.A
 		}
 		ops = append(ops, store.Op{Key: kv.key, Value: b})
 	}
+
 	_, err := c.store.Txn(ctx, store.Txn{Then: ops})
 	return err
 }

@@ -54,26 +54,31 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	if err := c.errExternal("join"); err != nil {
 		return err
 	}
 	if c.Clustered() {
 		return c.errClustered("join")
 	}
+
 	tok, err := identity.ParseToken(o.Token)
 	if err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
+
 	if err := tok.CheckExpiry(c.now()); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 	if err := c.checkNoNetworks(ctx); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
+
 	self := o.node(c.Self())
 	if err := self.check(); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
+
 	reply, cred, err := c.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
 	if err == nil && reply.Copy { // a machine that was cloned from a member, or both from one image
 		c.log.Warn("another host has this one's key: it gets one of its own", "was", self.ID)
@@ -92,12 +97,15 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	if err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
+
 	before := c.snapshotState()
 	ctx, cancel := c.settling(ctx, settleTimeout)
 	defer cancel()
+
 	if err := c.enter(ctx, reply, cred); err != nil {
 		return errors.Join(fmt.Errorf("join cluster: %w", err), c.goBack(before, reply.Member))
 	}
+
 	c.noteInterfaces()
 	c.log.Info("joined cluster", "cluster", reply.Cluster, "nodes", len(reply.Nodes))
 	return nil
@@ -111,6 +119,7 @@ func noNetworks(ctx context.Context, s store.Store) error {
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
+
 	var names []string
 	for _, p := range pairs {
 		var v struct{ Name string }
@@ -119,6 +128,7 @@ func noNetworks(ctx context.Context, s store.Store) error {
 		}
 		names = append(names, v.Name)
 	}
+
 	slices.Sort(names)
 	list := strings.Join(names, " ")
 	return fmt.Errorf("this host has global networks of its own (%s), which would be lost: run `minictl network rm %s` first: %w", list, list, errdefs.ErrFailedPrecondition)
@@ -151,13 +161,16 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 	case err != nil:
 		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port 7946 (tcp and udp) open? %w", addr, err))
 	}
+
 	csr, err := c.node.Request()
 	if err != nil {
 		conn.Close()
 		return fail(err)
 	}
+
 	client := rpc.NewClient(func(context.Context, string) (net.Conn, error) { return conn, nil })
 	defer conn.Close()
+
 	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, admitRequest{Secret: tok.Secret, Request: csr, Node: self}, false)
 	if err != nil {
 		return fail(err)
@@ -165,9 +178,11 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 	if reply.Copy {
 		return reply, nil, nil
 	}
+
 	if err := reply.check(); err != nil {
 		return fail(err)
 	}
+
 	cred, err := c.node.Credentials(reply.Certificate, reply.Authority)
 	if err != nil {
 		return fail(err)
@@ -175,6 +190,7 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 	if identity.Digest(cred.CA) != tok.Digest {
 		return fail(fmt.Errorf("the member at %s shows one authority and gives out another: %w", addr, errdefs.ErrPermissionDenied))
 	}
+
 	cred, err = cred.Accepting(reply.Roots.Roots)
 	return reply, cred, err
 }
@@ -190,6 +206,7 @@ func (c *Cluster) enter(ctx context.Context, r admitReply, cred *identity.Creden
 	if err := c.step("join-drop", func() error { return os.RemoveAll(c.files.raft()) }); err != nil {
 		return err
 	}
+
 	if err := c.step("join-adopt", func() error { return c.adoptState(r) }); err != nil {
 		return err
 	}
@@ -199,6 +216,7 @@ func (c *Cluster) enter(ctx context.Context, r admitReply, cred *identity.Creden
 	if err := c.step("join-replica", func() error { return c.reopenBackend(ctx, false) }); err != nil {
 		return err
 	}
+
 	if err := c.step("join-settle", func() error { return c.settle(ctx, rejoined{c.session(), c.decider(), r}) }); err != nil {
 		return err
 	}
@@ -216,13 +234,16 @@ func (c *Cluster) step(name string, do func() error) error {
 func (c *Cluster) adoptState(r admitReply) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	i := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == c.st.Self.ID })
 	if i < 0 {
 		return fmt.Errorf("the member's answer does not name this host: %w", errdefs.ErrInvalidArgument)
 	}
+
 	if err := c.ring.Add(r.Sealing...); err != nil {
 		return err
 	}
+
 	c.st.Cluster, c.st.Epoch, c.st.Past, c.st.Clustered = r.Cluster, r.Epoch, r.Past, true
 	c.st.Self, c.st.Keys, c.st.Nodes, c.st.Authority = r.Nodes[i], r.Keys, r.Nodes, r.Roots.Generation
 	c.nodes = map[NodeID]Node{}
@@ -260,6 +281,7 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 			others = append(others, p)
 		}
 	}
+
 	steps := []func() error{
 		func() error {
 			for {
@@ -294,18 +316,22 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 		},
 		func() error { return c.fetch(ctx, s.client, r.Member, nil) },
 	}
+
 	errs := make(chan error, len(steps))
 	for _, step := range steps {
 		go func() { errs <- step() }()
 	}
+
 	var all []error
 	for range steps {
 		all = append(all, <-errs)
 	}
+
 	c.doubtUnheard(c.known()) // their records came with the others'
 	if err := errors.Join(all...); err != nil {
 		return err
 	}
+
 	c.noticed(ctx, s, append(first, others...))
 	return nil
 }

@@ -35,8 +35,10 @@ func (c *Cluster) askLive(ctx context.Context, wait time.Duration) map[NodeID]ap
 	if s == nil {
 		return out
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range c.live() {

@@ -34,6 +34,7 @@ func TestLearnerHasIt(t *testing.T) {
 	b.join(t, a)
 	const rounds = 200
 	began := time.Now()
+
 	for i := range rounds {
 		key := fmt.Sprint("x/", i)
 		if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte("1")}}}); err != nil {
@@ -44,6 +45,7 @@ func TestLearnerHasIt(t *testing.T) {
 			t.Fatalf("b does not have %s: %v", key, err)
 		}
 	}
+
 	t.Logf("a transaction in %v", time.Since(began)/rounds)
 	if err := b.Close(); err != nil {
 		t.Fatal(err)

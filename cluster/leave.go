@@ -34,24 +34,29 @@ func (c *Cluster) Leave(ctx context.Context, force bool) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	if !c.Clustered() {
 		return fmt.Errorf("leave cluster: this host is not in a cluster with others: %w", errdefs.ErrFailedPrecondition)
 	}
 	if err := c.cfg.Step("leave-cluster"); err != nil {
 		return fmt.Errorf("leave cluster: %w", err)
 	}
+
 	if err := c.passOn(ctx); err != nil {
 		if !force {
 			return fmt.Errorf("leave cluster: %w: to leave without the others' knowledge use --force", err)
 		}
 		c.log.Warn("leaving, and the others may not know all that was made on the side that this host has given up", "err", err)
 	}
+
 	c.leaving.Store(true)
 	defer c.leaving.Store(false)
+
 	goodbye := c.sayGoodbye
 	if c.ExternalStore() != "" {
 		goodbye = c.leaveExternal
 	}
+
 	err := c.setLeaving(true)
 	if err == nil || force {
 		err = errors.Join(err, goodbye(ctx))
@@ -62,6 +67,7 @@ func (c *Cluster) Leave(ctx context.Context, force bool) error {
 		}
 		c.log.Warn("left the cluster without the others' knowledge", "err", err)
 	}
+
 	_ = c.cfg.Step("leave-said") // nothing goes back from here, whoever still waits for it
 	return c.depart()
 }
@@ -71,12 +77,15 @@ func (c *Cluster) passOn(ctx context.Context) error {
 	if len(c.known()) <= 1 || c.ExternalStore() != "" {
 		return nil
 	}
+
 	epoch, given := c.Epoch(), c.snapshotState().Given
 	ctx, cancel := c.settling(ctx, leaveTimeout)
 	defer cancel()
+
 	if err := c.introduce(ctx); err != nil {
 		return err
 	}
+
 	untold, err := c.Before(ctx)
 	if err == nil && len(untold) > 0 {
 		err = fmt.Errorf("the others have not heard yet of %d networks that were made on this host's side before a takeover: try again in a few seconds: %w", len(untold), errdefs.ErrUnavailable)
@@ -84,6 +93,7 @@ func (c *Cluster) passOn(ctx context.Context) error {
 	if err != nil || len(given) == 0 {
 		return err
 	}
+
 	return c.changeTakeover(ctx, epoch, func(t *Takeover, _ *store.Txn) (bool, error) {
 		t.know(given)
 		return true, nil
@@ -116,6 +126,7 @@ func (c *Cluster) finishLeave(ctx context.Context) {
 			return false
 		}
 		defer c.op.Unlock()
+
 		if ctx.Err() != nil || !c.snapshotState().Leaving {
 			return true
 		}
@@ -126,6 +137,7 @@ func (c *Cluster) finishLeave(ctx context.Context) {
 			c.log.Error("finish leaving the cluster, trying on", "err", err)
 			return true
 		}
+
 		c.log.Info("left the cluster, as an earlier daemon had begun to")
 		return true
 	})
@@ -141,6 +153,7 @@ func (c *Cluster) forgotten(ctx context.Context) bool {
 	if s == nil {
 		return false
 	}
+
 	for id := range others {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		_, err := rpc.Call[memberRequest, appliedBody](call, s.client, string(id), callForget, memberRequest{ID: self}, true)
@@ -166,10 +179,12 @@ func (c *Cluster) sayGoodbye(ctx context.Context) error {
 	if len(c.known()) <= 1 {
 		return nil // the last one: nobody to tell
 	}
+
 	s := c.session()
 	if s == nil || len(c.live()) == 0 {
 		return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
 	}
+
 	if c.decider().IsLeader() { // the vote first: if nobody can take it over, nothing has changed
 		ctx, cancel := c.settling(ctx, leaveTimeout)
 		defer cancel()
@@ -177,8 +192,10 @@ func (c *Cluster) sayGoodbye(ctx context.Context) error {
 			return err
 		}
 	}
+
 	ctx, cancel := c.settling(ctx, leaveTimeout)
 	defer cancel()
+
 	if err := c.askForget(ctx, s.client, self.ID); err != nil {
 		return err
 	}
@@ -217,15 +234,18 @@ func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	members := c.Members()
 	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node || string(m.ID) == node })
 	if i < 0 {
 		return fmt.Errorf("remove node %s: no such node: %w", node, errdefs.ErrNotFound)
 	}
+
 	m := members[i]
 	if err := c.mayRemove(m, members, force); err != nil {
 		return fmt.Errorf("remove node %s: %w", node, err)
 	}
+
 	steps := []func() error{
 		func() error { _, err := c.onLeader(ctx, callRemove, memberRequest{ID: m.ID}, c.removePeer); return err },
 		func() error { return c.forget(ctx, m.ID) },
@@ -235,11 +255,13 @@ func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 		},
 		func() error { return c.rotateKeys(ctx) },
 	}
+
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return fmt.Errorf("remove node %s: %w", node, err)
 		}
 	}
+
 	c.awaitUnknown(ctx, m.ID)
 	return nil
 }
@@ -249,6 +271,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 func (c *Cluster) awaitUnknown(ctx context.Context, id NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	for {
 		c.mu.Lock()
 		_, ok := c.nodes[id]
@@ -288,19 +311,23 @@ func (c *Cluster) forget(ctx context.Context, id NodeID) error {
 	if err != nil {
 		return err
 	}
+
 	nodes, _, err := c.store.Range(ctx, nodeKey(id), true)
 	if err != nil {
 		return fmt.Errorf("drop node: %w", err)
 	}
+
 	for _, p := range nodes {
 		if n, err := decodeNode(p.Value); err == nil && n.ID == id {
 			ops = append(ops, store.Op{Key: nameKey(n.Name), Delete: true})
 		}
 	}
+
 	ops = append(ops, store.Op{Key: nodeSpecKey(id), Delete: true}, store.Op{Key: nodeKey(id), Delete: true})
 	if err := c.drop(ctx, ops); err != nil {
 		return err
 	}
+
 	if ops, err = c.addressesOf(ctx, id); err != nil {
 		return err
 	}
@@ -352,24 +379,30 @@ func (c *Cluster) forgetAll() error {
 	if err != nil {
 		return err
 	}
+
 	if err := c.ring.Forget(); err != nil {
 		return err
 	}
+
 	_ = c.cfg.Step("leave-afresh")
 	node, err := identity.Load(c.files.identity())
 	if err != nil {
 		return err
 	}
+
 	st.Incarnation = nextIncarnation(0, time.Now())
 	st.Self = describe(Node{ID: NodeID(node.ID), Name: c.cfg.Name, Version: c.cfg.Version, Witness: c.cfg.Witness})
+
 	c.mu.Lock()
 	c.st, c.node = st, node
 	c.nodes = map[NodeID]Node{}
 	c.mu.Unlock()
+
 	gone := c.pub.restart(node.ID, st.Incarnation)
 	if err := c.openStore(); err != nil {
 		return err
 	}
+
 	c.applied(c.ctx, gone)
 	c.events.add(event{members: true})
 	return nil

@@ -56,19 +56,23 @@ func TestJoinRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expired := parsed
 	expired.Expires = time.Now().Add(-2 * time.Hour).Truncate(time.Second)
+
 	// The secret has expired in the store, the token's text says otherwise.
 	late, err := identity.NewToken(a.session().tr.Credentials().CA, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	value, _ := json.Marshal(tokenValue{Secret: late.Secret, Expires: time.Now().Add(-time.Minute)})
 	put(t, a, prefixToken+late.ID(), string(value))
 	unknown, err := identity.NewToken(a.session().tr.Credentials().CA, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	nobody := freePort(t).String()
 	for name, tc := range map[string]struct {
 		token, remote string
@@ -98,14 +102,17 @@ func TestJoinRefused(t *testing.T) {
 			t.Errorf("%s: %q names the address again", name, err)
 		}
 	}
+
 	if b.Clustered() || b.session() != nil || len(a.Members()) != 1 {
 		t.Errorf("after refusals: b clustered %v, a has %v", b.Clustered(), names(a.Members()))
 	}
+
 	put(t, b, "network/123", `{"Name":"mine"}`)
 	err = b.Join(t.Context(), b.options(good, a))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm mine") {
 		t.Errorf("own networks: %v", err)
 	}
+
 	err = a.Join(t.Context(), a.options(other.token(t), other))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Errorf("in a cluster already: %v", err)
@@ -137,6 +144,7 @@ func TestTwoJoinsAtOnce(t *testing.T) {
 	for _, h := range hosts {
 		go func() { errs <- h.Join(context.Background(), h.options(token, a)) }()
 	}
+
 	taken := 0
 	for range hosts {
 		if err := <-errs; errdefs.IsAlreadyExists(err) {
@@ -145,9 +153,11 @@ func TestTwoJoinsAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if taken != 1 {
 		t.Errorf("%d of two hosts with one name were refused", taken)
 	}
+
 	for _, h := range append(hosts, a) {
 		if h.Clustered() {
 			eventually(t, h.cfg.Name+" sees all", func() bool { return h.alive() == "a b c same" })
@@ -162,6 +172,7 @@ func TestJoinThroughALearner(t *testing.T) {
 	if _, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := c.Join(t.Context(), c.options(b.token(t), b)); err != nil {
 		t.Fatal(err)
 	}
@@ -171,12 +182,14 @@ func TestJoinThroughALearner(t *testing.T) {
 	if got := c.Records("n"); len(got) != 1 || got[0].Owner != a.Self().ID || !got[0].Alive {
 		t.Errorf("c's records: %+v", got)
 	}
+
 	if missing, err := c.Publish(t.Context(), []Record{record("e3", "n", 4)}, nil); err != nil || missing != nil {
 		t.Errorf("publish right after joining: %v, %v", missing, err)
 	}
 	if len(a.Records("n")) != 2 || len(b.Records("n")) != 2 {
 		t.Errorf("a has %+v, b %+v", a.Records("n"), b.Records("n"))
 	}
+
 	eventually(t, "three vote", func() bool {
 		n := 0
 		for _, m := range a.Members() {
@@ -194,18 +207,22 @@ func TestFailureAndReturn(t *testing.T) {
 	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 		t.Fatal(missing, err)
 	}
+
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	start := time.Now()
 	eventually(t, "a marks b dead", func() bool { return a.alive() == "a" })
 	t.Logf("marked dead after %v", time.Since(start))          // the promise, 5 s, is held in gossip's bubbles
 	if got := a.Records("n"); len(got) != 1 || !got[0].Alive { // see TestDaemonAway
 		t.Errorf("records of a host whose daemon alone is away: %+v", got)
 	}
+
 	if missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || missing != nil {
 		t.Errorf("publish without the dead: %v, %v", missing, err)
 	}
+
 	put(t, a, "network/new", "{}")
 	b.open(t)
 	eventually(t, "both are up", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
@@ -223,11 +240,13 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range []*host{a, b} {
 		if err := h.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	b.open(t)
 	if !b.Clustered() || !has(t, b, "network/n", false) {
 		t.Error("the learner forgot what it knew")
@@ -235,14 +254,17 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	if got := names(b.Members()); strings.Join(got, " ") != "a b" {
 		t.Errorf("b knows %v", got)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	if _, err := b.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) {
 		t.Errorf("write without a leader: %v", err)
 	}
 	if err := b.Leave(ctx, false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !b.Clustered() {
 		t.Errorf("leave unheard: %v", err)
 	}
+
 	a.open(t)
 	eventually(t, "both found each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	eventually(t, "b writes through a", func() bool {
@@ -272,6 +294,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 	c.close(t)
 	d.join(t, a)
 	eventually(t, "b leaves", func() bool { return b.Leave(t.Context(), false) == nil })
+
 	eventually(t, "d leads", func() bool {
 		if a.isVoter(d.Self().ID) {
 			_ = a.decider().TransferLeadership(t.Context(), string(d.Self().ID)) // tried again
@@ -279,6 +302,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 		leader, _ := a.Leader()
 		return leader == d.Self().ID
 	})
+
 	if rotated {
 		key, err := json.Marshal([][]byte{bytes.Repeat([]byte{7}, gossipKeyBytes)})
 		if err != nil {
@@ -286,6 +310,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 		}
 		put(t, a, keyGossip, string(key))
 	}
+
 	c.open(t)
 	agree(t, a, c, d)
 }
@@ -317,6 +342,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 					return
 				default:
 				}
+
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				key := fmt.Sprintf("address/n/%d-%d", i, n)
 				_, err := b.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(`{"node":"` + string(id) + `"}`)}}})
@@ -330,25 +356,30 @@ func TestRemovedIsTooLate(t *testing.T) {
 			}
 		})
 	}
+
 	for range 8 {
 		<-started
 	}
+
 	gone, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: nodeKey(id), Delete: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b is not heard any more", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := b.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}})
 		return err != nil
 	})
+
 	close(stop)
 	asking.Wait()
 	pairs, _, err := a.Store().Range(t.Context(), "address/n/", true)
 	if err != nil || len(pairs) == 0 {
 		t.Fatalf("%d pairs, %v", len(pairs), err)
 	}
+
 	for _, p := range pairs {
 		if p.Rev > gone {
 			t.Errorf("%s came in revision %d, the host was no member since %d", p.Key, p.Rev, gone)
@@ -365,13 +396,16 @@ func TestLearnerLeaves(t *testing.T) {
 	if err := PutNodeSpec(t.Context(), a.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := b.Publish(t.Context(), []Record{record("e1", "n", 3)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	start := time.Now()
 	if err := b.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("left in %v", time.Since(start))
 	eventually(t, "a forgets b", func() bool { return len(a.Members()) == 1 && len(a.Records("n")) == 0 })
 	if !has(t, a, "address/n/10.0.0.2", true) || has(t, a, "address/n/10.0.0.3", true) {
@@ -380,9 +414,11 @@ func TestLearnerLeaves(t *testing.T) {
 	if has(t, a, nodeKey(old), true) || has(t, a, nameKey("b"), true) || has(t, a, nodeSpecKey(old), true) {
 		t.Error("the node's records are there still")
 	}
+
 	if b.Clustered() || b.Self().ID == old || b.ID() == a.ID() || has(t, b, keyCA, false) || len(b.Records("n")) != 0 {
 		t.Error("b has kept something")
 	}
+
 	put(t, b, "x", "alone again")
 	put(t, a, "x", "alone too")
 	b.join(t, a) // the name is free
@@ -399,15 +435,18 @@ func TestLeaderLeaves(t *testing.T) {
 	if err := a.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("left in %v", time.Since(start))
 	put(t, b, "y", "1")
 	if !has(t, b, "network/n", true) {
 		t.Error("what was decided is gone with the leader")
 	}
+
 	eventually(t, "b is alone and leads", func() bool {
 		m := b.Members()
 		return len(m) == 1 && m[0].Leader && m[0].Voter
 	})
+
 	if err := b.Leave(t.Context(), false); err != nil { // the last one
 		t.Fatal(err)
 	}
@@ -422,10 +461,12 @@ func TestLeaveByForce(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b marks a dead", func() bool { return b.alive() == "b" })
 	if err := b.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, b, "x", "1")
 	a.open(t)
 	if got := len(a.Members()); got != 2 {
@@ -434,6 +475,7 @@ func TestLeaveByForce(t *testing.T) {
 	if err := b.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "minictl node rm") {
 		t.Errorf("its name is taken by its own ghost: %v", err)
 	}
+
 	if err := a.Remove(t.Context(), "a", false); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("remove a live node: %v", err)
 	}
@@ -443,6 +485,7 @@ func TestLeaveByForce(t *testing.T) {
 	if err := a.Remove(t.Context(), "b", false); err != nil {
 		t.Fatal(err)
 	}
+
 	b.join(t, a)
 	if got := a.alive(); got != "a b" {
 		t.Errorf("a sees %q", got)
@@ -460,9 +503,11 @@ func TestFailedJoinLeavesNothing(t *testing.T) {
 	if !errdefs.IsUnavailable(err) {
 		t.Fatalf("err = %v", err)
 	}
+
 	if b.Clustered() || b.ID() != before {
 		t.Error("b is half a member")
 	}
+
 	put(t, b, "x", "1")
 	b.join(t, a)
 	if got := a.alive(); got != "a b" {
@@ -476,6 +521,7 @@ func TestAddressComesLate(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	squatter := newHost(t, "squatter") // b's address is not free when its daemon starts
 	squatter.addr = b.addr
 	squatter.init(t)
@@ -483,6 +529,7 @@ func TestAddressComesLate(t *testing.T) {
 	if !b.Clustered() || b.session() != nil {
 		t.Fatal("b must be a member that does not listen yet")
 	}
+
 	if err := squatter.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -506,19 +553,23 @@ func TestTokenRotation(t *testing.T) {
 	if _, _, err := a.Token(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 		t.Errorf("token of a host alone: %v", err)
 	}
+
 	a.init(t)
 	first := a.token(t)
 	if again := a.token(t); again != first {
 		t.Error("asking changes the token")
 	}
+
 	second, _, err := a.Token(t.Context(), true)
 	if err != nil || second == first {
 		t.Fatalf("rotated: %v", err)
 	}
+
 	b := newHost(t, "b")
 	if err := b.Join(t.Context(), b.options(first, a)); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("the old token: %v", err)
 	}
+
 	if err := b.Join(t.Context(), b.options(second, a)); err != nil {
 		t.Errorf("the new token: %v", err)
 	}
@@ -548,14 +599,17 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 	b.Cluster.cfg.Applied = func(context.Context, []string) error { <-gate; return nil }
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
+
 	missing, err := a.Publish(ctx, []Record{record("e1", "n", 2)}, nil)
 	if err != nil || fmt.Sprint(missing) != "[b]" {
 		t.Errorf("missing %v, err %v", missing, err)
 	}
+
 	// It is not waited for again, however long one could.
 	if missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || fmt.Sprint(missing) != "[b]" {
 		t.Errorf("missing %v, err %v", missing, err)
 	}
+
 	again := func() string {
 		missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil)
 		return fmt.Sprint(missing, err)
@@ -563,6 +617,7 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 	if got := again(); got != "[b] <nil>" {
 		t.Errorf("the same once more: %s", got)
 	}
+
 	close(gate)
 	eventually(t, "b has taken what it was sent", func() bool { return again() == "[] <nil>" })
 	eventually(t, "b has both in the end", func() bool { return len(b.Records("n")) == 2 })
@@ -580,6 +635,7 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 	a, b := pair(t)
 	var applies atomic.Bool
 	b.Cluster.cfg.Applies = applies.Load
+
 	publish := func() string {
 		missing, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil)
 		return fmt.Sprint(missing, err)
@@ -589,9 +645,11 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 			t.Errorf("b starts: %s", got)
 		}
 	}
+
 	if got := b.Records("n"); len(got) != 1 {
 		t.Errorf("b has not taken the record: %v", got)
 	}
+
 	applies.Store(true)
 	eventually(t, "b acknowledges", func() bool { return publish() == "[] <nil>" })
 }
@@ -612,31 +670,38 @@ func TestCertificateIsRenewed(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	ca, err := a.authority(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	csr, err := b.node.Request()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	old, _, err := ca.Sign(csr, time.Now().Add(-120*24*time.Hour)) // switched off for months
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cred, err := b.node.Credentials(old, ca.Cert.Raw)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cred.Save(b.files.identity()); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	eventually(t, "b is back", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	before := a.session().tr.Credentials()
 	if err := a.renewRunning(time.Now().Add(80 * 24 * time.Hour)); err != nil {
 		t.Fatal(err)
 	}
+
 	if after := a.session().tr.Credentials(); after == before || after.Due(time.Now().Add(80*24*time.Hour)) {
 		t.Error("a running daemon's certificate was not renewed")
 	}
@@ -659,9 +724,11 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	good := b.files
+
 	b.mu.Lock()
 	b.files = files{dir: t.TempDir() + "/absent"}
 	b.mu.Unlock()
+
 	err := b.Leave(t.Context(), false)
 	b.mu.Lock()
 	b.files = good
@@ -669,6 +736,7 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	if err == nil {
 		t.Fatal("left, and nothing is written down")
 	}
+
 	if !has(t, a, nodeKey(b.Self().ID), true) || !b.Clustered() {
 		t.Errorf("the others have been told: %v", err)
 	}

@@ -66,10 +66,12 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 		next = maps.Clone(old)
 		maps.Copy(next, table)
 	}
+
 	if maps.EqualFunc(old, next, Node.equal) {
 		c.mu.Unlock()
 		return
 	}
+
 	c.nodes = next
 	if c.st.Clustered {
 		c.st.Nodes = slices.SortedFunc(maps.Values(next), func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
@@ -77,6 +79,7 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 			c.log.Warn("cannot remember the members", "err", err)
 		}
 	}
+
 	close(c.news)
 	c.news = make(chan struct{})
 	c.mu.Unlock()
@@ -99,6 +102,7 @@ func (c *Cluster) membersChanged(old, next map[NodeID]Node) {
 			networks[n] = true
 		}
 	}
+
 	for id := range next { // its records may have come before its node record
 		if _, here := old[id]; !here {
 			for _, n := range c.pub.table.Networks(string(id)) {
@@ -107,11 +111,13 @@ func (c *Cluster) membersChanged(old, next map[NodeID]Node) {
 		}
 	}
 	c.pub.mu.Unlock()
+
 	for id := range old {
 		if _, here := next[id]; !here {
 			c.dropLater(id)
 		}
 	}
+
 	c.applied(c.ctx, slices.Sorted(maps.Keys(networks)))
 	came := maps.Clone(next)
 	maps.DeleteFunc(came, func(id NodeID, _ Node) bool { _, known := old[id]; return known })
@@ -153,15 +159,18 @@ func (c *Cluster) watchKeys(batches <-chan []store.Event) {
 func (c *Cluster) setKeys(keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if !c.st.Clustered || slices.EqualFunc(keys, c.st.Keys, func(a, b []byte) bool { return string(a) == string(b) }) {
 		return
 	}
+
 	if c.sess != nil {
 		if err := c.sess.gossip.SetKeys(keys); err != nil {
 			c.log.Warn("cannot change gossip keys", "err", err)
 			return
 		}
 	}
+
 	c.st.Keys = keys
 	if err := c.files.save(c.st); err != nil {
 		c.log.Warn("cannot remember gossip keys", "err", err)
@@ -221,6 +230,7 @@ func (c *Cluster) writeSelf(ctx context.Context, now Node) {
 		if err == nil {
 			return
 		}
+
 		c.log.Debug("cannot tell the cluster what has changed here", "err", err)
 		select {
 		case <-time.After(callTimeout):

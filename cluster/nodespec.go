@@ -69,10 +69,12 @@ func PutNodeSpec(ctx context.Context, s store.Store, id NodeID, spec NodeSpec) e
 	if err != nil {
 		return fmt.Errorf("change node %s: %w", id, err)
 	}
+
 	value, err := store.Carry(old.Value, spec)
 	if err != nil {
 		return err
 	}
+
 	for {
 		node, here, err := store.Get(ctx, s, nodeKey(id), true)
 		if err != nil {
@@ -81,6 +83,7 @@ func PutNodeSpec(ctx context.Context, s store.Store, id NodeID, spec NodeSpec) e
 		if !here {
 			return fmt.Errorf("node %s not found: %w", id, errdefs.ErrNotFound)
 		}
+
 		_, err = s.Txn(ctx, store.Txn{
 			// With the node's own record as a condition, no spec is left behind by a removal at the same time.
 			If:   []store.Cond{{Key: node.Key, Rev: node.Rev}, {Key: nodeSpecKey(id), Rev: spec.Rev}},
@@ -89,6 +92,7 @@ func PutNodeSpec(ctx context.Context, s store.Store, id NodeID, spec NodeSpec) e
 		if err == nil {
 			return nil
 		}
+
 		var conflict *store.ConflictError
 		if !errors.As(err, &conflict) || conflict.Key != node.Key {
 			return fmt.Errorf("change node %s: %w", id, err)

@@ -16,16 +16,19 @@ func TestNodeSpec(t *testing.T) {
 	if _, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: nodeKey("n1"), Value: []byte("{}")}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	write := func(rev store.Revision, label string) error {
 		return PutNodeSpec(t.Context(), s, "n1", NodeSpec{Labels: map[string]string{"zone": label}, Rev: rev})
 	}
 	if err := write(0, "a"); err != nil {
 		t.Fatal(err)
 	}
+
 	specs, err := NodeSpecs(t.Context(), s)
 	if err != nil || specs["n1"].Labels["zone"] != "a" || specs["n1"].Rev == 0 {
 		t.Fatalf("%+v, %v", specs, err)
 	}
+
 	if err := write(0, "b"); !errdefs.IsConflict(err) {
 		t.Errorf("from an old look: %v", err)
 	}
@@ -35,6 +38,7 @@ func TestNodeSpec(t *testing.T) {
 	if err := PutNodeSpec(t.Context(), s, "n2", NodeSpec{}); !errdefs.IsNotFound(err) {
 		t.Errorf("a node that is none: %v", err)
 	}
+
 	if specs, err = NodeSpecs(t.Context(), s); err != nil || len(specs) != 1 || specs["n1"].Labels["zone"] != "c" {
 		t.Errorf("%+v, %v", specs, err)
 	}

@@ -87,6 +87,7 @@ func (c *Cluster) resumeOthers() {
 func (p *publisher) resume(all []records.Update, members map[NodeID]Node) (had map[NodeID]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	had = map[NodeID]bool{}
 	for _, u := range all {
 		if _, member := members[NodeID(u.Owner)]; !member {
@@ -96,6 +97,7 @@ func (p *publisher) resume(all []records.Update, members map[NodeID]Node) (had m
 			had[NodeID(u.Owner)] = true
 		}
 	}
+
 	for id := range members {
 		if !had[id] {
 			p.table.SetAlive(string(id), false)
@@ -166,6 +168,7 @@ func (c *Cluster) doubt(ctx context.Context, id NodeID, shown bool, listening ti
 		default:
 			gone = time.Since(answered) >= patience
 		}
+
 		if gone {
 			c.events.add(event{gone: id})
 			return

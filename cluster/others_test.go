@@ -21,16 +21,20 @@ func TestDaemonAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
+
 		for i := range 3 {
 			s.add(dir, 1, i)
 		}
+
 		a, b := s.hosts[0], s.hosts[1]
 		id := b.up().Self().ID
 		soon, cancel := context.WithTimeout(t.Context(), time.Hour) // of the bubble
 		defer cancel()
+
 		if missing, err := b.up().Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 			t.Fatal(missing, err)
 		}
+
 		shows := func(what string, alive bool) {
 			t.Helper()
 			got := a.up().Records("n")
@@ -43,6 +47,7 @@ func TestDaemonAway(t *testing.T) {
 				t.Errorf("%s: heard %v, and of those that are not the names stay of %v", what, heard, st.Shown)
 			}
 		}
+
 		restart := func(h *simHost) {
 			t.Helper()
 			s.stop(h)
@@ -56,6 +61,7 @@ func TestDaemonAway(t *testing.T) {
 		if err := b.up().CaughtUp(soon); err != nil || len(b.up().live()) != 2 {
 			t.Errorf("b after its restart: %v", err)
 		}
+
 		s.stop(b)
 		pass(2 * time.Minute)
 		shows("its daemon is away", true)
@@ -69,6 +75,7 @@ func TestDaemonAway(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		go func() { // holds connections as a kernel does
 			for {
 				conn, err := hung.Accept()
@@ -78,11 +85,13 @@ func TestDaemonAway(t *testing.T) {
 				defer conn.Close()
 			}
 		}()
+
 		pass(30 * time.Second)
 		shows("a daemon that hangs", true)
 		if err := errors.Join(hung.Close(), socket.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		s.cutOff(b, true)
 		pass(silenceGrace / 2)
 		s.cutOff(b, false)
@@ -100,6 +109,7 @@ func TestDaemonAway(t *testing.T) {
 		if err := b.boot(); err != nil {
 			t.Fatal(err)
 		}
+
 		pass(10 * time.Second)
 		shows("it is back", true)
 
@@ -157,16 +167,19 @@ func TestDeadBeforeJoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
+
 		s.addVoters(dir, 3)
 		dies := s.hosts[2]
 		if missing, err := dies.up().Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 			t.Fatal(missing, err)
 		}
+
 		s.cutOff(dies, true)
 		pass(10 * time.Second)
 		s.add(dir, 1, 3)
 		d := s.hosts[3]
 		s.cutOff(dies, true) // from d, too
+
 		shows := func(what string, alive bool) {
 			t.Helper()
 			got := d.up().Records("n")
@@ -174,6 +187,7 @@ func TestDeadBeforeJoining(t *testing.T) {
 				t.Errorf("%s: %+v", what, got)
 			}
 		}
+
 		pass(5 * time.Second)
 		shows("the newcomer", false)
 		var wg sync.WaitGroup
@@ -193,10 +207,12 @@ func TestFasterThanTheSession(t *testing.T) {
 	if missing, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 		t.Fatal(missing, err)
 	}
+
 	s := b.session()
 	b.mu.Lock()
 	b.sess = nil
 	b.mu.Unlock()
+
 	b.suspendOthers(t.Context())
 	var wg sync.WaitGroup
 	b.events.act(t.Context(), &wg, event{up: a.Self().ID})

@@ -26,11 +26,13 @@ func TestRoutesReachEveryHost(t *testing.T) {
 	if got := routesOf(alone, alone.Self().ID); got != `["10.9.0.0/16"]` {
 		t.Errorf("alone: %s", got)
 	}
+
 	a, b := pair(t)
 	lists := [][]netip.Prefix{
 		{netip.MustParsePrefix("10.2.0.0/16"), netip.MustParsePrefix("10.1.0.0/16"), netip.MustParsePrefix("10.2.0.0/16")},
 		{netip.MustParsePrefix("10.3.0.0/16")}, nil,
 	}
+
 	for i, want := range []string{`["10.1.0.0/16","10.2.0.0/16"]`, `["10.3.0.0/16"]`, `null`} {
 		kept := slices.Clone(lists[i])
 		b.SetRoutes(lists[i])
@@ -39,6 +41,7 @@ func TestRoutesReachEveryHost(t *testing.T) {
 		}
 		eventually(t, "a knows "+want, func() bool { return routesOf(a, b.Self().ID) == want })
 	}
+
 	rev := func() store.Revision {
 		_, rev, err := a.Store().Range(t.Context(), "", true)
 		if err != nil {
@@ -69,10 +72,12 @@ func TestMTUReachesEveryHost(t *testing.T) {
 	if got := mtuOf(b); got != 1400 || b.Self().MTU != 1400 {
 		t.Errorf("its own: %d, %d", got, b.Self().MTU)
 	}
+
 	eventually(t, "the other host knows", func() bool { return mtuOf(a) == 1400 })
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	if got := b.Self().MTU; got != 1400 {
 		t.Errorf("after a restart: %d", got)
@@ -84,9 +89,11 @@ func TestOwnRecordsOutliveTheDaemon(t *testing.T) {
 	if _, err := h.Publish(t.Context(), []Record{record("e1", "n1", 2), record("e2", "n1", 3)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	h.open(t)
 	if got := len(h.OwnRecords()); got != 2 {
 		t.Errorf("%d records", got)

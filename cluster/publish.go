@@ -115,10 +115,12 @@ func (c *Cluster) Publish(ctx context.Context, put []Record, del []string) (miss
 	if !changed {
 		return c.behind(), nil
 	}
+
 	s, live := c.session(), c.live()
 	if s == nil || len(live) == 0 {
 		return nil, err
 	}
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range live {
@@ -161,6 +163,7 @@ func (c *Cluster) push(ctx context.Context, client *rpc.Client, id NodeID, u rec
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case c.pub.outdo(reply.Have):
 			for _, n := range c.live() { // everybody holds that version of the past

@@ -64,8 +64,10 @@ func (c *Cluster) meet(ctx context.Context, m meeting) {
 	if c.met == nil {
 		c.met = map[NodeID]meeting{}
 	}
+
 	c.met[m.node] = m
 	c.mu.Unlock()
+
 	first := old.fence.Epoch != m.fence.Epoch || m.at.Sub(old.at) > metFor
 	switch own.Compare(m.fence) {
 	case transport.Ahead:
@@ -117,13 +119,16 @@ func (c *Cluster) giveUp(ctx context.Context, via string) (rejoined, error) {
 		return rejoined{}, err
 	}
 	defer c.op.Unlock()
+
 	if err := c.errExternal("rejoin"); err != nil {
 		return rejoined{}, err
 	}
+
 	to, err := c.otherSide(via)
 	if err != nil {
 		return rejoined{}, fmt.Errorf("rejoin cluster: %w", err)
 	}
+
 	r, err := c.rejoin(ctx, to, true)
 	if err != nil {
 		return rejoined{}, fmt.Errorf("rejoin cluster: %w", err)
@@ -163,6 +168,7 @@ func (c *Cluster) otherSide(via string) (NodeID, error) {
 		names = append(names, c.nameOf(e.ID))
 		epochs[e.Epoch] = true
 	}
+
 	switch {
 	case len(to) == 0 && via != "":
 		return "", fmt.Errorf("%s is not met on another side of this cluster: %w", via, errdefs.ErrFailedPrecondition)
@@ -185,13 +191,16 @@ type rejoinRequest struct {
 func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoined, error) {
 	ctx, cancel := c.settling(ctx, settleTimeout)
 	defer cancel()
+
 	r, err := c.askRejoin(ctx, via, discard)
 	if err != nil {
 		return rejoined{}, err
 	}
+
 	if err := c.keepBefore(ctx); err != nil { // what can be seen to fail is to fail before anything is closed
 		return rejoined{}, err
 	}
+
 	c.log.Warn("joining again after a takeover", "before", c.Epoch(), "epoch", r.Epoch, "node", via, "name", c.nameOf(via))
 	c.stopSession()
 	c.suspendOthers(ctx)
@@ -200,6 +209,7 @@ func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoine
 		c.comeBack(closed, c.openStore)
 		return rejoined{}, err
 	}
+
 	c.resume()
 	return rejoined{c.session(), c.decider(), r}, nil
 }
@@ -265,6 +275,7 @@ func (c *Cluster) comeBack(closed backend, open func() error) {
 				return false
 			}
 			defer c.op.Unlock()
+
 			if c.ctx.Err() != nil || c.decider() != closed {
 				return true
 			}
@@ -285,6 +296,7 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 	if s == nil {
 		return admitReply{}, fmt.Errorf("this host is not listening: %w", errdefs.ErrUnavailable)
 	}
+
 	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) {
 		if addr := c.metAt(via); addr.IsValid() {
 			return s.tr.DialAddr(ctx, id, addr.String(), transport.Rejoin)
@@ -292,11 +304,13 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 		return s.tr.Dial(ctx, id, transport.Rejoin)
 	})
 	defer client.Close()
+
 	own := c.snapshotState().fence()
 	r, err := rpc.Call[rejoinRequest, admitReply](ctx, client, string(via), callRejoin, rejoinRequest{own, discard}, true)
 	if err != nil {
 		return admitReply{}, err
 	}
+
 	if err := r.check(); err != nil {
 		return admitReply{}, err
 	}
@@ -319,8 +333,10 @@ func (c *Cluster) adoptEpoch(r admitReply) error {
 	if err := c.ring.Add(r.Sealing...); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	st := c.st
 	st.Given = append(slices.Clone(st.Given), sideLeft{st.Epoch, store.Revision(c.backend.AppliedIndex())})
 	st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unnoted = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
@@ -328,6 +344,7 @@ func (c *Cluster) adoptEpoch(r admitReply) error {
 	if err := c.files.save(st); err != nil {
 		return err
 	}
+
 	c.st, c.met = st, nil
 	c.nodes = map[NodeID]Node{}
 	for _, n := range r.Nodes {
@@ -350,11 +367,13 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 	if err := c.accepted(peer); err != nil {
 		return admitReply{}, err
 	}
+
 	st := c.snapshotState()
 	own := st.fence()
 	if st.Unnoted {
 		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not noted yet: %w", c.nameOf(peer), errdefs.ErrUnavailable)
 	}
+
 	switch own.Compare(r.Fence) {
 	case transport.Behind:
 	case transport.Split:
@@ -364,9 +383,11 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 	default:
 		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
 	}
+
 	if err := c.absorb(ctx, peer, r.Fence); err != nil {
 		return admitReply{}, fmt.Errorf("let node %s join again: %w", c.nameOf(peer), err)
 	}
+
 	c.log.Info("let a member from before a takeover join again", "node", peer, "name", c.nameOf(peer))
 	return c.welcome(ctx)
 }
@@ -491,15 +512,18 @@ func (c *Cluster) unknown(ctx context.Context, prefix string) ([]BeforePair, err
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
+
 	b := c.decider()
 	var t Takeover
 	last, err := c.readFresh(ctx, keyTakeover, &t)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := b.WaitApplied(ctx, uint64(last.Rev)); err != nil { // what is forgotten is to be in this host's replica
 		return nil, err
 	}
+
 	known := slices.DeleteFunc(slices.Clone(list), func(p BeforePair) bool { return !t.has(p) })
 	list = slices.DeleteFunc(list, t.has)
 	for i := range list {

@@ -39,6 +39,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	var made []string
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -49,20 +50,24 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 			}
 		}
 	}()
+
 	b.open(t)
 	agree(t, a, b)
 	<-done
 	if len(made) == 0 {
 		t.Fatal("a has made nothing")
 	}
+
 	kept := map[string]bool{}
 	pairs, err := a.Before(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range pairs {
 		kept[p.Key] = true
 	}
+
 	for _, key := range made {
 		if !kept[key] && !has(t, b, key, true) { // the last may have been made on the other side
 			t.Errorf("%s of %d is lost", key, len(made))
@@ -87,11 +92,13 @@ func TestJoiningAgainFails(t *testing.T) {
 				}
 				return nil
 			}
+
 			a.open(t)
 			agree(t, a, b)
 			if !failed.Load() {
 				t.Error("nothing has failed")
 			}
+
 			pairs, err := a.Before(t.Context())
 			if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 				t.Errorf("before: %v, %v", pairs, err)
@@ -110,17 +117,20 @@ func TestNoRoomToJoinAgain(t *testing.T) {
 	if err := os.Mkdir(a.files.before(), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	eventually(t, "b hears of a", func() bool { return len(b.Estranged()) > 0 })
 	for range 20 {
 		put(t, a, "x", "1")
 	}
+
 	if a.Epoch() != before || !has(t, a, "network/solo", true) {
 		t.Errorf("a is in epoch %s", a.Epoch())
 	}
 	if err := os.Remove(a.files.before()); err != nil {
 		t.Fatal(err)
 	}
+
 	agree(t, a, b)
 	pairs, err := a.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
@@ -142,6 +152,7 @@ func TestMadeWhileJoining(t *testing.T) {
 		}
 		return nil
 	}
+
 	b.open(t)
 	if err := b.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("join: %v", err)
@@ -152,6 +163,7 @@ func TestMadeWhileJoining(t *testing.T) {
 	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/mine", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.join(t, a)
 	agree(t, a, b)
 }

@@ -33,18 +33,21 @@ func (c *Cluster) renewed(cred *identity.Credentials, now time.Time) (*identity.
 	if s.roots.Generation < c.snapshotState().Authority {
 		return cred, nil // the replica has not caught up with what another member gave out
 	}
+
 	next := cred
 	if cred.Due(now) || !cred.CA.Equal(s.ca.Cert) {
 		if next, err = s.ca.Issue(c.node, now); err != nil {
 			return nil, fmt.Errorf("renew certificate: %w", err)
 		}
 	}
+
 	if next, err = next.Accepting(s.roots.Roots); err != nil {
 		return nil, err
 	}
 	if next.Same(cred) {
 		return cred, nil
 	}
+
 	c.log.Info("renewed certificate", "expires", next.Cert.Leaf.NotAfter, "authorities", len(next.Roots))
 	return next, c.keepCredentials(next, s.roots.Generation)
 }
@@ -66,6 +69,7 @@ func (c *Cluster) keepCredentials(cred *identity.Credentials, generation uint64)
 func (c *Cluster) keepCertificate(ctx context.Context) {
 	next := time.NewTimer(renewCheck)
 	defer next.Stop()
+
 	for {
 		select {
 		case <-next.C:
@@ -103,10 +107,12 @@ func (c *Cluster) renewVia(ctx context.Context, via NodeID) {
 		return // it is tried again with the next connection
 	}
 	defer c.op.Unlock()
+
 	s := c.session()
 	if s == nil || ctx.Err() != nil {
 		return
 	}
+
 	if err := c.renewRunning(c.now()); err != nil {
 		c.log.Warn("cannot renew certificate", "err", err)
 	}
@@ -121,24 +127,30 @@ func (c *Cluster) renewVia(ctx context.Context, via NodeID) {
 func (c *Cluster) askRenewal(ctx context.Context, s *session, via NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	csr, err := c.node.Request()
 	if err != nil {
 		return err
 	}
+
 	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return s.tr.Dial(ctx, id, transport.Renew) })
 	defer client.Close()
+
 	own := c.snapshotState().Authority
 	r, err := rpc.Call[renewRequest, renewReply](ctx, client, string(via), callRenew, renewRequest{csr, own}, true)
 	if err != nil {
 		return err
 	}
+
 	next, err := c.credentialsOf(r, own)
 	if err != nil {
 		return err
 	}
+
 	if err := c.keepCredentials(next, r.Roots.Generation); err != nil {
 		return err
 	}
+
 	s.tr.SetCredentials(next)
 	c.setKeys(r.Keys)
 	c.log.Info("the cluster's authority was replaced while this host was away: certificate renewed", "node", via, "name", c.nameOf(via))

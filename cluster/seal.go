@@ -53,12 +53,14 @@ func (c *Cluster) sealingKey(ctx context.Context, fresh bool) (keyring.Key, erro
 		if err != nil {
 			return nil, err
 		}
+
 		if key, ok := c.ring.Key(id); ok {
 			return key, nil
 		}
 		if !fresh {
 			continue
 		}
+
 		if id != "" {
 			c.exchangeKeys(ctx)
 			if key, ok := c.ring.Key(id); ok {
@@ -114,8 +116,10 @@ func (c *Cluster) exchangeKeys(ctx context.Context) {
 	if s == nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	var wg sync.WaitGroup
 	for _, n := range c.live() {
 		wg.Go(func() {

@@ -43,18 +43,22 @@ func TestSecretsOfAllMembers(t *testing.T) {
 	for _, h := range []*host{a, b} {
 		go func() { sealed <- seal(t, h, "first") }()
 	}
+
 	one, two := <-sealed, <-sealed
 	c := newHost(t, "c")
 	c.join(t, a)
 	forgetful(t, b)
+
 	for _, h := range []*host{a, b, c} {
 		opens(t, h, one, "first")
 		opens(t, h, two, "first")
 	}
+
 	pairs, _, err := a.Store().Range(t.Context(), "", true)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range pairs {
 		for _, k := range a.ring.Keys() {
 			if strings.Contains(string(p.Value), string(k)) {
@@ -67,6 +71,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 	if err := a.Remove(t.Context(), "c", true); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b has heard of it", func() bool { return len(b.Members()) == 2 })
 	later := seal(t, a, "later")
 	opens(t, b, later, "later")
@@ -74,6 +79,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 	if _, err := c.Open(later); !errdefs.IsUnavailable(err) {
 		t.Errorf("a removed host opens it: %v", err)
 	}
+
 	if err := c.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}

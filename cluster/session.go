@@ -40,6 +40,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	c.mu.Lock()
 	self, fence, keys := c.st.Self, c.st.fence(), c.st.Keys
 	c.mu.Unlock()
+
 	s := &session{}
 	s.tr, err = transport.Listen(c.ctx, transport.Config{
 		Addr: self.Addr, Credentials: cred, Fence: fence, Peers: peers{c}, Log: c.log, Now: c.now, Wire: c.cfg.Wire,
@@ -52,6 +53,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return s.tr.Dial(ctx, id, transport.RPC) })
 	peer := func(conn net.Conn) string { return conn.(*transport.Conn).Peer }
 	s.calls, s.joins = rpc.NewServer(peer, c.log), rpc.NewServer(peer, c.log).ForStrangers()
@@ -66,6 +68,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	s.wg.Go(func() { s.calls.Serve(s.tr.Listener(transport.RPC)) })
 	s.wg.Go(func() { s.joins.Serve(s.tr.Listener(transport.Join)) })
 	s.wg.Go(func() { c.acceptRaft(s.tr.Listener(transport.Raft)) })
+
 	s.gossip, err = gossip.Start(gossip.Config{
 		ID: string(self.ID), Addr: self.Addr, Keys: keys,
 		Meta:    gossip.Meta{Cluster: fence.Cluster, Epoch: fence.Epoch, Name: self.Name, Version: self.Version},
@@ -75,6 +78,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 		c.closeSession(s)
 		return err
 	}
+
 	c.setSession(s)
 	return nil
 }
@@ -160,9 +164,11 @@ func (p peers) Authorize(ctx context.Context, id string, addr netip.AddrPort) er
 func (p peers) awaitNode(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, authorizeWait)
 	defer cancel()
+
 	if _, ok := p.c.known()[NodeID(id)]; !ok {
 		p.c.askMembers(ctx, NodeID(id))
 	}
+
 	for {
 		p.c.mu.Lock()
 		_, ok := p.c.nodes[NodeID(id)]
@@ -187,14 +193,17 @@ func (c *Cluster) askMembers(ctx context.Context, id NodeID) {
 	if _, led := c.Leader(); led || s == nil || c.ExternalStore() != "" {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var asked sync.WaitGroup
 	var first sync.Once
 	for _, n := range c.known() {
 		if n.ID == self {
 			continue
 		}
+
 		asked.Go(func() {
 			r, err := rpc.Call[struct{}, rangeReply](ctx, s.client, string(n.ID), callMembers, struct{}{}, true)
 			if err != nil {

@@ -47,12 +47,15 @@ func TestRolesAreNews(t *testing.T) {
 			}
 		}}
 		defer s.closeAll()
+
 		for i := range 3 {
 			s.add(dir, 1, i)
 		}
+
 		pass(time.Minute)
 		mu.Lock()
 		defer mu.Unlock()
+
 		for _, h := range s.hosts {
 			if told[h.cfg.Name] != 3 {
 				t.Errorf("%s was told of %d voters", h.cfg.Name, told[h.cfg.Name])
@@ -68,6 +71,7 @@ func TestDeafHeir(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
+
 		s.addVoters(dir, 5) // four of whom go on deciding when one of them is deaf
 		leader := s.hosts[0].cluster
 		heir := leader.heirs(0)[0].ID
@@ -81,6 +85,7 @@ func TestDeafHeir(t *testing.T) {
 				}
 			}
 		})
+
 		if err := leader.Leave(t.Context(), false); err != nil {
 			t.Error(err)
 		}
@@ -114,11 +119,13 @@ func TestMemberSilentDuringJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
+
 		s.add(dir, 1, 0)
 		a := s.hosts[0]
 		b := &simHost{sim: s, index: 1, addr: netip.AddrPortFrom(netip.MustParseAddr("10.9.0.2"), ControlPort)}
 		b.cfg = a.cfg
 		b.cfg.Dir, b.cfg.Name, b.cfg.Wire = filepath.Join(dir, "1"), "host02", s.net.Wire(b.addr.Addr())
+
 		b.cfg.Step = func(step string) error {
 			if step == "join-settle" {
 				s.net.Change(func(cuts map[memnet.Link]bool) {
@@ -127,15 +134,19 @@ func TestMemberSilentDuringJoin(t *testing.T) {
 			}
 			return nil
 		}
+
 		if err := b.boot(); err != nil {
 			t.Fatal(err)
 		}
+
 		s.hosts = append(s.hosts, b)
 		if err := b.join(t.Context(), a); err == nil {
 			t.Error("joined whom it does not hear")
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		if _, err := b.cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
 			t.Errorf("alone again: %v", err)
 		}

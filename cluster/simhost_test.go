@@ -187,10 +187,12 @@ func (h *simHost) take(ctx context.Context, c *Cluster) {
 	if err != nil {
 		return
 	}
+
 	taken := map[string]bool{}
 	for _, p := range pairs {
 		taken[p.Key] = true
 	}
+
 	a := netip.MustParseAddr("10.0.0.2")
 	if c.Cautious() {
 		var random uint16
@@ -198,14 +200,17 @@ func (h *simHost) take(ctx context.Context, c *Cluster) {
 		fmt.Sscanf(digits, "%4x", &random)
 		a = netip.AddrFrom4([4]byte{10, byte(random>>8) | 1, byte(random), 2})
 	}
+
 	for taken[simKey(a.String())] {
 		a = a.Next()
 	}
+
 	h.serial++
 	owner, err := json.Marshal(simOwner{c.Self().ID, h.cfg.Name, h.serial})
 	if err != nil {
 		h.sim.t.Error(err)
 	}
+
 	if addr := a.String(); h.claim(ctx, c, addr, string(owner)) {
 		h.sim.hold(h, addr)
 		h.publish(ctx, c, []Record{h.record(addr)}, nil)
@@ -301,15 +306,19 @@ func (h *simHost) leave(ctx context.Context, c *Cluster) {
 	if len(c.Members()) == 1 || c.Cautious() || !h.reconciled(ctx, c) {
 		return
 	}
+
 	for _, addr := range slices.Sorted(maps.Keys(h.holds)) {
 		h.giveBack(ctx, c, addr)
 	}
 	defer h.sim.wipe(h, c)()
+
 	h.setLeaving(true) // what only this host knows, and one that is given up meanwhile, nobody knows soon
 	defer h.setLeaving(false)
+
 	if err := c.Leave(ctx, false); err != nil {
 		return
 	}
+
 	h.sim.count("leaves")
 	h.setOutside(true)
 }
@@ -319,20 +328,24 @@ func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
 	if c.Cautious() {
 		return
 	}
+
 	done, ok := other.handle()
 	if !ok {
 		return
 	}
 	defer done(nil)
+
 	select {
 	case other.turn <- struct{}{}:
 	default:
 		return
 	}
 	defer func() { <-other.turn }()
+
 	other.giveUp()
 	h.sim.forgive(other)
 	defer h.sim.wipe(other, c)()
+
 	other.setOutside(true) // it is set up anew, whatever comes of this
 	if err := c.Remove(ctx, other.cfg.Name, false); err == nil {
 		h.sim.count("node rms")
@@ -376,6 +389,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 			stale = append(stale, r.ID)
 		}
 	}
+
 	h.publish(ctx, c, nil, stale)
 	switch {
 	case h.isOutside():
@@ -388,6 +402,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	case healed || h.rng.IntN(4) == 0:
 		h.rejoin(ctx, c, healed)
 	}
+
 	if healed {
 		h.epoch = "" // what nobody answered may have been done since
 	}
@@ -411,10 +426,12 @@ func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
 			return
 		}
 	}
+
 	via := h.another()
 	if via.isOutside() || h.join(ctx, via) != nil {
 		return
 	}
+
 	h.sim.count("came back")
 	h.setOutside(false)
 	h.epoch = ""
@@ -466,22 +483,27 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 	if epoch == h.epoch {
 		return true
 	}
+
 	if !h.bringNetworks(ctx, c) {
 		return false
 	}
+
 	pairs, _, err := c.Store().Range(ctx, simKey(""), true)
 	if err != nil {
 		return false
 	}
+
 	keys := map[string]store.Pair{}
 	for _, p := range pairs {
 		keys[strings.TrimPrefix(p.Key, simKey(""))] = p
 	}
+
 	for addr, p := range keys {
 		if _, held := h.holds[addr]; !held && ownerName(string(p.Value)) == h.cfg.Name {
 			h.free(ctx, c, addr, simHold{p.Rev, string(p.Value)})
 		}
 	}
+
 	all := true
 	for addr, x := range h.holds {
 		p, there := keys[addr]
@@ -494,9 +516,11 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 		}
 		all = h.claim(ctx, c, addr, x.owner) && all // it was given out on another side; or it is the key of a host that is no more
 	}
+
 	if !all || c.Settled(ctx, epoch) != nil || c.Epoch() != epoch {
 		return false
 	}
+
 	h.epoch = epoch
 	return true
 }

@@ -38,10 +38,12 @@ func TestSimulation(t *testing.T) {
 	if err != nil {
 		seed = 1
 	}
+
 	sizes := []int{2, 3, 4, 5, 7}
 	if n, err := strconv.Atoi(os.Getenv("MINICTL_SIM_HOSTS")); err == nil {
 		sizes = []int{n}
 	}
+
 	for i, nodes := range sizes {
 		seed := seed + uint64(i)
 		t.Run(fmt.Sprintf("%d hosts, seed %d", nodes, seed), func(t *testing.T) {
@@ -86,14 +88,17 @@ const simNetwork = "n1"
 func simulate(t *testing.T, dir string, seed uint64, nodes int) *simulation {
 	s := &simulation{t: t, net: memnet.New(), began: time.Now(), holders: map[string]int{}, networks: map[string]string{}, history: map[simPart][]porcupine.Operation{}, did: map[string]int{}}
 	defer s.closeAll()
+
 	for i := range nodes {
 		s.add(dir, seed, i)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var users, faults sync.WaitGroup
 	for _, h := range s.hosts {
 		users.Go(func() { h.use(ctx) })
 	}
+
 	faults.Go(func() { s.harm(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
 	time.Sleep(2 * time.Minute) //nolint:forbidigo // of the bubble
 	cancel()
@@ -111,6 +116,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 		sim: s, index: i, rng: rand.New(rand.NewPCG(seed, uint64(i))), turn: make(chan struct{}, 1), tried: map[string]bool{}, holds: map[string]simHold{},
 		addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 0, byte(i + 1)}), ControlPort),
 	}
+
 	h.cfg = Config{
 		Dir: filepath.Join(dir, fmt.Sprint(i)), Name: fmt.Sprintf("host%02d", i+1), Version: "test",
 		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()),
@@ -120,9 +126,11 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 			}
 		},
 	}
+
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {
 		h.cfg.Log = testLog(s.t, h.cfg.Name)
 	}
+
 	s.hosts = append(s.hosts, h)
 	err := h.boot()
 	switch {
@@ -135,6 +143,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	h.epoch = h.cluster.Epoch()
 	if i == 0 {
 		s.first = h.epoch
@@ -240,6 +249,7 @@ func (s *simulation) heal() {
 			s.t.Fatal(err)
 		}
 	}
+
 	healed := time.Now()
 	err := s.await(s.whole)
 	s.did["ms until whole"] = int(time.Since(healed).Milliseconds())
@@ -275,6 +285,7 @@ const (
 func (s *simulation) await(ok func() error) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), simPatience)
 	defer cancel()
+
 	for {
 		s.beginAgain()
 		var all sync.WaitGroup
@@ -324,6 +335,7 @@ func (s *simulation) whole() error {
 		if !ok || l != leader || h.cluster.Epoch() != first.Epoch() {
 			errs = append(errs, fmt.Errorf("%s follows %q in %s, %s %q in %s", h.cfg.Name, l, h.cluster.Epoch(), s.hosts[0].cfg.Name, leader, first.Epoch()))
 		}
+
 		members, voters := h.cluster.Members(), 0
 		for _, m := range members {
 			if !m.Alive {
@@ -333,13 +345,16 @@ func (s *simulation) whole() error {
 				voters++
 			}
 		}
+
 		if len(members) != len(s.hosts) || voters != votersFor(len(s.hosts)) {
 			errs = append(errs, fmt.Errorf("%s sees %d members, %d voters", h.cfg.Name, len(members), voters))
 		}
+
 		var got []string
 		for _, r := range h.cluster.Records(simNetwork) {
 			got = append(got, fmt.Sprintf("%s at %s %v", r.Address, r.VTEP, r.Alive))
 		}
+
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			errs = append(errs, fmt.Errorf("%s has the records %v, want %v", h.cfg.Name, got, want))
@@ -367,12 +382,14 @@ func (s *simulation) kept() error {
 	if err != nil {
 		return err
 	}
+
 	owners := map[string]string{}
 	for _, h := range s.hosts {
 		for a, x := range h.holds {
 			owners[a] = x.owner
 		}
 	}
+
 	var errs []error
 	for _, p := range pairs {
 		a := strings.TrimPrefix(p.Key, simKey(""))
@@ -381,9 +398,11 @@ func (s *simulation) kept() error {
 		}
 		delete(owners, a)
 	}
+
 	for a, owner := range owners {
 		errs = append(errs, fmt.Errorf("%s is %s's and has no key", a, owner))
 	}
+
 	for key, epoch := range s.networks {
 		_, ok, err := store.Get(s.t.Context(), st, key, true)
 		if err == nil && !ok {
@@ -391,6 +410,7 @@ func (s *simulation) kept() error {
 		}
 		errs = append(errs, err)
 	}
+
 	if s.hosts[0].cluster.Cautious() {
 		errs = append(errs, fmt.Errorf("%s thinks that hosts from before a takeover are missing: %+v", s.hosts[0].cfg.Name, s.hosts[0].cluster.Standing()))
 	}
@@ -417,6 +437,7 @@ func (s *simulation) letGo(addr string) {
 func (s *simulation) forgive(lost *simHost) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	known := map[string]bool{}
 	for _, h := range s.hosts {
 		c := h.up()
@@ -452,16 +473,20 @@ func (s *simulation) call(client int, c *Cluster, in simCall, do func() (simAnsw
 	if err != nil && !errdefs.IsConflict(err) {
 		out = simAnswer{unknown: true}
 	}
+
 	booked, now := out, c.Epoch()
 	if now != epoch {
 		booked = simAnswer{unknown: true}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.did[in.op]++
 	if out.unknown {
 		s.did[in.op+" without an answer"]++
 	}
+
 	s.book(client, epoch, in, booked, began)
 	if now != epoch {
 		s.book(client, now, in, booked, began)

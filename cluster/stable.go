@@ -87,6 +87,7 @@ func (s *stable) Watch(ctx context.Context, prefix string) (<-chan []store.Event
 	if !open {
 		return nil, fmt.Errorf("watch %q: the cluster is closed: %w", prefix, errdefs.ErrFailedPrecondition)
 	}
+
 	in, err := now.Watch(ctx, prefix)
 	if errors.Is(err, store.ErrClosed) { // another follows, or the cluster's end: the watch begins with that
 		ended := make(chan []store.Event)
@@ -96,6 +97,7 @@ func (s *stable) Watch(ctx context.Context, prefix string) (<-chan []store.Event
 	if err != nil {
 		return nil, err
 	}
+
 	out := make(chan []store.Event)
 	go s.follow(ctx, prefix, in, replaced, out) // ends with ctx or close, as Watch promises
 	return out, nil
@@ -114,6 +116,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 		case <-ctx.Done():
 			return
 		}
+
 		if ok {
 			if gone != nil {
 				batch = append(vanished(gone, batch), batch...)
@@ -122,6 +125,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 					continue // nothing here, nothing there
 				}
 			}
+
 			note(known, batch)
 			select {
 			case out <- batch:
@@ -131,21 +135,25 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 			}
 			continue
 		}
+
 		// The backend has closed; another follows unless the cluster closes too.
 		select {
 		case <-replaced:
 		case <-ctx.Done():
 			return
 		}
+
 		var now store.Store
 		var open bool
 		if now, replaced, open = s.current(); !open {
 			return
 		}
+
 		next, err := now.Watch(ctx, prefix)
 		if err != nil {
 			continue // closed again already: in is closed still, wait for the next
 		}
+
 		in = next
 		if gone == nil {
 			gone = maps.Clone(known)

@@ -29,10 +29,12 @@ func TestWatchOverAReplacedStore(t *testing.T) {
 	s := newStable(first)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	events, err := s.Watch(ctx, "n/")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	expect := func(want string) {
 		t.Helper()
 		got := ""
@@ -47,10 +49,12 @@ func TestWatchOverAReplacedStore(t *testing.T) {
 			t.Fatalf("watcher saw %q, want %q", got, want)
 		}
 	}
+
 	expect("+n/both +n/gone ")
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s.replace(second)
 	expect("-n/gone +n/both +n/new ")
 	fill(second, "n/later")
@@ -58,6 +62,7 @@ func TestWatchOverAReplacedStore(t *testing.T) {
 	if err := second.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s.close()
 	if batch, open := <-events; open {
 		t.Fatalf("after close: %v", fmt.Sprint(batch))
@@ -76,6 +81,7 @@ func TestBetweenTwoStores(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	ask := func() error {
 		_, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "k"}}})
 		return err
@@ -83,10 +89,12 @@ func TestBetweenTwoStores(t *testing.T) {
 	if err := ask(); !errdefs.IsUnavailable(err) || errdefs.IsFailedPrecondition(err) {
 		t.Errorf("between two stores: %v", err)
 	}
+
 	events, err := s.Watch(t.Context(), "k")
 	if err != nil {
 		t.Fatal("watch between two stores:", err)
 	}
+
 	s.replace(memstore.New())
 	if batch := <-events; len(batch) != 0 {
 		t.Errorf("first the watcher saw %v", batch)
@@ -97,6 +105,7 @@ func TestBetweenTwoStores(t *testing.T) {
 	if batch := <-events; len(batch) != 1 || batch[0].Pair.Key != "k" {
 		t.Errorf("then the watcher saw %v", batch)
 	}
+
 	s.replace(first)
 	s.close()
 	if err := ask(); !errdefs.IsFailedPrecondition(err) || errdefs.IsUnavailable(err) {

@@ -90,6 +90,7 @@ func (f files) load() (state, error) {
 	if err != nil {
 		return state{}, fmt.Errorf("read cluster state: %w", err)
 	}
+
 	st, err := decodeState(b)
 	if err != nil {
 		return state{}, fmt.Errorf("read %s: %w", f.state(), err)

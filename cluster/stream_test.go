@@ -24,6 +24,7 @@ func TestRemovedMemberIsCutOff(t *testing.T) {
 			return r, nil
 		},
 	}
+
 	a.open(t)
 	a.init(t)
 	b.join(t, a)

@@ -103,16 +103,19 @@ func (c *Cluster) Recover(ctx context.Context) error {
 		return err
 	}
 	defer c.op.Unlock()
+
 	if err := c.errExternal("recover"); err != nil {
 		return err
 	}
 	if _, err := c.mayRecover(ctx, time.Now()); err != nil {
 		return err
 	}
+
 	before := c.snapshotState()
 	if err := c.takeOver(ctx); err != nil {
 		return fmt.Errorf("recover cluster: %w", err)
 	}
+
 	c.log.Warn("this host has taken the cluster over", "before", before.Epoch, "epoch", c.Epoch())
 	return nil
 }
@@ -132,13 +135,16 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	if !c.Clustered() {
 		return refuse("this host is a cluster of its own and decides for itself")
 	}
+
 	b, self := c.decider(), c.Self().ID
 	if err := b.Usable(); err != nil { // its copy may be of another side, or not what the others have decided
 		return refuse("this host's copy of what the cluster has decided cannot be used: %v: the daemon's log says more", err)
 	}
+
 	if no := c.Refused(); no != "" {
 		return refuse("the others are there, and do not let this host take part: %s", no)
 	}
+
 	leader, led := b.Leader()
 	r, last := Recovery{Lag: b.Unapplied()}, b.LastContact()
 	switch {
@@ -147,9 +153,11 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	case led && b.Prospect() == raft.Answered:
 		return refuse("%s decides for the cluster and answers", c.nameOf(NodeID(leader)))
 	}
+
 	if c.snapshotState().Rejoining || len(b.Configuration()) == 0 {
 		return refuse("this host has not received yet what the cluster has decided: bring the others back or, if they are gone for good, run `minictl cluster leave --force` here, and join the hosts anew")
 	}
+
 	voters, up := 0, 0
 	for _, m := range c.Members() {
 		if m.Voter {
@@ -164,12 +172,14 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 			r.Others = append(r.Others, m)
 		}
 	}
+
 	opened := c.openedAt()
 	silent := now.Sub(later(last, opened))
 	heard := fmt.Sprintf("a leader was heard %s ago", silent.Round(time.Second))
 	if last.Before(opened) {
 		heard = fmt.Sprintf("this host has listened for %s only", silent.Round(time.Second))
 	}
+
 	again := fmt.Sprintf("try again in %s", (calm - silent + time.Second).Truncate(time.Second))
 	switch {
 	case voters == 1 && up == 1 && !c.isVoter(self) && silent < calm:
@@ -179,6 +189,7 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	case silent < calm:
 		return refuse("%s: the others may be about to answer; %s", heard, again)
 	}
+
 	if who, how, ok := c.decidesElsewhere(ctx); ok {
 		return refuse("%s decides for the cluster, %s, and this host does not hear it: look at the link from here to %s", who, how, who)
 	}
@@ -222,8 +233,10 @@ func (c *Cluster) takeOver(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout) // its end half way would be a crash
 	defer cancel()
+
 	decided := c.decider().AppliedIndex()
 	c.mu.Lock()
 	before := c.st
@@ -238,6 +251,7 @@ func (c *Cluster) takeOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c.stopSession()
 	c.suspendOthers(ctx)
 	if err := c.closeBackend(); err != nil {
@@ -246,10 +260,12 @@ func (c *Cluster) takeOver(ctx context.Context) error {
 	if err := c.reopen(); err != nil { // it makes this host's copy the only one, now or later: the others are fenced off
 		return err
 	}
+
 	err = c.noteTakeover(ctx)
 	if err != nil {
 		c.wg.Go(func() { c.noteLater(c.ctx) })
 	}
+
 	if lerr := c.listen(); lerr != nil {
 		c.log.Warn("cannot listen yet, trying again", "err", lerr)
 		c.wg.Go(func() { c.listenLater(c.ctx) })
@@ -273,19 +289,23 @@ func (c *Cluster) noteLater(ctx context.Context) {
 	if !c.snapshotState().Unnoted {
 		return
 	}
+
 	everySecond(ctx, func() (done bool) {
 		if !c.op.TryLock() {
 			return false
 		}
 		defer c.op.Unlock()
+
 		if ctx.Err() != nil || !c.snapshotState().Unnoted {
 			return true
 		}
 		if !c.decider().IsLeader() {
 			return false
 		}
+
 		ctx, cancel := c.settling(ctx, callTimeout)
 		defer cancel()
+
 		if err := c.noteTakeover(ctx); err != nil {
 			c.log.Warn("a takeover is not noted yet, trying on", "err", err)
 			return false
@@ -317,24 +337,29 @@ func (c *Cluster) writeTakeover(ctx context.Context, st state, last store.Cond) 
 	if old, ok := c.lastTakeover(ctx); ok {
 		t.Networks, t.Nodes, t.Decided, t.Unaccepted = old.Networks, old.Nodes, old.Decided, old.Unaccepted
 	}
+
 	nodes, _, err := c.store.Range(ctx, prefixNode, true)
 	if err != nil {
 		return err
 	}
+
 	for id := range c.decodeNodes(nodes) {
 		t.add(nodeKey(id))
 		if id != t.Node {
 			t.Missing = append(t.Missing, id)
 		}
 	}
+
 	slices.Sort(t.Missing)
 	networks, _, err := c.store.Range(ctx, prefixNetwork, true)
 	if err != nil {
 		return err
 	}
+
 	for _, p := range networks {
 		t.add(p.Key)
 	}
+
 	t.know(st.Taken)
 	return c.putAll(ctx, []store.Cond{last}, map[string]any{keyTakeover: t, keyEpochs: st.Past})
 }
@@ -395,10 +420,12 @@ func (c *Cluster) Settled(ctx context.Context, epoch string) error {
 	if err := c.introduce(ctx); err != nil {
 		return err
 	}
+
 	untold, err := c.files.loadBefore()
 	if err != nil {
 		return err
 	}
+
 	given := slices.DeleteFunc(slices.Clone(c.snapshotState().Given), func(side sideLeft) bool {
 		return slices.ContainsFunc(untold, func(p BeforePair) bool { return p.Epoch == side.Epoch })
 	})
@@ -413,6 +440,7 @@ func (c *Cluster) Settled(ctx context.Context, epoch string) error {
 	if err != nil || len(given) == 0 {
 		return err
 	}
+
 	return c.changeState(func(st *state) {
 		st.Given = slices.DeleteFunc(slices.Clone(st.Given), func(side sideLeft) bool { return slices.Contains(given, side) })
 	})
@@ -429,19 +457,23 @@ func (c *Cluster) changeTakeover(ctx context.Context, epoch string, change func(
 		if err != nil {
 			return err
 		}
+
 		if err := c.stillIn(epoch); err != nil {
 			return err
 		}
+
 		txn := store.Txn{If: []store.Cond{last}}
 		if changed, err := change(&t, &txn); err != nil {
 			return err
 		} else if !changed {
 			return b.WaitApplied(ctx, uint64(last.Rev)) // an earlier try may have changed it
 		}
+
 		value, err := c.carried(ctx, keyTakeover, t)
 		if err != nil {
 			return err
 		}
+
 		txn.Then = append(txn.Then, store.Op{Key: keyTakeover, Value: value})
 		rev, err := c.store.Txn(ctx, txn)
 		if errdefs.IsConflict(err) {
@@ -450,6 +482,7 @@ func (c *Cluster) changeTakeover(ctx context.Context, epoch string, change func(
 		if err != nil {
 			return err
 		}
+
 		if err := c.stillIn(epoch); err != nil {
 			return err
 		}
@@ -486,25 +519,30 @@ func (c *Cluster) introduce(ctx context.Context) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
+
 	var told []Node
 	err = c.changeTakeover(ctx, epoch, func(t *Takeover, txn *store.Txn) (bool, error) {
 		told = nil
 		if len(t.Nodes) == 0 {
 			return false, nil // an earlier release has taken over, and has not said whom it knew
 		}
+
 		members, _, err := c.store.Range(ctx, prefixNodes, true)
 		if err != nil {
 			return false, err
 		}
+
 		there := func(key string) bool {
 			return slices.ContainsFunc(members, func(p store.Pair) bool { return p.Key == key })
 		}
+
 		changed := false
 		for _, p := range list {
 			n, err := decodeNode(p.Value)
 			if err != nil || p.Key != nodeKey(n.ID) || t.has(p) {
 				continue // a NodeSpec, for one
 			}
+
 			changed = true
 			t.add(p.Key)
 			switch name := nameKey(n.Name); {
@@ -525,6 +563,7 @@ func (c *Cluster) introduce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, n := range told {
 		c.log.Info("a node joined on the side that was given up, and is waited for", "node", n.ID, "name", n.Name)
 	}

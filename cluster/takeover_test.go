@@ -45,6 +45,7 @@ func agree(t *testing.T, hosts ...*host) {
 	for _, h := range hosts {
 		want = append(want, h.cfg.Name)
 	}
+
 	slices.Sort(want)
 	eventually(t, "all agree", func() bool {
 		for _, h := range hosts {
@@ -71,6 +72,7 @@ func TestRecoverRefused(t *testing.T) {
 			t.Errorf("%s recovers: %v", h.cfg.Name, err)
 		}
 	}
+
 	says(a, "a cluster of its own")
 	a.init(t)
 	b.join(t, a)
@@ -82,6 +84,7 @@ func TestRecoverRefused(t *testing.T) {
 	if b.Epoch() != epoch {
 		t.Errorf("epoch %s, was %s", b.Epoch(), epoch)
 	}
+
 	if err := b.Rejoin(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("rejoin nothing: %v", err)
 	}
@@ -94,19 +97,23 @@ func TestRecoverBesideALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
+
 		s.addVoters(dir, 3)
 		a, c := s.hosts[0], s.hosts[2]
 		if !a.cluster.decider().IsLeader() {
 			t.Fatal("the first host does not lead")
 		}
+
 		s.net.Change(func(cuts map[memnet.Link]bool) {
 			cuts[memnet.Link{a.addr.Addr(), c.addr.Addr()}], cuts[memnet.Link{c.addr.Addr(), a.addr.Addr()}] = true, true
 		})
+
 		pass(time.Minute)
 		_, err := c.cluster.Recoverable(t.Context())
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "host01 decides for the cluster, as host02 says, and this host does not hear it") {
 			t.Errorf("one link is cut: %v", err)
 		}
+
 		s.cutOff(c, true)
 		pass(time.Minute)
 		if r, err := c.cluster.Recoverable(t.Context()); err != nil || len(r.Missing) != 2 {
@@ -115,6 +122,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 		if err := c.cluster.decider().Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := c.cluster.Recoverable(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "cannot be used") {
 			t.Errorf("without a store: %v", err)
 		}
@@ -129,15 +137,18 @@ func TestLeavingDuringATakeover(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := a.setLeaving(true); err != nil {
 		t.Fatal(err)
 	}
+
 	a.close(t)
 	b.recover(t)
 	a.open(t)
 	if hasForgotten(fmt.Errorf("dial b: %w: %w", transport.ErrFenced, errdefs.ErrPermissionDenied)) || !hasForgotten(errdefs.ErrPermissionDenied) {
 		t.Error("who waits for a after a takeover is taken for one that does not know it")
 	}
+
 	eventually(t, "a has left", func() bool { return !a.Clustered() })
 	eventually(t, "b has heard of it", func() bool { return len(b.Members()) == 1 && len(b.Standing().Missing) == 0 })
 }
@@ -153,11 +164,13 @@ func TestTakeover(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	b.close(t)
 	put(t, a, "network/solo", `{"Name":"solo"}`)
 	if _, err := a.Publish(t.Context(), []Record{record("e1", "known", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	id, epoch := a.Self().ID, a.Epoch()
 	a.close(t)
 	b.open(t)
@@ -165,6 +178,7 @@ func TestTakeover(t *testing.T) {
 	if got := b.Epoch(); !strings.HasPrefix(got, "2.") || !b.Cautious() {
 		t.Errorf("epoch %s, cautious %v", got, b.Cautious())
 	}
+
 	put(t, b, "network/later", "{}")
 	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
@@ -175,8 +189,10 @@ func TestTakeover(t *testing.T) {
 	if st := b.Standing(); !slices.Equal(st.Missing, []NodeID{id}) {
 		t.Errorf("missing %v", st.Missing)
 	}
+
 	a.open(t)
 	agree(t, a, b)
+
 	// A refusal that b hears of late says nothing of a any more.
 	b.meet(t.Context(), meeting{node: id, fence: transport.Fence{Cluster: b.ID(), Epoch: epoch}, at: time.Now()})
 	if e := b.Estranged(); len(e) > 0 {
@@ -185,17 +201,21 @@ func TestTakeover(t *testing.T) {
 	if a.Epoch() == epoch || a.Self().ID != id {
 		t.Errorf("a is %s in epoch %s", a.Self().ID, a.Epoch())
 	}
+
 	if leader, _ := a.Leader(); leader != b.Self().ID {
 		t.Errorf("%s leads", leader)
 	}
+
 	eventually(t, "a follows", func() bool { return has(t, a, "network/later", false) && !has(t, a, "network/removed", false) })
 	if has(t, b, "network/solo", true) {
 		t.Error("what a decided alone was merged")
 	}
+
 	pairs, err := a.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
+
 	eventually(t, "a's records are back", func() bool { r := b.Records("known"); return len(r) == 1 && r[0].Alive })
 	if len(b.Standing().Missing) > 0 {
 		t.Error("nobody is missing any more")
@@ -206,8 +226,10 @@ func TestTakeover(t *testing.T) {
 	if err := errors.Join(a.Settled(t.Context(), a.Epoch()), b.Settled(t.Context(), b.Epoch())); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b hears that a has settled", func() bool { return !b.Cautious() })
 	put(t, a, "x", "1")
+
 	// The same again after restarts of both: it is one cluster.
 	a.close(t)
 	b.close(t)
@@ -218,6 +240,7 @@ func TestTakeover(t *testing.T) {
 	if err := errors.Join(a.changeBefore(func(list []BeforePair) []BeforePair { return append(list, later) }), a.ForgetBefore(t.Context(), pairs)); err != nil {
 		t.Fatal(err)
 	}
+
 	if pairs, err = a.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
 		t.Errorf("one forgotten, one new: %v, %v", pairs, err)
 	}
@@ -241,9 +264,11 @@ func TestBothRecovered(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, h := range []*host{a, b, c} {
 		h.close(t)
 	}
+
 	b.open(t)
 	b.recover(t)
 	put(t, b, "network/b", "{}")
@@ -254,6 +279,7 @@ func TestBothRecovered(t *testing.T) {
 	if b.Epoch() == c.Epoch() || b.Epoch()[:2] != c.Epoch()[:2] {
 		t.Fatalf("epochs %s and %s", b.Epoch(), c.Epoch())
 	}
+
 	b.open(t)
 	for _, h := range []*host{b, c} {
 		eventually(t, h.cfg.Name+" sees the split", func() bool {
@@ -264,9 +290,11 @@ func TestBothRecovered(t *testing.T) {
 			t.Errorf("%s sees %s", h.cfg.Name, h.alive())
 		}
 	}
+
 	if has(t, b, "network/c", true) || has(t, c, "network/b", true) {
 		t.Error("merged in silence")
 	}
+
 	a.open(t) // it follows whom it meets first
 	eventually(t, "a follows one of them", func() bool { return a.Epoch() == b.Epoch() || a.Epoch() == c.Epoch() })
 	if err := c.Rejoin(t.Context(), "nobody"); !errdefs.IsFailedPrecondition(err) {
@@ -275,6 +303,7 @@ func TestBothRecovered(t *testing.T) {
 	if err := c.Rejoin(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
+
 	agree(t, a, b, c)
 	eventually(t, "c follows b", func() bool { return has(t, c, "network/b", false) && !has(t, c, "network/c", false) })
 	pairs, err := c.Before(t.Context())
@@ -291,26 +320,31 @@ func TestTakeoverCrash(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	a.close(t)
 	b.close(t)
 	st, err := b.files.load()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	st = st.nextEpoch()
 	st.Recovering, st.Unnoted = true, true
 	if err := b.files.save(st); err != nil {
 		t.Fatal(err)
 	}
+
 	b.open(t)
 	if !b.Cautious() {
 		t.Error("b gives out what a may have given")
 	}
+
 	put(t, b, "x", "1")
 	eventually(t, "the takeover is noted", func() bool { return slices.Equal(b.Standing().Missing, []NodeID{a.Self().ID}) })
 	if !has(t, b, "kept", true) || b.Epoch() != st.Epoch {
 		t.Errorf("epoch %s, want %s", b.Epoch(), st.Epoch)
 	}
+
 	a.open(t)
 	agree(t, a, b)
 	a.close(t)
@@ -318,13 +352,16 @@ func TestTakeoverCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	st.Rejoining = true // it has said so, and its replica is there still
 	if err := a.files.save(st); err != nil {
 		t.Fatal(err)
 	}
+
 	a.open(t)
 	agree(t, a, b)
 	eventually(t, "a has everything", func() bool { return has(t, a, "x", false) })
+
 	// Nothing of it comes back with the next start.
 	if st, err := b.files.load(); err != nil || st.Recovering || st.Rejoining || st.Unnoted {
 		t.Errorf("%+v, %v", st, err)
@@ -358,23 +395,28 @@ func TestDeciding(t *testing.T) {
 	a, b := pair(t)
 	ctx, cancel := b.Deciding(t.Context(), 100*time.Millisecond)
 	defer cancel()
+
 	put(t, b, "x", "1")
 	if ctx.Err() != nil || !b.Standing().Decides {
 		t.Error("called off while a decides")
 	}
+
 	a.close(t)
 	eventually(t, "called off", func() bool { return ctx.Err() != nil })
 	if !errdefs.IsUnavailable(context.Cause(ctx)) {
 		t.Errorf("cause %v", context.Cause(ctx))
 	}
+
 	eventually(t, "called off at once", func() bool {
 		ctx, cancel := b.Deciding(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		return ctx.Err() != nil
 	})
+
 	if b.Standing().Decides {
 		t.Error("nobody decides")
 	}
+
 	a.open(t)
 	eventually(t, "a decides again", func() bool { return b.Standing().Decides })
 }
@@ -387,6 +429,7 @@ func TestRemoveAfterTakeover(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	a.close(t)
 	b.recover(t)
 	if err := b.Remove(t.Context(), "a", false); err != nil {
@@ -395,9 +438,11 @@ func TestRemoveAfterTakeover(t *testing.T) {
 	if has(t, b, "address/n/10.0.0.2", true) {
 		t.Error("its address is not free")
 	}
+
 	if err := b.Settled(t.Context(), b.Epoch()); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b has forgotten it", func() bool { return len(b.Members()) == 1 && !b.Cautious() })
 	a.open(t) // it is told that it was removed, and changes nothing
 	c := newHost(t, "c")
@@ -417,15 +462,18 @@ func TestTakeoverGoesForward(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	a.close(t)
 	eventually(t, "b may take over", func() bool {
 		_, err := b.Recoverable(t.Context())
 		return err == nil
 	})
+
 	snapshots := b.files.raft() + "/snapshots"
 	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.Recover(t.Context()); err == nil {
 		t.Error("taken over without a place for the replica")
 	}
@@ -435,13 +483,16 @@ func TestTakeoverGoesForward(t *testing.T) {
 	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "the takeover is finished and noted", func() bool {
 		leader, led := b.Leader()
 		return led && leader == b.Self().ID && slices.Equal(b.Standing().Missing, []NodeID{a.Self().ID})
 	})
+
 	if !has(t, b, "kept", true) {
 		t.Error("b has lost what it had")
 	}
+
 	a.open(t)
 	agree(t, a, b)
 }
@@ -460,6 +511,7 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 		}
 		return nil
 	}
+
 	b.open(t)
 	b.join(t, a)
 	if err := b.Leave(t.Context(), false); err == nil {
@@ -468,10 +520,12 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 	if err := os.Remove(raft); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b is alone and decides", func() bool {
 		_, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
 		return err == nil && !b.Clustered()
 	})
+
 	b.join(t, a)
 	agree(t, a, b)
 }
@@ -487,18 +541,22 @@ func TestJoinedWhileAway(t *testing.T) {
 	for _, h := range []*host{c, d, e} {
 		h.join(t, a)
 	}
+
 	put(t, a, "network/made", `{"Name":"made"}`)
 	eventually(t, "those who are there have all", func() bool { return a.Synced(t.Context()) == nil })
 	for _, h := range []*host{a, c, d, e} {
 		h.close(t)
 	}
+
 	gone := d.Self().ID
 	b.open(t)
 	b.recover(t)
 	c.open(t)
+
 	eventually(t, "c is told what it waits for", func() bool {
 		return strings.Contains(c.Refused(), "let in as soon as a host that knows it has joined again; else this host is not a member")
 	})
+
 	c.close(t)
 	a.open(t)
 	agree(t, a, b)
@@ -507,11 +565,13 @@ func TestJoinedWhileAway(t *testing.T) {
 	if err := b.Settled(t.Context(), b.Epoch()); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b hears of those who joined", func() bool {
 		got := b.Standing().Missing
 		slices.Sort(got)
 		return slices.Equal(got, missing)
 	})
+
 	if err := a.Settled(t.Context(), a.Epoch()); err != nil || !b.Cautious() {
 		t.Errorf("nobody has heard what these have decided: %v", err)
 	}
@@ -521,13 +581,16 @@ func TestJoinedWhileAway(t *testing.T) {
 	if err := a.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
 		t.Errorf("what was looked at in another epoch settles: %v", err)
 	}
+
 	if st := a.snapshotState(); len(st.Given) != 1 || st.Given[0].Epoch == "" {
 		t.Errorf("a has given up %v", st.Given)
 	}
+
 	pairs, err := a.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/made" {
 		t.Fatalf("before: %v, %v", pairs, err)
 	}
+
 	put(t, a, pairs[0].Key, string(pairs[0].Value))
 	if err := a.ForgetBefore(t.Context(), pairs); err != nil {
 		t.Fatal(err)
@@ -535,6 +598,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	if err := a.Settled(t.Context(), a.Epoch()); err != nil || len(a.snapshotState().Given) > 0 {
 		t.Errorf("a has not told of %v: %v", a.snapshotState().Given, err)
 	}
+
 	c.open(t)
 	agree(t, a, b, c)
 	if err := b.Remove(t.Context(), "d", false); err != nil {
@@ -543,6 +607,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	e.open(t)
 	agree(t, a, b, c, e)
 	if err := errors.Join(c.Settled(t.Context(), c.Epoch()), e.Settled(t.Context(), e.Epoch())); err != nil {
@@ -551,6 +616,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	if pairs, err := e.Before(t.Context()); err != nil || len(pairs) > 0 {
 		t.Errorf("what was removed comes again: %v, %v", pairs, err)
 	}
+
 	eventually(t, "all have settled", func() bool { return !b.Cautious() })
 	if _, known := b.known()[gone]; known || len(b.Members()) != 4 {
 		t.Errorf("members %v", b.Members())
@@ -568,6 +634,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	c.close(t)
 	if err := d.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
@@ -575,6 +642,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "b hears of it", func() bool { return !has(t, b, "network/removed", false) && len(b.Members()) == 3 })
 	a.close(t)
 	b.recover(t)
@@ -584,6 +652,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	if err != nil || len(pairs) > 0 {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
+
 	if err := c.Settled(t.Context(), c.Epoch()); err != nil {
 		t.Fatal(err)
 	}
@@ -620,17 +689,20 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	if err := a.keepBefore(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
+
 	if err := d.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	a.close(t)
 	b.open(t)
 	b.recover(t)
 	a.open(t)
 	agree(t, a, b)
+
 	settle := func(h *host) {
 		t.Helper()
 		if pairs, err := h.Before(t.Context()); err != nil || len(pairs) > 0 {
@@ -643,6 +715,7 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 			t.Fatal(err)
 		}
 	}
+
 	settle(b)
 	there := []*host{a, b, c}
 	if leaves {
@@ -653,11 +726,13 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	} else {
 		settle(a)
 	}
+
 	eventually(t, "only c is missing", func() bool { return slices.Equal(b.Standing().Missing, []NodeID{c.Self().ID}) })
 	c.open(t)
 	agree(t, there...)
 	settle(c)
 	eventually(t, "all are back", func() bool { return len(b.Standing().Missing) == 0 && len(b.Members()) == len(there) })
+
 	for _, h := range there {
 		if st := h.snapshotState(); len(st.Given)+len(st.Taken) > 0 {
 			t.Errorf("%s has not told of %v, %v", h.cfg.Name, st.Given, st.Taken)

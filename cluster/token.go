@@ -24,10 +24,12 @@ func (c *Cluster) Token(ctx context.Context, rotate bool) (string, time.Time, er
 	if err := c.errExternal("token"); err != nil {
 		return "", time.Time{}, err
 	}
+
 	s := c.session()
 	if s == nil {
 		return "", time.Time{}, fmt.Errorf("get join token: nobody can join this host's cluster of one: run `minictl cluster init` first: %w", errdefs.ErrFailedPrecondition)
 	}
+
 	if !rotate {
 		tokens, err := c.tokens(ctx)
 		if err != nil {
@@ -44,14 +46,17 @@ func (c *Cluster) Token(ctx context.Context, rotate bool) (string, time.Time, er
 			return best.String(), best.Expires, nil
 		}
 	}
+
 	t, err := identity.NewToken(s.tr.Credentials().CA, c.now().Add(identity.TokenLifetime))
 	if err != nil {
 		return "", time.Time{}, err
 	}
+
 	b, err := json.Marshal(tokenValue{Secret: t.Secret, Expires: t.Expires})
 	if err != nil {
 		return "", time.Time{}, err
 	}
+
 	if _, err := c.store.Txn(ctx, store.Txn{Then: []store.Op{
 		{Key: prefixToken, Prefix: true},
 		{Key: prefixToken + t.ID(), Value: b},

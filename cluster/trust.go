@@ -91,6 +91,7 @@ func (c *Cluster) readSecrets(ctx context.Context, fresh bool) (secrets, error) 
 		*cond = append(*cond, store.Cond{Key: key, Rev: p.Rev})
 		return nil
 	}
+
 	err := errors.Join(
 		read(&s.gossip, keyGossip, &s.keys), read(&s.gossip, keyFresh, &s.fresh),
 		read(&s.authority, keyCA, &s.ca), read(&s.authority, keyNextCA, &next), read(&s.authority, keyRoots, &s.roots),
@@ -98,9 +99,11 @@ func (c *Cluster) readSecrets(ctx context.Context, fresh bool) (secrets, error) 
 	if err != nil {
 		return s, err
 	}
+
 	if s.ca == nil || len(s.keys) == 0 {
 		return s, fmt.Errorf("read the cluster's authority and keys: they are not there: %w", errdefs.ErrUnavailable)
 	}
+
 	s.next = next
 	if len(s.roots.Roots) == 0 {
 		s.roots.Roots = [][]byte{s.ca.Cert.Raw}
@@ -137,6 +140,7 @@ func (s secrets) plan() []change {
 		out = append(out, change{what: "drop the old gossip key", cond: s.gossip, has: haveKeys,
 			put: map[string]any{keyGossip: s.keys[:1]}, del: []store.Op{{Key: keyFresh, Delete: true}}})
 	}
+
 	switch ca := digest(s.ca.Cert.Raw); {
 	case s.next != nil:
 		next := digest(s.next.Cert.Raw)
@@ -186,19 +190,23 @@ func (c *Cluster) RotateAuthority(ctx context.Context) error {
 	if !c.Clustered() {
 		return fmt.Errorf("rotate authority: this host is a cluster of its own: %w", errdefs.ErrFailedPrecondition)
 	}
+
 	next, err := identity.NewAuthority(c.ID(), c.now())
 	if err != nil {
 		return err
 	}
+
 	for {
 		s, err := c.readSecrets(ctx, true)
 		if err != nil {
 			return fmt.Errorf("rotate authority: %w", err)
 		}
+
 		accepted := s.roots.Roots
 		if s.next != nil { // it never signed anything
 			accepted = slices.DeleteFunc(slices.Clone(accepted), func(der []byte) bool { return bytes.Equal(der, s.next.Cert.Raw) })
 		}
+
 		// Whoever has a token's secret could make one that names the new authority.
 		err = c.apply(ctx, change{cond: s.authority, del: []store.Op{{Key: prefixToken, Prefix: true}}, put: map[string]any{
 			keyNextCA: next, keyRoots: s.roots.after(append(slices.Clone(accepted), next.Cert.Raw)),
@@ -268,15 +276,18 @@ func (c *Cluster) FinishRotation(ctx context.Context) error {
 func (c *Cluster) askTrust(ctx context.Context) map[string]*trust {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	out := map[string]*trust{}
 	own, err := c.trusts()
 	if err == nil {
 		out[c.Self().Name] = &own
 	}
+
 	s := c.session()
 	if s == nil {
 		return out
 	}
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range c.live() {
@@ -309,6 +320,7 @@ func (c *Cluster) rotateOn(ctx context.Context) {
 	if err != nil || !s.under() {
 		return
 	}
+
 	all := c.askTrust(ctx)
 	for _, ch := range s.plan() {
 		ready := true
@@ -360,6 +372,7 @@ func (c *Cluster) serveRenew(ctx context.Context, r renewRequest) (renewReply, e
 	if err := c.accepted(NodeID(rpc.Peer(ctx))); err != nil {
 		return renewReply{}, err
 	}
+
 	s, err := c.readSecrets(ctx, false)
 	if err != nil {
 		return renewReply{}, err
@@ -367,13 +380,16 @@ func (c *Cluster) serveRenew(ctx context.Context, r renewRequest) (renewReply, e
 	if s.roots.Generation <= r.Generation {
 		return renewReply{}, fmt.Errorf("renew certificate: this host knows no newer authority: %w", errdefs.ErrFailedPrecondition)
 	}
+
 	cert, id, err := s.ca.Sign(r.Request, c.now())
 	if err != nil {
 		return renewReply{}, err
 	}
+
 	if peer := rpc.Peer(ctx); peer != id {
 		return renewReply{}, fmt.Errorf("node %s may not have a certificate of node %s: %w", peer, id, errdefs.ErrPermissionDenied)
 	}
+
 	c.log.Info("renewed a member's certificate", "node", id, "name", c.nameOf(NodeID(id)))
 	return renewReply{Certificate: cert, Authority: s.ca.Cert.Raw, Roots: s.roots, Keys: s.keys}, nil
 }

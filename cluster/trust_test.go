@@ -43,10 +43,12 @@ func TestPlanRotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := identity.NewAuthority("c", now)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	old, fresh := []byte("old"), []byte("fresh")
 	dA, dB := digest(a.Cert.Raw), digest(b.Cert.Raw)
 	for _, c := range []struct {
@@ -90,6 +92,7 @@ func TestRotation(t *testing.T) {
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	token := a.token(t)
 	was, keys := a.session().tr.Credentials().CA, a.snapshotState().Keys
 	off.close(t)
@@ -98,15 +101,18 @@ func TestRotation(t *testing.T) {
 	if err := b.Remove(t.Context(), "gone", false); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for under := true; under; {
 		converse(t, a, b)
 		if now, _, err := a.Rotation(t.Context()); err == nil { // else nobody could say
 			under = now
 		}
 	}
+
 	settled(t, a, b)
 	converse(t, a, b)
 	for _, h := range []*host{a, b} {
@@ -118,10 +124,12 @@ func TestRotation(t *testing.T) {
 			t.Errorf("%s has %d gossip keys", h.cfg.Name, len(now))
 		}
 	}
+
 	newcomer := newHost(t, "newcomer")
 	if err := newcomer.Join(t.Context(), newcomer.options(token, a)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "minictl cluster token") {
 		t.Errorf("a token from before: %v", err)
 	}
+
 	newcomer.join(t, b)
 	off.open(t)
 	eventually(t, "off is back", func() bool { return a.alive() == "a b newcomer off" && off.alive() == "a b newcomer off" })
@@ -129,13 +137,16 @@ func TestRotation(t *testing.T) {
 	if cred := off.session().tr.Credentials(); cred.CA.Equal(was) || len(cred.Roots) != 1 {
 		t.Error("off goes by the old authority")
 	}
+
 	off.close(t) // what it was given has been kept
 	off.open(t)
 	eventually(t, "off is back again", func() bool { return off.alive() == "a b newcomer off" })
 	gone.open(t)
+
 	eventually(t, "gone is told", func() bool {
 		return strings.Contains(gone.Refused(), "not a member of this cluster, or no longer: run `minictl cluster leave --force`")
 	})
+
 	if a.alive() != "a b newcomer off" || gone.alive() != "gone" {
 		t.Errorf("a sees %q, gone sees %q", a.alive(), gone.alive())
 	}
@@ -148,6 +159,7 @@ func TestRemoveAlive(t *testing.T) {
 	if err := b.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster recover") {
 		t.Errorf("the only one that decides: %v", err)
 	}
+
 	if err := a.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Errorf("itself: %v", err)
 	}
@@ -157,25 +169,31 @@ func TestRemoveAlive(t *testing.T) {
 	if _, err := b.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	before := a.token(t)
 	if err := a.Remove(t.Context(), "b", true); err != nil {
 		t.Fatal(err)
 	}
+
 	if len(a.Members()) != 1 || len(a.decider().Configuration()) != 1 {
 		t.Errorf("left of b: %v", names(a.Members()))
 	}
+
 	eventually(t, "b's records go", func() bool { return len(a.Records("n")) == 0 })
 	if a.token(t) == before {
 		t.Error("the token that b has seen is good still")
 	}
+
 	eventually(t, "b is told", func() bool { return strings.Contains(b.Refused(), "not a member") })
 	if said := b.Refused(); !strings.HasSuffix(said, "and join it again") {
 		t.Errorf("what people read ends with an error's class: %s", said)
 	}
+
 	settled(t, a)
 	if err := b.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
+
 	b.join(t, a)
 	converse(t, a, b)
 }
@@ -185,19 +203,24 @@ func TestFinishRotation(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	was := b.session().tr.Credentials().CA
+
 	b.op.Lock() // it does not get to it
 	if err := a.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "a waits for b", func() bool {
 		under, waiting, err := a.Rotation(t.Context())
 		return err == nil && under && slices.Equal(waiting, []string{"b"})
 	})
+
 	if err := a.FinishRotation(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	settled(t, a)
 	b.op.Unlock()
+
 	eventually(t, "b follows", func() bool { return !b.session().tr.Credentials().CA.Equal(was) })
 	eventually(t, "they talk", func() bool {
 		missing, err := b.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
@@ -213,6 +236,7 @@ func TestRenewIsForOneself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := a.serveRenew(t.Context(), renewRequest{csr, 0}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("no newer authority: %v", err)
 	}
@@ -222,10 +246,12 @@ func TestRenewIsForOneself(t *testing.T) {
 	if _, err := a.serveRenew(t.Context(), renewRequest{csr, 0}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("somebody else's certificate: %v", err)
 	}
+
 	_, err = rpc.Call[renewRequest, renewReply](t.Context(), b.session().client, string(a.Self().ID), callRenew, renewRequest{csr, 0}, true)
 	if err == nil {
 		t.Error("served to whoever has a good certificate: that one need not ask")
 	}
+
 	if _, err := b.credentialsOf(renewReply{Roots: roots{Generation: 3}}, 3); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an older answer: %v", err)
 	}
@@ -243,6 +269,7 @@ func TestSlept(t *testing.T) {
 		h.cfg.Now = clock
 		h.open(t)
 	}
+
 	a.init(t)
 	b.join(t, a)
 	asleep.Store(int64(100 * 24 * time.Hour))
@@ -251,19 +278,23 @@ func TestSlept(t *testing.T) {
 			h.session().tr.Drop(string(id))
 		}
 	}
+
 	eventually(t, "they talk", func() bool {
 		missing, err := b.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
 		return err == nil && len(missing) == 0
 	})
+
 	put(t, b, "x", "1")
 	token, _, err := a.Token(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := newHost(t, "c") // it lives a hundred days ago
 	if err := c.Join(t.Context(), c.options(token, a)); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "set the clocks right") {
 		t.Errorf("certificates from the future: %v", err)
 	}
+
 	asleep.Add(int64(25 * time.Hour))
 	c.close(t)
 	c.cfg.Now = clock
@@ -271,10 +302,12 @@ func TestSlept(t *testing.T) {
 	if err := c.Join(t.Context(), c.options(token, a)); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "expired 1h0m") {
 		t.Errorf("a day later the token admits nobody: %v", err)
 	}
+
 	next, _, err := a.Token(t.Context(), false)
 	if err != nil || next == token {
 		t.Fatalf("the same token: %v", err)
 	}
+
 	if err := c.Join(t.Context(), c.options(next, a)); err != nil {
 		t.Fatal(err)
 	}

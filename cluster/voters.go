@@ -42,6 +42,7 @@ func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (pro
 			learners = append(learners, p.ID)
 		}
 	}
+
 	want := votersFor(len(peers))
 	switch {
 	case len(voters) < want && len(learners) > 0:
@@ -116,13 +117,16 @@ func (c *Cluster) keepPeers(ctx context.Context, b backend, alive func(id string
 	if err != nil {
 		return err
 	}
+
 	nodes := c.decodeNodes(pairs)
 	self := c.Self().ID
 	if _, here := nodes[self]; !here {
 		return nil // a leader that is being dropped, or that has not applied its table yet
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	switch add, drop := planPeers(string(self), nodes, b.Configuration(), alive); {
 	case add != "":
 		if err := b.AddLearner(ctx, add); err != nil {
@@ -159,6 +163,7 @@ func (c *Cluster) changeVoter(ctx context.Context, b backend, promote []string, 
 		}
 		errs = append(errs, err)
 	}
+
 	if demote != "" {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
@@ -176,8 +181,10 @@ func (c *Cluster) handOver(ctx context.Context) {
 	if !b.IsLeader() {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+
 	for _, p := range c.heirs(0) {
 		if !p.Voter {
 			return
@@ -205,6 +212,7 @@ func (c *Cluster) yield(ctx context.Context) error {
 		if len(heirs) == 0 {
 			return fmt.Errorf("no live member can take over: %w", errdefs.ErrUnavailable)
 		}
+
 		var err error
 		for _, heir := range heirs {
 			if ctx.Err() != nil {
@@ -215,6 +223,7 @@ func (c *Cluster) yield(ctx context.Context) error {
 			}
 			c.log.Debug("lead not handed over", "node", heir.ID, "err", err)
 		}
+
 		select {
 		case <-time.After(joinPause):
 		case <-ctx.Done():
@@ -247,6 +256,7 @@ func (c *Cluster) heirs(first int) []raft.Peer {
 			learners = append(learners, p)
 		}
 	}
+
 	if len(voters) > 0 {
 		first %= len(voters)
 		voters = slices.Concat(voters[first:], voters[:first])

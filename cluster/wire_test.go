@@ -52,6 +52,7 @@ func TestPlanVoters(t *testing.T) {
 			dead[strings.ToLower(id)] = strings.HasSuffix(w, "-")
 			peers = append(peers, raft.Peer{ID: strings.ToLower(id), Voter: id == strings.ToUpper(id)})
 		}
+
 		promote, demote := planVoters("a", peers, func(id string) bool { return !dead[id] })
 		got := ""
 		switch {
@@ -62,6 +63,7 @@ func TestPlanVoters(t *testing.T) {
 		case demote != "":
 			got = "-" + strings.ToUpper(demote)
 		}
+
 		if got != want {
 			t.Errorf("%q: %q, want %q", nodes, got, want)
 		}
@@ -87,10 +89,12 @@ func TestPlanPeers(t *testing.T) {
 			id := strings.TrimSuffix(w, "-")
 			nodes[NodeID(id)], dead[id] = Node{ID: NodeID(id)}, id != w
 		}
+
 		var peers []raft.Peer
 		for _, id := range strings.Fields(c.peers) {
 			peers = append(peers, raft.Peer{ID: id})
 		}
+
 		got := ""
 		switch add, drop := planPeers("a", nodes, peers, func(id string) bool { return !dead[id] }); {
 		case add != "" && drop != "":
@@ -100,6 +104,7 @@ func TestPlanPeers(t *testing.T) {
 		case drop != "":
 			got = "-" + drop
 		}
+
 		if got != c.want {
 			t.Errorf("members %q, peers %q: %q, want %q", c.members, c.peers, got, c.want)
 		}
@@ -112,6 +117,7 @@ func TestNodeCheck(t *testing.T) {
 	if err := good.check(); err != nil {
 		t.Error(err)
 	}
+
 	for name, change := range map[string]func(*Node){
 		"no ID":         func(n *Node) { n.ID = "" },
 		"no name":       func(n *Node) { n.Name = "" },

@@ -33,15 +33,18 @@ func (c *Cluster) serveYield(ctx context.Context, t store.Txn) (txnReply, error)
 	if c.cfg.Yield == nil {
 		return txnReply{}, fmt.Errorf("yield: this host has nothing to give: %w", errdefs.ErrNotImplemented)
 	}
+
 	asker := NodeID(rpc.Peer(ctx))
 	if err := mayAsk(asker, t); err != nil {
 		c.log.Warn("refused what a member asked for", "node", asker, "name", c.nameOf(asker), "err", err)
 		return txnReply{}, err
 	}
+
 	member, err := memberNow(ctx, c.decider(), asker, false) // what a removed one took would be nobody's to give back
 	if err != nil {
 		return txnReply{}, err
 	}
+
 	t.If = append(slices.Clip(t.If), member)
 	rev, err := c.cfg.Yield(ctx, t)
 	return replyTo(rev, err)

@@ -39,6 +39,7 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 	if q.Qclass != dns.ClassINET {
 		return nil, false
 	}
+
 	if q.Qtype == dns.TypePTR {
 		a, isAddr := reverseAddr(q.Name)
 		target := lookupPTR(v.Zones, a)
@@ -47,6 +48,7 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 		}
 		return []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: dns.Fqdn(target)}}, true
 	}
+
 	name, below := v.strip(q.Name)
 	e, known := lookup(v.Zones, name)
 	if !known && below {
@@ -56,6 +58,7 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 		// _service._proto.NAME of a name of ours is ours too; nobody publishes services here.
 		return nil, q.Qtype == dns.TypeSRV && v.knowsServiceHost(q.Name)
 	}
+
 	// A name we know is never asked elsewhere: a wildcard outside would answer for the missing family.
 	return e.records(q), true
 }

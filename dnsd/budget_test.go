@@ -22,6 +22,7 @@ func TestBudget(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}
+
 		// flood tells how many of 2,000 queries are forwarded; the others are answered at once.
 		flood := func(c *client) int {
 			forwarded.Store(0)
@@ -62,19 +63,23 @@ func TestRefusalsArePaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := NewServer(quiet())
 	defer s.Close()
+
 	s.budget.used = maxForwarded
 	s.Add("loud", udp, nil, func() View {
 		return View{Upstreams: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.53:53")}, Dial: func(context.Context, string, string) (net.Conn, error) {
 			return nil, net.ErrClosed
 		}}
 	})
+
 	conn, err := net.Dial("udp", udp.LocalAddr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	query, err := question("nobody.example.", dns.TypeA).Pack()
 	if err != nil {
 		t.Fatal(err)

@@ -62,6 +62,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
+
 	todo := f.inOrder(upstreams)
 	heard := make(chan verdict, len(todo))
 	pending := map[netip.AddrPort]bool{}
@@ -75,10 +76,12 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 			})
 		}
 	}
+
 	var refusal []byte
 	var errs []error
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
+
 	for next(); len(pending) > 0; {
 		select {
 		case <-timer.C:
@@ -100,6 +103,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 		}
 		timer.Reset(patience)
 	}
+
 	if refusal != nil {
 		return refusal, nil
 	}
@@ -144,19 +148,23 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 	if overTCP {
 		network = "tcp"
 	}
+
 	// An ID and a source port of our own choice: a container that knew both could answer for the server.
 	out := req.Copy()
 	out.Id = dns.Id()
 	if opt := out.IsEdns0(); opt != nil && opt.UDPSize() > maxUDP {
 		opt.SetUDPSize(maxUDP) // a buffer for the answer waits as long as we do
 	}
+
 	packed, err := out.Pack()
 	if err != nil {
 		return nil, fmt.Errorf("forward query: %w", err)
 	}
+
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
+
 	nc, err := dial(ctx, network, up.String())
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", up, err)
@@ -164,10 +172,12 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 	defer nc.Close()
 	// The context ends an exchange early by moving the deadline into the past.
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })()
+
 	conn := &dns.Conn{Conn: nc, UDPSize: maxUDP}
 	if _, err := conn.Write(packed); err != nil {
 		return nil, fmt.Errorf("ask %s: %w", up, err)
 	}
+
 	for {
 		raw, err := conn.ReadMsgHeader(nil)
 		if err != nil && ctx.Err() == nil && errors.Is(err, dns.ErrShortRead) {
@@ -190,14 +200,17 @@ func answers(raw []byte, query *dns.Msg) bool {
 	if len(raw) < headerSize || binary.BigEndian.Uint16(raw) != query.Id || raw[2]&0x80 == 0 {
 		return false
 	}
+
 	if binary.BigEndian.Uint16(raw[4:]) == 0 {
 		// Servers that refuse may leave the question out.
 		return raw[3]&0xf != dns.RcodeSuccess
 	}
+
 	name, off, err := dns.UnpackDomainName(raw, headerSize)
 	if err != nil || off+4 > len(raw) {
 		return false
 	}
+
 	q := query.Question[0]
 	return strings.EqualFold(name, q.Name) && binary.BigEndian.Uint16(raw[off:]) == q.Qtype &&
 		binary.BigEndian.Uint16(raw[off+2:]) == q.Qclass

@@ -32,10 +32,12 @@ func FuzzQuery(f *testing.F) {
 		if req.Unpack(b) != nil {
 			return
 		}
+
 		raw, err := s.resolve(context.Background(), &client{log: quiet()}, req, view, tcp)
 		if err != nil {
 			return // a question that parses but cannot be packed again
 		}
+
 		m := new(dns.Msg)
 		if err := m.Unpack(raw); err != nil {
 			t.Fatalf("%v of an answer to\n%v", err, req)

@@ -44,6 +44,7 @@ func (c *quickConn) ReadFrom(b []byte) (int, net.Addr, error) {
 		if err != nil {
 			return 0, nil, err
 		}
+
 		q, ok := parsePlain(b[:n])
 		if ok {
 			c.out, ok = c.view().quick(c.out[:0], b[:n], q)
@@ -51,6 +52,7 @@ func (c *quickConn) ReadFrom(b []byte) (int, net.Addr, error) {
 		if !ok {
 			return n, net.UDPAddrFromAddrPort(from), nil
 		}
+
 		c.queries.Add(1)
 		if _, err := c.WriteToUDPAddrPort(c.out, from); err != nil {
 			c.log.Debug("query unanswered", "err", err)
@@ -83,10 +85,12 @@ func parsePlain(b []byte) (q plain, ok bool) {
 		binary.BigEndian.Uint32(b[6:]) != 0 || b[10] != 0 || b[11] > 1 {
 		return q, false
 	}
+
 	name, at, ok := plainName(b, headerLen)
 	if !ok || len(b) < at+4 || binary.BigEndian.Uint16(b[at+2:]) != dns.ClassINET {
 		return q, false
 	}
+
 	q = plain{name: name, end: at + 4, qtype: binary.BigEndian.Uint16(b[at:]), size: dns.MinMsgSize}
 	if q.qtype != dns.TypeA && q.qtype != dns.TypeAAAA {
 		return q, false
@@ -94,11 +98,13 @@ func parsePlain(b []byte) (q plain, ok bool) {
 	if b[11] == 0 {
 		return q, len(b) == q.end
 	}
+
 	// The root's name, the type, the asker's size, the extended code, version 0, flags, no options.
 	o := b[q.end:]
 	if len(o) != optLen || o[0] != 0 || binary.BigEndian.Uint16(o[1:]) != dns.TypeOPT || o[6] != 0 || binary.BigEndian.Uint16(o[9:]) != 0 {
 		return q, false
 	}
+
 	q.opt, q.secure, q.size = true, o[7]&0x80 != 0, max(q.size, int(binary.BigEndian.Uint16(o[3:])))
 	return q, true
 }
@@ -122,6 +128,7 @@ func plainName(b []byte, from int) (name string, end int, ok bool) {
 		text[n] = '.'
 		n, at = n+1, at+l
 	}
+
 	if n == 0 || at >= len(b) {
 		return "", 0, false
 	}
@@ -140,6 +147,7 @@ func (v View) quick(out, query []byte, q plain) (answer []byte, ok bool) {
 	if !known || len(addrs) > 0xffff {
 		return out, false
 	}
+
 	// RFC 1035 section 4.1.1: the ID, the flags RD and CD as asked, QR and RA set.
 	const qr, rd, ra, cd = 0x80, 0x01, 0x80, 0x10
 	out = append(out, query[0], query[1], qr|query[2]&rd, ra|query[3]&cd, 0, 1)
@@ -152,6 +160,7 @@ func (v View) quick(out, query []byte, q plain) (answer []byte, ok bool) {
 			out = appendAddress(out, q.qtype, addrs[(first+i)%n])
 		}
 	}
+
 	if q.opt {
 		out = append(out, 0, 0, byte(dns.TypeOPT), maxUDP>>8, maxUDP&0xff, 0, 0, 0, 0, 0, 0)
 		if q.secure {

@@ -38,6 +38,7 @@ func FuzzQuick(f *testing.F) {
 	} {
 		f.Add(packed(f, q))
 	}
+
 	checking := question("web.", dns.TypeA)
 	checking.CheckingDisabled, checking.RecursionDesired = true, false
 	f.Add(packed(f, checking))
@@ -46,20 +47,24 @@ func FuzzQuick(f *testing.F) {
 	for a := netip.MustParseAddr("10.0.1.0"); len(many.Addrs) < 40; a = a.Next() {
 		many.Addrs = append(many.Addrs, a)
 	}
+
 	view := View{Zones: append(zones(), NewZone("crowd", []Host{many})), Ndots: -1, Suffix: "minictl"}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		q, ok := parsePlain(b)
 		if !ok {
 			return
 		}
+
 		fast, ok := view.quick(nil, b, q)
 		if !ok {
 			return
 		}
+
 		req := new(dns.Msg)
 		if err := req.Unpack(b); err != nil {
 			t.Fatalf("answers what the library refuses: %v", err)
 		}
+
 		slow, err := s.resolve(context.Background(), &client{log: quiet()}, req, view, false)
 		if err != nil {
 			t.Fatal(err)
@@ -103,6 +108,7 @@ func TestQuickTakesPlainQuestions(t *testing.T) {
 func TestQuickConn(t *testing.T) {
 	s := NewServer(quiet())
 	defer s.Close()
+
 	view := func() View { return View{Zones: zones(), Ndots: -1} }
 	wild, err := net.ListenPacket("udp4", "0.0.0.0:0")
 	if err != nil {
@@ -112,34 +118,42 @@ func TestQuickConn(t *testing.T) {
 	if s.quicken(wild, new(pace), view) != wild {
 		t.Error("a socket of every address would answer from another than was asked")
 	}
+
 	udp, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	conn := s.quicken(udp, new(pace), view)
 	defer conn.Close()
+
 	c, err := net.Dial("udp", udp.LocalAddr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	for _, q := range []*dns.Msg{question("bbox1.", dns.TypeA), question("bbox1.", dns.TypeMX)} {
 		if _, err := c.Write(packed(t, q)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	b := make([]byte, maxUDP)
 	n, from, err := conn.ReadFrom(b)
 	if m := new(dns.Msg); err != nil || m.Unpack(b[:n]) != nil || m.Question[0].Qtype != dns.TypeMX || from.String() != c.LocalAddr().String() {
 		t.Errorf("got %x from %v, %v", b[:n], from, err)
 	}
+
 	if err := c.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
+
 	m := new(dns.Msg)
 	if n, err := c.Read(b); err != nil || m.Unpack(b[:n]) != nil || show(m) != "10.0.0.2" {
 		t.Errorf("the plain question: %v, %v", m, err)
 	}
+
 	if queries, failures := s.Counts(); queries != 1 || failures != 0 {
 		t.Errorf("counted %d queries, %d failures", queries, failures)
 	}

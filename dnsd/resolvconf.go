@@ -36,10 +36,12 @@ func ParseResolvConf(b []byte) (servers []netip.AddrPort, search, options []stri
 		if i := bytes.IndexAny(line, "#;"); i >= 0 {
 			line = line[:i]
 		}
+
 		f := strings.Fields(string(line))
 		if len(f) < 2 {
 			continue
 		}
+
 		switch f[0] {
 		case "nameserver":
 			if a, err := netip.ParseAddr(f[1]); err == nil {
@@ -119,6 +121,7 @@ func (o ResolvOptions) effective() (servers []netip.AddrPort, search, options []
 			servers = append(servers, netip.AddrPortFrom(a, 53))
 		}
 	}
+
 	if len(o.Search) > 0 {
 		// A single dot is how a user says "none".
 		if search = o.Search; slices.Equal(search, []string{"."}) {
@@ -149,15 +152,18 @@ func embeddedConf(o ResolvOptions) []byte {
 		from = "internal"
 		options = append(slices.DeleteFunc(slices.Clone(options), isNdots), "ndots:0")
 	}
+
 	b := head()
 	fmt.Fprintf(b, "nameserver %s\n", Address)
 	writeLists(b, search, options)
 	fmt.Fprintf(b, "\n# Based on host file: '%s' (internal resolver)\n", o.hostPath())
+
 	if len(servers) == 0 {
 		b.WriteString("# NO EXTERNAL NAMESERVERS DEFINED\n")
 	} else {
 		fmt.Fprintf(b, "# ExtServers: [%s]\n", strings.Join(o.external(servers), " "))
 	}
+
 	fmt.Fprintf(b, "# Overrides: [%s]\n", strings.Join(o.overrides(), " "))
 	fmt.Fprintf(b, "# Option ndots from: %s\n", from)
 	return b.Bytes()
@@ -182,6 +188,7 @@ func directConf(o ResolvOptions) []byte {
 		b.WriteString("nameserver 8.8.8.8\nnameserver 8.8.4.4\n")
 		from = "# Used default nameservers.\n"
 	}
+
 	writeLists(b, search, options)
 	fmt.Fprintf(b, "\n# Based on host file: '%s' (legacy)\n%s", o.hostPath(), from)
 	fmt.Fprintf(b, "# Overrides: [%s]\n", strings.Join(o.overrides(), " "))

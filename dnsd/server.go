@@ -132,9 +132,11 @@ func (s *Server) Add(id string, udp net.PacketConn, tcp net.Listener, view func(
 			// The library wakes up at each timeout to look around; a thousand idle containers should cost nothing.
 			ReadTimeout: time.Hour})
 	}
+
 	if tcp != nil {
 		c.waiting = append(c.waiting, &dns.Server{Listener: netutil.LimitListener(tcp, maxConnections), Handler: dns.HandlerFunc(answer)})
 	}
+
 	s.mu.Lock()
 	s.clients[id] = c
 	held := s.held
@@ -220,6 +222,7 @@ func (c *client) serve(srv *dns.Server) {
 			c.log.Error("resolver socket failed", "err", err)
 		}
 	})
+
 	select {
 	case <-started:
 		c.servers = append(c.servers, srv)
@@ -232,6 +235,7 @@ func (c *client) serve(srv *dns.Server) {
 func (c *client) close(within time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.closed = true
 	shutdown := func(srv *dns.Server) { _ = srv.Shutdown() } // the only error is that the server ended by itself
 	if within == 0 {
@@ -243,12 +247,14 @@ func (c *client) close(within time.Duration) {
 			shutdown(srv)
 		}
 	}).Stop()
+
 	for _, srv := range c.servers {
 		if srv.PacketConn != nil || within == 0 {
 			shutdown(srv) // of TCP, it ends connections whose question has not been read yet
 		}
 		closeSockets(srv)
 	}
+
 	for _, srv := range c.waiting {
 		closeSockets(srv)
 	}
@@ -292,10 +298,12 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		s.note(Malformed)
 		return fit(reply(req, dns.RcodeNotImplemented, nil), req, overTCP)
 	}
+
 	q := req.Question[0]
 	if rrs, ok := v.local(q); ok {
 		return fit(reply(req, dns.RcodeSuccess, rrs), req, overTCP)
 	}
+
 	if v.Beyond != nil {
 		v.Upstreams, v.Ndots = v.Beyond()
 	}
@@ -303,6 +311,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		s.note(Missing)
 		return fit(reply(req, dns.RcodeSuccess, nil), req, overTCP)
 	}
+
 	if v.Suffix != "" {
 		s.note(Missing)
 		return fit(reply(req, v.missing(q.Name), nil), req, overTCP)
@@ -311,6 +320,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		s.note(Alone)
 		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
+
 	if !s.budget.take(&c.forwarded) {
 		c.refused.tell(s.log, c.id)
 		c.pace.refused()
@@ -318,6 +328,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
 	defer s.budget.give(&c.forwarded)
+
 	raw, err := s.forward.exchange(ctx, req, v.Upstreams, v.Dial, overTCP)
 	switch {
 	case ctx.Err() != nil:
@@ -327,10 +338,12 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		s.note(Silent)
 		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
+
 	s.note(Forwarded)
 	if overTCP || len(raw) <= udpSize(req) {
 		return raw, nil
 	}
+
 	m := new(dns.Msg)
 	if err := m.Unpack(raw); err != nil {
 		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)

@@ -65,10 +65,12 @@ func upstream(t testing.TB, fn func(req *dns.Msg, tcp bool) *dns.Msg) netip.Addr
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pc, err := net.ListenPacket("udp4", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, req *dns.Msg) {
 		if m := fn(req, w.RemoteAddr().Network() == "tcp"); m != nil {
 			_ = w.WriteMsg(m)
@@ -252,16 +254,19 @@ func TestOddQueries(t *testing.T) {
 	if r := query(t, "udp", udp, notify); r.Rcode != dns.RcodeNotImplemented {
 		t.Errorf("NOTIFY: %v", r)
 	}
+
 	two := question("bbox1.", dns.TypeA)
 	two.Question = append(two.Question, two.Question[0])
 	if r := query(t, "udp", udp, two); r.Rcode != dns.RcodeFormatError {
 		t.Errorf("two questions: %v", r)
 	}
+
 	chaos := question("bbox1.", dns.TypeTXT)
 	chaos.Question[0].Qclass = dns.ClassCHAOS
 	if r := query(t, "udp", udp, chaos); r.Rcode != dns.RcodeServerFailure {
 		t.Errorf("another class is not ours: %v", r)
 	}
+
 	badVersion := question("bbox1.", dns.TypeA).SetEdns0(1232, false)
 	badVersion.IsEdns0().SetVersion(9)
 	if r := query(t, "udp", udp, badVersion); r.Rcode != dns.RcodeBadVers || len(r.Answer) != 0 {
@@ -275,6 +280,7 @@ func TestTruncation(t *testing.T) {
 	for i := range 40 {
 		hosts = append(hosts, host("many", fmt.Sprintf("10.0.0.%d", i+2)))
 	}
+
 	big := func(req *dns.Msg, tcp bool) *dns.Msg {
 		m := new(dns.Msg).SetReply(req)
 		for i := range 60 {
@@ -289,6 +295,7 @@ func TestTruncation(t *testing.T) {
 	udp, tcp := serve(t, func() View {
 		return View{Zones: []*Zone{NewZone("n", hosts)}, Upstreams: []netip.AddrPort{up}, Ndots: -1}
 	})
+
 	for _, c := range []struct {
 		network, name string
 		qtype, size   uint16
@@ -367,6 +374,7 @@ func TestUpstreamsFromWithin(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, inside.String())
 	}
+
 	for _, internal := range []bool{false, true} {
 		udp, tcp := serve(t, func() View {
 			return View{Upstreams: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.53:53")}, Dial: dial, Internal: internal, Ndots: -1}
@@ -377,6 +385,7 @@ func TestUpstreamsFromWithin(t *testing.T) {
 			}
 		}
 	}
+
 	if n := dialled.Load(); n != 4 {
 		t.Errorf("%d queries from within", n)
 	}
@@ -402,6 +411,7 @@ func TestForgedAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer pc.Close()
+
 	go func() {
 		buf := make([]byte, 4096)
 		n, from, err := pc.ReadFrom(buf)
@@ -409,12 +419,14 @@ func TestForgedAnswers(t *testing.T) {
 		if err != nil || req.Unpack(buf[:n]) != nil {
 			return
 		}
+
 		send := func(edit func(*dns.Msg)) {
 			m := says("203.0.113.66")(req, false)
 			edit(m)
 			b, _ := m.Pack()
 			_, _ = pc.WriteTo(b, from)
 		}
+
 		_, _ = pc.WriteTo([]byte("short"), from)
 		send(func(m *dns.Msg) { m.Id++ })
 		send(func(m *dns.Msg) { m.Response = false })
@@ -424,6 +436,7 @@ func TestForgedAnswers(t *testing.T) {
 		b, _ := says("198.51.100.1")(req, false).Pack()
 		_, _ = pc.WriteTo(b, from)
 	}()
+
 	udp, _ := serve(t, func() View {
 		return View{Upstreams: []netip.AddrPort{netip.MustParseAddrPort(pc.LocalAddr().String())}, Ndots: -1}
 	})
@@ -448,8 +461,10 @@ func TestThousandAtOnce(t *testing.T) {
 		}
 		return says("198.51.100.1")(req, false)
 	})
+
 	s := NewServer(quiet())
 	defer s.Close()
+
 	var failed atomic.Int64
 	var wg sync.WaitGroup
 	for i := range n {
@@ -474,27 +489,32 @@ func TestRemove(t *testing.T) {
 	up := upstream(t, func(*dns.Msg, bool) *dns.Msg { arrived <- struct{}{}; return nil })
 	s := NewServer(quiet())
 	defer s.Close()
+
 	for range 2 {
 		pc, err := net.ListenPacket("udp4", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ln, err := net.Listen("tcp4", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Add("c1", pc, ln, func() View { return View{Upstreams: []netip.AddrPort{up}, Ndots: -1} })
+
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			_, _, _ = (&dns.Client{Timeout: 6 * time.Second}).Exchange(question("example.com.", dns.TypeA), pc.LocalAddr().String())
 		}()
+
 		<-arrived
 		start := time.Now()
 		s.Remove("c1")
 		if took := time.Since(start); took >= exchangeTimeout {
 			t.Errorf("Remove took %v: it waited for the query", took)
 		}
+
 		if _, err := pc.WriteTo(nil, pc.LocalAddr()); err == nil {
 			t.Error("the UDP socket is open")
 		}
@@ -503,6 +523,7 @@ func TestRemove(t *testing.T) {
 		}
 		_ = done // the client's own socket times out or is refused; nobody waits for it
 	}
+
 	s.Remove("nobody")
 	s.Add("c2", nil, nil, func() View { return View{} })
 }

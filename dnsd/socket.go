@@ -24,10 +24,12 @@ func hold(udp net.PacketConn) error {
 	if !ok {
 		return nil
 	}
+
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("make room for waiting questions: %w", err)
 	}
+
 	var set error
 	if err = raw.Control(func(fd uintptr) {
 		set = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, backlog/2)

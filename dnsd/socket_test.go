@@ -22,19 +22,23 @@ func TestQuestionsWait(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	const clients, each = 50, 100
 	pc, err := net.ListenPacket("udp4", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kept, err := pc.(*net.UDPConn).File() // the shim's
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer kept.Close()
+
 	view := func() View { return View{Zones: zones()} }
 	s := NewServer(quiet())
 	defer s.Close()
+
 	s.Add("c1", pc, nil, view)
 	s.Remove("c1")
 	var socks []net.Conn
@@ -44,6 +48,7 @@ func TestQuestionsWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
+
 		for i := range each {
 			m := new(dns.Msg).SetQuestion("bbox1.ov_net1.", dns.TypeA)
 			m.Id = uint16(i)
@@ -57,10 +62,12 @@ func TestQuestionsWait(t *testing.T) {
 		}
 		socks = append(socks, c)
 	}
+
 	again, err := net.FilePacketConn(kept)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.Add("c1", again, nil, view)
 	var wg sync.WaitGroup
 	for _, c := range socks {
@@ -96,6 +103,7 @@ func pair(t *testing.T) (net.PacketConn, net.Listener) {
 func TestHold(t *testing.T) {
 	s := NewServer(quiet())
 	defer s.Close()
+
 	s.Hold()
 	var known atomic.Bool
 	pc, ln := pair(t)
@@ -105,6 +113,7 @@ func TestHold(t *testing.T) {
 		}
 		return View{Zones: zones()}
 	})
+
 	var wg sync.WaitGroup
 	sent := make(chan struct{}, 2)
 	for _, to := range []net.Addr{pc.LocalAddr(), ln.Addr()} {
@@ -116,6 +125,7 @@ func TestHold(t *testing.T) {
 				return
 			}
 			defer c.Close()
+
 			conn := &dns.Conn{Conn: c}
 			err = conn.WriteMsg(question("bbox1.ov_net1.", dns.TypeA))
 			sent <- struct{}{}
@@ -128,14 +138,17 @@ func TestHold(t *testing.T) {
 			}
 		})
 	}
+
 	<-sent
 	<-sent
 	gone, goneTCP := pair(t)
 	s.Add("c2", gone, goneTCP, func() View { return View{} })
+
 	s.Remove("c2")
 	if _, err := gone.WriteTo(nil, gone.LocalAddr()); err == nil {
 		t.Error("the socket of one that was removed is open")
 	}
+
 	known.Store(true)
 	s.Release()
 	wg.Wait()
@@ -149,23 +162,28 @@ func TestCloseAnswersFirst(t *testing.T) {
 		<-closing
 		return says("192.0.2.7")(req, tcp)
 	})
+
 	s := NewServer(quiet())
 	pc, _ := pair(t)
 	s.Add("c1", pc, nil, func() View { return View{Upstreams: []netip.AddrPort{up}, Ndots: -1} })
+
 	answered := make(chan error, 1)
 	go func() {
 		_, _, err := (&dns.Client{Timeout: 6 * time.Second}).Exchange(question("example.com.", dns.TypeA), pc.LocalAddr().String())
 		answered <- err
 	}()
+
 	<-arrived
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
 		s.Close()
 	}()
+
 	for !s.closing() { // no more is read
 		runtime.Gosched()
 	}
+
 	close(closing)
 	<-closed
 	if err := <-answered; err != nil {
@@ -178,10 +196,12 @@ func TestCloseHearsConnections(t *testing.T) {
 	s := NewServer(quiet())
 	pc, ln := pair(t)
 	s.Add("c1", pc, ln, func() View { return View{Zones: zones()} })
+
 	c, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	conn := &dns.Conn{Conn: c}
 	ask := func() {
@@ -194,12 +214,14 @@ func TestCloseHearsConnections(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	ask() // the connection is accepted
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
 		s.Close()
 	}()
+
 	for { // nobody listens any more
 		again, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
@@ -208,6 +230,7 @@ func TestCloseHearsConnections(t *testing.T) {
 		again.Close()
 		runtime.Gosched()
 	}
+
 	ask()
 	c.Close()
 	<-closed

@@ -33,6 +33,7 @@ func TestWatchHost(t *testing.T) {
 		seen <- string(a) + " " + string(b)
 	}
 	go func() { ended <- watchFiles(ctx, changed, conf, later) }()
+
 	for _, step := range []struct{ path, text, want string }{
 		{real, "1", "1 "}, {later, "2", "1 2"}, {later, "3", "1 3"}, {conf, "4", "4 3"}, {conf, "5", "5 3"}, // conf is no link any more
 	} {

@@ -32,6 +32,7 @@ func NewZone(network string, hosts []Host) *Zone {
 		names:   make(map[string]entry, 3*len(hosts)),
 		ptr:     make(map[netip.Addr]string, len(hosts)),
 	}
+
 	for _, h := range hosts {
 		for _, n := range h.Names {
 			if n = trimDot(lower(n)); n != "" {
@@ -136,10 +137,12 @@ func reverseAddr(name string) (netip.Addr, bool) {
 		a, err := netip.ParseAddr(strings.Join(labels, "."))
 		return a, err == nil && a.Is4()
 	}
+
 	s, ok := strings.CutSuffix(name, ".ip6.arpa")
 	if !ok || len(s) != 63 {
 		return netip.Addr{}, false
 	}
+
 	var text []byte
 	for i := 62; i >= 0; i -= 2 {
 		if !isHex(s[i]) || i > 0 && s[i-1] != '.' {
@@ -149,6 +152,7 @@ func reverseAddr(name string) (netip.Addr, bool) {
 			text = append(text, ':')
 		}
 	}
+
 	a, err := netip.ParseAddr(string(text))
 	return a.Unmap(), err == nil
 }

@@ -53,6 +53,7 @@ func wanted(kind *json.UnmarshalTypeError) string {
 	case reflect.Int, reflect.Int64, reflect.Uint, reflect.Uint32, reflect.Uint64, reflect.Float64:
 		want = "a number"
 	}
+
 	said := fmt.Sprintf("want %s, not %s", want, strings.ReplaceAll(kind.Value, "array", "a list"))
 	if kind.Field != "" {
 		said = kind.Field + ": " + said

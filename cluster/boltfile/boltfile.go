@@ -98,6 +98,7 @@ func (d *DB) Update(fn func(*bolt.Tx) error) error {
 	if err := d.Err(); err != nil {
 		return err
 	}
+
 	var refused error
 	err := d.DB.Update(func(tx *bolt.Tx) error {
 		refused = fn(tx)

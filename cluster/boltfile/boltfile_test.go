@@ -69,11 +69,13 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 			return tx.Bucket([]byte("b")).Put(key(i), make([]byte, 1000))
 		})
 	}
+
 	for i := range 1000 {
 		if err := add(i); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	free := disk.Fill(t, dir)
 	n, err := 1000, error(nil)
 	for ; err == nil && n < 3000; n++ { // the first fill what the file has left
@@ -82,18 +84,22 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 	if !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), "write "+d.Path()) {
 		t.Fatalf("on a full disk: %v", err)
 	}
+
 	reader, err := d.Begin(false) // as long as it lasts, bbolt uses no page again
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 10 {
 		if err := d.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte("b")).Delete(key(100 * i)) }); err != nil {
 			t.Errorf("beside a reader: %v", err)
 		}
 	}
+
 	if err := reader.Rollback(); err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range n - 1 {
 		err := d.Update(func(tx *bolt.Tx) error {
 			b := tx.Bucket([]byte("b"))
@@ -106,6 +112,7 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 			t.Fatalf("key %d of %d: %v", i, n, err)
 		}
 	}
+
 	free()
 	if err := add(0); err != nil {
 		t.Error(err)
@@ -118,14 +125,17 @@ func TestNoRoom(t *testing.T) {
 	disk.Small(t, dir, "size=2m")
 	d := open(t, dir)
 	free := disk.Fill(t, dir)
+
 	for i := range 20 {
 		if err := d.put(fmt.Sprint("second", i)); !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), d.Path()) {
 			t.Fatalf("on a full disk: %v", err)
 		}
 	}
+
 	if got := d.keys(t); len(got) != 1 || d.Err() != nil {
 		t.Errorf("%v, %v", got, d.Err())
 	}
+
 	free()
 	if err := d.put("third"); err != nil {
 		t.Fatal(err)
@@ -145,21 +155,25 @@ func TestLostWrite(t *testing.T) {
 	d := open(t, dir)
 	fail()
 	var err error
+
 	for i := 0; err == nil && i < 1000; i++ {
 		err = d.put(fmt.Sprint("more", i))
 	}
 	if !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), "write "+d.Path()) || !strings.Contains(err.Error(), "restart") {
 		t.Fatalf("on a disk that loses writes: %v", err)
 	}
+
 	select {
 	case <-d.Lost():
 	default:
 		t.Error("nobody is told")
 	}
+
 	before := d.keys(t)
 	if again := d.put("again"); !errors.Is(again, err) {
 		t.Errorf("the next write: %v", again)
 	}
+
 	if after := d.keys(t); len(after) != len(before) {
 		t.Errorf("written after all: %v", after)
 	}
@@ -186,6 +200,7 @@ func TestCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := New(db)
 	for i := range 40 {
 		if err := d.Update(func(tx *bolt.Tx) error {
@@ -202,13 +217,16 @@ func TestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(d.Close(), Check(path)); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	refused := 0
 	try := func(what string, b []byte) {
 		t.Helper()
@@ -220,10 +238,12 @@ func TestCheck(t *testing.T) {
 			refused++
 			return
 		}
+
 		db, err := bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true})
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
+
 		n := 0
 		if err := db.View(func(tx *bolt.Tx) error {
 			return tx.ForEach(func(_ []byte, b *bolt.Bucket) error {
@@ -235,10 +255,12 @@ func TestCheck(t *testing.T) {
 		}); err != nil || n < 39 { // with one of two roots gone, all but the last change is there
 			t.Errorf("%s: %d of 40, %v", what, n, err)
 		}
+
 		if err := db.Close(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	const page = 4096
 	for at := 0; at < len(whole); at += page {
 		for what, damage := range map[string]func(p []byte){
@@ -257,6 +279,7 @@ func TestCheck(t *testing.T) {
 		}
 		try(fmt.Sprint("cut at ", at/page), whole[:at])
 	}
+
 	if refused < 5 {
 		t.Errorf("only %d were refused", refused)
 	}

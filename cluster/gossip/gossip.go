@@ -85,18 +85,22 @@ func Start(cfg Config) (*Gossip, error) {
 	if len(cfg.Keys) == 0 {
 		return nil, fmt.Errorf("start gossip: no key: %w", errdefs.ErrInvalidArgument)
 	}
+
 	keyring, err := memberlist.NewKeyring(cfg.Keys, cfg.Keys[0])
 	if err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
+
 	meta, err := cfg.Meta.encode()
 	if err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
+
 	g := &Gossip{cfg: cfg, keyring: keyring, meta: meta, alive: map[string]netip.AddrPort{}, came: make(chan struct{})}
 	if g.list, err = memberlist.Create(g.listConfig()); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
 	g.wg.Go(func() { g.retry(ctx) })
@@ -110,6 +114,7 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.AdvertiseAddr, c.AdvertisePort = g.cfg.Addr.Addr().String(), int(g.cfg.Addr.Port())
 	c.BindPort = int(g.cfg.Addr.Port())
 	c.Keyring = g.keyring
+
 	// Sealed into every packet and stream: what is from before a takeover is not even read.
 	c.Label = g.cfg.Meta.Cluster + "/" + g.cfg.Meta.Epoch
 	c.Logger = newLogger(g.cfg.Log)
@@ -133,12 +138,14 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 		n   int
 		err error
 	}
+
 	results := make(chan result, len(peers))
 	g.mu.Lock()
 	if g.stopped {
 		g.mu.Unlock()
 		return 0, fmt.Errorf("join gossip: it has stopped: %w", errdefs.ErrUnavailable)
 	}
+
 	for _, p := range peers {
 		g.wg.Go(func() {
 			n, err := g.list.Join([]string{p.ID + "/" + p.Addr.String()})
@@ -146,6 +153,7 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 		})
 	}
 	g.mu.Unlock()
+
 	joined, last := 0, error(nil)
 	for range peers {
 		select {
@@ -158,6 +166,7 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 			return joined, fmt.Errorf("join gossip: %w", ctx.Err())
 		}
 	}
+
 	if joined == 0 && last != nil {
 		return 0, fmt.Errorf("join gossip: %w: %w", inLine(last), errdefs.ErrUnavailable)
 	}
@@ -182,6 +191,7 @@ func (g *Gossip) retry(ctx context.Context) {
 	pause := retryMin
 	timer := time.NewTimer(0) // a daemon that is started again is missed already
 	defer timer.Stop()
+
 	// Jitter keeps the members of a healed partition from calling each other in step.
 	for ; ; timer.Reset(pause/2 + rand.N(pause)) {
 		select {
@@ -189,16 +199,19 @@ func (g *Gossip) retry(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		absent := g.absent()
 		if len(absent) == 0 {
 			pause = retryIdle
 			continue
 		}
+
 		n, err := g.Join(ctx, absent)
 		if n > 0 || pause == retryIdle {
 			pause = retryMin
 			continue
 		}
+
 		g.cfg.Log.Debug("absent members do not answer", "count", len(absent), "err", err)
 		pause = min(2*pause, retryMax)
 	}
@@ -256,14 +269,17 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	if len(keys) == 0 {
 		return fmt.Errorf("change gossip keys: none given: %w", errdefs.ErrInvalidArgument)
 	}
+
 	for _, k := range keys {
 		if err := g.keyring.AddKey(k); err != nil {
 			return fmt.Errorf("change gossip keys: %w", err)
 		}
 	}
+
 	if err := g.keyring.UseKey(keys[0]); err != nil {
 		return fmt.Errorf("change gossip keys: %w", err)
 	}
+
 	for _, old := range g.keyring.GetKeys() {
 		if !contains(keys, old) {
 			if err := g.keyring.RemoveKey(old); err != nil {

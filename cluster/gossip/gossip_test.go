@@ -253,12 +253,14 @@ func TestFormPartitionHeal(t *testing.T) {
 				for i := 1; i <= n; i++ {
 					ms = append(ms, start(t, w, i, n, metaOf("c", "1.a")))
 				}
+
 				formed := see(t, 10*time.Second, "all see all", func() bool { return allSee(ms, everybody) })
 				left := func(a netip.AddrPort) bool { return int(a.Addr().As4()[3]) <= n/2 }
 				w.setCut(func(a, b netip.AddrPort) bool { return left(a) != left(b) })
 				cut := see(t, 20*time.Second, "the halves mark each other dead", func() bool {
 					return allSee(ms, func(a, b *member) bool { return left(a.cfg.Addr) == left(b.cfg.Addr) })
 				})
+
 				time.Sleep(2 * time.Minute) //nolint:forbidigo // of the bubble; memberlist forgets the dead after 30 s
 				w.setCut(nil)
 				healed := see(t, 15*time.Second, "all see all again", func() bool { return allSee(ms, everybody) })
@@ -279,13 +281,16 @@ func TestDeadHost(t *testing.T) {
 				for i := 1; i <= n; i++ {
 					ms = append(ms, start(t, w, i, n, metaOf("c", "1.a")))
 				}
+
 				see(t, 10*time.Second, "all see all", func() bool { return allSee(ms, everybody) })
 				dead := addrOf(n)
 				w.setCut(func(a, b netip.AddrPort) bool { return a == dead || b == dead })
 				died := time.Now()
+
 				see(t, 10*time.Second, "the others know", func() bool {
 					return !slices.ContainsFunc(ms[:n-1], func(m *member) bool { return m.Alive(idOf(n)) })
 				})
+
 				for _, m := range ms[:n-1] {
 					if d := m.downAt(idOf(n)).Sub(died); d > 5*time.Second {
 						t.Errorf("%s knew after %v", m.id, d)
@@ -296,6 +301,7 @@ func TestDeadHost(t *testing.T) {
 						}
 					}
 				}
+
 				t.Logf("all know after %v", time.Since(died))
 				stopAll(t, ms)
 			})
@@ -312,12 +318,14 @@ func TestRestartedAtAnotherAddress(t *testing.T) {
 		if err := b.Stop(); err != nil {
 			t.Fatal(err)
 		}
+
 		moved := &member{id: b.id, peers: b.peers, downs: map[string]time.Time{}, heard: map[string]bool{}}
 		var err error
 		moved.Gossip, err = Start(Config{ID: b.id, Addr: addrOf(9), Meta: metaOf("c", "1.a"), Keys: [][]byte{key(1)}, Network: w.end(9), Layer: moved, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		see(t, 3*pushPull, "they found each other", func() bool {
 			return !a.downAt(b.id).IsZero() && a.Alive(b.id) && moved.Alive(a.id)
 		})
@@ -338,6 +346,7 @@ func TestStrangersStayOut(t *testing.T) {
 		}
 		see(t, 10*time.Second, "members see each other", func() bool { return a.Alive(b.id) && b.Alive(a.id) })
 		time.Sleep(time.Minute) //nolint:forbidigo // of the bubble: every retry there is has happened
+
 		for _, s := range strangers {
 			if a.Alive(s.id) || s.Alive(a.id) || a.hasHeard(s.id) && s.cfg.Keys[0][0] != 1 {
 				t.Errorf("%s got in", s.id)
@@ -375,6 +384,7 @@ func TestKeysRotate(t *testing.T) {
 				time.Sleep(10 * time.Second) //nolint:forbidigo // of the bubble
 			}
 		}
+
 		if !a.downAt(b.id).IsZero() || !b.downAt(a.id).IsZero() || !a.Alive(b.id) {
 			t.Error("a member was lost on the way")
 		}

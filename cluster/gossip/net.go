@@ -53,6 +53,7 @@ func (f *fabric) readPackets() {
 				continue
 			}
 		}
+
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: time.Now()}
 		select {
 		case f.packets <- p:

@@ -41,10 +41,12 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make cluster authority: %w", err)
 	}
+
 	serial, err := serial()
 	if err != nil {
 		return nil, err
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "minictl cluster " + cluster},
@@ -59,6 +61,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make cluster authority: %w", err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("make cluster authority: %w", err)
@@ -86,18 +89,22 @@ func (a *Authority) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &j); err != nil {
 		return fmt.Errorf("decode cluster authority: %w", err)
 	}
+
 	cert, err := x509.ParseCertificate(j.Cert)
 	if err != nil {
 		return fmt.Errorf("decode cluster authority: %w", err)
 	}
+
 	key, err := x509.ParsePKCS8PrivateKey(j.Key)
 	if err != nil {
 		return fmt.Errorf("decode cluster authority: %w", err)
 	}
+
 	ec, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !ec.PublicKey.Equal(cert.PublicKey) {
 		return fmt.Errorf("decode cluster authority: key and certificate do not belong together: %w", errdefs.ErrDataLoss)
 	}
+
 	a.Cert, a.key = cert, ec
 	return nil
 }
@@ -119,6 +126,7 @@ func (a *Authority) Sign(request []byte, now time.Time) (cert []byte, id string,
 	if err != nil {
 		return nil, "", fmt.Errorf("sign node certificate: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	if err := csr.CheckSignature(); err != nil {
 		return nil, "", fmt.Errorf("sign node certificate: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
@@ -128,10 +136,12 @@ func (a *Authority) Sign(request []byte, now time.Time) (cert []byte, id string,
 	if id, err = IDOf(csr.PublicKey); err != nil {
 		return nil, "", err
 	}
+
 	serial, err := serial()
 	if err != nil {
 		return nil, "", err
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: id},
@@ -174,13 +184,16 @@ func (n *Node) Credentials(cert, ca []byte) (*Credentials, error) {
 	if !n.key.PublicKey.Equal(leaf.PublicKey) {
 		return nil, fmt.Errorf("read node certificate: it is for another key: %w", errdefs.ErrInvalidArgument)
 	}
+
 	root, err := x509.ParseCertificate(ca)
 	if err != nil {
 		return nil, fmt.Errorf("read cluster authority: %w", err)
 	}
+
 	if err := leaf.CheckSignatureFrom(root); err != nil {
 		return nil, fmt.Errorf("read node certificate: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	return &Credentials{
 		ID:   n.ID,
 		Cert: tls.Certificate{Certificate: [][]byte{cert, ca}, PrivateKey: n.key, Leaf: leaf},
@@ -252,6 +265,7 @@ func (n *Node) LoadCredentials(dir string) (*Credentials, error) {
 			return nil, fmt.Errorf("read certificate %s: not PEM: %w", filepath.Join(dir, name), errdefs.ErrDataLoss)
 		}
 	}
+
 	// A crash between the two files may have left the certificate of another authority than the first.
 	var all error
 	for _, ca := range der[1] {

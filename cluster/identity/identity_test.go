@@ -18,6 +18,7 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := Load(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -25,13 +26,16 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	if first.ID != again.ID || len(first.ID) != IDLength {
 		t.Fatalf("IDs %q and %q", first.ID, again.ID)
 	}
+
 	info, err := os.Stat(filepath.Join(dir, keyFile))
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("key file: mode %v, err %v", info.Mode(), err)
 	}
+
 	if err := Remove(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	fresh, err := Load(dir)
 	if err != nil || fresh.ID == first.ID {
 		t.Fatalf("after Remove: ID %q (was %q), err %v", fresh.ID, first.ID, err)
@@ -55,10 +59,12 @@ func TestSignBelievesOnlyTheKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, id, err := ca.Sign(csr, now)
 	if err != nil || id != node.ID {
 		t.Fatalf("id %q, want %q; err %v", id, node.ID, err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +72,14 @@ func TestSignBelievesOnlyTheKey(t *testing.T) {
 	if cert.Subject.CommonName != id || cert.VerifyHostname(id) != nil || cert.IsCA {
 		t.Fatalf("certificate: %+v", cert.Subject)
 	}
+
 	if d := now.Sub(cert.NotBefore); d < 24*time.Hour || d > 26*time.Hour {
 		t.Errorf("NotBefore is %v back", d)
 	}
 	if d := cert.NotAfter.Sub(now); d < 89*24*time.Hour || d > 91*24*time.Hour {
 		t.Errorf("valid for %v", d)
 	}
+
 	csr[len(csr)-1] ^= 1 // the signature that proves possession of the key
 	if _, _, err := ca.Sign(csr, now); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("forged request: err = %v", err)
@@ -86,17 +94,21 @@ func TestCredentialsRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cred, err := node.Credentials(der, ca.Cert.Raw)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cred.Save(dir); err != nil {
 		t.Fatal(err)
 	}
+
 	back, err := node.LoadCredentials(dir)
 	if err != nil || !back.Cert.Leaf.Equal(cred.Cert.Leaf) || !back.CA.Equal(cred.CA) {
 		t.Fatalf("loaded %+v, err %v", back, err)
 	}
+
 	if _, err := newNode(t).Credentials(der, ca.Cert.Raw); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("another's key: err = %v", err)
 	}
@@ -123,10 +135,12 @@ func TestTokenText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := tok.String()
 	if back, err := ParseToken(" " + text + "\n"); err != nil || back != tok {
 		t.Fatalf("ParseToken(%q) = %+v, %v", text, back, err)
 	}
+
 	parts := strings.Split(text, "-")
 	for name, bad := range map[string]string{
 		"empty":           "",
@@ -144,6 +158,7 @@ func TestTokenText(t *testing.T) {
 			t.Errorf("%s: err = %v", name, err)
 		}
 	}
+
 	if _, err := ParseToken(text[:len(text)-1]); err == nil || !strings.HasPrefix(err.Error(), "this join token is damaged (its last part") {
 		t.Errorf("a letter less: %v", err)
 	}

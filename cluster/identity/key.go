@@ -76,10 +76,12 @@ func Load(dir string) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read node key: %w", err)
 	}
+
 	block, _ := pem.Decode(b)
 	if block == nil {
 		return nil, fmt.Errorf("read node key %s: not PEM: %w", filepath.Join(dir, keyFile), errdefs.ErrDataLoss)
 	}
+
 	n, err := ParseKey(block.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, keyFile), err)
@@ -151,6 +153,7 @@ func WriteFile(path string, b []byte) (err error) {
 			os.Remove(f.Name())
 		}
 	}()
+
 	if _, err = f.Write(b); err == nil {
 		err = f.Sync()
 	}

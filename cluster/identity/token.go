@@ -72,9 +72,11 @@ func ParseToken(text string) (Token, error) {
 	bad := func(why string) (Token, error) {
 		return Token{}, fmt.Errorf("this is not a join token (%s): paste the line that `minictl cluster token` prints on a member: %w", why, errdefs.ErrInvalidArgument)
 	}
+
 	damaged := func(part string) (Token, error) {
 		return Token{}, fmt.Errorf("this join token is damaged (its %s part is not as it was made): copy it again, the whole line that `minictl cluster token` prints on a member: %w", part, errdefs.ErrInvalidArgument)
 	}
+
 	parts := strings.Split(strings.TrimSpace(text), "-")
 	if parts[0] != tokenPrefix {
 		return bad("it does not begin with " + tokenPrefix)
@@ -82,21 +84,25 @@ func ParseToken(text string) (Token, error) {
 	if len(parts) != 4 {
 		return bad(fmt.Sprintf("%d parts instead of 4", len(parts)))
 	}
+
 	var t Token
 	digest, err := encoding().DecodeString(parts[1])
 	if err != nil || len(digest) != len(t.Digest) || encoding().EncodeToString(digest) != parts[1] {
 		return damaged("second")
 	}
+
 	copy(t.Digest[:], digest)
 	secret, err := encoding().DecodeString(parts[2])
 	if err != nil || len(secret) != secretBytes || encoding().EncodeToString(secret) != parts[2] {
 		return damaged("third")
 	}
+
 	t.Secret = parts[2]
 	seconds, err := strconv.ParseInt(parts[3], 36, 64)
 	if err != nil || seconds < firstExpiry || seconds > lastExpiry || strconv.FormatInt(seconds, 36) != parts[3] {
 		return damaged("last")
 	}
+
 	t.Expires = time.Unix(seconds, 0).UTC()
 	return t, nil
 }

@@ -112,6 +112,7 @@ func Load(path string) (*Ring, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
+
 	var c content
 	if err == nil {
 		err = json.Unmarshal(b, &c)
@@ -122,6 +123,7 @@ func Load(path string) (*Ring, error) {
 	if err != nil {
 		return r, fmt.Errorf("read %s: %w", path, err)
 	}
+
 	r.keys = c.Keys
 	return r, nil
 }
@@ -157,8 +159,10 @@ func (r *Ring) Add(keys ...Key) error {
 	if err := Check(keys); err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	next := slices.Clone(r.keys)
 	for _, k := range keys {
 		if !slices.ContainsFunc(next, func(have Key) bool { return bytes.Equal(have, k) }) {
@@ -168,13 +172,16 @@ func (r *Ring) Add(keys ...Key) error {
 	if len(next) == len(r.keys) {
 		return nil
 	}
+
 	b, err := json.Marshal(content{Version: 1, Keys: next})
 	if err != nil {
 		return fmt.Errorf("keep the keys of secrets: %w", err)
 	}
+
 	if err := identity.WriteFile(r.path, b); err != nil {
 		return fmt.Errorf("keep the keys of secrets: %w", err)
 	}
+
 	r.keys = next
 	return nil
 }

@@ -20,6 +20,7 @@ func TestSealedIsOpenedWhole(t *testing.T) {
 		if plain != "" && bytes.Contains(sealed, []byte(plain)) {
 			t.Error("it can be read")
 		}
+
 		if again, _ := k.Seal([]byte(plain)); bytes.Equal(sealed, again) {
 			t.Error("equal secrets look equal")
 		}
@@ -29,6 +30,7 @@ func TestSealedIsOpenedWhole(t *testing.T) {
 		if _, err := other.Open(sealed); !errdefs.IsDataLoss(err) {
 			t.Errorf("another key: %v", err)
 		}
+
 		for _, at := range []int{0, 1, headBytes, len(sealed) - 1} {
 			changed := bytes.Clone(sealed)
 			changed[at] ^= 1
@@ -46,22 +48,26 @@ func TestRingIsKeptForItselfAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a, b := NewKey(), NewKey()
 	for range 2 {
 		if err := r.Add(a, b); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := r.Add(Key("short")); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("a short key: %v", err)
 	}
 	if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", st.Mode(), err)
 	}
+
 	again, err := Load(path)
 	if k, ok := again.Key(b.ID()); err != nil || !ok || !bytes.Equal(k, b) || len(again.Keys()) != 2 {
 		t.Errorf("read again: %d keys, %v", len(again.Keys()), err)
 	}
+
 	if err := again.Forget(); err != nil || len(again.Keys()) != 0 {
 		t.Error(err)
 	}

@@ -20,6 +20,7 @@ func benchTxn(b *testing.B, s store.Store) {
 		}
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "txn/s")
 	})
+
 	b.Run("32 at once", func(b *testing.B) {
 		var n atomic.Int64
 		b.SetParallelism(16) // times the processors
@@ -71,9 +72,11 @@ func BenchmarkOpenWithLog(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+
 	if err := s.Close(); err != nil {
 		b.Fatal(err)
 	}
+
 	for b.Loop() {
 		s := openAlone(b, dir)
 		if _, err := s.Txn(b.Context(), put("again", "x")); err != nil {

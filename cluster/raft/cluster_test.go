@@ -60,22 +60,27 @@ func TestLeaderDies(t *testing.T) {
 	f.stop(old.node)
 	survivor := f.host(f.ids()[0])
 	start := time.Now()
+
 	// Asked at once, while the others still believe in the dead leader.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	next, err := survivor.Txn(ctx, put("b", "2"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Logf("first transaction %v after the leader died", time.Since(start))
 	if next <= rev {
 		t.Errorf("revision %d after %d", next, rev)
 	}
+
 	// The dead host returns, learns what it missed, and takes part.
 	back := f.start(old.node, false)
 	if err := back.WaitApplied(ctx, uint64(next)); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := value(t, back, "b"); got != "2" {
 		t.Errorf("the returned host has b=%q", got)
 	}
@@ -88,6 +93,7 @@ func TestPartitionedLeader(t *testing.T) {
 	old := f.leader()
 	mustPut(t, old, "a", "1")
 	f.isolate(old.node, true)
+
 	// Both while it still believes to be the leader. An answer that was on its way when the line was cut still counts, once.
 	eventually(t, "no fresh read on the minority's side", func() bool {
 		soon, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -95,20 +101,24 @@ func TestPartitionedLeader(t *testing.T) {
 		_, _, err := old.Range(soon, "", true)
 		return errdefs.IsUnavailable(err)
 	})
+
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
+
 	if _, err := old.Txn(ctx, put("a", "lost")); !errdefs.IsUnavailable(err) {
 		t.Fatalf("transaction on the minority's side: %v", err)
 	}
 	if got := value(t, old, "a"); got != "1" {
 		t.Errorf("replica on the minority's side: a=%q", got)
 	}
+
 	var other *Backend
 	for _, id := range f.ids() {
 		if id != old.node {
 			other = f.host(id)
 		}
 	}
+
 	rev := mustPut(t, other, "a", "2")
 	f.isolate(old.node, false)
 	for _, id := range f.ids() {
@@ -141,13 +151,16 @@ func TestOnlyVoterDies(t *testing.T) {
 	if got := value(t, learner, "a"); got != "2" {
 		t.Errorf("after a restart without a leader a=%q", got)
 	}
+
 	watch, err := learner.Watch(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if first := <-watch; len(first) != 1 || string(first[0].Pair.Value) != "2" {
 		t.Errorf("first batch: %+v", first)
 	}
+
 	// The voter returns and both go on.
 	f.start("n1", false)
 	mustPut(t, learner, "a", "3")
@@ -166,23 +179,28 @@ func TestRecover(t *testing.T) {
 	if err := Recover(t.Context(), conf); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("recover under a running daemon: %v", err)
 	}
+
 	f.stop("n2")
 	if err := Recover(t.Context(), conf); err != nil {
 		t.Fatal(err)
 	}
+
 	n2 := f.start("n2", false)
 	mustPut(t, n2, "b", "2")
 	if got := value(t, n2, "a") + value(t, n2, "b"); got != "12" {
 		t.Errorf("a and b are %s", got)
 	}
+
 	if got, want := fmt.Sprint(n2.Configuration()), "[{n2 true}]"; got != want {
 		t.Errorf("configuration %s, want %s", got, want)
 	}
+
 	// The cluster grows again from here.
 	f.start("n3", false)
 	if err := n2.AddLearner(t.Context(), "n3"); err != nil {
 		t.Fatal(err)
 	}
+
 	mustPut(t, f.host("n3"), "c", "3")
 	if err := Recover(t.Context(), Config{Dir: t.TempDir(), NodeID: "n9"}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("recover nothing: %v", err)
@@ -212,11 +230,13 @@ func TestPromote(t *testing.T) {
 	if err := f.host("n2").Promote(t.Context(), "n3"); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "host n1") {
 		t.Errorf("promote on a learner: %v", err)
 	}
+
 	// An absent learner must not get a vote: with one of two voters gone
 	// nothing could ever be decided again, not even to take the vote back.
 	f.stop("n3")
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
+
 	if err := n1.Promote(ctx, "n3"); !errdefs.IsUnavailable(err) {
 		t.Fatalf("promote an absent host: %v", err)
 	}
@@ -229,16 +249,19 @@ func TestPromote(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if got, want := fmt.Sprint(n1.Configuration()), "[{n1 true} {n2 true} {n3 true}]"; got != want {
 		t.Errorf("configuration %s, want %s", got, want)
 	}
 	if err := n1.TransferLeadership(t.Context(), "n3"); err != nil {
 		t.Fatal(err)
 	}
+
 	n3 := f.leader()
 	if n3.node != "n3" || n1.IsLeader() {
 		t.Fatalf("%s leads after the hand-over to n3", n3.node)
 	}
+
 	// What a host expects as a follower again must not stay a leader's.
 	eventually(t, "the leader's pace is n3's alone", func() bool {
 		for _, id := range f.ids() {
@@ -248,6 +271,7 @@ func TestPromote(t *testing.T) {
 		}
 		return true
 	})
+
 	// The old leader leaves by the new one's hand.
 	if err := errors.Join(n3.Demote(t.Context(), "n2"), n3.RemoveNode(t.Context(), "n1")); err != nil {
 		t.Fatal(err)
@@ -255,6 +279,7 @@ func TestPromote(t *testing.T) {
 	if got, want := fmt.Sprint(n3.Configuration()), "[{n2 false} {n3 true}]"; got != want {
 		t.Errorf("configuration %s, want %s", got, want)
 	}
+
 	f.stop("n1")
 	mustPut(t, f.host("n2"), "a", "2")
 }
@@ -269,14 +294,17 @@ func TestVotersStayPatientThenSayNo(t *testing.T) {
 			break
 		}
 	}
+
 	f.stop(old.node)
 	last := f.host(f.ids()[0])
 	eventually(t, "the last host notices", func() bool { _, ok := last.Leader(); return !ok })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
+
 	if _, err := last.Txn(ctx, put("a", "1")); !errdefs.IsUnavailable(err) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("while a new leader may come: %v", err)
 	}
+
 	last.leader.mu.Lock()
 	last.leader.since = last.leader.since.Add(-electionGrace)
 	last.leader.mu.Unlock()
@@ -321,10 +349,12 @@ func TestSnapshots(t *testing.T) {
 	if err := n1.raft.ReloadConfig(conf); err != nil {
 		t.Fatal(err)
 	}
+
 	watch, err := f.host("n2").Watch(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	<-watch
 	id := store.NewID()
 	once := store.Txn{ID: id, Then: put("once", "1").Then}
@@ -332,28 +362,34 @@ func TestSnapshots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// n2 misses a time in which the log is cut behind it.
 	f.isolate("n2", true)
 	for i := range 50 {
 		mustPut(t, n1, fmt.Sprintf("k%02d", i), "x")
 	}
+
 	if err := n1.raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
+
 	last := mustPut(t, n1, "last", "1")
 	if first, _ := n1.logs.FirstIndex(); first < 20 {
 		t.Fatalf("the log still begins at %d", first)
 	}
+
 	f.isolate("n2", false)
 	f.start("n3", false)
 	if err := n1.AddLearner(t.Context(), "n3"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, host := range []string{"n2", "n3"} {
 		if err := f.host(host).WaitApplied(t.Context(), uint64(last)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for seen := 0; seen < 52; { // once, k00 to k49, last
 		select {
 		case batch := <-watch:
@@ -362,15 +398,18 @@ func TestSnapshots(t *testing.T) {
 			t.Fatalf("the watcher on n2 saw %d changes of 52", seen)
 		}
 	}
+
 	// Everybody starts again from what lies on the disk.
 	for _, host := range []string{"n3", "n2", "n1"} {
 		f.stop(host)
 	}
+
 	for _, host := range []string{"n2", "n3"} {
 		if b := f.start(host, false); value(t, b, "last") != "1" || value(t, b, "k49") != "x" {
 			t.Errorf("%s came back with last=%q", host, value(t, b, "last"))
 		}
 	}
+
 	f.start("n1", false)
 	for _, host := range f.ids() {
 		if again, err := f.host(host).Txn(t.Context(), once); err != nil || again != rev {
@@ -397,6 +436,7 @@ func TestUnknownCommand(t *testing.T) {
 		}
 		stopped(t, openAlone(t, dir))
 	})
+
 	t.Run("on a follower", func(t *testing.T) {
 		f := newCluster(t, 2, 1)
 		n1, n2 := f.leader(), f.host("n2")
@@ -449,6 +489,7 @@ func TestFollowersLearnAtOnce(t *testing.T) {
 			took := time.Since(start)
 			worst, sum = max(worst, took), sum+took
 		}
+
 		t.Logf("%d voters of 3: all have it %v after the answer, %v at worst", voters, sum/rounds, worst)
 		if worst > commitTimeout/2 {
 			t.Errorf("%d voters: a follower waited %v, as if for the next repetition", voters, worst)
@@ -464,9 +505,11 @@ func TestCloseLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := errors.Join(b.Close(), b.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	for range watch { // ends
 	}
 	if _, err := b.Txn(t.Context(), put("a", "2")); !errdefs.IsFailedPrecondition(err) {
@@ -475,6 +518,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	if _, err := b.Watch(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("watch after Close: %v", err)
 	}
+
 	if err := b.AddLearner(t.Context(), "n2"); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("add learner after Close: %v", err)
 	}

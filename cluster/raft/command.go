@@ -53,13 +53,16 @@ func decodeCommand(b []byte) (store.Txn, error) {
 	if err := d.Decode(&c); err != nil || c.Version != commandVersion {
 		return store.Txn{}, refuse(b, err)
 	}
+
 	t := store.Txn{ID: c.ID}
 	for _, x := range c.If {
 		t.If = append(t.If, store.Cond(x))
 	}
+
 	for _, x := range c.Then {
 		t.Then = append(t.Then, store.Op(x))
 	}
+
 	if err := t.Validate(); err != nil {
 		return store.Txn{}, fmt.Errorf("decode command: %w: %w", err, errdefs.ErrDataLoss)
 	}

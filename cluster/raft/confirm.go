@@ -59,6 +59,7 @@ func (c *confirmer) confirm(ctx context.Context, lost <-chan struct{}) error {
 		defer c.mu.Unlock()
 		c.waiting--
 	}()
+
 	for {
 		confirmed, news := c.poll(read, c.b.voters())
 		if confirmed {
@@ -81,6 +82,7 @@ func (c *confirmer) confirm(ctx context.Context, lost <-chan struct{}) error {
 func (c *confirmer) poll(read uint64, voters []string) (confirmed bool, news <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	yes := 0
 	for _, id := range voters {
 		v := c.voices[id]
@@ -110,6 +112,7 @@ func (c *confirmer) ask(id string, v *voice) {
 			return
 		}
 		c.mu.Unlock()
+
 		if c.question(id) {
 			c.mu.Lock()
 			v.heard = read
@@ -119,6 +122,7 @@ func (c *confirmer) ask(id string, v *voice) {
 			pause = retryPause
 			continue
 		}
+
 		select {
 		case <-time.After(pause):
 			pause = min(2*pause, maxPause)

@@ -19,11 +19,13 @@ func TestStoppedLeader(t *testing.T) {
 	f := newCluster(t, 3, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	const want = 5
 	for seen, round := 0, 0; seen < want; round++ {
 		if ctx.Err() != nil {
 			t.Fatalf("a host was held in time to believe that it leads %d times, not %d", seen, want)
 		}
+
 		old, was, is := f.leader(), fmt.Sprint(round, " old"), fmt.Sprint(round, " new")
 		mustPut(t, old, "a", was)
 		mustPut(t, old, "b", was)
@@ -37,6 +39,7 @@ func TestStoppedLeader(t *testing.T) {
 				third = f.host(id)
 			}
 		}
+
 		release := f.hold(old.node)
 		soon, cancel := context.WithTimeout(ctx, 10*time.Second)
 		early := make(chan error, 1)
@@ -44,12 +47,15 @@ func TestStoppedLeader(t *testing.T) {
 			_, _, err := old.LocalRange(soon, "a")
 			early <- err
 		}()
+
 		eventually(t, "answers to a heartbeat and to a reader are on their way from both", func() bool {
 			return f.arrived(old.node, next.node) > 1 && f.arrived(old.node, third.node) > 1
 		})
+
 		if takeOver(ctx, third, next, is) && old.IsLeader() {
 			seen++
 		}
+
 		read := make(chan string, 1)
 		go func() {
 			pairs, _, err := old.LocalRange(soon, "a")
@@ -59,16 +65,19 @@ func TestStoppedLeader(t *testing.T) {
 			}
 			read <- string(pairs[0].Value)
 		}()
+
 		refused := make(chan error, 1)
 		go func() {
 			_, err := old.LocalTxn(soon, store.Txn{If: []store.Cond{{Key: "b"}}, Then: put("c", was).Then})
 			refused <- err
 		}()
+
 		eventually(t, "both wait, or were refused", func() bool {
 			old.confirms.mu.Lock()
 			defer old.confirms.mu.Unlock()
 			return old.confirms.waiting > 2 || len(read) > 0 || len(early) > 0 || len(refused) > 0
 		})
+
 		release()
 		if got := <-read; got == was {
 			t.Errorf("round %d: a fresh read gives what was replaced before it began", round)
@@ -76,6 +85,7 @@ func TestStoppedLeader(t *testing.T) {
 		if err := <-refused; errdefs.IsConflict(err) {
 			t.Errorf("round %d: a transaction is refused for what was gone before it began", round)
 		}
+
 		<-early
 		cancel()
 	}
@@ -106,6 +116,7 @@ func TestLearnersConfirmNothing(t *testing.T) {
 			voters = append(voters, p.ID)
 		}
 	}
+
 	f.part(old.node, true, voters...)
 	for old.IsLeader() {
 		soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
@@ -114,6 +125,7 @@ func TestLearnersConfirmNothing(t *testing.T) {
 		}
 		cancel()
 	}
+
 	f.part(old.node, false, voters...)
 	f.leader()
 }

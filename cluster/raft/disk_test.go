@@ -50,6 +50,7 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	if other == old {
 		other = f.host("n2")
 	}
+
 	mustPut(t, other, "a", "1")
 	free := f.fill(old.node)
 	var err error
@@ -62,20 +63,24 @@ func TestLeaderWithoutRoom(t *testing.T) {
 			t.Fatalf("with one disk of three full: %v", err)
 		}
 	}
+
 	if old.IsLeader() || old.Err() != nil {
 		t.Errorf("%s leads: %v, %v", old.node, old.IsLeader(), old.Err())
 	}
+
 	free()
 	last := mustPut(t, other, "c", "3")
 	if err := old.WaitApplied(minute(t), uint64(last)); err != nil {
 		t.Fatalf("after there was room again: %v", err)
 	}
+
 	// It counts again: without it there is no majority once another is gone.
 	for _, id := range f.ids() {
 		if b := f.host(id); b.IsLeader() {
 			f.stop(id)
 		}
 	}
+
 	if _, err := old.Txn(minute(t), put("d", "4")); err != nil {
 		t.Error(err)
 	}
@@ -89,6 +94,7 @@ func TestFollowerWithoutRoom(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		disk.Small(t, filepath.Join(f.dir, fmt.Sprint("n", i)), "size=32m")
 	}
+
 	f.grow(3, 3)
 	for round := range 4 {
 		leader := f.leader()
@@ -96,6 +102,7 @@ func TestFollowerWithoutRoom(t *testing.T) {
 		if full == leader {
 			full = f.host("n2")
 		}
+
 		free := f.fill(full.node)
 		var writers sync.WaitGroup
 		for w := range 8 {
@@ -137,6 +144,7 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 	for i := range 500 {
 		mustPut(t, n1, fmt.Sprint("key", i), "value")
 	}
+
 	f.fill("n1")
 	last, err := 500, error(nil)
 	for ; err == nil && last < 5000; last++ { // the first fill what the file has left
@@ -145,6 +153,7 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 	if !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), n1.logs.path) {
 		t.Fatalf("a new key: %v", err)
 	}
+
 	for i := range last - 1 {
 		key := fmt.Sprint("key", i)
 		if i%10 == 0 {
@@ -156,6 +165,7 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 			t.Fatalf("key %d of %d: %v", i, last, err)
 		}
 	}
+
 	if !n1.IsLeader() {
 		t.Error("it leads no more")
 	}
@@ -167,21 +177,25 @@ func TestOnlyVoterWithoutRoom(t *testing.T) {
 	f := newFabric(t)
 	smallDisks(t, f)
 	f.grow(2, 1)
+
 	for _, id := range f.ids() {
 		f.leader() // all know it
 		free := f.fill("n1")
 		b := f.host(id)
 		var err error
+
 		for i := 0; err == nil && i < 100; i++ {
 			_, err = b.Txn(minute(t), put("b", long(fmt.Sprint(i)))) // it does not grow, and uses up what is kept for that
 		}
 		if !errdefs.IsResourceExhausted(err) || !strings.Contains(err.Error(), f.host("n1").logs.path) {
 			t.Errorf("on %s, with n1's disk full: %v", id, err)
 		}
+
 		_, err = f.host("n1").Txn(minute(t), put("b", long("again")))
 		if !errdefs.IsResourceExhausted(err) {
 			t.Errorf("later: %v", err)
 		}
+
 		free()
 		eventually(t, "it decides when there is room again, after an election at most", func() bool {
 			_, err := b.Txn(minute(t), put("b", "2"))
@@ -204,14 +218,17 @@ func TestNobodyHasRoom(t *testing.T) {
 	for _, id := range f.ids() {
 		room = append(room, f.fill(id))
 	}
+
 	for i := 0; old.raft.CurrentTerm() < term+3; i++ { // each time a leader finds no room there is an election
 		soon, cancel := context.WithTimeout(t.Context(), time.Second)
 		_, _ = old.Txn(soon, put("b", long(fmt.Sprint(i))))
 		cancel()
 	}
+
 	for _, free := range room {
 		free()
 	}
+
 	if _, err := f.host("n1").Txn(minute(t), put("c", "3")); err != nil {
 		t.Fatal(err)
 	}
@@ -229,12 +246,14 @@ func TestDiskLosesWrites(t *testing.T) {
 		id := fmt.Sprint("n", i)
 		fail[id] = disk.Failing(t, filepath.Join(f.dir, id), "16m")
 	}
+
 	f.grow(3, 3)
 	old := f.leader()
 	other := f.host("n1")
 	if other == old {
 		other = f.host("n2")
 	}
+
 	mustPut(t, other, "a", "1")
 	fail[old.node]()
 	for i := 0; old.Err() == nil; i++ {
@@ -242,10 +261,12 @@ func TestDiskLosesWrites(t *testing.T) {
 			t.Fatalf("with one disk of three broken: %v", err)
 		}
 	}
+
 	_, err := old.Txn(minute(t), put("c", "1"))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "write "+old.logs.path) || !strings.Contains(err.Error(), "restart") {
 		t.Errorf("on the host itself: %v", err)
 	}
+
 	if _, _, err := old.Range(minute(t), "", true); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a fresh read there: %v", err)
 	}
@@ -266,11 +287,13 @@ func TestOwedTerm(t *testing.T) {
 	if err := l.SetUint64([]byte(keyTerm), 1); err != nil {
 		t.Fatal(err)
 	}
+
 	free := disk.Fill(t, dir)
 	reader, err := l.db.Begin(false) // as long as it lasts, bbolt uses no page again
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for l.Set([]byte("x"), []byte("y")) == nil { // what the file has left
 	}
 	if err := l.SetUint64([]byte(keyTerm), 2); err != nil {
@@ -279,9 +302,11 @@ func TestOwedTerm(t *testing.T) {
 	if err := l.SetUint64([]byte("LastVoteTerm"), 2); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("a vote that is not on disk: %v", err)
 	}
+
 	if got, err := l.GetUint64([]byte(keyTerm)); got != 2 || err != nil {
 		t.Errorf("term %d, %v", got, err)
 	}
+
 	free()
 	if err := errors.Join(reader.Rollback(), l.SetUint64([]byte("LastVoteTerm"), 2)); err != nil {
 		t.Fatal(err)

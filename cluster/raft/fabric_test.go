@@ -73,6 +73,7 @@ func (f *fabric) grow(hosts, voters int) {
 			}
 		}
 	}
+
 	for _, id := range f.ids() {
 		waitLeader(t, f.host(id))
 	}
@@ -84,6 +85,7 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	l := &listener{node: id, conns: make(chan net.Conn), done: make(chan struct{})}
 	f.listeners[id] = l
 	f.mu.Unlock()
+
 	b, err := Open(context.Background(), Config{
 		Dir: filepath.Join(f.dir, id), NodeID: id, Log: testLog(f.t), Bootstrap: bootstrap,
 		Stream: &layer{f, id, l}, Forward: &forwarder{f, id},
@@ -91,6 +93,7 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	if err != nil {
 		f.t.Fatalf("start %s: %v", id, err)
 	}
+
 	f.mu.Lock()
 	f.hosts[id] = b
 	f.mu.Unlock()
@@ -204,6 +207,7 @@ func (y *layer) Dial(ctx context.Context, node string) (net.Conn, error) {
 	if l == nil || cut {
 		return nil, fmt.Errorf("dial %s: connection refused", node)
 	}
+
 	here, there := net.Pipe()
 	select {
 	case l.conns <- &heldConn{there, y.f, [2]string{node, y.node}}:

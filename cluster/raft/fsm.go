@@ -44,12 +44,14 @@ func (f *fsm) Apply(entry *hraft.Log) any {
 	if entry.Index <= f.index() {
 		return result{} // known from before a restart; nobody waits for it
 	}
+
 	t, err := decodeCommand(entry.Data)
 	if err != nil {
 		err = fmt.Errorf("apply entry %d: %w", entry.Index, err)
 		f.fail(err)
 		return result{err: err}
 	}
+
 	rev, err := f.mem.Apply(store.Revision(entry.Index), t)
 	f.advance(entry.Index)
 	return result{rev, err}
@@ -80,6 +82,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		}
 		return err
 	}
+
 	f.advance(s.applied)
 	return nil
 }

@@ -25,6 +25,7 @@ func FuzzCommand(f *testing.F) {
 		}
 		f.Add(b)
 	}
+
 	f.Add([]byte(`{"v":2}`))
 	f.Add([]byte(`{"v":1,"new":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -35,13 +36,16 @@ func FuzzCommand(f *testing.F) {
 			}
 			return
 		}
+
 		if err := txn.Validate(); err != nil {
 			t.Fatalf("decoded what could not be proposed: %v", err)
 		}
+
 		again, err := encodeCommand(txn)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if back, err := decodeCommand(again); err != nil || !reflect.DeepEqual(normal(back), normal(txn)) {
 			t.Fatalf("%+v became %+v: %v", txn, back, err)
 		}
@@ -77,10 +81,12 @@ func FuzzSnapshot(f *testing.F) {
 	if err := testSnapshot().write(&b); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(b.Bytes())
 	f.Add(b.Bytes()[:b.Len()/2])
 	f.Add([]byte(`{"format":"minictl store","version":2}`))
 	f.Add([]byte(`{"format":"minictl store","version":1,"pairs":1000000000}`))
+
 	f.Fuzz(func(t *testing.T, in []byte) {
 		s, err := readSnapshot(bytes.NewReader(in))
 		if err != nil {
@@ -104,6 +110,7 @@ func FuzzEntry(f *testing.F) {
 	for _, e := range []*hraft.Log{{Index: 1}, entries(5, 5)[0], {Index: 2, Term: 3, Type: hraft.LogNoop, Extensions: []byte("x")}} {
 		f.Add(e.Index, encodeEntry(e))
 	}
+
 	f.Fuzz(func(t *testing.T, index uint64, rec []byte) {
 		var e hraft.Log
 		if decodeEntry(indexKey(index), rec, &e) != nil {
@@ -124,18 +131,22 @@ func TestSnapshotFormat(t *testing.T) {
 	if err := testSnapshot().write(&b); err != nil {
 		t.Fatal(err)
 	}
+
 	const want = `{"format":"minictl store","version":1,"revision":7,"applied":9,"pairs":2,"ids":1}
 {"k":"a","v":"MQ==","r":3}
 {"k":"b","v":"AP8=","r":7}
 {"id":"x","r":3}
 `
+
 	if got, _, _ := strings.Cut(b.String(), `{"crc32c"`); got != want {
 		t.Errorf("snapshot is\n%s\nwant\n%s", got, want)
 	}
+
 	back, err := readSnapshot(bytes.NewReader(b.Bytes()))
 	if err != nil || !reflect.DeepEqual(back, testSnapshot()) {
 		t.Errorf("read back %+v, %v", back, err)
 	}
+
 	for i := range b.Len() {
 		if _, err := readSnapshot(bytes.NewReader(b.Bytes()[:i])); err == nil && i < b.Len()-1 {
 			t.Errorf("the first %d of %d bytes were taken for the whole", i, b.Len())

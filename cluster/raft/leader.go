@@ -57,6 +57,7 @@ func (b *Backend) watchLeader() {
 	})
 	b.raft.RegisterObserver(o)
 	defer b.raft.DeregisterObserver(o)
+
 	for {
 		b.noteLeader()
 		select {
@@ -73,22 +74,27 @@ func (b *Backend) noteLeader() {
 	id, _ := b.Leader()
 	term := b.raft.CurrentTerm()
 	l := &b.leader
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	// Another's reign between two of this host's may be too short to be seen;
 	// the term tells.
 	if id == l.id && (id != b.node || term == l.term) {
 		return
 	}
+
 	if id == "" {
 		b.log.Info("no leader", "last", l.id)
 	} else {
 		b.log.Info("new leader", "node", id)
 	}
+
 	l.id, l.term, l.since, l.heard = id, term, time.Now(), l.heard || id != ""
 	if id != "" {
 		l.last = id
 	}
+
 	close(l.changed)
 	l.changed = make(chan struct{})
 	b.pace(id == b.node)
@@ -140,6 +146,7 @@ func (b *Backend) expected() (until time.Time, who string) {
 	b.leader.mu.Lock()
 	since := b.leader.since
 	b.leader.mu.Unlock()
+
 	switch voters := b.voters(); {
 	case len(voters) == 0:
 		return b.opened.Add(contactGrace), "this host is not part of a cluster yet"
@@ -184,9 +191,11 @@ const (
 func (b *Backend) Prospect() Prospect {
 	leader, known := b.Leader()
 	l := &b.leader
+
 	l.mu.Lock()
 	since, heard := l.since, l.heard
 	l.mu.Unlock()
+
 	voters := b.voters()
 	switch {
 	case known && leader == b.node:

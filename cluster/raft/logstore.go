@@ -66,6 +66,7 @@ func (l *logStore) open() error {
 		// NoFreelistSync stays off: with it, bbolt walks all pages in a
 		// goroutine of its own at open and a damaged one kills the process.
 	})
+
 	switch {
 	case errors.Is(err, berrors.ErrTimeout):
 		return fmt.Errorf("open %s: another daemon has it open; stop that one first: %w", l.path, errdefs.ErrFailedPrecondition)
@@ -74,6 +75,7 @@ func (l *logStore) open() error {
 	case err != nil:
 		return l.damaged(err)
 	}
+
 	l.db = boltfile.New(db)
 	return nil
 }
@@ -95,6 +97,7 @@ func (l *logStore) prepare(node string) error {
 			}
 			return makeBuckets(tx, node)
 		}
+
 		if owner := root.Get([]byte(keyNode)); string(owner) != node {
 			return fmt.Errorf("open %s: it belongs to node %q, not to %q: %w", l.path, owner, node, errdefs.ErrFailedPrecondition)
 		}
@@ -133,6 +136,7 @@ func (l *logStore) verify() error {
 		if err != nil {
 			return err
 		}
+
 		return bucket(tx, bucketStable).ForEach(func(k, v []byte) error {
 			if _, err := unseal(k, v); err != nil {
 				return l.damaged(err)
@@ -295,6 +299,7 @@ func (l *logStore) Set(key, val []byte) error {
 func (l *logStore) write(fn func(*bolt.Tx) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	err := l.db.Update(func(tx *bolt.Tx) error {
 		if l.owed != nil {
 			if err := bucket(tx, bucketStable).Put([]byte(keyTerm), seal([]byte(keyTerm), indexKey(*l.owed))); err != nil {

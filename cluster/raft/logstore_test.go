@@ -50,9 +50,11 @@ func TestLogStore(t *testing.T) {
 	if got := l.bounds(t); got != "0-0" {
 		t.Errorf("empty log is %s", got)
 	}
+
 	if err := l.StoreLogs(entries(1, 300)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, step := range []struct {
 		do   func() error
 		want string
@@ -71,10 +73,12 @@ func TestLogStore(t *testing.T) {
 			t.Errorf("the log is %s, want %s", got, step.want)
 		}
 	}
+
 	var got hraft.Log
 	if err := l.GetLog(400, &got); err != nil || !reflect.DeepEqual(&got, entries(400, 400)[0]) {
 		t.Errorf("entry 400 is %+v, %v", got, err)
 	}
+
 	if err := l.GetLog(399, &got); !errors.Is(err, hraft.ErrLogNotFound) {
 		t.Errorf("entry 399: %v", err)
 	}
@@ -92,6 +96,7 @@ func TestStable(t *testing.T) {
 	if n, err := l.GetUint64(key); n != 0 || err != nil {
 		t.Errorf("absent number: %d, %v", n, err)
 	}
+
 	if v, err := l.Get(key); len(v) != 0 || err != nil {
 		t.Errorf("absent value: %q, %v", v, err)
 	}
@@ -101,6 +106,7 @@ func TestStable(t *testing.T) {
 	if n, err := l.GetUint64(key); n != 7 || err != nil {
 		t.Errorf("number: %d, %v", n, err)
 	}
+
 	if _, err := l.GetUint64([]byte("vote")); !errdefs.IsDataLoss(err) {
 		t.Errorf("text as a number: %v", err)
 	}
@@ -115,12 +121,14 @@ func TestApplied(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+
 	all := entries(1, 10)
 	all[4].Type = hraft.LogConfiguration
 	known = 3
 	if err := l.StoreLogs(all); err != nil {
 		t.Fatal(err)
 	}
+
 	replay := func(first uint64) (got string) {
 		if err := l.Applied(first, func(e *hraft.Log) { got += fmt.Sprint(e.Index, " ") }); err != nil {
 			t.Fatal(err)
@@ -130,6 +138,7 @@ func TestApplied(t *testing.T) {
 	if got := replay(0); got != "1 2 3 " {
 		t.Errorf("replay: %s", got)
 	}
+
 	if err := errors.Join(l.SaveApplied(7), l.SaveApplied(6)); err != nil {
 		t.Fatal(err)
 	}
@@ -146,10 +155,12 @@ func TestDamagedFile(t *testing.T) {
 	if err := errors.Join(l.StoreLogs(entries(1, 500)), l.SetUint64([]byte("CurrentTerm"), 3), l.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(good)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page := os.Getpagesize()
 	damage := map[string]func(b []byte) []byte{
 		"not a database":     func([]byte) []byte { return bytes.Repeat([]byte("hello "), 4000) },
@@ -162,12 +173,14 @@ func TestDamagedFile(t *testing.T) {
 		"one bit of a value": func(b []byte) []byte { b[bytes.Index(b, []byte("entry 250"))] ^= 1; return b },
 		"a value elsewhere":  func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("entry 251"), []byte("entry 250")) },
 	}
+
 	for i := 2; i < len(whole)/page; i++ {
 		damage[fmt.Sprintf("page %d is garbage", i)] = func(b []byte) []byte {
 			copy(b[i*page:], bytes.Repeat([]byte{0xa5, 0x5a, 0x01}, page/3))
 			return b
 		}
 	}
+
 	refused := 0
 	for name, do := range damage {
 		t.Run(name, func(t *testing.T) {
@@ -175,6 +188,7 @@ func TestDamagedFile(t *testing.T) {
 			if err := os.WriteFile(path, do(bytes.Clone(whole)), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			l, err := openLog(path, "n1", func() uint64 { return 0 })
 			if err == nil {
 				// Pages that hold nothing any more may be anything.
@@ -184,12 +198,14 @@ func TestDamagedFile(t *testing.T) {
 				}
 				return
 			}
+
 			refused++
 			if !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), path) {
 				t.Errorf("refused with: %v", err)
 			}
 		})
 	}
+
 	if refused < 9+3 {
 		t.Errorf("only %d of %d kinds of damage were noticed", refused, len(damage))
 	}
@@ -216,21 +232,25 @@ func TestForeignFile(t *testing.T) {
 	if _, err := openLog(path, "n1", nil); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "another daemon") {
 		t.Errorf("opened twice: %v", err)
 	}
+
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := openLog(path, "n2", nil); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), `belongs to node "n1"`) {
 		t.Errorf("another node's: %v", err)
 	}
+
 	newer := filepath.Join(dir, "newer.db")
 	db, err := bolt.Open(newer, 0o600, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Update(func(tx *bolt.Tx) error {
 		_, err := tx.CreateBucket([]byte("v2"))
 		return err
 	})
+
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -250,14 +270,17 @@ func TestDamagedSnapshot(t *testing.T) {
 	if err := errors.Join(b.raft.Snapshot().Error(), b.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	states, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
 	if err != nil || len(states) != 1 {
 		t.Fatalf("%v %v", states, err)
 	}
+
 	whole, err := os.ReadFile(states[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, cut := range []int{0, len(whole) / 2, len(whole) - 1} {
 		if err := os.WriteFile(states[0], whole[:cut], 0o600); err != nil {
 			t.Fatal(err)

@@ -107,6 +107,7 @@ func (b *Backend) change(ctx context.Context, what string, do func() hraft.Futur
 	if ctx.Err() != nil {
 		return b.raftError(what, ctx.Err())
 	}
+
 	err := awaitFuture(ctx, b, do)
 	if errors.Is(err, hraft.ErrNotLeader) {
 		return b.notLeader(what)

@@ -46,9 +46,11 @@ func newNudger(b *Backend) *nudger { return &nudger{b: b, peers: map[string]*nud
 func (n *nudger) tell() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if n.closed {
 		return
 	}
+
 	for _, p := range n.b.Configuration() {
 		if p.ID == n.b.node {
 			continue
@@ -97,6 +99,7 @@ func (n *nudger) reach(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
+
 		var resp hraft.AppendEntriesResponse
 		err = n.b.trans.AppendEntries(hraft.ServerID(id), hraft.ServerAddress(id), req, &resp)
 		switch {
@@ -107,6 +110,7 @@ func (n *nudger) reach(ctx context.Context, id string) error {
 		case resp.Term > req.Term:
 			return fmt.Errorf("host %s knows a newer leader: %w", id, errdefs.ErrUnavailable)
 		}
+
 		// The entry is still on its way; it overtakes nothing.
 		select {
 		case <-time.After(pause):

@@ -10,6 +10,7 @@ func TestProspect(t *testing.T) {
 	n1, n2 := f.host("n1"), f.host("n2")
 	eventually(t, "n2 counts on its leader", func() bool { return n2.Prospect() == Answered && !n2.LastContact().IsZero() })
 	f.isolate("n1", true)
+
 	eventually(t, "n2 does not count on it any more", func() bool {
 		p := n2.Prospect()
 		if _, known := n2.Leader(); known && p == Hopeless && n2.Prospect() == Hopeless {
@@ -19,6 +20,7 @@ func TestProspect(t *testing.T) {
 		}
 		return p != Answered
 	})
+
 	eventually(t, "n2 has no hope", func() bool { return n2.Prospect() == Hopeless })
 	if led := n2.LastLeader(); led != "n1" {
 		t.Errorf("n2 takes %q for who led last", led)
@@ -26,6 +28,7 @@ func TestProspect(t *testing.T) {
 	if p := n1.Prospect(); p != Answered {
 		t.Errorf("the only voter: %d", p)
 	}
+
 	f.isolate("n1", false)
 	eventually(t, "n2 counts on it again", func() bool { return n2.Prospect() == Answered })
 }

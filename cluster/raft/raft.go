@@ -96,6 +96,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+
 	b := &Backend{node: c.NodeID, log: c.Log.With("component", "raft"), forward: c.Forward, opened: time.Now()}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.gone = make(chan struct{})
@@ -112,25 +113,30 @@ func (b *Backend) start(c Config) error {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
+
 	var err error
 	if b.logs, err = openLog(filepath.Join(c.Dir, "raft.db"), c.NodeID, b.fsm.index); err != nil {
 		return err
 	}
+
 	conf := raftConfig(b.node, b.log)
 	snaps, err := hraft.NewFileSnapshotStoreWithLogger(c.Dir, keepSnapshots, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
+
 	b.trans, _ = newTransport(c.NodeID, c.Stream, conf.Logger)
 	if err := b.bootstrap(conf, snaps, c.Bootstrap); err != nil {
 		return err
 	}
+
 	if err := b.recall(snaps); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, b.trans); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
+
 	b.nudges, b.confirms = newNudger(b), newConfirmer(b)
 	b.leader.init()
 	b.running.Go(b.watchLeader)
@@ -142,6 +148,7 @@ func (b *Backend) start(c Config) error {
 func raftConfig(node string, log *slog.Logger) *hraft.Config {
 	conf := hraft.DefaultConfig()
 	conf.LocalID = hraft.ServerID(node)
+
 	// One nanosecond more than elect will set: raft looks at its timer again
 	// when the time-out shrinks.
 	conf.HeartbeatTimeout = heartbeatTimeout + 1
@@ -187,6 +194,7 @@ func (b *Backend) recall(snaps hraft.SnapshotStore) error {
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
 	}
+
 	first := uint64(0)
 	if len(metas) > 0 {
 		// Only the newest will do: the log continues from there.
@@ -240,11 +248,13 @@ func (b *Backend) saveApplied() {
 				return
 			}
 		}
+
 		select {
 		case <-time.After(saveAfter):
 		case <-b.ctx.Done():
 			return
 		}
+
 		saved = b.fsm.index()
 		if err := b.logs.SaveApplied(saved); err != nil {
 			b.log.Warn("cannot note on disk what was applied", "err", err)
@@ -266,6 +276,7 @@ func (b *Backend) shutdown() error {
 		b.answered()
 		errs = append(errs, b.raft.Shutdown().Error())
 	}
+
 	close(b.gone)
 	if t, ok := b.trans.(hraft.WithClose); ok {
 		errs = append(errs, t.Close()) // raft closes it too, but not the second time it is shut down
@@ -278,6 +289,7 @@ func (b *Backend) shutdown() error {
 		}
 		errs = append(errs, b.logs.Close())
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("close store: %w", err)
 	}

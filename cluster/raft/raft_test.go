@@ -53,6 +53,7 @@ func TestAloneIsWritableAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	b := openAlone(t, dir)
 	pairs, _, err := b.Range(t.Context(), "", false)
 	if err != nil || len(pairs) != 2 {
@@ -65,9 +66,11 @@ func TestCloseEndsReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openAlone(t, t.TempDir())
 		synctest.Wait()
+
 		b.leader.mu.Lock()
 		b.leader.ready = make(chan struct{})
 		b.leader.mu.Unlock()
+
 		answered := make(chan error, 1)
 		go func() {
 			_, _, err := b.Range(t.Context(), "", true)
@@ -77,6 +80,7 @@ func TestCloseEndsReads(t *testing.T) {
 		if err := b.Close(); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := <-answered; err == nil {
 			t.Error("a closed backend answers a fresh read")
 		}
@@ -98,6 +102,7 @@ func TestReplay(t *testing.T) {
 			t.Fatal(r.err)
 		}
 	}
+
 	first := put("a", "1")
 	apply(5, first)
 	var old bytes.Buffer
@@ -106,11 +111,13 @@ func TestReplay(t *testing.T) {
 	} else if err := snap.(*snapshot).write(&old); err != nil {
 		t.Fatal(err)
 	}
+
 	apply(6, store.Txn{Then: []store.Op{{Key: "a", Delete: true}}})
 	apply(5, first)
 	if err := f.Restore(io.NopCloser(&old)); err != nil {
 		t.Fatal(err)
 	}
+
 	pairs, rev, _ := f.mem.Range(t.Context(), "", false)
 	if len(pairs) != 0 || rev != 6 || f.index() != 6 {
 		t.Errorf("after a replay: %v, revision %d, applied %d", pairs, rev, f.index())
@@ -125,22 +132,28 @@ func TestFreshReadWaits(t *testing.T) {
 	if _, _, err := b.LocalRange(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	b.leader.mu.Lock()
 	b.leader.ready, b.leader.isReady = make(chan struct{}), false
 	ready := b.leader.ready
 	b.leader.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
+
 	if _, _, err := b.LocalRange(ctx, ""); !errdefs.IsUnavailable(err) {
 		t.Errorf("fresh read of a leader that is not ready: %v", err)
 	}
+
 	b.prepareToLead(ready)
 	if _, _, err := b.LocalRange(t.Context(), ""); err != nil {
 		t.Errorf("fresh read of a leader that is ready: %v", err)
 	}
+
 	b.leader.mu.Lock()
 	b.leader.term--
 	b.leader.mu.Unlock()
+
 	if _, _, err := b.LocalRange(t.Context(), ""); !errdefs.IsUnavailable(err) {
 		t.Errorf("fresh read in another term: %v", err)
 	}
@@ -155,15 +168,18 @@ func TestRefusedWithoutLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	last := b.raft.LastIndex()
 	if again, err := b.Txn(t.Context(), once); err != nil || again != first {
 		t.Errorf("the same again: revision %d, was %d: %v", again, first, err)
 	}
+
 	for _, id := range f.ids() {
 		if _, err := f.host(id).Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "a"}}, Then: put("a", "2").Then}); !errdefs.IsConflict(err) {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
+
 	if now := b.raft.LastIndex(); now != last {
 		t.Errorf("the log has grown from %d to %d", last, now)
 	}

@@ -58,6 +58,7 @@ func decodeEntry(key, rec []byte, e *hraft.Log) error {
 	if len(key) != 8 {
 		return fmt.Errorf("a key of the log is %d bytes long", len(key))
 	}
+
 	b, err := unseal(key, rec)
 	if err != nil {
 		return err
@@ -65,15 +66,18 @@ func decodeEntry(key, rec []byte, e *hraft.Log) error {
 	if len(b) < entryHead {
 		return errors.New("an entry of the log is too short")
 	}
+
 	n := binary.BigEndian.Uint32(b[17:])
 	if uint64(n) > uint64(len(b)-entryHead) {
 		return errors.New("an entry of the log is shorter than it says")
 	}
+
 	*e = hraft.Log{
 		Index: binary.BigEndian.Uint64(key),
 		Term:  binary.BigEndian.Uint64(b),
 		Type:  hraft.LogType(b[8]),
 	}
+
 	if at := int64(binary.BigEndian.Uint64(b[9:])); at != 0 {
 		e.AppendedAt = time.Unix(0, at)
 	}

@@ -26,21 +26,25 @@ func Recover(ctx context.Context, c Config) error {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+
 	path := filepath.Join(c.Dir, "raft.db")
 	if _, err := os.Stat(path); err != nil {
 		return fmt.Errorf("recover store: this host has no copy of it: %w (%w)", err, errdefs.ErrFailedPrecondition)
 	}
+
 	state := newFSM()
 	logs, err := openLog(path, c.NodeID, state.index)
 	if err != nil {
 		return err
 	}
 	defer logs.Close()
+
 	conf := raftConfig(c.NodeID, c.Log)
 	snaps, err := hraft.NewFileSnapshotStoreWithLogger(c.Dir, keepSnapshots, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("recover store: %w", err)
 	}
+
 	alone, _ := newTransport(c.NodeID, nil, conf.Logger)
 	err = hraft.RecoverCluster(conf, state, logs, logs, snaps, alone, onlyVoter(c.NodeID))
 	if failed := state.failed(); failed != nil {

@@ -75,12 +75,15 @@ func (s *snapshot) write(w io.Writer) error {
 	sum := crc32.New(castagnoli)
 	enc := json.NewEncoder(io.MultiWriter(buf, sum))
 	err := enc.Encode(snapshotHead{snapshotFormat, snapshotVersion, s.state.Rev, s.applied, len(s.state.Pairs), len(s.state.IDs)})
+
 	for _, p := range s.state.Pairs {
 		err = errors.Join(err, enc.Encode(snapshotPair(p)))
 	}
+
 	for _, a := range s.state.IDs {
 		err = errors.Join(err, enc.Encode(snapshotID(a)))
 	}
+
 	err = errors.Join(err, json.NewEncoder(buf).Encode(snapshotEnd{fmt.Sprintf("%08x", sum.Sum32())}), buf.Flush())
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
@@ -117,10 +120,12 @@ func (l *lineReader) snapshot() (*snapshot, error) {
 	if head.Format != snapshotFormat {
 		return nil, fmt.Errorf("format is %.40q, not %q", head.Format, snapshotFormat)
 	}
+
 	if head.Version != snapshotVersion {
 		return nil, fmt.Errorf("it has version %d and this daemon knows %d; upgrade minictl on this host: %w",
 			head.Version, snapshotVersion, errdefs.ErrNotImplemented)
 	}
+
 	s := &snapshot{applied: head.Applied, state: memstore.State{Rev: head.Revision}}
 	for range head.Pairs {
 		var p snapshotPair
@@ -129,6 +134,7 @@ func (l *lineReader) snapshot() (*snapshot, error) {
 		}
 		s.state.Pairs = append(s.state.Pairs, store.Pair(p))
 	}
+
 	for range head.IDs {
 		var a snapshotID
 		if err := l.next(&a); err != nil {

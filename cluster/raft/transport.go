@@ -117,6 +117,7 @@ func newTransport(node string, layer StreamLayer, log hclog.Logger) (hraft.Trans
 		_, t := hraft.NewInmemTransport(hraft.ServerAddress(node))
 		return t, nil
 	}
+
 	s := newStreams(node, layer)
 	return hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Stream:  s,

@@ -21,6 +21,7 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 	if t.ID == "" {
 		t.ID = store.NewID() // makes the retries below harmless
 	}
+
 	var rev store.Revision
 	err := b.ask(ctx, "apply transaction",
 		func() (err error) {
@@ -75,16 +76,20 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 	if rev, decided, err := b.decided(ctx, t); decided {
 		return rev, err
 	}
+
 	if err := b.makeRoom(t); err != nil {
 		return 0, err
 	}
+
 	cmd, err := encodeCommand(t)
 	if err != nil {
 		return 0, fmt.Errorf("encode transaction: %w", err)
 	}
+
 	if ctx.Err() != nil {
 		return 0, b.raftError("apply transaction", ctx.Err())
 	}
+
 	b.logged.begin(t.ID)
 	answer, err := await(ctx, b, func() (any, error) {
 		defer b.logged.end(t.ID)
@@ -98,6 +103,7 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 	if err != nil {
 		return 0, b.raftError("apply transaction", err)
 	}
+
 	b.nudges.tell()
 	r, ok := answer.(result)
 	if !ok {
@@ -191,9 +197,11 @@ func (b *Backend) current(ctx context.Context, what string) error {
 	if !b.IsLeader() {
 		return b.raftError(what, hraft.ErrNotLeader)
 	}
+
 	b.leader.mu.Lock()
 	ready, changed, term := b.leader.ready, b.leader.changed, b.leader.term
 	b.leader.mu.Unlock()
+
 	select {
 	case <-ready:
 	case <-changed:
@@ -203,6 +211,7 @@ func (b *Backend) current(ctx context.Context, what string) error {
 	case <-b.ctx.Done(): // it leads, has not applied what was before it, and never will
 		return b.Usable()
 	}
+
 	if err := b.confirms.confirm(ctx, changed); err != nil {
 		return b.raftError(what, err)
 	}
@@ -224,6 +233,7 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 		if err := b.Usable(); err != nil {
 			return err
 		}
+
 		switch {
 		case known && leader == b.node:
 			last = here()
@@ -235,6 +245,7 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 		if known && (last == nil || !errdefs.IsUnavailable(last) && ctx.Err() == nil) {
 			return last
 		}
+
 		// Raft still believes in a leader that refused: it takes a heartbeat
 		// time-out to learn of a death, and a broken connection need not be one.
 		until := time.Now().Add(pause)
@@ -249,6 +260,7 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 				return noLeader(what, who, last)
 			}
 		}
+
 		if b.pause(ctx, until, changed); ctx.Err() != nil {
 			return b.timeout(ctx, what, last)
 		}
@@ -323,16 +335,19 @@ func await[T any](ctx context.Context, b *Backend, future func() (T, error)) (T,
 		v   T
 		err error
 	}
+
 	done := make(chan answer, 1)
 	if !b.asked.begin() {
 		var none T
 		return none, hraft.ErrRaftShutdown
 	}
+
 	go func() {
 		v, err := future()
 		b.asked.end()
 		done <- answer{v, err}
 	}()
+
 	select {
 	case a := <-done:
 		return a.v, a.err

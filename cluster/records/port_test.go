@@ -13,6 +13,7 @@ func TestPorts(t *testing.T) {
 	if r.equal(other) {
 		t.Error("another count is no change")
 	}
+
 	for _, c := range []struct {
 		port Port
 		ok   bool

@@ -94,6 +94,7 @@ func (u Update) check() error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("record update of %q: %s: %w", u.Owner, fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 	}
+
 	switch {
 	case u.Owner == "":
 		return bad("no owner")
@@ -108,6 +109,7 @@ func (u Update) check() error {
 	case !u.Full && (u.Base.Incarnation != u.Version.Incarnation || u.Base.Counter >= u.Version.Counter):
 		return bad("a difference from version %v to %v", u.Base, u.Version)
 	}
+
 	seen := make(map[string]bool, len(u.Put)+len(u.Del))
 	for _, r := range u.Put {
 		if r.ID == "" || r.Network == "" {
@@ -119,6 +121,7 @@ func (u Update) check() error {
 		if !fits(r.Address, r.PrefixLen) || !fits(r.Address6, r.PrefixLen6) || len(r.Addresses()) == 0 {
 			return bad("record %s: addresses %v/%d, %v/%d", r.ID, r.Address, r.PrefixLen, r.Address6, r.PrefixLen6)
 		}
+
 		if r.Service != nil && !r.Service.sound() {
 			return bad("record %s: service %+v", r.ID, *r.Service)
 		}
@@ -127,6 +130,7 @@ func (u Update) check() error {
 		}
 		seen[r.ID] = true
 	}
+
 	for _, id := range u.Del {
 		if seen[id] {
 			return bad("record %s twice", id)

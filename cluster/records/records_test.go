@@ -26,23 +26,28 @@ func TestDeltaThenFull(t *testing.T) {
 	if err != nil || !out.NeedFull || len(b.Network("net2")) != 0 {
 		t.Fatalf("difference without base: %+v, %v", out, err)
 	}
+
 	full, _ := a.Full("a")
 	out, err = b.Merge(full)
 	if err != nil || !slices.Equal(out.Networks, []string{"net1", "net2"}) || out.Have != u2.Version {
 		t.Fatalf("whole: %+v, %v", out, err)
 	}
+
 	if out, err = b.Merge(u1); err != nil || len(out.Networks) > 0 || out.NeedFull {
 		t.Fatalf("late difference: %+v, %v", out, err)
 	}
+
 	u3, _ := a.Change([]Record{rec("1", "net1", 9)}, []string{"2", "unknown"})
 	out, err = b.Merge(u3)
 	if err != nil || !slices.Equal(out.Networks, []string{"net1", "net2"}) {
 		t.Fatalf("change and deletion: %+v, %v", out, err)
 	}
+
 	want := []Owned{{Record: rec("1", "net1", 9), Owner: "a", Alive: true}}
 	if got := b.Network("net1"); !reflect.DeepEqual(got, want) {
 		t.Errorf("net1 on b: %+v", got)
 	}
+
 	if _, changed := a.Change([]Record{rec("1", "net1", 9)}, []string{"2"}); changed {
 		t.Error("nothing changed, yet a version was made")
 	}
@@ -54,6 +59,7 @@ func TestSuspendedNotDeleted(t *testing.T) {
 	if _, err := b.Merge(mustFull(t, a)); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := b.SetAlive("a", false); !slices.Equal(got, []string{"net1"}) {
 		t.Fatalf("suspending changed %v", got)
 	}
@@ -63,6 +69,7 @@ func TestSuspendedNotDeleted(t *testing.T) {
 	if got := b.Network("net1"); len(got) != 1 || got[0].Alive {
 		t.Fatalf("suspended: %+v", got)
 	}
+
 	if got := b.SetAlive("a", true); !slices.Equal(got, []string{"net1"}) || !b.Network("net1")[0].Alive {
 		t.Fatalf("restored: %v, %+v", got, b.Network("net1"))
 	}
@@ -89,6 +96,7 @@ func TestRestartKeepsRecordsAndOutdoesItself(t *testing.T) {
 	if _, err := b.Merge(mustFull(t, a)); err != nil {
 		t.Fatal(err)
 	}
+
 	lost := New("a", 1, nil) // a's files are gone and its clock was set back
 	if _, err := b.Merge(mustFull(t, lost)); err != nil || len(b.Network("net1")) != 1 {
 		t.Fatalf("an old incarnation won: err %v", err)
@@ -99,9 +107,11 @@ func TestRestartKeepsRecordsAndOutdoesItself(t *testing.T) {
 	if lost.Outdo(Version{Incarnation: 1<<64 - 1}) {
 		t.Error("a claim that cannot be outdone was believed")
 	}
+
 	if out, err := b.Merge(mustFull(t, lost)); err != nil || !slices.Equal(out.Networks, []string{"net1"}) || len(b.Network("net1")) != 0 {
 		t.Fatalf("after Outdo: %+v, %v", out, err)
 	}
+
 	again := New("a", 8, []Record{rec("9", "net9", 9)})
 	if u, ok := again.Full("a"); !ok || len(u.Put) != 1 {
 		t.Fatalf("restored records: %+v", u)
@@ -142,6 +152,7 @@ func TestAnyOrderAgrees(t *testing.T) {
 		for _, n := range names {
 			tables[n] = New(n, 1, nil)
 		}
+
 		var wire []Update
 		pick := func(label string) string { return rapid.SampledFrom(names).Draw(rt, label) }
 		rt.Repeat(map[string]func(*rapid.T){
@@ -163,10 +174,12 @@ func TestAnyOrderAgrees(t *testing.T) {
 				if len(wire) == 0 {
 					rt.Skip("nothing sent")
 				}
+
 				u, to := wire[rapid.IntRange(0, len(wire)-1).Draw(rt, "update")], pick("to")
 				if to == u.Owner {
 					return
 				}
+
 				if out, err := tables[to].Merge(u); err != nil {
 					rt.Fatalf("merge: %v", err)
 				} else if out.NeedFull {
@@ -188,6 +201,7 @@ func TestAnyOrderAgrees(t *testing.T) {
 				}
 			},
 		})
+
 		syncAll(rt, tables)
 		want := tables["a"].Network("net")
 		for _, n := range names {
@@ -238,6 +252,7 @@ func FuzzDecodeUpdate(f *testing.F) {
 	b, _ = json.Marshal(full)
 	f.Add(b)
 	f.Add([]byte(`{"owner":"a","version":{"i":1,"c":1},"del":["x"]}`))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		u, err := DecodeUpdate(b)
 		if err != nil {

@@ -15,6 +15,7 @@ func TestServiceIsPartOfTheRecord(t *testing.T) {
 	if _, err := b.Merge(mustFull(t, a)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range []*Service{
 		{ID: "s", Names: []string{"web"}}, {ID: "s", Names: []string{"web", "www"}},
 		{ID: "s", Names: []string{"web"}, VIP: netip.MustParseAddr("10.0.0.9")}, {ID: "s", VIP6: netip.MustParseAddr("fd00::9")}, nil,
@@ -24,10 +25,12 @@ func TestServiceIsPartOfTheRecord(t *testing.T) {
 		if _, again := a.Change([]Record{r}, nil); !changed || again {
 			t.Errorf("%+v: changed %v, again %v", s, changed, again)
 		}
+
 		wire, err := json.Marshal(u)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if u, err = DecodeUpdate(wire); err != nil {
 			t.Fatal(err)
 		}

@@ -42,12 +42,14 @@ func (t *Table) Change(put []Record, del []string) (u Update, changed bool) {
 	for _, r := range put { // of two with one ID the later one counts
 		next[r.ID] = r
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(next)) {
 		if old, ok := own.records[id]; !ok || !old.equal(next[id]) {
 			u.Put = append(u.Put, next[id])
 			own.records[id] = next[id]
 		}
 	}
+
 	for _, id := range del {
 		if _, put := next[id]; put {
 			continue
@@ -57,9 +59,11 @@ func (t *Table) Change(put []Record, del []string) (u Update, changed bool) {
 			delete(own.records, id)
 		}
 	}
+
 	if len(u.Put)+len(u.Del) == 0 {
 		return Update{}, false
 	}
+
 	own.version.Counter++
 	u.Version = own.version
 	return u, true
@@ -81,6 +85,7 @@ func (t *Table) Merge(u Update) (Outcome, error) {
 	if u.Owner == t.self {
 		return Outcome{}, fmt.Errorf("merge records: they claim to be this host's own: %w", errdefs.ErrInvalidArgument)
 	}
+
 	s := t.owners[u.Owner]
 	if s == nil {
 		s = &snapshot{}
@@ -91,19 +96,24 @@ func (t *Table) Merge(u Update) (Outcome, error) {
 	if !u.Full && u.Base != s.version {
 		return Outcome{NeedFull: true, Have: s.version}, nil
 	}
+
 	next := &snapshot{version: u.Version, suspended: s.suspended, records: map[string]Record{}}
 	if !u.Full {
 		maps.Copy(next.records, s.records)
 	}
+
 	for _, id := range u.Del {
 		delete(next.records, id)
 	}
+
 	for _, r := range u.Put {
 		next.records[r.ID] = r
 	}
+
 	if len(next.records) > MaxRecords {
 		return Outcome{}, fmt.Errorf("record update of %q: %d records: %w", u.Owner, len(next.records), errdefs.ErrInvalidArgument)
 	}
+
 	t.owners[u.Owner] = next
 	return Outcome{Networks: difference(s.records, next.records), Have: next.version}, nil
 }
@@ -119,6 +129,7 @@ func difference(a, b map[string]Record) []string {
 			}
 		}
 	}
+
 	for id, r := range b {
 		if _, ok := a[id]; !ok {
 			nets[r.Network] = true
@@ -167,6 +178,7 @@ func (t *Table) Missing(digest map[string]Version) []string {
 			owners = append(owners, owner)
 		}
 	}
+
 	slices.Sort(owners)
 	return owners
 }
@@ -265,6 +277,7 @@ func (t *Table) checkInvariants() error {
 	if own == nil || own.suspended {
 		return fmt.Errorf("own snapshot missing or suspended")
 	}
+
 	for owner, s := range t.owners {
 		if owner == "" {
 			return fmt.Errorf("a snapshot without owner")

@@ -75,6 +75,7 @@ func Handle[Req, Resp any](s *Server, name string, fn func(context.Context, Req)
 			respond(w, http.StatusBadRequest, toError(fmt.Errorf("read request %s: %w: %w", name, err, errdefs.ErrInvalidArgument)))
 			return
 		}
+
 		resp, err := fn(r.Context(), req)
 		if err != nil {
 			respond(w, http.StatusInternalServerError, toError(err))
@@ -154,6 +155,7 @@ func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Re
 		return resp, err
 	}
 	defer res.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(res.Body, MaxBody+1))
 	switch {
 	case err != nil:
@@ -163,6 +165,7 @@ func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Re
 	case res.StatusCode != http.StatusOK:
 		return resp, decodeError(body, res.StatusCode)
 	}
+
 	if err := decode(body, &resp); err != nil {
 		return resp, fmt.Errorf("call %s on node %s: read response: %w", name, id, err)
 	}

@@ -27,6 +27,7 @@ func serve(t *testing.T, ask func(context.Context, question) (answer, error)) (*
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := NewServer(func(net.Conn) string { return "peer1" }, slog.New(slog.DiscardHandler))
 	Handle(s, "ask", ask)
 	go s.Serve(l)
@@ -71,15 +72,18 @@ func TestStrangersGetLittle(t *testing.T) {
 		if got, err := Call[question, answer](t.Context(), c, "node1", "ask", question{"hi"}, true); err != nil || got.Text != "hi" {
 			t.Errorf("a small request: %+v, %v", got, err)
 		}
+
 		if _, err := Call[question, answer](t.Context(), c, "node1", "ask", question{strings.Repeat("x", 300<<10)}, true); err == nil {
 			t.Error("300 KiB were read")
 		}
+
 		slow := l.dial()
 		fmt.Fprintf(slow, "POST /v1/ask HTTP/1.1\r\nHost: node1\r\nContent-Length: 100\r\n\r\n{")
 		began := time.Now()
 		if _, err := io.Copy(io.Discard, slow); err != nil || time.Since(began) > time.Minute {
 			t.Errorf("a request that does not end is waited for %v: %v", time.Since(began), err)
 		}
+
 		c.Close()
 		if err := s.Close(); err != nil {
 			t.Error(err)
@@ -142,9 +146,11 @@ func TestNobodyAnswers(t *testing.T) {
 	if _, err := Call[question, answer](t.Context(), c, "node2", "ask", question{}, true); !errdefs.IsUnavailable(err) || !errdefs.IsNotFound(err) {
 		t.Errorf("no such node: %v", err)
 	}
+
 	if _, err := Call[question, answer](t.Context(), c, "node1", "unheard", question{}, true); err == nil {
 		t.Error("an unknown call was answered")
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-started; cancel() }()
 	if _, err := Call[question, answer](ctx, c, "node1", "ask", question{}, true); !errors.Is(err, context.Canceled) {

@@ -63,6 +63,7 @@ func send(w http.ResponseWriter, from io.Reader) error {
 	if out.Flush() != nil { // the caller learns that there is a stream before there is anything in it
 		return nil
 	}
+
 	b := make([]byte, streamBuffer)
 	for {
 		n, err := from.Read(b)

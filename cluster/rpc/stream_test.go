@@ -54,6 +54,7 @@ func TestStreamsEndAsTheirReadersDo(t *testing.T) {
 		}
 		return io.NopCloser(ended{strings.NewReader(long), end}), refused
 	})
+
 	for name, tc := range map[string]struct{ refused, end error }{
 		"well":                  {nil, io.EOF},
 		"not at all":            {errdefs.ErrNotFound, nil},
@@ -71,6 +72,7 @@ func TestStreamsEndAsTheirReadersDo(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		got, err := io.ReadAll(r)
 		r.Close()
 		if string(got) != long {
@@ -80,6 +82,7 @@ func TestStreamsEndAsTheirReadersDo(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if _, err := Stream(t.Context(), c, "node1", "unheard", question{}); !errdefs.IsNotImplemented(err) {
 		t.Errorf("a name that an older host does not know: %v", err)
 	}
@@ -92,11 +95,13 @@ func TestStreamEndsWithItsCaller(t *testing.T) {
 		r, _ := io.Pipe() // nobody ever writes
 		return closing{r, closed}, nil
 	})
+
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := Stream(ctx, c, "node1", "bytes", question{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cancel()
 	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, context.Canceled) {
 		t.Errorf("after cancel: %v", err)

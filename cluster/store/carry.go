@@ -15,18 +15,22 @@ func Carry(old []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode %T: %w", v, err)
 	}
+
 	was, now := map[string]json.RawMessage{}, map[string]json.RawMessage{}
 	if len(old) == 0 || json.Unmarshal(old, &was) != nil || json.Unmarshal(b, &now) != nil {
 		return b, nil
 	}
+
 	t := reflect.TypeOf(v)
 	for i := range t.NumField() {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 		delete(was, name)
 	}
+
 	if len(was) == 0 {
 		return b, nil
 	}
+
 	for name, value := range was {
 		now[name] = value
 	}

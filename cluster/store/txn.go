@@ -33,12 +33,14 @@ func (t Txn) Validate() error {
 		}
 		size += len(c.Key)
 	}
+
 	for _, op := range t.Then {
 		if err := checkKey(op.Key); err != nil {
 			return err
 		}
 		size += len(op.Key) + len(op.Value)
 	}
+
 	if size > MaxTxn {
 		return fmt.Errorf("check transaction: %d bytes are more than the %d that fit into one: %w",
 			size, MaxTxn, errdefs.ErrInvalidArgument)

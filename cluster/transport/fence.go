@@ -110,14 +110,17 @@ func readFrame(r io.Reader, v any) error {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return fmt.Errorf("read fence: %w: %w", err, errdefs.ErrUnavailable)
 	}
+
 	n := binary.BigEndian.Uint16(head[:])
 	if n > maxFrame {
 		return fmt.Errorf("read fence: %d bytes: %w", n, errdefs.ErrInvalidArgument)
 	}
+
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return fmt.Errorf("read fence: %w: %w", err, errdefs.ErrUnavailable)
 	}
+
 	if err := json.Unmarshal(b, v); err != nil {
 		return fmt.Errorf("read fence: %w: %w", err, errdefs.ErrInvalidArgument)
 	}

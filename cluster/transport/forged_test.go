@@ -25,18 +25,22 @@ func forged(t *testing.T, ca *identity.Authority, id string) *identity.Credentia
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var secret struct{ Key []byte }
 	if err := json.Unmarshal(b, &secret); err != nil {
 		t.Fatal(err)
 	}
+
 	signer, err := x509.ParsePKCS8PrivateKey(secret.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: id}, DNSNames: []string{id},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageDigitalSignature,
@@ -45,10 +49,12 @@ func forged(t *testing.T, ca *identity.Authority, id string) *identity.Credentia
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return &identity.Credentials{
 		ID: id, CA: ca.Cert, Roots: []*x509.Certificate{ca.Cert},
 		Cert: tls.Certificate{Certificate: [][]byte{der, ca.Cert.Raw}, PrivateKey: key, Leaf: leaf},
@@ -63,14 +69,17 @@ func TestForgedIdentity(t *testing.T) {
 	thief, thiefID := member(t, ca, fence, peers)
 	delete(peers, thiefID) // it was removed
 	thief.SetCredentials(forged(t, ca, victim))
+
 	for _, p := range []Protocol{RPC, Raft, Gossip, Rejoin, Renew} {
 		if _, err := thief.Dial(t.Context(), bID, p); err == nil {
 			t.Errorf("%s: taken for the node in whose name the certificate is", p)
 		}
 	}
+
 	if n := b.count(); n != 0 {
 		t.Errorf("%d connections", n)
 	}
+
 	for _, p := range []Protocol{RPC, Renew} {
 		_, err := b.DialAddr(t.Context(), victim, thief.Addr().String(), p)
 		if err == nil || !strings.Contains(err.Error(), "the key is that of node") {
@@ -89,25 +98,31 @@ func TestRenewProtocol(t *testing.T) {
 	if _, err := slept.Dial(t.Context(), bID, RPC); err == nil {
 		t.Error("another authority's certificate is accepted")
 	}
+
 	if got := <-untrusted; got != bID {
 		t.Errorf("untrusted: %q", got)
 	}
+
 	go slept.Dial(context.WithoutCancel(t.Context()), bID, Renew)
 	in, err := b.Listener(Renew).Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if peer := in.(*Conn).Peer; peer != sleptID {
 		t.Errorf("peer %s, want %s", peer, sleptID)
 	}
+
 	delete(peers, sleptID)
 	if _, err := slept.Dial(t.Context(), bID, Renew); err == nil || !strings.Contains(err.Error(), "not a member") {
 		t.Errorf("a removed node: %v", err)
 	}
+
 	stranger, _ := member(t, authority(t), Fence{Cluster: "d", Epoch: "1.a"}, peers)
 	if _, err := stranger.Dial(t.Context(), bID, Renew); err == nil || !strings.Contains(err.Error(), "another cluster") {
 		t.Errorf("another cluster's node: %v", err)
 	}
+
 	if _, err := b.DialAddr(t.Context(), sleptID, b.Addr().String(), Renew); err == nil {
 		t.Error("any key is taken for that of the node that was meant")
 	}
@@ -136,14 +151,17 @@ func TestAnotherRelease(t *testing.T) {
 			t.Errorf("%s: %v", p, err)
 		}
 	}
+
 	conn, err := tls.Dial("tcp", b.Addr().String(), a.clientConfig(bID, RPC))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	if err := writeFrame(conn, map[string]any{"cluster": "c", "epoch": "1.a", "release": 7}); err != nil {
 		t.Fatal(err)
 	}
+
 	go b.Listener(RPC).Accept()
 	var got answer
 	if err := readFrame(conn, &got); err != nil || got.Refused != "" {

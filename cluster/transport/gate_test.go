@@ -61,6 +61,7 @@ func TestWhoGoes(t *testing.T) {
 			t.Fatal("too many already")
 		}
 	}
+
 	for i := range 4 * maxStrangers {
 		ip := "198.51.100.7"
 		if i%2 == 1 {
@@ -70,6 +71,7 @@ func TestWhoGoes(t *testing.T) {
 			t.Fatalf("%v had to go for caller %d", gone.RemoteAddr(), i)
 		}
 	}
+
 	g.leave(joins)
 	g.leave(joins)
 	if len(g.callers) != maxStrangers-1 {

@@ -12,6 +12,7 @@ func TestProbes(t *testing.T) {
 	b, bID := member(t, ca, fence, peers)
 	heard := make(chan string, 10)
 	stop := b.HearProbes(ProbeToken{1}, func() { heard <- "probe" })
+
 	read := func() {
 		t.Helper()
 		b.Packets().SetReadDeadline(time.Now().Add(10 * time.Second))
@@ -28,9 +29,11 @@ func TestProbes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := a.Packets().WriteTo([]byte("gossip"), b.Packets().LocalAddr()); err != nil {
 		t.Fatal(err)
 	}
+
 	read()
 	stop()
 	if err := a.SendProbe(bID, ProbeToken{1}); err != nil {

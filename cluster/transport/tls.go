@@ -31,12 +31,14 @@ func (t *Transport) serverConfig() *tls.Config {
 		SessionTicketsDisabled: true, // connections last; a resumed session would skip the look at the certificate
 		Time:                   t.cfg.Now,
 	}
+
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		for _, name := range hello.SupportedProtos {
 			p := Protocol(name)
 			if _, known := t.listeners[p]; !known {
 				continue
 			}
+
 			c := base.Clone()
 			c.GetConfigForClient = nil
 			c.NextProtos = []string{name}
@@ -53,9 +55,11 @@ func (t *Transport) serverConfig() *tls.Config {
 			}
 			return c, nil
 		}
+
 		if len(hello.SupportedProtos) == 0 {
 			return nil, errors.New("no protocol named")
 		}
+
 		c := base.Clone()
 		c.GetConfigForClient = nil
 		c.NextProtos = []string{string(RPC)} // none of the caller's: it gets the alert that says so
@@ -114,10 +118,12 @@ func otherRelease(p Protocol, err error) error {
 func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
 	conn, err := w.Dial(ctx, netip.Addr{}, addr)
 	if err != nil { // which names the address
 		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrUnavailable)
 	}
+
 	tc := tls.Client(conn, &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{string(Join)},

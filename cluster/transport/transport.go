@@ -104,10 +104,12 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	if cfg.Wire == nil {
 		cfg.Wire = Kernel{}
 	}
+
 	tcp, udp, err := cfg.Wire.Listen(ctx, cfg.Addr)
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Transport{
 		cfg: cfg, tcp: tcp, udp: &probed{PacketConn: udp},
 		listeners: map[Protocol]*listener{},
@@ -118,11 +120,13 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	if t.cfg.Now == nil {
 		t.cfg.Now = time.Now
 	}
+
 	t.cred.Store(cfg.Credentials)
 	t.fence.Store(&cfg.Fence)
 	for _, p := range []Protocol{Gossip, Raft, RPC, Join, Rejoin, Renew} {
 		t.listeners[p] = newListener(tcp.Addr())
 	}
+
 	t.wg.Add(1)
 	go t.accept()
 	return t, nil
@@ -163,6 +167,7 @@ func (t *Transport) accept() {
 				return
 			}
 		}
+
 		if gone := t.gate.enter(conn); gone != nil {
 			gone.Close() // whoever serves it notices
 		}
@@ -178,13 +183,16 @@ func (t *Transport) serve(conn net.Conn) {
 			t.gate.leave(conn)
 		}
 	}()
+
 	if !t.track(conn) {
 		conn.Close()
 		return
 	}
 	defer t.untrack(conn)
+
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
+
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	setKeepAlive(conn)
 	tc := tls.Server(conn, t.serverConfig())
@@ -195,6 +203,7 @@ func (t *Transport) serve(conn net.Conn) {
 		t.untrusted("", "", err)
 		return
 	}
+
 	state := tc.ConnectionState()
 	c := &Conn{Conn: tc, owner: t}
 	p := Protocol(state.NegotiatedProtocol)
@@ -206,6 +215,7 @@ func (t *Transport) serve(conn net.Conn) {
 			return
 		}
 	}
+
 	conn.SetDeadline(time.Time{})
 	joins = p == Join // a stranger until it closes
 	if !t.adopt(c) || !t.listeners[p].deliver(ctx, c) {
@@ -219,6 +229,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	if err := readFrame(c, &theirs); err != nil {
 		return err
 	}
+
 	own := *t.fence.Load()
 	relation, err, member := own.Compare(theirs.Fence), own.Check(theirs.Fence), false
 	if relation != Foreign {
@@ -232,6 +243,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 				theirs.Epoch, own.Epoch, unknown)
 		}
 	}
+
 	var a answer
 	if err != nil {
 		a.Refused = err.Error()
@@ -263,11 +275,13 @@ func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, err
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+
 	// From the advertised address: the other side's firewall may know no other.
 	conn, err := t.cfg.Wire.Dial(ctx, t.cfg.Addr.Addr(), addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
 	}
+
 	setKeepAlive(conn)
 	c := &Conn{Conn: tls.Client(conn, t.clientConfig(id, p)), Peer: id, owner: t}
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -277,6 +291,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 		}
 		return nil, fmt.Errorf("dial node %s at %s: %w: %w", id, addr, err, errdefs.ErrUnavailable)
 	}
+
 	deadline, _ := ctx.Deadline()
 	conn.SetDeadline(deadline)
 	if err := t.introduce(c); err != nil {
@@ -284,6 +299,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 		t.untrusted(id, p, err)
 		return nil, fmt.Errorf("dial node %s at %s: %w", id, addr, err)
 	}
+
 	conn.SetDeadline(time.Time{})
 	if !t.adopt(c) {
 		conn.Close()
@@ -306,10 +322,12 @@ func (t *Transport) introduce(c *Conn) error {
 	if err := writeFrame(c, hello{*t.fence.Load(), t.Addr()}); err != nil {
 		return err
 	}
+
 	var a answer
 	if err := readFrame(c, &a); err != nil {
 		return err
 	}
+
 	if a.Refused != "" {
 		if a.Fence != nil {
 			t.met(c.Peer, hello{*a.Fence, a.Addr})
@@ -371,25 +389,31 @@ func (t *Transport) Close() error {
 		t.mu.Unlock()
 		return nil
 	}
+
 	t.closed = true
 	close(t.done)
 	var conns []net.Conn
 	for c := range t.conns {
 		conns = append(conns, c.NetConn())
 	}
+
 	for c := range t.raw {
 		conns = append(conns, c)
 	}
+
 	clear(t.conns)
 	t.mu.Unlock()
+
 	errs := []error{t.tcp.Close(), t.udp.Close()}
 	for _, c := range slices.All(conns) {
 		c.Close()
 	}
+
 	for _, l := range t.listeners {
 		l.Close()
 	}
 	t.wg.Wait()
+
 	for i, err := range errs {
 		if errors.Is(err, net.ErrClosed) { // whoever reads the packets may have closed the socket first
 			errs[i] = nil

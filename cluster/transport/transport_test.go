@@ -64,18 +64,22 @@ func credentials(t *testing.T, signer, shown *identity.Authority) *identity.Cred
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	csr, err := n.Request()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, _, err := signer.Sign(csr, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := n.Credentials(der, signer.Cert.Raw)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c.Cert.Certificate[1] = shown.Cert.Raw
 	c.CA = shown.Cert
 	return c
@@ -90,22 +94,26 @@ func TestProtocolsFindTheirListeners(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		in, err := b.Listener(p).Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if peer := in.(*Conn).Peer; peer != aID {
 			t.Errorf("%s: peer %s, want %s", p, peer, aID)
 		}
 		if out.ConnectionState().Version != tls.VersionTLS13 {
 			t.Errorf("%s: not TLS 1.3", p)
 		}
+
 		go io.WriteString(out, "hello")
 		buf := make([]byte, 5)
 		if _, err := io.ReadFull(in, buf); err != nil || string(buf) != "hello" {
 			t.Errorf("%s: %q, %v", p, buf, err)
 		}
 	}
+
 	n := b.count()
 	b.Drop(aID)
 	if n != 3 || b.count() != 0 {
@@ -148,6 +156,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: err = %v", name, err)
 		}
 	}
+
 	a, _ := member(t, ca, fence, book{})
 	if _, err := a.Dial(t.Context(), bID, RPC); !errdefs.IsNotFound(err) {
 		t.Errorf("unknown address: %v", err)
@@ -168,15 +177,18 @@ func TestNoCertificateGetsNowhereButJoining(t *testing.T) {
 			t.Errorf("%v: got in", protos)
 		}
 	}
+
 	raw, err := net.Dial("tcp", b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer raw.Close()
+
 	io.WriteString(raw, "GET / HTTP/1.0\r\n\r\n")
 	if got, _ := io.ReadAll(raw); len(got) > 16 {
 		t.Errorf("answered %q", got)
 	}
+
 	old, err := tls.Dial("tcp", b.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{string(Join)}, MaxVersion: tls.VersionTLS12})
 	if err == nil {
 		old.Close()
@@ -193,6 +205,7 @@ func TestForeignClientCertificate(t *testing.T) {
 	peers[forged.ID] = b.Addr() // even if it were a member's ID
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Cert)
+
 	c, err := tls.Dial("tcp", b.Addr().String(), &tls.Config{
 		Certificates: []tls.Certificate{forged.Cert}, RootCAs: pool, ServerName: bID, NextProtos: []string{string(RPC)},
 	})
@@ -216,13 +229,16 @@ func TestDialJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	in, err := b.Listener(Join).Accept()
 	if err != nil || in.(*Conn).Peer != "" {
 		t.Fatalf("peer %q, err %v", in.(*Conn).Peer, err)
 	}
+
 	if _, err := DialJoin(t.Context(), Kernel{}, b.Addr().String(), identity.Digest(authority(t).Cert), time.Now()); !errors.Is(err, ErrForeign) {
 		t.Errorf("another cluster: %v", err)
 	}
+
 	// An impostor shows the right authority, which has not signed its certificate.
 	fake := credentials(t, authority(t), ca)
 	imp, err := Listen(t.Context(), Config{Addr: netip.MustParseAddrPort("127.0.0.1:0"), Credentials: fake, Peers: peers, Log: slog.New(slog.DiscardHandler)})
@@ -230,6 +246,7 @@ func TestDialJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer imp.Close()
+
 	if c, err := DialJoin(t.Context(), Kernel{}, imp.Addr().String(), identity.Digest(ca.Cert), time.Now()); err == nil {
 		c.Close()
 		t.Error("an impostor was believed")
@@ -241,6 +258,7 @@ func TestBindsOnlyItsAddress(t *testing.T) {
 	if got := b.Addr().Addr(); got != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("listens on %v", got)
 	}
+
 	if u := b.Packets().LocalAddr().(*net.UDPAddr).AddrPort(); u != b.Addr() {
 		t.Errorf("UDP %v, TCP %v", u, b.Addr())
 	}
@@ -248,6 +266,7 @@ func TestBindsOnlyItsAddress(t *testing.T) {
 		c.Close()
 		t.Error("listens on another address too")
 	}
+
 	_, err := Listen(t.Context(), Config{Addr: b.Addr(), Credentials: b.cfg.Credentials, Log: slog.New(slog.DiscardHandler)})
 	if !errdefs.IsUnavailable(err) {
 		t.Errorf("taken port: %v", err)
@@ -260,6 +279,7 @@ func FuzzReadFrame(f *testing.F) {
 	f.Add(b.Bytes())
 	f.Add([]byte{0xff, 0xff})
 	f.Add([]byte{0, 2, '{', '}'})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var theirs Fence
 		if err := readFrame(bytes.NewReader(b), &theirs); err != nil {
@@ -326,11 +346,13 @@ func TestRejoinProtocol(t *testing.T) {
 			a, aID := member(t, ca, c.theirs, peers)
 			a.cfg.Met, b.cfg.Met = note, note
 			peers[aID], peers[bID] = a.Addr(), b.Addr()
+
 			go func() {
 				if in, err := b.Listener(Rejoin).Accept(); err == nil {
 					in.Close()
 				}
 			}()
+
 			conn, err := a.Dial(t.Context(), bID, Rejoin)
 			if (err == nil) != c.ok {
 				t.Errorf("rejoin: %v", err)
@@ -338,9 +360,11 @@ func TestRejoinProtocol(t *testing.T) {
 			if err == nil {
 				conn.Close()
 			}
+
 			if _, err := a.Dial(t.Context(), bID, RPC); !errdefs.IsPermissionDenied(err) || errors.Is(err, ErrFenced) != (c.theirs.Cluster == "c") {
 				t.Errorf("anything else: %v", err)
 			}
+
 			if c.theirs.Cluster == "c" {
 				seen := map[string]bool{(<-met).Epoch: true, (<-met).Epoch: true}
 				if !seen["2.b"] || !seen[c.theirs.Epoch] {

@@ -25,6 +25,7 @@ func manual(t *testing.T) map[string]string {
 		}
 		paths = append(paths, found...)
 	}
+
 	pages := map[string]string{}
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
@@ -72,6 +73,7 @@ func commandsPage(root *cobra.Command) string {
 			list(group)
 		}
 	}
+
 	list(root)
 	return b.String()
 }
@@ -88,12 +90,14 @@ func TestCommandsInTheManual(t *testing.T) {
 			if len(words) == 0 || strings.ToUpper(words[0]) == words[0] {
 				continue // the program itself, or a placeholder
 			}
+
 			found++
 			cmd, rest, err := root.Find(words)
 			if err != nil || cmd == root {
 				t.Errorf("%s: minictl %s: %v", path, line, err)
 				continue
 			}
+
 			for _, word := range rest {
 				name, long := strings.CutPrefix(word, "--")
 				name, _, _ = strings.Cut(name, "=")
@@ -103,6 +107,7 @@ func TestCommandsInTheManual(t *testing.T) {
 			}
 		}
 	}
+
 	if found < 30 {
 		t.Errorf("only %d commands found", found)
 	}

@@ -27,14 +27,17 @@ func pack(program, compressed, facts string) error {
 	if err != nil {
 		return err
 	}
+
 	now := fmt.Sprintf("%x %d\n", sha256.Sum256(text), len(text))
 	if was, err := os.ReadFile(facts); err == nil && string(was) == now {
 		return nil
 	}
+
 	z, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression))
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(
 		os.WriteFile(compressed, z.EncodeAll(text, nil), 0o644),
 		os.WriteFile(facts, []byte(now), 0o644),

@@ -73,14 +73,17 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("look for services in %s: %w", path, err)
 	}
+
 	there, err := k.present()
 	if err != nil || !there {
 		k.close()
 		return err
 	}
+
 	s := b.find(path, true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.forget()
 	s.kernel = k
 	return nil
@@ -94,8 +97,10 @@ func (b *Balancer) Set(_ context.Context, path string, w Wish) error {
 	if s == nil {
 		return nil
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.gone || s.known && s.have.equal(w) {
 		return nil
 	}
@@ -113,6 +118,7 @@ func (s *sandbox) write(w Wish) (err error) {
 			return err
 		}
 	}
+
 	if s.known && !fresh {
 		err = s.kernel.change(s.have, w, s.path)
 	} else {
@@ -128,15 +134,18 @@ func (s *sandbox) write(w Wish) (err error) {
 	if w == nil {
 		s.have = Wish{}
 	}
+
 	if s.flows == nil {
 		if err := nl.Enter(s.path, s.watchFlows); err != nil {
 			return err
 		}
 	}
+
 	gone := lost(before, w)
 	if len(gone) == 0 {
 		return nil
 	}
+
 	if none, err := s.idle(); err != nil || none {
 		return err // looking at them takes the kernel milliseconds, however few they are
 	}
@@ -221,6 +230,7 @@ func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 	b.mu.Lock()
 	all := slices.Collect(maps.Values(b.sandboxes))
 	b.mu.Unlock()
+
 	var errs []error
 	for _, s := range all {
 		if ctx.Err() != nil {
@@ -240,16 +250,19 @@ func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 func (s *sandbox) repair() (changed bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.gone || !s.known || s.kernel == nil {
 		return false, nil
 	}
 	if len(s.have) == 0 {
 		return false, s.retire()
 	}
+
 	same, err := s.kernel.untouched()
 	if err != nil || same {
 		return false, err
 	}
+
 	if changed, err = s.kernel.differs(s.have, s.path); err != nil || !changed {
 		return false, err
 	}

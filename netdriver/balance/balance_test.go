@@ -109,10 +109,12 @@ func TestListing(t *testing.T) {
 	if got := listing(t, s.Path); got != "" {
 		t.Errorf("without services:\n%s", got)
 	}
+
 	for range 2 {
 		set(t, b, s.Path, states()[0])
 		golden(t, "services", listing(t, s.Path))
 	}
+
 	set(t, b, s.Path, nil)
 	golden(t, "none", listing(t, s.Path)) // until nobody needs it
 	if _, err := b.Repair(t.Context()); err != nil {
@@ -121,6 +123,7 @@ func TestListing(t *testing.T) {
 	if got := listing(t, s.Path); got != "" {
 		t.Errorf("left behind:\n%s", got)
 	}
+
 	set(t, b, s.Path, states()[0])
 	golden(t, "services", listing(t, s.Path))
 }
@@ -139,9 +142,11 @@ func TestAnyStateFollowsAnyOther(t *testing.T) {
 		want[i] = leads(t, s.Path)
 		other.Forget(s.Path)
 	}
+
 	if err := b.Adopt(t.Context(), s.Path); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 40 {
 		i := rand.IntN(len(all))
 		switch rand.IntN(6) {
@@ -160,6 +165,7 @@ func TestAnyStateFollowsAnyOther(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		set(t, b, s.Path, all[i])
 		if got := leads(t, s.Path); got != want[i] {
 			t.Fatalf("state %d:\n%s\nnot\n%s", i, got, want[i])
@@ -189,6 +195,7 @@ func TestRepair(t *testing.T) {
 		}
 	}
 	repair(0)
+
 	for _, harm := range []string{
 		"nft flush ruleset", "nft delete table inet " + tableName, "nft flush chain inet " + tableName + " output",
 		"nft flush chain inet " + tableName + " to_10.0.0.9", "nft flush map inet " + tableName + " services4",
@@ -199,6 +206,7 @@ func TestRepair(t *testing.T) {
 		golden(t, "services", listing(t, s.Path))
 		repair(0)
 	}
+
 	netdrivertest.MustRun(t, s.Path, "nft add table ip own")
 	repair(0)
 	if got := listing(t, s.Path); !strings.Contains(got, "table ip own") {
@@ -249,6 +257,7 @@ func TestTurned(t *testing.T) {
 	for a := netip.MustParseAddr("10.0.0.1"); len(all) < maxBackends+50; a = a.Next() {
 		all = append(all, a)
 	}
+
 	used := map[netip.Addr]bool{}
 	for i := range 200 {
 		got := turned(all, fmt.Sprint("sandbox", i))
@@ -259,6 +268,7 @@ func TestTurned(t *testing.T) {
 			used[a] = true
 		}
 	}
+
 	if len(used) != len(all) {
 		t.Errorf("%d of %d are used", len(used), len(all))
 	}
@@ -273,9 +283,11 @@ func BenchmarkChange(b *testing.B) {
 	for i := range 10 {
 		backends = append(backends, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))
 	}
+
 	for i := range 50 {
 		w[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = backends
 	}
+
 	var paths []string
 	for i := range 100 {
 		s := netdrivertest.NewSandbox(b, dir, fmt.Sprint("c", i))

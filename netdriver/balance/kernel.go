@@ -97,6 +97,7 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 	if err != nil {
 		return err
 	}
+
 	t := table()
 	k.conn.AddTable(t)
 	if there {
@@ -104,6 +105,7 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 			return err
 		}
 	}
+
 	var sets []*nftables.Set
 	for _, f := range families() {
 		s := k.set(f)
@@ -112,6 +114,7 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 		}
 		sets = append(sets, s)
 	}
+
 	for _, c := range hooks(t) {
 		k.conn.AddChain(c)
 		for i, f := range families() {
@@ -127,9 +130,11 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 			}})
 		}
 	}
+
 	if err := k.commit(plan(nil, w), sandbox); err != nil {
 		return err
 	}
+
 	k.gen, err = k.generation()
 	return err
 }
@@ -150,10 +155,12 @@ func (k *kernel) clear(t *nftables.Table) error {
 	if err != nil {
 		return err
 	}
+
 	sets, err := k.conn.GetSets(t)
 	if err != nil {
 		return fmt.Errorf("list sets: %w", err)
 	}
+
 	k.conn.FlushTable(t)
 	for _, s := range sets {
 		if !s.Anonymous {
@@ -161,6 +168,7 @@ func (k *kernel) clear(t *nftables.Table) error {
 			k.conn.FlushSet(s)
 		}
 	}
+
 	for _, c := range chains {
 		if c.Hooknum == nil {
 			k.conn.DelChain(c)
@@ -230,15 +238,18 @@ func (k *kernel) choose(t *nftables.Table, f family, backends []netip.Addr) ([]e
 	if len(backends) == 1 {
 		return []expr.Any{&expr.Immediate{Register: reg1, Data: backends[0].AsSlice()}}, nil
 	}
+
 	k.sets++
 	s := &nftables.Set{Table: t, ID: k.sets, Name: "__map%d", Anonymous: true, Constant: true, IsMap: true, KeyType: nftables.TypeInteger, DataType: f.typ}
 	var elements []nftables.SetElement
 	for i, b := range backends {
 		elements = append(elements, nftables.SetElement{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Val: b.AsSlice()})
 	}
+
 	if err := k.conn.AddSet(s, elements); err != nil {
 		return nil, err
 	}
+
 	return []expr.Any{
 		&expr.Numgen{Register: reg1, Modulus: uint32(len(backends)), Type: unix.NFT_NG_INCREMENTAL},
 		&expr.Byteorder{SourceRegister: reg1, DestRegister: reg1, Op: expr.ByteorderHton, Len: 4, Size: 4}, // for nft, which lists keys so
@@ -265,10 +276,12 @@ func (k *kernel) generation() (uint32, error) {
 	if err != nil || len(got) != 1 || len(got[0].Data) < 4 {
 		return 0, fmt.Errorf("ask for the rules' generation: %d answers: %w", len(got), err)
 	}
+
 	d, err := netlink.NewAttributeDecoder(got[0].Data[4:])
 	if err != nil {
 		return 0, fmt.Errorf("read the rules' generation: %w", err)
 	}
+
 	d.ByteOrder = binary.BigEndian
 	var gen uint32
 	for d.Next() {
@@ -291,10 +304,12 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	there, err := k.present()
 	if err != nil || !there {
 		return true, err
 	}
+
 	chains, err := k.chains()
 	if err != nil {
 		return false, err
@@ -302,6 +317,7 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 	if len(chains) != len(hooks(table()))+len(w) {
 		return true, nil
 	}
+
 	for _, c := range chains {
 		rules, err := k.conn.GetRules(table(), c)
 		if err != nil {
@@ -315,6 +331,7 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 			return true, nil
 		}
 	}
+
 	elements := 0
 	for _, f := range families() {
 		in, err := k.conn.GetSetElements(k.set(f))
@@ -323,9 +340,11 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 		}
 		elements += len(in)
 	}
+
 	if elements != len(w) {
 		return true, nil
 	}
+
 	k.gen = gen
 	return false, nil
 }

@@ -24,6 +24,7 @@ func TestSCTP(t *testing.T) {
 		return unix.Listen(server, 1)
 	})
 	defer unix.Close(server)
+
 	l.lead(client, r1)
 	client.Do(t, func() error {
 		s, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, unix.IPPROTO_SCTP)

@@ -41,6 +41,7 @@ func (l *lab) serve(h netdrivertest.Host, name string) {
 			return err
 		}
 		l.t.Cleanup(func() { _ = ln.Close() })
+
 		go func() {
 			for {
 				c, err := ln.Accept()
@@ -50,11 +51,13 @@ func (l *lab) serve(h netdrivertest.Host, name string) {
 				go answer(c, name)
 			}
 		}()
+
 		u, err := net.ListenPacket("udp", ":80")
 		if err != nil {
 			return err
 		}
 		l.t.Cleanup(func() { _ = u.Close() })
+
 		go func() {
 			buf := make([]byte, 64)
 			for {
@@ -152,9 +155,11 @@ func TestConnections(t *testing.T) {
 					}
 					had[ask(t, c)]--
 				}
+
 				if network == "tcp" && (had["r1"] != 0 || had["r2"] != 0) {
 					t.Errorf("open connections have moved: %v", had)
 				}
+
 				for range 3 {
 					if got := ask(t, l.dial(client, network, vip)); got != "r2" {
 						t.Errorf("r1 is taken out, and a new connection goes to %s", got)
@@ -213,6 +218,7 @@ func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 	l.lead(client, r1, r2)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
+
 	failed := make(chan error, 1)
 	go func() {
 		defer close(failed)
@@ -231,6 +237,7 @@ func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 			})
 		}
 	}()
+
 	changes := 0
 	for ; ctx.Err() == nil; changes++ {
 		l.lead(client, l.replicas[changes%2:changes%2+1]...)
@@ -242,6 +249,7 @@ func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 			}
 		}
 	}
+
 	if err := <-failed; err != nil {
 		t.Errorf("after %d changes: %v", changes, err)
 	}

@@ -104,11 +104,13 @@ func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 		return err
 	}
 	defer d.lock(o.name)()
+
 	c, err := nl.Here()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	br, err := c.Link(o.name)
 	switch {
 	case errdefs.IsNotFound(err):
@@ -116,6 +118,7 @@ func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	case err == nil && br.Alias == alias(n.ID):
 		err = c.Delete(br.Index)
 	}
+
 	if err := errors.Join(err, d.firewall.RemoveBridge(ctx, o.name)); err != nil {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
@@ -145,15 +148,18 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	br, err := d.ensure(ctx, c, n, o)
 	if err != nil {
 		return err
 	}
+
 	undo := context.WithoutCancel(ctx)
 	err = sandbox.Attach(ctx, c, sandbox.Plug{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: o.mtu, Isolated: !o.icc, Open: o.open, Host: true})
 	if err != nil {
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil))
 	}
+
 	if err := d.setPorts(ctx, string(e.ID), ports(o.name, e), relayed(e)); err != nil {
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil), sandbox.Detach(c, e.ID))
 	}
@@ -193,16 +199,19 @@ func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o 
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	if !br.Up {
 		if err := c.SetUp(br.Index); err != nil {
 			return nl.Link{}, err
 		}
 	}
+
 	for _, g := range gateways(n, o) {
 		if err := nl.AwaitSolicited(ctx, o.name, g.Addr()); err != nil {
 			return nl.Link{}, err
 		}
 	}
+
 	rule := firewall.Bridge{
 		Interface: o.name, Masquerade: o.masquerade && !n.Internal, ICC: o.icc, Internal: n.Internal, Shared: o.isDefault,
 		Mode4: o.mode4, Mode6: o.mode6, Trusted: o.trusted, Sources: o.sources,
@@ -210,6 +219,7 @@ func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o 
 	for _, g := range gateways(n, o) {
 		rule.Gateways = append(rule.Gateways, g.Addr())
 	}
+
 	for _, s := range n.Subnets {
 		rule.Subnets = append(rule.Subnets, s.Prefix.Masked())
 	}
@@ -225,6 +235,7 @@ func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	if br.Kind != "bridge" {
 		return nl.Link{}, fmt.Errorf("%s is a %s, not a bridge; give the network another name with -o %s=NAME: %w",
 			o.name, br.Kind, OptionName, errdefs.ErrConflict)
@@ -233,9 +244,11 @@ func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 		return nl.Link{}, fmt.Errorf("bridge %s belongs to network %.12s; give this one another name with -o %s=NAME: %w",
 			o.name, id, OptionName, errdefs.ErrConflict)
 	}
+
 	if err := setSysctls(n, o.name, br.Alias == alias(n.ID)); err != nil {
 		return nl.Link{}, err
 	}
+
 	want := gateways(n, o)
 	if br.Alias != alias(n.ID) { // the user's own bridge: what is on it stays
 		have, err := c.Addresses(br.Index)
@@ -258,16 +271,20 @@ func addBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	if len(n.Subnets) > 0 {
 		gateway = n.Subnets[0].Gateway
 	}
+
 	if err := c.AddBridge(o.name, ipam.MAC(gateway), o.mtu); err != nil {
 		return nl.Link{}, err
 	}
+
 	br, err := c.Link(o.name)
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	if err := c.SetAlias(br.Index, alias(n.ID)); err != nil {
 		return nl.Link{}, errors.Join(err, c.Delete(br.Index))
 	}
+
 	br.Alias = alias(n.ID)
 	return br, nil
 }

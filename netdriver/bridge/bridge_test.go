@@ -178,14 +178,17 @@ func TestWishForTheFirewall(t *testing.T) {
 	if !b.Masquerade || b.ICC || b.Internal || len(b.Subnets) != 1 || b.Subnets[0].String() != "172.18.0.0/16" {
 		t.Errorf("bridge: %+v", b)
 	}
+
 	want := firewall.Port{Proto: "tcp", HostPort: 8002, Target: netip.MustParseAddrPort("172.18.0.2:80"), Bridge: "mini_gwbridge"}
 	if got := wall.ports[string(testEndpoint(2, "eth0").ID)]; len(got) != 1 || got[0] != want {
 		t.Errorf("ports: %+v", got)
 	}
+
 	target := portmap.Target{Proto: "tcp", HostPort: 8002, To: want.Target}
 	if got := wall.targets[string(testEndpoint(2, "eth0").ID)]; len(got) != 1 || got[0] != target {
 		t.Errorf("relayed: %+v", got)
 	}
+
 	n.Internal = true
 	if err := d.Ensure(context.Background(), n); err != nil {
 		t.Fatal(err)
@@ -193,6 +196,7 @@ func TestWishForTheFirewall(t *testing.T) {
 	if b := wall.bridges["mini_gwbridge"]; b.Masquerade || !b.Internal {
 		t.Errorf("internal bridge: %+v", b)
 	}
+
 	for key, want := range map[string]string{
 		"net/ipv4/ip_forward": "1", "net/ipv4/conf/mini_gwbridge/route_localnet": "1", "net/ipv6/conf/mini_gwbridge/disable_ipv6": "1",
 	} {
@@ -219,6 +223,7 @@ func TestPublishedPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
+
 	for _, host := range []string{"127.0.0.1:8002", "172.18.0.1:8002"} {
 		c, err := net.DialTimeout("tcp4", host, 5*time.Second)
 		if err != nil {
@@ -227,10 +232,12 @@ func TestPublishedPort(t *testing.T) {
 		}
 		c.Close()
 	}
+
 	for _, filtered := range []string{"0", "1"} {
 		if err := nl.SetSysctl("net/bridge/bridge-nf-call-iptables", filtered); err != nil && !errdefs.IsNotFound(err) {
 			t.Fatal(err)
 		}
+
 		for from, ns := range map[string]string{"the container": box, "its neighbour": neighbour} {
 			err := sandbox.Do(ns, func() error {
 				c, err := net.DialTimeout("tcp4", "172.18.0.1:8002", 5*time.Second)
@@ -244,6 +251,7 @@ func TestPublishedPort(t *testing.T) {
 			}
 		}
 	}
+
 	if err := errors.Join(d.Leave(ctx, n, e), d.Leave(ctx, n, testEndpoint(3, "eth0")), d.Remove(ctx, n)); err != nil {
 		t.Fatal(err)
 	}
@@ -263,11 +271,13 @@ func TestRelayed(t *testing.T) {
 		}
 		e.Ports = append(e.Ports, p)
 	}
+
 	e.Ports = append(e.Ports, netdriver.PortMapping{Proto: "sctp", HostPort: 9, ContainerPort: 9}, netdriver.PortMapping{Proto: "tcp", ContainerPort: 7})
 	six := e
 	six.Address6 = netip.MustParsePrefix("fd00::2/64")
 	only := six
 	only.Address = netip.Prefix{}
+
 	for _, c := range []struct {
 		what string
 		e    netdriver.Endpoint
@@ -295,12 +305,14 @@ func TestRefusedPortsLeaveNothing(t *testing.T) {
 	if err := d.Ensure(context.Background(), n); err != nil {
 		t.Fatal(err)
 	}
+
 	s := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "s")
 	before := netdrivertest.Listing(t, "") + netdrivertest.Listing(t, s.Path)
 	wall.refuse = errors.New("no room")
 	if _, err := d.Join(context.Background(), n, testEndpoint(2, "eth0"), s); !errors.Is(err, wall.refuse) {
 		t.Errorf("Join says %v", err)
 	}
+
 	if after := netdrivertest.Listing(t, "") + netdrivertest.Listing(t, s.Path); after != before {
 		t.Errorf("left behind:\n%s", after)
 	}
@@ -336,10 +348,12 @@ func TestForeignBridges(t *testing.T) {
 	if err := d.Ensure(ctx, n); err != nil {
 		t.Fatal(err)
 	}
+
 	got := netdrivertest.Listing(t, "")
 	if !strings.Contains(got, "192.0.2.1/24") || !strings.Contains(got, "172.18.0.1/16") {
 		t.Errorf("the user's bridge:\n%s", got)
 	}
+
 	if err := d.Remove(ctx, n); err != nil || !strings.Contains(netdrivertest.Listing(t, ""), "link lan bridge") {
 		t.Errorf("the user's bridge is gone: %v", err)
 	}
@@ -349,6 +363,7 @@ func TestForeignBridges(t *testing.T) {
 	if err := d.Ensure(ctx, testNetwork(nil)); err != nil {
 		t.Fatal(err)
 	}
+
 	other := testNetwork(map[string]string{OptionName: "br-a72ce58f3bd2"})
 	other.ID = netdriver.NetworkID(strings.Repeat("f", 64))
 	if err := d.Ensure(ctx, other); !errdefs.IsConflict(err) {
@@ -366,6 +381,7 @@ func TestPrune(t *testing.T) {
 	if err := d.Ensure(ctx, n); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := d.Prune(ctx, []netdriver.NetworkID{n.ID}); err != nil {
 		t.Fatal(err)
 	}
@@ -375,6 +391,7 @@ func TestPrune(t *testing.T) {
 	if err := d.Prune(ctx, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := netdrivertest.Listing(t, ""); got != empty {
 		t.Errorf("left behind:\n%s", got)
 	}
@@ -393,10 +410,12 @@ func TestOptions(t *testing.T) {
 			t.Errorf("%v: %v", o, err)
 		}
 	}
+
 	got, err := parse(testNetwork(map[string]string{OptionMTU: "9000", OptionICC: "false", OptionName: "docker0", "unknown": "kept"}))
 	if want := (options{name: "docker0", masquerade: true, mtu: 9000}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("parse: %+v, %v", got, err)
 	}
+
 	if got, _ := parse(testNetwork(map[string]string{OptionMTU: "0"})); got.name != "br-a72ce58f3bd2" || got.mtu != 1500 || !got.icc {
 		t.Errorf("defaults: %+v", got)
 	}

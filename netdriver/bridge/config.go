@@ -70,12 +70,14 @@ func parse(n netdriver.Network) (options, error) {
 		}
 		*b.to = v
 	}
+
 	if text := n.Options[OptionName]; text != "" {
 		if !validName(text) {
 			return o, bad(OptionName, text, "an interface name: at most 15 characters, no slash, colon or space")
 		}
 		o.name = text
 	}
+
 	if text := n.Options[OptionMTU]; text != "" {
 		v, err := strconv.Atoi(text)
 		if err != nil || v != 0 && (v < minMTU || v > maxMTU) {
@@ -85,6 +87,7 @@ func parse(n netdriver.Network) (options, error) {
 			o.mtu = v
 		}
 	}
+
 	if text := n.Options[OptionHostBinding]; text != "" {
 		if _, err := netip.ParseAddr(text); err != nil {
 			return o, bad(OptionHostBinding, text, "an IP address")
@@ -93,9 +96,11 @@ func parse(n netdriver.Network) (options, error) {
 	if text := n.Options[OptionPrefix]; text != "" && (!validName(text) || len(text) > maxName-2) {
 		return o, bad(OptionPrefix, text, "the beginning of an interface name: at most 13 characters, no slash, colon or space")
 	}
+
 	if err := o.parseWays(n); err != nil {
 		return o, err
 	}
+
 	var err error
 	o.open, err = guard.Off(n.Options)
 	return o, err
@@ -119,6 +124,7 @@ func (o *options) parseWays(n netdriver.Network) error {
 			return bad(m.key, string(mode), "nat, nat-unprotected, routed or isolated")
 		}
 	}
+
 	if text := n.Options[OptionTrusted]; text != "" {
 		for name := range strings.SplitSeq(text, ":") {
 			if name == "" || !validName(name) {
@@ -127,6 +133,7 @@ func (o *options) parseWays(n netdriver.Network) error {
 			o.trusted = append(o.trusted, name)
 		}
 	}
+
 	for _, h := range []struct {
 		key string
 		is4 bool

@@ -30,15 +30,18 @@ func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
 	for _, id := range keep {
 		kept[id] = true
 	}
+
 	c, err := nl.Here()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, l := range links {
 		id, ok := owner(l.Alias)

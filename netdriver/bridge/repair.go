@@ -19,11 +19,13 @@ func (d *Driver) Missing(_ context.Context, n netdriver.Network, endpoints []net
 		return 0, err
 	}
 	defer d.lock(o.name)()
+
 	c, err := nl.Here()
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+
 	br, err := c.Link(o.name)
 	if errdefs.IsNotFound(err) || err == nil && !br.Up {
 		return 1, nil
@@ -31,10 +33,12 @@ func (d *Driver) Missing(_ context.Context, n netdriver.Network, endpoints []net
 	if err != nil {
 		return 0, err
 	}
+
 	attached, err := sandbox.Attached(c, br.Index)
 	if err != nil {
 		return 0, err
 	}
+
 	missing := 0
 	for _, id := range endpoints {
 		if !slices.ContainsFunc(attached, func(p sandbox.Plugged) bool { return p.ID == id }) {

@@ -26,9 +26,11 @@ func setSysctls(n netdriver.Network, name string, own bool) error {
 	if slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Addr().Is6() }) {
 		return setIPv6(name)
 	}
+
 	if !own {
 		return nil
 	}
+
 	err := nl.SetSysctl("net/ipv6/conf/"+name+"/disable_ipv6", "1")
 	if errdefs.IsNotFound(err) { // a kernel without IPv6
 		return nil

@@ -19,19 +19,23 @@ func TestUnmanaged(t *testing.T) {
 	if want := fmt.Sprintf(`ATTR{netdev_group}=="%d"`, nl.OwnGroup); err != nil || !strings.Contains(string(rules), want) {
 		t.Errorf("no rule for %s: %v", want, err)
 	}
+
 	own, err := parse(netdriver.Network{ID: netdriver.NetworkID(strings.Repeat("0f9c", 16))})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for file, list := range map[string]*regexp.Regexp{"05-minictl.network": regexp.MustCompile(`(?m)^Name=(.*)$`), "90-minictl.rules": regexp.MustCompile(`KERNEL=="([^"]*)"`)} {
 		b, err := os.ReadFile("../../cmd/packaging/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		found := list.FindSubmatch(b)
 		if found == nil {
 			t.Fatalf("%s names no links:\n%s", file, b)
 		}
+
 		patterns := strings.FieldsFunc(string(found[1]), func(r rune) bool { return r == ' ' || r == '|' })
 		for name, want := range map[string]bool{
 			own.name: true, "mini0": true, "mini_gwbridge": true, "veth01234ab": true, "di-0123456789ab": true, "dm-0123456789ab": true,

@@ -138,6 +138,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if !sandbox.Exists(s.Path) {
 		return none, fmt.Errorf("network %s: open network namespace %s: %w", n.Name, s.Path, errdefs.ErrNotFound)
 	}
+
 	r, err := d.recall(e.ID)
 	if err != nil {
 		return none, err
@@ -145,10 +146,12 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if r != nil && r.Sandbox == s.Path && len(r.Result) > 0 && hasLink(s.Path, r.Interface) {
 		return d.rejoin(r, n, e)
 	}
+
 	c, err := parse(n.Options)
 	if err != nil {
 		return none, err
 	}
+
 	fresh := &record{
 		Endpoint: e.ID, Network: n.ID, Name: n.Name, Container: s.ID, Interface: e.Interface, Sandbox: s.Path, Options: n.Options,
 	}
@@ -158,6 +161,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	} else if fresh.Wishes, err = c.wishes(n, e); err != nil {
 		return none, err
 	}
+
 	if r != nil {
 		if err := d.delete(ctx, r); err != nil {
 			return none, err
@@ -166,9 +170,11 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if hasLink(s.Path, e.Interface) {
 		return none, fmt.Errorf("network %s: the sandbox already has an interface %s: %w", n.Name, e.Interface, errdefs.ErrAlreadyExists)
 	}
+
 	if err := d.clear(ctx, fresh); err != nil {
 		return none, err
 	}
+
 	at, err := d.add(ctx, c, fresh, e)
 	if err != nil {
 		// With a context of its own: what has failed half way is taken back whether or not the caller still waits.
@@ -218,15 +224,19 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 	lock := d.named(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
+
 	if err := errors.Join(d.keep(r), d.step("cni-kept")); err != nil {
 		return facts{}, err
 	}
+
 	ctx, done := bound(ctx, d.addLimit)
 	defer done()
+
 	result, err := d.client(c).AddNetworkList(ctx, c.list, r.runtimeConf())
 	if err != nil {
 		return facts{}, told(r.Name, err)
 	}
+
 	if r.Result, err = json.Marshal(result); err != nil {
 		return facts{}, err
 	}
@@ -236,6 +246,7 @@ func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoin
 	if err := r.noteGateways(); err != nil {
 		return facts{}, err
 	}
+
 	f, err := r.facts()
 	if err == nil {
 		err = r.honoured(f)
@@ -277,11 +288,14 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 	if err != nil {
 		return err
 	}
+
 	lock := d.named(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
+
 	ctx, done := bound(ctx, askTime)
 	defer done()
+
 	err = d.client(c).DelNetworkList(ctx, c.list, r.runtimeConf())
 	if err != nil && ctx.Err() == nil {
 		d.log.Warn("DEL is tried again", "network", r.Name, "endpoint", string(r.Endpoint), "err", err)
@@ -290,6 +304,7 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 	if err != nil {
 		return told(r.Name, err)
 	}
+
 	if err := d.step("cni-deleted"); err != nil {
 		return err
 	}
@@ -313,15 +328,19 @@ func (d *Driver) Verify(ctx context.Context, _ netdriver.Network, id netdriver.E
 	if err != nil || r == nil || len(r.Result) == 0 {
 		return err
 	}
+
 	c, err := parse(r.Options)
 	if err != nil {
 		return err
 	}
+
 	lock := d.named(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
+
 	ctx, done := bound(ctx, askTime)
 	defer done()
+
 	err = d.client(c).CheckNetworkList(ctx, c.list, r.runtimeConf())
 	if err == nil || errors.Is(err, libcni.ErrorCheckNotSupp) {
 		return nil
@@ -336,12 +355,15 @@ func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 	if err != nil {
 		return err
 	}
+
 	if can, err := version.GreaterThanOrEqualTo(c.list.CNIVersion, "1.1.0"); err != nil || !can {
 		return err
 	}
+
 	lock := d.named(c.list.Name)
 	lock.Lock()
 	defer lock.Unlock()
+
 	all, err := d.records(func(r *record) bool {
 		o, err := parse(r.Options)
 		return err == nil && o.list.Name == c.list.Name
@@ -349,12 +371,15 @@ func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 	if err != nil {
 		return err
 	}
+
 	valid := []types.GCAttachment{}
 	for _, r := range all {
 		valid = append(valid, types.GCAttachment{ContainerID: r.Container, IfName: r.Interface})
 	}
+
 	ctx, done := bound(ctx, askTime)
 	defer done()
+
 	if err := d.client(c).GCNetworkList(ctx, c.list, &libcni.GCArgs{ValidAttachments: valid}); err != nil {
 		return told(n.Name, err)
 	}
@@ -366,6 +391,7 @@ func (r *record) honoured(f facts) error {
 	refused := func(what, asked, got any) error {
 		return fmt.Errorf("network %s: its CNI plugins were asked for the %s %v and gave %v: %w", r.Name, what, asked, got, errdefs.ErrInvalidArgument)
 	}
+
 	for _, asked := range r.Wishes.IPs {
 		plain, _, _ := strings.Cut(asked, "/")
 		a, err := netip.ParseAddr(plain)
@@ -380,6 +406,7 @@ func (r *record) honoured(f facts) error {
 			return refused("address", a, got)
 		}
 	}
+
 	if asked := r.Wishes.MAC; asked != "" && f.MAC.String() != asked {
 		return refused("MAC address", asked, f.MAC)
 	}
@@ -450,10 +477,12 @@ func (r *record) lead(made facts, e netdriver.Endpoint) error {
 		return err
 	}
 	defer in.Close()
+
 	l, err := in.Link(r.Interface)
 	if err != nil {
 		return err
 	}
+
 	for _, f := range []struct {
 		v6         bool
 		asked, own netip.Addr

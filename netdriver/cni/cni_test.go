@@ -142,6 +142,7 @@ func TestRefused(t *testing.T) {
 	one := func(plugin string) string {
 		return `{"name": "x", "cniVersion": "1.0.0", "plugins": [` + plugin + `]}`
 	}
+
 	for _, c := range []struct {
 		name, conf string
 		options    map[string]string

@@ -63,19 +63,23 @@ func parse(options map[string]string) (conf, error) {
 	if len(c.bin) == 0 {
 		c.bin = filepath.SplitList(DefaultBinPath)
 	}
+
 	for _, dir := range c.bin {
 		if !filepath.IsAbs(dir) {
 			return c, invalid(OptionBinPath, "%q is no absolute path", dir)
 		}
 	}
+
 	if options[OptionConfig] == "" {
 		return c, invalid(OptionConf, "a CNI network needs a configuration, give -o %s=/etc/cni/net.d/FILE.conflist", OptionConf)
 	}
+
 	var err error
 	c.list, err = parseList([]byte(options[OptionConfig]))
 	if err != nil {
 		return c, invalid(OptionConf, "%v", err)
 	}
+
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
 	if asked, ok := options[OptionClusterNames]; ok {
 		if c.spans, err = strconv.ParseBool(asked); err != nil {
@@ -106,9 +110,11 @@ func parseList(text []byte) (*libcni.NetworkConfigList, error) {
 		Type    string          `json:"type"`
 		Plugins json.RawMessage `json:"plugins"`
 	}
+
 	if err := textfile.JSON(text, &head); err != nil {
 		return nil, fmt.Errorf("it is no CNI configuration: %w", err)
 	}
+
 	var list *libcni.NetworkConfigList
 	var err error
 	if head.Type != "" && head.Plugins == nil {
@@ -125,6 +131,7 @@ func parseList(text []byte) (*libcni.NetworkConfigList, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := utils.ValidateNetworkName(list.Name); err != nil {
 		return nil, fmt.Errorf("its name %q is not made of letters, digits, dot, dash and underscore", list.Name)
 	}
@@ -141,10 +148,12 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 	if options[OptionConfig] != "" {
 		return nil, invalid(OptionConfig, "minictl keeps here what the file of %s says; give -o %s=FILE alone", OptionConf, OptionConf)
 	}
+
 	out := map[string]string{}
 	for k, v := range options {
 		out[k] = v
 	}
+
 	if path := options[OptionConf]; path != "" {
 		text, err := readConf(path)
 		if err != nil {
@@ -152,6 +161,7 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 		}
 		out[OptionConfig] = string(text)
 	}
+
 	c, err := parse(out)
 	if err != nil {
 		return nil, err
@@ -159,6 +169,7 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 	if len(c.list.Plugins) == 0 {
 		return nil, invalid(OptionConf, "%s names no plugins", options[OptionConf])
 	}
+
 	if err := d.validate(ctx, network, c); err != nil {
 		return nil, err
 	}
@@ -172,10 +183,12 @@ func readConf(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	list, err := parseList(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	var more []*libcni.PluginConfig
 	if !list.LoadOnlyInlinedPlugins {
 		if more, err = libcni.NetworkPluginConfsFromFiles(filepath.Dir(path), list.Name); err != nil {
@@ -185,6 +198,7 @@ func readConf(path string) ([]byte, error) {
 	if len(more) > 0 {
 		return inline(text, list, more)
 	}
+
 	var b bytes.Buffer
 	if err := json.Compact(&b, text); err != nil {
 		return nil, err
@@ -215,6 +229,7 @@ func readBounded(path string) ([]byte, error) {
 	if !filepath.IsAbs(path) {
 		return nil, fmt.Errorf("%q is no absolute path of this host", path)
 	}
+
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("this host has no file %s", path)
@@ -225,11 +240,13 @@ func readBounded(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is no file", path)
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+
 	text, err := io.ReadAll(io.LimitReader(f, maxConf+1))
 	if err == nil && len(text) > maxConf {
 		err = fmt.Errorf("%s has more than %d bytes", path, maxConf)
@@ -237,6 +254,7 @@ func readBounded(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if text, err = textfile.Decode(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -247,10 +265,12 @@ func readBounded(path string) ([]byte, error) {
 func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 	ctx, done := bound(ctx, askTime)
 	defer done()
+
 	speaks := c.list.CNIVersion
 	if speaks == "" {
 		speaks = "0.1.0" // the specification's word for a configuration without
 	}
+
 	client := d.client(c)
 	for _, p := range c.list.Plugins {
 		for _, name := range []string{p.Network.Type, p.Network.IPAM.Type} {
@@ -261,6 +281,7 @@ func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 				return invalid(OptionConf, "network %s: its CNI plugin %q is in none of %s: install it, or give its folder with -o %s=DIR", network, name, strings.Join(c.bin, ", "), OptionBinPath)
 			}
 		}
+
 		info, err := client.GetVersionInfo(ctx, p.Network.Type)
 		if err != nil {
 			return told(network, err)
@@ -269,6 +290,7 @@ func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 			return invalid(OptionConf, "network %s: its cniVersion is %s, and the CNI plugin %q speaks %s", network, speaks, p.Network.Type, strings.Join(info.SupportedVersions(), ", "))
 		}
 	}
+
 	if err := client.GetStatusNetworkList(ctx, c.list); err != nil { // nothing before 1.1.0
 		return told(network, err)
 	}
@@ -325,9 +347,11 @@ func (c conf) wishes(n netdriver.Network, e netdriver.Endpoint) (wishes, error) 
 		}
 		w.IPs = append(w.IPs, ip)
 	}
+
 	if len(e.MAC) > 0 {
 		w.MAC = e.MAC.String()
 	}
+
 	for _, asked := range []struct {
 		asked                          bool
 		what, flag, capability, takers string
@@ -341,12 +365,14 @@ func (c conf) wishes(n netdriver.Network, e netdriver.Endpoint) (wishes, error) 
 				n.Name, asked.what, c.list.Name, asked.capability, asked.takers, asked.flag, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	if len(e.LinkLocal) > 0 {
 		return w, fmt.Errorf("network %s: minictl does not support --link-local-ip on CNI networks: %w", n.Name, errdefs.ErrNotImplemented)
 	}
 	if c.capable("aliases") {
 		w.Aliases = e.Aliases
 	}
+
 	if c.capable("dns") && len(e.DNS.Servers)+len(e.DNS.Search)+len(e.DNS.Options) > 0 {
 		w.DNS = &dnsWish{Searches: e.DNS.Search, Options: e.DNS.Options}
 		for _, a := range e.DNS.Servers {
@@ -363,17 +389,21 @@ func (c conf) chosen(n netdriver.Network, a netip.Addr) (string, error) {
 		if p.Network.IPAM.Type != "static" {
 			continue
 		}
+
 		var text struct {
 			IPAM struct{ Addresses []struct{ Address string } }
 		}
+
 		if err := json.Unmarshal(p.Bytes, &text); err != nil {
 			return "", fmt.Errorf("network %s: read its CNI configuration: %w", n.Name, err)
 		}
+
 		for _, has := range text.IPAM.Addresses {
 			if subnet, err := netip.ParsePrefix(has.Address); err == nil && subnet.Contains(a) {
 				return netip.PrefixFrom(a, subnet.Bits()).String(), nil
 			}
 		}
+
 		return "", fmt.Errorf("network %s: --ip %s is in no subnet of its CNI configuration %s: have \"addresses\" of its ipam static name one there, with the prefix length, and make the network anew: %w",
 			n.Name, a, c.list.Name, errdefs.ErrInvalidArgument)
 	}

@@ -60,9 +60,11 @@ func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, envi
 	cmd.Env = bounded(environ)
 	cmd.Dir = "/"
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(stdin), &stdout, &stderr
+
 	// It ends with the daemon, whose successor calls DEL: nobody adds what is being taken back. The kernel means the thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second // what it has called may have left the group, and have the output still open
@@ -70,6 +72,7 @@ func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, envi
 	err := cmd.Run()
 	name, command := filepath.Base(path), commandOf(cmd.Env)
 	r.log.Debug("ran a CNI plugin", "plugin", name, "command", command, "took", time.Since(began), "stderr", stderr.String(), "err", err)
+
 	switch {
 	case ctx.Err() != nil:
 		return nil, &pluginError{plugin: name, command: command, err: context.Cause(ctx)}

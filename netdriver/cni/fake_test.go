@@ -49,11 +49,13 @@ func fake() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+
 	command := os.Getenv("CNI_COMMAND")
 	if command == "VERSION" {
 		fmt.Fprintln(os.Stdout, `{"cniVersion": "1.1.0", "supportedVersions": ["0.3.1", "0.4.0", "1.0.0", "1.1.0"]}`)
 		return 0
 	}
+
 	text := func(key string) string { s, _ := conf[key].(string); return s }
 	line, err := json.Marshal(call{command, os.Environ(), conf})
 	if err == nil {
@@ -63,11 +65,13 @@ func fake() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+
 	if said, ok := conf["say"+command].(string); ok { // words of its own, and a failure
 		fmt.Fprint(os.Stdout, said)
 		fmt.Fprint(os.Stderr, "noise\n")
 		return 1
 	}
+
 	if text("hang") == command {
 		child := exec.Command("sleep", "3600") // with our output
 		child.Stdout = os.Stdout
@@ -79,6 +83,7 @@ func fake() int {
 		}
 		_ = child.Wait()
 	}
+
 	if command != "ADD" {
 		return 0
 	}
@@ -86,19 +91,23 @@ func fake() int {
 		fmt.Fprintf(os.Stdout, `{"cniVersion": "1.1.0", "code": 101, "msg": %q}`, err)
 		return 1
 	}
+
 	link := exec.Command("ip", "link", "add", os.Getenv("CNI_IFNAME"), "type", "bridge")
 	if err := nl.Enter(os.Getenv("CNI_NETNS"), link.Run); err != nil {
 		fmt.Fprintf(os.Stdout, `{"cniVersion": "1.1.0", "code": 100, "msg": %q}`, err)
 		return 1
 	}
+
 	inside := exec.Command("sh", "-ec", text("inside"))
 	if err := nl.Enter(os.Getenv("CNI_NETNS"), inside.Run); err != nil {
 		return 1
 	}
+
 	result := text("result")
 	if result == "" {
 		result = `{"cniVersion": "1.1.0", "ips": [{"address": "10.9.0.2/24"}]}`
 	}
+
 	fmt.Fprintln(os.Stdout, result)
 	return 0
 }
@@ -128,13 +137,16 @@ func (h *host) fakeOptions(t *testing.T, version, more string) map[string]string
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bin := filepath.Join(h.dir, "bin")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.Symlink(self, filepath.Join(bin, "fake")); err != nil && !errors.Is(err, os.ErrExist) {
 		t.Fatal(err)
 	}
+
 	conf := fmt.Sprintf(`{"name": "fakes", "cniVersion": %q, "plugins": [{"type": "fake", "log": %q %s}]}`, version, h.log(), more)
 	path := filepath.Join(h.dir, "fake.conflist")
 	if err := os.WriteFile(path, []byte(conf), 0o644); err != nil {
@@ -152,6 +164,7 @@ func (h *host) calls(t *testing.T) []call {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
+
 	var out []call
 	for line := range strings.Lines(string(b)) {
 		var c call
@@ -160,6 +173,7 @@ func (h *host) calls(t *testing.T) []call {
 		}
 		out = append(out, c)
 	}
+
 	if err := os.RemoveAll(h.log()); err != nil {
 		t.Fatal(err)
 	}
@@ -185,6 +199,7 @@ func TestEnvironment(t *testing.T) {
 	if commands(calls) != "ADD" {
 		t.Fatalf("called %s", commands(calls))
 	}
+
 	got := calls[0].Env
 	slices.Sort(got)
 	want := []string{"CNI_ARGS=", "CNI_COMMAND=ADD", "CNI_CONTAINERID=box", "CNI_IFNAME=eth0", "CNI_NETNS=" + s.Path, "CNI_PATH=" + n.Options[OptionBinPath], "PATH=" + os.Getenv("PATH")}
@@ -210,15 +225,18 @@ func TestCapabilities(t *testing.T) {
 		case "mac":
 			wish.MAC = []byte{2, 0, 0, 0, 0, 9}
 		}
+
 		n, s := h.fakeNetwork(t, "1.0.0", ""), h.sandbox(t, c.name)
 		_, err := h.Join(context.Background(), n, wish, s)
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "network net1 "+c.want) || !strings.Contains(err.Error(), "leave out "+c.flag) {
 			t.Errorf("%s: %v", c.name, err)
 		}
+
 		if got := commands(h.calls(t)); got != "" || h.known(t) != 0 {
 			t.Errorf("%s: called %s, %d records", c.name, got, h.known(t))
 		}
 	}
+
 	n, s := h.fakeNetwork(t, "1.0.0", `, "capabilities": {"portMappings": true, "ips": true, "aliases": true, "dns": true}`), h.sandbox(t, "box")
 	e.Ports = []netdriver.PortMapping{{Proto: "udp", HostIP: prefixOf("192.0.2.1/32").Addr(), HostPort: 5353, ContainerPort: 53}}
 	e.Address = prefixOf("10.9.0.2/32")
@@ -230,6 +248,7 @@ func TestCapabilities(t *testing.T) {
 	if err != nil || string(got) != want {
 		t.Errorf("%v\n%s, want\n%s", err, got, want)
 	}
+
 	more := e
 	more.Ports = nil
 	if _, err := h.Join(context.Background(), n, more, s); !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "stop it first") {
@@ -279,15 +298,19 @@ func TestHang(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "network net1: CNI plugin fake: ADD: it did not end within 5s and was killed") {
 		t.Errorf("%v", err)
 	}
+
 	if got := commands(h.calls(t)); !strings.HasSuffix(got, "DEL") || h.known(t) != 0 {
 		t.Errorf("called %s, %d records", got, h.known(t))
 	}
+
 	b, err := os.ReadFile(h.log() + ".pids")
 	if err != nil {
 		return // killed before it had begun: a busy machine
 	}
+
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for _, text := range strings.Fields(string(b)) {
 		pid, err := strconv.Atoi(text)
 		if err != nil {
@@ -325,6 +348,7 @@ func TestCallerGone(t *testing.T) {
 			<-tick.C
 		}
 	}()
+
 	if _, err := h.Join(ctx, n, testEndpoint(2, "eth0"), s); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
@@ -344,12 +368,14 @@ func TestDelFails(t *testing.T) {
 	if err := h.Leave(ctx, n, testEndpoint(2, "eth0")); err == nil || err.Error() != want {
 		t.Errorf("%v", err)
 	}
+
 	if err := h.Remove(ctx, n); err == nil || !strings.HasPrefix(err.Error(), want+"; delete "+h.recordPath(testEndpoint(2, "").ID)) {
 		t.Errorf("%v", err)
 	}
 	if err := unix.Unmount(s.Path, unix.MNT_DETACH); err != nil { // the container's next sandbox has the same path
 		t.Fatal(err)
 	}
+
 	h.sandbox(t, "box")
 	if _, err := h.Join(ctx, n, testEndpoint(3, "eth0"), s); err == nil || err.Error() != want {
 		t.Errorf("%v", err)
@@ -357,15 +383,18 @@ func TestDelFails(t *testing.T) {
 	if got := commands(h.calls(t)); got != "ADD DEL DEL DEL DEL DEL DEL" || h.known(t) != 1 {
 		t.Errorf("called %s, %d records", got, h.known(t))
 	}
+
 	// A plugin that has been mended: the record's own options are what DEL is called with.
 	r, err := h.recall(testEndpoint(2, "").ID)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Options[OptionConfig] = strings.Replace(r.Options[OptionConfig], "sayDEL", "said", 1)
 	if err := h.keep(r); err != nil {
 		t.Fatal(err)
 	}
+
 	h.join(t, h.fakeNetwork(t, "1.0.0", ""), testEndpoint(3, "eth0"), s)
 	if got := commands(h.calls(t)); got != "DEL ADD" || h.known(t) != 1 {
 		t.Errorf("called %s, %d records", got, h.known(t))
@@ -394,18 +423,22 @@ func TestCrash(t *testing.T) {
 	if err := h.keep(r); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.WriteFile(filepath.Join(h.recordDir(), ".new-1"), []byte("{"), 0o600); err != nil { // half of another
 		t.Fatal(err)
 	}
+
 	h.Driver = newDriver(h.dir)
 	ids, err := h.Endpoints(n)
 	if err != nil || !slices.Equal(ids, []netdriver.EndpointID{r.Endpoint}) {
 		t.Errorf("%v, %v", ids, err)
 	}
+
 	h.join(t, n, testEndpoint(2, "eth0"), s) // DEL comes first: the plugin may have got anywhere
 	if got := commands(h.calls(t)); got != "DEL ADD" {
 		t.Errorf("called %s", got)
 	}
+
 	h.Driver = newDriver(h.dir)
 	h.join(t, n, testEndpoint(2, "eth0"), s)
 	if got := commands(h.calls(t)); got != "" {
@@ -414,6 +447,7 @@ func TestCrash(t *testing.T) {
 	if err := h.Prune(context.Background(), []netdriver.NetworkID{n.ID}); err != nil || h.known(t) != 1 {
 		t.Errorf("%v, %d records", err, h.known(t))
 	}
+
 	if err := h.Prune(context.Background(), nil); err != nil || h.known(t) != 0 {
 		t.Errorf("%v, %d records", err, h.known(t))
 	}
@@ -441,6 +475,7 @@ func TestVersions(t *testing.T) {
 			if got := commands(calls); err != nil || got != c.want {
 				t.Errorf("%v; called %s, want %s", err, got, c.want)
 			}
+
 			for _, call := range calls {
 				valid, err := json.Marshal(call.Conf["cni.dev/valid-attachments"])
 				if want := `[{"containerID":"box","ifname":"eth0"}]`; call.Command == "GC" && (err != nil || string(valid) != want) {
@@ -452,6 +487,7 @@ func TestVersions(t *testing.T) {
 			}
 		})
 	}
+
 	h := newHost(t)
 	_, err := h.Resolve(context.Background(), "net1", h.fakeOptions(t, "1.1.0", `, "saySTATUS": "{\"code\":50,\"msg\":\"no subnet yet\"}"`))
 	if want := "network net1: CNI plugin fake: STATUS: no subnet yet (code 50)"; !errdefs.IsUnavailable(err) || err.Error() != want {
@@ -470,10 +506,12 @@ func TestDrift(t *testing.T) {
 	if err := h.Verify(ctx, n, e.ID); err != nil {
 		t.Error(err)
 	}
+
 	netdrivertest.MustRun(t, s.Path, "ip addr del "+first.Address.String()+" dev eth0")
 	if err := h.Verify(ctx, n, e.ID); err == nil || !strings.HasPrefix(err.Error(), "network net1: CNI plugin bridge: CHECK: ") {
 		t.Errorf("%v", err)
 	}
+
 	netdrivertest.MustRun(t, s.Path, "ip link del eth0")
 	if again := h.join(t, n, e, s); again.Address == first.Address || len(h.given(t)) != 1 {
 		t.Errorf("%v, then %v; given %v", first.Address, again.Address, h.given(t))
@@ -488,20 +526,25 @@ func TestConfigurationKept(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.WriteFile(filepath.Join(dir, "20.conf"), fmt.Appendf(nil, `{"type": "fake", "log": %q, "number": 9007199254740993}`, h.log()), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	kept, err := h.Resolve(context.Background(), "net1", options)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := errors.Join(os.RemoveAll(dir), os.Remove(options[OptionConf])); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := parse(kept)
 	if err != nil || len(c.list.Plugins) != 2 || !strings.Contains(kept[OptionConfig], "9007199254740993") {
 		t.Errorf("%v: %s", err, kept[OptionConfig])
 	}
+
 	if got := commands(h.calls(t)); got != "STATUS STATUS" {
 		t.Errorf("called %s", got)
 	}
@@ -535,9 +578,11 @@ func TestLead(t *testing.T) {
 	if !strings.HasPrefix(was, "default via 10.244.1.1 dev eth0") {
 		t.Errorf("at first %q", was)
 	}
+
 	if h.join(t, n, e, s); route() != "" {
 		t.Errorf("without a gateway %q", route())
 	}
+
 	e.Gateway = made.Gateway
 	if h.join(t, n, e, s); !strings.HasPrefix(route(), "default via 10.244.1.1 dev eth0") {
 		t.Errorf("with one %q", route())
@@ -554,14 +599,17 @@ func TestLeadUntold(t *testing.T) {
 	if made.Gateway.String() != "169.254.1.1" || made.Gateway6.IsValid() || made.Address.String() != "192.168.7.2/32" {
 		t.Errorf("it made %+v", made)
 	}
+
 	route := func() string { return netdrivertest.MustRun(t, s.Path, "ip route show default") }
 	if h.join(t, n, e, s); route() != "" {
 		t.Errorf("without a gateway %q", route())
 	}
+
 	h.Driver = newDriver(h.dir) // the daemon starts again
 	if again := h.join(t, n, e, s); again.Gateway != made.Gateway {
 		t.Errorf("then it made %+v", again)
 	}
+
 	e.Gateway = made.Gateway
 	if h.join(t, n, e, s); !strings.HasPrefix(route(), "default via 169.254.1.1 dev eth0") {
 		t.Errorf("with one %q", route())

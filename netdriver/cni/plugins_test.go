@@ -39,12 +39,14 @@ func subjects() []subject {
 		change(&out)
 		return out
 	}
+
 	none := func(*netdriver.Endpoint) {}
 	ports := func(e *netdriver.Endpoint) {
 		e.Ports = []netdriver.PortMapping{
 			{Proto: "tcp", HostPort: 8080, ContainerPort: 80}, {Proto: "udp", HostIP: via("127.0.0.1"), HostPort: 5353, ContainerPort: 53},
 		}
 	}
+
 	return []subject{
 		{name: "flannel", conf: flannelShape, endpoint: e(ports), want: netdriver.Decided{Address: ip("10.244.1.2/24"), Gateway: via("10.244.1.1")}},
 		{
@@ -125,21 +127,25 @@ func TestPlugins(t *testing.T) {
 			if c.want.Address6.IsValid() {
 				c.want.Address6 = netip.PrefixFrom(c.want.Address6.Addr().Next(), c.want.Address6.Bits())
 			}
+
 			got := h.join(t, n, c.endpoint, s)
 			joined := listing(t, s)
 			if len(got.MAC) != 6 || c.want.MAC != nil && !bytes.Equal(got.MAC, c.want.MAC) {
 				t.Errorf("MAC %v, want %v", got.MAC, c.want.MAC)
 			}
+
 			got.MAC, c.want.MAC = nil, nil
 			if !equal(got, c.want) {
 				t.Errorf("decided\n%+v, want\n%+v", got, c.want)
 			}
+
 			golden(t, c.name, joined)
 			wish := c.endpoint
 			wish.Gateway, wish.Gateway6 = got.Gateway, got.Gateway6
 			if again := h.join(t, n, wish, s); again.Address != got.Address || listing(t, s) != joined {
 				t.Errorf("joined again: %+v\n%s", again, listing(t, s))
 			}
+
 			h.leave(t, n, c.endpoint)
 			h.leave(t, n, c.endpoint)
 			if now := listing(t, s); now != before {
@@ -196,11 +202,13 @@ func TestSandboxGone(t *testing.T) {
 			if err := os.Remove(s.Path); err == nil {
 				t.Fatal("a mounted file is removed")
 			}
+
 			netdrivertest.MustRun(t, "", "umount "+s.Path)
 			h.leave(t, n, c.endpoint)
 			if got := h.given(t); len(got) != 0 || h.known(t) != 0 {
 				t.Errorf("addresses %v, %d records", got, h.known(t))
 			}
+
 			rules := netdrivertest.MustRun(t, "", "nft -s list ruleset")
 			if strings.Contains(rules, "8080") {
 				t.Errorf("the port is published:\n%s", rules)

@@ -47,9 +47,11 @@ func (d *Driver) keep(r *record) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if err := os.MkdirAll(d.recordDir(), 0o700); err != nil {
 		return err
 	}
+
 	f, err := os.CreateTemp(d.recordDir(), unfinished+"*")
 	if err != nil {
 		return err
@@ -59,6 +61,7 @@ func (d *Driver) keep(r *record) (err error) {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
+
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("keep endpoint %s: %w", r.Endpoint, err)
@@ -99,6 +102,7 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []*record
 	for _, f := range entries {
 		id, ok := strings.CutSuffix(f.Name(), ".json")
@@ -113,6 +117,7 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 			out = append(out, r)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *record) int { return strings.Compare(string(a.Endpoint), string(b.Endpoint)) })
 	return out, nil
 }

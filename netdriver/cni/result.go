@@ -18,10 +18,12 @@ func decode(text []byte, iface string) (netdriver.Decided, error) {
 	if err != nil {
 		return at, err
 	}
+
 	r, err := current.GetResult(said)
 	if err != nil {
 		return at, err
 	}
+
 	for _, ip := range r.IPs {
 		if ip == nil || !about(r, ip, iface) {
 			continue
@@ -37,11 +39,13 @@ func decode(text []byte, iface string) (netdriver.Decided, error) {
 			at.Gateway6 = defaultVia(r.Routes, true, ip.Gateway)
 		}
 	}
+
 	for _, s := range r.DNS.Nameservers {
 		if a, err := netip.ParseAddr(s); err == nil {
 			at.DNS.Servers = append(at.DNS.Servers, a)
 		}
 	}
+
 	at.DNS.Search, at.DNS.Options = r.DNS.Search, r.DNS.Options
 	if len(at.DNS.Search) == 0 && r.DNS.Domain != "" {
 		at.DNS.Search = []string{r.DNS.Domain} // as resolv.conf(5) reads a domain line

@@ -73,19 +73,23 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"name": "x", "type": "ptp", "capabilities": {"ips": true}}`))
 	f.Add([]byte(`{"name": "x", "plugins": [{"type": "a"}, null]}`))
 	f.Add([]byte(`{"name": "x", "cniVersions": ["0.1.0", "1.1.0", "9.0.0"], "plugins": []}`))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		list, err := parseList(text)
 		if err != nil {
 			return
 		}
+
 		again, err := parseList(text)
 		if err != nil || list.Name == "" || again.Name != list.Name || len(again.Plugins) != len(list.Plugins) {
 			t.Errorf("%q: %+v, then %+v, %v", text, list, again, err)
 		}
+
 		whole, err := inline(text, list, nil)
 		if err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
+
 		if len(list.Plugins) > 0 && !list.LoadOnlyInlinedPlugins {
 			if once, err := parseList(whole); err != nil || len(once.Plugins) != len(list.Plugins) || once.CNIVersion != list.CNIVersion {
 				t.Errorf("%q inlined is %q: %v", text, whole, err)

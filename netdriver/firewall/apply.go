@@ -70,6 +70,7 @@ func (k *kernel) commit(l *layout, afresh bool) error {
 	if err != nil {
 		return err
 	}
+
 	t := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 	// Adding first makes deleting and flushing succeed where there was no table; nobody sees it before the commit.
 	c.AddTable(t)
@@ -95,20 +96,24 @@ func (l *layout) clear(c *nftables.Conn, t *nftables.Table, afresh bool) error {
 	if there, err := c.ListTableOfFamily(t.Name, t.Family); afresh || err != nil || there == nil {
 		return nil // nothing to take out; if the question failed, so will the transaction
 	}
+
 	chains, err := c.ListChainsOfTableFamily(t.Family)
 	if err != nil {
 		return fmt.Errorf("list chains: %w", err)
 	}
+
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return fmt.Errorf("list sets: %w", err)
 	}
+
 	c.FlushTable(t)
 	for _, ch := range chains {
 		if ch.Table.Name == t.Name && !slices.ContainsFunc(l.chains, func(f filledChain) bool { return f.chain.Name == ch.Name }) {
 			c.DelChain(ch)
 		}
 	}
+
 	for _, s := range sets {
 		i := slices.IndexFunc(l.sets, func(f filledSet) bool { return f.set.Name == s.Name })
 		if i < 0 {
@@ -147,9 +152,11 @@ func (l *layout) queue(c *nftables.Conn, t *nftables.Table) error {
 			els = els[n:]
 		}
 	}
+
 	for _, ch := range l.chains {
 		c.AddChain(ch.chain)
 	}
+
 	for _, ch := range l.chains {
 		for _, r := range ch.rules {
 			c.AddRule(&nftables.Rule{Table: t, Chain: ch.chain, Exprs: r})

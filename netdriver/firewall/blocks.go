@@ -45,6 +45,7 @@ func (b Block) Help() string {
 	if b.Port != 0 {
 		return b.helpPort(tables)
 	}
+
 	switch b.Owner {
 	case "firewalld":
 		return fmt.Sprintf("firewall-cmd --permanent --zone=trusted --add-interface=%s && firewall-cmd --reload", b.Bridge)
@@ -156,6 +157,7 @@ func (f *Firewall) questions(wires [2]string) []question {
 	if len(f.wish.guard.members) < 2 {
 		return out
 	}
+
 	tunnels := question{hook: nftables.ChainHookInput, block: Block{Port: f.wish.guard.port}}
 	for _, m := range f.wish.guard.members {
 		wire := wires[0]
@@ -174,6 +176,7 @@ func uplinks() (names [2]string, err error) {
 		return names, err
 	}
 	defer c.Close()
+
 	for i, six := range []bool{false, true} {
 		index, _, err := c.DefaultRoute(six)
 		if err != nil {
@@ -207,6 +210,7 @@ func (j *judge) blocks(q question) (string, error) {
 		if ch.Hooknum == nil || *ch.Hooknum != *q.hook || ch.Type != nftables.ChainTypeFilter {
 			continue
 		}
+
 		dropped := 0
 		for _, p := range q.packets {
 			ok, err := j.passes(ch, p)
@@ -217,6 +221,7 @@ func (j *judge) blocks(q question) (string, error) {
 				dropped++
 			}
 		}
+
 		if dropped > 0 && (q.block.Port == 0 || dropped == len(q.packets)) {
 			return name, nil
 		}

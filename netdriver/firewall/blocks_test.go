@@ -89,6 +89,7 @@ func TestBlockedTunnels(t *testing.T) {
 	admin := func(rules string) string {
 		return "table inet mine { chain input { type filter hook input priority 0; policy drop; ct state established,related accept; iifname lo accept;" + rules + "; }; }"
 	}
+
 	const ufw = `table ip filter {
 	chain ufw-user-input { PORT }
 	chain ufw-not-local {
@@ -104,6 +105,7 @@ func TestBlockedTunnels(t *testing.T) {
 	}
 }
 `
+
 	for name, c := range map[string]struct{ rules, want string }{
 		"nothing":                   {"", ""},
 		"an administrator":          {admin("tcp dport 22 accept"), "nft insert rule inet mine input udp dport 4789 accept"},
@@ -125,9 +127,11 @@ func TestBlockedTunnels(t *testing.T) {
 			if err := f.SetMembers(t.Context(), 4789, addrs("192.168.66.11", "192.168.66.12")); err != nil {
 				t.Fatal(err)
 			}
+
 			if out, err := netdrivertest.Run("", "nft", c.rules); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
+
 			blocks, err := f.Blocks(t.Context())
 			got := ""
 			if len(blocks) > 0 {
@@ -148,6 +152,7 @@ func TestBlockedByIptables(t *testing.T) {
 	if err := f.SetMembers(t.Context(), 4789, addrs("192.168.66.11", "192.168.66.12")); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, rule := range []string{
 		"-P INPUT DROP", "-N ufw-not-local", "-N ufw-user-input",
 		"-A INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", "-A INPUT -m conntrack --ctstate INVALID -j DROP",
@@ -156,9 +161,11 @@ func TestBlockedByIptables(t *testing.T) {
 	} {
 		netdrivertest.MustRun(t, "", "iptables "+rule)
 	}
+
 	if blocks, err := f.Blocks(t.Context()); err != nil || len(blocks) != 1 || blocks[0].Help() != "ufw allow 4789/udp" {
 		t.Errorf("%v, %v", blocks, err)
 	}
+
 	netdrivertest.MustRun(t, "", "iptables -A ufw-user-input -p udp --dport 4789 -j ACCEPT")
 	if blocks, err := f.Blocks(t.Context()); err != nil || len(blocks) != 0 {
 		t.Errorf("cured: %v, %v", blocks, err)
@@ -207,12 +214,14 @@ func TestBlocks(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			nft := func(rules string) {
 				t.Helper()
 				if out, err := netdrivertest.Run("", "nft", rules); err != nil {
 					t.Fatalf("%v: %s", err, out)
 				}
 			}
+
 			expect := func(want []string) []Block {
 				t.Helper()
 				blocks, err := f.Blocks(context.Background())
@@ -228,6 +237,7 @@ func TestBlocks(t *testing.T) {
 				}
 				return blocks
 			}
+
 			nft(c.rules)
 			for _, b := range expect(c.want) {
 				if !strings.Contains(b.String(), b.Help()) {

@@ -45,6 +45,7 @@ func TestBesideFirewalld(t *testing.T) {
 	l.serve("client", "tcp", ":80")
 	l.serve("host", "tcp", "0.0.0.0:7001")
 	l.ok(l.fw.SetPorts(context.Background(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a")}))
+
 	works := func(what, service string) {
 		t.Helper()
 		for _, c := range []struct{ from, to, want string }{
@@ -59,12 +60,14 @@ func TestBesideFirewalld(t *testing.T) {
 			t.Errorf("%s: repaired %q, %v", what, wrong, err)
 		}
 	}
+
 	nft := func(text string) {
 		t.Helper()
 		if out, err := netdrivertest.Run("", "nft", text); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+
 	works("alone", "host saw 192.0.2.9")
 	const shut = "no route to host" // what icmpx admin-prohibited comes to
 	nft(firewalld)

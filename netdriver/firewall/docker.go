@@ -33,11 +33,13 @@ func (k *kernel) passDocker(bridges []string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
 		all, err := c.ListChainsOfTableFamily(family)
 		if err != nil {
 			return fmt.Errorf("list chains: %w", joinClose(err, k))
 		}
+
 		find := func(name string) *nftables.Chain {
 			i := slices.IndexFunc(all, func(ch *nftables.Chain) bool { return ch.Table.Name == dockerTable && ch.Name == name })
 			if i < 0 {
@@ -49,6 +51,7 @@ func (k *kernel) passDocker(bridges []string) error {
 		if user == nil || ours == nil && len(bridges) == 0 {
 			continue
 		}
+
 		if err := passChain(c, user, ours, bridges); err != nil {
 			return fmt.Errorf("let containers' packets pass by %s: %w", dockerUser, joinClose(err, k))
 		}
@@ -62,11 +65,13 @@ func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) e
 	if err != nil {
 		return err
 	}
+
 	want := passRules(bridges, others)
 	rules, err := c.GetRules(user.Table, user)
 	if err != nil {
 		return err
 	}
+
 	rules = slices.DeleteFunc(rules, func(r *nftables.Rule) bool { return !jumpsTo(r, dockerOurs) })
 	if ours != nil && len(bridges) > 0 {
 		have, err := c.GetRules(ours.Table, ours)
@@ -80,15 +85,18 @@ func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) e
 			return err
 		}
 	}
+
 	chain := c.AddChain(&nftables.Chain{Name: dockerOurs, Table: user.Table})
 	c.FlushChain(chain)
 	if len(bridges) == 0 {
 		c.DelChain(chain)
 		return c.Flush()
 	}
+
 	for _, exprs := range want {
 		c.AddRule(&nftables.Rule{Table: user.Table, Chain: chain, Exprs: exprs})
 	}
+
 	c.InsertRule(&nftables.Rule{Table: user.Table, Chain: user, Exprs: jump(dockerOurs)}) // docker's own last rule may be to return
 	return c.Flush()
 }
@@ -124,16 +132,19 @@ func othersBridges(ours []string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	links, err := nl.LinksHere()
 	if err != nil {
 		return nil, err
 	}
+
 	var out []string
 	for _, l := range links {
 		if l.Kind == "bridge" && !slices.Contains(ours, l.Name) && !slices.Contains(wires[:], l.Name) {
 			out = append(out, l.Name)
 		}
 	}
+
 	slices.Sort(out)
 	return out, nil
 }

@@ -26,6 +26,7 @@ func TestBesideDocker(t *testing.T) {
 	if wrong, err := l.fw.Repair(t.Context()); wrong != "" || err != nil {
 		t.Errorf("repaired %q, %v", wrong, err)
 	}
+
 	for _, c := range []struct{ from, to, want string }{
 		{"c1", "192.0.2.9:80", "client saw 192.0.2.1"},
 		{"client", "192.0.2.1:8080", "c1 saw 192.0.2.9"},
@@ -34,6 +35,7 @@ func TestBesideDocker(t *testing.T) {
 	} {
 		l.expect(t, c.want, func() string { return l.ask(c.from, "tcp", c.to) })
 	}
+
 	if blocks, err := l.fw.Blocks(t.Context()); len(blocks) != 0 || err != nil {
 		t.Errorf("%v, %v", blocks, err)
 	}

@@ -125,6 +125,7 @@ func (f *Firewall) SetPorts(ctx context.Context, owner string, ports []Port) err
 	if err != nil {
 		return err
 	}
+
 	if changed := changedUDP(before, ports); len(changed) > 0 {
 		// The rules are in force; entries that stay behind expire by themselves 30 to 120 s after the last packet.
 		if err := flushUDP(ctx, changed); err != nil {

@@ -45,9 +45,11 @@ func listing(t testing.TB) string {
 	if err != nil {
 		t.Fatalf("nft: %v\n%s", err, out)
 	}
+
 	for _, w := range words {
 		out = w.other.ReplaceAll(out, []byte(w.same))
 	}
+
 	return elements.ReplaceAllStringFunc(string(out), func(s string) string {
 		list := strings.Split(elements.FindStringSubmatch(s)[1], ",")
 		for i := range list {
@@ -120,16 +122,19 @@ func TestListing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	bridges, ports, members := fullWish()
 	ok(f.SetMembers(ctx, 4789, members))
 	golden(t, "guard", listing(t))
 	for _, b := range bridges {
 		ok(f.SetBridge(ctx, b))
 	}
+
 	golden(t, "bridges", listing(t))
 	for owner, p := range ports {
 		ok(f.SetPorts(ctx, owner, p))
 	}
+
 	golden(t, "full", listing(t))
 	// The same wish again, and after somebody took the table away, gives the same table.
 	ok(f.Sync(ctx))
@@ -140,13 +145,16 @@ func TestListing(t *testing.T) {
 	netdrivertest.MustRun(t, "", "nft flush ruleset")
 	ok(f.SetBridge(ctx, bridges[0]))
 	golden(t, "full", listing(t))
+
 	for owner := range ports {
 		ok(f.SetPorts(ctx, owner, nil))
 	}
+
 	golden(t, "bridges", listing(t))
 	for _, b := range bridges {
 		ok(f.RemoveBridge(ctx, b.Interface))
 	}
+
 	golden(t, "guard", listing(t))
 	ok(f.SetMembers(ctx, 0, nil))
 	if got := listing(t); got != "" {
@@ -164,14 +172,17 @@ func TestAnyHistoryGivesTheSameTable(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	bridges, ports, members := fullWish()
 	owners := []string{"dns", "web"}
 	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set("25") // each check is a dozen transactions; ask for more by the flag
 	}
+
 	rapid.Check(t, func(rt *rapid.T) {
 		f := New(netdrivertest.Quiet())
 		defer f.Close()
+
 		for range rapid.IntRange(1, 12).Draw(rt, "steps") {
 			var err error
 			switch b := rapid.SampledFrom(bridges).Draw(rt, "bridge"); rapid.IntRange(0, 6).Draw(rt, "step") {
@@ -196,13 +207,16 @@ func TestAnyHistoryGivesTheSameTable(t *testing.T) {
 				rt.Fatal(err)
 			}
 		}
+
 		if err := f.Sync(ctx); err != nil {
 			rt.Fatal(err)
 		}
+
 		got := listing(t)
 		if err := f.kernel.commit(plan(f.wish), true); err != nil {
 			rt.Fatal(err)
 		}
+
 		if want := listing(t); !slices.Equal(blocks(got), blocks(want)) {
 			rt.Fatalf("after its history:\n%s\nwritten afresh:\n%s", got, want)
 		}
@@ -231,6 +245,7 @@ func TestReplacesAnOlderTable(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", c, err, out)
 		}
 	}
+
 	f := newFirewall(t)
 	bridges, ports, members := fullWish()
 	f.Hold()
@@ -239,11 +254,13 @@ func TestReplacesAnOlderTable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for o, p := range ports {
 		if err := f.SetPorts(context.Background(), o, p); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := f.SetMembers(context.Background(), 4789, members); err != nil {
 		t.Fatal(err)
 	}
@@ -271,12 +288,14 @@ func TestChangesInPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if err := f.Sync(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		if err := f.SetPorts(context.Background(), fmt.Sprint("owner", i), ports["web"]); err != nil {
 			t.Fatal(err)
 		}
+
 		f.Close()
 		now := handles.FindAllString(netdrivertest.MustRun(t, "", "nft -a list table inet minictl"), -1)
 		if first == nil {
@@ -285,6 +304,7 @@ func TestChangesInPlace(t *testing.T) {
 		if !slices.Equal(first, now) || len(now) == 0 {
 			t.Errorf("chains were replaced: %q, before %q", now, first)
 		}
+
 		if log.Len() > 0 {
 			t.Errorf("logged: %s", &log)
 		}
@@ -298,9 +318,11 @@ func TestRefusals(t *testing.T) {
 	if err := f.SetBridge(ctx, bridgeA); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := f.SetPorts(ctx, "web1", []Port{port("tcp", "", 80, "172.18.0.2:80", "br-a")}); err != nil {
 		t.Fatal(err)
 	}
+
 	before := listing(t)
 	for _, c := range []struct {
 		what string
@@ -322,9 +344,11 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v", c.what, c.err)
 		}
 	}
+
 	if after := listing(t); after != before {
 		t.Errorf("a refused wish changed the table:\n%s", after)
 	}
+
 	cancelled, cancel := context.WithCancel(ctx)
 	cancel()
 	if err := f.Sync(cancelled); err == nil {
@@ -343,6 +367,7 @@ func TestPortsThatRest(t *testing.T) {
 	}); err == nil {
 		t.Fatal("every address twice was accepted")
 	}
+
 	if err := f.SetPorts(ctx, "web", []Port{
 		port("tcp", "", 80, "172.18.0.2:80", "br-a"), port("tcp", "2001:db8::1", 81, "172.18.0.2:80", "br-a"),
 	}); err != nil {
@@ -351,9 +376,11 @@ func TestPortsThatRest(t *testing.T) {
 	if got := listing(t); got != "" {
 		t.Errorf("ports without a bridge:\n%s", got)
 	}
+
 	if err := f.SetBridge(ctx, bridgeA); err != nil {
 		t.Fatal(err)
 	}
+
 	got := listing(t)
 	if !strings.Contains(got, "tcp . 80 : 172.18.0.2 . 80") || strings.Contains(got, "81") {
 		t.Errorf("ports with their bridge:\n%s", got)
@@ -367,21 +394,26 @@ func TestManyPorts(t *testing.T) {
 	if err := f.SetBridge(ctx, bridgeA); err != nil {
 		t.Fatal(err)
 	}
+
 	var many []Port
 	for i := range 10000 {
 		many = append(many, port("tcp", "", uint16(1000+i), "172.18.0.2:80", "br-a"))
 	}
+
 	start := time.Now()
 	if err := f.SetPorts(ctx, "many", many); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Log("10,000 ports in", time.Since(start))
 	if n := strings.Count(listing(t), "172.18.0.2 . 80"); n != len(many) {
 		t.Errorf("%d ports in the table", n)
 	}
+
 	for i := range many {
 		many[i].Target = netip.AddrPortFrom(many[i].Target.Addr(), many[i].HostPort)
 	}
+
 	if err := f.SetPorts(ctx, "many", many); err != nil {
 		t.Fatal(err)
 	}
@@ -395,12 +427,14 @@ func BenchmarkSetPorts(b *testing.B) {
 	ctx := context.Background()
 	f := New(netdrivertest.Quiet())
 	defer f.Close()
+
 	bridges, ports, members := fullWish()
 	for _, br := range bridges {
 		if err := f.SetBridge(ctx, br); err != nil {
 			b.Fatal(err)
 		}
 	}
+
 	_ = f.SetMembers(ctx, 4789, members)
 	_ = f.SetPorts(ctx, "web", ports["web"])
 	for i := 0; b.Loop(); i++ {

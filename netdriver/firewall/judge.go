@@ -58,6 +58,7 @@ func judges(c *nftables.Conn, f nftables.TableFamily) ([]*judge, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list chains: %w", err)
 	}
+
 	var out []*judge
 	for _, ch := range chains {
 		if f == nftables.TableFamilyINet && ch.Table.Name == tableName {
@@ -90,6 +91,7 @@ func (j *judge) follow(chain string, p packet) (ruling, error) {
 	if ch == nil {
 		return none, nil // made since the list was
 	}
+
 	rules, ok := j.rules[chain]
 	if !ok {
 		var err error
@@ -98,11 +100,13 @@ func (j *judge) follow(chain string, p packet) (ruling, error) {
 		}
 		j.rules[chain] = rules
 	}
+
 	for _, r := range rules {
 		v, err := j.apply(r, p)
 		if err != nil || v == nil {
 			return none, err
 		}
+
 		switch v.Kind {
 		case expr.VerdictAccept, expr.VerdictQueue:
 			return accepts, nil
@@ -174,6 +178,7 @@ func (j *judge) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 		default:
 			unsure = true
 		}
+
 		if !fits {
 			return goOn, nil
 		}
@@ -226,6 +231,7 @@ func (j *judge) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, rang
 	if key == nil {
 		return nil, false, false, nil
 	}
+
 	in, ok := j.sets[e.SetName]
 	if !ok {
 		if in, err = j.set(e.SetName); err != nil {
@@ -233,6 +239,7 @@ func (j *judge) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, rang
 		}
 		j.sets[e.SetName] = in
 	}
+
 	for _, el := range in.elements {
 		if bytes.Equal(el.Key, key) {
 			v, err := verdictOf(el.Val)
@@ -259,10 +266,12 @@ func verdictOf(data []byte) (*expr.Verdict, error) {
 	if len(data) == 0 {
 		return nil, nil
 	}
+
 	ad, err := netlink.NewAttributeDecoder(data)
 	if err != nil {
 		return nil, fmt.Errorf("read verdict: %w", err)
 	}
+
 	ad.ByteOrder = binary.BigEndian
 	var v expr.Verdict
 	for ad.Next() {
@@ -303,6 +312,7 @@ func (p packet) payload(e *expr.Payload) []byte {
 	if p.six {
 		protocol, source, destination = 6, 8, 24
 	}
+
 	var known []byte
 	switch {
 	case p.port == 0:
@@ -316,6 +326,7 @@ func (p packet) payload(e *expr.Payload) []byte {
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == destination:
 		known = p.to.AsSlice()
 	}
+
 	if int(e.Len) > len(known) {
 		return nil
 	}

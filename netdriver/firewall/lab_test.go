@@ -61,10 +61,12 @@ func newLab(t testing.TB) *lab {
 	netdrivertest.NewNS(t)
 	l := &lab{t: t, dir: netdrivertest.Dir(t), fw: newFirewall(t), host: fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), syscall.Gettid())}
 	l.sysctl("net/ipv4/ip_forward", "1")
+
 	// A host without br_netfilter; TestHairpinThroughBrNetfilter turns it on.
 	if err := nl.SetSysctl("net/bridge/bridge-nf-call-iptables", "0"); err != nil && !errdefs.IsNotFound(err) {
 		t.Fatal(err)
 	}
+
 	l.bridge("br-a", "172.18.0.1/16")
 	l.bridge("gw0", "172.19.0.1/16")
 	l.bridge("int0", "172.20.0.1/16")
@@ -74,10 +76,12 @@ func newLab(t testing.TB) *lab {
 	l.endpoint("g2", "gw0", "172.19.0.3/16", "172.19.0.1")
 	l.endpoint("i1", "int0", "172.20.0.2/16", "172.20.0.1")
 	l.endpoint("client", "", "192.0.2.9/24", "192.0.2.1")
+
 	// The bridge driver sets the flag; here the test does.
 	for _, port := range []string{"pg1", "pg2"} {
 		l.run("bridge link set dev " + port + " isolated on")
 	}
+
 	for _, b := range []Bridge{bridgeA, bridgeGW, bridgeInt} {
 		l.ok(l.fw.SetBridge(context.Background(), b))
 	}

@@ -66,6 +66,7 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 			return fmt.Errorf("spread %s port %d: %w", s.Proto, s.Port, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	var before Mesh
 	err := f.change(ctx, "spread ports over the hosts", func(w *wish) error {
 		before = w.mesh
@@ -78,6 +79,7 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 	if err != nil {
 		return err
 	}
+
 	if stale := staleSpread(before.Ports, m.Ports); stale != nil {
 		if _, err := nl.DeleteFlows(ctx, stale); err != nil {
 			f.log.WarnContext(ctx, "stale UDP connections stay until they expire", "err", err)
@@ -98,6 +100,7 @@ func staleSpread(before, after []Spread) func(nl.Flow) bool {
 	if len(targets) == 0 {
 		return nil
 	}
+
 	for _, s := range after {
 		if _, changed := targets[s.Port]; changed && s.Proto == "udp" {
 			for _, t := range s.Targets {
@@ -105,6 +108,7 @@ func staleSpread(before, after []Spread) func(nl.Flow) bool {
 			}
 		}
 	}
+
 	return func(f nl.Flow) bool {
 		now, changed := targets[f.Orig.Dst.Port()]
 		passing := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
@@ -140,17 +144,21 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	if m.Interface == "" {
 		return r
 	}
+
 	from, to := ifaceIs(expr.MetaKeyIIFNAME, m.Interface), ifaceIs(expr.MetaKeyOIFNAME, m.Interface)
 	hosts := l.set(&nftables.Set{Table: t, Name: "mesh_hosts", KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark,
 		KeyByteOrder: binaryutil.BigEndian}, neighbourMarks(m.Neighbours))
 	l.base(t, "mesh_arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
 		rule(from, markBySender(hosts)))
+
 	l.regular(t, "mesh_remember",
 		rule(ctState(expr.CtStateBitNEW), markIs(0), drop()),
 		rule(ctState(expr.CtStateBitNEW), []expr.Any{meta(expr.MetaKeyMARK, reg1), setConnectionMark()}),
 		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: native(0)}, setMark()}))
+
 	l.base(t, "mesh_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle,
 		rule(from, []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: "mesh_remember"}}), takeMarkBack())
+
 	// What the host itself says to a handed over connection, such as that a container is gone, takes the same way.
 	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityMangle, takeMarkBack())
 	l.base(t, "mesh_size", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle,
@@ -174,6 +182,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 			rule(n.only(), to, []expr.Any{n.load(n.dst, reg1), n.load(n.src, word0+n.size/4), in(own)}, masquerade()),
 			rule(n.only(), to, []expr.Any{n.load(n.src, reg1), in(n.masquerade)}, masquerade()))
 	}
+
 	r.arriving = append(r.arriving, rule(from, accept()))
 	return r
 }
@@ -195,6 +204,7 @@ func spreadElements(f fam, ports []Spread) []nftables.SetElement {
 				here, all = append(here, t), all+t.Weight
 			}
 		}
+
 		slices.SortFunc(here, func(a, b Share) int { return a.To.Compare(b.To) })
 		key := func(slot int) []byte {
 			return slices.Concat(padded([]byte{protocols[p.Proto]}), padded(bePort(p.Port)), native(uint32(slot)))

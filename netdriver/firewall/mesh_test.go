@@ -69,6 +69,7 @@ func TestStaleSpread(t *testing.T) {
 		f.Reply.Src, f.Reply.Dst = netip.MustParseAddrPort(by), netip.MustParseAddrPort(client)
 		return f
 	}
+
 	for _, c := range []struct {
 		what string
 		flow nl.Flow

@@ -69,6 +69,7 @@ func (l *layout) planBridges(t *nftables.Table, w wish) *nftables.Set {
 	for _, f := range families {
 		nats = append(nats, l.natSets(t, f, w))
 	}
+
 	mesh := l.planMesh(t, w.mesh, nats)
 	begin, beginWith := l.planShare(t, w.share, ifs.bridges)
 	dnat := func() (rules [][]expr.Any) {
@@ -82,10 +83,12 @@ func (l *layout) planBridges(t *nftables.Table, w wish) *nftables.Set {
 		}
 		return append(rules, mesh.published...)
 	}
+
 	l.base(t, "guard_loopback", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
 		loopbackRules(ifs, nats[0])...)
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
 		slices.Concat(begin, mesh.arriving, dnat())...)
+
 	// Nothing leads ::1 to a container: IPv6 has no route_localnet, and the kernel takes no answer for ::1 from a bridge.
 	// What is sent there reaches the socket that holds the port.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
@@ -95,10 +98,12 @@ func (l *layout) planBridges(t *nftables.Table, w wish) *nftables.Set {
 	l.base(t, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter,
 		slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
 	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, hostRules(ifs, nats))...)
+
 	// Answers to the host come first: it may have asked from any of its addresses.
 	l.base(t, "guard_host", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityFilter,
 		rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept()),
 		rule(iifIn(ifs.bridges), jump("from_bridge")))
+
 	// After IPVS, which balances connections that it sees one half of, and takes its packets at priority 98 and 99.
 	l.base(t, "guard_connections", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityNATSource+1,
 		strayRules()...)
@@ -194,6 +199,7 @@ func leaveRules(ifs interfaces, nats []nat) [][]expr.Any {
 		// a packet instead of routing it and names no incoming interface.
 		rules = append(rules, rule(n.only(), n.oifSource(n.neighbours), ctDNAT(), masquerade()))
 	}
+
 	rules = append(rules,
 		rule(oifIn(ifs.bridges), v4.loopback(v4.src), masquerade()),
 		rule(oifIn(ifs.bridges), accept()))
@@ -214,6 +220,7 @@ func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 	if bridges != nil {
 		rules = append(rules, rule(udpTo(g.port), iifIn(bridges), drop()))
 	}
+
 	for _, f := range families {
 		s := &nftables.Set{Table: t, Name: "members" + f.suffix, KeyType: f.typ}
 		l.set(s, addressElements(f, g.members))
@@ -224,6 +231,7 @@ func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 		received = append(received, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.src, reg1), in(s)}, local(), notrack()))
 		sent = append(sent, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.dst, reg1), in(s)}, notrack()))
 	}
+
 	// At input, not before routing: fragments are whole again here, and tunnels that this host only forwards are
 	// not its own.
 	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
@@ -244,6 +252,7 @@ func (l *layout) interfaceSets(t *nftables.Table, bridges []Bridge) interfaces {
 		s := &nftables.Set{Table: t, Name: name, KeyType: pair, Concatenation: true}
 		return l.set(s, namesOf(bridges, keep, 2))
 	}
+
 	all := func(Bridge) bool { return true }
 	return interfaces{
 		bridges:  one("bridges", all),
@@ -280,22 +289,27 @@ func (l *layout) natSets(t *nftables.Table, f fam, w wish) nat {
 	bridges := w.sortedBridges()
 	translated, direct := w.portsOf(f)
 	els := portElements(translated)
+
 	names := func(name string, mode Mode) *nftables.Set {
 		s := &nftables.Set{Table: t, Name: name + f.suffix, KeyType: nftables.TypeIFName, KeyByteOrder: binaryutil.NativeEndian}
 		return l.set(s, namesOf(bridges, func(b Bridge) bool { return b.mode(f) == mode && !b.Internal }, 1))
 	}
+
 	ranges := func(name string, els []nftables.SetElement, key ...nftables.SetDatatype) *nftables.Set {
 		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, IsMap: true, Concatenation: true, Interval: true,
 			KeyType: nftables.MustConcatSetType(key...), DataType: f.typ}, els)
 	}
+
 	published := func(name string, els []nftables.SetElement) *nftables.Set {
 		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, Interval: true, Concatenation: true,
 			KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, f.typ, nftables.TypeInetService)}, els)
 	}
+
 	concat := func(name string, els []nftables.SetElement, key ...nftables.SetDatatype) *nftables.Set {
 		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, IsMap: true, Concatenation: true,
 			KeyType: nftables.MustConcatSetType(key...), DataType: target}, els)
 	}
+
 	n := nat{
 		fam: f,
 		masquerade: l.set(&nftables.Set{Table: t, Name: "masquerade" + f.suffix, KeyType: f.typ, Interval: true},
@@ -315,6 +329,7 @@ func (l *layout) natSets(t *nftables.Table, f fam, w wish) nat {
 		routed:       names("routed", Routed),
 		direct:       published("direct", targetElements(direct)),
 	}
+
 	if f.size == 4 { // nothing leads ::1 to a container
 		n.private = published("loopback_ports", loopbackElements(translated))
 	}
@@ -430,9 +445,11 @@ func disjoint(f fam, prefixes []netip.Prefix) []netip.Prefix {
 			all = append(all, p.Masked())
 		}
 	}
+
 	slices.SortFunc(all, func(a, b netip.Prefix) int {
 		return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 	})
+
 	var out []netip.Prefix
 	for _, p := range all {
 		if len(out) == 0 || !out[len(out)-1].Overlaps(p) {

@@ -20,6 +20,7 @@ func portElements(ports []Port) portSets {
 		if err != nil {
 			continue
 		}
+
 		key := func(port uint16) []byte {
 			b := padded([]byte{k.proto})
 			if k.ip.IsValid() {
@@ -32,6 +33,7 @@ func portElements(ports []Port) portSets {
 		if k.ip.IsValid() {
 			single, ranges = &s.byAddr, &s.rangesByAddr
 		}
+
 		if r.length > 1 {
 			e.KeyEnd = key(k.port + r.length - 1)
 			*ranges = append(*ranges, e)
@@ -55,6 +57,7 @@ func runs(ports []Port) []run {
 	slices.SortStableFunc(ports, func(a, b Port) int {
 		return cmp.Or(cmp.Compare(a.Proto, b.Proto), a.HostIP.Compare(b.HostIP), a.Target.Addr().Compare(b.Target.Addr()), cmp.Compare(a.HostPort, b.HostPort))
 	})
+
 	var out []run
 	for _, p := range ports {
 		if n := len(out); n > 0 {
@@ -88,9 +91,11 @@ func targetElements(ports []Port) []nftables.SetElement {
 	for i := range ports { // what the host has to do with it does not matter here
 		ports[i].HostIP, ports[i].HostPort = ports[i].Target.Addr(), ports[i].Target.Port()
 	}
+
 	slices.SortFunc(ports, func(a, b Port) int {
 		return cmp.Or(cmp.Compare(a.Proto, b.Proto), a.Target.Compare(b.Target))
 	})
+
 	ports = slices.CompactFunc(ports, func(a, b Port) bool { return a.Proto == b.Proto && a.Target == b.Target })
 	var els []nftables.SetElement
 	for _, r := range runs(ports) {

@@ -27,17 +27,20 @@ func RedirectDNS(ctx context.Context, nsPath string, udp, tcp uint16) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	ns, err := os.Open(nsPath)
 	if err != nil {
 		return fmt.Errorf("redirect DNS: %w", err)
 	}
 	defer ns.Close()
+
 	c, err := nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(int(ns.Fd())))
 	if err != nil {
 		return fmt.Errorf("redirect DNS in %s: %w", nsPath, err)
 	}
 	// Closing waits for a grace period of the kernel, up to 30 ms, which the caller's container should not wait for.
 	defer func() { go func() { _ = c.CloseLasting() }() }()
+
 	queueRedirect(c, udp, tcp)
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("redirect DNS in %s: %w", nsPath, err)
@@ -50,6 +53,7 @@ func queueRedirect(c *nftables.Conn, udp, tcp uint16) {
 	c.AddTable(t)
 	c.DelTable(t)
 	c.AddTable(t)
+
 	// What the container's own processes and the resolver send passes output only; nothing from elsewhere is for 127.0.0.11.
 	// Should the container's own rules track connections (which happens at -200), they see port 53 at both ends.
 	queries := c.AddChain(&nftables.Chain{Name: "queries", Table: t, Type: nftables.ChainTypeFilter,

@@ -28,10 +28,12 @@ func TestRedirectDNS(t *testing.T) {
 	})
 	defer udp.Close()
 	defer tcp.Close()
+
 	go echoUDP(udp, "resolver")
 	go echoTCP(tcp, "resolver")
 	l.expect(t, "refused", func() string { return l.ask("c1", "udp", "127.0.0.11:53") })
 	portOf := func(a net.Addr) uint16 { return netip.MustParseAddrPort(a.String()).Port() }
+
 	// Twice: a restarted daemon states it again.
 	for range 2 {
 		start := time.Now()
@@ -49,6 +51,7 @@ func TestRedirectDNS(t *testing.T) {
 			l.expect(t, c.want, func() string { return l.ask("c1", c.network, c.addr) })
 		}
 	}
+
 	// A container with rules of its own that track connections sees one connection each, both ends of it at port 53.
 	enter(t, s.Path, func() error {
 		out, err := exec.Command("nft", "add table ip own; add chain ip own input { type filter hook input priority 0; };"+
@@ -58,9 +61,11 @@ func TestRedirectDNS(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, network := range []string{"udp", "tcp"} {
 		l.expect(t, "resolver saw 127.0.0.1", func() string { return l.ask("c1", network, "127.0.0.11:53") })
 	}
+
 	if got := listing(t); got != "" {
 		t.Errorf("in the host's namespace:\n%s", got)
 	}

@@ -58,11 +58,13 @@ func (j *judge) refuses(w Wanted, out bool, others []netip.Addr, wires [2]string
 	if out {
 		hook = *nftables.ChainHookOutput
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(j.chains)) {
 		ch := j.chains[name]
 		if ch.Hooknum == nil || *ch.Hooknum != hook || ch.Type != nftables.ChainTypeFilter {
 			continue
 		}
+
 		for _, a := range others {
 			if a.Is4() && !four || a.Is6() && !six {
 				continue
@@ -75,6 +77,7 @@ func (j *judge) refuses(w Wanted, out bool, others []netip.Addr, wires [2]string
 				r.Chain, r.Hosts = name, append(r.Hosts, a)
 			}
 		}
+
 		if len(r.Hosts) > 0 {
 			break
 		}

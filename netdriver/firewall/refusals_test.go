@@ -33,10 +33,12 @@ func TestRefusedPorts(t *testing.T) {
 			for _, rule := range c.rules {
 				netdrivertest.MustRun(t, "", rule)
 			}
+
 			found, err := f.Refusals(t.Context(), others, wanted)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var got []string
 			for _, r := range found {
 				proto, way := "udp", "in"
@@ -48,6 +50,7 @@ func TestRefusedPorts(t *testing.T) {
 				}
 				got = append(got, fmt.Sprintf("%s %s %s %s %d of %d", r.Owner, r.Chain, way, proto, r.Wanted.Port, len(r.Hosts)))
 			}
+
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}

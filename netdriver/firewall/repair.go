@@ -18,14 +18,17 @@ import (
 func (f *Firewall) Repair(ctx context.Context) (wrong string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.held || !f.written {
 		return "", nil
 	}
+
 	f.besideDocker(f.wish.bridges)
 	l := plan(f.wish)
 	if wrong, err = f.kernel.differs(l); err != nil || wrong == f.usual {
 		return "", err
 	}
+
 	if wrong == "" {
 		f.usual = ""
 		return "", nil
@@ -36,6 +39,7 @@ func (f *Firewall) Repair(ctx context.Context) (wrong string, err error) {
 	if err := flushUnruled(ctx, f.wish); err != nil {
 		f.log.WarnContext(ctx, "streams that began without the packet rules stay as they are until they pause", "err", err)
 	}
+
 	// A kernel that lists what it was given in a form unknown here must not have us write for ever.
 	if f.usual, err = f.kernel.differs(l); f.usual != "" {
 		f.log.ErrorContext(ctx, "the packet rules are written, and listed otherwise: this difference is not looked at from now on", "found", f.usual)
@@ -67,6 +71,7 @@ func (l *layout) differs(c *nftables.Conn) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	i := slices.IndexFunc(tables, func(t *nftables.Table) bool { return t.Name == tableName })
 	switch {
 	case l == nil && i < 0:
@@ -76,6 +81,7 @@ func (l *layout) differs(c *nftables.Conn) (string, error) {
 	case i < 0:
 		return "the table was gone", nil
 	}
+
 	wrong, err := l.setsDiffer(c, tables[i])
 	if err != nil || wrong != "" {
 		return wrong, err
@@ -88,12 +94,14 @@ func (l *layout) chainsDiffer(c *nftables.Conn, t *nftables.Table) (string, erro
 	if err != nil {
 		return "", err
 	}
+
 	have := map[string]*nftables.Chain{}
 	for _, ch := range all {
 		if ch.Table.Name == t.Name {
 			have[ch.Name] = ch
 		}
 	}
+
 	for _, want := range l.chains {
 		name := want.chain.Name
 		ch, ok := have[name]
@@ -103,6 +111,7 @@ func (l *layout) chainsDiffer(c *nftables.Conn, t *nftables.Table) (string, erro
 		if !sameChain(want.chain, ch) {
 			return fmt.Sprintf("chain %s was at another hook, or of another policy", name), nil
 		}
+
 		rules, err := c.GetRules(t, ch)
 		if err != nil {
 			return "", err
@@ -123,11 +132,13 @@ func (l *layout) setsDiffer(c *nftables.Conn, t *nftables.Table) (string, error)
 	if err != nil {
 		return "", err
 	}
+
 	have := map[string]*nftables.Set{}
 	for _, s := range all {
 		s.Table = t
 		have[s.Name] = s
 	}
+
 	for _, want := range l.sets {
 		name := want.set.Name
 		s, ok := have[name]
@@ -137,14 +148,17 @@ func (l *layout) setsDiffer(c *nftables.Conn, t *nftables.Table) (string, error)
 		if !sameSet(want.set, s) {
 			return fmt.Sprintf("set %s was of another kind", name), nil
 		}
+
 		delete(have, name)
 		if s.Dynamic {
 			continue // the kernel fills it
 		}
+
 		elements, err := c.GetSetElements(s)
 		if err != nil {
 			return "", err
 		}
+
 		if wrong := elementsDiffer(name, want.elements, elements); wrong != "" {
 			return wrong, nil
 		}
@@ -174,11 +188,14 @@ func Watch(ctx context.Context, changed func()) error {
 		return fmt.Errorf("watch nftables: %w", err)
 	}
 	defer c.Close()
+
 	if err := c.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
 		return fmt.Errorf("watch nftables: %w", err)
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
+
 	for ctx.Err() == nil {
 		_, err := c.Receive() // news that were lost for want of room are news, too
 		if ctx.Err() != nil {
@@ -187,12 +204,14 @@ func Watch(ctx context.Context, changed func()) error {
 		if err != nil && !isOverrun(err) {
 			return fmt.Errorf("watch nftables: %w", err)
 		}
+
 		for over := time.Now().Add(settle); time.Now().Before(over) && ctx.Err() == nil; {
 			_ = c.SetReadDeadline(over)
 			if _, err := c.Receive(); err != nil && !isOverrun(err) {
 				break
 			}
 		}
+
 		if ctx.Err() == nil {
 			_ = c.SetReadDeadline(time.Time{})
 			changed()

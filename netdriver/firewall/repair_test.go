@@ -22,9 +22,11 @@ func TestRepair(t *testing.T) {
 	if err := l.fw.SetPorts(t.Context(), "c1", []Port{{Proto: "tcp", HostPort: 8080, Target: netip.MustParseAddrPort("172.18.0.2:80"), Bridge: "br-a"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := l.fw.SetMembers(t.Context(), 4789, addrs("192.0.2.9", "192.0.2.10")); err != nil {
 		t.Fatal(err)
 	}
+
 	whole := listing(t)
 	reload := func(change func(string) string) func() string { // as nftables.service does, from a file
 		return func() string {
@@ -33,6 +35,7 @@ func TestRepair(t *testing.T) {
 			return "-f " + path
 		}
 	}
+
 	do := func(text string) func() string { return func() string { return text } }
 	for _, c := range []struct {
 		do   func() string
@@ -97,9 +100,11 @@ func TestAdopts(t *testing.T) {
 		for _, b := range bridges {
 			err = errors.Join(err, f.SetBridge(t.Context(), b))
 		}
+
 		for owner, p := range ports {
 			err = errors.Join(err, f.SetPorts(t.Context(), owner, p))
 		}
+
 		if err = errors.Join(err, f.Sync(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -108,14 +113,17 @@ func TestAdopts(t *testing.T) {
 		}
 		return netdrivertest.MustRun(t, "", "nft -a list ruleset")
 	}
+
 	first := state(newFirewall(t), members)
 	next := newFirewall(t)
 	if second := state(next, members); second != first {
 		t.Errorf("written again:\n%s", second)
 	}
+
 	if third := state(newFirewall(t), members[:1]); third == first {
 		t.Error("a wish that differs is not written")
 	}
+
 	// The one that has written nothing repairs all the same.
 	if wrong, err := next.Repair(t.Context()); wrong != "set members4 lacked an element" || err != nil {
 		t.Errorf("found %q, %v", wrong, err)
@@ -127,16 +135,20 @@ func BenchmarkRepair(b *testing.B) {
 	netdrivertest.NewNS(b)
 	f := New(netdrivertest.Quiet())
 	defer f.Close()
+
 	if err := f.SetBridge(b.Context(), bridgeA); err != nil {
 		b.Fatal(err)
 	}
+
 	var ports []Port
 	for i := range 1000 {
 		ports = append(ports, port("tcp", "", uint16(10000+i*2), "172.18.0.2:80", "br-a")) // not a range
 	}
+
 	if err := f.SetPorts(b.Context(), "web", ports); err != nil {
 		b.Fatal(err)
 	}
+
 	for b.Loop() {
 		if wrong, err := f.Repair(b.Context()); wrong != "" || err != nil {
 			b.Fatal(wrong, err)
@@ -157,6 +169,7 @@ func TestWatch(t *testing.T) {
 		})
 		ended <- err
 	}()
+
 	<-ready
 	for tries, got := 0, false; !got; tries++ { // it may not listen yet
 		l.run("nft add table ip theirs")
@@ -170,6 +183,7 @@ func TestWatch(t *testing.T) {
 			}
 		}
 	}
+
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -121,6 +121,7 @@ func elementsDiffer(name string, want, have []nftables.SetElement) string {
 	for _, e := range have {
 		there[keyOf(e)] = string(e.Val)
 	}
+
 	for _, e := range want {
 		val, ok := there[keyOf(e)]
 		switch {
@@ -130,6 +131,7 @@ func elementsDiffer(name string, want, have []nftables.SetElement) string {
 			return fmt.Sprintf("map %s led elsewhere", name)
 		}
 	}
+
 	if len(have) > len(want) {
 		return fmt.Sprintf("set %s had an element too many", name)
 	}

@@ -69,13 +69,16 @@ func askSCTP(to unix.Sockaddr) (string, error) {
 		return "", err
 	}
 	defer f.Close()
+
 	wait := unix.NsecToTimeval(patience.Nanoseconds())
 	if err := unix.SetsockoptTimeval(int(f.Fd()), unix.SOL_SOCKET, unix.SO_SNDTIMEO, &wait); err != nil { // connect keeps to it
 		return "", err
 	}
+
 	if err := unix.Connect(int(f.Fd()), to); err != nil {
 		return "", err
 	}
+
 	c, err := net.FileConn(f)
 	if err != nil {
 		return "", err

@@ -46,6 +46,7 @@ const sample = 5000
 func (f *Firewall) Share(ctx context.Context, tell func(spent []netip.Addr)) error {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
+
 	for ctx.Err() == nil {
 		used, places, err := tracked()
 		if err != nil {
@@ -106,6 +107,7 @@ func (f *Firewall) look(ctx context.Context, used, places int) (changed bool, er
 	if len(c.containers) == 0 {
 		return false, nil
 	}
+
 	now := share{places: places}
 	if places > 0 && used > places/2 {
 		if err := nl.Connections(c.count); err != nil {
@@ -115,9 +117,11 @@ func (f *Firewall) look(ctx context.Context, used, places int) (changed bool, er
 			return false, err
 		}
 	}
+
 	if now.equal(before) {
 		return false, nil
 	}
+
 	err = f.change(ctx, "share connections out", func(w *wish) error { w.share = now; return nil })
 	return err == nil && !slices.Equal(now.spent, before.spent), err
 }
@@ -162,10 +166,12 @@ func (c *census) over(used, free int) ([]netip.Addr, error) {
 	if len(out) == 0 {
 		return nil, nil
 	}
+
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil, err
 	}
+
 	out = slices.DeleteFunc(out, func(a netip.Addr) bool {
 		return slices.ContainsFunc(own, func(o net.Addr) bool { n, ok := o.(*net.IPNet); return ok && n.IP.Equal(a.AsSlice()) })
 	})
@@ -179,6 +185,7 @@ func (l *layout) planShare(t *nftables.Table, s share, bridges *nftables.Set) (f
 	if s.places == 0 {
 		return nil, nil
 	}
+
 	var rules [][]expr.Any
 	for _, f := range families {
 		spent := l.set(&nftables.Set{Table: t, Name: "spent" + f.suffix, KeyType: f.typ}, addressElements(f, s.spent))
@@ -189,9 +196,11 @@ func (l *layout) planShare(t *nftables.Table, s share, bridges *nftables.Set) (f
 				Type: expr.LimitTypePkts, Over: true, Unit: expr.LimitTimeSecond, Rate: uint64(max(s.places/16, 1)), Burst: uint32(max(s.places/8, 1)),
 			})}, drop()))
 	}
+
 	l.regular(t, "refuse",
 		rule([]expr.Any{meta(expr.MetaKeyL4PROTO, reg1), equals(unix.IPPROTO_TCP)}, reject(unix.NFT_REJECT_TCP_RST, 0)),
 		rule(reject(unix.NFT_REJECT_ICMPX_UNREACH, unix.NFT_REJECT_ICMPX_PORT_UNREACH)))
+
 	l.regular(t, "begin", rules...)
 	return [][]expr.Any{rule(iifIn(bridges), jump("begin"))},
 		[][]expr.Any{rule(unconfirmed(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(bridges)}, jump("begin"))}

@@ -62,6 +62,7 @@ func TestCensus(t *testing.T) {
 	of := func(n int, from, by string, proto uint8, assured bool) []nl.Begun {
 		return slices.Repeat([]nl.Begun{{From: netip.MustParseAddr(from), By: netip.MustParseAddr(by), Proto: proto, Assured: assured}}, n)
 	}
+
 	const tcp, udp, c1, c2, client, web = unix.IPPROTO_TCP, unix.IPPROTO_UDP, "172.18.0.2", "172.18.0.3", "192.0.2.9", "198.51.100.1"
 	for _, c := range []struct {
 		what  string
@@ -101,6 +102,7 @@ func TestShares(t *testing.T) {
 	for _, name := range []string{"c1", "c2", "client"} {
 		l.serve(name, "tcp", ":80")
 	}
+
 	l.serve("client", "udp", "192.0.2.9:53")
 	l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a")}))
 	look := func(free int, want ...netip.Addr) {
@@ -113,6 +115,7 @@ func TestShares(t *testing.T) {
 			t.Fatalf("%d connections, and room for %d: %v have spent their share, want %v", used, free, got, want)
 		}
 	}
+
 	type ask struct{ from, network, to, want string }
 	asks := func(list ...ask) {
 		t.Helper()
@@ -127,6 +130,7 @@ func TestShares(t *testing.T) {
 		return err
 	}))
 	defer held.Close()
+
 	says := func() string { return outcome(exchange(held, "udp")) }
 	l.expect(t, "client saw 192.0.2.1", says)
 	l.begin("c1", 100)

@@ -74,11 +74,13 @@ func (l *lab) connect(from, to, addr string) (here, there net.Conn) {
 		return err
 	}))
 	defer ln.Close()
+
 	l.ok(nl.Enter(l.path(from), func() (err error) {
 		here, err = net.Dial("tcp", addr)
 		return err
 	}))
 	l.t.Cleanup(func() { _ = here.Close() })
+
 	there, err := ln.Accept()
 	l.ok(err)
 	l.t.Cleanup(func() { _ = there.Close() })

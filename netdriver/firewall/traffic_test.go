@@ -27,18 +27,21 @@ func TestTraffic(t *testing.T) {
 	} {
 		l.serve(s.name, s.network, s.addr)
 	}
+
 	l.ok(l.fw.SetPorts(context.Background(), "c1", []Port{
 		port("tcp", "", 8080, "172.18.0.2:80", "br-a"),
 		port("udp", "0.0.0.0", 5353, "172.18.0.2:53", "br-a"),
 		port("tcp", "127.0.0.1", 8081, "172.18.0.2:80", "br-a"),
 		port("tcp", "192.0.2.1", 8082, "172.18.0.2:80", "br-a"),
 	}))
+
 	l.ok(l.fw.SetPorts(context.Background(), "g1", []Port{port("tcp", "", 9090, "172.19.0.2:80", "gw0")}))
 	// The worst case for ports bound to 127.0.0.1: somebody lets the wire route them.
 	l.sysctl("net/ipv4/conf/pclient/route_localnet", "1")
 	for _, name := range []string{"client", "c2"} {
 		l.ok(nl.Enter(l.path(name), func() error { return nl.SetSysctl("net/ipv4/conf/all/route_localnet", "1") }))
 	}
+
 	run := func(ns, cmd string) {
 		l.ok(nl.Enter(l.path(ns), func() error { l.run(cmd); return nil }))
 	}
@@ -114,6 +117,7 @@ func TestModes(t *testing.T) {
 	} {
 		l.serve(s.name, s.network, s.addr)
 	}
+
 	l.run("ip addr add 192.0.2.77/24 dev pclient")
 	type ask struct{ from, network, to, want string }
 	for _, step := range []struct {
@@ -184,10 +188,12 @@ func TestNoICCByRouting(t *testing.T) {
 		l.run("ip route add 172.19.0.2/32 via 172.19.0.1")
 		return nil
 	}))
+
 	l.ok(nl.Enter(l.path("g1"), func() error {
 		l.run("ip route add 172.19.0.3/32 via 172.19.0.1")
 		return nil
 	}))
+
 	l.expect(t, "timeout", func() string { return l.ask("g2", "tcp", "172.19.0.2:80") })
 	open := bridgeGW
 	open.ICC = true
@@ -221,6 +227,7 @@ func TestUDPFollowsItsPort(t *testing.T) {
 		return err
 	}))
 	defer c.Close()
+
 	say := func() string { return outcome(exchange(c, "udp")) }
 	l.expect(t, "refused", say)
 	for _, step := range []struct{ target, want string }{
@@ -255,6 +262,7 @@ func TestTunnelGuard(t *testing.T) {
 	l.serve("client", "udp", "192.0.2.9:4789")
 	l.expect(t, "client saw 192.0.2.1", func() string { return l.ask("c1", "udp", "192.0.2.9:4789") })
 	l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "udp", "192.0.2.1:4789") })
+
 	for _, step := range []struct {
 		what    string
 		members []string
@@ -278,16 +286,19 @@ func TestTunnelGuard(t *testing.T) {
 			}
 		})
 	}
+
 	// What members send each other leaves no row in the table of connections; what others send does.
 	rows := func() string {
 		l.run("conntrack -F")
 		l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "udp", "192.0.2.1:4789") })
 		return l.run("conntrack -L -p udp --dport 4789 -s 192.0.2.9")
 	}
+
 	l.ok(l.fw.SetMembers(ctx, 4789, []netip.Addr{netip.MustParseAddr("192.0.2.9")}))
 	if list := rows(); strings.Contains(list, "192.0.2.9") {
 		t.Errorf("tracked: %s", list)
 	}
+
 	l.ok(l.fw.SetMembers(ctx, 0, nil))
 	if list := rows(); !strings.Contains(list, "192.0.2.9") {
 		t.Errorf("nothing is tracked here, so the test says nothing: %s", list)
@@ -312,6 +323,7 @@ func TestRewriteIsSeamless(t *testing.T) {
 			}
 		}
 	}()
+
 	for rewrites := 0; ; rewrites++ {
 		select {
 		case got, bad := <-failed:

@@ -143,6 +143,7 @@ func (w wish) checkPorts(owner string, ports []Port) error {
 			}
 		}
 	}
+
 	for _, p := range ports {
 		k, err := p.key()
 		if err != nil {

@@ -43,15 +43,18 @@ func count(ns string, now map[port]uint64) (err error) {
 	if ns != "" {
 		open = func() (*nl.Conn, error) { return nl.At(ns) }
 	}
+
 	c, err := open()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	dropped, err := c.IngressDrops()
 	if err != nil {
 		return err
 	}
+
 	for index, n := range dropped {
 		name, ferr := c.IngressFilter(index)
 		if err = errors.Join(err, ferr); name != "" {

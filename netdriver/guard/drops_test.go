@@ -33,14 +33,17 @@ func TestDrops(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	for range 3 {
 		if _, err := conn.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if n := d.Count("") - before; n != 3 {
 		t.Errorf("%d dropped, want 3", n)
 	}
+
 	netdrivertest.MustRun(t, "", "ip link del port")
 	if n := d.Count("", "/nowhere") - before; n != 3 {
 		t.Errorf("%d dropped after the port has gone, want 3", n)

@@ -140,11 +140,13 @@ func program(w Wish) asm.Instructions {
 			v6 = append(v6, a)
 		}
 	}
+
 	p := &writer{}
 	p.add(asm.Mov.Reg(asm.R6, asm.R1),
 		asm.LoadMem(asm.R0, asm.R6, vlanAt, asm.Word), asm.JNE.Imm(asm.R0, 0, "shot"))
 	p.read(0, frame, frameLen)
 	p.differs(frameSrc, w.MAC, "shot")
+
 	if len(w.Addresses) == 0 {
 		p.end(w.Host)
 		return p.out
@@ -153,9 +155,11 @@ func program(w Wish) asm.Instructions {
 		p.equals(frameType, []byte{0x08, 0x06}, "arp")
 		p.equals(frameType, []byte{0x08, 0x00}, "ipv4")
 	}
+
 	if len(v6) > 0 {
 		p.equals(frameType, []byte{0x86, 0xdd}, "ipv6")
 	}
+
 	p.add(asm.Ja.Label("shot"))
 	if len(v4) > 0 {
 		p.arp(w.MAC, v4)
@@ -164,6 +168,7 @@ func program(w Wish) asm.Instructions {
 	if len(v6) > 0 {
 		p.ipv6(append(v6, linkLocal(w.MAC)))
 	}
+
 	p.end(w.Host)
 	return p.out
 }
@@ -196,6 +201,7 @@ func (p *writer) ipv6(own []netip.Addr) {
 		hopByHop, icmp          = 0, 58
 		target, withTarget      = 8, 24
 	)
+
 	p.label("ipv6")
 	p.read(frameLen, packet, length)
 	p.add(asm.LoadMem(asm.R7, asm.RFP, packet+next, asm.Byte))
@@ -205,11 +211,13 @@ func (p *writer) ipv6(own []netip.Addr) {
 		p.add(asm.Ja.Label("own6"))
 		p.label(miss)
 	}
+
 	p.differs(packet+src, make([]byte, 16), "shot")
 	p.add(asm.JEq.Imm(asm.R7, hopByHop, "own6"), asm.JNE.Imm(asm.R7, icmp, "shot"))
 	p.label("own6")
 	p.add(asm.JEq.Imm(asm.R7, icmp, "icmp6"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+hops, asm.Byte), asm.JNE.Imm(asm.R0, 255, "pass"))
+
 	for _, extension := range []int32{hopByHop, 43, 44, 60} { // routing, fragment, destination options
 		p.add(asm.JEq.Imm(asm.R7, extension, "shot"))
 	}

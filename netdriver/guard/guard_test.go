@@ -115,6 +115,7 @@ func TestHost(t *testing.T) {
 		t.Fatalf("%+v", err)
 	}
 	defer prog.Close()
+
 	const redirect = 7 // TC_ACT_REDIRECT
 	for frame, want := range map[string]int32{
 		ip4("02420a000001 02420a000002 ", own4): redirect, ip4("02420a000001 02420a000002 ", other4): shot, ip4("02420a000003 02420a000002 ", own4): pass,
@@ -210,12 +211,14 @@ func FuzzProgram(f *testing.F) {
 		b, _ := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
 		f.Add(b)
 	}
+
 	needRoot(f)
 	prog, err := load(wish)
 	if err != nil {
 		f.Fatal(err)
 	}
 	defer prog.Close()
+
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		if len(frame) > 1500 {
 			return
@@ -231,10 +234,12 @@ func judge(b []byte) bool {
 	if len(b) < 14 || !slices.Equal(b[6:12], wish.MAC) {
 		return false
 	}
+
 	isOwn := func(raw []byte, more ...netip.Addr) bool {
 		a, _ := netip.AddrFromSlice(raw)
 		return slices.Contains(append(more, wish.Addresses...), a)
 	}
+
 	link := netip.MustParseAddr("fe80::42:aff:fe00:2")
 	l3 := b[14:]
 	switch string(b[12:14]) {

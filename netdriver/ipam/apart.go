@@ -35,10 +35,12 @@ func BlocksApart(blocks []Block, seed string) []Block {
 	if len(blocks) == 0 {
 		return blocks
 	}
+
 	last := blocks[len(blocks)-1]
 	if last.Base.Bits() >= last.Size {
 		return append([]Block{last}, blocks...)
 	}
+
 	upper := netip.PrefixFrom(toggled(last.Base.Masked().Addr(), last.Base.Bits()), last.Base.Bits()+1)
 	place := within(upper, seed)
 	out := []Block{{netip.PrefixFrom(place, last.Size).Masked(), last.Size}}

@@ -64,6 +64,7 @@ func TestApartGivesAll(t *testing.T) {
 				out = append(out, a)
 			}
 		}
+
 		want := all(pool.Lowest)
 		got := all(func(used func(netip.Addr) bool) (netip.Addr, error) { return pool.Apart(seed, used) })
 		if !slices.Equal(got, want) {
@@ -84,6 +85,7 @@ func TestApartGoesOn(t *testing.T) {
 		return a
 	}
 	first := next()
+
 	run := func(from netip.Addr, step func(netip.Addr) netip.Addr, to string) {
 		t.Helper()
 		for a := from; a != netip.MustParseAddr(to); a = step(a) {
@@ -118,6 +120,7 @@ func TestBlocksApart(t *testing.T) {
 			if err != nil || !half.Overlaps(p) || p.Bits() < half.Bits() {
 				t.Fatalf("%s: %s, %v; want one of %s", c.what, p, err, half)
 			}
+
 			seen[p] = true
 			taken := []netip.Prefix{p}
 			for n := 2; n <= 4; n++ { // the next ones are behind it, as long as there are some in that half
@@ -128,15 +131,18 @@ func TestBlocksApart(t *testing.T) {
 				}
 				taken = append(taken, q)
 			}
+
 			first, _ := NextPool(c.blocks, nil, nil)
 			if p, err = NextPool(blocks, []netip.Prefix{half}, nil); half.Overlaps(first) != (err != nil) || err == nil && p != first {
 				t.Errorf("%s: %s, %v when that half is full, want %s", c.what, p, err, first)
 			}
 		}
+
 		if len(seen) < c.places {
 			t.Errorf("%s: %d places for 100 sides, want %d", c.what, len(seen), c.places)
 		}
 	}
+
 	if got := BlocksApart(nil, "2.1234abcd"); len(got) != 0 {
 		t.Errorf("of nothing: %v", got)
 	}

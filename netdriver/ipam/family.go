@@ -26,6 +26,7 @@ func Pools(subnets []netdriver.Subnet) []Pool {
 			v6 = append(v6, s)
 		}
 	}
+
 	var out []Pool
 	for _, p := range []Pool{v4, v6} {
 		if len(p) > 0 {

@@ -16,6 +16,7 @@ func TestPools(t *testing.T) {
 	if len(pools) != 2 || pools[0].Is6() || !pools[1].Is6() || len(pools[0]) != 2 || pools[0].Family() != "IPv4" || pools[1].Family() != "IPv6" {
 		t.Fatalf("pools: %v", pools)
 	}
+
 	used := map[netip.Addr]bool{}
 	has := func(a netip.Addr) bool { return used[a] }
 	for _, want := range []string{"10.0.0.2", "10.9.0.2"} {
@@ -28,6 +29,7 @@ func TestPools(t *testing.T) {
 		}
 		used[a] = true
 	}
+
 	if a, err := pools[0].Lowest(has); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("full: %s, %v", a, err)
 	}
@@ -37,6 +39,7 @@ func TestPools(t *testing.T) {
 	if s, ok := pools[0].Holding(netip.MustParseAddr("10.9.0.3")); !ok || s.Prefix != second.Prefix {
 		t.Errorf("holding: %v, %v", s, ok)
 	}
+
 	for a, class := range map[string]func(error) bool{
 		"10.9.0.2": func(err error) bool { return err == nil }, "10.9.0.1": errdefs.IsPermissionDenied, "10.8.0.2": errdefs.IsInvalidArgument, "fd00::2": errdefs.IsInvalidArgument,
 	} {
@@ -44,6 +47,7 @@ func TestPools(t *testing.T) {
 			t.Errorf("%s: %v", a, err)
 		}
 	}
+
 	if n := pools[0].Total(); n != 2 {
 		t.Errorf("%d addresses", n)
 	}

@@ -69,6 +69,7 @@ func Usage(s netdriver.Subnet, used int) (total, free int) {
 	if host >= 62 {
 		return math.MaxInt, math.MaxInt
 	}
+
 	total = 1 << host
 	for a := range newReserved(s) {
 		if pool.Contains(a) {
@@ -98,6 +99,7 @@ func newReserved(s netdriver.Subnet) reserved {
 			r[a.Unmap()] = struct{}{}
 		}
 	}
+
 	p := s.Prefix.Masked()
 	if hasNetworkAddress(p) {
 		add(p.Addr())
@@ -105,6 +107,7 @@ func newReserved(s netdriver.Subnet) reserved {
 			add(lastOf(p))
 		}
 	}
+
 	add(s.Gateway)
 	for _, a := range s.Aux {
 		add(a)

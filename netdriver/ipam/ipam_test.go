@@ -60,6 +60,7 @@ func TestLowest(t *testing.T) {
 		for _, u := range strings.Fields(c.used) {
 			used[netip.MustParseAddr(u)] = true
 		}
+
 		var got []string
 		var err error
 		for len(got) < 5 {
@@ -70,6 +71,7 @@ func TestLowest(t *testing.T) {
 			used[a] = true
 			got = append(got, a.String())
 		}
+
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: %s, want %s", c.what, got, c.want)
 		}
@@ -88,6 +90,7 @@ func drawSubnet(t *rapid.T) netdriver.Subnet {
 			t.Skip("not an IPv6 address")
 		}
 	}
+
 	s := netdriver.Subnet{Prefix: netip.PrefixFrom(base, bits).Masked()}
 	all := every(s.Prefix)
 	if rapid.Bool().Draw(t, "with range") {
@@ -97,6 +100,7 @@ func drawSubnet(t *rapid.T) netdriver.Subnet {
 	if rapid.Bool().Draw(t, "with gateway") {
 		s.Gateway = rapid.SampledFrom(all).Draw(t, "gateway")
 	}
+
 	s.Aux = rapid.MapOf(rapid.StringN(1, 3, 3), rapid.SampledFrom(all)).Draw(t, "aux")
 	return s
 }
@@ -118,6 +122,7 @@ func TestLowestAgainstPlainRules(t *testing.T) {
 		for _, a := range rapid.SliceOf(rapid.SampledFrom(all)).Draw(t, "taken") {
 			taken[a] = true
 		}
+
 		var want []netip.Addr
 		allowed := 0
 		for i, a := range all {
@@ -136,6 +141,7 @@ func TestLowestAgainstPlainRules(t *testing.T) {
 				}
 			}
 		}
+
 		for _, w := range want {
 			a, err := Lowest(s, func(a netip.Addr) bool { return taken[a] })
 			if err != nil || a != w {
@@ -143,6 +149,7 @@ func TestLowestAgainstPlainRules(t *testing.T) {
 			}
 			taken[a] = true
 		}
+
 		if a, err := Lowest(s, func(a netip.Addr) bool { return taken[a] }); !errdefs.IsResourceExhausted(err) {
 			t.Fatalf("got %s, %v of an exhausted subnet", a, err)
 		}
@@ -173,6 +180,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v", c.addr, err)
 		}
 	}
+
 	if err := Check(s, netip.Addr{}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("no address: %v", err)
 	}

@@ -110,6 +110,7 @@ func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error
 			}
 		}
 	}
+
 	return netip.Prefix{}, errdefs.ErrResourceExhausted.WithMessage(
 		"all predefined address pools have been fully subnetted: give the network a range of its own with --subnet")
 }
@@ -129,6 +130,7 @@ func firstFree(b Block, taken []netip.Prefix) (netip.Prefix, bool) {
 	if !base.IsValid() || b.Size < base.Bits() || b.Size > base.Addr().BitLen() {
 		return netip.Prefix{}, false
 	}
+
 	here := inside(base, taken)
 	end := lastOf(base)
 	for at := base.Addr(); at.IsValid() && at.Compare(end) <= 0; {

@@ -33,6 +33,7 @@ func TestBlocks(t *testing.T) {
 		for _, b := range c.bases {
 			bases = append(bases, netip.MustParsePrefix(b))
 		}
+
 		got, err := Blocks(bases, c.size)
 		if c.want != "" {
 			if err == nil || err.Error() != c.want || !errdefs.IsInvalidArgument(err) {
@@ -43,16 +44,19 @@ func TestBlocks(t *testing.T) {
 		if err != nil || len(got) != len(bases) {
 			t.Errorf("%v /%d: %v, %v", c.bases, c.size, got, err)
 		}
+
 		for _, b := range got {
 			if p, err := NextPool([]Block{b}, nil, nil); err != nil || p.Addr() != b.Base.Addr() || p.Bits() != c.size {
 				t.Errorf("%v: %v, %v", b, p, err)
 			}
 		}
 	}
+
 	mixed, err := Blocks([]netip.Prefix{netip.MustParsePrefix("fd00::/48"), netip.MustParsePrefix("10.20.0.0/16"), netip.MustParsePrefix("fd01::/80")}, 26)
 	if want := "[{fd00::/48 64} {10.20.0.0/16 26} {fd01::/80 80}]"; err != nil || fmt.Sprint(mixed) != want {
 		t.Errorf("both families: %v, %v, want %s", mixed, err, want)
 	}
+
 	if _, err := Blocks([]netip.Prefix{{}}, 24); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("no prefix: %v", err)
 	}
@@ -104,6 +108,7 @@ func TestNextPoolAmongRoutes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	vpn := "0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1"
 	for _, c := range []struct {
 		what          string
@@ -153,15 +158,18 @@ func TestNextPoolAgainstTryingAll(t *testing.T) {
 			}
 			return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, b[0] & 3, b[1], 0}), bits)
 		}
+
 		var blocks []Block
 		for i := range rapid.IntRange(1, 3).Draw(t, "blocks") {
 			base := draw(14, fmt.Sprint("base", i)).Masked()
 			blocks = append(blocks, Block{base, rapid.IntRange(base.Bits(), min(base.Bits()+10, 28)).Draw(t, "size")})
 		}
+
 		var taken []netip.Prefix
 		for i := range rapid.IntRange(0, 12).Draw(t, "n") {
 			taken = append(taken, draw(8, fmt.Sprint("taken", i)))
 		}
+
 		want := tryAll(blocks, taken)
 		if got, err := NextPool(blocks, taken, nil); got != want || (err == nil) != want.IsValid() {
 			t.Fatalf("%v without %v: got %s, %v; want %s", blocks, taken, got, err, want)

@@ -19,16 +19,19 @@ func Validate(s netdriver.Subnet) (netdriver.Subnet, error) {
 	if !s.Prefix.IsValid() || s.Prefix.Addr().Is4In6() {
 		return s, invalid([]string{fmt.Sprintf("invalid subnet %s: invalid CIDR block notation", s.Prefix)})
 	}
+
 	var bad []string
 	if masked := s.Prefix.Masked(); s.Prefix != masked {
 		bad = append(bad, fmt.Sprintf("invalid subnet %s: it should be %s", s.Prefix, masked))
 	}
+
 	bad = append(bad, rangeFaults(s)...)
 	if s.Gateway.IsValid() {
 		if why := addressFault(s.Prefix, s.Gateway); why != "" {
 			bad = append(bad, fmt.Sprintf("invalid gateway %s: %s", s.Gateway, why))
 		}
 	}
+
 	// In the order of names: a map's own order would give another text each time.
 	for _, name := range slices.Sorted(maps.Keys(s.Aux)) {
 		why := addressFault(s.Prefix, s.Aux[name])
@@ -39,6 +42,7 @@ func Validate(s netdriver.Subnet) (netdriver.Subnet, error) {
 			bad = append(bad, fmt.Sprintf("invalid auxiliary address %s: %s", name, why))
 		}
 	}
+
 	if len(bad) > 0 {
 		return s, invalid(bad)
 	}
@@ -69,6 +73,7 @@ func rangeFaults(s netdriver.Subnet) []string {
 	if r.Addr().BitLen() != parent.Addr().BitLen() {
 		return []string{fmt.Sprintf("invalid ip-range %s: parent subnet is an %s block", r, family(parent))}
 	}
+
 	var bad []string
 	if r.Bits() < parent.Bits() {
 		bad = append(bad, fmt.Sprintf("invalid ip-range %s: CIDR block is bigger than its parent subnet %s", r, parent))

@@ -54,11 +54,13 @@ func lacking(t *testing.T) bool {
 	if missing == nil {
 		return false
 	}
+
 	before := netdrivertest.Listing(t, "")
 	err := New(wire.Config{Log: netdrivertest.Quiet()}).Ensure(t.Context(), testNetwork(map[string]string{}))
 	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "kernel lacks ipvlan (modprobe ipvlan)") {
 		t.Errorf("a kernel without ipvlan: %v", err)
 	}
+
 	if got := netdrivertest.Listing(t, ""); got != before {
 		t.Errorf("the host has\n%safter, before\n%s", got, before)
 	}
@@ -71,6 +73,7 @@ func TestConformance(t *testing.T) {
 	if none {
 		return
 	}
+
 	netdrivertest.Suite(t, func(_ *testing.T, dir string) netdrivertest.Subject {
 		return netdrivertest.Subject{
 			Golden: "ipvlan", Kind: "ipvlan", Prepare: cable,
@@ -90,6 +93,7 @@ func TestModes(t *testing.T) {
 	if none {
 		return
 	}
+
 	for _, c := range []struct {
 		mode, flag, subnet string
 		neighbours         bool
@@ -109,6 +113,7 @@ func TestModes(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if !netdrivertest.Ping(a.Path, router) {
 				t.Error("the machine on the wire is not reached")
 			}
@@ -136,10 +141,12 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%v: %v", options, err)
 		}
 	}
+
 	l2, l3 := testNetwork(map[string]string{}), testNetwork(map[string]string{OptionMode: "l3"})
 	if err := d.CheckBeside(l3, []netdriver.Network{l2}); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "network lan is already using parent interface parent0") {
 		t.Errorf("two modes on one parent: %v", err)
 	}
+
 	if err := d.CheckBeside(l2, []netdriver.Network{testNetwork(map[string]string{OptionMode: "l2"})}); err != nil {
 		t.Errorf("one mode on one parent: %v", err)
 	}

@@ -83,6 +83,7 @@ func TestModes(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("passthru", func(t *testing.T) {
 		d, n, dir := lab(t, "passthru")
 		before := netdrivertest.Listing(t, "")
@@ -92,10 +93,12 @@ func TestModes(t *testing.T) {
 		if !netdrivertest.Ping(a.Path, netip.MustParseAddr("192.0.2.1")) {
 			t.Error("the router is not reached")
 		}
+
 		mac, err := d.FixedMAC(n)
 		if err != nil || !strings.Contains(netdrivertest.MustRun(t, a.Path, "ip link show eth0"), "link/ether "+mac.String()) {
 			t.Errorf("the endpoint's MAC is said to be %s (%v)", mac, err)
 		}
+
 		if mac, err := d.FixedMAC(testNetwork(map[string]string{OptionMode: "vepa"})); err != nil || mac != nil {
 			t.Errorf("an endpoint of vepa is said to have %s (%v)", mac, err)
 		}
@@ -105,6 +108,7 @@ func TestModes(t *testing.T) {
 		if err := d.Leave(context.Background(), n, testEndpoint(2, "eth0")); err != nil {
 			t.Fatal(err)
 		}
+
 		if got := netdrivertest.Listing(t, ""); got != before {
 			t.Errorf("the host has\n%safter, before\n%s", got, before)
 		}

@@ -101,17 +101,21 @@ func (m *Mesh) apply(ctx context.Context, w Wish) (changed int, err error) {
 		return 0, err
 	}
 	defer c.Close()
+
 	link, err := c.Link(w.Interface)
 	if err != nil {
 		return 0, err
 	}
+
 	if err := setSysctls(w); err != nil {
 		return 0, err
 	}
+
 	haveWays, err := c.Ways(link.Index)
 	if err != nil {
 		return 0, err
 	}
+
 	haveRules, err := c.MarkedRules()
 	if err != nil {
 		return 0, err
@@ -125,18 +129,22 @@ func (m *Mesh) apply(ctx context.Context, w Wish) (changed int, err error) {
 			return 0, err
 		}
 	}
+
 	for _, r := range newRules {
 		if err := c.AddMarkedRule(r); err != nil {
 			return 0, err
 		}
 	}
+
 	if err := m.firewall.SetMesh(ctx, p.mesh); err != nil {
 		return 0, err
 	}
+
 	var errs []error
 	for _, r := range oldRules {
 		errs = append(errs, c.DeleteMarkedRule(r))
 	}
+
 	for _, way := range oldWays {
 		if !slices.ContainsFunc(p.ways, func(n nl.Way) bool { return n.To == way.To && n.Mark == way.Mark }) { // else it was replaced
 			errs = append(errs, c.DeleteWay(link.Index, way))
@@ -163,10 +171,12 @@ func Prune() error {
 		return err
 	}
 	defer c.Close()
+
 	rules, err := c.MarkedRules()
 	if err != nil {
 		return err
 	}
+
 	for _, r := range slices.DeleteFunc(rules, foreign) {
 		if err := c.DeleteMarkedRule(r); err != nil && !errdefs.IsNotFound(err) {
 			return err

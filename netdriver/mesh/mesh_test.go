@@ -47,12 +47,14 @@ func newLab(t *testing.T) *lab {
 	l := &lab{t: t, hosts: netdrivertest.Hosts(t, 4), paths: map[string]string{}}
 	dir := netdrivertest.Dir(t)
 	joined := netdrivertest.NewSandbox(t, dir, "joined").Path
+
 	run := func(path, format string, args ...any) {
 		t.Helper()
 		netdrivertest.MustRun(t, path, fmt.Sprintf(format, args...))
 	}
 	run(joined, "ip link add br0 type bridge")
 	run(joined, "ip link set br0 up")
+
 	for i, h := range l.hosts {
 		name := fmt.Sprintf("h%d", i+1)
 		l.paths[name] = h.Path
@@ -72,17 +74,21 @@ func newLab(t *testing.T) *lab {
 		netdrivertest.NewSandbox(t, dir, filepath.Base(c))
 		l.paths[filepath.Base(c)] = c
 		run(h.Path, "ip link add gw0 type bridge")
+
 		h.Do(t, func() error {
 			return errors.Join(nl.SetSysctl("net/ipv6/conf/gw0/disable_ipv6", "0"), nl.SetSysctl("net/ipv4/conf/gw0/route_localnet", "1"),
 				nl.SetSysctl("net/ipv4/conf/all/rp_filter", "1")) // as strict as a distribution may have it
 		})
+
 		run(h.Path, "ip link add pc type veth peer name eth0 netns %s", c)
 		if err := nl.Enter(c, func() error { return nl.SetSysctl("net/ipv6/conf/eth0/disable_ipv6", "0") }); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, cmd := range []string{"addr add 172.18.0.1/16 dev gw0", "addr add fd00:18::1/64 dev gw0 nodad", "link set pc master gw0 up", "link set gw0 up"} {
 			run(h.Path, "ip %s", cmd)
 		}
+
 		for _, cmd := range []string{"addr add 172.18.0.5/16 dev eth0", "addr add fd00:18::5/64 dev eth0 nodad", "link set eth0 up",
 			"route add default via 172.18.0.1", "-6 route add default via fd00:18::1"} {
 			run(c, "ip %s", cmd)
@@ -116,6 +122,7 @@ func (l *lab) state(serving ...int) {
 				w.Others = append(w.Others, member(l.hosts[j], j))
 			}
 		}
+
 		for _, proto := range []string{"tcp", "udp"} {
 			p := Port{Proto: proto, Port: 80, Taken: l.taken == i+1}
 			for _, j := range serving {
@@ -141,17 +148,20 @@ func (l *lab) serve(name string, port int) {
 			return err
 		}
 		l.t.Cleanup(func() { _ = ln.Close() })
+
 		udp, err := net.ListenPacket("udp", at)
 		if err != nil {
 			return err
 		}
 		l.t.Cleanup(func() { _ = udp.Close() })
+
 		go func() {
 			for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
 				fmt.Fprintf(c, "%s saw %s\n", name, host(c.RemoteAddr()))
 				go func() { _, _ = io.Copy(c, c); _ = c.Close() }()
 			}
 		}()
+
 		go func() {
 			buf := make([]byte, 64)
 			for _, from, err := udp.ReadFrom(buf); err == nil; _, from, err = udp.ReadFrom(buf) {
@@ -187,6 +197,7 @@ func (l *lab) dial(from, network, to string, d net.Dialer) (c net.Conn, said str
 		said, err = bufio.NewReader(c).ReadString('\n')
 		return err
 	})
+
 	var ne net.Error
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -231,6 +242,7 @@ func TestTraffic(t *testing.T) {
 		}
 		l.expect("a host without a container", "h1", network, "127.0.0.1:80", "c2 saw 10.0.0.11")
 	}
+
 	at1, at1six := netip.AddrPortFrom(h1.Addr, 80).String(), netip.AddrPortFrom(h1.Addr6, 80).String()
 	for _, c := range []struct{ what, from, to, want string }{
 		{"a host by its own address", "h1", at1, "c2 saw 10.0.0.11"},
@@ -306,6 +318,7 @@ func TestOneSourcePort(t *testing.T) {
 		defer c.Close()
 		open = append(open, c)
 	}
+
 	for i, c := range open {
 		text := fmt.Sprintf("connection %d", i)
 		_, err := io.WriteString(c, text)
@@ -326,6 +339,7 @@ func TestRepair(t *testing.T) {
 		return strings.Join(lines, "\n")
 	}
 	before := rules()
+
 	repair := func(want int) {
 		t.Helper()
 		h.Do(t, func() error {

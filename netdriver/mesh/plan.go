@@ -60,6 +60,7 @@ func derive(w Wish) plan {
 		if seen[n] || n == self || len(h.MAC) == 0 {
 			continue
 		}
+
 		seen[n] = true
 		neighbour := firewall.Neighbour{MAC: h.MAC, Mark: firewall.MeshMarks | uint32(n), Own: h.Own}
 		for _, a := range h.Addresses {
@@ -70,11 +71,13 @@ func derive(w Wish) plan {
 				nl.Way{To: netip.PrefixFrom(unspecified(a), 0), Via: a, Mark: neighbour.Mark})
 			p.rules = append(p.rules, nl.Marked{Mark: neighbour.Mark, Six: a.Is6()})
 		}
+
 		for _, a := range h.Addresses {
 			doors[a] = neighbour.Via
 		}
 		p.mesh.Neighbours = append(p.mesh.Neighbours, neighbour)
 	}
+
 	for _, port := range w.Ports {
 		p.mesh.Ports = append(p.mesh.Ports, firewall.Spread{Proto: port.Proto, Port: port.Port, Taken: port.Taken, Targets: spread(port, doors)})
 	}
@@ -91,6 +94,7 @@ func spread(p Port, doors map[netip.Addr][]netip.Addr) []firewall.Share {
 				here = append(here, firewall.Share{To: a, Weight: 1})
 			}
 		}
+
 		for _, c := range p.Others {
 			n := c.Four
 			if six {
@@ -101,6 +105,7 @@ func spread(p Port, doors map[netip.Addr][]netip.Addr) []firewall.Share {
 				there = append(there, firewall.Share{To: netip.AddrPortFrom(doors[c.Host][i], p.Port), Weight: n})
 			}
 		}
+
 		if len(here) == 0 {
 			here = there
 		}

@@ -42,11 +42,13 @@ func Hosts(t testing.TB, n int) []Host {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = c.AddVeth(nl.Veth{Name: name, MTU: 1500, PeerName: "eth0", PeerNS: h.Path})
 		c.Close()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		MustRun(t, wire.Path, "ip link set "+name+" master wire up")
 		MustRun(t, h.Path, fmt.Sprintf("ip addr add %s/24 dev eth0", h.Addr))
 		MustRun(t, h.Path, "ip link set eth0 up")

@@ -75,22 +75,26 @@ func Listing(t testing.TB, path string) string {
 	var links []linkJSON
 	ask(t, path, &links, "ip", "-j", "-d", "addr", "show")
 	slices.SortFunc(links, func(a, b linkJSON) int { return strings.Compare(a.Name, b.Name) })
+
 	for _, l := range links {
 		b.WriteString(l.text())
 		if l.Master != "" {
 			b.WriteString(guardText(t, path, l.Name))
 		}
 	}
+
 	var routes []routeJSON
 	ask(t, path, &routes, "ip", "-j", "route", "show")
 	var routes6 []routeJSON
 	ask(t, path, &routes6, "ip", "-j", "-6", "route", "show")
+
 	for _, r := range append(routes, routes6...) {
 		if isLinkLocal(r.To) {
 			continue
 		}
 		fmt.Fprintf(&b, "route %s%s dev %s%s%s\n", r.To, word(" via ", r.Via), r.Dev, word(" scope ", r.Scope), word(" src ", r.Src))
 	}
+
 	b.WriteString(rowsText(t, path))
 	return b.String()
 }
@@ -102,17 +106,20 @@ func (l linkJSON) text() string {
 	if ours(l.MAC) {
 		b.WriteString(" mac " + l.MAC)
 	}
+
 	for _, f := range l.Flags {
 		if f == "UP" || f == "LOWER_UP" {
 			b.WriteString(" " + strings.ToLower(f))
 		}
 	}
+
 	b.WriteString(word(" master ", l.Master) + word(" ", l.Info.Port.State))
 	if d := l.Info.Data; l.Info.Kind == "vxlan" {
 		fmt.Fprintf(&b, " id %d dstport %d%s", d.ID, d.Port, word(" local ", d.Local+d.Local6))
 		b.WriteString(flag(" proxy", d.Proxy) + flag(" l2miss", d.L2Miss) + flag(" l3miss", d.L3Miss) +
 			flag(" nolearning", !d.Learning) + flag(" udpcsum", d.Checksum) + flag(" elsewhere", l.NSID != nil))
 	}
+
 	b.WriteString(flag(" isolated", l.Info.Port.Isolated) + flag(" hairpin", l.Info.Port.Hairpin) + flag(" noflood", l.Master != "" && !l.Info.Port.Flood) + "\n")
 	for _, a := range l.Addrs {
 		if isLinkLocal(a.Local) {
@@ -146,11 +153,13 @@ func rowsText(t testing.TB, path string) string {
 	var lines []string
 	var fdb []fdbJSON
 	ask(t, path, &fdb, "bridge", "-j", "fdb", "show")
+
 	for _, r := range fdb {
 		if ours(r.MAC) && r.State != "" {
 			lines = append(lines, fmt.Sprintf("fdb %s dev %s%s%s %s\n", r.MAC, r.Dev, word(" master ", r.Master), word(" dst ", r.To), r.State))
 		}
 	}
+
 	var neigh []neighJSON
 	ask(t, path, &neigh, "ip", "-j", "neigh", "show")
 	for _, r := range neigh {
@@ -158,6 +167,7 @@ func rowsText(t testing.TB, path string) string {
 			lines = append(lines, fmt.Sprintf("neigh %s dev %s lladdr %s permanent\n", r.To, r.Dev, r.MAC))
 		}
 	}
+
 	slices.Sort(lines)
 	return strings.Join(lines, "")
 }

@@ -47,6 +47,7 @@ func NewNS(t testing.TB) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal("unshare:", err)
 	}
@@ -60,10 +61,12 @@ func NewNS(t testing.TB) {
 		}
 		runtime.UnlockOSThread()
 	})
+
 	// IPv6 would come up with random addresses, at a time of its own.
 	if err := nl.SetSysctl("net/ipv6/conf/all/disable_ipv6", "1"); err != nil && !errdefs.IsNotFound(err) {
 		t.Fatal(err)
 	}
+
 	c := Here(t)
 	lo, err := c.Link("lo")
 	if err == nil {

@@ -137,12 +137,14 @@ func (b *bench) visit(t *testing.T, to state, again func() bool) {
 			b.joined[i] = false
 		}
 	}
+
 	if to.present && (!b.present || again()) {
 		must(t, b.driver.Ensure(ctx, b.Network))
 	}
 	if !to.present && (b.present || again()) {
 		must(t, b.driver.Remove(ctx, b.Network))
 	}
+
 	b.present = to.present
 	for i, e := range b.Endpoints {
 		if to.joined[i] && (!b.joined[i] || again()) {
@@ -176,6 +178,7 @@ func golden(t *testing.T, b *bench) {
 		b.visit(t, s, never)
 		fmt.Fprintf(&text, "##### %s\n%s", s, b.listing(t))
 	}
+
 	b.visit(t, state{}, never)
 	fmt.Fprintf(&text, "##### removed\n%s", b.listing(t))
 	file := filepath.Join("testdata", cmp.Or(b.Golden, b.driver.Type())+".golden")
@@ -183,6 +186,7 @@ func golden(t *testing.T, b *bench) {
 		must(t, os.MkdirAll("testdata", 0o755))
 		must(t, os.WriteFile(file, []byte(text.String()), 0o644))
 	}
+
 	want, err := os.ReadFile(file)
 	must(t, err)
 	same(t, text.String(), string(want))
@@ -241,16 +245,19 @@ func faults(t *testing.T, b *bench) {
 	lost.Gateway = netip.MustParseAddr("203.0.113.1")
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
+
 	tries := map[string]func() error{
 		"missing sandbox": func() error { return b.tryJoin(context.Background(), b.Endpoints[1], missing) },
 		"interface taken": func() error { return b.tryJoin(context.Background(), clash, b.boxes[0]) },
 		"gateway afar":    func() error { return b.tryJoin(context.Background(), lost, b.boxes[1]) },
 		"cancelled":       func() error { return b.tryJoin(cancelled, b.Endpoints[1], b.boxes[1]) },
 	}
+
 	wants := map[string]func(error) bool{
 		"missing sandbox": errdefs.IsNotFound, "interface taken": errdefs.IsAlreadyExists, "cancelled": isCancelled,
 		"gateway afar": func(err error) bool { return errors.Is(err, syscall.ENETUNREACH) },
 	}
+
 	b.visit(t, state{present: true, joined: [2]bool{true, false}}, never)
 	before := b.listing(t)
 	for _, name := range slices.Sorted(maps.Keys(tries)) {
@@ -285,12 +292,15 @@ func sandboxGone(t *testing.T, b *bench) {
 	if _, err := sandbox.Create(context.Background(), b.boxes[0].Path); err != nil {
 		t.Fatal(err)
 	}
+
 	// A namespace that nobody holds goes with its devices, but at a time of the kernel's own.
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for deadline := time.Now().Add(time.Minute); b.listing(t) != want && time.Now().Before(deadline); {
 		<-tick.C
 	}
+
 	if same(t, b.listing(t), want); text == Listing(t, b.boxes[0].Path) {
 		t.Error("the joined sandbox looks like a fresh one")
 	}
@@ -305,6 +315,7 @@ func sandboxMoved(t *testing.T, b *bench) {
 	b.join(t, b.Endpoints[0], b.boxes[1])
 	same(t, Listing(t, b.boxes[1].Path), inside)
 	same(t, Listing(t, b.boxes[0].Path), empty)
+
 	// Another endpoint's interface of the same name is not taken for this one's.
 	must(t, b.driver.Leave(context.Background(), b.Network, b.Endpoints[0]))
 	twin := b.Endpoints[1]
@@ -315,6 +326,7 @@ func sandboxMoved(t *testing.T, b *bench) {
 	if err := b.tryJoin(context.Background(), b.Endpoints[0], b.boxes[1]); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("join where the interface is another endpoint's: %v", err)
 	}
+
 	same(t, Listing(t, b.boxes[1].Path), theirs)
 	same(t, Listing(t, b.boxes[0].Path), empty)
 }
@@ -333,6 +345,7 @@ func same(t *testing.T, got, want string) {
 	if got == want {
 		return
 	}
+
 	g, w := strings.SplitAfter(got, "\n"), strings.SplitAfter(want, "\n")
 	var diff strings.Builder
 	for _, l := range w {
@@ -340,6 +353,7 @@ func same(t *testing.T, got, want string) {
 			diff.WriteString("- " + l)
 		}
 	}
+
 	for _, l := range g {
 		if !slices.Contains(w, l) {
 			diff.WriteString("+ " + l)

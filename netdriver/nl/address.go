@@ -33,20 +33,24 @@ func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 	if err != nil {
 		return err
 	}
+
 	missing, extra := diff(want, have)
 	if err := c.addAddresses(index, missing); err != nil || len(extra) == 0 {
 		return err
 	}
+
 	for _, p := range extra {
 		err := c.h.AddrDel(ref(index), &netlink.Addr{IPNet: toIPNet(p)})
 		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it went with its primary
 			return wrap(err, "remove address "+p.String()+" from link", index)
 		}
 	}
+
 	// Removing the first address of a subnet takes its others along (promote_secondaries is off by default).
 	if have, err = c.Addresses(index); err != nil {
 		return err
 	}
+
 	missing, _ = diff(want, have)
 	return c.addAddresses(index, missing)
 }
@@ -101,10 +105,12 @@ func (c *Conn) DefaultRoute(v6 bool) (index int, via netip.Addr, err error) {
 	if v6 {
 		family = netlink.FAMILY_V6
 	}
+
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, family) })
 	if err != nil {
 		return 0, netip.Addr{}, fmt.Errorf("list routes: %w", err)
 	}
+
 	for _, r := range routes {
 		if r.Dst == nil || fromIPNet(r.Dst).Bits() == 0 {
 			via, _ := netip.AddrFromSlice(r.Gw)

@@ -15,6 +15,7 @@ func (c *Conn) Announce(index int, rows []Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
+
 	return c.Do(func() error {
 		// Protocol 0: the socket sends only, no frame is queued on it.
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
@@ -22,6 +23,7 @@ func (c *Conn) Announce(index int, rows []Row) error {
 			return fmt.Errorf("announce addresses: open packet socket: %w", err)
 		}
 		defer unix.Close(fd)
+
 		to := &unix.SockaddrLinklayer{Ifindex: index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
 		for _, r := range rows {
 			frame := arpFrame

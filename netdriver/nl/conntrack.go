@@ -51,6 +51,7 @@ func Connections(see func(Begun) (more bool)) error {
 		if err != nil {
 			return fmt.Errorf("list tracked connections: %w", err)
 		}
+
 		for _, m := range msgs {
 			switch m.Header.Type {
 			case unix.NLMSG_DONE:

@@ -18,10 +18,12 @@ func ForwardIPv6() error {
 	if on, err := Sysctl(Forwarding6); err != nil || on == "1" {
 		return err
 	}
+
 	confs, err := filepath.Glob("/proc/sys/net/ipv6/conf/*/accept_ra")
 	if err != nil {
 		return err
 	}
+
 	for _, path := range confs {
 		key, err := filepath.Rel("/proc/sys", path)
 		if err != nil {

@@ -242,10 +242,12 @@ func (c *Conn) addIn(ns string, l netlink.Link) error {
 	if err := c.addAs(l, name); err != nil {
 		return err
 	}
+
 	made, err := in.Link(attrs.Name)
 	if err != nil {
 		return err
 	}
+
 	err = in.SetName(made.Index, name)
 	if errors.Is(err, unix.EEXIST) {
 		err = fmt.Errorf("add %s %s: %w", l.Type(), name, errdefs.ErrAlreadyExists)
@@ -305,9 +307,11 @@ func (c *Conn) DeleteAll(indexes ...int) error {
 		}
 		marked++
 	}
+
 	if marked == 0 {
 		return nil
 	}
+
 	err := c.Do(func() error {
 		req := rtnl.NewNetlinkRequest(unix.RTM_DELLINK, unix.NLM_F_ACK)
 		req.AddData(rtnl.NewIfInfomsg(unix.AF_UNSPEC))
@@ -348,6 +352,7 @@ func (c *Conn) Move(index int, name, ns string) error {
 		return err
 	}
 	defer target.Close()
+
 	err = c.Do(func() error {
 		req := rtnl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK)
 		msg := rtnl.NewIfInfomsg(unix.AF_UNSPEC)

@@ -18,11 +18,13 @@ func TestMissingModule(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	c, err := Here()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	err = c.add(&netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Name: "probe0"}, LinkType: "nosuch"})
 	if !errors.Is(err, unix.EOPNOTSUPP) || !strings.Contains(err.Error(), "add nosuch probe0: the running kernel has no module nosuch; if it was upgraded, restart the machine") {
 		t.Error(err)

@@ -28,6 +28,7 @@ func (c *Conn) Ways(index int) ([]Way, error) {
 		if err != nil {
 			return nil, wrap(err, "list routes of link", index)
 		}
+
 		for _, r := range routes {
 			via, ok := netip.AddrFromSlice(r.Gw)
 			if !ok {

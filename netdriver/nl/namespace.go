@@ -39,10 +39,12 @@ func onThread(target *os.File, fn func() error) error {
 		return fmt.Errorf("open own network namespace: %w", err)
 	}
 	defer home.Close()
+
 	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("enter network namespace %s: %w", target.Name(), err)
 	}
+
 	err = fn()
 	if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
 		runtime.UnlockOSThread()
@@ -70,6 +72,7 @@ func SetSysctl(key, value string) error {
 	if old, err := os.ReadFile(path); err == nil && strings.TrimSpace(string(old)) == value {
 		return nil
 	}
+
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("set %s: %w", key, errdefs.ErrNotFound)
@@ -77,6 +80,7 @@ func SetSysctl(key, value string) error {
 	if err != nil {
 		return fmt.Errorf("set %s: %w", key, err)
 	}
+
 	_, err = f.WriteString(value)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("set %s to %s: %w", key, value, err)

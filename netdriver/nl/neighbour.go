@@ -33,6 +33,7 @@ func (c *Conn) rows(what string, index, family, flag int) ([]Row, error) {
 	if err != nil {
 		return nil, wrap(err, "list "+what+" of link", index)
 	}
+
 	var list []Row
 	for _, n := range all {
 		addr, ok := netip.AddrFromSlice(n.IP)

@@ -60,17 +60,21 @@ func TestNamesakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	macvlan := func() error { return c.AddMacvlan("eth0", parent.Index, nl.MacvlanBridge, nil, s.Path) }
 	if err := macvlan(); err != nil {
 		t.Error(err)
 	}
+
 	if err := c.AddVXLAN("vxlan0", nl.VXLAN{VNI: 7, Port: 4789, Local: netip.MustParseAddr("192.0.2.1")}, 1450, s.Path); err != nil {
 		t.Error(err)
 	}
+
 	before := netdrivertest.Listing(t, s.Path)
 	if err := macvlan(); !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "add macvlan eth0") {
 		t.Errorf("the second of a name: %v", err)
 	}
+
 	if after := netdrivertest.Listing(t, s.Path); after != before {
 		t.Errorf("it leaves\n%s, before\n%s", after, before)
 	}
@@ -84,12 +88,14 @@ func TestConnStaysInItsNamespace(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	if err := c.AddBridge("inside", nil, 1500); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := netdrivertest.Here(t).Link("inside"); !errdefs.IsNotFound(err) {
 		t.Errorf("the bridge is here: %v", err)
 	}
+
 	netdrivertest.MustRun(t, s.Path, "ip link show inside")
 	if _, err := nl.At(s.Path + "x"); !errdefs.IsNotFound(err) {
 		t.Errorf("no namespace: %v", err)
@@ -101,6 +107,7 @@ func TestLinks(t *testing.T) {
 	s := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "box")
 	c := netdrivertest.Here(t)
 	empty := netdrivertest.Listing(t, "")
+
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -113,26 +120,32 @@ func TestLinks(t *testing.T) {
 	if left.Kind != "veth" || left.MTU != 1400 || left.Up || left.Oper || left.PeerNS < 0 {
 		t.Errorf("%+v", left)
 	}
+
 	if id, err := c.NSID(s.Path); err != nil || id != left.PeerNS {
 		t.Errorf("namespace %d, want %d: %v", id, left.PeerNS, err)
 	}
+
 	err = c.AddVeth(nl.Veth{Name: "other", PeerName: "right", PeerNS: s.Path})
 	if _, gone := c.Link("other"); !errdefs.IsAlreadyExists(err) || !errdefs.IsNotFound(gone) {
 		t.Errorf("the peer's name is taken: %v; %v", err, gone)
 	}
+
 	must(c.SetAlias(left.Index, "a remark"))
 	must(c.SetName(left.Index, "links"))
 	must(c.SetMTU(left.Index, 1300))
 	if l, err := c.LinkAt(left.Index); err != nil || l.Name != "links" || l.Alias != "a remark" || l.MTU != 1300 {
 		t.Errorf("%+v, %v", l, err)
 	}
+
 	netdrivertest.MustRun(t, "", "ip link property add dev links altname another")
 	if _, err := c.Link("another"); !errdefs.IsNotFound(err) {
 		t.Errorf("an alternative name passes for the name: %v", err)
 	}
+
 	for range 2 {
 		must(c.Delete(left.Index))
 	}
+
 	if err := c.SetUp(left.Index); !errdefs.IsNotFound(err) {
 		t.Errorf("set up what is gone: %v", err)
 	}
@@ -151,12 +164,14 @@ func TestAddressesAndRoutes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := func(texts ...string) (list []netip.Prefix) {
 		for _, s := range texts {
 			list = append(list, netip.MustParsePrefix(s))
 		}
 		return list
 	}
+
 	// From each list to each other; secondary addresses of one subnet go with their primary unless all is well.
 	for _, want := range [][]netip.Prefix{p("10.0.0.1/24"), p("10.0.0.1/24", "10.0.0.2/24"), p("10.0.0.2/24"), p("10.0.0.9/24", "10.1.0.1/16"), nil} {
 		for range 2 {
@@ -169,15 +184,18 @@ func TestAddressesAndRoutes(t *testing.T) {
 			}
 		}
 	}
+
 	if err := c.SetAddresses(l.Index, p("10.0.0.1/24")); err != nil {
 		t.Fatal(err)
 	}
+
 	all, gw := netip.MustParsePrefix("0.0.0.0/0"), netip.MustParseAddr("10.0.0.254")
 	for range 2 {
 		if err := errors.Join(c.SetRoute(l.Index, all, gw), c.SetRoute(l.Index, p("10.7.0.0/16")[0], netip.Addr{})); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if dev, via, err := c.DefaultRoute(false); err != nil || dev != l.Index || via != gw {
 		t.Errorf("default route %d %v, %v", dev, via, err)
 	}
@@ -187,11 +205,13 @@ func TestAddressesAndRoutes(t *testing.T) {
 	if got, err := c.Routes(); err != nil || fmt.Sprint(got) != "[10.0.0.254/32 10.0.0.0/24 10.7.0.0/16]" {
 		t.Errorf("routes and gateways: %v, %v", got, err)
 	}
+
 	for range 2 {
 		if err := c.DeleteRoute(l.Index, all); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if dev, _, err := c.DefaultRoute(false); err != nil || dev != 0 {
 		t.Errorf("default route through %d, %v", dev, err)
 	}
@@ -205,9 +225,11 @@ func TestSysctl(t *testing.T) {
 			t.Errorf("%s is not %s: %v", key, v, err)
 		}
 	}
+
 	if err := nl.SetSysctl("net/ipv4/conf/nosuch/forwarding", "1"); !errdefs.IsNotFound(err) {
 		t.Errorf("no such key: %v", err)
 	}
+
 	const number = "net/ipv4/tcp_fin_timeout"
 	for _, c := range []struct {
 		raise int
@@ -230,6 +252,7 @@ func TestWatchRoutes(t *testing.T) {
 	go func() {
 		ended <- nl.Enter(here, func() error { return nl.WatchRoutes(ctx, func() { told <- struct{}{} }) })
 	}()
+
 	// Whether the watch has begun cannot be seen: change until it tells.
 	var one bool
 	for i := 0; !one && i < 250; i++ {
@@ -240,6 +263,7 @@ func TestWatchRoutes(t *testing.T) {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
+
 	if !one {
 		select {
 		case <-told:
@@ -247,6 +271,7 @@ func TestWatchRoutes(t *testing.T) {
 			t.Error("nothing was told")
 		}
 	}
+
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)

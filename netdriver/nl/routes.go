@@ -26,6 +26,7 @@ func (c *Conn) Routes() ([]netip.Prefix, error) {
 			out = append(out, p)
 		}
 	}
+
 	for _, r := range routes {
 		if r.Dst != nil {
 			add(fromIPNet(r.Dst))
@@ -53,6 +54,7 @@ func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-c
 	if err := subscribe(updates, ctx.Done()); err != nil {
 		return fmt.Errorf("watch %s: %w", what, err)
 	}
+
 	for {
 		select {
 		case _, ok := <-updates:
@@ -62,6 +64,7 @@ func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-c
 		case <-ctx.Done():
 			return nil
 		}
+
 		over := time.After(burst)
 		for waiting := true; waiting; {
 			select {

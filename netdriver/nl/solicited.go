@@ -22,8 +22,10 @@ const solicitedTime = 10 * time.Second
 func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) error {
 	ctx, cancel := context.WithTimeout(ctx, solicitedTime)
 	defer cancel()
+
 	tick := time.NewTicker(200 * time.Microsecond)
 	defer tick.Stop()
+
 	for _, a := range addrs {
 		for a.Is6() {
 			b, err := os.ReadFile("/proc/thread-self/net/igmp6")

@@ -50,6 +50,7 @@ func parse(n netdriver.Network) (o options, err error) {
 	if len(n.Subnets) == 0 {
 		return o, fmt.Errorf("network %s: it has no subnet: %w", n.Name, errdefs.ErrInvalidArgument)
 	}
+
 	if text, ok := n.Options[OptionMTU]; ok && text != "" {
 		mtu, err := strconv.Atoi(text)
 		if err != nil || mtu < minMTU || mtu > maxMTU {
@@ -57,16 +58,19 @@ func parse(n netdriver.Network) (o options, err error) {
 		}
 		o.mtu = mtu
 	}
+
 	if text, ok := n.Options[optionEncrypted]; ok && text != "false" {
 		return o, fmt.Errorf("option %s: minictl does not encrypt what goes between hosts; leave it out, and let the hosts reach each other by a VPN if their network is not to be trusted: %w",
 			optionEncrypted, errdefs.ErrNotImplemented)
 	}
+
 	switch asked, err := askedVNI(n); {
 	case err != nil:
 		return o, err
 	case asked != 0 && asked != n.VNI:
 		return o, fmt.Errorf("option %s: %d is asked for, VNI %d was given: %w", OptionVNI, asked, n.VNI, errdefs.ErrInvalidArgument)
 	}
+
 	o.open, err = guard.Off(n.Options)
 	return o, err
 }
@@ -111,6 +115,7 @@ func (d *Driver) want(own *network) (want, error) {
 	if err != nil {
 		return want{}, err
 	}
+
 	w := want{file: d.file(n.ID), id: n.ID, mtu: fit(o.mtu, path), open: o.open, keep: !stated}
 	for _, s := range n.Subnets {
 		w.subnets = append(w.subnets, s.Prefix.Masked())
@@ -118,12 +123,14 @@ func (d *Driver) want(own *network) (want, error) {
 			w.gateways = append(w.gateways, netip.PrefixFrom(s.Gateway, s.Prefix.Bits()))
 		}
 	}
+
 	// The same MAC on every host, so that the gateway looks the same wherever a container runs. The hosts' bridges
 	// never meet: nothing is flooded into a tunnel without a row for it.
 	first := n.Subnets[0].Gateway
 	if !first.IsValid() {
 		first = n.Subnets[0].Prefix.Addr()
 	}
+
 	w.mac = ipam.MAC(first)
 	if path.Addr.IsValid() {
 		w.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}

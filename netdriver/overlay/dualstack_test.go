@@ -103,6 +103,7 @@ func TestIPv6AcrossHosts(t *testing.T) {
 			if c.only6 {
 				w.Subnets = w.Subnets[1:]
 			}
+
 			boxes := map[*node]string{}
 			for _, x := range []struct {
 				here, there *node
@@ -114,6 +115,7 @@ func TestIPv6AcrossHosts(t *testing.T) {
 				if c.outer6 {
 					here, vtep = x.here.Addr6, x.there.Addr6
 				}
+
 				x.here.Do(t, func() error {
 					ctx := context.Background()
 					if err := x.here.driver.SetDataPath(ctx, netdriver.DataPath{Addr: here, Port: 4789, MTU: 1500}); err != nil {
@@ -129,6 +131,7 @@ func TestIPv6AcrossHosts(t *testing.T) {
 					return x.here.driver.SetPeers(ctx, w.ID, peers6(end(x.its), vtep))
 				})
 			}
+
 			if !netdrivertest.Ping(boxes[a], addr6(3)) || !netdrivertest.Ping(boxes[b], addr6(2)) {
 				t.Error("the first packet is lost")
 			}
@@ -138,10 +141,12 @@ func TestIPv6AcrossHosts(t *testing.T) {
 			if !c.only6 {
 				reach(t, boxes[a], 3, true)
 			}
+
 			size := []string{"busybox", "ping", "-c", "1", "-W", "1", "-s", map[int]string{1450: "1402", 1430: "1382"}[c.mtu], addr6(3).String()}
 			if out, err := netdrivertest.Run(boxes[a], size...); err != nil {
 				t.Errorf("a packet as large as the MTU is lost: %s", out)
 			}
+
 			// What vxlan0 itself sends is what it could answer by a row; solicitations would show as drops on no peer.
 			if got := a.rows(t, w); !strings.Contains(got, "neigh fd00:10::3 dev vxlan0 lladdr 02:42:0a:00:00:03 permanent") ||
 				strings.Count(got, "fdb ") != 1 {
@@ -166,9 +171,11 @@ func TestIPv6AddressMoves(t *testing.T) {
 		_, err := a.driver.Join(ctx, w, first, here)
 		return err
 	})
+
 	if !netdrivertest.Ping(one.Path, addr6(3)) {
 		t.Fatal("not reached in the beginning")
 	}
+
 	second := dualEndpoint(7, "eth0")
 	second.Address6 = first.Address6
 	a.Do(t, func() error { return a.driver.Leave(ctx, w, first) })
@@ -179,6 +186,7 @@ func TestIPv6AddressMoves(t *testing.T) {
 		_, err := b.driver.Join(ctx, w, second, there)
 		return err
 	})
+
 	a.Do(t, func() error { return a.driver.SetPeers(ctx, w.ID, peers6(second, b.Addr)) })
 	if !netdrivertest.Ping(one.Path, addr6(3)) {
 		t.Errorf("the address moved, and its neighbour does not know:\n%s", netdrivertest.MustRun(t, one.Path, "ip -6 neigh"))

@@ -150,12 +150,14 @@ func TestAddressMoves(t *testing.T) {
 	a.peers(t, w, b, 3)
 	b.peers(t, w, a, 2)
 	reach(t, one, 3, true)
+
 	// It moves here while the word of the other host is still the old one.
 	b.Do(t, func() error { return b.driver.Leave(context.Background(), w, testEndpoint(3, "eth0")) })
 	a.join(t, w, 3, "here")
 	if got := a.rows(t, w); strings.Contains(got, addr(3).String()) {
 		t.Errorf("vxlan0 still answers for the local address:\n%s", got)
 	}
+
 	reach(t, one, 3, true)
 	// And back; the peers that were stated meanwhile apply again.
 	b.join(t, w, 3, "there again")
@@ -195,6 +197,7 @@ func TestLearnedRow(t *testing.T) {
 	if got := a.rows(t, w); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
+
 	b.peers(t, w, a, 2)
 	reach(t, b.join(t, w, 3, "two"), 2, true)
 }
@@ -205,9 +208,11 @@ func TestDataPathChanges(t *testing.T) {
 	one, two := a.join(t, w, 2, "one"), b.join(t, w, 3, "two")
 	a.peers(t, w, b, 3)
 	b.peers(t, w, a, 2)
+
 	for _, n := range []*node{a, b} {
 		n.setDataPath(t, 4790, 1400)
 	}
+
 	reach(t, one, 3, true)
 	reach(t, two, 2, true)
 	if got := netdrivertest.Listing(t, one); !strings.Contains(got, "link eth0 veth mtu 1350") {
@@ -216,10 +221,12 @@ func TestDataPathChanges(t *testing.T) {
 	if got := netdrivertest.Listing(t, a.driver.file(w.ID)); !strings.Contains(got, "dstport 4790") {
 		t.Errorf("the tunnel:\n%s", got)
 	}
+
 	a.Do(t, func() error { return a.driver.SetDataPath(context.Background(), netdriver.DataPath{}) })
 	if got := netdrivertest.Listing(t, a.driver.file(w.ID)); strings.Contains(got, "vxlan0") || !strings.Contains(got, "br0 bridge mtu 1450") {
 		t.Errorf("without a data path:\n%s", got)
 	}
+
 	a.setDataPath(t, 4790, 1400)
 	reach(t, two, 2, true)
 }
@@ -235,12 +242,14 @@ func TestRestartKeepsTraffic(t *testing.T) {
 	b.peers(t, w, a, 2)
 	before := netdrivertest.Listing(t, a.driver.file(w.ID))
 	a.driver = New(Config{Log: netdrivertest.Quiet(), NetnsDir: filepath.Join(a.Dir, "netns")})
+
 	check := func(step string) {
 		t.Helper()
 		if got := netdrivertest.Listing(t, a.driver.file(w.ID)); got != before {
 			t.Errorf("after %s:\n%s", step, got)
 		}
 	}
+
 	ctx := context.Background()
 	a.Do(t, func() error { return a.driver.Ensure(ctx, w) })
 	check("Ensure")
@@ -248,6 +257,7 @@ func TestRestartKeepsTraffic(t *testing.T) {
 		_, err := a.driver.Join(ctx, w, testEndpoint(2, "eth0"), netdriver.Sandbox{ID: "one", Path: one})
 		return err
 	})
+
 	check("Join")
 	a.setDataPath(t, 4789, 1500)
 	check("SetDataPath")
@@ -280,6 +290,7 @@ func TestHalfMade(t *testing.T) {
 			t.Errorf("%s is not repaired:\n%s\nwant:\n%s", breakage, got, want)
 		}
 	}
+
 	a.Do(t, func() error { return a.driver.Remove(context.Background(), w) })
 	// A namespace file without a namespace.
 	if err := os.WriteFile(ns, nil, 0o444); err != nil {
@@ -297,6 +308,7 @@ func TestWishThatCannotBe(t *testing.T) {
 	a.peers(t, w, b, 3)
 	bad := w
 	bad.Subnets = nil
+
 	a.Do(t, func() error {
 		if _, err := a.driver.Join(context.Background(), bad, testEndpoint(2, "eth0"), netdriver.Sandbox{ID: "one", Path: one}); err == nil {
 			t.Error("a network without subnets is joined")
@@ -314,6 +326,7 @@ func TestTunnelOfAnother(t *testing.T) {
 	a, b := nodes(t)
 	w := testNetwork(0)
 	a.Do(t, func() error { return a.driver.Ensure(context.Background(), w) })
+
 	// A second daemon that uses the first one's folder must not take its tunnel.
 	b.driver = New(Config{Log: netdrivertest.Quiet(), NetnsDir: filepath.Join(a.Dir, "netns")})
 	b.setDataPath(t, 4789, 1500)
@@ -322,6 +335,7 @@ func TestTunnelOfAnother(t *testing.T) {
 	if !errdefs.IsConflict(err) {
 		t.Errorf("the other daemon's namespace: %v", err)
 	}
+
 	// A VNI that another device of the host has.
 	netdrivertest.MustRun(t, a.Path, "ip link add other type vxlan id 257 dstport 4789 local "+a.Addr.String())
 	a.Do(t, func() error {
@@ -331,6 +345,7 @@ func TestTunnelOfAnother(t *testing.T) {
 	if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "VNI 257") {
 		t.Errorf("a VNI that is taken: %v", err)
 	}
+
 	if ids, err := a.driver.Present(); err != nil || len(ids) != 1 {
 		t.Errorf("the failed join leaves %v, %v", ids, err)
 	}
@@ -342,12 +357,14 @@ func TestPrune(t *testing.T) {
 	for i := range 2 {
 		a.Do(t, func() error { return a.driver.Ensure(ctx, testNetwork(i)) })
 	}
+
 	foreign := netdrivertest.NewSandbox(t, filepath.Join(a.Dir, "netns"), "mine")
 	a.restart(t)
 	a.Do(t, func() error { return a.driver.Prune(ctx, []netdriver.NetworkID{testNetwork(1).ID}) })
 	if ids, err := a.driver.Present(); err != nil || len(ids) != 1 || ids[0] != "5c21b88438" {
 		t.Errorf("present: %v, %v", ids, err)
 	}
+
 	netdrivertest.Listing(t, foreign.Path)
 	// The VNI is free again at once.
 	n := testNetwork(2)
@@ -367,6 +384,7 @@ func TestPlainIPNetns(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	for _, want := range []string{"1-4c21b88438", "vxlan id 256", "dstport 4789", "proxy", "l2miss", "l3miss", "nolearning", "link-netnsid 0",
 		"local 192.168.66.11", "mtu 1450", "master br0"} {
 		if !strings.Contains(out, want) {
@@ -380,6 +398,7 @@ func BenchmarkJoin(b *testing.B) {
 	ctx := context.Background()
 	n, e, s := testNetwork(0), testEndpoint(2, "eth0"), a.sandbox(b, "s")
 	a.peers(b, n, other, 3, 4, 5)
+
 	a.Do(b, func() error {
 		if err := a.driver.Ensure(ctx, n); err != nil {
 			return err
@@ -414,17 +433,20 @@ func TestNewHolderOfAnAddress(t *testing.T) {
 		n.Do(t, func() error { _, err := n.driver.Join(ctx, w, e, s); return err })
 		return peer(e, n.Addr)
 	}
+
 	leave := func(n *node) { n.Do(t, func() error { return n.driver.Leave(ctx, w, e) }) }
 	leave(a)
 	holder(a, 1, "second")
 	reach(t, one, 3, true)
 	leave(a)
+
 	for i, id := range []string{"third", "fourth"} {
 		p := holder(b, byte(10+i), id)
 		a.Do(t, func() error { return a.driver.SetPeers(ctx, w.ID, []netdriver.Peer{p}) })
 		reach(t, one, 3, true)
 		leave(b)
 	}
+
 	a.peers(t, w, b)
 	b.join(t, w, 3, "usual")
 	a.peers(t, w, b, 3)
@@ -435,12 +457,14 @@ func TestNewHolderOfAnAddress(t *testing.T) {
 func TestAtOnce(t *testing.T) {
 	a, b := nodes(t)
 	ctx := context.Background()
+
 	// Not h.Do: that may end the test, which only the test's own goroutine may.
 	inside := func(fn func() error) {
 		if err := nl.Enter(a.Path, fn); err != nil {
 			t.Error(err)
 		}
 	}
+
 	var wg sync.WaitGroup
 	for i := range byte(6) {
 		s := a.sandbox(t, "s"+string('0'+rune(i)))
@@ -453,6 +477,7 @@ func TestAtOnce(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Go(func() {
 		for port := range uint16(3) {
 			inside(func() error {
@@ -461,9 +486,11 @@ func TestAtOnce(t *testing.T) {
 		}
 	})
 	wg.Wait()
+
 	for i := range 2 {
 		a.Do(t, func() error { return a.driver.Remove(ctx, testNetwork(i)) })
 	}
+
 	if ids, err := a.driver.Present(); err != nil || len(ids) != 0 {
 		t.Errorf("present: %v, %v", ids, err)
 	}

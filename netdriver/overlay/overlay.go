@@ -123,11 +123,14 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := d.Check(n); err != nil {
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
+
 	own := d.acquire(n.ID)
 	defer own.mu.Unlock()
+
 	if err := ctx.Err(); err != nil {
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
+
 	own.wish = &n
 	present := sandbox.Exists(d.file(n.ID))
 	own.endpoints[e.ID] = plugged{endpoint: e, sandbox: s}
@@ -148,11 +151,13 @@ func (d *Driver) join(ctx context.Context, own *network, id netdriver.EndpointID
 	if err != nil {
 		return 0, err
 	}
+
 	c, err := d.open(ctx, &w)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+
 	// Rows first: while vxlan0 has a row for the address it would answer for it as well, and br0 would take the answer
 	// for a sign of where the address is.
 	err = d.writeRows(ctx, c, own)
@@ -168,6 +173,7 @@ func (d *Driver) join(ctx context.Context, own *network, id netdriver.EndpointID
 		}
 		return w.mtu, nil
 	}
+
 	delete(own.endpoints, id)
 	return 0, errors.Join(err, sandbox.Detach(c, id), d.writeRows(context.WithoutCancel(ctx), c, own))
 }
@@ -176,6 +182,7 @@ func (d *Driver) join(ctx context.Context, own *network, id netdriver.EndpointID
 func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.Endpoint) error {
 	own := d.acquire(n.ID)
 	defer own.mu.Unlock()
+
 	delete(own.endpoints, e.ID)
 	c, err := nl.At(d.file(n.ID))
 	if errdefs.IsNotFound(err) {
@@ -197,8 +204,10 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 	if len(peers) == 0 && !d.known(id) && !sandbox.Exists(d.file(id)) {
 		return nil // nothing to keep and nothing to remove
 	}
+
 	own := d.acquire(id)
 	defer own.mu.Unlock()
+
 	own.peers, own.stated = slices.Clone(peers), true
 	c, err := nl.At(d.file(id))
 	if errdefs.IsNotFound(err) {
@@ -208,6 +217,7 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 		return fmt.Errorf("set peers: %w", err)
 	}
 	defer c.Close()
+
 	if err := d.writeRows(ctx, c, own); err != nil {
 		return fmt.Errorf("set peers: %w", err)
 	}
@@ -225,6 +235,7 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 		ids = append(ids, id)
 	}
 	d.mu.Unlock()
+
 	slices.Sort(ids)
 	var errs []error
 	for _, id := range ids {

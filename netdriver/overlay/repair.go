@@ -32,11 +32,13 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	if !d.known(id) {
 		return nil // removed meanwhile
 	}
+
 	own := d.acquire(id)
 	defer own.mu.Unlock()
 	if own.wish == nil || len(own.endpoints) == 0 {
 		return nil
 	}
+
 	missing, err := d.missing(own)
 	if err != nil {
 		return err
@@ -45,11 +47,13 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 		drift["link"] += missing
 		return d.ensure(ctx, own) // the rows went with the links
 	}
+
 	c, err := nl.At(d.file(id))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	todo, err := d.amendRows(ctx, c, own)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
@@ -61,36 +65,44 @@ func (d *Driver) missing(own *network) (n int, err error) {
 	if !sandbox.Exists(d.file(own.wish.ID)) {
 		return 1, nil
 	}
+
 	w, err := d.want(own)
 	if err != nil {
 		return 0, err
 	}
+
 	c, err := nl.At(d.file(own.wish.ID))
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return 0, err
 	}
+
 	up := map[string]nl.Link{}
 	for _, l := range links {
 		if l.Up {
 			up[l.Name] = l
 		}
 	}
+
 	br, ok := up[bridgeName]
 	if !ok {
 		return 1, nil
 	}
+
 	if _, ok := up[tunnelName]; !ok && w.tunnel.Local.IsValid() && !w.keep {
 		n++
 	}
+
 	attached, err := sandbox.Attached(c, br.Index)
 	if err != nil {
 		return 0, err
 	}
+
 	for id, p := range own.endpoints {
 		there := slices.ContainsFunc(attached, func(a sandbox.Plugged) bool { return a.ID == id })
 		if !there && sandbox.Exists(p.sandbox.Path) {

@@ -44,10 +44,12 @@ func derive(w wish) rows {
 	slices.SortFunc(peers, func(a, b netdriver.Peer) int {
 		return cmp.Or(a.Address.Compare(b.Address), bytes.Compare(a.MAC, b.MAC), a.VTEP.Compare(b.VTEP))
 	})
+
 	macs, addrs := make(map[nl.HardwareAddr]bool), make(map[netip.Addr]bool)
 	for _, a := range w.local {
 		addrs[a] = true
 	}
+
 	var r rows
 	for _, p := range peers {
 		mac, ok := nl.MAC(p.MAC)
@@ -92,17 +94,20 @@ func compare[K comparable](want, have []nl.Row, key func(nl.Row) K) (set, del []
 	for _, r := range want {
 		wanted[key(r)] = r
 	}
+
 	count, right := make(map[K]int, len(have)), make(map[K]bool, len(have))
 	for _, r := range have {
 		count[key(r)]++
 		right[key(r)] = right[key(r)] || r == wanted[key(r)]
 	}
+
 	for _, r := range have {
 		w, ok := wanted[key(r)]
 		if !ok || r != w && count[key(r)] > 1 {
 			del = append(del, r)
 		}
 	}
+
 	for _, r := range want {
 		if !right[key(r)] {
 			set = append(set, r)
@@ -127,27 +132,33 @@ func (d *Driver) amendRows(ctx context.Context, c *nl.Conn, own *network) (todo 
 	if err != nil {
 		return plan{}, err
 	}
+
 	w := wish{peers: own.peers, self: tunnel.VXLAN.Local}
 	local, err := sandbox.Attached(c, tunnel.Master)
 	if err != nil {
 		return plan{}, err
 	}
+
 	for _, p := range local {
 		w.local = append(w.local, p.Addresses...)
 	}
+
 	for _, p := range own.endpoints { // the one that is about to be plugged in
 		for _, a := range p.endpoint.Addresses() {
 			w.local = append(w.local, a.Addr())
 		}
 	}
+
 	have, err := readRows(c, tunnel.Index)
 	if err != nil {
 		return plan{}, err
 	}
+
 	want := derive(w)
 	if !own.stated {
 		want = without(have, w.local)
 	}
+
 	todo = diff(want, have)
 	if err := apply(ctx, c, tunnel, todo); err != nil {
 		return todo, err

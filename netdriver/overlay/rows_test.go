@@ -36,6 +36,7 @@ func TestDerive(t *testing.T) {
 		change(&p)
 		return p
 	}
+
 	one := rows{fdb: []nl.Row{row(host2, 3)}, neighbours: []nl.Row{row(addr(3), 3)}}
 	for name, c := range map[string]struct {
 		wish wish
@@ -110,6 +111,7 @@ func TestPlanLeadsToTheWish(t *testing.T) {
 			r.Permanent = rapid.Bool().Draw(t, "permanent")
 			return r
 		})
+
 		same := func(r nl.Row) string { return r.MAC.String() + r.Address.String() }
 		kernel := table(rapid.SliceOfDistinct(any, same).Draw(t, "have"))
 		wanted := make(map[nl.HardwareAddr]nl.Row)
@@ -117,16 +119,20 @@ func TestPlanLeadsToTheWish(t *testing.T) {
 			r.Permanent = true
 			wanted[r.MAC] = r
 		}
+
 		p := diff(rows{fdb: slices.Collect(maps.Values(wanted))}, rows{fdb: kernel})
 		for _, r := range p.deleteFDB {
 			kernel.del(r)
 		}
+
 		for _, r := range p.setFDB {
 			kernel.set(r)
 		}
+
 		if len(kernel) != len(wanted) {
 			t.Fatalf("got %v, want %v", kernel, wanted)
 		}
+
 		for _, r := range kernel {
 			if wanted[r.MAC] != r {
 				t.Fatalf("got %v, want %v", kernel, wanted)
@@ -171,9 +177,11 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v", want, err)
 		}
 	}
+
 	if err := New(Config{Log: netdrivertest.Quiet()}).Check(testNetwork(0)); err != nil {
 		t.Error(err)
 	}
+
 	for want, options := range map[string]map[string]string{
 		"name one only":    {OptionVNI: "7,8"},
 		"does not encrypt": {optionEncrypted: ""},

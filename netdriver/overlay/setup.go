@@ -29,11 +29,13 @@ func (d *Driver) ensure(ctx context.Context, own *network) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := d.open(ctx, &w)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	errs := []error{d.writeRows(ctx, c, own)}
 	for _, id := range slices.Sorted(maps.Keys(own.endpoints)) {
 		p := own.endpoints[id]
@@ -51,6 +53,7 @@ func (d *Driver) open(ctx context.Context, w *want) (*nl.Conn, error) {
 	if err := d.tune(); err != nil {
 		return nil, err
 	}
+
 	if !sandbox.Exists(w.file) {
 		if err := sandbox.ShareDir(d.dir); err != nil {
 			return nil, err
@@ -59,10 +62,12 @@ func (d *Driver) open(ctx context.Context, w *want) (*nl.Conn, error) {
 			return nil, err
 		}
 	}
+
 	c, err := nl.At(w.file)
 	if err != nil {
 		return nil, err
 	}
+
 	if err = adopt(c, w); err == nil {
 		err = setBridge(ctx, c, *w)
 	}
@@ -108,11 +113,13 @@ func setBridge(ctx context.Context, c *nl.Conn, w want) error {
 	if err != nil {
 		return err
 	}
+
 	if br.MTU != w.mtu {
 		if err := c.SetMTU(br.Index, w.mtu); err != nil {
 			return err
 		}
 	}
+
 	if br.MAC.String() != w.mac.String() {
 		if err := c.SetMAC(br.Index, w.mac); err != nil {
 			return err
@@ -121,14 +128,17 @@ func setBridge(ctx context.Context, c *nl.Conn, w want) error {
 	if err := c.Do(func() error { return setIPv6(bridgeName, w) }); err != nil {
 		return err
 	}
+
 	if err := c.SetAddresses(br.Index, w.gateways); err != nil {
 		return err
 	}
+
 	if !br.Up {
 		if err := c.SetUp(br.Index); err != nil {
 			return err
 		}
 	}
+
 	return c.Do(func() error {
 		for _, g := range w.gateways {
 			if err := nl.AwaitSolicited(ctx, bridgeName, g.Addr()); err != nil {
@@ -175,9 +185,11 @@ func setTunnel(c *nl.Conn, w want) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
+
 	if w.keep {
 		return nil
 	}
+
 	if have.Index != 0 {
 		same, err := fits(c, have, w)
 		if err != nil {
@@ -190,6 +202,7 @@ func setTunnel(c *nl.Conn, w want) error {
 			return err
 		}
 	}
+
 	if !w.tunnel.Local.IsValid() {
 		return nil
 	}
@@ -221,12 +234,14 @@ func addTunnel(c *nl.Conn, w want) error {
 		return err
 	}
 	defer host.Close()
+
 	passing := "vx-" + strconv.FormatUint(uint64(w.tunnel.VNI), 16) + "-" + string(w.id[:min(5, len(w.id))])
 	if half, err := c.Link(passing); err == nil { // left by a crash
 		if err := c.Delete(half.Index); err != nil {
 			return err
 		}
 	}
+
 	err = host.AddVXLAN(passing, w.tunnel, w.mtu, w.file)
 	if errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("VNI %d on UDP port %d is taken by another VXLAN device of this host, `ip -d link show type vxlan` "+
@@ -235,10 +250,12 @@ func addTunnel(c *nl.Conn, w want) error {
 	if err != nil {
 		return err
 	}
+
 	l, err := c.Link(passing)
 	if err != nil {
 		return err
 	}
+
 	if err := c.SetName(l.Index, tunnelName); err != nil {
 		return errors.Join(err, c.Delete(l.Index))
 	}
@@ -251,11 +268,13 @@ func repairTunnel(c *nl.Conn, l nl.Link, w want) error {
 	if err != nil {
 		return err
 	}
+
 	if l.MTU != w.mtu {
 		if err := c.SetMTU(l.Index, w.mtu); err != nil {
 			return err
 		}
 	}
+
 	if l.Master != br.Index {
 		if err := c.SetMaster(l.Index, br.Index); err != nil {
 			return err
@@ -264,6 +283,7 @@ func repairTunnel(c *nl.Conn, l nl.Link, w want) error {
 	if err := c.Do(func() error { return setIPv6(tunnelName, w) }); err != nil {
 		return err
 	}
+
 	if l.Up {
 		return nil
 	}
@@ -276,6 +296,7 @@ func (d *Driver) plug(ctx context.Context, c *nl.Conn, w want, p plugged) error 
 	if err != nil {
 		return err
 	}
+
 	var onLink []netip.Prefix
 	for _, own := range p.endpoint.Addresses() {
 		for _, s := range w.subnets {
@@ -284,6 +305,7 @@ func (d *Driver) plug(ctx context.Context, c *nl.Conn, w want, p plugged) error 
 			}
 		}
 	}
+
 	return sandbox.Attach(ctx, c, sandbox.Plug{
 		Endpoint: p.endpoint, Sandbox: p.sandbox, Bridge: br.Index, MTU: w.mtu, Open: w.open, OnLink: onLink,
 	})
@@ -299,10 +321,12 @@ func clearOut(file string) error {
 		return err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return err
 	}
+
 	var all []int
 	for _, l := range links {
 		if l.Name != "lo" {
@@ -373,10 +397,12 @@ func (d *Driver) Prune(_ context.Context, keep []netdriver.NetworkID) error {
 	if err != nil {
 		return fmt.Errorf("prune networks: %w", err)
 	}
+
 	kept := make(map[string]bool)
 	for _, id := range keep {
 		kept[d.file(id)] = true
 	}
+
 	var errs []error
 	for _, id := range present {
 		file := d.file(netdriver.NetworkID(id))

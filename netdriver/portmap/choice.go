@@ -96,6 +96,7 @@ func parseReserved(b []byte) func(uint16) bool {
 			spans = append(spans, span{lo, hi})
 		}
 	}
+
 	return func(p uint16) bool {
 		for _, s := range spans {
 			if uint64(p) >= s.lo && uint64(p) <= s.hi {

@@ -56,11 +56,13 @@ func (b *binder) bind(proto string, ip netip.Addr, port uint16, only bool) (sock
 	case "sctp":
 		number = unix.IPPROTO_SCTP
 	}
+
 	ip = ip.Unmap()
 	domain, sa := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Port: int(port), Addr: ip.As16()})
 	if ip.Is4() {
 		domain, sa = unix.AF_INET, &unix.SockaddrInet4{Port: int(port), Addr: ip.As4()}
 	}
+
 	fd, err := unix.Socket(domain, kind|unix.SOCK_CLOEXEC, number)
 	if proto == "sctp" && (errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.ESOCKTNOSUPPORT)) {
 		return -1, nil
@@ -71,6 +73,7 @@ func (b *binder) bind(proto string, ip netip.Addr, port uint16, only bool) (sock
 	if err != nil {
 		return -1, fmt.Errorf("socket: %w", err)
 	}
+
 	if domain == unix.AF_INET6 {
 		err = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, map[bool]int{true: 1}[only])
 	}
@@ -116,9 +119,11 @@ func (b *binder) deafen(fd int) error {
 			b.deaf = prog
 		}
 	}
+
 	if b.deaf != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ATTACH_BPF, b.deaf.FD()) == nil {
 		return nil
 	}
+
 	nothing := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 0}}
 	prog := unix.SockFprog{Len: uint16(len(nothing)), Filter: &nothing[0]}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog); err != nil {

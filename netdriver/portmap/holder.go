@@ -26,9 +26,11 @@ func holder(proto string, ip netip.Addr, port uint16) string {
 			}
 		}
 	}
+
 	if len(inodes) == 0 {
 		return ""
 	}
+
 	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is well formed
 	for _, fd := range fds {
 		if to, err := os.Readlink(fd); err == nil && inodes[to] {
@@ -58,11 +60,13 @@ func parseSocket(line string) (s bound, ok bool) {
 	if len(f) < 10 {
 		return s, false
 	}
+
 	addr, port, _ := strings.Cut(f[1], ":")
 	n, err := strconv.ParseUint(port, 16, 16)
 	if err != nil {
 		return s, false
 	}
+
 	s = bound{port: uint16(n), listens: f[3] == listen, inode: f[9]}
 	switch len(addr) {
 	case 8:

@@ -81,6 +81,7 @@ func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) (
 func (a *Allocator) Restore(owner string, ports []netdriver.PortMapping) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var errs []error
 	for _, m := range ports {
 		s := slot{m.Proto, m.HostPort}
@@ -124,11 +125,13 @@ func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdr
 	if err != nil {
 		return netdriver.PortMapping{}, err
 	}
+
 	var refused error
 	for port := range ports {
 		if err := ctx.Err(); err != nil {
 			return netdriver.PortMapping{}, err
 		}
+
 		err := a.take(owner, r, port)
 		if err == nil {
 			if r.First == 0 {
@@ -142,9 +145,11 @@ func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdr
 		}
 		refused = err
 	}
+
 	if r.First != 0 && r.First == r.Last {
 		return netdriver.PortMapping{}, refused
 	}
+
 	return netdriver.PortMapping{}, errdefs.ErrResourceExhausted.WithMessage(
 		fmt.Sprintf("all %s ports of %s are allocated: last tried: %v", r.Proto, describe(r), refused))
 }
@@ -158,6 +163,7 @@ func (a *Allocator) take(owner string, r Request, port uint16) error {
 				"Bind for %s failed: port is already allocated: %s holds it", show(r.HostIP, port), c.owner))
 		}
 	}
+
 	socks, err := a.bind.hold(r.Proto, r.HostIP, port)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -170,6 +176,7 @@ func (a *Allocator) take(owner string, r Request, port uint16) error {
 	case err != nil:
 		return fmt.Errorf("Bind for %s failed: %w", show(r.HostIP, port), err)
 	}
+
 	a.held[s] = append(a.held[s], claim{owner, r.HostIP, socks})
 	return nil
 }

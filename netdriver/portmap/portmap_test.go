@@ -78,9 +78,11 @@ func TestReserve(t *testing.T) {
 			a := New()
 			defer a.Release("web1")
 			defer a.Release("web2")
+
 			if _, err := a.Reserve(context.Background(), "web1", c.first); err != nil {
 				t.Fatal(err)
 			}
+
 			held := len(a.held)
 			got, err := a.Reserve(context.Background(), "web2", c.then)
 			if c.text != "" {
@@ -113,6 +115,7 @@ func TestForeignProcesses(t *testing.T) {
 	if _, err := a.Reserve(context.Background(), "web1", []Request{request("tcp", "", 8080, 8080), request("udp", "", 8080, 8080)}); err != nil {
 		t.Fatal(err)
 	}
+
 	// Go's Listen sets SO_REUSEADDR, as most servers do.
 	try := func() (free []string) {
 		for _, c := range []struct{ network, addr string }{
@@ -123,6 +126,7 @@ func TestForeignProcesses(t *testing.T) {
 				ln.Close()
 			}
 		}
+
 		for _, c := range []struct{ network, addr string }{{"udp4", "0.0.0.0:8080"}, {"udp6", "[::]:8080"}} {
 			if pc, err := net.ListenPacket(c.network, c.addr); err == nil {
 				free = append(free, c.network+" "+c.addr)
@@ -131,18 +135,22 @@ func TestForeignProcesses(t *testing.T) {
 		}
 		return free
 	}
+
 	if free := try(); len(free) > 0 {
 		t.Errorf("a foreign process got %q", free)
 	}
+
 	a.Release("web1")
 	if free := try(); len(free) != 6 {
 		t.Errorf("released, but only these are free: %q", free)
 	}
+
 	ln, err := net.Listen("tcp4", "127.0.0.1:8080")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	_, err = a.Reserve(context.Background(), "web1", []Request{request("tcp", "", 8080, 8080)})
 	if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), fmt.Sprintf("portmap.test (pid %d) holds it", os.Getpid())) {
 		t.Errorf("against a foreign process: %v", err)
@@ -172,25 +180,31 @@ func TestTimeWait(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	client, err := net.Dial("tcp4", "127.0.0.1:8080")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	server, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	server.Close() // who closes first waits
 	if _, err := client.Read(make([]byte, 1)); err == nil {
 		t.Fatal("data out of nowhere")
 	}
+
 	client.Close()
 	ln.Close()
 	if out := netdrivertest.MustRun(t, "", "ss -Htan state time-wait"); !strings.Contains(out, ":8080") {
 		t.Fatalf("no connection is in TIME_WAIT:\n%s", out)
 	}
+
 	a := New()
 	defer a.Release("web1")
+
 	if _, err := a.Reserve(context.Background(), "web1", []Request{request("tcp", "", 8080, 8080)}); err != nil {
 		t.Error(err)
 	}
@@ -201,14 +215,17 @@ func TestSocketsAreDeaf(t *testing.T) {
 	netdrivertest.NewNS(t)
 	a := New()
 	defer a.Release("web1")
+
 	if _, err := a.Reserve(context.Background(), "web1", []Request{request("tcp", "", 8080, 8080)}); err != nil {
 		t.Fatal(err)
 	}
+
 	d := net.Dialer{Timeout: 200e6}
 	if c, err := d.Dial("tcp4", "127.0.0.1:8080"); err == nil {
 		c.Close()
 		t.Error("IPv4 connects")
 	}
+
 	setSysctl(t, "net/ipv6/conf/lo/disable_ipv6", "0")
 	// IPv6 refuses at once, so that clients of "localhost" go on to IPv4.
 	_, err := d.Dial("tcp6", "[::1]:8080")
@@ -224,14 +241,17 @@ func TestRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer foreign.Close()
+
 	a := New()
 	defer a.Release("web1")
+
 	ports := []netdriver.PortMapping{{Proto: "tcp", HostPort: 8080, ContainerPort: 80}, {Proto: "tcp", HostPort: 8081, ContainerPort: 80}}
 	for i := range 2 { // the second time there is nothing to do
 		if err := a.Restore("web1", ports); (err == nil) != (i == 1) || err != nil && !strings.Contains(err.Error(), "8081") {
 			t.Errorf("restore: %v", err)
 		}
 	}
+
 	for _, p := range []uint16{8080, 8081} {
 		if _, err := a.Reserve(context.Background(), "web2", []Request{request("tcp", "", p, p)}); err == nil || !strings.Contains(err.Error(), "web1 holds it") {
 			t.Errorf("port %d: %v", p, err)
@@ -248,11 +268,13 @@ func TestRename(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	a.Rename("old", "new")
 	a.Release("old")
 	if _, err := a.Reserve(ctx, "other", []Request{request("tcp", "", 8080, 8080)}); err == nil || !strings.Contains(err.Error(), "new holds it") {
 		t.Errorf("after the rename: %v", err)
 	}
+
 	a.Release("new")
 	if _, err := a.Reserve(ctx, "other", []Request{request("tcp", "", 8080, 8080), request("udp", "", 8080, 8080)}); err != nil {
 		t.Errorf("after the release: %v", err)
@@ -306,13 +328,16 @@ func TestConcurrent(t *testing.T) {
 	if n := len(slices.Compact(ports)); n != 50 {
 		t.Errorf("%d different ports for 50", n)
 	}
+
 	cancel()
 	if _, err := a.Reserve(ctx, "late", []Request{request("tcp", "", 1, 2)}); err == nil {
 		t.Error("a cancelled request got a port")
 	}
+
 	for i := range 50 {
 		a.Release(fmt.Sprint(i))
 	}
+
 	if len(a.held) != 0 {
 		t.Errorf("left: %v", a.held)
 	}

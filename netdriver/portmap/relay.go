@@ -49,9 +49,11 @@ type door struct {
 func (a *Allocator) Relay(owner string, targets []Target) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	r := &a.relay
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	want := map[socket]Target{}
 	for _, t := range targets {
 		for _, c := range a.held[slot{t.Proto, t.HostPort}] {
@@ -62,6 +64,7 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 			}
 		}
 	}
+
 	for s, d := range r.doors {
 		if t, ok := want[s]; d.owner == owner && (!ok || t.To != d.to) {
 			if err := errors.Join(r.close(d), a.bind.silence(d.proto, s)); err != nil {
@@ -69,6 +72,7 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 			}
 		}
 	}
+
 	for s, t := range want {
 		if r.doors[s] != nil {
 			continue
@@ -101,6 +105,7 @@ func hear(s socket, proto string) error {
 	if err := unix.SetNonblock(int(s), true); err != nil {
 		return err
 	}
+
 	if proto == "tcp" {
 		// As in bind: connections in TIME_WAIT do not matter, and nobody can share a port that is listened to.
 		if err := unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
@@ -108,6 +113,7 @@ func hear(s socket, proto string) error {
 		}
 		return unix.Listen(int(s), backlog)
 	}
+
 	// Answers leave by the address that was asked.
 	if err := unix.SetsockoptInt(int(s), unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1); err != nil {
 		return err
@@ -175,6 +181,7 @@ func (r *relay) wait(poll *os.File) {
 func (r *relay) take(s socket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	d := r.doors[s]
 	switch {
 	case d == nil: // it was closed meanwhile
@@ -185,10 +192,12 @@ func (r *relay) take(s socket) {
 		if err != nil {
 			return
 		}
+
 		c, err := fileConn(fd)
 		if err != nil {
 			return
 		}
+
 		if a, ok := from.(*unix.SockaddrInet6); !ok || netip.AddrFrom16(a.Addr).Is4In6() {
 			reset(c) // rules lead those of IPv4: without them nothing of theirs shall arrive
 			return
@@ -196,6 +205,7 @@ func (r *relay) take(s socket) {
 		if t, ok := c.(*net.TCPConn); ok {
 			_ = t.SetKeepAlive(true) // a client that vanished is not waited for
 		}
+
 		d.open[c] = true
 		go r.carry(d, c)
 	}
@@ -216,6 +226,7 @@ func (r *relay) carry(d *door, client net.Conn) {
 		r.forget(d, client, there)
 		return
 	}
+
 	var wg sync.WaitGroup
 	for _, way := range [][2]net.Conn{{there, client}, {client, there}} {
 		wg.Go(func() {

@@ -20,11 +20,13 @@ func container(t *testing.T, name string) netip.AddrPort {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pc, err := net.ListenPacket("udp4", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = errors.Join(ln.Close(), pc.Close()) })
+
 	go func() {
 		for {
 			c, err := ln.Accept()
@@ -39,6 +41,7 @@ func container(t *testing.T, name string) netip.AddrPort {
 			}()
 		}
 	}()
+
 	go func() {
 		b := make([]byte, 100)
 		for {
@@ -81,10 +84,12 @@ func say(network, addr, text string) (string, error) {
 		return "", err
 	}
 	defer c.Close()
+
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := io.WriteString(c, text); err != nil {
 		return "", err
 	}
+
 	if t, ok := c.(*net.TCPConn); ok {
 		if err := t.CloseWrite(); err != nil {
 			return "", err
@@ -92,6 +97,7 @@ func say(network, addr, text string) (string, error) {
 		b, err := io.ReadAll(c)
 		return string(b), err
 	}
+
 	b := make([]byte, 100)
 	n, err := c.Read(b)
 	return string(b[:n]), err
@@ -103,11 +109,13 @@ func TestRelay(t *testing.T) {
 		t.Run(ip, func(t *testing.T) {
 			a := New()
 			defer a.Release("c")
+
 			port := reserveOne(t, a, ip)
 			host := netip.Addr{}
 			if ip != "" {
 				host = netip.MustParseAddr(ip)
 			}
+
 			six, four := fmt.Sprintf("[::1]:%d", port), fmt.Sprintf("127.0.0.1:%d", port)
 			first, second := container(t, "first"), container(t, "second")
 			wants := func(name string) {
@@ -120,6 +128,7 @@ func TestRelay(t *testing.T) {
 					t.Errorf("udp: %q, %v", got, err)
 				}
 			}
+
 			refused := func() {
 				t.Helper()
 				for _, addr := range []string{six, four} {
@@ -129,33 +138,40 @@ func TestRelay(t *testing.T) {
 				}
 			}
 			refused()
+
 			for range 2 { // stated twice is as once
 				if err := a.Relay("ep1", targets(host, port, first)); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			wants("first")
 			if got, err := say("tcp", four, "x"); err == nil && got != "" {
 				t.Errorf("IPv4 is relayed: %q", got)
 			}
+
 			// What is under way ends when the port moves.
 			under, err := net.Dial("tcp", six)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer under.Close()
+
 			wants("first") // whoever came before has been taken in
 			if err := a.Relay("ep1", nil); err != nil {
 				t.Fatal(err)
 			}
+
 			_ = under.SetDeadline(time.Now().Add(time.Minute))
 			if _, err := under.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("a connection to a port that is withdrawn: %v", err)
 			}
+
 			refused()
 			if err := a.Relay("ep2", targets(host, port, second)); err != nil {
 				t.Fatal(err)
 			}
+
 			wants("second")
 			if _, err := a.Reserve(context.Background(), "other", []Request{request("tcp", ip, port, port)}); err == nil {
 				t.Error("a port that is relayed is given away")
@@ -164,12 +180,14 @@ func TestRelay(t *testing.T) {
 				ln.Close()
 				t.Error("a port that is relayed can be had by another process")
 			}
+
 			if err := a.Relay("ep2", targets(host, port, netip.MustParseAddrPort("127.0.0.1:1"))); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := say("tcp", six, "x"); err == nil {
 				t.Error("a container that does not listen answers")
 			}
+
 			a.Release("c")
 			refused()
 			if n := len(a.relay.doors); n != 0 {

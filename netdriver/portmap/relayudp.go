@@ -34,10 +34,12 @@ func (r *relay) takeDatagrams(d *door) {
 		if err != nil {
 			return
 		}
+
 		a, ok := from.(*unix.SockaddrInet6)
 		if !ok || netip.AddrFrom16(a.Addr).Is4In6() {
 			continue // as with connections
 		}
+
 		client := udpClient{addr: netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)), zone: a.ZoneId, at: askedAt(oob[:noob])}
 		flow := d.udp[client]
 		if flow == nil {
@@ -45,6 +47,7 @@ func (r *relay) takeDatagrams(d *door) {
 				continue
 			}
 		}
+
 		_ = flow.conn.SetReadDeadline(time.Now().Add(udpIdle))
 		_, _ = flow.conn.Write(buf[:n]) // a datagram may be lost
 	}
@@ -104,6 +107,7 @@ func (r *relay) answer(d *door, client udpClient, f *udpFlow) {
 		}
 		r.mu.Unlock()
 	}
+
 	r.mu.Lock()
 	if d.udp[client] == f {
 		delete(d.udp, client)

@@ -91,6 +91,7 @@ func filter(port uint16, six bool) ([]bpf.RawInstruction, error) {
 			take, leave,
 		})
 	}
+
 	return bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: 9, Size: 1}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 8},
 		bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x1fff, SkipTrue: 6}, // the rest of a fragmented one

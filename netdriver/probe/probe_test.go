@@ -25,6 +25,7 @@ func TestArrivals(t *testing.T) {
 		if six {
 			from, to = a.Addr6, b.Addr6
 		}
+
 		for _, c := range []struct {
 			name        string
 			at          netdrivertest.Host
@@ -43,6 +44,7 @@ func TestArrivals(t *testing.T) {
 					netdrivertest.MustRun(t, c.at.Path, fmt.Sprintf("nft add chain inet test drops { type filter hook %s priority 0 ; }", c.hook))
 					netdrivertest.MustRun(t, c.at.Path, "nft add rule inet test drops udp dport 4789 drop")
 				}
+
 				a.Do(t, func() error {
 					left, err := Send(from, netip.AddrPortFrom(to, 4789), token, []int{0, 1500, 1501})
 					if !slices.Equal(left, c.left) {
@@ -50,6 +52,7 @@ func TestArrivals(t *testing.T) {
 					}
 					return err
 				})
+
 				if c.hook != "" {
 					netdrivertest.MustRun(t, c.at.Path, "nft delete table inet test")
 				}
@@ -91,6 +94,7 @@ func seen(t *testing.T, w *Watch, from netip.Addr) (wire, taken []int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
+
 	ended := 0
 	w.See(ctx, func(a Arrival) {
 		switch {
@@ -104,6 +108,7 @@ func seen(t *testing.T, w *Watch, from netip.Addr) (wire, taken []int) {
 			wire = append(wire, a.Size)
 		}
 	})
+
 	if ended != 2 {
 		t.Errorf("the last packet was seen %d times, want by the wire and taken", ended)
 	}

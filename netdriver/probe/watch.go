@@ -45,12 +45,14 @@ func (p *Port) Listen(at netip.AddrPort, t Token) (_ *Watch, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("watch for probes at %s: %w", at, err)
 	}
+
 	w := &Watch{port: p, token: t}
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("watch for probes at %s: %w", at, errors.Join(err, w.Close()))
 		}
 	}()
+
 	err = nl.Enter(ns, func() (err error) {
 		w.taken, err = sniff(unix.SOCK_RAW, etherType, nil)
 		return err
@@ -141,6 +143,7 @@ func (w *Watch) See(ctx context.Context, seen func(Arrival)) {
 			}
 		})
 	})
+
 	wg.Go(func() {
 		each(w.taken, func(frame []byte) {
 			if size, ok := read(frame, w.token); ok {
@@ -169,6 +172,7 @@ func nameless() (*os.File, error) {
 		ns  *os.File
 		err error
 	}
+
 	done := make(chan made)
 	go func() {
 		runtime.LockOSThread() // for good: the thread ends with the goroutine
@@ -179,6 +183,7 @@ func nameless() (*os.File, error) {
 		ns, err := os.Open(nl.Self)
 		done <- made{ns, err}
 	}()
+
 	m := <-done
 	return m.ns, m.err
 }

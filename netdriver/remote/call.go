@@ -93,6 +93,7 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 	began := time.Now()
 	bound, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+
 	for wait := time.Second; ; wait *= 2 {
 		err := p.try(bound, kind, method, in, out)
 		var gone *unreachable
@@ -105,10 +106,12 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 			return fmt.Errorf("plugin %s did not answer %s.%s within %s: see whether it hangs, then try again: %w",
 				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), errdefs.ErrUnavailable)
 		}
+
 		if deadline, ok := bound.Deadline(); ok && time.Until(deadline) <= wait {
 			return fmt.Errorf("plugin %s cannot be reached for %s.%s (tried for %s): start it, then try again: %w: %w",
 				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), gone.err, errdefs.ErrUnavailable)
 		}
+
 		p.log.Warn("the plugin cannot be reached, it is tried again", "method", kind+"."+method, "wait", wait, "err", gone.err)
 		if sleep(bound, wait) != nil {
 			return ctx.Err()
@@ -158,9 +161,11 @@ func (p *plugin) greet(ctx context.Context, kind string) (*peer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p.mu.Lock()
 	to := p.peer
 	p.mu.Unlock()
+
 	if to == nil || !to.is(at) {
 		to = &peer{at: at, socket: at.stat(), client: at.client()}
 		if err := p.introduce(ctx, to); err != nil {
@@ -170,6 +175,7 @@ func (p *plugin) greet(ctx context.Context, kind string) (*peer, error) {
 		p.peer = to
 		p.mu.Unlock()
 	}
+
 	if !slices.Contains(to.implements, kind) {
 		return nil, fmt.Errorf("plugin %s does not implement %s, only %s: %w", p.name, kind, strings.Join(to.implements, ", "), errdefs.ErrNotFound)
 	}
@@ -203,6 +209,7 @@ func (p *plugin) introduce(ctx context.Context, to *peer) error {
 	if err := to.ask(ctx, p.name, "Plugin.Activate", nil, &manifest); err != nil {
 		return err
 	}
+
 	to.implements = manifest.Implements
 	for _, kind := range to.implements {
 		switch kind {
@@ -245,14 +252,17 @@ func (to *peer) ask(ctx context.Context, name, method string, in, out any) error
 			return fmt.Errorf("%s: %w", method, err)
 		}
 	}
+
 	scheme := "http://plugin/"
 	if to.at.tls != nil {
 		scheme = "https://" + to.at.addr + "/"
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+method, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("%s: %w", method, err)
 	}
+
 	req.Header.Set("Accept", mediaType)
 	req.Header.Set("Content-Type", mediaType)
 	resp, err := to.client.Do(req)
@@ -260,6 +270,7 @@ func (to *peer) ask(ctx context.Context, name, method string, in, out any) error
 		return &unreachable{fmt.Errorf("%s: %w", to.at, err)}
 	}
 	defer resp.Body.Close()
+
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	if err != nil {
 		return &unreachable{fmt.Errorf("%s: %w", to.at, err)}
@@ -272,6 +283,7 @@ func decode(name, method string, status int, answer []byte, out any) error {
 	if len(answer) > maxAnswer {
 		return fmt.Errorf("plugin %s answers %s with more than %d bytes", name, method, maxAnswer)
 	}
+
 	var complaint struct{ Err, Error string }
 	bad := json.Unmarshal(answer, &complaint)
 	switch sentence := complaint.Err + complaint.Error; {
@@ -288,6 +300,7 @@ func decode(name, method string, status int, answer []byte, out any) error {
 	case out == nil:
 		return nil
 	}
+
 	if err := json.Unmarshal(answer, out); err != nil {
 		return fmt.Errorf("plugin %s answers %s with other JSON than the protocol's: %w", name, method, err)
 	}

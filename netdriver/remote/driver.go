@@ -184,6 +184,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
+
 	have, err := sandbox.Borrowed(s.Path, e.ID)
 	switch {
 	case err == nil:
@@ -192,9 +193,11 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	case !errdefs.IsNotFound(err) || !sandbox.Exists(s.Path):
 		return at, err
 	}
+
 	if d.told[n.ID][e.ID] && e.Interface == "" { // the plugin gave it none
 		return at, nil
 	}
+
 	if d.told[n.ID][e.ID] { // in another sandbox, or its interface is gone
 		if err := d.leave(ctx, n, e); err != nil {
 			return at, err
@@ -203,6 +206,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := d.nameFree(e, s); err != nil {
 		return at, err
 	}
+
 	if err := d.ensure(ctx, n); err != nil {
 		return at, err
 	}
@@ -216,28 +220,34 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 			err = fmt.Errorf("%w; and it could not be told to forget the endpoint: %w", err, uerr)
 		}
 	}()
+
 	dec, err := d.create(ctx, n, &e)
 	if err != nil {
 		return at, err
 	}
+
 	in := join{endpointRef{string(n.ID), string(e.ID)}, s.Path, endpointOptions(e)}
 	var answer joined
 	if err := d.call(ctx, d.patience, "Join", in, &answer); err != nil {
 		return at, err
 	}
+
 	if err := dec.takeJoin(answer); err != nil {
 		return at, invalidAnswer(d.plugin.name, networkDriver, "Join", err)
 	}
 	if !e.Address6.IsValid() {
 		dec.dropIPv6()
 	}
+
 	e.Routes = dec.routes
 	at.Decided = &netdriver.Decided{
 		Address: e.Address, Address6: e.Address6, MAC: e.MAC, Gateway: dec.gateway, Gateway6: dec.gateway6, Routes: dec.routes, NoGateway: dec.noGateway,
 	}
+
 	if dec.link == "" {
 		return at, d.external(ctx, n, e, false)
 	}
+
 	at.Interface, at.MTU, err = d.take(ctx, &e, s, dec)
 	at.Decided.MAC = e.MAC
 	if err != nil {
@@ -283,6 +293,7 @@ func (d *Driver) create(ctx context.Context, n netdriver.Network, e *netdriver.E
 	if len(e.MAC) > 0 {
 		in.Interface.MacAddress = e.MAC.String()
 	}
+
 	d.told[n.ID] = withEndpoint(d.told[n.ID], e.ID) // also if it does not answer
 	var answer struct{ Interface endpointInterface }
 	if err := d.call(ctx, d.patience, "CreateEndpoint", in, &answer); err != nil {
@@ -291,6 +302,7 @@ func (d *Driver) create(ctx context.Context, n netdriver.Network, e *netdriver.E
 		}
 		return dec, err
 	}
+
 	if err := dec.takeInterface(in.Interface, answer.Interface); err != nil {
 		return dec, invalidAnswer(d.plugin.name, networkDriver, "CreateEndpoint", err)
 	}
@@ -300,6 +312,7 @@ func (d *Driver) create(ctx context.Context, n netdriver.Network, e *netdriver.E
 	if dec.address6.IsValid() {
 		e.Address6 = dec.address6
 	}
+
 	if dec.mac != nil {
 		e.MAC = dec.mac
 	}
@@ -313,10 +326,12 @@ func (d *Driver) take(ctx context.Context, e *netdriver.Endpoint, s netdriver.Sa
 		return "", 0, err
 	}
 	defer c.Close()
+
 	l, err := c.Link(dec.link)
 	if err != nil {
 		return "", 0, invalidAnswer(d.plugin.name, networkDriver, "Join", fmt.Errorf("it names the interface %s, which this host does not have", dec.link))
 	}
+
 	if e.Interface, err = nameIn(s, *e, dec); err != nil {
 		return "", 0, err
 	}
@@ -326,6 +341,7 @@ func (d *Driver) take(ctx context.Context, e *netdriver.Endpoint, s netdriver.Sa
 	if err := sandbox.Borrow(c, dec.link, *e, s); err != nil {
 		return "", 0, err
 	}
+
 	plug := sandbox.Plug{Endpoint: *e, Sandbox: s, MTU: l.MTU}
 	if err := sandbox.Furnish(ctx, plug); err != nil {
 		return "", 0, err
@@ -347,15 +363,18 @@ func nameIn(s netdriver.Sandbox, e netdriver.Endpoint, dec decided) (string, err
 	case dec.name != "":
 		return dec.name, nil
 	}
+
 	in, err := nl.At(s.Path)
 	if err != nil {
 		return "", err
 	}
 	defer in.Close()
+
 	links, err := in.Links()
 	if err != nil {
 		return "", err
 	}
+
 	for i := 0; ; i++ {
 		name := fmt.Sprintf("%s%d", dec.prefix, i)
 		if !slices.ContainsFunc(links, func(l nl.Link) bool { return l.Name == name }) {
@@ -435,6 +454,7 @@ func (d *Driver) leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	if known && errors.Join(errs...) == nil {
 		errs = append(errs, d.tell(ctx, "Leave", ref))
 	}
+
 	names, err := sandbox.List(d.sandboxes)
 	errs = append(errs, err)
 	for _, name := range names {
@@ -443,9 +463,11 @@ func (d *Driver) leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	if known && errors.Join(errs...) == nil {
 		errs = append(errs, d.tell(ctx, "DeleteEndpoint", ref))
 	}
+
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	delete(d.told[n.ID], e.ID)
 	return nil
 }
@@ -469,16 +491,19 @@ func (d *Driver) Info(ctx context.Context, n netdriver.NetworkID, e netdriver.En
 func (d *Driver) SetNodes(ctx context.Context, nodes []Node) error {
 	d.nodesMu.Lock()
 	defer d.nodesMu.Unlock()
+
 	caps, err := d.Capabilities(ctx)
 	if err != nil || caps.ConnectivityScope != ScopeGlobal {
 		return err
 	}
+
 	d.plugin.mu.Lock()
 	now := d.plugin.peer
 	d.plugin.mu.Unlock()
 	if d.nodesOf != now {
 		d.nodesOf, d.nodes = now, map[Node]bool{} // another program, which knows of none
 	}
+
 	for _, node := range nodes {
 		if d.nodes[node] {
 			continue
@@ -488,6 +513,7 @@ func (d *Driver) SetNodes(ctx context.Context, nodes []Node) error {
 		}
 		d.nodes[node] = true
 	}
+
 	for _, node := range slices.Collect(maps.Keys(d.nodes)) {
 		if slices.Contains(nodes, node) {
 			continue

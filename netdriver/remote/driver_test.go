@@ -101,6 +101,7 @@ func TestLeaveUntold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	cfg := config(dir)
 	s := netdrivertest.NewSandbox(t, cfg.Sandboxes, "box")
 	n, e := testNetwork(), testEndpoint(2, "eth0")
@@ -108,9 +109,11 @@ func TestLeaveUntold(t *testing.T) {
 	if _, err := d.Join(t.Context(), n, e, s); err != nil {
 		t.Fatal(err)
 	}
+
 	set("NetworkDriver.Leave", "NetworkDriver.RevokeExternalConnectivity")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
+
 	if err := d.Leave(ctx, n, e); !errdefs.IsUnavailable(err) {
 		t.Errorf("while the plugin hangs: %v", err)
 	}
@@ -120,9 +123,11 @@ func TestLeaveUntold(t *testing.T) {
 	if out := netdrivertest.Listing(t, ""); !strings.Contains(out, "link pc2c2c2c2c") {
 		t.Errorf("the interface is not back on the host:\n%s", out)
 	}
+
 	if err := d.Remove(t.Context(), n); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("removed before its endpoint: %v", err)
 	}
+
 	set()
 	if err := errors.Join(d.Leave(t.Context(), n, e), d.Remove(t.Context(), n)); err != nil {
 		t.Error(err)
@@ -163,9 +168,11 @@ func TestAnswers(t *testing.T) {
 			_ = c.Close()
 		}
 	}
+
 	status := func(code int, s string) func(http.ResponseWriter, *http.Request) {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code); fmt.Fprint(w, s) }
 	}
+
 	for name, c := range map[string]struct {
 		answer func(http.ResponseWriter, *http.Request)
 		want   string
@@ -205,10 +212,12 @@ func TestRetry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.SetUnlinkOnClose(false)
 	if err := l.Close(); err != nil { // what a killed program leaves
 		t.Fatal(err)
 	}
+
 	cfg, refused := config(dir), make(chan struct{})
 	told := sync.OnceFunc(func() { close(refused) })
 	cfg.Log = slog.New(slog.NewTextHandler(writer(func(line []byte) {
@@ -216,6 +225,7 @@ func TestRetry(t *testing.T) {
 			told()
 		}
 	}), nil))
+
 	done := make(chan error, 1)
 	go func() { done <- New(cfg).Driver("third").Ensure(context.Background(), testNetwork()) }()
 	select {
@@ -223,11 +233,13 @@ func TestRetry(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("it is not tried again")
 	}
+
 	fresh := t.TempDir()
 	serve(t, fresh, "third", scripted{})
 	if err := os.Rename(filepath.Join(fresh, "third.sock"), socket); err != nil {
 		t.Fatal(err)
 	}
+
 	select {
 	case err := <-done:
 		if err != nil {
@@ -268,6 +280,7 @@ func TestLocate(t *testing.T) {
 	write("etc/f.json", "unix:///run/f.sock")
 	write("etc/g.spec", "unix://"+strings.Repeat("g", maxSpec))
 	write("x.spec", "unix:///run/x.sock")
+
 	for name, want := range map[string]string{
 		"a": "unix://" + dir + "/a.sock", "b": "unix:///run/b.sock", "c": "tcp://192.0.2.1:99", "d": "tcp://plugin.example:99",
 		"e": "!it must be unix:///PATH", "f": "!no JSON", "g": "!has more than", "h": `!plugin "h" not found: there is no socket`, "../x": "!not found", "": "!not found", ".a": "!not found",
@@ -281,6 +294,7 @@ func TestLocate(t *testing.T) {
 			t.Errorf("%q: %s, want %s", name, got, want)
 		}
 	}
+
 	if err := New(c).Present("h"); !errdefs.IsNotFound(err) {
 		t.Errorf("a plugin that is not there: %v", err)
 	}
@@ -307,6 +321,7 @@ func TestNodes(t *testing.T) {
 		calls = slices.DeleteFunc(calls, func(c string) bool { return !strings.Contains(c, ".Discover") })
 		return strings.Join(calls, "\n")
 	}
+
 	awaitSocket := func() {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; {
@@ -317,16 +332,19 @@ func TestNodes(t *testing.T) {
 			}
 		}
 	}
+
 	done := start()
 	awaitSocket()
 	d := New(config(dir)).Driver("third")
 	one, two := Node{netip.MustParseAddr("192.0.2.1"), true}, Node{netip.MustParseAddr("192.0.2.2"), false}
+
 	set := func(nodes ...Node) {
 		t.Helper()
 		if err := d.SetNodes(context.Background(), nodes); err != nil {
 			t.Error(err)
 		}
 	}
+
 	const new1, new2 = `NetworkDriver.DiscoverNew {"DiscoveryType":1,"DiscoveryData":{"Address":"192.0.2.1","self":true}}`, `NetworkDriver.DiscoverNew {"DiscoveryType":1,"DiscoveryData":{"Address":"192.0.2.2","self":false}}`
 	const gone2 = `NetworkDriver.DiscoverDelete {"DiscoveryType":1,"DiscoveryData":{"Address":"192.0.2.2","self":false}}`
 	for _, s := range []struct {
@@ -338,12 +356,15 @@ func TestNodes(t *testing.T) {
 			t.Errorf("%v: heard %s, want %s", s.nodes, got, s.want)
 		}
 	}
+
 	stop()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, stop = context.WithCancel(t.Context())
 	defer stop()
+
 	start()
 	awaitSocket()
 	set(one)
@@ -358,6 +379,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"InterfaceName":{"SrcName":"veth0","DstPrefix":"eth"},"Gateway":"192.0.2.1","GatewayIPv6":"fd00::1","StaticRoutes":[{"Destination":"10.0.0.0/8","RouteType":0,"NextHop":"192.0.2.9"},{"Destination":"::/0","RouteType":1}]}`))
 	f.Add([]byte(`{"Err":"no"}`))
 	f.Add([]byte(`{"PoolID":"p","Pool":"10.0.0.0/8","Data":{"com.docker.network.gateway":"10.0.0.1/8"}}`))
+
 	f.Fuzz(func(t *testing.T, answer []byte) {
 		var out struct {
 			Interface endpointInterface
@@ -365,18 +387,21 @@ func FuzzAnswers(f *testing.F) {
 			PoolID, Pool string
 			Data         map[string]string
 		}
+
 		if err := decode("p", "m", 200, answer, &out); err != nil {
 			if strings.ContainsAny(err.Error(), "\n\x1b") {
 				t.Errorf("the error is more than a line: %q", err)
 			}
 			return
 		}
+
 		var d decided
 		if d.takeInterface(endpointInterface{}, out.Interface) == nil {
 			if d.address.IsValid() && !d.address.Addr().Is4() || d.address6.IsValid() && !d.address6.Addr().Is6() || len(d.mac) != 0 && len(d.mac) != 6 {
 				t.Errorf("%+v", d)
 			}
 		}
+
 		if d.takeJoin(out.joined) == nil {
 			for _, name := range []string{d.link, d.name, d.prefix} {
 				if len(name) > maxLink || strings.ContainsAny(name, "/ \n") {
@@ -389,6 +414,7 @@ func FuzzAnswers(f *testing.F) {
 				}
 			}
 		}
+
 		for _, v6 := range []bool{false, true} {
 			if p, err := parsePool(out.PoolID, out.Pool, out.Data[keyGateway], v6); err == nil {
 				if p.Prefix != p.Prefix.Masked() || p.Prefix.Addr().Is6() != v6 || p.Gateway.IsValid() && !p.Prefix.Contains(p.Gateway) {

@@ -85,19 +85,23 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 	if in.Options == nil {
 		in.Options = map[string]string{}
 	}
+
 	if w.Prefix.IsValid() {
 		in.Pool = w.Prefix.String()
 	}
 	if w.Range.IsValid() {
 		in.SubPool = w.Range.String()
 	}
+
 	var answer struct {
 		PoolID, Pool string
 		Data         map[string]string
 	}
+
 	if err := a.call(ctx, a.plugin.cfg.Patience, "RequestPool", in, &answer); err != nil {
 		return Pool{}, err
 	}
+
 	p, err := parsePool(answer.PoolID, answer.Pool, answer.Data[keyGateway], w.V6)
 	if err != nil {
 		return Pool{}, invalidAnswer(a.plugin.name, ipamDriver, "RequestPool", err)
@@ -114,10 +118,12 @@ func parsePool(id, pool, gw string, v6 bool) (Pool, error) {
 	if p.Prefix, err = netip.ParsePrefix(pool); err != nil || p.Prefix.Addr().Is6() != v6 || p.Prefix.Addr().Is4In6() {
 		return p, fmt.Errorf("its pool %q is no prefix of the family", printable(pool))
 	}
+
 	p.Prefix = p.Prefix.Masked()
 	if id == "" || len(id) > maxID {
 		return p, fmt.Errorf("its pool's identity has %d bytes, which should be 1 to %d", len(id), maxID)
 	}
+
 	if gw != "" {
 		g, err := netip.ParsePrefix(gw)
 		if err != nil || !p.Prefix.Contains(g.Addr()) {
@@ -142,10 +148,12 @@ func (a *Allocator) RequestAddress(ctx context.Context, pool string, asked netip
 	if asked.IsValid() {
 		in.Address = asked.String()
 	}
+
 	var answer struct{ Address string }
 	if err := a.call(ctx, a.plugin.cfg.Patience, "RequestAddress", in, &answer); err != nil {
 		return netip.Prefix{}, err
 	}
+
 	p, err := netip.ParsePrefix(answer.Address)
 	switch {
 	case err != nil || p.Addr().Is4In6():

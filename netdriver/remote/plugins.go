@@ -128,11 +128,13 @@ func locate(c Config, name string) (place, error) {
 	if !validName(name) {
 		return place{}, missing
 	}
+
 	for _, p := range candidates(c.Sockets, name, ".sock") {
 		if fi, err := os.Stat(p); err == nil && fi.Mode()&os.ModeSocket != 0 {
 			return place{network: "unix", addr: p}, nil
 		}
 	}
+
 	for _, dir := range c.Specs {
 		for _, ext := range []string{".spec", ".json"} {
 			for _, p := range candidates(dir, name, ext) {
@@ -192,16 +194,19 @@ func parseSpec(text []byte, isJSON bool) (place, error) {
 			CAFile, CertFile, KeyFile string
 		}
 	}{Addr: strings.TrimSpace(string(text))}
+
 	if isJSON {
 		spec.Addr = ""
 		if err := textfile.JSON(text, &spec); err != nil {
 			return place{}, fmt.Errorf("no JSON that names an Addr: %w", err)
 		}
 	}
+
 	u, err := url.Parse(spec.Addr)
 	if err != nil {
 		return place{}, fmt.Errorf("address %q: %w", spec.Addr, err)
 	}
+
 	switch {
 	case u.Scheme == "unix" && u.Host == "" && filepath.IsAbs(u.Path):
 		return place{network: "unix", addr: u.Path}, nil

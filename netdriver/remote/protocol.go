@@ -133,12 +133,14 @@ func pools(n netdriver.Network, global bool) (v4, v6 []poolData) {
 		if s.Gateway.IsValid() {
 			d.Gateway = netip.PrefixFrom(s.Gateway, s.Prefix.Bits()).String()
 		}
+
 		for name, a := range s.Aux {
 			if d.AuxAddresses == nil {
 				d.AuxAddresses = map[string]string{}
 			}
 			d.AuxAddresses[name] = netip.PrefixFrom(a, s.Prefix.Bits()).String()
 		}
+
 		if s.Prefix.Addr().Is6() {
 			v6 = append(v6, d)
 		} else {
@@ -188,6 +190,7 @@ func endpointOptions(e netdriver.Endpoint) map[string]any {
 		ports = append(ports, m)
 		exposed = append(exposed, port{m.Proto, m.Port})
 	}
+
 	o := map[string]any{keyPorts: ports, keyExposed: exposed}
 	for k, v := range e.Options {
 		o[k] = v
@@ -215,16 +218,19 @@ func (d *decided) takeInterface(given, answer endpointInterface) (err error) {
 			return fmt.Errorf("it modified the interface's %s: it was given %s and answered %q", what, pair[0], printable(pair[1]))
 		}
 	}
+
 	if answer.Address != "" {
 		if d.address, err = netip.ParsePrefix(answer.Address); err != nil || !d.address.Addr().Is4() {
 			return fmt.Errorf("its address %q is no IPv4 address with a length", printable(answer.Address))
 		}
 	}
+
 	if answer.AddressIPv6 != "" {
 		if d.address6, err = netip.ParsePrefix(answer.AddressIPv6); err != nil || !d.address6.Addr().Is6() || d.address6.Addr().Is4In6() {
 			return fmt.Errorf("its address %q is no IPv6 address with a length", printable(answer.AddressIPv6))
 		}
 	}
+
 	if answer.MacAddress != "" {
 		if d.mac, err = net.ParseMAC(answer.MacAddress); err != nil || len(d.mac) != 6 || d.mac[0]&1 != 0 {
 			return fmt.Errorf("its MAC address %q is no unicast Ethernet address", printable(answer.MacAddress))
@@ -244,6 +250,7 @@ func (d *decided) takeJoin(j joined) (err error) {
 			return fmt.Errorf("it names an interface %q, which none can be called", printable(name))
 		}
 	}
+
 	if d.gateway, err = gateway(j.Gateway, false); err != nil {
 		return err
 	}
@@ -253,11 +260,13 @@ func (d *decided) takeJoin(j joined) (err error) {
 	if len(j.StaticRoutes) > maxRoutes {
 		return fmt.Errorf("it wants %d routes, of at most %d", len(j.StaticRoutes), maxRoutes)
 	}
+
 	for _, r := range j.StaticRoutes {
 		to, err := netip.ParsePrefix(r.Destination)
 		if err != nil || to.Addr().Is4In6() {
 			return fmt.Errorf("it wants a route to %q, which is no prefix", printable(r.Destination))
 		}
+
 		out := netdriver.Route{To: to.Masked()}
 		switch {
 		case r.RouteType == 0:
@@ -268,9 +277,11 @@ func (d *decided) takeJoin(j joined) (err error) {
 		case r.RouteType != 1:
 			return fmt.Errorf("it wants a route to %s of the type %d: there are 0 (by a next hop) and 1 (on the link)", to, r.RouteType)
 		}
+
 		d.routes = append(d.routes, out)
 		d.noGateway = d.noGateway || to.Bits() == 0
 	}
+
 	d.noGateway = d.noGateway || j.DisableGatewayService
 	return nil
 }

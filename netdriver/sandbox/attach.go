@@ -43,9 +43,11 @@ func attach(ctx context.Context, c *nl.Conn, p Plug) error {
 	if err != nil {
 		return err
 	}
+
 	if err := setPort(c, port, p); err != nil {
 		return err
 	}
+
 	var in *nl.Conn
 	err = Do(p.Sandbox.Path, func() (err error) {
 		if in, err = nl.Here(); err != nil {
@@ -56,18 +58,21 @@ func attach(ctx context.Context, c *nl.Conn, p Plug) error {
 		}
 		return nl.AwaitSolicited(ctx, p.Endpoint.Interface, heard(p.Endpoint)...)
 	})
+
 	if in != nil {
 		defer in.Close()
 	}
 	if err != nil {
 		return err
 	}
+
 	mac, ok := nl.MAC(p.Endpoint.MAC)
 	if ok {
 		if err := c.SetPortFDB(port.Index, mac); err != nil {
 			return err
 		}
 	}
+
 	if err := awaitUp(ctx, c, port.Index, p.Bridge); err != nil || !fresh || !ok {
 		return err
 	}
@@ -220,6 +225,7 @@ func pair(c *nl.Conn, p Plug) (port nl.Link, fresh bool, err error) {
 	if err != nil {
 		return nl.Link{}, false, err
 	}
+
 	if port.Index != 0 {
 		if whole, err := leadsTo(c, port, p); err != nil || whole {
 			return port, false, err
@@ -229,6 +235,7 @@ func pair(c *nl.Conn, p Plug) (port nl.Link, fresh bool, err error) {
 		}
 		name = port.Name
 	}
+
 	port, err = addPair(c, name, p)
 	return port, true, err
 }
@@ -238,6 +245,7 @@ func addPair(c *nl.Conn, name string, p Plug) (nl.Link, error) {
 	if name == "" {
 		return nl.Link{}, fmt.Errorf("name the host's end: %v are other devices: %w", portNames(p.Endpoint.ID), errdefs.ErrAlreadyExists)
 	}
+
 	err := c.AddVeth(nl.Veth{
 		Name: name, MTU: p.MTU, PeerName: p.Endpoint.Interface, PeerMAC: p.Endpoint.MAC, PeerNS: p.Sandbox.Path,
 	})
@@ -247,14 +255,17 @@ func addPair(c *nl.Conn, name string, p Plug) (nl.Link, error) {
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	port, err := c.Link(name)
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	// Without its alias nobody would know the port again, so it goes if the alias cannot be written.
 	if err := c.SetAlias(port.Index, alias(p.Endpoint)); err != nil {
 		return nl.Link{}, errors.Join(err, c.Delete(port.Index))
 	}
+
 	port.Alias = alias(p.Endpoint)
 	return port, nil
 }
@@ -285,16 +296,19 @@ func setPort(c *nl.Conn, port nl.Link, p Plug) error {
 			return err
 		}
 	}
+
 	if port.MTU != p.MTU {
 		if err := c.SetMTU(port.Index, p.MTU); err != nil {
 			return err
 		}
 	}
+
 	// A bridge port speaks no IP of its own: without this it would send router solicitations into the network.
 	err := c.Do(func() error { return nl.SetSysctl("net/ipv6/conf/"+port.Name+"/disable_ipv6", "1") })
 	if err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
+
 	if port.Master != p.Bridge {
 		if err := guard.Clear(c, port.Index); err != nil { // it knows the bridge by a number that may be another's now
 			return err
@@ -303,6 +317,7 @@ func setPort(c *nl.Conn, port nl.Link, p Plug) error {
 	if err := setGuard(c, port, p); err != nil {
 		return err
 	}
+
 	if port.Master != p.Bridge {
 		if err := c.SetMaster(port.Index, p.Bridge); err != nil {
 			return err
@@ -311,6 +326,7 @@ func setPort(c *nl.Conn, port nl.Link, p Plug) error {
 	if err := c.SetIsolated(port.Index, p.Isolated); err != nil {
 		return err
 	}
+
 	// What the bridge does not know is none of this container's: its MAC has a row, and no other lives here.
 	if err := c.SetFlood(port.Index, p.Open || len(p.Endpoint.MAC) == 0); err != nil {
 		return err
@@ -340,11 +356,13 @@ func setInterface(c *nl.Conn, p Plug) error {
 	if err != nil {
 		return err
 	}
+
 	if l.MTU != p.MTU {
 		if err := c.SetMTU(l.Index, p.MTU); err != nil {
 			return err
 		}
 	}
+
 	if len(p.Endpoint.MAC) > 0 && l.MAC.String() != p.Endpoint.MAC.String() {
 		if err := c.SetMAC(l.Index, p.Endpoint.MAC); err != nil {
 			return err
@@ -353,13 +371,16 @@ func setInterface(c *nl.Conn, p Plug) error {
 	if err := nl.SetSysctl("net/ipv4/conf/"+l.Name+"/arp_notify", "1"); err != nil { // see announce
 		return err
 	}
+
 	if err := setIPv6(p.Endpoint); err != nil {
 		return err
 	}
+
 	addrs := p.Endpoint.Addresses()
 	for _, a := range p.Endpoint.LinkLocal {
 		addrs = append(addrs, linkLocal(a))
 	}
+
 	if err := c.SetAddresses(l.Index, addrs); err != nil {
 		return err
 	}
@@ -404,11 +425,13 @@ func setRoutes(c *nl.Conn, index int, p Plug) error {
 			return err
 		}
 	}
+
 	for _, r := range p.Endpoint.Routes {
 		if err := c.SetRoute(index, r.To, r.Via); err != nil {
 			return err
 		}
 	}
+
 	for _, v6 := range []bool{false, true} {
 		if err := setDefaultRoute(c, index, p.Endpoint, v6); err != nil {
 			return err
@@ -423,11 +446,13 @@ func setDefaultRoute(c *nl.Conn, index int, e netdriver.Endpoint, v6 bool) error
 	if v6 {
 		all = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	}
+
 	for _, gw := range e.Gateways() {
 		if gw.Is6() == v6 {
 			return c.SetRoute(index, all, gw)
 		}
 	}
+
 	if slices.ContainsFunc(e.Routes, func(r netdriver.Route) bool { return r.To == all }) {
 		return nil
 	}
@@ -445,8 +470,10 @@ const upTime = 2 * time.Second
 func awaitUp(ctx context.Context, c *nl.Conn, indices ...int) error {
 	ctx, cancel := context.WithTimeout(ctx, upTime)
 	defer cancel()
+
 	tick := time.NewTicker(200 * time.Microsecond)
 	defer tick.Stop()
+
 	for _, index := range indices {
 		for {
 			l, err := c.LinkAt(index)

@@ -51,10 +51,12 @@ func Borrowed(path string, id netdriver.EndpointID) (nl.Link, error) {
 		return nl.Link{}, err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return nl.Link{}, err
 	}
+
 	for _, l := range links {
 		if _, lent := lender(l.Alias); lent && IsPlug(l, id) {
 			return l, nil
@@ -73,20 +75,24 @@ func Return(path string, id netdriver.EndpointID) error {
 	if err != nil {
 		return err
 	}
+
 	home, _ := lender(l.Alias)
 	in, err := nl.At(path)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+
 	if err := in.Move(l.Index, home, nl.Self); err != nil {
 		return err
 	}
+
 	out, err := nl.Here()
 	if err != nil {
 		return err
 	}
 	defer out.Close()
+
 	back, err := out.Link(home)
 	if err != nil {
 		return err
@@ -102,13 +108,16 @@ func Announce(ctx context.Context, c *nl.Conn, p Plug) error {
 		return err
 	}
 	defer in.Close()
+
 	l, err := in.Link(p.Endpoint.Interface)
 	if err != nil {
 		return err
 	}
+
 	if err := awaitUp(ctx, in, l.Index); err != nil {
 		return ctx.Err()
 	}
+
 	// What is sent before the other end's bridge forwards is lost.
 	if port, err := c.LinkAt(l.Peer); l.Kind == "veth" && err == nil && port.Kind == "veth" && port.Peer == l.Index {
 		if err := awaitUp(ctx, c, port.Index); err != nil {

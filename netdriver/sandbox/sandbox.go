@@ -32,22 +32,27 @@ func Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
 	if alive(path) {
 		return s, nil
 	}
+
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return s, fmt.Errorf("create sandbox %s: %w", s.ID, err)
 	}
+
 	unlock, err := lock(dir)
 	if err != nil {
 		return s, fmt.Errorf("create sandbox %s: %w", s.ID, err)
 	}
 	defer unlock()
+
 	if alive(path) { // another caller made it while we waited
 		return s, nil
 	}
+
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o444)
 	if err != nil {
 		return s, fmt.Errorf("create sandbox %s: %w", s.ID, err)
 	}
+
 	f.Close()
 	done := make(chan error, 1)
 	go func() { done <- unshare(path) }()
@@ -67,10 +72,12 @@ func unshare(path string) error {
 		return err
 	}
 	defer home.Close()
+
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("unshare the network namespace: %w", err)
 	}
+
 	err = setUp(path)
 	if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
 		runtime.UnlockOSThread()
@@ -85,13 +92,16 @@ func setUp(path string) error {
 		return err
 	}
 	defer c.Close()
+
 	if err := nl.SetSysctl("net/ipv6/conf/default/disable_ipv6", "1"); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
+
 	lo, err := c.Link("lo")
 	if err != nil {
 		return err
 	}
+
 	if err := c.SetUp(lo.Index); err != nil {
 		return err
 	}
@@ -128,12 +138,14 @@ func List(dir string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list sandboxes: %w", err)
 	}
+
 	var ids []string
 	for _, e := range entries {
 		if !e.IsDir() {
 			ids = append(ids, e.Name())
 		}
 	}
+
 	slices.Sort(ids)
 	return ids, nil
 }

@@ -39,10 +39,12 @@ func TestCreate(t *testing.T) {
 	if err != nil || s != (netdriver.Sandbox{ID: "box", Path: path}) {
 		t.Fatalf("%+v, %v", s, err)
 	}
+
 	const fresh = "link lo mtu 65536 up lower_up\n  addr 127.0.0.1/8 scope host\n  addr ::1/128 scope host\n"
 	if got := netdrivertest.Listing(t, path); got != fresh {
 		t.Errorf("a fresh sandbox:\n%s", got)
 	}
+
 	first := inode(t, path)
 	if _, err := sandbox.Create(ctx, path); err != nil || inode(t, path) != first {
 		t.Errorf("a live sandbox is made anew: %v", err)
@@ -50,14 +52,17 @@ func TestCreate(t *testing.T) {
 	if first == home || inode(t, nl.Self) != home {
 		t.Error("the caller's thread has moved")
 	}
+
 	if ids, err := sandbox.List(dir); err != nil || !slices.Equal(ids, []string{"box"}) {
 		t.Errorf("List: %v, %v", ids, err)
 	}
+
 	for range 2 {
 		if err := sandbox.Remove(path); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if ids, err := sandbox.List(dir); err != nil || len(ids) != 0 || sandbox.Exists(path) {
 		t.Errorf("after Remove: %v, %v", ids, err)
 	}
@@ -76,14 +81,17 @@ func TestLeftOvers(t *testing.T) {
 	if sandbox.Exists(path) {
 		t.Error("a dead file passes for a sandbox")
 	}
+
 	if _, err := sandbox.Create(context.Background(), path); err != nil || !sandbox.Exists(path) {
 		t.Fatal(err)
 	}
+
 	for range 2 {
 		if err := unix.Mount(path, path, "", unix.MS_BIND, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := sandbox.Remove(path); err != nil {
 		t.Fatal(err)
 	}
@@ -107,6 +115,7 @@ func TestCreateAtOnce(t *testing.T) {
 	if err := unix.Unmount(path, unix.MNT_DETACH); err != nil {
 		t.Fatal(err)
 	}
+
 	if sandbox.Exists(path) {
 		t.Error("it was mounted more than once")
 	}
@@ -136,10 +145,12 @@ func TestSharedFolder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	s, err := sandbox.Create(context.Background(), filepath.Join(dir, "box"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// What `ip netns add` does: it makes the folder a mount point of its own only if it cannot share it as it is.
 	if err := unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""); err != nil {
 		t.Errorf("`ip netns add` would mount the folder over itself: %v", err)
@@ -147,6 +158,7 @@ func TestSharedFolder(t *testing.T) {
 	if err := sandbox.Remove(s.Path); err != nil {
 		t.Error(err)
 	}
+
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil || strings.Contains(string(mounts), s.Path) {
 		t.Errorf("a mount of it is left: %v", err)
@@ -161,6 +173,7 @@ func TestIPv6(t *testing.T) {
 	if err := c.AddBridge("br", nil, 1500); err != nil {
 		t.Fatal(err)
 	}
+
 	br, err := c.Link("br")
 	if err == nil {
 		err = c.SetUp(br.Index)
@@ -168,6 +181,7 @@ func TestIPv6(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	e := netdriver.Endpoint{
 		ID: "e6", Interface: "eth0", Address: netip.MustParsePrefix("192.0.2.2/24"), Gateway: netip.MustParseAddr("192.0.2.1"),
 		Address6: netip.MustParsePrefix("2001:db8::2/64"), Gateway6: netip.MustParseAddr("2001:db8::1"),
@@ -178,11 +192,13 @@ func TestIPv6(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	// The kernel's own link-local address may still be tentative: its work queue confirms it.
 	out := netdrivertest.MustRun(t, s.Path, "ip -6 addr show dev eth0 scope global")
 	if !strings.Contains(out, "2001:db8::2/64 scope global nodad") || strings.Contains(out, "tentative") {
 		t.Errorf("addresses:\n%s", out)
 	}
+
 	for command, want := range map[string]string{
 		"ip -6 route":              "default via 2001:db8::1 dev eth0",
 		"ip -4 route":              "default via 192.0.2.1 dev eth0",
@@ -194,6 +210,7 @@ func TestIPv6(t *testing.T) {
 			t.Errorf("%s lacks %q:\n%s", command, want, out)
 		}
 	}
+
 	e.Gateway6 = netip.Addr{}
 	if err := sandbox.Attach(context.Background(), c, sandbox.Plug{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: 1500}); err != nil {
 		t.Fatal(err)
@@ -214,6 +231,7 @@ func TestLikeIDs(t *testing.T) {
 	if err := c.AddBridge("br", nil, 1500); err != nil {
 		t.Fatal(err)
 	}
+
 	br, err := c.Link("br")
 	if err == nil {
 		err = c.SetUp(br.Index)
@@ -221,22 +239,26 @@ func TestLikeIDs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	plug := func(id, box string) error {
 		return sandbox.Attach(context.Background(), c, sandbox.Plug{
 			Endpoint: netdriver.Endpoint{ID: netdriver.EndpointID(id), Interface: "eth0"},
 			Sandbox:  netdrivertest.NewSandbox(t, dir, box), Bridge: br.Index, MTU: 1500,
 		})
 	}
+
 	ids := []string{"0000000aaaaaaa", "0000000bbbbbbb"}
 	for i, id := range ids {
 		if err := plug(id, id); err != nil {
 			t.Fatal(i, err)
 		}
 	}
+
 	list, err := sandbox.Attached(c, br.Index)
 	if err != nil || len(list) != 2 || list[0].Port.Name != "veth0000000" || list[1].Port.Name != "vethbbbbbbb" {
 		t.Errorf("ports: %+v, %v", list, err)
 	}
+
 	if err := plug("0000000", "third"); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("no name is left: %v", err)
 	}

@@ -17,10 +17,12 @@ func Unplug(path string) error {
 		return err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return err
 	}
+
 	var plugs []int
 	for _, l := range links {
 		if _, lent := lender(l.Alias); lent {

@@ -34,6 +34,7 @@ func (k Kind) parent(n netdriver.Network) (parent, error) {
 	case len(p.name) > 15 || strings.ContainsAny(p.name, "/: \t\n"):
 		return p, fmt.Errorf("option %s: %q is not an interface of this host, give -o %s=eth0: %w", OptionParent, p.name, OptionParent, errdefs.ErrInvalidArgument)
 	}
+
 	if base, id, ok := strings.Cut(p.name, "."); ok {
 		if v, err := strconv.ParseUint(id, 10, 16); err == nil && v >= 1 && v <= 4094 { // IEEE 802.1Q; other names are just names
 			p.base, p.vlan = base, uint16(v)

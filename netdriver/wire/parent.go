@@ -32,6 +32,7 @@ func (d *Driver) ensure(c *nl.Conn, n netdriver.Network) (nl.Link, error) {
 	if !ours {
 		return l, nil
 	}
+
 	if id := n.ID.Short(); !slices.Contains(users, id) {
 		if err := c.SetAlias(l.Index, alias(append(users, id))); err != nil {
 			return nl.Link{}, fmt.Errorf("remark that network %s uses %s: %w", n.Name, p.name, err)
@@ -62,6 +63,7 @@ func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 		}
 		err = c.AddVLAN(p.name, base.Index, p.vlan)
 	}
+
 	switch {
 	case errors.Is(err, syscall.EOPNOTSUPP) && p.dummy:
 		return nl.Link{}, fmt.Errorf("this machine's kernel lacks dummy interfaces (modprobe dummy), on which a network without a parent stands: give -o %s=eth0: %w",
@@ -89,6 +91,7 @@ func (d *Driver) release(c *nl.Conn, n netdriver.Network) error {
 	if err != nil {
 		return nil // there was never one
 	}
+
 	l, err := c.Link(p.name)
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -96,6 +99,7 @@ func (d *Driver) release(c *nl.Conn, n netdriver.Network) error {
 	if err != nil {
 		return err
 	}
+
 	users, _ := usersOf(l)
 	if !slices.Contains(users, n.ID.Short()) {
 		return nil
@@ -116,15 +120,18 @@ func keepFor(c *nl.Conn, l nl.Link, users []string) error {
 func (d *Driver) Prune(_ context.Context, keep []netdriver.NetworkID) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	c, err := nl.Here()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, l := range links {
 		users, ours := usersOf(l)

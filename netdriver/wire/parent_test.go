@@ -42,6 +42,7 @@ func TestMadeParents(t *testing.T) {
 			if missing == nil {
 				netdrivertest.MustRun(t, "", "ip link del probe")
 			}
+
 			a, b := network("a", c.parent), network("b", c.parent)
 			if c.kind == "vlan" && missing == nil {
 				if err := d.Ensure(t.Context(), a); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "ip link set parent0 up") {
@@ -51,6 +52,7 @@ func TestMadeParents(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			netdrivertest.MustRun(t, "", "ip link set parent0 up")
 			before := netdrivertest.Listing(t, "")
 			there := func() bool { return strings.Contains(netdrivertest.Listing(t, ""), "link "+c.made+" "+c.kind) }
@@ -65,6 +67,7 @@ func TestMadeParents(t *testing.T) {
 			} else if err := d.Ensure(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}
+
 			if c.kind == "vlan" && missing == nil {
 				group := strconv.Itoa(nl.OwnGroup) // by which network managers leave it alone
 				if out := netdrivertest.MustRun(t, "", "ip link show group "+group); !strings.Contains(out, c.made) {
@@ -96,11 +99,13 @@ func TestUsersOfParents(t *testing.T) {
 	mark(t, "lan.7", aliasPrefix+strings.Repeat("a", 64)) // as earlier releases did
 	a, b, own := network("a", "lan.7"), network("b", "lan.7"), network("c", "parent0")
 	has := func(name string) bool { _, err := netdrivertest.Here(t).Link(name); return err == nil }
+
 	for _, n := range []netdriver.Network{a, b, b, own} {
 		if err := d.Ensure(t.Context(), n); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for i, n := range []netdriver.Network{own, a, a, b} {
 		if err := d.Remove(t.Context(), n); err != nil {
 			t.Fatal(err)
@@ -141,11 +146,13 @@ func TestPrune(t *testing.T) {
 		netdrivertest.MustRun(t, "", "ip link add "+name+" type veth peer name p-"+name)
 		mark(t, name, remark)
 	}
+
 	netdrivertest.MustRun(t, "", "ip link add br-1 type bridge")
 	mark(t, "br-1", alias([]string{"bridged"})) // another driver's
 	if err := d.Prune(t.Context(), []netdriver.NetworkID{"kept"}); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]string{"gone.7": "", "kept.7": alias([]string{"kept"}), "users.7": "mine", "br-1": alias([]string{"bridged"})} {
 		if l, _ := netdrivertest.Here(t).Link(name); l.Alias != want {
 			t.Errorf("%s: %q, want %q", name, l.Alias, want)

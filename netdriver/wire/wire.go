@@ -143,18 +143,22 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
+
 	w, err := d.kind.Parse(n)
 	if err != nil {
 		return 0, err
 	}
+
 	if size, err = mtu(n); err != nil {
 		return 0, err
 	}
+
 	c, err := nl.Here()
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+
 	parent, err := d.ensure(c, n)
 	if err != nil {
 		return 0, err
@@ -169,6 +173,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := d.leaveElsewhere(e, s.Path); err != nil {
 		return 0, err
 	}
+
 	made, err := d.device(c, parent, w, e, s)
 	if err == nil {
 		err = sandbox.Furnish(ctx, sandbox.Plug{Endpoint: e, Sandbox: s, MTU: size})
@@ -187,6 +192,7 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint
 		return false, err
 	}
 	defer in.Close()
+
 	have, err := in.Link(e.Interface)
 	if err == nil && !sandbox.IsPlug(have, e.ID) {
 		return false, fmt.Errorf("the sandbox already has an interface %s: %w", e.Interface, errdefs.ErrAlreadyExists)
@@ -197,6 +203,7 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint
 	if !errdefs.IsNotFound(err) {
 		return false, err
 	}
+
 	err = w.Add(c, e.Interface, parent.Index, e.MAC, s.Path)
 	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EINVAL) {
 		return false, fmt.Errorf("%s takes no %s of this kind: it may be a bridge's port, a passthru endpoint may have it, or it has macvlan and ipvlan endpoints at once: %w",
@@ -205,6 +212,7 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint
 	if err != nil {
 		return false, err
 	}
+
 	l, err := in.Link(e.Interface)
 	if err == nil {
 		err = in.SetAlias(l.Index, sandbox.Alias(e))
@@ -250,10 +258,12 @@ func (d *Driver) remove(path string, id netdriver.EndpointID) error {
 		return err
 	}
 	defer c.Close()
+
 	links, err := c.Links()
 	if err != nil {
 		return err
 	}
+
 	for _, l := range links {
 		if l.Kind == d.kind.Type && sandbox.IsPlug(l, id) {
 			return c.Delete(l.Index)

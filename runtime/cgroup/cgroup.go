@@ -70,14 +70,17 @@ func readV1(in func(controller string) dir) Stats {
 	for _, f := range strings.Fields(acct.text("cpuacct.usage_percpu")) {
 		s.CPU.PerCPU = append(s.CPU.PerCPU, number(f))
 	}
+
 	ticks := acct.table("cpuacct.stat")
 	s.CPU.User, s.CPU.Kernel = ticks["user"]*(1e9/userHz), ticks["system"]*(1e9/userHz)
 	quota := cpu.table("cpu.stat")
 	s.CPU.Periods, s.CPU.Throttled, s.CPU.Withheld = quota["nr_periods"], quota["nr_throttled"], quota["throttled_time"]
+
 	s.Memory = Memory{
 		Usage: mem.number("memory.usage_in_bytes"), Peak: mem.number("memory.max_usage_in_bytes"),
 		Limit: mem.number("memory.limit_in_bytes"), Failures: mem.number("memory.failcnt"), Detail: mem.table("memory.stat"),
 	}
+
 	s.Pids = readPids(in("pids"))
 	s.IOBytes = ioV1(in("blkio").text("blkio.throttle.io_service_bytes_recursive"))
 	s.IOCount = ioV1(in("blkio").text("blkio.throttle.io_serviced_recursive"))
@@ -129,10 +132,12 @@ func ioV2(text string) (bytes, count []IO) {
 		if len(f) == 0 {
 			continue
 		}
+
 		major, minor, ok := device(f[0])
 		if !ok {
 			continue
 		}
+
 		for _, kv := range f[1:] {
 			k, v, _ := strings.Cut(kv, "=")
 			switch k {

@@ -32,6 +32,7 @@ func TestReadV1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := cgroup.Stats{
 		CPU: cgroup.CPU{Total: 3e9, User: 2e9, Kernel: 1e9, PerCPU: []uint64{1e9, 2e9}, Periods: 10, Throttled: 4, Withheld: 500},
 		Memory: cgroup.Memory{Usage: 1 << 20, Peak: 2 << 20, Limit: 32 << 20, Failures: 3,
@@ -61,6 +62,7 @@ func TestReadV2(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := cgroup.Stats{
 		V2:  true,
 		CPU: cgroup.CPU{Total: 3e6, User: 2e6, Kernel: 1e6, Periods: 10, Throttled: 4, Withheld: 5000},

@@ -84,10 +84,12 @@ func Merge(user *container.Config, img ocispec.ImageConfig) {
 			user.Entrypoint = slices.Clone(img.Entrypoint)
 		}
 	}
+
 	// docker's CLI sends [""] for --entrypoint "": no entrypoint at all.
 	if len(user.Entrypoint) == 1 && user.Entrypoint[0] == "" {
 		user.Entrypoint = nil
 	}
+
 	user.Env = mergeEnv(img.Env, user.Env)
 	if user.WorkingDir == "" {
 		user.WorkingDir = img.WorkingDir
@@ -98,11 +100,13 @@ func Merge(user *container.Config, img ocispec.ImageConfig) {
 	if user.StopSignal == "" {
 		user.StopSignal = img.StopSignal
 	}
+
 	if len(img.Labels) > 0 {
 		labels := maps.Clone(img.Labels)
 		maps.Copy(labels, user.Labels)
 		user.Labels = labels
 	}
+
 	for p := range img.ExposedPorts {
 		if port, err := network.ParsePort(p); err == nil {
 			if user.ExposedPorts == nil {
@@ -111,6 +115,7 @@ func Merge(user *container.Config, img ocispec.ImageConfig) {
 			user.ExposedPorts[port] = struct{}{}
 		}
 	}
+
 	for v := range img.Volumes {
 		if user.Volumes == nil {
 			user.Volumes = map[string]struct{}{}
@@ -126,12 +131,14 @@ func mergeEnv(img, user []string) []string {
 		k, _, _ := strings.Cut(kv, "=")
 		set[k] = true
 	}
+
 	out := make([]string, 0, len(img)+len(user))
 	for _, kv := range img {
 		if k, _, _ := strings.Cut(kv, "="); !set[k] {
 			out = append(out, kv)
 		}
 	}
+
 	for _, kv := range user {
 		// A bare NAME means: unset what the image set.
 		if strings.Contains(kv, "=") {

@@ -17,6 +17,7 @@ func TestMerge(t *testing.T) {
 		Entrypoint: []string{"/entry"}, Cmd: []string{"serve"}, Env: []string{"PATH=/bin", "A=image"}, WorkingDir: "/srv", User: "www",
 		Labels: map[string]string{"l": "image", "m": "image"}, ExposedPorts: map[string]struct{}{"80/tcp": {}}, StopSignal: "SIGQUIT",
 	}
+
 	for _, c := range []struct {
 		name string
 		user mobycontainer.Config
@@ -34,6 +35,7 @@ func TestMerge(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.args)
 		}
 	}
+
 	user := mobycontainer.Config{Env: []string{"A=user", "B"}, Labels: map[string]string{"l": "user"}, User: "me"}
 	Merge(&user, img)
 	if want := []string{"PATH=/bin", "A=user"}; !slices.Equal(user.Env, want) {
@@ -42,6 +44,7 @@ func TestMerge(t *testing.T) {
 	if user.Labels["l"] != "user" || user.Labels["m"] != "image" || user.User != "me" || user.WorkingDir != "/srv" || user.StopSignal != "SIGQUIT" || len(user.ExposedPorts) != 1 {
 		t.Errorf("merged: %+v", user)
 	}
+
 	if img.Labels["l"] != "image" {
 		t.Error("the image's own labels were changed")
 	}

@@ -99,6 +99,7 @@ func (d Defaults) Check() error {
 	if d.Cgroupns != "" && !d.Cgroupns.IsPrivate() && !d.Cgroupns.IsHost() {
 		return refused("cgroup namespace mode %q is not supported as default value; use \"host\" or \"private\"", d.Cgroupns)
 	}
+
 	if !knownRuntime(d.Runtime) {
 		return refused("default-runtime: %s is not supported; use \"runc\" or \"crun\"", d.Runtime)
 	}

@@ -34,6 +34,7 @@ func NewCheck(c *container.Config) *Check {
 	if h == nil || len(h.Test) < 2 {
 		return nil
 	}
+
 	k := &Check{
 		Args: h.Test[1:], Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, StartInterval: h.StartInterval, Retries: h.Retries,
 	}
@@ -44,6 +45,7 @@ func NewCheck(c *container.Config) *Check {
 		}
 		k.Args = append(slices.Clone(shell), h.Test[1])
 	}
+
 	k.Interval = orDefault(k.Interval, healthInterval)
 	k.Timeout = orDefault(k.Timeout, healthTimeout)
 	k.StartInterval = orDefault(k.StartInterval, healthStartInterval)
@@ -95,10 +97,12 @@ func MergeHealth(user *container.Config, img *dockerspec.HealthcheckConfig) {
 	if user.Healthcheck == nil {
 		user.Healthcheck = &container.HealthConfig{}
 	}
+
 	h := user.Healthcheck
 	if len(h.Test) == 0 {
 		h.Test = slices.Clone(img.Test)
 	}
+
 	h.Interval, h.Timeout = orDefault(h.Interval, img.Interval), orDefault(h.Timeout, img.Timeout)
 	h.StartPeriod, h.StartInterval = orDefault(h.StartPeriod, img.StartPeriod), orDefault(h.StartInterval, img.StartInterval)
 	if h.Retries == 0 {
@@ -111,6 +115,7 @@ func validateHealth(h *container.HealthConfig) error {
 	if h == nil {
 		return nil
 	}
+
 	for _, d := range []struct {
 		name  string
 		value time.Duration
@@ -119,6 +124,7 @@ func validateHealth(h *container.HealthConfig) error {
 			return refused("%s in Healthcheck cannot be less than 1ms", d.name)
 		}
 	}
+
 	if h.Retries < 0 {
 		return refused("Retries in Healthcheck cannot be negative")
 	}
@@ -128,6 +134,7 @@ func validateHealth(h *container.HealthConfig) error {
 	if kind := h.Test[0]; kind != "CMD" && kind != "CMD-SHELL" {
 		return fmt.Errorf("unknown healthcheck type '%s': want CMD, CMD-SHELL or NONE: %w", kind, errdefs.ErrInvalidArgument)
 	}
+
 	if len(h.Test) < 2 {
 		return fmt.Errorf("missing command in Healthcheck: %s takes one: %w", h.Test[0], errdefs.ErrInvalidArgument)
 	}

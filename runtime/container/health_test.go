@@ -36,6 +36,7 @@ func TestNewCheck(t *testing.T) {
 			t.Errorf("%v: defaults %+v", c.test, k)
 		}
 	}
+
 	if container.NewCheck(&mobycontainer.Config{}) != nil {
 		t.Error("a check out of nothing")
 	}
@@ -69,6 +70,7 @@ func TestApply(t *testing.T) {
 			t.Errorf("%s: log of %d results", codes, len(h.Log))
 		}
 	}
+
 	if d := k.Next(mobycontainer.Starting, 2*time.Second); d != time.Second {
 		t.Errorf("next within the start period after %v", d)
 	}
@@ -88,11 +90,13 @@ func TestMergeHealth(t *testing.T) {
 	if !reflect.DeepEqual(c.Healthcheck, want) {
 		t.Errorf("got %+v, want %+v", c.Healthcheck, want)
 	}
+
 	c = mobycontainer.Config{}
 	container.MergeHealth(&c, nil)
 	if c.Healthcheck != nil {
 		t.Errorf("a check out of nothing: %+v", c.Healthcheck)
 	}
+
 	c.Healthcheck = &mobycontainer.HealthConfig{Test: []string{"NONE"}}
 	container.MergeHealth(&c, img)
 	if container.NewCheck(&c) != nil {
@@ -134,6 +138,7 @@ func TestValidateRefuses(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+
 	if err := container.Validate(&mobycontainer.Config{}, &mobycontainer.HostConfig{Privileged: true}); err != nil {
 		t.Error(err)
 	}
@@ -146,12 +151,14 @@ func TestUpdateResources(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
+
 	if _, err := container.UpdateResources(now, mobycontainer.Resources{Memory: 65 << 20}); err == nil || !strings.Contains(err.Error(), "update the memoryswap at the same time") {
 		t.Errorf("more memory than swap: %v", err)
 	}
 	if _, err := container.UpdateResources(now, mobycontainer.Resources{MemorySwap: 31 << 20}); err == nil {
 		t.Error("less swap than memory")
 	}
+
 	for _, none := range []int64{0, -1} {
 		if got, err := container.UpdateResources(now, mobycontainer.Resources{PidsLimit: &none}); err != nil || *got.PidsLimit != 0 {
 			t.Errorf("no limit said as %d: %+v, %v", none, got.PidsLimit, err)

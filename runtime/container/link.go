@@ -39,6 +39,7 @@ func (l *Link) Environment() []string {
 	if len(ports) > 0 {
 		set("PORT", "%s", url(ports[0]))
 	}
+
 	slices.SortStableFunc(ports, func(a, b network.Port) int { return cmp.Compare(a.Proto(), b.Proto()) })
 	for first := 0; first < len(ports); {
 		last := first
@@ -53,6 +54,7 @@ func (l *Link) Environment() []string {
 		}
 		first = last + 1
 	}
+
 	for _, p := range ports {
 		set(of(p), "%s", url(p))
 		set(of(p)+"_ADDR", "%s", l.Address)

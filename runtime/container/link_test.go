@@ -16,6 +16,7 @@ func TestLinkEnvironment(t *testing.T) {
 		}
 		return out
 	}
+
 	for _, c := range []struct {
 		ports []network.Port
 		want  string
@@ -31,6 +32,7 @@ func TestLinkEnvironment(t *testing.T) {
 			t.Errorf("%v:\n%s, want\n%s", c.ports, got, c.want)
 		}
 	}
+
 	l := Link{Name: "/web/db", Address: netip.MustParseAddr("172.17.0.2"), Ports: ports("8002/tcp", "8000/tcp", "8001/tcp", "9000/tcp")}
 	got := strings.Join(l.Environment(), " ")
 	const want = "DB_PORT_8000_TCP_START=tcp://172.17.0.2:8000 DB_PORT_8000_TCP_PORT_START=8000 DB_PORT_8002_TCP_END=tcp://172.17.0.2:8002 DB_PORT_8002_TCP_PORT_END=8002"

@@ -71,6 +71,7 @@ func NewLog(s *Spec) (Log, error) {
 	if c.Type != "" && c.Type != LogJSON {
 		l.MaxSize, l.MaxFiles, l.Compress = localMaxSize, localMaxFiles, true
 	}
+
 	if c.Type == LogJournald || c.Type == LogSyslog {
 		return l, l.outside(s)
 	}
@@ -80,6 +81,7 @@ func NewLog(s *Spec) (Log, error) {
 	if err := l.compression(c); err != nil {
 		return l, err
 	}
+
 	attrs, err := logAttrs(s, c.Config)
 	l.Attrs = attrs
 	return l, err
@@ -94,6 +96,7 @@ func (l *Log) limits(o map[string]string) (err error) {
 	} else if ok {
 		l.MaxSize = 0
 	}
+
 	if o["mode"] == nonBlocking {
 		l.Buffer = defaultBuffer
 		if v, ok := o["max-buffer-size"]; ok {
@@ -104,6 +107,7 @@ func (l *Log) limits(o map[string]string) (err error) {
 			l.Buffer = int(n)
 		}
 	}
+
 	if v, ok := o["max-file"]; ok {
 		if l.MaxFiles, err = strconv.Atoi(v); err != nil || l.MaxFiles < 1 {
 			return fmt.Errorf("invalid log opt max-file=%s: max-file cannot be less than 1: %w", v, errdefs.ErrInvalidArgument)
@@ -135,6 +139,7 @@ func logAttrs(s *Spec, o map[string]string) (map[string]string, error) {
 		k, v, _ := strings.Cut(kv, "=")
 		env[k] = v
 	}
+
 	for _, from := range []struct {
 		key string
 		all map[string]string
@@ -143,6 +148,7 @@ func logAttrs(s *Spec, o map[string]string) (map[string]string, error) {
 			return nil, fmt.Errorf("invalid log opt %s-regex: %w: %w", from.key, err, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	tag, err := logTag(s, o["tag"])
 	if err != nil {
 		return nil, fmt.Errorf("invalid log opt tag: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -159,13 +165,16 @@ func pickAttrs(to, all map[string]string, list, pattern string) error {
 			to[name] = v
 		}
 	}
+
 	if pattern == "" {
 		return nil
 	}
+
 	re, err := regexp.Compile(pattern)
 	if err != nil {
 		return err
 	}
+
 	for k, v := range all {
 		if re.MatchString(k) {
 			to[k] = v
@@ -223,10 +232,12 @@ func logTag(s *Spec, format string) (string, error) {
 	if len(format) > maxTag {
 		return "", fmt.Errorf("longer than %d bytes", maxTag)
 	}
+
 	t, err := templates.New("log-tag").Funcs(template.FuncMap{"pad": pad}).Parse(format)
 	if err != nil {
 		return "", err
 	}
+
 	var out bytes.Buffer
 	if err := t.Execute(&out, tagged{s}); err != nil {
 		return "", err
@@ -267,16 +278,19 @@ func validateLog(c *container.LogConfig) error {
 	default:
 		return nil // refused by name
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(c.Config)) {
 		if !slices.Contains(known, k) {
 			return fmt.Errorf("unknown log opt '%s' for %s log driver: %w", k, orJSON(c.Type), errdefs.ErrInvalidArgument)
 		}
 	}
+
 	switch m := c.Config["mode"]; m {
 	case "", "blocking", nonBlocking:
 	default:
 		return fmt.Errorf("logger: logging mode not supported: %s: %w", m, errdefs.ErrInvalidArgument)
 	}
+
 	if _, ok := c.Config["max-buffer-size"]; ok && c.Config["mode"] != nonBlocking {
 		return fmt.Errorf("logger: max-buffer-size option is only supported with 'mode=non-blocking': %w", errdefs.ErrInvalidArgument)
 	}

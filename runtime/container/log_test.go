@@ -47,6 +47,7 @@ func TestNewLog(t *testing.T) {
 			HostConfig: &mobycontainer.HostConfig{LogConfig: mobycontainer.LogConfig{Type: c.driver, Config: c.opts}},
 		}
 		got, err := NewLog(s)
+
 		if c.bad != "" {
 			if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), c.bad) {
 				t.Errorf("%s %v: %v, want %s", c.driver, c.opts, err, c.bad)

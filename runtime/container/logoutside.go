@@ -25,16 +25,19 @@ func (l *Log) outside(s *Spec) (err error) {
 			return fmt.Errorf("invalid log opt cache-disabled=%s: want true or false: %w", v, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	kept := c
 	kept.Config = map[string]string{"mode": c.Config["mode"]}
 	if v, ok := c.Config["max-buffer-size"]; ok {
 		kept.Config["max-buffer-size"] = v
 	}
+
 	for _, name := range []string{"max-size", "max-file", "compress"} {
 		if v, ok := c.Config["cache-"+name]; ok {
 			kept.Config[name] = v
 		}
 	}
+
 	if err := l.limits(kept.Config); err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ func validateMounts(h *container.HostConfig) error {
 			return err
 		}
 	}
+
 	for i := range h.Mounts {
 		m := &h.Mounts[i]
 		if err := checkMount(m); err != nil {
@@ -50,6 +51,7 @@ func checkMount(m *mount.Mount) error {
 	if path.IsAbs(m.Target) && path.Clean(m.Target) == "/" {
 		return errors.New("invalid specification: destination can't be '/'")
 	}
+
 	for _, f := range []struct {
 		given bool
 		name  string
@@ -65,6 +67,7 @@ func checkMount(m *mount.Mount) error {
 			return extraField(f.name)
 		}
 	}
+
 	switch m.Type {
 	case mount.TypeBind:
 		return checkBind(m)
@@ -89,6 +92,7 @@ func checkBind(m *mount.Mount) error {
 	if m.Source == "" {
 		return missingField("Source")
 	}
+
 	o := m.BindOptions
 	switch {
 	case o == nil:
@@ -125,11 +129,13 @@ func checkTmpfsOptions(options string) error {
 	if options == "" {
 		return nil
 	}
+
 	flags := []string{
 		"defaults", "ro", "rw", "suid", "nosuid", "dev", "nodev", "exec", "noexec", "sync", "async", "dirsync", "mand", "nomand",
 		"atime", "noatime", "diratime", "nodiratime", "relatime", "norelatime", "strictatime", "nostrictatime",
 		"private", "rprivate", "shared", "rshared", "slave", "rslave", "unbindable", "runbindable",
 	}
+
 	data := []string{"size", "mode", "uid", "gid", "nr_inodes", "nr_blocks", "mpol"}
 	for o := range strings.SplitSeq(options, ",") {
 		key, value, hasValue := strings.Cut(o, "=")

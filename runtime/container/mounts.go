@@ -50,11 +50,13 @@ func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 		}
 		out = append(out, m)
 	}
+
 	for _, m := range h.Mounts {
 		if m.Type == mount.TypeBind || m.Type == mount.TypeVolume {
 			out = append(out, fromMount(m))
 		}
 	}
+
 	seen := tmpfsTargets(h)
 	for i := range out {
 		m := &out[i]
@@ -127,6 +129,7 @@ func fromMount(w mount.Mount) Mount {
 		}
 		return m
 	}
+
 	m.Name, m.Mode, m.Anonymous = w.Source, volumeMode, w.Source == ""
 	if o := w.VolumeOptions; o != nil {
 		m.NoCopy, m.Labels = o.NoCopy, o.Labels
@@ -159,6 +162,7 @@ func parseVolume(v string) (Mount, error) {
 	if len(f) < 2 || len(f) > 3 || f[0] == "" || f[1] == "" {
 		return Mount{}, fmt.Errorf("invalid volume specification: '%s': want [SOURCE:]TARGET[:OPTIONS]: %w", v, errdefs.ErrInvalidArgument)
 	}
+
 	m := Mount{Type: mount.TypeBind, Source: f[0], Target: f[1], Create: true}
 	if !path.IsAbs(f[0]) {
 		m = Mount{Type: mount.TypeVolume, Name: f[0], Target: f[1], Mode: volumeMode}
@@ -166,6 +170,7 @@ func parseVolume(v string) (Mount, error) {
 	if len(f) == 2 || f[2] == "" {
 		return m, nil
 	}
+
 	m.Mode = f[2]
 	for o := range strings.SplitSeq(f[2], ",") {
 		switch o {
@@ -195,6 +200,7 @@ func VolumesFrom(v string) (ref string, readOnly bool, err error) {
 	if ref == "" {
 		return "", false, fmt.Errorf("invalid volumes-from specification: '%s': want CONTAINER[:ro|rw]: %w", v, errdefs.ErrInvalidArgument)
 	}
+
 	for o := range strings.SplitSeq(mode, ",") {
 		switch o {
 		case "ro":
@@ -236,6 +242,7 @@ func Anonymous(c *container.Config, h *container.HostConfig, have []Mount) ([]Mo
 	for _, m := range have {
 		taken[m.Target] = true
 	}
+
 	var out []Mount
 	for _, t := range slices.Sorted(maps.Keys(c.Volumes)) {
 		if path.IsAbs(t) && taken[path.Clean(t)] {

@@ -16,6 +16,7 @@ func short(m Mount) string {
 	if m.Type == mount.TypeVolume {
 		from = "[" + m.Name + "]"
 	}
+
 	s := from + "->" + m.Target
 	for word, is := range map[string]bool{" ro": m.ReadOnly} {
 		if is {
@@ -25,6 +26,7 @@ func short(m Mount) string {
 	if m.NoCopy {
 		s += " nocopy"
 	}
+
 	if m.Create {
 		s += " create"
 	}
@@ -34,6 +36,7 @@ func short(m Mount) string {
 	if m.Mode != "" {
 		s += " mode=" + m.Mode
 	}
+
 	if m.Propagation != "" && m.Propagation != "rprivate" {
 		s += " " + m.Propagation
 	}
@@ -104,17 +107,20 @@ func TestInheritedMounts(t *testing.T) {
 	if got := all(Inherit(from, true)); got != "[v]->/v ro nocopy; /b->/b ro nocopy" {
 		t.Error(got)
 	}
+
 	if got := all(Inherit(from, false)); got != "[v]->/v nocopy; /b->/b ro nocopy" || from[0].NoCopy {
 		t.Error(got)
 	}
 	if got := all(Overlay(from, []Mount{{Type: "volume", Name: "w", Target: "/v"}})); got != "/b->/b ro; [w]->/v" {
 		t.Error(got)
 	}
+
 	c := &container.Config{Volumes: map[string]struct{}{"/v": {}, "/b/": {}, "/new": {}, "/t": {}, "/a/../c": {}}}
 	ms, err := Anonymous(c, &container.HostConfig{Tmpfs: map[string]string{"/t": ""}}, from)
 	if got := all(ms); err != nil || got != "[]->/c anonymous; []->/new anonymous" {
 		t.Error(got, err)
 	}
+
 	for _, bad := range []string{"d", "/", "", "."} {
 		if _, err := Anonymous(&container.Config{Volumes: map[string]struct{}{bad: {}}}, &container.HostConfig{}, nil); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", bad, err)
@@ -153,6 +159,7 @@ func TestMountOptions(t *testing.T) {
 	bind := func(o mount.BindOptions) mount.Mount {
 		return mount.Mount{Type: mount.TypeBind, Source: "/a", Target: "/b", ReadOnly: true, BindOptions: &o}
 	}
+
 	for _, tt := range []struct {
 		m    mount.Mount
 		want Mount
@@ -198,6 +205,7 @@ func TestValidateMounts(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", tt.m, err, tt.want)
 		}
 	}
+
 	for tmpfs, want := range map[string]string{
 		"/t": "", "/t:": "", "/t:size=1m,mode=700,exec,ro": "", "t": "must be absolute", "/": "destination can't be '/'", "/t:sise=1": "sise=1", "/t:size=": "size=", "/t:exec=1": "exec=1", "/t:,": `""`,
 	} {

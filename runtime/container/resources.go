@@ -40,6 +40,7 @@ func ValidateResources(r *container.Resources) error {
 			return refused("%s", c.text)
 		}
 	}
+
 	if slices.Contains(r.Ulimits, nil) {
 		return refused("invalid ulimit: null")
 	}
@@ -61,6 +62,7 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 	if err := conflictingUpdate(now, change); err != nil {
 		return now, err
 	}
+
 	set := func(to *int64, from int64) {
 		if from != 0 {
 			*to = from
@@ -76,6 +78,7 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 	if change.CpusetCpus != "" {
 		now.CpusetCpus = change.CpusetCpus
 	}
+
 	if change.CpusetMems != "" {
 		now.CpusetMems = change.CpusetMems
 	}
@@ -86,6 +89,7 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 		limit := max(*change.PidsLimit, 0) // a negative one says the same as 0: none
 		now.PidsLimit = &limit
 	}
+
 	FillResources(&now)
 	return now, ValidateResources(&now)
 }
@@ -140,6 +144,7 @@ func ValidateShared(c *container.Config, h *container.HostConfig) error {
 	if !h.NetworkMode.IsContainer() {
 		return nil
 	}
+
 	for _, x := range []struct {
 		given bool
 		what  string

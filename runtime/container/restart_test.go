@@ -16,12 +16,14 @@ func TestNextDelay(t *testing.T) {
 		d = container.NextDelay(d, time.Second)
 		got = append(got, d)
 	}
+
 	want := []time.Duration{100, 200, 400, 800, 1600, 3200, 6400, 12800, 25600, 51200, 60000, 60000}
 	for i := range want {
 		if got[i] != want[i]*time.Millisecond {
 			t.Errorf("wait %d is %v, want %v", i, got[i], want[i]*time.Millisecond)
 		}
 	}
+
 	if d := container.NextDelay(time.Minute, 10*time.Second); d != 100*time.Millisecond {
 		t.Errorf("after ten seconds' work %v", d)
 	}

@@ -21,10 +21,12 @@ func Unsupported(c *container.Config, h *container.HostConfig) []string {
 	out.add(c.ArgsEscaped, "ArgsEscaped, which is for Windows")
 	out.resources(&h.Resources)
 	out.log(&h.LogConfig)
+
 	for _, o := range h.SecurityOpt {
 		kind, value, _ := cutSecurityOpt(o)
 		out.add(kind == "label" && value != "disable", "--security-opt "+o)
 	}
+
 	for _, m := range h.Mounts {
 		out.mount(&m)
 	}

@@ -22,6 +22,7 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if c.WorkingDir != "" && !path.IsAbs(c.WorkingDir) {
 		return fmt.Errorf("the working directory '%s' is invalid, it needs to be an absolute path: %w", c.WorkingDir, errdefs.ErrInvalidArgument)
 	}
+
 	if len(c.Hostname) > 64 {
 		return fmt.Errorf("invalid hostname %q: longer than the kernel's 64 characters: %w", c.Hostname, errdefs.ErrInvalidArgument)
 	}
@@ -31,6 +32,7 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if err := validateModes(h); err != nil {
 		return err
 	}
+
 	if _, err := NewSecurity(h.SecurityOpt); err != nil {
 		return err
 	}
@@ -40,6 +42,7 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if err := validateLog(&h.LogConfig); err != nil {
 		return err
 	}
+
 	if err := validateHealth(c.Healthcheck); err != nil {
 		return err
 	}
@@ -49,6 +52,7 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if i := slices.IndexFunc(c.Env, func(kv string) bool { return kv == "" || strings.HasPrefix(kv, "=") }); i >= 0 {
 		return fmt.Errorf("invalid environment variable: %q: %w", c.Env[i], errdefs.ErrInvalidArgument)
 	}
+
 	if bad := Unsupported(c, h); len(bad) > 0 {
 		return fmt.Errorf("minictl does not support %s yet; leave it out: %w", strings.Join(bad, ", "), errdefs.ErrNotImplemented)
 	}

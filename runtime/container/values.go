@@ -24,14 +24,17 @@ func validateValues(c *container.Config, h *container.HostConfig) error {
 	if !h.UTSMode.Valid() {
 		return refused("invalid UTS mode: %s", h.UTSMode)
 	}
+
 	for target := range h.Tmpfs {
 		if !path.IsAbs(target) {
 			return refused("invalid mount path: '%s' mount path must be absolute", target)
 		}
 	}
+
 	if _, ok := h.Annotations[""]; ok {
 		return refused("invalid Annotations: the empty string is not permitted as an annotation key")
 	}
+
 	for _, entry := range h.ExtraHosts {
 		if err := validateExtraHost(entry); err != nil {
 			return err

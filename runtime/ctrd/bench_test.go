@@ -17,6 +17,7 @@ func BenchmarkTrue(b *testing.B) {
 	if err := r.Create(b.Context(), id, img, nil); err != nil {
 		b.Fatal(err)
 	}
+
 	var create, run, del time.Duration
 	for b.Loop() {
 		t0 := time.Now()
@@ -24,11 +25,13 @@ func BenchmarkTrue(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		t1 := time.Now()
 		exit := task.Wait()
 		if err := task.Start(b.Context()); err != nil {
 			b.Fatal(err)
 		}
+
 		<-exit
 		t2 := time.Now()
 		if _, err := task.Delete(b.Context()); err != nil {
@@ -36,6 +39,7 @@ func BenchmarkTrue(b *testing.B) {
 		}
 		create, run, del = create+t1.Sub(t0), run+t2.Sub(t1), del+time.Since(t2)
 	}
+
 	for name, d := range map[string]time.Duration{"create": create, "run": run, "delete": del} {
 		b.ReportMetric(float64(d.Microseconds())/1000/float64(b.N), name+"-ms/op")
 	}
@@ -49,12 +53,14 @@ func BenchmarkShimMemory(b *testing.B) {
 	if err := task.Start(b.Context()); err != nil {
 		b.Fatal(err)
 	}
+
 	eventually(b, "output", func() bool { return strings.HasSuffix(logText(b, h.logDir("x"), ""), "20000\n") })
 	ppid := parentOf(b, task.Pid())
 	smaps, err := os.ReadFile("/proc/" + strconv.Itoa(ppid) + "/smaps_rollup")
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	private := 0.0 // dirty: clean pages are the binary, shared by all shims
 	for _, line := range strings.Split(string(smaps), "\n") {
 		if f := strings.Fields(line); len(f) == 3 && f[0] == "Private_Dirty:" {

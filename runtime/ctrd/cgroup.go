@@ -47,11 +47,13 @@ func (c *cgroups) using(path string) (done func()) {
 func (c *cgroups) tidy(path, own string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	unlock := flockRoot(syscall.LOCK_EX | syscall.LOCK_NB)
 	if unlock == nil {
 		return false
 	}
 	defer unlock()
+
 	own = filepath.Clean("/" + own)
 	for _, p := range parents(path) {
 		if !c.made[p] && p != own && !strings.HasPrefix(p, own+"/") {
@@ -73,6 +75,7 @@ func (r *Runtime) tidySoon(path string) {
 	if r.cgroups.tidy(path, r.cfg.CgroupParent) {
 		return
 	}
+
 	r.waits.Go(func() {
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
@@ -97,6 +100,7 @@ func flockRoot(how int) (unlock func()) {
 	if err != nil {
 		return func() {}
 	}
+
 	for {
 		err = syscall.Flock(int(f.Fd()), how)
 		if !errors.Is(err, syscall.EINTR) {

@@ -45,6 +45,7 @@ func TestForeignParentStays(t *testing.T) {
 	if len(roots) == 0 {
 		roots = []string{cgroupRoot}
 	}
+
 	foreign := filepath.Join(roots[0], h.Cgroup+"-foreign")
 	ours := filepath.Join(roots[0], h.Cgroup)
 	for _, d := range []string{foreign, ours} {
@@ -53,17 +54,20 @@ func TestForeignParentStays(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = syscall.Rmdir(d) })
 	}
+
 	var c cgroups
 	c.using(h.Cgroup + "-foreign/x")()
 	c.tidy(h.Cgroup+"-foreign/x", h.Cgroup)
 	if !exists(foreign) {
 		t.Error("a parent that existed before was removed")
 	}
+
 	done := c.using(h.Cgroup + "/x")
 	c.tidy(h.Cgroup+"/y", h.Cgroup)
 	if !exists(ours) {
 		t.Error("a parent was removed under a starting container")
 	}
+
 	done()
 	c.tidy(h.Cgroup+"/y", h.Cgroup)
 	if exists(ours) {

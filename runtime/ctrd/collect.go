@@ -41,6 +41,7 @@ func (r *Runtime) nudge() {
 	later := time.NewTimer(0)
 	<-later.C
 	defer later.Stop()
+
 	for {
 		select {
 		case <-r.removed:

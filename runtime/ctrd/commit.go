@@ -48,19 +48,23 @@ func (r *Runtime) Commit(ctx context.Context, id, imageID string, o CommitOption
 			return "", fmt.Errorf("commit: %w", err)
 		}
 	}
+
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	m, c, err := r.parent(ctx, imageID)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
+
 	layer, diffID, err := r.diffLayer(ctx, id)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
+
 	now := time.Now().UTC()
 	c.Created, c.Author, c.Config = &now, o.Author, o.Config
 	c.RootFS.DiffIDs = append(slices.Clone(c.RootFS.DiffIDs), diffID)
@@ -111,15 +115,18 @@ func (r *Runtime) stack(ctx context.Context, name string, layers []ocispec.Descr
 	if err != nil {
 		return "", err
 	}
+
 	for i := range layers {
 		layers[i] = ocispec.Descriptor{MediaType: ociLayer(layers[i].MediaType), Digest: layers[i].Digest, Size: layers[i].Size}
 	}
+
 	m, err := r.writeJSON(ctx, ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: layers,
 	})
 	if err != nil {
 		return "", err
 	}
+
 	id, err := r.assemble(ctx, m, layerHooks{})
 	if err != nil {
 		return "", err
@@ -127,6 +134,7 @@ func (r *Runtime) stack(ctx context.Context, name string, layers []ocispec.Descr
 	if name == "" {
 		return id, r.nameDangling(ctx, id, m)
 	}
+
 	_, err = r.setName(ctx, name, m, map[string]string{})
 	return id, err
 }

@@ -20,6 +20,7 @@ func TestRuncWords(t *testing.T) {
 			t.Errorf("%s: %v", crun, got)
 		}
 	}
+
 	if runcWords(nil) != nil {
 		t.Error("no error became one")
 	}

@@ -45,23 +45,28 @@ func checkDatabases(root string, check func(path string) error) error {
 		if err == nil && st.Size() > 0 {
 			continue
 		}
+
 		what := errors.New("it is missing")
 		if err == nil {
 			what = errors.New("it is empty")
 		}
+
 		for _, dir := range i.of {
 			if kept, _ := os.ReadDir(filepath.Join(root, dir)); len(kept) > 0 {
 				return damaged(root, file, fmt.Errorf("%w, and there is something in %s", what, filepath.Join(root, dir)))
 			}
 		}
 	}
+
 	if check == nil {
 		return nil
 	}
+
 	files, err := filepath.Glob(filepath.Join(root, "io.containerd.*", "*.db"))
 	if err != nil {
 		return err
 	}
+
 	for _, file := range files {
 		if err := check(file); err != nil {
 			return damaged(root, file, err)

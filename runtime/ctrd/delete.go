@@ -42,6 +42,7 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 	if err == nil {
 		t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime()})
 	}
+
 	t.forget()
 	select {
 	case <-t.exit.done:
@@ -69,14 +70,17 @@ func (t *Task) kill(ctx context.Context) error {
 	if err := t.Kill(ctx, syscall.SIGKILL, true); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
+
 	// A frozen process cannot die in cgroup v1.
 	if status, err := t.Status(ctx); err == nil && status == "paused" {
 		if err := t.Resume(ctx); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
+
 	timer := time.NewTimer(killTimeout)
 	defer timer.Stop()
+
 	select {
 	case <-t.exit.done:
 		return nil

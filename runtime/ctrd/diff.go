@@ -40,6 +40,7 @@ func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string)
 		return nil, fmt.Errorf("compare with the image: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	found := map[string]ChangeKind{}
 	err = r.compare(ctx, id, func(p string, k ChangeKind) {
 		if k != Added || !hide(p) {
@@ -76,20 +77,24 @@ func (r *Runtime) compare(ctx context.Context, id string, tell func(string, Chan
 	if err != nil {
 		return err
 	}
+
 	mounts, err := sn.Mounts(ctx, id)
 	if err != nil {
 		return err
 	}
+
 	view := id + "-diff-" + r.serial.next()
 	below, err := sn.View(ctx, view, info.Parent)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), view) }()
+
 	return mount.WithReadonlyTempMount(ctx, below, func(lower string) error {
 		if upper := upperDir(mounts); upper != "" {
 			return upperChanges(ctx, lower, upper, tell)
 		}
+
 		return mount.WithReadonlyTempMount(ctx, mounts, func(upper string) error {
 			return continuity.Changes(ctx, lower, upper, func(k continuity.ChangeKind, p string, _ os.FileInfo, err error) error {
 				switch k {
@@ -125,11 +130,13 @@ func upperChanges(ctx context.Context, lower, upper string, tell func(string, Ch
 		return err
 	}
 	defer up.Close()
+
 	low, err := os.OpenRoot(lower)
 	if err != nil {
 		return err
 	}
 	defer low.Close()
+
 	return fs.WalkDir(up.FS(), ".", func(p string, _ fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || p == "." && err == nil {
 			return ctx.Err() // gone meanwhile
@@ -137,10 +144,12 @@ func upperChanges(ctx context.Context, lower, upper string, tell func(string, Ch
 		if err != nil {
 			return err
 		}
+
 		now, err := up.Lstat(p)
 		if err != nil {
 			return nil
 		}
+
 		before, missing := low.Lstat(p)
 		switch {
 		case whiteout(now):
@@ -152,6 +161,7 @@ func upperChanges(ctx context.Context, lower, upper string, tell func(string, Ch
 		case !now.IsDir() || !before.IsDir() || attributes(now) != attributes(before):
 			tell("/"+p, Changed)
 		}
+
 		if now.IsDir() && missing == nil && before.IsDir() && opaque(path.Join(upper, p)) {
 			replaced(up, low, p, tell)
 		}

@@ -40,6 +40,7 @@ func escapes(version string, changelog func() string) []string {
 			open = append(open, hole.cve)
 		}
 	}
+
 	if len(open) == 0 {
 		return nil
 	}

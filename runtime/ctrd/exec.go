@@ -56,9 +56,11 @@ func (e *Exec) Start(ctx context.Context) error {
 		e.stdio.close()
 		return err
 	}
+
 	if err := e.stdio.openStdin(); err != nil {
 		r.log.Warn("exec without input", "container", e.task.id, "err", err)
 	}
+
 	r.waits.Go(func() { e.await(r.ctx(r.life)) })
 	return nil
 }
@@ -69,11 +71,13 @@ func (e *Exec) await(ctx context.Context) {
 		e.exit.set(ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: err})
 		return
 	}
+
 	st := <-ch
 	code, at, err := st.Result()
 	if err != nil { // the shim died, and the process with it
 		code, at = 128+uint32(syscall.SIGKILL), time.Now()
 	}
+
 	e.exit.set(ExitStatus{Code: code, At: at, Err: err})
 	e.stdio.exited(func() error {
 		ctx, cancel := context.WithTimeout(ctx, stdinTimeout)
@@ -118,8 +122,10 @@ func (e *Exec) Delete(ctx context.Context) error {
 		_, err := e.process.Delete(e.task.rt.ctx(context.WithoutCancel(ctx)))
 		done <- err
 	}()
+
 	timer := time.NewTimer(time.Second)
 	defer timer.Stop()
+
 	select {
 	case err := <-done:
 		if err != nil && !errdefs.IsNotFound(err) {
@@ -127,6 +133,7 @@ func (e *Exec) Delete(ctx context.Context) error {
 		}
 	case <-timer.C:
 	}
+
 	e.stdio.removeFIFOs()
 	return nil
 }

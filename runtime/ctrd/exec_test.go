@@ -28,6 +28,7 @@ func TestExec(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		name           string
 		opts           ExecOptions
@@ -47,21 +48,25 @@ func TestExec(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			s := e.Stream()
 			exit := e.Wait()
 			if err := e.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			if tc.opts.Stdin {
 				fmt.Fprint(s, tc.in)
 				if err := s.CloseWrite(); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			out, errOut := demux(t, s)
 			if out != tc.stdout || errOut != tc.stderr {
 				t.Errorf("got %q, %q", out, errOut)
 			}
+
 			if st := waitExit(t, exit); st.Code != tc.code || st.Err != nil {
 				t.Errorf("exit %+v", st)
 			}
@@ -70,6 +75,7 @@ func TestExec(t *testing.T) {
 			}
 		})
 	}
+
 	e, err := task.Exec(t.Context(), "nosuch", proc("nosuch"), ExecOptions{Stdout: true, Stderr: true})
 	if err == nil {
 		err = e.Start(t.Context())
@@ -77,6 +83,7 @@ func TestExec(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `exec: "nosuch": executable file not found in $PATH`) {
 		t.Errorf("got %v", err)
 	}
+
 	t.Log(err)
 	if st := waitExit(t, e.Wait()); st.Err == nil {
 		t.Errorf("exit of a failed start: %+v", st)
@@ -94,22 +101,27 @@ func TestExecTTY(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	e, err := task.Exec(t.Context(), "tty", proc("sh"), ExecOptions{TTY: true, Stdin: true, Stdout: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := e.Stream()
 	if err := e.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := e.Resize(t.Context(), 12, 34); err != nil {
 		t.Fatal(err)
 	}
+
 	fmt.Fprint(s, "stty size; exit 6\n")
 	out, err := io.ReadAll(s)
 	if err != nil || !strings.Contains(string(out), "12 34\r\n") {
 		t.Errorf("%q, %v", out, err)
 	}
+
 	if st := waitExit(t, e.Wait()); st.Code != 6 {
 		t.Errorf("exit %+v", st)
 	}
@@ -122,10 +134,12 @@ func TestManyExecs(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	n := 100
 	if testing.Short() {
 		n = 10
 	}
+
 	begin := time.Now()
 	var wg sync.WaitGroup
 	for i := range n {
@@ -135,11 +149,13 @@ func TestManyExecs(t *testing.T) {
 				t.Error(err)
 				return
 			}
+
 			s := e.Stream()
 			if err := e.Start(t.Context()); err != nil {
 				t.Error(err)
 				return
 			}
+
 			fmt.Fprint(s, "in ")
 			if err := s.CloseWrite(); err != nil {
 				t.Error(err)
@@ -150,6 +166,7 @@ func TestManyExecs(t *testing.T) {
 			if st := <-e.Wait(); st.Code != uint32(i) {
 				t.Errorf("exec %d: %+v", i, st)
 			}
+
 			if err := e.Delete(t.Context()); err != nil {
 				t.Error(err)
 			}

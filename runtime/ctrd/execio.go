@@ -57,6 +57,7 @@ func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
 		s.cfg.Stdout, s.cfg.Stderr = os.DevNull, os.DevNull
 		return s, nil
 	}
+
 	if s.dir, err = execStdioDir(parent); err != nil {
 		return nil, err
 	}
@@ -65,16 +66,19 @@ func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
 			s.close()
 		}
 	}()
+
 	// The shim cannot do with one of stdout and stderr: what is not wanted is read
 	// and dropped.
 	if s.cfg.Stdout, err = s.output("stdout", 1, o.Stdout); err != nil {
 		return nil, err
 	}
+
 	if !o.TTY {
 		if s.cfg.Stderr, err = s.output("stderr", 2, o.Stderr); err != nil {
 			return nil, err
 		}
 	}
+
 	if o.Stdin {
 		s.cfg.Stdin = filepath.Join(s.dir, "stdin")
 		if err := syscall.Mkfifo(s.cfg.Stdin, 0o600); err != nil {
@@ -112,6 +116,7 @@ func (s *execStdio) start() {
 func (s *execStdio) pump(o execOutput) {
 	const header = 8
 	defer o.file.Close()
+
 	buf := make([]byte, header+32<<10)
 	for {
 		n, err := o.file.Read(buf[header:])
@@ -153,8 +158,10 @@ func (s *execStdio) openStdin() error {
 	if s.cfg.Stdin == "" {
 		return nil
 	}
+
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for end := time.Now().Add(stdinTimeout); ; <-tick.C {
 		f, err := os.OpenFile(s.cfg.Stdin, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		if err == nil {
@@ -179,12 +186,14 @@ const (
 func (s *execStdio) exited(ask func() error) {
 	tick := time.NewTicker(lingerTime)
 	defer tick.Stop()
+
 	for moved := s.moved.Load(); ; {
 		select {
 		case <-s.ended:
 			return
 		case <-tick.C:
 		}
+
 		for asked := 0; asked < lastAsks && s.silent(moved); asked++ {
 			if err := ask(); err != nil {
 				break // there is no shim any more
@@ -195,6 +204,7 @@ func (s *execStdio) exited(ask func() error) {
 			case <-time.After(lastPause):
 			}
 		}
+
 		if s.silent(moved) {
 			s.close()
 			return

@@ -19,11 +19,13 @@ func TestExternal(t *testing.T) {
 		t.Cleanup(startDaemon(t, plan{Host: h}))
 		testExternal(t, h, filepath.Join(h.Base, "state", "containerd.sock"))
 	})
+
 	t.Run("system", func(t *testing.T) {
 		bin, err := exec.LookPath("containerd")
 		if err != nil {
 			t.Skip(err)
 		}
+
 		h := newHost(t)
 		sock := filepath.Join(h.Base, "c.sock")
 		cfg := filepath.Join(h.Base, "config.toml")
@@ -32,6 +34,7 @@ func TestExternal(t *testing.T) {
 		if err := os.WriteFile(cfg, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		cmd := exec.Command(bin, "-c", cfg, "-l", "warn")
 		cmd.Stderr = testWriter{t}
 		if err := cmd.Start(); err != nil {
@@ -41,6 +44,7 @@ func TestExternal(t *testing.T) {
 			_ = cmd.Process.Signal(syscall.SIGTERM)
 			_ = cmd.Wait()
 		})
+
 		eventually(t, "containerd's socket", func() bool { return exists(sock) })
 		testExternal(t, h, sock)
 	})
@@ -55,6 +59,7 @@ func testExternal(t *testing.T, h host, sock string) {
 		t.Fatal(err)
 	}
 	defer r.Close()
+
 	t.Log("containerd", r.Version())
 	img := busybox(t, r)
 	logDir := filepath.Join(h.Base, "log")
@@ -65,14 +70,17 @@ func testExternal(t *testing.T, h host, sock string) {
 	if err != nil {
 		t.Errorf("root of a created task: %v", err)
 	}
+
 	s, err := task.Attach(t.Context(), AttachOptions{Stdout: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if out, _ := demux(t, s); out != "out\nfrom outside\n" {
 		t.Errorf("attached %q", out)
 	}
@@ -82,6 +90,7 @@ func testExternal(t *testing.T, h host, sock string) {
 	if _, err := task.Delete(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	if got := logText(t, logDir, logs.Stdout); got != "out\nfrom outside\n" {
 		t.Errorf("log %q", got)
 	}

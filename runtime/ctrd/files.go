@@ -37,10 +37,12 @@ func processRoot(id string, pid int) (*os.File, error) {
 		return nil, err
 	}
 	defer proc.Close()
+
 	fd, err := unix.Openat(int(proc.Fd()), "cgroup", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
+
 	f := os.NewFile(uintptr(fd), "cgroup")
 	text, err := io.ReadAll(io.LimitReader(f, 1<<16))
 	_ = f.Close()
@@ -50,6 +52,7 @@ func processRoot(id string, pid int) (*os.File, error) {
 	if !bytes.Contains(text, []byte("/"+id)) {
 		return nil, fmt.Errorf("process %d is not the container's", pid)
 	}
+
 	root, err := unix.Openat(int(proc.Fd()), "root", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -86,16 +89,19 @@ func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*tree.Roo
 	if err := errors.Join(unix.Unshare(unix.CLONE_FS|unix.CLONE_NEWNS), unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")); err != nil {
 		return fmt.Errorf("make a mount namespace: %w", err)
 	}
+
 	root, err := tree.Open(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+
 	for _, b := range binds {
 		if err := bind(root, b); err != nil {
 			return fmt.Errorf("bind %s to %s: %w", b.Source, b.Destination, err)
 		}
 	}
+
 	if readOnly { // after the binds: their mount points may have to be made
 		if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""); err != nil {
 			return fmt.Errorf("make the root read-only: %w", err)
@@ -113,15 +119,18 @@ func bind(root *tree.Root, b specs.Mount) error {
 	if err != nil {
 		return err
 	}
+
 	target, err := root.Mountpoint(b.Destination, st.IsDir())
 	if err != nil {
 		return err
 	}
 	defer target.Close()
+
 	path := "/proc/self/fd/" + strconv.Itoa(int(target.Fd()))
 	if err := unix.Mount(b.Source, path, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return err
 	}
+
 	for _, o := range b.Options {
 		if o != "ro" {
 			continue

@@ -34,6 +34,7 @@ func TestUpperChanges(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	lower, upper := t.TempDir(), t.TempDir()
 	write := func(dir string, paths ...string) {
 		t.Helper()
@@ -47,6 +48,7 @@ func TestUpperChanges(t *testing.T) {
 			}
 		}
 	}
+
 	write(lower, "etc/passwd", "etc/group", "etc/conf.d/a", "var/log/x", "var/log/y", "home/u/z", "opt/kept", "tofile/x")
 	write(upper, "etc/passwd", "etc/conf.d/b", "var/log/y", "srv/new/file", "home/u/z", "tofile")
 	for _, w := range []string{"etc/group", "never"} {
@@ -54,16 +56,19 @@ func TestUpperChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := syscall.Setxattr(filepath.Join(upper, "var/log"), "trusted.overlay.opaque", []byte("y"), 0); err != nil {
 		t.Skip("no trusted attributes here: ", err)
 	}
 	if err := os.Chmod(filepath.Join(upper, "home"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	found := map[string]ChangeKind{}
 	if err := upperChanges(t.Context(), lower, upper, func(p string, k ChangeKind) { found[p] = k }); err != nil {
 		t.Fatal(err)
 	}
+
 	want := []Change{
 		{"/etc", Changed}, {"/etc/conf.d", Changed}, {"/etc/conf.d/b", Added}, {"/etc/group", Deleted}, {"/etc/passwd", Changed},
 		{"/home", Changed}, {"/home/u", Changed}, {"/home/u/z", Changed}, {"/srv", Added}, {"/srv/new", Added}, {"/srv/new/file", Added},

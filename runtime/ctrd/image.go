@@ -49,6 +49,7 @@ func (r *Runtime) records(ctx context.Context) ([]record, map[string]rules.Image
 	if err != nil {
 		return nil, nil, fmt.Errorf("list images: %w", err)
 	}
+
 	var out []record
 	byTarget := map[digest.Digest]rules.Image{}
 	byID := map[string]rules.Image{}
@@ -84,6 +85,7 @@ func named(img rules.Image, rec images.Image) rules.Image {
 			img.Tagged = rec.UpdatedAt
 		}
 	}
+
 	if d := rec.Labels[labelRepoDigest]; d != "" {
 		img.RepoDigests = add(img.RepoDigests, rules.Familiar(d))
 	}
@@ -97,10 +99,12 @@ func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rule
 	if err != nil {
 		return rules.Image{}, fmt.Errorf("read manifest %s: %w", target.Digest, err)
 	}
+
 	var d dockerspec.DockerOCIImage
 	if err := readJSON(ctx, cs, m.Config, &d); err != nil {
 		return rules.Image{}, fmt.Errorf("read image configuration: %w", err)
 	}
+
 	c := d.Image
 	c.Config = d.Config.ImageConfig
 	img := rules.Image{ID: m.Config.Digest.String(), Config: c, Docker: d.Config.DockerOCIImageConfigExt, Target: target, Content: target.Size + m.Config.Size, Labels: c.Config.Labels}
@@ -110,9 +114,11 @@ func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rule
 	if img.Labels == nil {
 		img.Labels = map[string]string{}
 	}
+
 	for _, l := range m.Layers {
 		img.Content += l.Size
 	}
+
 	img.Size = r.imageSize(ctx, m, c)
 	return img, nil
 }
@@ -185,10 +191,12 @@ func (r *Runtime) resolveImage(ctx context.Context, ref string) (containerd.Imag
 	if err != nil {
 		return nil, err
 	}
+
 	img, _, err := rules.Find(listed(byID), ref)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, rec := range recs {
 		if rec.id == img.ID {
 			return containerd.NewImageWithPlatform(r.client, rec.Image, anyOf()), nil
@@ -217,12 +225,14 @@ func (r *Runtime) setName(ctx context.Context, name string, target ocispec.Descr
 	if err != nil {
 		return "", err
 	}
+
 	var old record
 	for _, rec := range recs {
 		if rec.Name == name {
 			old = rec
 		}
 	}
+
 	is := r.client.ImageService()
 	if old.Name != "" && old.Target.Digest != target.Digest {
 		displaced = old.id
@@ -230,6 +240,7 @@ func (r *Runtime) setName(ctx context.Context, name string, target ocispec.Descr
 			return "", err
 		}
 	}
+
 	rec := images.Image{Name: name, Target: target, Labels: labels}
 	if _, err = is.Create(ctx, rec); errdefs.IsAlreadyExists(err) {
 		fields := []string{"target"}
@@ -275,22 +286,26 @@ func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse
 	if err != nil {
 		return nil, err
 	}
+
 	plan, err := rules.PlanRemoval(listed(byID), ref, force, inUse)
 	if err != nil {
 		return nil, err
 	}
+
 	var mine []record
 	for _, rec := range recs {
 		if rec.id == plan.Image.ID {
 			mine = append(mine, rec)
 		}
 	}
+
 	stays := func(rec record) bool { return !slices.Contains(plan.Untag, rules.Familiar(rec.Name)) }
 	if !plan.Delete && !slices.ContainsFunc(mine, stays) {
 		if err := r.keepDangling(ctx, mine[:1], mine[0]); err != nil {
 			return nil, err
 		}
 	}
+
 	for i, rec := range mine {
 		if err := r.removeName(ctx, rec, plan, i == len(mine)-1); err != nil {
 			return nil, fmt.Errorf("remove image %s: %w", rules.Familiar(rec.Name), err)
@@ -310,11 +325,13 @@ func (r *Runtime) removeName(ctx context.Context, rec record, plan rules.Removal
 		}
 		return nil
 	}
+
 	var opts []images.DeleteOpt
 	if plan.Delete && last {
 		// The answer says the image is deleted, so its disk space is free when it comes.
 		opts = append(opts, images.SynchronousDelete())
 	}
+
 	if err := is.Delete(ctx, rec.Name, opts...); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}

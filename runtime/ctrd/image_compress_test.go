@@ -73,15 +73,18 @@ func TestBombs(t *testing.T) {
 	image := bake.Image{Names: []string{"bomb:1"}, Arch: runtime.GOARCH, Layers: [][]byte{layer}}
 	var packed bytes.Buffer
 	g := gzip.NewWriter(&packed)
+
 	// In an image's archive the layer may be plain and the archive compressed.
 	plainBomb := tar.NewWriter(g)
 	err := plainBomb.WriteHeader(&tar.Header{Name: "layer.tar", Mode: 0o644, Size: size << 20})
 	if err == nil {
 		_, err = io.CopyN(plainBomb, zeros{}, size<<20)
 	}
+
 	if err := errors.Join(err, plainBomb.Close(), g.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, do := range map[string]func(context.Context) error{
 		"load": func(ctx context.Context) error {
 			_, err := r.Load(ctx, saved(t, image), "", new(lines))
@@ -107,6 +110,7 @@ func TestBombs(t *testing.T) {
 			return blobs == 0 && layers == 0 && used() < before+8<<20
 		})
 	}
+
 	// What has room goes in as before.
 	if _, err := r.Load(t.Context(), saved(t, tiny(t, runtime.GOARCH, []string{"a:1"}, "one")), "", new(lines)); err != nil {
 		t.Error(err)
@@ -126,18 +130,22 @@ func TestXz(t *testing.T) {
 		}
 		return out
 	}
+
 	img := tiny(t, runtime.GOARCH, []string{"a:1"}, "one")
 	if got, err := r.Load(t.Context(), bytes.NewReader(xz(saved(t, img).Bytes())), "", new(lines)); err != nil || len(got) != 1 {
 		t.Errorf("load: %v, %v", got, err)
 	}
+
 	if _, err := r.Import(t.Context(), bytes.NewReader(xz(img.Layers[0])), "b:1", nil, "", "", new(lines)); err != nil {
 		t.Errorf("import: %v", err)
 	}
+
 	img = tiny(t, runtime.GOARCH, []string{"c:1"}, "two")
 	img.Layers[0] = xz(img.Layers[0])
 	if _, err := r.Load(t.Context(), saved(t, img), "", new(lines)); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "compressed with xz, but images' layers are plain, gzip or zstd") {
 		t.Errorf("load of a layer: %v", err)
 	}
+
 	for _, in := range []string{"xx", "\xfd7zXZ\x00..."} {
 		if _, err := r.Import(t.Context(), strings.NewReader(in), "", nil, "", "", new(lines)); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", in, err)

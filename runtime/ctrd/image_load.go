@@ -37,11 +37,13 @@ func (r *Runtime) Load(ctx context.Context, in io.Reader, platform string, p rul
 		}
 		match = platforms.Only(want)
 	}
+
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	err = r.withRoom(ctx, func(ctx context.Context) error {
 		loaded, err = r.load(ctx, in, match, p)
 		return err
@@ -57,10 +59,12 @@ func (r *Runtime) load(ctx context.Context, in io.Reader, match platforms.MatchC
 	if err != nil {
 		return nil, err
 	}
+
 	var idx ocispec.Index
 	if err := readJSON(ctx, r.client.ContentStore(), index, &idx); err != nil {
 		return nil, fmt.Errorf("read index: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	for _, m := range idx.Manifests {
 		if isAttestation(m) {
 			continue
@@ -71,6 +75,7 @@ func (r *Runtime) load(ctx context.Context, in io.Reader, match platforms.MatchC
 		}
 		loaded = append(loaded, ref)
 	}
+
 	if len(loaded) == 0 {
 		return nil, fmt.Errorf("the archive holds none: %w", errdefs.ErrInvalidArgument)
 	}
@@ -84,6 +89,7 @@ func (r *Runtime) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Desc
 		return ocispec.Descriptor{}, err
 	}
 	defer flat.Close()
+
 	pr, pw := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
@@ -91,6 +97,7 @@ func (r *Runtime) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Desc
 		pw.CloseWithError(err)
 		checked <- err
 	}()
+
 	index, err := archive.ImportIndex(ctx, r.client.ContentStore(), pr)
 	pr.CloseWithError(errors.New("the archive was read only in part"))
 	if refused := <-checked; refused != nil && errdefs.IsInvalidArgument(refused) {
@@ -113,15 +120,18 @@ func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platf
 	if err != nil {
 		return "", err
 	}
+
 	if err := r.suits(ctx, m, match); err != nil {
 		return "", err
 	}
+
 	id, err := r.assemble(ctx, m, layerHooks{done: func(_ int, l ocispec.Descriptor) {
 		p.Status("Loading layer", rules.ShortID(l.Digest.String()), l.Size, l.Size)
 	}})
 	if err != nil {
 		return "", err
 	}
+
 	name := archiveName(d.Annotations)
 	if name == "" {
 		if err := r.nameDangling(ctx, id, m); err != nil {
@@ -130,6 +140,7 @@ func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platf
 		p.Stream("Loaded image ID: " + id + "\n")
 		return id, nil
 	}
+
 	displaced, err := r.setName(ctx, name, m, map[string]string{})
 	if err != nil {
 		return "", err
@@ -137,6 +148,7 @@ func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platf
 	if displaced != "" && displaced != id {
 		p.Stream(fmt.Sprintf("The image %s already exists, renaming the old one with ID %s to empty string\n", rules.Familiar(name), displaced))
 	}
+
 	p.Stream("Loaded image: " + rules.Familiar(name) + "\n")
 	return rules.Familiar(name), nil
 }
@@ -195,10 +207,12 @@ func (r *Runtime) assemble(ctx context.Context, target ocispec.Descriptor, h lay
 	if err := readJSON(ctx, cs, target, &m); err != nil {
 		return "", fmt.Errorf("read manifest: %w", err)
 	}
+
 	var c ocispec.Image
 	if err := readJSON(ctx, cs, m.Config, &c); err != nil {
 		return "", fmt.Errorf("read image configuration: %w", err)
 	}
+
 	if _, err := images.SetChildrenLabels(cs, images.ChildrenHandler(cs))(ctx, target); err != nil {
 		return "", fmt.Errorf("tie image together: %w", err)
 	}
@@ -213,6 +227,7 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 	if len(diffs) != len(m.Layers) {
 		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w", len(m.Layers), len(diffs), errdefs.ErrInvalidArgument)
 	}
+
 	sn, applier := r.client.SnapshotService(r.snapshotter), r.client.DiffService()
 	var chain []digest.Digest
 	for i, l := range m.Layers {
@@ -221,6 +236,7 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 				return err
 			}
 		}
+
 		layer := rootfs.Layer{Diff: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: diffs[i]}, Blob: l}
 		// Clipped, so that ChainID inside never writes over our list.
 		if _, err := rootfs.ApplyLayer(ctx, layer, slices.Clip(slices.Clone(chain)), sn, applier); err != nil {
@@ -229,11 +245,13 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 			}
 			return fmt.Errorf("unpack layer %s: %w", l.Digest, err)
 		}
+
 		chain = append(chain, diffs[i])
 		if h.done != nil {
 			h.done(i, l)
 		}
 	}
+
 	key := "containerd.io/gc.ref.snapshot." + r.snapshotter
 	info := content.Info{Digest: m.Config.Digest, Labels: map[string]string{key: identity.ChainID(slices.Clone(chain)).String()}}
 	if _, err := r.client.ContentStore().Update(ctx, info, "labels."+key); err != nil {
@@ -251,22 +269,26 @@ func (r *Runtime) Import(ctx context.Context, in io.Reader, ref string, changes 
 			return "", fmt.Errorf("import image: %w", err)
 		}
 	}
+
 	plat := platforms.DefaultSpec()
 	if platform != "" {
 		if plat, err = platforms.Parse(platform); err != nil {
 			return "", fmt.Errorf("import image: %w: %w", err, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	now := time.Now().UTC()
 	c := ocispec.Image{Created: &now, Platform: plat, History: []ocispec.History{{Created: &now, Comment: message}}}
 	if err := rules.Change(&c.Config, changes); err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
+
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	var id string
 	err = r.withRoom(ctx, func(ctx context.Context) (err error) {
 		id, err = r.importLayer(ctx, in, name, c)
@@ -275,6 +297,7 @@ func (r *Runtime) Import(ctx context.Context, in io.Reader, ref string, changes 
 	if err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
+
 	p.Status(id, "", 0, 0)
 	return id, nil
 }
@@ -285,20 +308,24 @@ func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c 
 	if _, err := b.Peek(1); errors.Is(err, io.EOF) {
 		b = bufio.NewReader(bytes.NewReader(make([]byte, 1024))) // nothing is an image without files: an empty tar
 	}
+
 	flat, err := decompress(ctx, b)
 	if err != nil {
 		return "", err
 	}
 	defer flat.Close()
+
 	layer, err := r.writeStream(ctx, ocispec.MediaTypeImageLayer, until{ctx, flat})
 	if err != nil {
 		return "", err
 	}
+
 	c.RootFS = ocispec.RootFS{Type: "layers", DiffIDs: []digest.Digest{layer.Digest}}
 	config, err := r.writeJSON(ctx, ocispec.MediaTypeImageConfig, c)
 	if err != nil {
 		return "", err
 	}
+
 	m, err := r.writeJSON(ctx, ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,
 		Config: config, Layers: []ocispec.Descriptor{layer},
@@ -306,6 +333,7 @@ func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c 
 	if err != nil {
 		return "", err
 	}
+
 	id, err := r.assemble(ctx, m, layerHooks{})
 	if err != nil {
 		// Junk is found out only here, since a layer's bytes are looked at when it is unpacked.
@@ -314,6 +342,7 @@ func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c 
 	if name == "" {
 		return id, r.nameDangling(ctx, id, m)
 	}
+
 	_, err = r.setName(ctx, name, m, map[string]string{})
 	return id, err
 }
@@ -326,12 +355,14 @@ func (r *Runtime) writeStream(ctx context.Context, mediaType string, in io.Reade
 		return ocispec.Descriptor{}, fmt.Errorf("store layer: %w", err)
 	}
 	defer w.Close()
+
 	n, err := io.Copy(w, in)
 	if err != nil {
 		_ = w.Close()
 		_ = r.client.ContentStore().Abort(context.WithoutCancel(ctx), ref)
 		return ocispec.Descriptor{}, fmt.Errorf("store layer: %w", err)
 	}
+
 	d := ocispec.Descriptor{MediaType: mediaType, Digest: w.Digest(), Size: n}
 	if err := w.Commit(ctx, n, d.Digest); err != nil && !errdefs.IsAlreadyExists(err) {
 		return d, fmt.Errorf("store layer: %w", err)

@@ -49,6 +49,7 @@ func TestTake(t *testing.T) {
 	if _, err := a.Load(ctx, saved(t, one, two), "", new(lines)); err != nil {
 		t.Fatal(err)
 	}
+
 	src := &asked{from: a}
 	take := func(ref string) (lines, error) {
 		t.Helper()
@@ -64,15 +65,18 @@ func TestTake(t *testing.T) {
 	if _, err := take("shop:1"); err != nil || len(src.all) != 4 { // manifest, configuration, two layers
 		t.Errorf("asked for %v, %v", src.all, err)
 	}
+
 	second, err := a.Offer(ctx, "shop:2")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	byDigest := "shop:2@" + second.Root.Digest.String()
 	src.cut = 10
 	if _, err := take(byDigest); err == nil {
 		t.Error("half a manifest is one")
 	}
+
 	if _, err := take(byDigest); err != nil || len(src.all) != 3 {
 		t.Errorf("a layer that was here came again: %v, %v", src.all, err)
 	}
@@ -88,12 +92,15 @@ func TestTake(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forged := func(ctx context.Context, _ digest.Digest, _ int64) (io.ReadCloser, error) {
 		return io.NopCloser(strings.NewReader(strings.Repeat("x", int(offer.Root.Size)))), nil
 	}
+
 	if _, err := b.RemoveImage(ctx, "shop:1", true, nobody); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, ref := range []string{byDigest, "shop:1"} {
 		if err := b.Take(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: forged}, new(lines)); err == nil {
 			t.Errorf("%s: something else was taken for it", ref)
@@ -114,18 +121,22 @@ func TestTakeByAnIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ref := reg.Addr + "/team/app@" + idx.Manifest.Digest.String()
 	if err := a.Pull(ctx, reg.Addr+"/team/app:1", "", nil, new(lines)); err != nil {
 		t.Fatal(err)
 	}
+
 	offer, err := a.Offer(ctx, ref)
 	if err != nil || offer.Root.Digest != idx.Manifest.Digest {
 		t.Fatalf("offered %+v, %v", offer, err)
 	}
+
 	var out lines
 	if err := b.Take(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: a.Blob}, &out); err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := b.Image(ctx, ref); err != nil || got.ID != imageID(t, img) || !slices.Contains(out, idx.Manifest.Digest.String()+": Pulling from host1") {
 		t.Errorf("%s, %v, %q", got.ID, err, out)
 	}

@@ -33,6 +33,7 @@ func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progre
 	if err != nil {
 		return err
 	}
+
 	match := platforms.MatchComparer(platforms.Default())
 	want := platforms.DefaultSpec()
 	if platform != "" {
@@ -41,10 +42,12 @@ func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progre
 		}
 		match = platforms.Only(want)
 	}
+
 	ctx, done, err := r.keepForPull(r.ctx(ctx), name.String())
 	if err != nil {
 		return fmt.Errorf("pull image: %w", err)
 	}
+
 	pl := &pull{r: r, cs: r.client.ContentStore(), name: name, out: &oneAtATime{p: p}, match: match, want: want}
 	err = r.withRoom(ctx, func(ctx context.Context) error { return bring(ctx, pl) })
 	done(err == nil, pl.brought)
@@ -85,23 +88,28 @@ func (p *pull) bring(ctx context.Context, root ocispec.Descriptor) error {
 	if err != nil {
 		return err
 	}
+
 	before, _ := p.r.Image(ctx, p.name.String())
 	id, err := p.layers(ctx, target)
 	if err != nil {
 		return err
 	}
+
 	if err := p.r.keepIndex(ctx, root, target); err != nil {
 		return err
 	}
+
 	known := reference.TrimNamed(p.name).String() + "@" + root.Digest.String()
 	if _, err := p.r.setName(ctx, p.name.String(), target, map[string]string{labelRepoDigest: known}); err != nil {
 		return err
 	}
+
 	p.out.Status("Digest: "+root.Digest.String(), "", 0, 0)
 	news := "Status: Downloaded newer image for "
 	if before.ID == id {
 		news = "Status: Image is up to date for "
 	}
+
 	p.out.Status(news+reference.FamiliarString(p.name), "", 0, 0)
 	return nil
 }
@@ -128,6 +136,7 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 		if depth > 2 { // an index of indexes is legal, a loop of them an attack
 			return d, fmt.Errorf("index %s: nested too deep: %w", d.Digest, errdefs.ErrInvalidArgument)
 		}
+
 		next, err := choose(ctx, p.cs, d, p.match)
 		if errdefs.IsNotFound(err) {
 			return d, fmt.Errorf("no matching manifest for %s in the manifest list entries: %w", platforms.Format(p.want), errdefs.ErrNotFound)
@@ -146,9 +155,11 @@ func (p *pull) rightPlatform(ctx context.Context, d ocispec.Descriptor) error {
 	if err := readJSON(ctx, p.cs, d, &m); err != nil {
 		return fmt.Errorf("read manifest: %w", err)
 	}
+
 	if err := p.fetch(ctx, m.Config); err != nil {
 		return err
 	}
+
 	var c ocispec.Image
 	if err := readJSON(ctx, p.cs, m.Config, &c); err != nil {
 		return fmt.Errorf("read image configuration: %w", err)
@@ -171,15 +182,18 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 	if err := readJSON(ctx, p.cs, target, &m); err != nil {
 		return "", fmt.Errorf("read manifest: %w", err)
 	}
+
 	p.brought = true
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(cmp.Or(p.r.cfg.Registries().Downloads, rules.Downloads) + 1) // one more: the goroutine that starts them
 	here := make([]chan struct{}, len(m.Layers))
 	had := make([]bool, len(m.Layers)) // each is written before its channel is closed
+
 	for i, l := range m.Layers {
 		here[i] = make(chan struct{})
 		p.out.Status("Pulling fs layer", rules.ShortID(l.Digest.String()), 0, 0)
 	}
+
 	g.Go(func() error {
 		for i, l := range m.Layers {
 			g.Go(func() error {
@@ -191,6 +205,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 		}
 		return nil
 	})
+
 	id, err := p.r.assemble(gctx, target, layerHooks{
 		ready: func(i int) error {
 			select {
@@ -209,6 +224,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 			}
 		},
 	})
+
 	// A failed download is the cause, whatever the unpacking made of it.
 	if failed := g.Wait(); failed != nil {
 		return "", failed
@@ -228,10 +244,12 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 		}
 		return &counter{ReadCloser: rc, total: d.Size, tell: func(n int64) { p.out.Status("Downloading", short, n, d.Size) }}, nil
 	})
+
 	err = persistently(ctx, func(text string) { p.out.Status(text, short, 0, 0) }, func() error {
 		_, err := remotes.FetchHandler(p.cs, counted)(ctx, l)
 		return err
 	})
+
 	switch {
 	case err != nil:
 		return false, err
@@ -317,12 +335,14 @@ func choose(ctx context.Context, cs content.Provider, index ocispec.Descriptor, 
 	if err := readJSON(ctx, cs, index, &idx); err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("read index: %w", err)
 	}
+
 	found := slices.DeleteFunc(idx.Manifests, func(d ocispec.Descriptor) bool {
 		return isAttestation(d) || d.Platform != nil && !match.Match(*d.Platform)
 	})
 	if len(found) == 0 {
 		return ocispec.Descriptor{}, fmt.Errorf("index %s: no manifest for the platform: %w", index.Digest, errdefs.ErrNotFound)
 	}
+
 	slices.SortStableFunc(found, func(a, b ocispec.Descriptor) int {
 		switch {
 		case a.Platform == nil || b.Platform == nil:

@@ -25,22 +25,27 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 	if err != nil {
 		return fmt.Errorf("push: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	if _, ok := name.(reference.Digested); ok {
 		return fmt.Errorf("cannot push a digest reference: %w", errdefs.ErrInvalidArgument)
 	}
+
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return fmt.Errorf("push %s: %w", ref, err)
 	}
 	defer done(context.WithoutCancel(ctx))
+
 	recs, byID, err := r.records(ctx)
 	if err != nil {
 		return err
 	}
+
 	tags := []string{rules.Familiar(reference.TagNameOnly(name).String())}
 	if all {
 		tags = slices.Sorted(maps.Keys(rules.Tags(listed(byID), reference.TrimNamed(name).String())))
 	}
+
 	out := &oneAtATime{p: p}
 	pushed := false
 	for _, rec := range recs {
@@ -55,6 +60,7 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 			return err
 		}
 	}
+
 	if !pushed {
 		what := "tag: " + reference.FamiliarString(reference.TagNameOnly(name))
 		if all {
@@ -71,15 +77,18 @@ func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out
 	if err != nil {
 		return err
 	}
+
 	pusher, err := r.resolver(name, auth).Pusher(ctx, rec.Name)
 	if err != nil {
 		return pushError(name, err)
 	}
+
 	s := &push{cs: r.client.ContentStore(), to: pusher, out: out, atOnce: cmp.Or(r.cfg.Registries().Uploads, rules.Uploads)}
 	target := bare(rec.Target)
 	if err := s.image(ctx, target); err != nil {
 		return pushError(name, err)
 	}
+
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
 	_, err = r.client.ImageService().Update(ctx, images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
@@ -105,17 +114,21 @@ func (s *push) image(ctx context.Context, target ocispec.Descriptor) error {
 	if err := readJSON(ctx, s.cs, target, &m); err != nil {
 		return fmt.Errorf("read manifest: %w", err)
 	}
+
 	for _, l := range m.Layers {
 		s.out.Status("Preparing", rules.ShortID(l.Digest.String()), 0, 0)
 	}
+
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(s.atOnce)
 	for _, l := range m.Layers {
 		g.Go(func() error { return s.layer(gctx, l) })
 	}
+
 	if err := g.Wait(); err != nil {
 		return err
 	}
+
 	for _, d := range []ocispec.Descriptor{m.Config, target} {
 		if err := s.blob(ctx, d, func(int64) {}); err != nil && !errdefs.IsAlreadyExists(err) {
 			return err
@@ -145,11 +158,13 @@ func (s *push) blob(ctx context.Context, d ocispec.Descriptor, tell func(int64))
 		return fmt.Errorf("read %s: %w", d.Digest, err)
 	}
 	defer ra.Close()
+
 	w, err := s.to.Push(ctx, d)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
+
 	// It is sent from the beginning again if the registry takes it and fails: the reader has to seek.
 	whole := struct {
 		*io.SectionReader

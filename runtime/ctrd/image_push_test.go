@@ -14,6 +14,7 @@ func TestPushAgain(t *testing.T) {
 	if err := r.Pull(t.Context(), name, "", nil, new(lines)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, status := range []int{http.StatusServiceUnavailable, http.StatusInternalServerError, http.StatusTooManyRequests, 0} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			to := fmt.Sprint(name, status)

@@ -53,6 +53,7 @@ func (r *Runtime) mirrors(host string) ([]docker.RegistryHost, error) {
 	if host != "docker.io" {
 		return nil, nil
 	}
+
 	var out []docker.RegistryHost
 	for _, m := range r.cfg.Registries().Mirrors {
 		u, err := rules.Mirror(m)
@@ -98,15 +99,18 @@ func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHo
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}
+
 	conf, err := registryTLS(certsDirs, host)
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}
+
 	conf.InsecureSkipVerify = insecure
 	var transport http.RoundTripper = docker.DefaultHTTPTransport(conf)
 	if insecure {
 		transport = docker.NewHTTPFallback(hungUpOn{transport})
 	}
+
 	client := &http.Client{Transport: transport}
 	h := docker.RegistryHost{
 		Client: client, Host: host, Scheme: "https", Path: "/v2",
@@ -116,6 +120,7 @@ func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHo
 	if host == "docker.io" {
 		h.Host = "registry-1.docker.io"
 	}
+
 	if auth != nil && auth.RegistryToken != "" {
 		h.Authorizer = nil
 		h.Header = http.Header{"Authorization": []string{"Bearer " + auth.RegistryToken}}
@@ -145,12 +150,14 @@ func registryTLS(dirs []string, host string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	conf := &tls.Config{RootCAs: pool}
 	for _, dir := range dirs {
 		found, err := filepath.Glob(filepath.Join(dir, host, "*.cert"))
 		if err != nil {
 			return nil, fmt.Errorf("registry %q: %w", host, err)
 		}
+
 		for _, file := range found {
 			key := strings.TrimSuffix(file, ".cert") + ".key"
 			own, err := textfile.KeyPair(file, key)
@@ -189,13 +196,16 @@ func authorities(dirs []string, host string) (*x509.CertPool, error) {
 		}
 		files = append(files, found...)
 	}
+
 	if len(files) == 0 {
 		return nil, nil
 	}
+
 	pool, err := x509.SystemCertPool()
 	if err != nil {
 		pool = x509.NewCertPool()
 	}
+
 	for _, f := range files {
 		if err := textfile.Authorities(f, pool); err != nil {
 			return nil, fmt.Errorf("read registry's certificate: %w: %w", err, errdefs.ErrInvalidArgument)

@@ -61,6 +61,7 @@ func (r *Runtime) keepForPull(ctx context.Context, name string) (context.Context
 	if err != nil {
 		return ctx, nil, err
 	}
+
 	r.pulls.begin(l.ID)
 	return leases.WithLease(ctx, l.ID), func(succeeded, brought bool) {
 		ctx := context.WithoutCancel(ctx)
@@ -85,10 +86,12 @@ func (r *Runtime) dropPulls(ctx context.Context, of func(image string) bool, opt
 	if err != nil {
 		return err
 	}
+
 	all = slices.DeleteFunc(all, func(l leases.Lease) bool {
 		image, ours := l.Labels[labelPull]
 		return !ours || r.pulls.has(l.ID) || !of(image)
 	})
+
 	for i, l := range all {
 		var o []leases.DeleteOpt
 		if i == len(all)-1 {
@@ -115,11 +118,13 @@ func (r *Runtime) sweepLeases(ctx context.Context) error {
 	if r.cfg.External != "" {
 		return nil
 	}
+
 	ls := r.client.LeasesService()
 	all, err := ls.List(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, l := range all {
 		if _, kept := l.Labels[labelPull]; kept {
 			continue
@@ -138,6 +143,7 @@ func persistently(ctx context.Context, tell func(string), try func() error) erro
 		if err == nil || attempt == downloadAttempts || ctx.Err() != nil || !passing(err) {
 			return err
 		}
+
 		for left := attempt; left > 0; left-- {
 			plural := "s"
 			if left == 1 {

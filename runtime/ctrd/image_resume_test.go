@@ -69,24 +69,29 @@ func TestPullGoesOn(t *testing.T) {
 	const size, passes = 1 << 20, 300 << 10
 	g, name, layers := gated(t, random(t, 1000, size))
 	g.Cut(layers[1], passes)
+
 	// The client asks for the rest by itself as long as something comes.
 	rest := 0
 	for left := size; left > 0; left -= passes {
 		rest++
 	}
+
 	var out lines
 	if err := r.Pull(t.Context(), name, "", nil, &out); err != nil {
 		t.Fatalf("cut, with the rest to be had: %v", err)
 	}
+
 	asked := g.Asked(layers[1])
 	if len(asked) < rest || asked[0].Range != "" && asked[0].Range != "bytes=0-" {
 		t.Errorf("asked %v, want the whole and then %d times the rest", asked, rest-1)
 	}
+
 	for i, a := range asked[1:] {
 		if !strings.HasPrefix(a.Range, "bytes=") || strings.HasPrefix(a.Range, "bytes=0-") {
 			t.Errorf("request %d asks for the range %q", i+1, a.Range)
 		}
 	}
+
 	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
 		t.Fatal(err)
 	}
@@ -101,17 +106,20 @@ func TestPullGoesOnAfterARestart(t *testing.T) {
 	g, name, layers := gated(t, random(t, 1000, 1<<20))
 	ctx, cancel := context.WithCancel(t.Context())
 	g.Cut(layers[1], 300<<10)
+
 	stop := func(status string) {
 		if strings.HasPrefix(status, "Retrying in 2") { // it is down for good: everything else is here
 			cancel()
 		}
 	}
+
 	go func() {
 		if err := await(t, g, func() bool { return len(g.Asked(layers[1])) > 0 }); err != nil {
 			t.Error(err)
 		}
 		g.Cut(layers[1], 0) // what is asked for from now on breaks at once
 	}()
+
 	var out lines
 	if err := r.Pull(ctx, name, "", nil, &watch{&out, stop}); err == nil {
 		t.Fatal("pulled through a cut line")
@@ -119,9 +127,11 @@ func TestPullGoesOnAfterARestart(t *testing.T) {
 	if !slices.ContainsFunc(out, func(s string) bool { return strings.HasSuffix(s, ": Retrying in 1 second") }) {
 		t.Errorf("no second attempt: %q", out)
 	}
+
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	r = h.start(t)
 	first, second := len(g.Asked(layers[0])), len(g.Asked(layers[1]))
 	g.Cut(layers[1], -1)
@@ -129,6 +139,7 @@ func TestPullGoesOnAfterARestart(t *testing.T) {
 	if err := r.Pull(t.Context(), name, "", nil, &out); err != nil {
 		t.Fatal(err)
 	}
+
 	if n := len(g.Asked(layers[0])); n != first {
 		t.Errorf("a finished layer was asked for again: %v", g.Asked(layers[0]))
 	}
@@ -138,6 +149,7 @@ func TestPullGoesOnAfterARestart(t *testing.T) {
 	if !slices.Contains(out, rules.ShortID(layers[0])+": Already exists") {
 		t.Errorf("%q", out)
 	}
+
 	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
 		t.Fatal(err)
 	}
@@ -152,6 +164,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	g, name, layers := gated(t, random(t, 1000, 1000))
 	ctx, cancel := context.WithCancel(t.Context())
 	g.Cut(layers[1], 0)
+
 	stop := func(status string) {
 		if strings.HasPrefix(status, "Retrying in 1") {
 			// The first layer may still be on its way; here it need not be.
@@ -164,6 +177,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	if err := r.Pull(ctx, name, "", nil, &watch{new(lines), stop}); err == nil {
 		t.Fatal("pulled through a cut line")
 	}
+
 	if b, _ := stored(t, r); b == 0 {
 		t.Fatal("a failed pull left nothing to go on from")
 	}
@@ -173,6 +187,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	if b, l := stored(t, r); b != 0 || l != 0 {
 		t.Errorf("%d blobs and %d layers stay", b, l)
 	}
+
 	// A pull that brought nothing leaves no trace.
 	if err := r.Pull(t.Context(), name+":none", "", nil, new(lines)); err == nil {
 		t.Fatal("pulled what is not there")
@@ -190,16 +205,19 @@ func TestLeftoversOfACrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := r.writeJSON(ctx, ocispec.MediaTypeImageConfig, "half of an image"); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	r = h.start(t)
 	if all, err := r.client.LeasesService().List(r.ctx(t.Context())); err != nil || len(all) != 0 {
 		t.Errorf("leases %v, %v", all, err)
 	}
+
 	if err := r.DropUnfinishedPulls(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -212,19 +230,23 @@ func TestPullIsParallel(t *testing.T) {
 	failed := make(chan error, 1)
 	release := g.Hold(layers...)
 	defer release()
+
 	go func() { failed <- r.Pull(t.Context(), name, "", nil, new(lines)) }()
 	if err := await(t, g, func() bool { now, _ := g.UnderWay(); return now == rules.Downloads }); err != nil {
 		t.Fatalf("%d layers at the same time: %v", rules.Downloads, err)
 	}
+
 	release()
 	if err := <-failed; err != nil {
 		t.Fatal(err)
 	}
+
 	for _, l := range layers {
 		if n := len(g.Asked(l)); n != 1 {
 			t.Errorf("%s was asked for %d times", l, n)
 		}
 	}
+
 	if _, most := g.UnderWay(); most != rules.Downloads {
 		t.Errorf("%d blobs at the same time, want %d", most, rules.Downloads)
 	}
@@ -247,14 +269,17 @@ func TestPullTheSameAtOnce(t *testing.T) {
 	for range 6 {
 		pulls.Go(func() error { return r.Pull(ctx, name, "", nil, new(lines)) })
 	}
+
 	if err := pulls.Wait(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, l := range layers {
 		if n := len(g.Asked(l)); n != 1 {
 			t.Errorf("%s was fetched %d times", l, n)
 		}
 	}
+
 	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
 		t.Fatal(err)
 	}
@@ -287,13 +312,16 @@ func TestClientCertificate(t *testing.T) {
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	srv.StartTLS()
 	defer srv.Close()
+
 	host, dir := srv.Listener.Addr().String(), t.TempDir()
 	at := filepath.Join(dir, host)
+
 	// The lab's registry brings a key and its certificate; here they are the client's.
 	made := t.TempDir()
 	if _, err := registry.Prepare(t.Context(), made, registry.Options{TLS: true}); err != nil {
 		t.Fatal(err)
 	}
+
 	put := func(from, name string) {
 		t.Helper()
 		b, err := os.ReadFile(filepath.Join(made, from))
@@ -301,6 +329,7 @@ func TestClientCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	get := func() (string, error) {
 		conf, err := registryTLS([]string{filepath.Join(dir, "none"), dir}, host)
 		if err != nil {
@@ -315,17 +344,21 @@ func TestClientCertificate(t *testing.T) {
 		b, err := io.ReadAll(resp.Body)
 		return string(b), err
 	}
+
 	if got, err := get(); err == nil {
 		t.Errorf("without a certificate: %s", got)
 	}
+
 	put("cert.pem", "client.cert")
 	if _, err := get(); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "missing key "+filepath.Join(at, "client.key")) {
 		t.Errorf("without its key: %v", err)
 	}
+
 	put("cert.pem", "client.key")
 	if _, err := get(); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("a key that is none: %v", err)
 	}
+
 	put("key.pem", "client.key")
 	if got, err := get(); err != nil || got != "lab registry" {
 		t.Errorf("%q, %v", got, err)
@@ -339,14 +372,17 @@ func TestPullAllTags(t *testing.T) {
 	if err := errors.Join(reg.Push(t.Context(), "team/app", "1", blobs(t, a)), reg.Push(t.Context(), "team/app", "2", blobs(t, b))); err != nil {
 		t.Fatal(err)
 	}
+
 	name, auth := reg.Addr+"/team/app", &rules.Auth{Username: "u", Password: "p"}
 	if err := r.PullAll(t.Context(), name, "", auth, new(lines)); err != nil {
 		t.Fatal(err)
 	}
+
 	want := map[string]string{imageID(t, a): name + ":1", imageID(t, b): name + ":2"}
 	if got := shown(t, r); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%v, want %v", got, want)
 	}
+
 	if err := r.PullAll(t.Context(), reg.Addr+"/team/none", "", auth, new(lines)); err == nil || !strings.Contains(err.Error(), "not found") {
 		t.Errorf("no such repository: %v", err)
 	}
@@ -360,6 +396,7 @@ func TestNextPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for link, want := range map[string]string{
 		"": "", "junk": "", `</v2/x/tags/list?last=b>; rel="prev"`: "", `</v2/x/tags/list?last=b&n=2>; rel="next"`: "https://r.example/v2/x/tags/list?last=b&n=2",
 		`<https://evil.example/v2/x/tags/list>; rel="next"`: "", `<http://r.example/v2/x/tags/list>; rel="next"`: "",

@@ -20,10 +20,12 @@ func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 		return fmt.Errorf("save images: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx)) // until then nothing is collected, also when somebody removes the image
+
 	recs, byID, err := r.records(ctx)
 	if err != nil {
 		return err
 	}
+
 	var opts []archive.ExportOpt
 	for _, ref := range refs {
 		more, err := saveOf(recs, listed(byID), ref)
@@ -32,6 +34,7 @@ func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 		}
 		opts = append(opts, more...)
 	}
+
 	if err := archive.Export(ctx, r.client.ContentStore(), w, opts...); err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
@@ -49,10 +52,12 @@ func saveOf(recs []record, all []rules.Image, ref string) ([]archive.ExportOpt, 
 		}
 		return out, nil
 	}
+
 	img, byID, err := rules.Find(all, ref)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, rec := range recs {
 		named, err := rules.ParseName(ref)
 		switch {

@@ -25,11 +25,13 @@ func (r *Runtime) PullAll(ctx context.Context, repository, platform string, auth
 	if err != nil {
 		return fmt.Errorf("pull image: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
+
 	name = reference.TrimNamed(name)
 	tags, err := r.tags(ctx, name, auth)
 	if err != nil {
 		return pullError(name, err)
 	}
+
 	for _, t := range tags {
 		tagged, err := reference.WithTag(name, t)
 		if err != nil {
@@ -48,6 +50,7 @@ func (r *Runtime) tags(ctx context.Context, name reference.Named, auth *rules.Au
 	if err != nil {
 		return nil, err
 	}
+
 	ctx = docker.ContextWithAppendPullRepositoryScope(ctx, reference.Path(name))
 	at := &url.URL{Scheme: h.Scheme, Host: h.Host, Path: h.Path + "/" + reference.Path(name) + "/tags/list"}
 	var all []string
@@ -61,6 +64,7 @@ func (r *Runtime) tags(ctx context.Context, name reference.Named, auth *rules.Au
 		}
 		at = next
 	}
+
 	if len(all) == 0 {
 		return nil, fmt.Errorf("no tags: %w", errdefs.ErrNotFound)
 	}
@@ -74,6 +78,7 @@ func tagsPage(ctx context.Context, h docker.RegistryHost, at *url.URL) (tags []s
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
+
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusNotFound:
@@ -81,6 +86,7 @@ func tagsPage(ctx context.Context, h docker.RegistryHost, at *url.URL) (tags []s
 	default:
 		return nil, nil, remoteerrors.NewUnexpectedStatusErr(resp)
 	}
+
 	var body struct{ Tags []string }
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxDocument)).Decode(&body); err != nil {
 		return nil, nil, fmt.Errorf("read tags: %w", err)
@@ -109,18 +115,22 @@ func get(ctx context.Context, h docker.RegistryHost, at string) (*http.Response,
 		if err != nil {
 			return nil, err
 		}
+
 		for k, v := range h.Header {
 			req.Header[k] = v
 		}
+
 		if h.Authorizer != nil {
 			if err := h.Authorizer.Authorize(ctx, req); err != nil {
 				return nil, err
 			}
 		}
+
 		resp, err := h.Client.Do(req)
 		if err != nil || resp.StatusCode != http.StatusUnauthorized || last || h.Authorizer == nil {
 			return resp, err
 		}
+
 		resp.Body.Close()
 		if err := h.Authorizer.AddResponses(ctx, []*http.Response{resp}); err != nil {
 			return nil, err

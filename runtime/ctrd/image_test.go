@@ -118,19 +118,23 @@ func TestLoadArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	slices.Sort(loaded)
 	if want := []string{"a:1", "b.example/x/a:2", imageID(t, b)}; !slices.Equal(loaded, want) {
 		t.Errorf("loaded %v, want %v", loaded, want)
 	}
+
 	for _, want := range []string{"Loaded image: a:1", "Loaded image: b.example/x/a:2", "Loaded image ID: " + imageID(t, b)} {
 		if !slices.Contains(out, want) {
 			t.Errorf("no %q in %q", want, out)
 		}
 	}
+
 	want := map[string]string{imageID(t, a): "a:1 b.example/x/a:2", imageID(t, b): ""}
 	if got := shown(t, r); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("listing %v, want %v", got, want)
 	}
+
 	img, err := r.Image(t.Context(), rules.ShortID(imageID(t, a)))
 	if err != nil || img.Size == 0 || img.Labels["a"] != "b" || img.Config.Config.Cmd[0] != "cmd" || !img.Created.Equal(bake.Epoch()) {
 		t.Errorf("image %+v, %v", img, err)
@@ -142,16 +146,19 @@ func TestLoadArchives(t *testing.T) {
 	if err := bake.Layout(&layout, "docker.io/library/a:1", blobs(t, c)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := r.Load(t.Context(), &layout, "", &out); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Load(t.Context(), saved(t, tiny(t, runtime.GOARCH, []string{"b.example/x/a:2"}, "five")), "", &out); err != nil {
 		t.Fatal(err)
 	}
+
 	got := shown(t, r)
 	if names, ok := got[imageID(t, a)]; !ok || names != "" || got[imageID(t, c)] != "a:1" {
 		t.Errorf("after the name moved: %v", got)
 	}
+
 	if want := "The image b.example/x/a:2 already exists, renaming the old one with ID " + imageID(t, a) + " to empty string"; !slices.Contains(out, want) {
 		t.Errorf("no %q in %q", want, out)
 	}
@@ -185,6 +192,7 @@ func TestLoadRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for _, junk := range []string{"", "junk", strings.Repeat("x", 2000)} {
 		if _, err := r.Load(t.Context(), strings.NewReader(junk), "", new(lines)); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("junk of %d bytes: %v", len(junk), err)
@@ -197,6 +205,7 @@ func TestTagAndRemove(t *testing.T) {
 	ctx := t.Context()
 	img := tiny(t, runtime.GOARCH, []string{"a:1"}, "one")
 	id := imageID(t, img)
+
 	load := func() {
 		t.Helper()
 		if _, err := r.Load(ctx, saved(t, img), "", new(lines)); err != nil {
@@ -207,6 +216,7 @@ func TestTagAndRemove(t *testing.T) {
 	if err := r.Tag(ctx, "a:1", "b"); err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := r.Image(ctx, "b"); err != nil || time.Since(got.Tagged) > time.Hour {
 		t.Errorf("tagged at %v, %v", got.Tagged, err)
 	}
@@ -216,14 +226,17 @@ func TestTagAndRemove(t *testing.T) {
 	if _, err := r.RemoveImage(ctx, id, false, nobody); !errdefs.IsConflict(err) {
 		t.Errorf("remove by ID with two names: %v", err)
 	}
+
 	got, err := r.RemoveImage(ctx, "a:1", false, nobody)
 	if err != nil || fmt.Sprint(got) != "[{a:1 }]" {
 		t.Errorf("untag: %v, %v", got, err)
 	}
+
 	user := func(string) []rules.User { return []rules.User{{ID: "0123456789abcdef"}} }
 	if _, err = r.RemoveImage(ctx, "b", false, user); err == nil || err.Error() != `conflict: unable to remove repository reference "b" (must force) - container 0123456789ab is using its referenced image `+rules.ShortID(id) {
 		t.Errorf("in use: %v", err)
 	}
+
 	if got, err = r.RemoveImage(ctx, "b", true, user); err != nil || fmt.Sprint(got) != "[{b:latest }]" {
 		t.Errorf("forced while in use: %v, %v", got, err)
 	}
@@ -233,9 +246,11 @@ func TestTagAndRemove(t *testing.T) {
 	if got, err = r.RemoveImage(ctx, rules.ShortID(id), false, nobody); err != nil || fmt.Sprint(got) != "[{ "+id+"}]" {
 		t.Errorf("remove dangling: %v, %v", got, err)
 	}
+
 	if b, l := stored(t, r); b != 0 || l != 0 {
 		t.Errorf("%d blobs and %d layers stay after the last removal", b, l)
 	}
+
 	// Removing one image collects garbage: the layers of another are none, though no container holds them.
 	load()
 	if _, err := r.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"other:1"}, "two")), "", new(lines)); err != nil {
@@ -244,6 +259,7 @@ func TestTagAndRemove(t *testing.T) {
 	if _, err = r.RemoveImage(ctx, "other:1", false, nobody); err != nil {
 		t.Fatal(err)
 	}
+
 	if b, l := stored(t, r); b != 3 || l != 1 {
 		t.Errorf("%d blobs and %d layers of the image that stays, want 3 and 1", b, l)
 	}
@@ -256,10 +272,12 @@ func TestImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := r.Image(t.Context(), "root:1")
 	if err != nil || img.ID != id || fmt.Sprint(img.Config.Config.Cmd, img.Config.Config.Env) != "[/f] [A=1]" || img.Config.History[0].Comment != "from a test" {
 		t.Errorf("%+v, %v", img, err)
 	}
+
 	if _, err := r.Import(t.Context(), strings.NewReader(""), "nothing", nil, "", "", new(lines)); err != nil {
 		t.Errorf("no bytes: %v", err)
 	}
@@ -269,6 +287,7 @@ func TestImport(t *testing.T) {
 	if _, err := r.Import(t.Context(), strings.NewReader("junk"), "", nil, "", "", new(lines)); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("junk: %v", err)
 	}
+
 	if _, err := r.Import(t.Context(), bytes.NewReader(layer), "", []string{"RUN x"}, "", "", new(lines)); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("bad change: %v", err)
 	}
@@ -283,15 +302,18 @@ func TestPull(t *testing.T) {
 	if runtime.GOARCH == other {
 		other = "amd64"
 	}
+
 	foreign := tiny(t, other, nil, "foreign")
 	idx, err := bake.Index(foreign, img)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = errors.Join(reg.Push(ctx, "team/app", "1", idx), reg.Push(ctx, "team/app", "2", blobs(t, newer)), reg.Push(ctx, "team/foreign", "latest", blobs(t, foreign)))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	name := reg.Addr + "/team/app"
 	pull := func(ref, platform string) (lines, error) {
 		var out lines
@@ -302,33 +324,40 @@ func TestPull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{"1: Pulling from team/app", "Digest: " + idx.Manifest.Digest.String(), "Status: Downloaded newer image for " + name + ":1"} {
 		if !slices.Contains(out, want) {
 			t.Errorf("no %q in %q", want, out)
 		}
 	}
+
 	for _, word := range []string{"Pulling fs layer", "Downloading", "Download complete", "Extracting", "Pull complete"} {
 		if n := len(slices.Collect(matching(out, ": "+word))); n != 2 {
 			t.Errorf("%d layers say %q, want 2: %q", n, word, out)
 		}
 	}
+
 	got, err := r.Image(ctx, name+":1")
 	if err != nil || got.ID != imageID(t, img) || fmt.Sprint(got.RepoDigests) != "["+name+"@"+idx.Manifest.Digest.String()+"]" {
 		t.Errorf("pulled %+v, %v", got, err)
 	}
+
 	if out, err = pull(name+":1", ""); err != nil || !slices.Contains(out, "Status: Image is up to date for "+name+":1") {
 		t.Errorf("again: %q, %v", out, err)
 	}
 	if out, err = pull(name+":2", ""); err != nil || len(slices.Collect(matching(out, ": Already exists"))) != 1 {
 		t.Errorf("a shared layer: %q, %v", out, err)
 	}
+
 	byDigest := name + "@" + blobs(t, newer).Manifest.Digest.String()
 	if _, err = pull(byDigest, ""); err != nil {
 		t.Error(err)
 	}
+
 	if got, err := r.Image(ctx, byDigest); err != nil || got.ID != imageID(t, newer) {
 		t.Errorf("by digest: %v, %v", got.ID, err)
 	}
+
 	if _, err = pull(name+":1", "linux/"+other); err != nil {
 		t.Errorf("other platform: %v", err)
 	} else if got, _ := r.Image(ctx, name+":1"); got.ID != imageID(t, foreign) {
@@ -371,9 +400,11 @@ func TestPullWithCredentials(t *testing.T) {
 	if err := errors.Join(locked.Push(t.Context(), "app", "latest", img), open.Push(t.Context(), "app", "latest", img)); err != nil {
 		t.Fatal(err)
 	}
+
 	var gate *httptest.Server
 	gate = httptest.NewServer(open.TokenGate(func() string { return strings.TrimPrefix(gate.URL, "http://") }, "u", "p"))
 	t.Cleanup(gate.Close)
+
 	for kind, addr := range map[string]string{"basic over TLS": locked.Addr, "token": strings.TrimPrefix(gate.URL, "http://")} {
 		pull := func(a *rules.Auth) error { return r.Pull(t.Context(), addr+"/app", "", a, new(lines)) }
 		denied := "pull access denied for " + addr + "/app, repository does not exist or may require 'docker login'"
@@ -394,16 +425,19 @@ func TestAuthorities(t *testing.T) {
 	if pool, err := authorities([]string{dir}, "h:1"); pool != nil || err != nil {
 		t.Errorf("nothing laid down: %v, %v", pool, err)
 	}
+
 	reg, err := registry.Prepare(t.Context(), t.TempDir(), registry.Options{TLS: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	os.Mkdir(filepath.Join(dir, "h:1"), 0o755)
 	file := filepath.Join(dir, "h:1", "ca.crt")
 	os.WriteFile(file, reg.CA, 0o644)
 	if pool, err := authorities([]string{dir}, "h:1"); pool == nil || err != nil {
 		t.Errorf("one laid down: %v, %v", pool, err)
 	}
+
 	os.WriteFile(file, []byte("junk"), 0o644)
 	if _, err := authorities([]string{dir}, "h:1"); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("junk: %v", err)

@@ -44,6 +44,7 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 	if h.closed.Load() {
 		return nil
 	}
+
 	level := slog.LevelDebug
 	switch {
 	case harmless(e.Message):
@@ -52,6 +53,7 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 	case e.Level == logrus.WarnLevel:
 		level = slog.LevelWarn
 	}
+
 	attrs := make([]slog.Attr, 0, len(e.Data))
 	for k, v := range e.Data {
 		if k == logrus.ErrorKey {
@@ -59,6 +61,7 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 		}
 		attrs = append(attrs, slog.Any(k, v))
 	}
+
 	h.log.LogAttrs(context.Background(), level, e.Message, attrs...)
 	return nil
 }

@@ -74,6 +74,7 @@ func newHost(t testing.TB) host {
 		}
 		t.Skip("needs root")
 	}
+
 	dir, err := os.MkdirTemp("", "mc") // short: the sockets are below it
 	if err != nil {
 		t.Fatal(err)
@@ -150,15 +151,18 @@ func busyboxArchive(t testing.TB) (io.Reader, string) {
 		}
 		t.Skip(err)
 	}
+
 	layer := new(bytes.Buffer)
 	w := tar.NewWriter(layer)
 	for _, d := range []string{"bin", "proc", "dev", "sys", "tmp", "etc"} {
 		put(t, w, &tar.Header{Name: d + "/", Typeflag: tar.TypeDir, Mode: 0o755}, nil)
 	}
+
 	put(t, w, &tar.Header{Name: "bin/busybox", Mode: 0o755, Size: int64(len(bin))}, bin)
 	for _, a := range strings.Fields("sh true false echo cat sleep ls stty head seq dd tr wc kill ps") {
 		put(t, w, &tar.Header{Name: "bin/" + a, Typeflag: tar.TypeSymlink, Linkname: "busybox"}, nil)
 	}
+
 	w.Close()
 	diff := sha256.Sum256(layer.Bytes())
 	cfg := []byte(fmt.Sprintf(`{"architecture":%q,"os":"linux","config":{"Cmd":["sh"]},"rootfs":{"type":"layers","diff_ids":["sha256:%x"]}}`, runtime.GOARCH, diff))

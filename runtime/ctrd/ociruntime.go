@@ -140,6 +140,7 @@ func installAdvice(osRelease, name string) string {
 		default:
 			continue
 		}
+
 		if name == "" {
 			name = usual
 		}

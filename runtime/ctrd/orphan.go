@@ -72,18 +72,22 @@ func (r *Runtime) purge(ctx context.Context, id string) error {
 	path := filepath.Join("/", r.cfg.CgroupParent, id)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for end := time.Now().Add(orphanTimeout); ; {
 		shims := r.shimsOf(id)
 		for _, pid := range shims {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // gone already: all the better
 		}
+
 		err := endCgroup(path)
 		if len(shims) == 0 && err == nil {
 			return r.removeSockets(ctx, id)
 		}
+
 		if time.Now().After(end) {
 			return fmt.Errorf("processes %v of container %s do not end: %w", append(shims, cgroupProcesses(path)...), id, errors.Join(err, context.DeadlineExceeded))
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -30,6 +30,7 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 	if h.Authorizer == nil {
 		return "", errdefs.ErrInvalidArgument.WithMessage("a registry token is no login: give a user name and a password")
 	}
+
 	// Registries that are open to reading would take any credentials here, were it not for the challenge to them.
 	url := h.Scheme + "://" + h.Host + h.Path + "/"
 	var seen []*http.Response
@@ -38,6 +39,7 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 		if err != nil {
 			return "", loginError(url, withAdvice(host, err))
 		}
+
 		seen = append(seen, resp)
 		switch resp.StatusCode {
 		case http.StatusOK:
@@ -50,6 +52,7 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 				continue
 			}
 		}
+
 		why := resp.Status
 		if text, own := words(remoteerrors.NewUnexpectedStatusErr(resp)); own {
 			why += ": " + text
@@ -84,13 +87,16 @@ func ask(ctx context.Context, h docker.RegistryHost, url string) (*http.Response
 	if err != nil {
 		return nil, err
 	}
+
 	if err := h.Authorizer.Authorize(ctx, req); err != nil {
 		return nil, err
 	}
+
 	resp, err := h.Client.Do(req)
 	if err != nil {
 		return nil, err
 	}
+
 	said, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason))
 	err = resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(said))
@@ -103,15 +109,18 @@ func (r *Runtime) Distribution(ctx context.Context, ref string, auth *rules.Auth
 	if err != nil {
 		return ocispec.Descriptor{}, nil, err
 	}
+
 	resolver := r.resolver(name, auth)
 	resolved, root, err := resolver.Resolve(ctx, name.String())
 	if err != nil {
 		return root, nil, distributionError(name, err)
 	}
+
 	f, err := resolver.Fetcher(ctx, resolved)
 	if err != nil {
 		return root, nil, distributionError(name, err)
 	}
+
 	found, err := platformsOf(ctx, f, root)
 	if err != nil {
 		return root, nil, distributionError(name, err)
@@ -145,10 +154,12 @@ func platformsOf(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor
 		}
 		return out, nil
 	}
+
 	var m ocispec.Manifest
 	if err := fetchJSON(ctx, f, root, &m); err != nil {
 		return nil, err
 	}
+
 	var c ocispec.Image
 	if err := fetchJSON(ctx, f, m.Config, &c); err != nil {
 		return nil, err

@@ -38,6 +38,7 @@ func words(err error) (text string, own bool) {
 	if !errors.As(err, &status) || json.Unmarshal(status.Body, &body) != nil {
 		return "", false
 	}
+
 	var all []string
 	for _, e := range body.Errors {
 		if e.Message != "" {
@@ -48,6 +49,7 @@ func words(err error) (text string, own bool) {
 	if len(all) == 0 && body.Details != "" {
 		all, own = []string{body.Details}, true
 	}
+
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) { // it is shown on terminals
 			return ' '

@@ -19,6 +19,7 @@ func TestRegistrysWords(t *testing.T) {
 	if err := r.Pull(t.Context(), name, "", nil, new(lines)); err != nil {
 		t.Fatal(err)
 	}
+
 	body := func(code, message string) string {
 		b, err := json.Marshal(map[string]any{"errors": []map[string]any{{"code": code, "message": message, "detail": map[string]int{"n": 1}}}})
 		if err != nil {
@@ -26,6 +27,7 @@ func TestRegistrysWords(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	const login, usual = "repository does not exist or may require 'docker login': ", "denied: requested access to the resource is denied"
 	for i, c := range []struct {
 		what   string

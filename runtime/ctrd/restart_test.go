@@ -41,6 +41,7 @@ func daemonMain() {
 	ctx := context.Background()
 	r, err := Start(ctx, p.Host.config(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))))
 	fail(err)
+
 	for i, id := range p.IDs {
 		fail(r.Create(ctx, id, p.Image, nil))
 		t, err := r.NewTask(ctx, id, TaskOptions{Spec: p.Host.spec(id, p.Args[i]...), OpenStdin: true, LogDir: p.Host.logDir(id)})
@@ -51,6 +52,7 @@ func daemonMain() {
 		fail(t.StoreFDs(ctx, "dns", []*os.File{rd, wr}))
 		fmt.Fprintf(wr, "kept by %s", id)
 	}
+
 	fmt.Fprintln(os.Stdout, "ready")
 	select {}
 }
@@ -69,12 +71,14 @@ func startDaemon(t *testing.T, p plan) (kill func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
 		t.Fatalf("daemon says %q, %v", line, err)
 	}
+
 	return func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -93,14 +97,17 @@ func TestDaemonKilled(t *testing.T) {
 		{"sh", "-c", "while ! [ -e /go ]; do echo tick; sleep 0.01; done; echo last line; exit 42"},
 		{"sh", "-c", "(i=0; while :; do i=$((i+1)); echo $i; sleep 0.01; done) & while read -r x; do echo got $x; done"},
 	}})
+
 	_, err := Start(t.Context(), h.config(nil))
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "another daemon") {
 		t.Errorf("second daemon: %v", err)
 	}
+
 	kill()
 	if err := os.WriteFile(filepath.Join(r.bundle(ended), "rootfs", "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	eventually(t, "container ends while the daemon is down", func() bool {
 		return strings.HasSuffix(logText(t, h.logDir(ended), ""), "last line\n")
 	})
@@ -121,34 +128,41 @@ func TestDaemonKilled(t *testing.T) {
 	if err != nil {
 		t.Fatalf("running task: %v", err)
 	}
+
 	files, err := task.LoadFDs(t.Context(), "dns")
 	if err != nil || len(files) != 2 {
 		t.Fatalf("descriptors: %v, %v", files, err)
 	}
+
 	want := "kept by " + running
 	buf := make([]byte, len(want))
 	if _, err := io.ReadFull(files[0], buf); err != nil || string(buf) != want {
 		t.Errorf("descriptor gives %q, %v", buf, err)
 	}
+
 	s, err := task.Attach(t.Context(), AttachOptions{Stdin: true, Stdout: true})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fmt.Fprint(s, "hello\n")
 	eventually(t, "input after the restart", func() bool {
 		return strings.Contains(logText(t, h.logDir(running), ""), "got hello\n")
 	})
+
 	s.Close()
 	exit := task.Wait()
 	if err := task.Kill(t.Context(), syscall.SIGKILL, true); err != nil {
 		t.Fatal(err)
 	}
+
 	if st := waitExit(t, exit); st.Code != 137 {
 		t.Errorf("exit %+v", st)
 	}
 	if _, err := task.Delete(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	n := 0
 	for _, line := range strings.Fields(strings.ReplaceAll(logText(t, h.logDir(running), ""), "got hello\n", "")) {
 		if n++; line != fmt.Sprint(n) {
@@ -166,6 +180,7 @@ func TestShimKilled(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := syscall.Kill(parentOf(t, task.Pid()), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -175,6 +190,7 @@ func TestShimKilled(t *testing.T) {
 	if st, err := task.Delete(t.Context()); err != nil || st.Code != 137 {
 		t.Errorf("delete: %+v, %v", st, err)
 	}
+
 	if err := r.Remove(t.Context(), id); err != nil {
 		t.Error(err)
 	}
@@ -213,24 +229,29 @@ func TestNewerShim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	newer := filepath.Join(h.Base, "newer-shim")
 	if err := os.WriteFile(newer, text, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("MINICTL_TEST_SHIM", newer)
 	r = h.start(t)
 	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "true")})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	link, err := filepath.Glob("/proc/[0-9]*/exe")
 	if err != nil || !slices.ContainsFunc(link, func(exe string) bool { to, _ := os.Readlink(exe); return to == newer }) {
 		t.Errorf("nobody runs the newer shim: %v", err)
 	}
+
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if st := waitExit(t, exit); st.Code != 0 {
 		t.Errorf("exit %+v", st)
 	}

@@ -94,18 +94,21 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 	if n := len(cfg.SocketDir); n == 0 || n > maxSocketDir {
 		return nil, fmt.Errorf("start containerd: socket directory %q: need 1 to %d characters: %w", cfg.SocketDir, maxSocketDir, errdefs.ErrInvalidArgument)
 	}
+
 	if cfg.Shim == nil {
 		return nil, fmt.Errorf("start containerd: no shim given: %w", errdefs.ErrInvalidArgument)
 	}
 	if cfg.Registries == nil {
 		cfg.Registries = func() rules.Registries { return rules.Registries{} }
 	}
+
 	r := &Runtime{cfg: cfg, log: cfg.Log, disk: room.At(cfg.Root), tasks: map[string]*Task{}, removed: make(chan struct{}, 1)}
 	r.life, r.die = context.WithCancel(context.WithoutCancel(ctx))
 	if err := r.open(ctx); err != nil {
 		_ = r.Close()
 		return nil, err
 	}
+
 	r.waits.Go(r.nudge)
 	r.waits.Go(func() { r.OCIRuntimes(r.life) }) // who asks later need not wait for the programs' answers
 	return r, nil
@@ -115,6 +118,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 	if err := os.MkdirAll(r.cfg.SocketDir, 0o700); err != nil {
 		return fmt.Errorf("start containerd: %w", err)
 	}
+
 	if cfg := r.cfg; cfg.External == "" {
 		if r.server, err = startEmbedded(ctx, cfg); err != nil {
 			return err
@@ -123,6 +127,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 	} else if r.client, err = containerd.New(cfg.External, containerd.WithTimeout(5*time.Second)); err != nil {
 		return fmt.Errorf("connect to containerd at %s: %w", cfg.External, err)
 	}
+
 	if r.shim, err = r.cfg.Shim(filepath.Join(r.cfg.Root, "shims")); err != nil {
 		return fmt.Errorf("unpack shim: %w", err)
 	}
@@ -132,6 +137,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 	if _, err := findOCI(""); err != nil {
 		r.log.Warn("no container can start yet", "err", err)
 	}
+
 	r.snapshotter = r.pickSnapshotter(ctx)
 	if err := r.inherit(ctx); err != nil {
 		return fmt.Errorf("list containers: %w", err)
@@ -146,6 +152,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 func (r *Runtime) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+
 	if r.server != nil {
 		r.version = tidyVersion(version.Version)
 	} else {
@@ -155,6 +162,7 @@ func (r *Runtime) ready(ctx context.Context) error {
 		}
 		r.version = tidyVersion(v.Version)
 	}
+
 	err := r.client.NamespaceService().Create(r.ctx(ctx), Namespace, nil)
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("create namespace: %w", err)

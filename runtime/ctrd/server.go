@@ -63,10 +63,12 @@ func takeLock(path string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
+
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		holder := make([]byte, 32)
 		n, _ := f.ReadAt(holder, 0)
@@ -77,6 +79,7 @@ func takeLock(path string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: another daemon (process %s) uses %s: %w",
 			path, strings.TrimSpace(string(holder[:n])), filepath.Dir(path), errdefs.ErrUnavailable)
 	}
+
 	// Who holds it is for the next one's error message only, so failing is fine.
 	_ = f.Truncate(0)
 	_, _ = fmt.Fprintf(f, "%d\n", os.Getpid())
@@ -92,6 +95,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	if err := server.CreateTopLevelDirectories(c); err != nil {
 		return err
 	}
+
 	// containerd makes the folder with the first blob, and until then its collection fails, which walks it.
 	if err := os.MkdirAll(filepath.Join(cfg.Root, blobsDir), 0o755); err != nil {
 		return err
@@ -102,11 +106,13 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	if _, err := mount.CleanupTempMounts(0); err != nil {
 		return err
 	}
+
 	registerCapture()
 	srv, err := server.New(context.WithValue(ctx, captureKey{}, e), c)
 	if err != nil {
 		return err
 	}
+
 	e.srv = srv
 	if err := srv.Start(ctx); err != nil {
 		return err
@@ -128,6 +134,7 @@ func registerCapture() {
 			return
 		}
 	}
+
 	registry.Register(&plugin.Registration{
 		Type: plugins.GRPCPlugin,
 		ID:   id,
@@ -195,6 +202,7 @@ func (e *embedded) close() {
 		e.cancel()
 		e.logs.closed.Store(true)
 	}
+
 	if e.srv != nil {
 		done := make(chan struct{})
 		go func() { e.srv.Stop(); close(done) }()
@@ -205,6 +213,7 @@ func (e *embedded) close() {
 		case <-timer.C:
 		}
 	}
+
 	if e.lock != nil {
 		_ = e.lock.Close()
 	}

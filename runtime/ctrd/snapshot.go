@@ -29,13 +29,16 @@ func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[str
 	if err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
+
 	if err := r.prepare(ctx, id, img); err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
+
 	spec, err := typeurl.MarshalAny(&specs.Spec{})
 	if err != nil {
 		return fmt.Errorf("create container: encode spec: %w", err)
 	}
+
 	rec := containers.Container{
 		ID: id, Labels: labels, Image: img.Name(), Spec: spec, Runtime: containers.RuntimeInfo{Name: r.shim},
 		Snapshotter: r.snapshotter, SnapshotKey: id,
@@ -56,6 +59,7 @@ func (r *Runtime) prepare(ctx context.Context, id string, img containerd.Image) 
 	if err != nil {
 		return fmt.Errorf("read image %s: %w", img.Name(), err)
 	}
+
 	sn := r.client.SnapshotService(r.snapshotter)
 	parent := identity.ChainID(layers).String()
 	label := snapshots.WithLabels(map[string]string{
@@ -105,14 +109,17 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 			return fmt.Errorf("remove container: %w", err)
 		}
 	}
+
 	ctx = r.ctx(ctx)
 	layers := r.layersOf(ctx, id)
 	if err := r.client.ContainerService().Delete(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container: %w", err)
 	}
+
 	if err := layers.Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container's layer: %w", err)
 	}
+
 	r.removedLayer()
 	return nil
 }
@@ -140,12 +147,14 @@ func (r *Runtime) liveRoot(ctx context.Context, id string) string {
 		}
 		return ""
 	}
+
 	// Where an external containerd keeps its bundles is its own affair, and its
 	// mounts may be in another namespace; the process has them for certain.
 	t, err := r.LoadTask(ctx, id)
 	if err != nil || t.Pid() == 0 {
 		return ""
 	}
+
 	if path := fmt.Sprintf("/proc/%d/root", t.Pid()); exists(path) {
 		return path
 	}
@@ -165,10 +174,12 @@ func (r *Runtime) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	known := map[string]bool{}
 	for _, id := range ids {
 		known[id] = true
 	}
+
 	sn := r.client.SnapshotService(r.snapshotter)
 	var orphans []string
 	err = sn.Walk(ctx, func(_ context.Context, i snapshots.Info) error {
@@ -181,6 +192,7 @@ func (r *Runtime) sweep(ctx context.Context) error {
 		r.log.Info("removed layer without a container", "container", name)
 		_ = sn.Remove(ctx, name)
 	}
+
 	// Likewise what execs of a killed daemon left.
 	_ = os.RemoveAll(r.execDir())
 	defer r.removedLayer()

@@ -22,9 +22,11 @@ func TestRefusedByOverlayfs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := syscall.Mount("overlay", root, "overlay", 0, "lowerdir="+dirs[0]+",upperdir="+dirs[1]+",workdir="+dirs[2]); err != nil {
 		t.Fatal(err)
 	}
+
 	// Whoever on this machine looks into all mounts may be looking into this one.
 	unmount := sync.OnceFunc(func() {
 		if err := syscall.Unmount(root, syscall.MNT_DETACH); err != nil {
@@ -37,18 +39,21 @@ func TestRefusedByOverlayfs(t *testing.T) {
 	if got := r.Snapshotter(); got != "native" {
 		t.Errorf("snapshotter %q", got)
 	}
+
 	img := busybox(t, r)
 	id, task := create(t, r, h, img, TaskOptions{}, "sh", "-c", "echo new > /file; exit 7")
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if st := waitExit(t, exit); st.Code != 7 {
 		t.Errorf("exit %+v", st)
 	}
 	if _, err := task.Delete(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	changes, err := r.Changes(t.Context(), id, func(string) bool { return false })
 	if err != nil || !slices.Contains(changes, Change{"/file", Added}) {
 		t.Errorf("changes %v, %v", changes, err)
@@ -58,14 +63,17 @@ func TestRefusedByOverlayfs(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	unmount()
 	if err := errors.Join(os.Remove(root), os.Rename(dirs[1], root)); err != nil {
 		t.Fatal(err)
 	}
+
 	r = h.start(t)
 	if got := r.Snapshotter(); got != "overlayfs" {
 		t.Errorf("snapshotter %q", got)
 	}
+
 	if err := r.RootFS(t.Context(), id, func(dir string) error {
 		text, err := os.ReadFile(filepath.Join(dir, "file"))
 		if string(text) != "new\n" {
@@ -75,6 +83,7 @@ func TestRefusedByOverlayfs(t *testing.T) {
 	}); err != nil {
 		t.Error(err)
 	}
+
 	if err := r.Remove(t.Context(), id); err != nil {
 		t.Error(err)
 	}

@@ -75,14 +75,17 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	if err != nil {
 		return nil, err
 	}
+
 	if err := r.settle(ctx, id); err != nil {
 		return nil, err
 	}
+
 	spec := withNetns(o.Spec, o.Netns)
 	c, err := r.client.LoadContainer(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+
 	err = c.Update(ctx, func(_ context.Context, _ *containerd.Client, rec *containers.Container) (err error) {
 		rec.Spec, err = typeurl.MarshalAny(spec)
 		return err
@@ -90,6 +93,7 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	if err != nil {
 		return nil, fmt.Errorf("update container: %w", err)
 	}
+
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{
 		Socket: t.socket, LogDir: o.LogDir, MaxSize: o.LogMaxSize, MaxFiles: o.LogMaxFiles, Compress: o.LogCompress, Buffer: o.LogBuffer, Attrs: o.LogAttrs, Forward: o.LogForward,
@@ -97,9 +101,11 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	}
 	t.tty = o.TTY
 	done := r.cgroups.using(t.cgroup)
+
 	t.task, err = c.NewTask(ctx, func(string) (cio.IO, error) {
 		return fixedIO{cio.Config{Terminal: o.TTY, Stdout: stdio.URI()}}, nil
 	}, r.by(program))
+
 	done()
 	if err != nil {
 		r.tidySoon(t.cgroup)
@@ -127,15 +133,18 @@ func (r *Runtime) LoadTask(ctx context.Context, id string) (*Task, error) {
 	if t != nil {
 		return t, nil
 	}
+
 	ctx = r.ctx(ctx)
 	c, err := r.client.LoadContainer(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+
 	spec, err := c.Spec(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	t = r.newTask(id, spec)
 	if t.task, err = c.Task(ctx, nil); err != nil {
 		return nil, err
@@ -178,6 +187,7 @@ func (t *Task) await(ctx context.Context) {
 	req := &tasksapi.WaitRequest{ContainerID: t.id}
 	retry := time.NewTicker(100 * time.Millisecond)
 	defer retry.Stop()
+
 	for {
 		resp, err := t.rt.client.TaskService().Wait(ctx, req)
 		if err == nil {
@@ -190,6 +200,7 @@ func (t *Task) await(ctx context.Context) {
 			t.exit.set(ExitStatus{Code: 128 + uint32(syscall.SIGKILL), At: time.Now(), Err: fmt.Errorf("the container's shim is gone: %w", err)})
 			return
 		}
+
 		select {
 		case <-ctx.Done():
 			t.exit.set(ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: ctx.Err()})
@@ -289,6 +300,7 @@ func withNetns(s *specs.Spec, path string) *specs.Spec {
 	if out.Root == nil {
 		out.Root = &specs.Root{}
 	}
+
 	if out.Root.Path == "" { // the bundle's own: containerd mounts it there
 		root := *out.Root
 		root.Path = "rootfs"
@@ -297,16 +309,19 @@ func withNetns(s *specs.Spec, path string) *specs.Spec {
 	if path == "" {
 		return &out
 	}
+
 	linux := specs.Linux{}
 	if out.Linux != nil {
 		linux = *out.Linux
 	}
+
 	var spaces []specs.LinuxNamespace
 	for _, ns := range linux.Namespaces {
 		if ns.Type != specs.NetworkNamespace {
 			spaces = append(spaces, ns)
 		}
 	}
+
 	linux.Namespaces = append(spaces, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: path})
 	out.Linux = &linux
 	return &out

@@ -61,14 +61,17 @@ func TestRunAndLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	stdout, stderr := demux(t, s)
 	if stdout != "out\nno newline" || stderr != "err\n" {
 		t.Errorf("attached: %q, %q", stdout, stderr)
 	}
+
 	if st := waitExit(t, exit); st.Code != 7 || st.Err != nil || st.OOM {
 		t.Errorf("exit %+v", st)
 	}
@@ -78,12 +81,14 @@ func TestRunAndLog(t *testing.T) {
 	if got := logText(t, logDir, logs.Stdout); got != "out\nno newline" {
 		t.Errorf("log of stdout: %q", got)
 	}
+
 	if got := logText(t, logDir, logs.Stderr); got != "err\n" {
 		t.Errorf("log of stderr: %q", got)
 	}
 	if _, err := r.LoadTask(t.Context(), id); !errdefs.IsNotFound(err) {
 		t.Errorf("deleted task loads: %v", err)
 	}
+
 	// The container starts again with its layer.
 	if _, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "true")}); err != nil {
 		t.Errorf("second task: %v", err)
@@ -94,6 +99,7 @@ func TestRunAndLog(t *testing.T) {
 	if err := r.Remove(t.Context(), id); err != nil {
 		t.Errorf("remove absent: %v", err)
 	}
+
 	left, _ := os.ReadDir(h.Sockets)
 	if len(left) > 0 {
 		t.Errorf("sockets stay: %v", left)
@@ -108,9 +114,11 @@ func TestStartErrors(t *testing.T) {
 	if err := r.Create(t.Context(), id, "sha256:none", nil); !errdefs.IsNotFound(err) {
 		t.Errorf("unknown image: %v", err)
 	}
+
 	if err := r.Create(t.Context(), id, img, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "nosuch")})
 	if err == nil {
 		err = task.Start(t.Context())
@@ -118,6 +126,7 @@ func TestStartErrors(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), `exec: "nosuch": executable file not found in $PATH`) {
 		t.Errorf("got %v", err)
 	}
+
 	t.Log(err)
 	if left := dirs(h.Cgroup); len(left) > 0 {
 		t.Errorf("cgroups stay after a failed start: %v", left)
@@ -139,20 +148,24 @@ func TestStdin(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			exit := task.Wait()
 			if err := task.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			fmt.Fprint(s, "first\n")
 			if err := s.CloseWrite(); err != nil {
 				t.Fatal(err)
 			}
+
 			if !tc.once {
 				// The next client goes on where the first stopped.
 				s2, err := task.Attach(t.Context(), AttachOptions{Stdin: true})
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				fmt.Fprint(s2, "second\n")
 				eventually(t, "both inputs come out", func() bool { return logText(t, logDir, "") == "first\nsecond\n" })
 				s2.Close()
@@ -164,6 +177,7 @@ func TestStdin(t *testing.T) {
 				}
 				return
 			}
+
 			if out, _ := demux(t, s); out != "first\n" {
 				t.Errorf("out %q", out)
 			}
@@ -184,18 +198,22 @@ func TestTTY(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := task.Resize(t.Context(), 33, 77); err != nil {
 		t.Fatal(err)
 	}
+
 	fmt.Fprint(s, "stty size; exit 3\n")
 	out, err := io.ReadAll(s)
 	if err != nil || !strings.Contains(string(out), "33 77\r\n") {
 		t.Errorf("%q, %v", out, err)
 	}
+
 	if st := waitExit(t, exit); st.Code != 3 {
 		t.Errorf("exit %+v", st)
 	}
@@ -220,19 +238,23 @@ func TestSlowClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	exit := task.Wait()
 	select {
 	case st := <-exit:
 		t.Fatalf("ended with nobody reading: %+v", st)
 	case <-time.After(200 * time.Millisecond):
 	}
+
 	out, _ := demux(t, s)
 	if n := strings.Count(out, "\n"); n != lines || !strings.HasSuffix(out, "\n200000\n") {
 		t.Errorf("client saw %d lines", n)
 	}
+
 	waitExit(t, exit)
 	if _, err := task.Delete(t.Context()); err != nil {
 		t.Error(err)
@@ -250,6 +272,7 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := task.Pause(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -259,38 +282,46 @@ func TestSignalsPauseAndFDs(t *testing.T) {
 	if err := task.Resume(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := task.Delete(t.Context()); err == nil {
 		t.Error("a running task was deleted")
 	}
 	if pids, err := task.Pids(t.Context()); err != nil || len(pids) < 1 || pids[0] != task.Pid() {
 		t.Errorf("pids %v, %v; pid %d", pids, err, task.Pid())
 	}
+
 	rd, wr, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := task.StoreFDs(t.Context(), "dns", []*os.File{rd, wr}); err != nil {
 		t.Fatal(err)
 	}
+
 	rd.Close()
 	wr.Close()
 	files, err := task.LoadFDs(t.Context(), "dns")
 	if err != nil || len(files) != 2 {
 		t.Fatalf("%v, %v", files, err)
 	}
+
 	fmt.Fprint(files[1], "hello")
 	buf := make([]byte, 5)
 	if _, err := io.ReadFull(files[0], buf); err != nil || string(buf) != "hello" {
 		t.Errorf("%q, %v", buf, err)
 	}
+
 	if _, err := task.LoadFDs(t.Context(), "other"); !errdefs.IsNotFound(err) {
 		t.Errorf("unknown name: %v", err)
 	}
+
 	// The trap may not be set yet, so ask again until it is.
 	exit := task.Wait()
 	if err := task.Kill(t.Context(), syscall.SIGTERM, false); err != nil {
 		t.Fatal(err)
 	}
+
 	if st := waitExit(t, exit); st.Code != 5 && st.Code != 143 {
 		t.Errorf("exit %+v", st)
 	}
@@ -307,6 +338,7 @@ func TestRootFS(t *testing.T) {
 	if err := r.Create(t.Context(), id, img, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	write := func(name string) {
 		t.Helper()
 		err := r.RootFS(t.Context(), id, func(root string) error {
@@ -321,11 +353,13 @@ func TestRootFS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	write("during")
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	waitExit(t, exit)
 	if _, err := task.Delete(t.Context()); err != nil {
 		t.Fatal(err)
@@ -343,16 +377,19 @@ func TestOOM(t *testing.T) {
 	if err := r.Create(t.Context(), id, img, nil); err != nil {
 		t.Fatal(err)
 	}
+
 	s := h.spec(id, "dd", "if=/dev/zero", "of=/dev/null", "bs=200M", "count=1")
 	s.Linux.Resources = memoryLimit(16 << 20)
 	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: s})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	exit := task.Wait()
 	if err := task.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	st := waitExit(t, exit)
 	if st.Code != 137 || !st.OOM {
 		t.Errorf("exit %+v", st)

@@ -24,6 +24,7 @@ func CopyArchive(w io.Writer, r io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("read image archive: %w: %w", err, errdefs.ErrInvalidArgument)
 		}
+
 		if err := checkEntry(h); err != nil {
 			return err
 		}
@@ -40,12 +41,14 @@ func checkEntry(h *tar.Header) error {
 	if !inside(h.Name) {
 		return fmt.Errorf("image archive: entry %q leads out of the archive: %w", h.Name, errdefs.ErrInvalidArgument)
 	}
+
 	// A sparse entry of a few bytes can stand for terabytes of zeros; docker save and builders write none.
 	for k := range h.PAXRecords {
 		if strings.HasPrefix(k, "GNU.sparse.") {
 			return fmt.Errorf("image archive: entry %q is sparse: %w", h.Name, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeDir, tar.TypeXGlobalHeader:
 		return nil

@@ -28,6 +28,7 @@ func (b BuildKit) Check() error {
 	case (b.Cert == "") != (b.Key == ""):
 		return errors.New("--buildkit-tlscert and --buildkit-tlskey go together")
 	}
+
 	for _, file := range []string{b.CA, b.Cert, b.Key} {
 		if file == "" {
 			continue

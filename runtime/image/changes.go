@@ -123,6 +123,7 @@ func expose(c *ocispec.ImageConfig, text string) error {
 	if c.ExposedPorts == nil {
 		c.ExposedPorts = map[string]struct{}{}
 	}
+
 	for p := range strings.FieldsSeq(text) {
 		ports, proto, ok := strings.Cut(p, "/")
 		if proto = strings.ToLower(proto); !ok {
@@ -131,15 +132,18 @@ func expose(c *ocispec.ImageConfig, text string) error {
 		if proto != "tcp" && proto != "udp" && proto != "sctp" {
 			return fmt.Errorf("invalid proto: %s: %w", proto, errdefs.ErrInvalidArgument)
 		}
+
 		from, to, isRange := strings.Cut(ports, "-")
 		if !isRange {
 			to = from
 		}
+
 		first, err1 := strconv.ParseUint(from, 10, 16)
 		last, err2 := strconv.ParseUint(to, 10, 16)
 		if err1 != nil || err2 != nil || first == 0 || last < first {
 			return fmt.Errorf("invalid containerPort: %s: %w", ports, errdefs.ErrInvalidArgument)
 		}
+
 		for n := first; n <= last; n++ {
 			c.ExposedPorts[fmt.Sprintf("%d/%s", n, proto)] = struct{}{}
 		}

@@ -31,6 +31,7 @@ func (env environment) eachPair(text string, set func(k, v string)) error {
 	if err != nil {
 		return err
 	}
+
 	if first, _, _ := strings.Cut(text, " "); !strings.Contains(first, "=") {
 		k, v, _ := strings.Cut(text, " ")
 		if v = strings.TrimSpace(v); v == "" {
@@ -42,6 +43,7 @@ func (env environment) eachPair(text string, set func(k, v string)) error {
 		set(k, v)
 		return nil
 	}
+
 	for _, w := range words {
 		k, v, ok := strings.Cut(w, "=")
 		if !ok || k == "" {
@@ -162,6 +164,7 @@ func (l *lexer) variable() (string, error) {
 	if braces {
 		l.rest = l.rest[1:]
 	}
+
 	name := l.name()
 	value, set := l.env.value(name)
 	switch {
@@ -180,14 +183,17 @@ func (l *lexer) variable() (string, error) {
 		l.rest = l.rest[1:]
 		set = value != ""
 	}
+
 	how := l.next()
 	word, err := l.until("}")
 	if err != nil {
 		return "", err
 	}
+
 	if l.next() != "}" {
 		return "", fmt.Errorf("syntax error: missing '}': %w", errdefs.ErrInvalidArgument)
 	}
+
 	switch {
 	case how == "-" && set, how == "?" && set:
 		return value, nil

@@ -77,10 +77,12 @@ func ParseAuth(header string) (*Auth, error) {
 	if header == "" {
 		return nil, nil
 	}
+
 	js, err := decodeHeader(header)
 	if err != nil {
 		return nil, err
 	}
+
 	var a Auth
 	if err := json.Unmarshal(js, &a); err != nil {
 		return nil, fmt.Errorf("read registry credentials: %w: %w", err, errdefs.ErrInvalidArgument)

@@ -36,12 +36,14 @@ func TestNames(t *testing.T) {
 			t.Errorf("%s: %s, %s, %v", c.in, got, Familiar(got), err)
 		}
 	}
+
 	for _, bad := range []string{"", "Upper", "a b", "x:", "http://x/y"} {
 		_, err := Normalize(bad)
 		if !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
+
 	if _, err := Normalize("a b"); err.Error() != "invalid reference format: invalid argument" {
 		t.Errorf("docker's words: %v", err)
 	}
@@ -92,6 +94,7 @@ func TestFind(t *testing.T) {
 			t.Errorf("%s: %s, %v, %v", c.ref, img.ID, byID, err)
 		}
 	}
+
 	if _, _, err := Find(all, "a b"); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("bad name: %v", err)
 	}
@@ -101,6 +104,7 @@ func TestPlanRemoval(t *testing.T) {
 	img := func(tags string, digests ...string) []Image {
 		return []Image{{ID: idA, RepoTags: strings.Fields(tags), RepoDigests: digests}}
 	}
+
 	for _, c := range []struct {
 		name  string
 		all   []Image
@@ -178,6 +182,7 @@ func TestChange(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.line, got, c.want)
 		}
 	}
+
 	for _, bad := range []string{"RUN x", "CMD", "ENV A", `ENV A="x`, "ENV A=1 B", "EXPOSE 0", "EXPOSE x", "EXPOSE 2-1", "EXPOSE 80/ip", "LABEL =x", "ENV A=${", "ENV A=${B", "ENV A=${B-", "ENV A=${B?none}", "ENV A=${B#x}"} {
 		if err := Change(&ocispec.ImageConfig{}, []string{bad}); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v", bad, err)
@@ -193,11 +198,13 @@ func TestParseAuth(t *testing.T) {
 			t.Errorf("%v, %v", a, err)
 		}
 	}
+
 	for _, none := range []string{"", "e30=", "e30"} {
 		if a, err := ParseAuth(none); a != nil || err != nil {
 			t.Errorf("%q: %v, %v", none, a, err)
 		}
 	}
+
 	for _, bad := range []string{"!", "YQ=="} {
 		if _, err := ParseAuth(bad); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", bad, err)
@@ -260,6 +267,7 @@ func TestCopyArchiveRefusesSparse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, format := range []string{"gnu", "posix"} {
 		cmd := exec.Command("tar", "-S", "--format="+format, "-c", "-C", filepath.Dir(file), "big")
 		if cmd.Stdout = &in; cmd.Run() != nil {
@@ -277,6 +285,7 @@ func FuzzParseName(f *testing.F) {
 	for _, s := range []string{"busybox", "a:1" + dig, "[::1]:5000/x", "sha256:aa", "-"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		stored, err := Normalize(s)
 		if err != nil {
@@ -309,6 +318,7 @@ func FuzzCopyArchive(f *testing.F) {
 	if err := errors.Join(w.WriteHeader(&tar.Header{Name: "a", Size: 1}), w.Flush()); err == nil {
 		f.Add(b.Bytes())
 	}
+
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var out bytes.Buffer
 		if CopyArchive(&out, bytes.NewReader(in)) != nil {

@@ -15,6 +15,7 @@ func TestPlatforms(t *testing.T) {
 		i.Config.Platform = ocispec.Platform{OS: "linux", Architecture: arch, Variant: variant}
 		return i
 	}
+
 	for _, c := range []struct {
 		image Image
 		want  string
@@ -29,10 +30,12 @@ func TestPlatforms(t *testing.T) {
 			t.Errorf("%v as %q: %v", c.image.Config.Platform, c.want, err)
 		}
 	}
+
 	foreign := "s390x"
 	if runtime.GOARCH == foreign {
 		foreign = "amd64"
 	}
+
 	if got := ForeignPlatform(of(runtime.GOARCH, "")); got != "" {
 		t.Error(got)
 	}

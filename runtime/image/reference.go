@@ -107,6 +107,7 @@ func Find(all []Image, ref string) (img Image, byID bool, err error) {
 		}
 		return Image{}, false, NotFound(ref)
 	}
+
 	if n, err := ParseName(ref); err == nil {
 		want := reference.FamiliarString(n)
 		for _, i := range all {
@@ -117,12 +118,14 @@ func Find(all []Image, ref string) (img Image, byID bool, err error) {
 	} else if !isHex(hex) {
 		return Image{}, false, err
 	}
+
 	var found []Image
 	for _, i := range all {
 		if isHex(hex) && strings.HasPrefix(i.ID, "sha256:"+hex) {
 			found = append(found, i)
 		}
 	}
+
 	switch len(found) {
 	case 0:
 		return Image{}, false, NotFound(ref)

@@ -46,6 +46,7 @@ func (r Registries) Check() error {
 	if r.Downloads < 0 || r.Uploads < 0 {
 		return fmt.Errorf("layers at the same time: %d down, %d up: want 1 or more: %w", r.Downloads, r.Uploads, errdefs.ErrInvalidArgument)
 	}
+
 	for _, e := range r.Insecure {
 		if _, err := netip.ParsePrefix(e); err == nil {
 			continue
@@ -57,6 +58,7 @@ func (r Registries) Check() error {
 			return fmt.Errorf("insecure registry %q: want host, host:port or a network such as 10.0.0.0/8: %w", e, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	for _, m := range r.Mirrors {
 		if _, err := Mirror(m); err != nil {
 			return err
@@ -87,9 +89,11 @@ func (r Registries) IsInsecure(host string, lookup func(name string) []netip.Add
 	if err != nil {
 		name = strings.Trim(host, "[]")
 	}
+
 	if slices.Contains(r.Insecure, host) {
 		return true
 	}
+
 	var addrs []netip.Addr
 	asked := false
 	for _, e := range r.Insecure {

@@ -15,6 +15,7 @@ func TestInsecureRegistries(t *testing.T) {
 		}
 		return nil
 	}
+
 	for host, want := range map[string]bool{
 		"reg.example:5000": true, "reg.example": false, "reg.example:5001": false, "plain.example": true, "plain.example:80": false,
 		"10.9.8.7:5000": true, "11.9.8.7:5000": false, "[fd00::1]:5000": true, "[2001:db8::1]:5000": false, "inside.example:1": true, "outside.example:1": false,
@@ -23,6 +24,7 @@ func TestInsecureRegistries(t *testing.T) {
 			t.Errorf("%s: %v, want %v", host, got, want)
 		}
 	}
+
 	asked := func(string) []netip.Addr { t.Error("looked a name up for nothing"); return nil }
 	if (Registries{Insecure: []string{"a.example"}}).IsInsecure("b.example", asked) {
 		t.Error("another name")

@@ -80,10 +80,12 @@ func removeByName(img Image, ref string, force bool, users []User) (Removal, err
 		return Removal{}, conflict(fmt.Sprintf("conflict: unable to remove repository reference %q (must force) - container %s is using its referenced image %s",
 			ref, ShortID(users[0].ID), ShortID(img.ID)))
 	}
+
 	n, err := ParseName(ref)
 	if err != nil {
 		return Removal{}, err
 	}
+
 	gone := []string{Familiar(n.String())}
 	repo := Repository(gone[0])
 	tagsLeft := slices.ContainsFunc(img.RepoTags, func(t string) bool { return t != gone[0] && Repository(t) == repo })
@@ -95,6 +97,7 @@ func removeByName(img Image, ref string, force bool, users []User) (Removal, err
 			}
 		}
 	}
+
 	left := len(img.RepoTags) + len(img.RepoDigests) - len(gone)
 	// With force and a container on it, only the name goes: the image stays, dangling, until the container does.
 	return Removal{Image: img, Untag: gone, Delete: left == 0 && len(users) == 0}, nil

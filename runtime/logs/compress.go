@@ -43,10 +43,12 @@ func compress(path string) (err error) {
 		return err
 	}
 	defer in.Close()
+
 	id, err := identify(in)
 	if err != nil {
 		return err
 	}
+
 	out, err := os.OpenFile(path+gzSuffix+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err != nil {
 		return err
@@ -56,12 +58,14 @@ func compress(path string) (err error) {
 			_ = os.Remove(out.Name())
 		}
 	}()
+
 	zip := gzip.NewWriter(out)
 	zip.Comment = id.String()
 	_, err = io.Copy(zip, in)
 	if err := errors.Join(err, zip.Close(), out.Close()); err != nil {
 		return err
 	}
+
 	if err := os.Rename(out.Name(), path+gzSuffix); err != nil {
 		return err
 	}
@@ -74,6 +78,7 @@ func tidy(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		name := e.Name()
 		plain, isGz := strings.CutSuffix(name, gzSuffix)
@@ -103,6 +108,7 @@ func openLog(path string) (*cursor, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &cursor{f: f, packed: packed}
 	if c.info, err = f.Stat(); err == nil {
 		c.size = c.info.Size()
@@ -134,19 +140,23 @@ func (c *cursor) unpack() error {
 	if !c.packed {
 		return nil
 	}
+
 	zip, err := gzip.NewReader(io.NewSectionReader(c.f, 0, c.info.Size()))
 	if err != nil {
 		return fmt.Errorf("read %s: %w", c.f.Name(), err)
 	}
+
 	plain, err := os.CreateTemp("", "minictl-log")
 	if err != nil {
 		return fmt.Errorf("unpack %s: %w", c.f.Name(), err)
 	}
+
 	size, err := io.Copy(plain, zip)
 	if err := errors.Join(err, os.Remove(plain.Name())); err != nil {
 		plain.Close()
 		return fmt.Errorf("unpack %s: %w", c.f.Name(), err)
 	}
+
 	c.f.Close()
 	c.f, c.size, c.packed = plain, size, false
 	return nil

@@ -20,6 +20,7 @@ func TestCompressed(t *testing.T) {
 		all.WriteString(line)
 		w.Write(Stdout, []byte(line), t0)
 	}
+
 	w.Close()
 	names := func() string {
 		files, err := os.ReadDir(dir)
@@ -35,30 +36,36 @@ func TestCompressed(t *testing.T) {
 		}
 		return strings.Join(out, " ")
 	}
+
 	const want = "json.log json.log.1.gz json.log.2.gz json.log.3.gz"
 	if got := names(); got != want {
 		t.Errorf("files %s", got)
 	}
+
 	got := text(collect(t, dir, Options{Tail: -1}))
 	if !strings.HasSuffix(all.String(), got) || strings.Count(got, "\n") < 70 {
 		t.Errorf("%d lines that are not the end of what was written", strings.Count(got, "\n"))
 	}
+
 	for _, n := range []int{1, 30, 60} {
 		tail := text(collect(t, dir, Options{Tail: n}))
 		if !strings.HasSuffix(got, tail) || strings.Count(tail, "\n") != n {
 			t.Errorf("the last %d lines: %q", n, tail)
 		}
 	}
+
 	// A crash between the rename and the removal, and one before.
 	packed, err := os.ReadFile(filepath.Join(dir, "json.log.1.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, content := range map[string][]byte{"json.log.2": []byte("both forms\n"), "json.log.3.gz.tmp": packed[:10]} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	newWriter(t, dir, limits).Close()
 	if left := names(); left != want {
 		t.Errorf("after a crash: %s", left)

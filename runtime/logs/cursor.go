@@ -26,6 +26,7 @@ func (c *cursor) next() ([]byte, error) {
 	if err := c.unpack(); err != nil {
 		return nil, err
 	}
+
 	seen := 0
 	for {
 		if i := bytes.IndexByte(c.buf[seen:], '\n'); i >= 0 {
@@ -38,10 +39,12 @@ func (c *cursor) next() ([]byte, error) {
 			}
 			return line, nil
 		}
+
 		if len(c.buf) > maxEncoded { // no log of ours: skip it
 			c.off += int64(len(c.buf))
 			c.buf = c.buf[:0]
 		}
+
 		seen = len(c.buf)
 		grown := make([]byte, seen+readSize)
 		copy(grown, c.buf)
@@ -50,6 +53,7 @@ func (c *cursor) next() ([]byte, error) {
 		if n > 0 {
 			continue
 		}
+
 		// The writer may take a half line back (disk full): forget it.
 		c.buf = nil
 		if errors.Is(err, io.EOF) {
@@ -72,23 +76,28 @@ func (t *tail) scan(c *cursor) (done bool, err error) {
 	if err := c.unpack(); err != nil {
 		return false, err
 	}
+
 	end, err := lineEnd(c.f, c.size)
 	if err != nil {
 		return false, err
 	}
+
 	c.off = end
 	if t.want == 0 {
 		return true, nil
 	}
+
 	for end > 0 {
 		start, err := lineEnd(c.f, end-1)
 		if err != nil {
 			return false, err
 		}
+
 		line := make([]byte, end-1-start)
 		if _, err := c.f.ReadAt(line, start); err != nil {
 			return false, err
 		}
+
 		if t.begins(line) {
 			if t.count == t.want {
 				return true, nil

@@ -32,6 +32,7 @@ func TestForwarder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w.Write(Stdout, []byte("one\ntwo\n"), now)
 	to.err = errors.New("no server")
 	w.Write(Stderr, []byte("three\nfour\n"), now)
@@ -40,9 +41,11 @@ func TestForwarder(t *testing.T) {
 	if err := w.Close(); err != nil || !to.closed {
 		t.Errorf("closed: %t, %v", to.closed, err)
 	}
+
 	if got := strings.Join(to.got, ", "); got != `false false "one\n", false false "two\n", true true "five"` {
 		t.Errorf("outside: %s", got)
 	}
+
 	var kept string
 	for e, err := range Read(t.Context(), dir, Options{Tail: -1}) {
 		if err != nil {
@@ -50,6 +53,7 @@ func TestForwarder(t *testing.T) {
 		}
 		kept += string(e.Line)
 	}
+
 	if want := "one\ntwo\nminictl: from here on the log is kept on this host only: no server\nthree\nfour\nfive"; kept != want {
 		t.Errorf("here: %q, want %q", kept, want)
 	}

@@ -60,15 +60,18 @@ func TestWriteRead(t *testing.T) {
 	w.Write(Stderr, []byte("err\n"), t0.Add(time.Second))
 	w.Write(Stdout, []byte("o\nend"), t0.Add(2*time.Second))
 	w.Close()
+
 	want := `{"log":"one\n","stream":"stdout","time":"2026-01-02T03:04:05.0000006Z"}
 {"log":"err\n","stream":"stderr","time":"2026-01-02T03:04:06.0000006Z"}
 {"log":"two\n","stream":"stdout","time":"2026-01-02T03:04:05.0000006Z"}
 {"log":"end","stream":"stdout","time":"2026-01-02T03:04:07.0000006Z"}
 `
+
 	got, err := os.ReadFile(filepath.Join(dir, "json.log"))
 	if err != nil || string(got) != want {
 		t.Errorf("%v\n got %s\nwant %s", err, got, want)
 	}
+
 	es := collect(t, dir, Options{Tail: -1})
 	if text(es) != "one\nerr\ntwo\nend" || !es[3].Partial() || es[0].Partial() {
 		t.Errorf("read %+v", es)
@@ -78,21 +81,25 @@ func TestWriteRead(t *testing.T) {
 func TestLongLines(t *testing.T) {
 	dir := t.TempDir()
 	w := newWriter(t, dir, Limits{})
+
 	// Two-byte characters at odd offsets: no split may fall inside one.
 	line := "x" + strings.Repeat("ä", 3*MaxLine) + "\n"
 	for i := 0; i < len(line); i += 1000 {
 		w.Write(Stdout, []byte(line[i:min(i+1000, len(line))]), t0)
 	}
+
 	w.Close()
 	es := collect(t, dir, Options{Tail: -1})
 	if text(es) != line {
 		t.Error("line changed")
 	}
+
 	for i, e := range es {
 		if len(e.Line) > MaxLine || e.Partial() != (i < len(es)-1) {
 			t.Errorf("piece %d: %d bytes, partial %v", i, len(e.Line), e.Partial())
 		}
 	}
+
 	if es := collect(t, dir, Options{Tail: 1}); text(es) != line {
 		t.Errorf("tail 1 has %d bytes of the line", len(text(es)))
 	}
@@ -123,6 +130,7 @@ func TestTail(t *testing.T) {
 			w.Write(Stdout, []byte(line), t0)
 			lines = append(lines, line)
 		}
+
 		w.Close()
 		for _, n := range []int{-1, 0, 1, 2, 39, 40, 41} {
 			want := lines
@@ -162,6 +170,7 @@ func TestFollow(t *testing.T) {
 		for range 4 {
 			go func() { results <- collect(t, dir, Options{Tail: -1, Follow: true, Done: done}) }()
 		}
+
 		w := newWriter(t, dir, l)
 		var want strings.Builder
 		for i := range 2000 {
@@ -173,6 +182,7 @@ func TestFollow(t *testing.T) {
 				go func() { results <- collect(t, dir, Options{Tail: -1, Follow: true, Done: done}) }()
 			}
 		}
+
 		w.Write(Stdout, []byte("last"), t0)
 		w.Close()
 		close(done)
@@ -191,6 +201,7 @@ func TestIdle(t *testing.T) {
 	w.Write(Stdout, []byte("one\ntwo\n"), t0)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	var given []string
 	var idle []string
 	o := Options{Tail: -1, Follow: true, Idle: func() {
@@ -203,12 +214,14 @@ func TestIdle(t *testing.T) {
 			cancel()
 		}
 	}}
+
 	for e, err := range Read(ctx, dir, o) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		given = append(given, string(e.Line))
 	}
+
 	if want := []string{"one\ntwo\n", "one\ntwo\nthree\n"}; !slices.Equal(idle, want) {
 		t.Errorf("idle after %q, want %q", idle, want)
 	}
@@ -220,16 +233,19 @@ func TestRotationKeeps(t *testing.T) {
 	for i := range 200 {
 		w.Write(Stdout, fmt.Appendf(nil, "line %d\n", i), t0)
 	}
+
 	w.Close()
 	files, _ := filepath.Glob(filepath.Join(dir, "*"))
 	if len(files) != 3 {
 		t.Errorf("files %v", files)
 	}
+
 	for _, f := range files {
 		if fi, _ := os.Stat(f); fi.Size() > 1000 {
 			t.Errorf("%s has %d bytes", f, fi.Size())
 		}
 	}
+
 	if got := text(collect(t, dir, Options{Tail: -1})); !strings.HasSuffix(got, "line 198\nline 199\n") {
 		t.Errorf("end of log %q", got)
 	}
@@ -243,15 +259,18 @@ func TestHalfWrittenLine(t *testing.T) {
 	if err := os.WriteFile(path, []byte(whole+"rubbish\n"+half), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := text(collect(t, dir, Options{Tail: -1})); got != "whole\n" {
 		t.Errorf("read %q", got)
 	}
 	if got := text(collect(t, dir, Options{Tail: 1})); got != "whole\n" {
 		t.Errorf("tail %q", got)
 	}
+
 	// The half is completed while a reader follows.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	var got []string
 	for e, err := range Read(ctx, dir, Options{Tail: -1, Follow: true}) {
 		if err != nil {
@@ -264,13 +283,16 @@ func TestHalfWrittenLine(t *testing.T) {
 		f.WriteString(whole[20:])
 		f.Close()
 	}
+
 	if !slices.Equal(got, []string{"whole\n", "whole\n"}) {
 		t.Errorf("followed %q", got)
 	}
+
 	// A writer that starts again cuts a half line off.
 	if err := os.WriteFile(path, []byte(whole+half), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	w := newWriter(t, dir, Limits{})
 	w.Write(Stdout, []byte("next\n"), t0)
 	if got := text(collect(t, dir, Options{Tail: -1})); got != "whole\nnext\n" {
@@ -286,23 +308,28 @@ func TestFullDisk(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+
 	ballast := filepath.Join(dir, "ballast")
 	if err := os.WriteFile(ballast, bytes.Repeat([]byte{1}, 32<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	w := newWriter(t, dir, Limits{})
 	n := 0
 	for ; n < 1000; n++ {
 		w.Write(Stdout, fmt.Appendf(nil, "%03d %s\n", n, strings.Repeat("q", 100)), t0)
 	}
+
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)
 	}
+
 	w.Write(Stdout, []byte("room again\n"), t0)
 	es := collect(t, dir, Options{Tail: -1})
 	kept := 0
@@ -311,6 +338,7 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("entry %d is %q", kept, es[kept].Line)
 		}
 	}
+
 	note := fmt.Sprintf("minictl: %d log entries lost: no space left on device\n", n-kept)
 	if kept == n || kept == 0 || text(es[kept:]) != note+"room again\n" {
 		t.Errorf("%d kept, then %q, want %q", kept, text(es[kept:]), note)
@@ -379,16 +407,19 @@ func TestFilesKeepToTheirSize(t *testing.T) {
 	for i := range 500 {
 		fmt.Fprintf(&burst, "line %d\n", i)
 	}
+
 	w.Write(Stdout, []byte(burst.String()), time.Now())
 	files, err := os.ReadDir(dir)
 	if err != nil || len(files) != 4 {
 		t.Fatal(files, err)
 	}
+
 	for _, f := range files {
 		if fi, err := f.Info(); err != nil || fi.Size() > 1000 || f.Name() != fileName && fi.Size() < 900 {
 			t.Errorf("%s has %d bytes, %v", f.Name(), fi.Size(), err)
 		}
 	}
+
 	if got := text(collect(t, dir, Options{Tail: -1})); !strings.HasSuffix(burst.String(), got) || len(got) < 300 {
 		t.Errorf("%d bytes that are not the end of what was written", len(got))
 	}
@@ -414,15 +445,18 @@ func TestEndlessLog(t *testing.T) {
 		for range c.size/len(line) + 1 {
 			w.Write(Stdout, line, t0)
 		}
+
 		free = 1 << 10
 		for range 2 * lookEvery / len(line) {
 			w.Write(Stdout, line, t0)
 		}
+
 		w.Write(Stdout, []byte("the last\n"), t0)
 		got := text(collect(t, dir, Options{Tail: 1}))
 		if stopped := strings.HasPrefix(got, "minictl: from here on log entries are lost, until there is room: no space left"); stopped != c.stops || !stopped && got != "the last\n" {
 			t.Errorf("%s: the log ends with %.200q", c.what, got)
 		}
+
 		free = 1 << 20
 		w.Write(Stdout, []byte("room again\n"), t0)
 		if got := text(collect(t, dir, Options{Tail: 2})); !strings.HasSuffix(got, "room again\n") || strings.Contains(got, "log entries lost: ") != c.stops {

@@ -48,14 +48,17 @@ func NewQueue(w *Writer, max int) *Queue {
 func (q *Queue) Write(name string, p []byte, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	l := q.lanes[name]
 	if l == nil {
 		l = &lane{}
 		q.lanes[name] = l
 	}
+
 	if p = q.skip(l, p); len(p) == 0 || q.closed {
 		return
 	}
+
 	if q.size > 0 && q.size+len(p) > q.max {
 		if l.open { // its rest is lost: what follows is another line
 			q.push(chunk{name, []byte{'\n'}, now})
@@ -64,6 +67,7 @@ func (q *Queue) Write(name string, p []byte, now time.Time) {
 		l.open, l.skipping = false, p[len(p)-1] != '\n'
 		return
 	}
+
 	q.push(chunk{name, bytes.Clone(p), now})
 	l.open = p[len(p)-1] != '\n'
 }

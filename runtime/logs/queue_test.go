@@ -10,6 +10,7 @@ import (
 func TestQueue(t *testing.T) {
 	dir := t.TempDir()
 	w := newWriter(t, dir, Limits{})
+
 	w.mu.Lock() // the disk stands still
 	q := NewQueue(w, 100)
 	q.Write(Stdout, []byte("first\nhalf"), t0)
@@ -17,15 +18,19 @@ func TestQueue(t *testing.T) {
 	q.Write(Stdout, []byte("rest\nlost\n"+strings.Repeat("y", 100)+"\n"), t0)
 	q.Write(Stderr, []byte("error\n"), t0)
 	w.mu.Unlock()
+
 	awaitEmpty(t, q)
 	q.Write(Stdout, []byte("again\n"), t0)
+
 	w.mu.Lock()
 	q.Write(Stdout, []byte("last\n"), t0)
 	q.Write(Stdout, []byte(strings.Repeat("z", 100)+"\n"), t0)
 	w.mu.Unlock()
+
 	if err := q.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	q.Write(Stdout, []byte("too late\n"), t0)
 	got := text(collect(t, dir, Options{Tail: -1}))
 	if want := "first\nhalf\nerror\nminictl: 3 log entries lost: the buffer was full\nagain\nlast\nminictl: 1 log entries lost: the buffer was full\n"; got != want {

@@ -57,9 +57,11 @@ func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
 		wake = newWaker(r.dir, r.opts.Until)
 		defer wake.close()
 	}
+
 	if err := r.position(); err != nil {
 		return err
 	}
+
 	for {
 		// Asked before reading: what was written before Done closed is read below.
 		last := !r.opts.Follow || wake.over(r.opts.Done)
@@ -70,6 +72,7 @@ func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
 		if err != nil || last {
 			return err
 		}
+
 		if r.opts.Idle != nil {
 			r.opts.Idle()
 		}
@@ -85,9 +88,11 @@ func (r *reader) position() error {
 	if r.files, err = openNewer(r.dir, nil); err != nil {
 		return err
 	}
+
 	if r.opts.Tail < 0 {
 		return nil
 	}
+
 	t := tail{want: r.opts.Tail}
 	for i := len(r.files) - 1; i >= 0; i-- {
 		done, err := t.scan(r.files[i])
@@ -114,6 +119,7 @@ func (r *reader) drain(ctx context.Context, yield func(Entry, error) bool) error
 				return err
 			}
 		}
+
 		if len(r.files) <= 1 {
 			n, err := r.more()
 			if err != nil || n == 0 {
@@ -123,6 +129,7 @@ func (r *reader) drain(ctx context.Context, yield func(Entry, error) bool) error
 			// what came between its last read and the rotation is still in it.
 			continue
 		}
+
 		r.files[0].f.Close()
 		r.files = r.files[1:]
 	}
@@ -145,6 +152,7 @@ func (r *reader) drainFile(ctx context.Context, c *cursor, yield func(Entry, err
 		if err != nil || line == nil {
 			return err
 		}
+
 		e, err := decode(line)
 		if err != nil {
 			continue // a crash of the machine can leave rubbish behind
@@ -155,6 +163,7 @@ func (r *reader) drainFile(ctx context.Context, c *cursor, yield func(Entry, err
 		if !r.opts.Until.IsZero() && e.Time.After(r.opts.Until) {
 			return errStop
 		}
+
 		if ctx.Err() != nil || !yield(e, nil) {
 			return errStop
 		}
@@ -196,6 +205,7 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 	if err != nil {
 		return nil, false, err
 	}
+
 	settled = true
 	for i, n := range numbers {
 		settled = settled && n == i
@@ -210,16 +220,19 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 			}
 			return nil, false, err
 		}
+
 		if cur != nil && cur.id == c.id {
 			c.f.Close()
 			break
 		}
 		found = append(found, c)
 	}
+
 	for _, c := range found {
 		now, err := os.Stat(c.f.Name())
 		settled = settled && err == nil && os.SameFile(now, c.info)
 	}
+
 	slices.Reverse(found)
 	return found, settled, nil
 }
@@ -230,6 +243,7 @@ func rotated(dir string) ([]int, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
+
 	var out []int
 	for _, e := range entries {
 		rest, ok := strings.CutPrefix(e.Name(), fileName)
@@ -243,6 +257,7 @@ func rotated(dir string) ([]int, error) {
 			out = append(out, n)
 		}
 	}
+
 	slices.Sort(out)
 	return slices.Compact(out), nil // a file is there in both forms for a moment
 }

@@ -28,6 +28,7 @@ func newWaker(dir string, until time.Time) *waker {
 			watch.Close()
 		}
 	}
+
 	if w.watch == nil {
 		w.poll = time.NewTicker(pollInterval)
 	}
@@ -56,6 +57,7 @@ func (w *waker) wait(ctx context.Context, done <-chan struct{}) bool {
 		tick   <-chan time.Time
 		end    <-chan time.Time
 	)
+
 	if w.watch != nil {
 		events, errs = w.watch.Events, w.watch.Errors
 	} else {
@@ -64,6 +66,7 @@ func (w *waker) wait(ctx context.Context, done <-chan struct{}) bool {
 	if w.end != nil {
 		end = w.end.C
 	}
+
 	select {
 	case <-ctx.Done():
 		return false

@@ -93,10 +93,12 @@ func NewWriter(dir string, l Limits, attrs map[string]string) (*Writer, error) {
 	if err := tidy(dir); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+
 	w := &Writer{dir: dir, limits: l, attrs: attrs, streams: map[string]*stream{}, disk: room.At(dir)}
 	if err := w.open(os.O_APPEND); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
+
 	if err := w.repair(); err != nil {
 		w.file.Close()
 		return nil, fmt.Errorf("open log: %w", err)
@@ -135,9 +137,11 @@ func (w *Writer) repair() error {
 func (w *Writer) Write(name string, p []byte, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.closed {
 		return
 	}
+
 	s := w.stream(name)
 	for len(p) > 0 {
 		if len(s.held) == 0 {
@@ -152,6 +156,7 @@ func (w *Writer) Write(name string, p []byte, now time.Time) {
 			w.flush(s, runeEnd(s.held))
 		}
 	}
+
 	if len(s.held) > 0 {
 		s.timer.Reset(partialDelay)
 	} else {
@@ -223,10 +228,12 @@ func (w *Writer) append(e Entry) {
 	if w.file == nil {
 		return
 	}
+
 	w.note(e.Time)
 	if lost != nil {
 		w.buf = appendEntry(w.buf, Entry{Time: e.Time, Stream: Stderr, Line: fmt.Appendf(nil, "minictl: from here on the log is kept on this host only: %v\n", lost)})
 	}
+
 	start := len(w.buf)
 	w.buf = appendEntry(w.buf, e)
 	if limit := w.limits.MaxSize; limit > 0 && start > 0 && w.size+int64(len(w.buf)) > limit {
@@ -236,6 +243,7 @@ func (w *Writer) append(e Entry) {
 		w.note(e.Time)
 		w.buf = append(w.buf, last...)
 	}
+
 	if len(w.buf) >= 4*MaxLine {
 		w.commit()
 	}
@@ -271,6 +279,7 @@ func (w *Writer) commit() {
 		return
 	}
 	defer func() { w.buf, w.noted = w.buf[:0], false }()
+
 	if limit := w.limits.MaxSize; limit > 0 && w.size > 0 && w.size+int64(len(w.buf)) > limit {
 		if err := w.rotate(); err != nil {
 			w.drop(0, err)
@@ -281,6 +290,7 @@ func (w *Writer) commit() {
 		w.stop(err)
 		return
 	}
+
 	n, err := w.file.Write(w.buf)
 	whole := n
 	if err != nil { // half an entry would spoil the next: take it back
@@ -289,6 +299,7 @@ func (w *Writer) commit() {
 			_ = w.file.Truncate(w.size + int64(whole))
 		}
 	}
+
 	w.size += int64(whole)
 	if whole > 0 {
 		w.dropped, w.noted = 0, false
@@ -371,14 +382,17 @@ func numbered(i int) string {
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.closed {
 		return nil
 	}
+
 	w.closed = true
 	for _, s := range w.streams {
 		s.timer.Stop()
 		w.flush(s, len(s.held))
 	}
+
 	var errs []error
 	if w.sink != nil {
 		errs = append(errs, w.sink.Close())

@@ -16,6 +16,7 @@ func honoured() map[string]string {
 	const (
 		shown = "an e2e test of inspect; it is the client's own and changes nothing else"
 	)
+
 	return map[string]string{
 		"Config.Hostname":        "e2e:--hostname",
 		"Config.Domainname":      "e2e:--domainname",
@@ -123,6 +124,7 @@ func TestEveryField(t *testing.T) {
 	w := fields.New(t, honoured(), map[string]string{
 		"e2e": "../../testing/e2e", "oci": ".", "container": "../container", "engine": "../../cmd/internal/engine",
 	})
+
 	validate := func(c *mobycontainer.Config, h *mobycontainer.HostConfig) error { return container.Validate(c, h) }
 	withMount := func(m mount.Mount) error {
 		m.Target = "/x"
@@ -134,12 +136,15 @@ func TestEveryField(t *testing.T) {
 	w.Each(mobycontainer.Config{}, func(c any) error {
 		return validate(c.(*mobycontainer.Config), &mobycontainer.HostConfig{})
 	})
+
 	w.Each(mobycontainer.HostConfig{}, func(h any) error {
 		return validate(&mobycontainer.Config{}, h.(*mobycontainer.HostConfig))
 	}, "Resources", "Mounts")
+
 	w.Each(mobycontainer.Resources{}, func(r any) error {
 		return validate(&mobycontainer.Config{}, &mobycontainer.HostConfig{Resources: *r.(*mobycontainer.Resources)})
 	})
+
 	w.Each(mount.Mount{}, func(m any) error {
 		with := *m.(*mount.Mount)
 		if with.Type == "" {
@@ -147,12 +152,15 @@ func TestEveryField(t *testing.T) {
 		}
 		return withMount(with)
 	}, "BindOptions", "VolumeOptions", "TmpfsOptions")
+
 	w.Each(mount.BindOptions{}, func(o any) error {
 		return withMount(mount.Mount{Type: mount.TypeBind, BindOptions: o.(*mount.BindOptions)})
 	})
+
 	w.Each(mount.VolumeOptions{}, func(o any) error {
 		return withMount(mount.Mount{Type: mount.TypeVolume, VolumeOptions: o.(*mount.VolumeOptions)})
 	})
+
 	w.Each(mount.TmpfsOptions{}, func(o any) error {
 		return withMount(mount.Mount{Type: mount.TypeTmpfs, TmpfsOptions: o.(*mount.TmpfsOptions)})
 	})

@@ -44,6 +44,7 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 	if h.IpcMode == "" {
 		h.IpcMode = mobycontainer.IPCModePrivate
 	}
+
 	if h.CgroupnsMode == "" {
 		// docker's default: a cgroup namespace of its own on v2, the host's on v1
 		h.CgroupnsMode = mobycontainer.CgroupnsModeHost
@@ -54,6 +55,7 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 	if s := h.MemorySwappiness; s != nil && *s < 0 {
 		h.MemorySwappiness = nil
 	}
+
 	if p := h.PidsLimit; p != nil && *p <= 0 {
 		h.PidsLimit = nil
 	}
@@ -63,6 +65,7 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 	if h.MaskedPaths == nil {
 		h.MaskedPaths = maskedPaths()
 	}
+
 	if h.ReadonlyPaths == nil {
 		h.ReadonlyPaths = readonlyPaths()
 	}
@@ -86,11 +89,13 @@ func validateBlockIO(r *mobycontainer.Resources) error {
 	if r.BlkioWeight != 0 && bad(r.BlkioWeight) {
 		return fmt.Errorf("%s: %w", weightRange, errdefs.ErrInvalidArgument)
 	}
+
 	for _, list := range throttles(r) {
 		if slices.Contains(list, nil) {
 			return fmt.Errorf("invalid limit on a block device: null: %w", errdefs.ErrInvalidArgument)
 		}
 	}
+
 	for _, d := range r.BlkioWeightDevice {
 		if d == nil {
 			return fmt.Errorf("invalid weight of a block device: null: %w", errdefs.ErrInvalidArgument)
@@ -128,9 +133,11 @@ func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIOD
 	if h.BlkioWeight > 0 {
 		b.Weight = &h.BlkioWeight
 	}
+
 	for _, d := range h.BlkioWeightDevice {
 		b.WeightDevice = append(b.WeightDevice, specs.LinuxWeightDevice{LinuxBlockIODevice: numbers[d.Path], Weight: &d.Weight})
 	}
+
 	to := []*[]specs.LinuxThrottleDevice{&b.ThrottleReadBpsDevice, &b.ThrottleWriteBpsDevice, &b.ThrottleReadIOPSDevice, &b.ThrottleWriteIOPSDevice}
 	for i, list := range throttles(&h.Resources) {
 		for _, d := range list {
@@ -138,6 +145,7 @@ func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIOD
 			given = true
 		}
 	}
+
 	if !given {
 		return nil
 	}

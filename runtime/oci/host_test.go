@@ -37,6 +37,7 @@ func TestDropMissing(t *testing.T) {
 			BlkioDeviceReadBps: rate, BlkioDeviceWriteBps: rate, BlkioDeviceReadIOps: rate, BlkioDeviceWriteIOps: rate,
 		}
 	}
+
 	for flag, c := range map[string]struct {
 		warning string
 		dropped func(*mobycontainer.Resources)
@@ -71,6 +72,7 @@ func TestDropMissing(t *testing.T) {
 			t.Errorf("%s: the start changed what is kept: %+v", flag, w.Spec.HostConfig.Resources)
 		}
 	}
+
 	r := all()
 	if warnings := DropMissing(&r, Host{}); len(warnings) != 0 || !reflect.DeepEqual(r, all()) {
 		t.Errorf("a kernel that has all: %q", warnings)
@@ -102,11 +104,13 @@ func TestFill(t *testing.T) {
 	if h.ShmSize != 64<<20 || h.IpcMode != "private" || h.CgroupnsMode != "private" || h.MemorySwappiness != nil || len(h.MaskedPaths) == 0 || len(h.ReadonlyPaths) == 0 {
 		t.Errorf("%+v", h)
 	}
+
 	h = &mobycontainer.HostConfig{ShmSize: 1, IpcMode: "host", MaskedPaths: []string{}, ReadonlyPaths: []string{"/x"}}
 	Fill(h, Host{})
 	if h.ShmSize != 1 || h.IpcMode != "host" || h.CgroupnsMode != "host" || len(h.MaskedPaths) != 0 || len(h.ReadonlyPaths) != 1 {
 		t.Errorf("%+v", h)
 	}
+
 	h = &mobycontainer.HostConfig{Privileged: true}
 	Fill(h, Host{CgroupV2: true})
 	if h.CgroupnsMode != "private" || h.MaskedPaths != nil {

@@ -44,18 +44,23 @@ func DropMissing(r *mobycontainer.Resources, host Host) []string {
 	drop(FlagBlkioWeight, r.BlkioWeight != 0,
 		"Block I/O weight or the cgroup is not mounted. Weight discarded.",
 		func() { r.BlkioWeight = 0 })
+
 	drop(FlagBlkioWeightDevice, len(r.BlkioWeightDevice) > 0,
 		"Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.",
 		func() { r.BlkioWeightDevice = nil })
+
 	drop(FlagDeviceReadBps, len(r.BlkioDeviceReadBps) > 0,
 		"BPS Block I/O read limit or the cgroup is not mounted. Block I/O BPS read limit discarded.",
 		func() { r.BlkioDeviceReadBps = nil })
+
 	drop(FlagDeviceWriteBps, len(r.BlkioDeviceWriteBps) > 0,
 		"BPS Block I/O write limit or the cgroup is not mounted. Block I/O BPS write limit discarded.",
 		func() { r.BlkioDeviceWriteBps = nil })
+
 	drop(FlagDeviceReadIOps, len(r.BlkioDeviceReadIOps) > 0,
 		"IOPS Block read limit or the cgroup is not mounted. Block I/O IOPS read limit discarded.",
 		func() { r.BlkioDeviceReadIOps = nil })
+
 	drop(FlagDeviceWriteIOps, len(r.BlkioDeviceWriteIOps) > 0,
 		"IOPS Block write limit or the cgroup is not mounted. Block I/O IOPS write limit discarded.",
 		func() { r.BlkioDeviceWriteIOps = nil })

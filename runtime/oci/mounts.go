@@ -22,18 +22,22 @@ func Bind(m container.Mount, source string, host Host) (specs.Mount, error) {
 	if propagation == "" {
 		propagation = "rprivate"
 	}
+
 	bind := "rbind"
 	if m.NonRecursive {
 		bind = "bind"
 	}
+
 	o := []string{bind, propagation}
 	if m.ReadOnly {
 		o = append(o, "ro")
 	}
+
 	out := specs.Mount{Type: "bind", Source: source, Destination: m.Target, Options: o}
 	if !m.ReadOnly || m.NonRecursive || m.ReadOnlyBelow == container.ReadOnlyNever {
 		return out, nil
 	}
+
 	if host.RecursiveReadOnly {
 		out.Options = append(o, "rro")
 	} else if m.ReadOnlyBelow == container.ReadOnlyForced {
@@ -75,15 +79,18 @@ func Tmpfs(h *mobycontainer.HostConfig) []specs.Mount {
 		}
 		out = append(out, specs.Mount{Type: "tmpfs", Source: "tmpfs", Destination: target, Options: o})
 	}
+
 	slices.SortFunc(out, func(a, b specs.Mount) int { return strings.Compare(a.Destination, b.Destination) })
 	for _, m := range h.Mounts {
 		if m.Type != mount.TypeTmpfs {
 			continue
 		}
+
 		o := []string{"noexec", "nosuid", "nodev"}
 		if m.ReadOnly {
 			o = append(o, "ro")
 		}
+
 		if t := m.TmpfsOptions; t != nil {
 			if t.SizeBytes > 0 {
 				o = append(o, "size="+strconv.FormatInt(t.SizeBytes, 10))

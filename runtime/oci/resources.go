@@ -26,6 +26,7 @@ func resources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
 				m.Swap = &swap
 			}
 		}
+
 		if h.MemoryReservation > 0 {
 			m.Reservation = &h.MemoryReservation
 		}
@@ -35,6 +36,7 @@ func resources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
 		}
 		r.Memory = m
 	}
+
 	r.CPU = cpu(h)
 	if h.PidsLimit != nil && *h.PidsLimit > 0 {
 		r.Pids = &specs.LinuxPids{Limit: h.PidsLimit}
@@ -68,6 +70,7 @@ func cpu(h *mobycontainer.HostConfig) *specs.LinuxCPU {
 		period, quota := uint64(cpuPeriod), h.NanoCPUs*cpuPeriod/1e9
 		c.Period, c.Quota = &period, &quota
 	}
+
 	if h.CPUPeriod > 0 {
 		p := uint64(h.CPUPeriod)
 		c.Period = &p
@@ -83,6 +86,7 @@ func devices(h *mobycontainer.HostConfig) []specs.LinuxDeviceCgroup {
 	if h.Privileged {
 		return []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
 	}
+
 	d := []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}}
 	allow := func(kind string, major, minor int64, access string) {
 		dc := specs.LinuxDeviceCgroup{Allow: true, Type: kind, Access: access, Major: &major, Minor: &minor}
@@ -96,9 +100,11 @@ func devices(h *mobycontainer.HostConfig) []specs.LinuxDeviceCgroup {
 	}
 	allow("c", -1, -1, "m")
 	allow("b", -1, -1, "m")
+
 	for _, n := range [][2]int64{{1, 3}, {1, 5}, {1, 7}, {1, 8}, {1, 9}, {5, 0}, {5, 1}, {5, 2}} { // null zero full random urandom tty console ptmx
 		allow("c", n[0], n[1], "rwm")
 	}
+
 	allow("c", 136, -1, "rwm") // pts
 	return d
 }

@@ -37,14 +37,17 @@ func capabilities(h *mobycontainer.HostConfig) ([]string, error) {
 	if h.Privileged {
 		return allCapabilities(), nil
 	}
+
 	add, err := capabilityNames(h.CapAdd)
 	if err != nil {
 		return nil, err
 	}
+
 	drop, err := capabilityNames(h.CapDrop)
 	if err != nil {
 		return nil, err
 	}
+
 	caps := defaultCapabilities()
 	if slices.Contains(add, "ALL") {
 		caps = allCapabilities()
@@ -52,6 +55,7 @@ func capabilities(h *mobycontainer.HostConfig) ([]string, error) {
 	if slices.Contains(drop, "ALL") {
 		caps = nil
 	}
+
 	for _, c := range add {
 		if c != "ALL" && !slices.Contains(caps, c) {
 			caps = append(caps, c)
@@ -85,6 +89,7 @@ func security(s *specs.Spec, h *mobycontainer.HostConfig, sec container.Security
 		}
 		return err
 	}
+
 	s.Linux.MaskedPaths, s.Linux.ReadonlyPaths = maskedPaths(), readonlyPaths()
 	if h.MaskedPaths != nil {
 		s.Linux.MaskedPaths = h.MaskedPaths
@@ -92,6 +97,7 @@ func security(s *specs.Spec, h *mobycontainer.HostConfig, sec container.Security
 	if h.ReadonlyPaths != nil {
 		s.Linux.ReadonlyPaths = h.ReadonlyPaths
 	}
+
 	switch sec.Seccomp {
 	case container.Unconfined:
 	case "":
@@ -174,6 +180,7 @@ func CapabilityNames(bits uint64) []string {
 		"CAP_AUDIT_WRITE", "CAP_AUDIT_CONTROL", "CAP_SETFCAP", "CAP_MAC_OVERRIDE", "CAP_MAC_ADMIN", "CAP_SYSLOG", "CAP_WAKE_ALARM",
 		"CAP_BLOCK_SUSPEND", "CAP_AUDIT_READ", "CAP_PERFMON", "CAP_BPF", "CAP_CHECKPOINT_RESTORE",
 	}
+
 	var out []string
 	for i, name := range byNumber {
 		if bits&(1<<i) != 0 {

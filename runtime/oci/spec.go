@@ -76,18 +76,22 @@ func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
 	if cwd == "" {
 		cwd = "/"
 	}
+
 	if w.Init != "" {
 		args = append([]string{initPath, "--"}, args...)
 	}
+
 	sec, err := container.NewSecurity(h.SecurityOpt)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	limits := resources(h, w.Host)
 	limits.BlockIO = blockIO(h, w.BlockDevices)
 	if limits.Devices, err = deviceRules(limits.Devices, h, w.Devices); err != nil {
 		return nil, nil, err
 	}
+
 	s = &specs.Spec{
 		Version:  version,
 		Hostname: w.Spec.Hostname(),
@@ -115,12 +119,14 @@ func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
 			Sysctl:      sysctls(c, h, w.Netns != ""),
 		},
 	}
+
 	if h.ConsoleSize[0] > 0 && h.ConsoleSize[1] > 0 {
 		s.Process.ConsoleSize = &specs.Box{Height: h.ConsoleSize[0], Width: h.ConsoleSize[1]}
 	}
 	if h.UTSMode.IsHost() {
 		s.Hostname = ""
 	}
+
 	s.Process.User.Umask = h.Umask
 	s.Mounts = append(defaultMounts(h, sec, w.ShmDir), w.Mounts...)
 	s.Linux.RootfsPropagation = rootPropagation(w.Mounts)
@@ -175,9 +181,11 @@ func namespaces(h *mobycontainer.HostConfig, w *Wish) []specs.LinuxNamespace {
 	if !h.UTSMode.IsHost() {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.UTSNamespace})
 	}
+
 	if w.Netns != "" {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: w.Netns})
 	}
+
 	// docker's default: a cgroup namespace of its own on v2, the host's on v1.
 	if h.CgroupnsMode.IsPrivate() || w.Host.CgroupV2 && !h.CgroupnsMode.IsHost() {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.CgroupNamespace})
@@ -193,10 +201,12 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 	if h.Privileged {
 		ro = "rw"
 	}
+
 	cgroups := ro
 	if sec.WritableCgroups {
 		cgroups = "rw"
 	}
+
 	shm := "size=" + strconv.FormatInt(cmp.Or(h.ShmSize, shmSize), 10)
 	m := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: []string{"nosuid", "noexec", "nodev"}},
@@ -206,9 +216,11 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{cgroups, "nosuid", "noexec", "nodev"}},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
 	}
+
 	if h.IpcMode.IsHost() {
 		shmDir = "/dev/shm"
 	}
+
 	switch {
 	case h.IpcMode.IsNone():
 	case shmDir != "":
@@ -240,11 +252,13 @@ func Exec(s *container.Spec, w ExecWish) (*specs.Process, error) {
 	if w.Privileged {
 		caps = allCapabilities()
 	}
+
 	caps, _ = bound(caps, w.Host.Capabilities, s.HostConfig.Privileged)
 	sec, err := container.NewSecurity(s.HostConfig.SecurityOpt)
 	if err != nil {
 		return nil, err
 	}
+
 	limits, _ := rlimits(s.HostConfig, w.Host.Rlimits)
 	cwd := w.Cwd
 	if cwd == "" {
@@ -253,10 +267,12 @@ func Exec(s *container.Spec, w ExecWish) (*specs.Process, error) {
 	if cwd == "" {
 		cwd = "/"
 	}
+
 	c := *s.Config
 	c.Tty = w.TTY
 	user := w.User
 	user.Umask = s.HostConfig.Umask
+
 	return &specs.Process{
 		Terminal: w.TTY, User: user, Args: w.Args, Cwd: cwd, Rlimits: limits,
 		Env:             Env(&c, w.Home, SetEnv(slices.Clone(c.Env), w.Env)),

@@ -42,6 +42,7 @@ func TestBuild(t *testing.T) {
 	if s.Hostname != "web" || s.Process.Cwd != "/" || s.Linux.CgroupsPath != "/minictl/"+strings.Repeat("a", 64) {
 		t.Errorf("%+v", s)
 	}
+
 	if want := []string{"PATH=/x", "HOSTNAME=y", "HOME=/root"}; !slices.Equal(s.Process.Env, want) {
 		t.Errorf("environment %q, want %q", s.Process.Env, want)
 	}
@@ -62,15 +63,18 @@ func TestFilterArchitectures(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := s.Linux.Seccomp.Architectures
 		if len(got) == 0 {
 			t.Fatal("none at all")
 		}
+
 		for _, a := range w.Host.NotRun {
 			if slices.Contains(got, a) {
 				t.Errorf("%s is among %q", a, got)
 			}
 		}
+
 		if runtime.GOARCH == "amd64" && len(w.Host.NotRun)+len(got) != 3 {
 			t.Errorf("%q, without %q", got, w.Host.NotRun)
 		}
@@ -133,6 +137,7 @@ func TestClamps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got := s.Process.Rlimits; len(got) != 1 || got[0].Hard != 20000 || got[0].Soft != 20000 {
 		t.Errorf("limits %+v", got)
 	}
@@ -142,9 +147,11 @@ func TestClamps(t *testing.T) {
 	if text := strings.Join(warnings, "\n"); !strings.Contains(text, "CAP_SYS_RESOURCE") || !strings.Contains(text, "nofile=99999:99999") {
 		t.Errorf("warnings %q", warnings)
 	}
+
 	if _, _, err := Build(wish(mobycontainer.Config{}, mobycontainer.HostConfig{CapAdd: []string{"NOPE"}})); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an unknown capability: %v", err)
 	}
+
 	w = wish(mobycontainer.Config{}, mobycontainer.HostConfig{})
 	w.Spec.Config.Cmd = nil
 	if _, _, err := Build(w); !errdefs.IsInvalidArgument(err) {
@@ -161,11 +168,13 @@ func TestMountsAreSorted(t *testing.T) {
 		}
 		mounts = append(mounts, m)
 	}
+
 	SortMounts(mounts)
 	var got []string
 	for _, m := range mounts {
 		got = append(got, m.Source+" "+m.Destination+" "+strings.Join(m.Options, ","))
 	}
+
 	want := []string{
 		"/from / rbind,rprivate", "/from /b rbind,rslave", "/from /a rbind,rprivate,ro", "/from /a/b/ rbind,rprivate", "/from /z/y rbind,rprivate", "/from /a/b/c rbind,rprivate",
 	}
@@ -254,10 +263,12 @@ func TestAppArmor(t *testing.T) {
 			t.Errorf("%+v: exec %+v, %v", c, p, err)
 		}
 	}
+
 	h := &mobycontainer.HostConfig{SecurityOpt: []string{"apparmor=mine"}}
 	if err := ValidateHost(h, Host{}); !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "--security-opt apparmor=mine") {
 		t.Errorf("a profile where there is no AppArmor: %v", err)
 	}
+
 	if err := ValidateHost(h, Host{AppArmor: "ours"}); err != nil {
 		t.Error(err)
 	}
@@ -272,16 +283,19 @@ func TestBlockIO(t *testing.T) {
 	if got := BlockDevices(&w.Spec.HostConfig.Resources); !slices.Equal(got, []string{"/dev/a", "/dev/b"}) {
 		t.Errorf("devices %v", got)
 	}
+
 	w.BlockDevices = map[string]specs.LinuxBlockIODevice{"/dev/a": {Major: 8, Minor: 1}, "/dev/b": {Major: 8, Minor: 2}}
 	s, _, err := Build(w)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := s.Linux.Resources.BlockIO
 	if *b.Weight != 300 || *b.WeightDevice[0].Weight != 20 || b.WeightDevice[0].Minor != 1 || b.ThrottleReadBpsDevice[0].Minor != 2 || b.ThrottleReadBpsDevice[0].Rate != 7 ||
 		b.ThrottleWriteIOPSDevice[0].Major != 8 || b.ThrottleWriteIOPSDevice[0].Rate != 8 || b.ThrottleWriteBpsDevice != nil || b.ThrottleReadIOPSDevice != nil {
 		t.Errorf("%+v", b)
 	}
+
 	// The range is docker's, whether the kernel has the limit or not.
 	without := Host{Missing: []string{FlagBlkioWeight, FlagBlkioWeightDevice, FlagDeviceReadBps}}
 	for text, r := range map[string]mobycontainer.Resources{
@@ -296,6 +310,7 @@ func TestBlockIO(t *testing.T) {
 			}
 		}
 	}
+
 	if err := ValidateHost(w.Spec.HostConfig, Host{}); err != nil {
 		t.Error(err)
 	}

@@ -20,6 +20,7 @@ func User(asked string, passwd, group []byte, extra []string) (specs.User, strin
 		name, _, _ := strings.Cut(asked, ":")
 		return specs.User{}, "", fmt.Errorf("unable to find user %s: no matching entries in passwd file: %w", name, errdefs.ErrInvalidArgument)
 	}
+
 	out := specs.User{UID: uint32(u.Uid), GID: uint32(u.Gid)}
 	groups := append([]int{u.Gid}, u.Sgids...) // without its own group a process could drop it (CVE-2022-36109)
 	if len(extra) > 0 {
@@ -29,11 +30,13 @@ func User(asked string, passwd, group []byte, extra []string) (specs.User, strin
 		}
 		groups = append(groups, gids...)
 	}
+
 	for _, g := range groups {
 		if !slices.Contains(out.AdditionalGids, uint32(g)) {
 			out.AdditionalGids = append(out.AdditionalGids, uint32(g))
 		}
 	}
+
 	home := u.Home
 	if out.UID == 0 && len(passwd) == 0 {
 		home = "/root"

@@ -71,6 +71,7 @@ func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("what is compressed with xz is read by the program xz, which is not on this host: install xz-utils, or send it through \"xz -dc\": %w", errdefs.ErrNotImplemented)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, program, "--decompress", "--stdout", "--quiet", "--threads=1", "--memlimit-decompress="+maxXzMemory)
 	var said bytes.Buffer
@@ -78,10 +79,12 @@ func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	out, to := io.Pipe()
 	cmd.Stdout = to
 	cmd.WaitDelay = time.Second // the sender may be silent when the program has ended
+
 	if err := cmd.Start(); err != nil {
 		cancel()
 		return nil, fmt.Errorf("run xz: %w", err)
 	}
+
 	x := &xz{PipeReader: out, cancel: cancel, ended: make(chan struct{})}
 	go func() {
 		defer close(x.ended)

@@ -24,12 +24,14 @@ func made(t testing.TB, text string) map[string][]byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, w := range []io.WriteCloser{gw, zw} {
 		_, err := io.WriteString(w, text)
 		if err := errors.Join(err, w.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	out["gzip"], out["zstd"] = g.Bytes(), z.Bytes()
 	for _, program := range []string{"xz", "bzip2"} {
 		cmd := exec.Command(program, "-c")
@@ -52,31 +54,38 @@ func TestOpen(t *testing.T) {
 		if all["xz"] == nil {
 			t.Error("no xz: install xz-utils")
 		}
+
 		for format, in := range all {
 			if got := Format(in); got != format {
 				t.Errorf("%s: format %q", format, got)
 			}
+
 			r, err := Open(t.Context(), bytes.NewReader(in))
 			if err != nil {
 				t.Errorf("%s: %v", format, err)
 				continue
 			}
+
 			got, err := io.ReadAll(r)
 			if err := errors.Join(err, r.Close()); err != nil || string(got) != text {
 				t.Errorf("%s: %d bytes of %d, %v", format, len(got), len(text), err)
 			}
+
 			if format == "" || len(in) < 100 {
 				continue
 			}
+
 			// Cut off, it is no whole text; closed early, nothing waits.
 			r, err = Open(t.Context(), bytes.NewReader(in[:len(in)-20]))
 			if err != nil {
 				t.Errorf("%s: %v", format, err)
 				continue
 			}
+
 			if _, err := io.Copy(io.Discard, r); err == nil {
 				t.Errorf("%s: cut off, and nobody noticed", format)
 			}
+
 			r.Close()
 			if r, err = Open(t.Context(), bytes.NewReader(in)); err != nil {
 				t.Fatal(err)
@@ -136,6 +145,7 @@ func FuzzOpen(f *testing.F) {
 			f.Add(b)
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, in []byte) {
 		if Format(in) == "xz" {
 			return

@@ -28,6 +28,7 @@ func Main(args []string) int {
 	if len(args) == 0 {
 		return fail(errors.New("no program given"), cannotRun)
 	}
+
 	path, err := exec.LookPath(args[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
@@ -35,6 +36,7 @@ func Main(args []string) int {
 		}
 		return fail(err, cannotRun)
 	}
+
 	// Before the program: what it sends at once is not lost, and no child's end either.
 	signals := make(chan os.Signal, 128)
 	signal.Notify(signals)
@@ -42,6 +44,7 @@ func Main(args []string) int {
 	if err != nil {
 		return fail(&fs.PathError{Op: "exec", Path: path, Err: err}, cannotRun)
 	}
+
 	for s := range signals {
 		sig, ok := s.(syscall.Signal)
 		switch {
@@ -83,9 +86,11 @@ func reap(main int) (code int, ended bool) {
 		if pid <= 0 || err != nil {
 			return code, ended
 		}
+
 		if pid != main {
 			continue
 		}
+
 		code, ended = st.ExitStatus(), true
 		if st.Signaled() {
 			code = 128 + int(st.Signal())

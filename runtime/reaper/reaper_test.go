@@ -57,6 +57,7 @@ func TestSignalsArePassedOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -66,6 +67,7 @@ func TestSignalsArePassedOn(t *testing.T) {
 		if err := cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}
+
 		_ = cmd.Wait()
 		if got := cmd.ProcessState.ExitCode(); got != 9 {
 			t.Errorf("%v: code %d, want the trap's 9", s, got)

@@ -103,6 +103,7 @@ func (u until) Read(b []byte) (int, error) {
 func watch(fs FileSystem, full context.CancelCauseFunc, ended <-chan struct{}) {
 	next := time.NewTimer(0)
 	defer next.Stop()
+
 	var before uint64 // free at the last look
 	for {
 		select {

@@ -44,6 +44,7 @@ func TestKeep(t *testing.T) {
 		fs := func() (unix.Statfs_t, error) {
 			return unix.Statfs_t{Bsize: 4096, Blocks: 1000 * gib, Bavail: free.Load()}, nil
 		}
+
 		write := func(ctx context.Context) error {
 			for range 100 {
 				free.Store(free.Load() - gib/1000)
@@ -55,29 +56,35 @@ func TestKeep(t *testing.T) {
 			}
 			return nil
 		}
+
 		if err := Keep(t.Context(), fs, write); err != nil {
 			t.Errorf("with room: %v", err)
 		}
+
 		free.Store(gib / 4)
 		if err := Keep(t.Context(), fs, write); !errors.Is(err, ErrFull) {
 			t.Errorf("without: %v", err)
 		}
+
 		// What was done in spite of it is done, and another failure is that failure.
 		free.Store(gib)
 		other := errors.New("other")
 		if err := Keep(t.Context(), fs, func(context.Context) error { return other }); !errors.Is(err, other) {
 			t.Error(err)
 		}
+
 		free.Store(0)
 		if err := Keep(t.Context(), fs, func(ctx context.Context) error { <-ctx.Done(); return nil }); err != nil {
 			t.Error(err)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		free.Store(gib)
 		if err := Keep(ctx, fs, write); !errors.Is(err, context.Canceled) {
 			t.Errorf("cancelled: %v", err)
 		}
+
 		blind := func() (unix.Statfs_t, error) { return unix.Statfs_t{}, unix.EIO }
 		if err := Keep(t.Context(), blind, write); err != nil {
 			t.Errorf("cannot look: %v", err)

@@ -35,17 +35,21 @@ func TestExpectMove(t *testing.T) {
 		}
 		t.Skip("only root may write to its cgroup")
 	}
+
 	before, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	procs, err := ownProcs()
 	if err != nil {
 		t.Fatalf("%v; we are in\n%s", err, before)
 	}
+
 	if err := stay(procs); err != nil {
 		t.Error(err)
 	}
+
 	after, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		t.Fatal(err)

@@ -67,11 +67,13 @@ func (h *hub) send(stream string, chunk []byte) {
 	if stream == logs.Stderr {
 		number = 2
 	}
+
 	chunk[0], chunk[1], chunk[2], chunk[3] = number, 0, 0, 0
 	binary.BigEndian.PutUint32(chunk[4:], uint32(len(chunk)-frameHeader))
 	if h.raw {
 		chunk = chunk[frameHeader:]
 	}
+
 	for _, c := range h.wanting(number) {
 		c.mu.Lock()
 		_, err := c.conn.Write(chunk)

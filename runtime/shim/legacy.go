@@ -58,6 +58,7 @@ func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 	if !ok || c.action != "start" {
 		return false, nil
 	}
+
 	input, err := io.ReadAll(io.LimitReader(os.Stdin, 10<<20))
 	if err != nil {
 		return true, fmt.Errorf("read stdin: %w", err)
@@ -65,6 +66,7 @@ func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 	if c.modern(input) {
 		return false, giveBack(input)
 	}
+
 	params := &bootapi.BootstrapParams{
 		InstanceID: c.id, Namespace: c.namespace,
 		ContainerdGrpcAddress: c.address, ContainerdTtrpcAddress: os.Getenv("TTRPC_ADDRESS"),
@@ -72,14 +74,17 @@ func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 	if c.debug {
 		params.LogLevel = bootapi.LogLevel_LOG_LEVEL_DEBUG
 	}
+
 	res, err := m.Start(namespaces.WithNamespace(context.Background(), c.namespace), params)
 	if err != nil {
 		return true, err
 	}
+
 	// Containerd 1.x finds the shim again by this file after a restart.
 	if err := os.WriteFile("address", []byte(res.Address), 0o600); err != nil {
 		return true, err
 	}
+
 	_, err = os.Stdout.WriteString(res.Address)
 	return true, err
 }

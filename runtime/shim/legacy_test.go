@@ -12,9 +12,11 @@ func TestCall(t *testing.T) {
 	if want := (call{id: "x", namespace: "ns", address: "/c.sock", debug: true, action: "start"}); c != want || !ok {
 		t.Errorf("%+v, %v", c, ok)
 	}
+
 	if _, ok := parseCall([]string{"-from-the-future", "start"}); ok {
 		t.Error("unknown flag accepted")
 	}
+
 	mine, _ := proto.Marshal(&bootapi.BootstrapParams{InstanceID: "x", Namespace: "ns"})
 	other, _ := proto.Marshal(&bootapi.BootstrapParams{InstanceID: "io.containerd.runc.v2.Options", Namespace: "\x10\x01"})
 	for name, tc := range map[string]struct {

@@ -40,6 +40,7 @@ func Main() {
 		Requires: []plugin.Type{plugins.EventPlugin, plugins.InternalPlugin},
 		InitFn:   newTaskService,
 	})
+
 	m := tidyManager{manager.NewShimManager("io.containerd.runc.v2")}
 	if done, err := startLegacy(m, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -57,18 +58,22 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		return nil, err
 	}
+
 	time.AfterFunc(settleTime, func() {
 		debug.SetGCPercent(gcPercent)
 		debug.FreeOSMemory()
 	})
+
 	pub, err := ic.GetByID(plugins.EventPlugin, "publisher")
 	if err != nil {
 		return nil, err
 	}
+
 	sd, err := ic.GetByID(plugins.InternalPlugin, "shutdown")
 	if err != nil {
 		return nil, err
 	}
+
 	t, err := task.NewTaskService(ic.Context, publisher{pub.(shim.Publisher)}, sd.(shutdown.Service))
 	if err != nil {
 		return nil, err

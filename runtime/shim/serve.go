@@ -32,6 +32,7 @@ func (s *stdio) serve(c *net.UnixConn) {
 		_ = wire.Send(c, wire.Reply{Error: err.Error()}, nil)
 		return
 	}
+
 	switch r.Op {
 	case wire.OpAttach:
 		s.attach(c, r)

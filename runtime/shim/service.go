@@ -40,6 +40,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	if !ours {
 		return s.TTRPCTaskService.Create(ctx, r)
 	}
+
 	id := r.ID
 	io, err := openStdio(r.Bundle, opts, func() {
 		// The write end that containerd's part holds open goes as well, or the
@@ -49,6 +50,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	if err != nil {
 		return nil, errgrpc.ToGRPC(fmt.Errorf("open stdio: %w", err))
 	}
+
 	r.Stdin, r.Stdout, r.Stderr = io.paths()
 	r.Terminal = opts.TTY
 	io.start()
@@ -58,12 +60,14 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 		io.close()
 		return nil, err
 	}
+
 	if io.input != nil {
 		// Failing here leaves a container that cannot be talked to, but runs.
 		if err := io.input.open(); err != nil {
 			log.G(ctx).WithError(err).Warn("open stdin")
 		}
 	}
+
 	s.mu.Lock()
 	s.stdio, s.bundle = io, r.Bundle
 	s.mu.Unlock()
@@ -87,9 +91,11 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 	if r.ExecID != "" || io == nil {
 		return s.TTRPCTaskService.Delete(ctx, r)
 	}
+
 	if st, err := s.State(ctx, &taskapi.StateRequest{ID: r.ID}); err == nil && st.Status == tasktypes.Status_STOPPED {
 		io.drain()
 	}
+
 	resp, err := s.TTRPCTaskService.Delete(ctx, r)
 	if err == nil {
 		io.close()

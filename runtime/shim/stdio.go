@@ -50,6 +50,7 @@ func openLog(o wire.Stdio) (logWriter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to initialize logging driver: %w", err)
 	}
+
 	var w *logs.Writer
 	if to == nil {
 		w, err = logs.NewWriter(o.LogDir, limits, o.Attrs)
@@ -59,6 +60,7 @@ func openLog(o wire.Stdio) (logWriter, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if o.Buffer > 0 {
 		return logs.NewQueue(w, o.Buffer), nil
 	}
@@ -107,15 +109,18 @@ func openStdio(bundle string, o wire.Stdio, closeStdin func()) (_ *stdio, err er
 			s.close()
 		}
 	}()
+
 	if o.LogDir != "" || o.Forward != nil {
 		if s.log, err = openLog(o); err != nil {
 			return nil, err
 		}
 	}
+
 	names := []string{logs.Stdout, logs.Stderr}
 	if o.TTY {
 		names = names[:1]
 	}
+
 	for _, name := range names {
 		rd, wr, err := openFIFO(filepath.Join(bundle, name))
 		if err != nil {
@@ -124,6 +129,7 @@ func openStdio(bundle string, o wire.Stdio, closeStdin func()) (_ *stdio, err er
 		s.out = append(s.out, output{name, rd})
 		s.keep = append(s.keep, wr)
 	}
+
 	if o.Stdin {
 		path := filepath.Join(bundle, "stdin")
 		if err := makeFIFO(path); err != nil {
@@ -228,6 +234,7 @@ func (s *stdio) drain() {
 	go func() { s.output.Wait(); close(done) }()
 	tick := time.NewTicker(drainIdle)
 	defer tick.Stop()
+
 	idle := 0
 	for moved, round := s.moved.Load(), 0; round < drainRounds && idle < 2; round++ {
 		select {
@@ -256,6 +263,7 @@ func (s *stdio) close() {
 	if s.log != nil {
 		s.log.Close()
 	}
+
 	if s.input != nil {
 		s.input.shut()
 	}

@@ -26,14 +26,17 @@ func newFixture(t *testing.T, o wire.Stdio) *fixture {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	o.Socket = filepath.Join(dir, "s.sock")
 	o.LogDir = filepath.Join(dir, "log")
 	f := &fixture{ended: make(chan struct{})}
 	if f.stdio, err = openStdio(dir, o, func() { close(f.ended) }); err != nil {
 		t.Fatal(err)
 	}
+
 	f.start()
 	t.Cleanup(f.close)
+
 	open := func(name string) *os.File {
 		w, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
 		if err != nil {
@@ -46,6 +49,7 @@ func newFixture(t *testing.T, o wire.Stdio) *fixture {
 	if !o.TTY {
 		f.errw = open(logs.Stderr)
 	}
+
 	f.opened()
 	return f
 }
@@ -88,6 +92,7 @@ func TestClients(t *testing.T) {
 	if _, err := io.ReadFull(both, buf); err != nil || string(buf) != want {
 		t.Errorf("%q, %v", buf, err)
 	}
+
 	fmt.Fprint(f.errw, "e\n")
 	f.outw.Close()
 	f.errw.Close()
@@ -97,6 +102,7 @@ func TestClients(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
 	}
+
 	// A client that comes after the end gets the end.
 	if b, err := io.ReadAll(f.attach(t, false, true, true)); err != nil || len(b) > 0 {
 		t.Errorf("late client: %q, %v", b, err)
@@ -121,9 +127,11 @@ func TestGoneClients(t *testing.T) {
 	if err := half.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 5 {
 		f.attach(t, false, true, false).Close()
 	}
+
 	last := f.attach(t, false, true, false)
 	f.clients(t, 2) // the half-closed one still reads
 	fmt.Fprint(f.outw, "x")
@@ -150,11 +158,13 @@ func TestStalledClient(t *testing.T) {
 		f.outw.Close()
 		f.errw.Close()
 	}()
+
 	select {
 	case <-wrote:
 		t.Fatal("nothing stalled")
 	case <-time.After(100 * time.Millisecond):
 	}
+
 	f.drain()
 	f.close()
 	n := 0
@@ -172,6 +182,7 @@ func TestStalledClient(t *testing.T) {
 		line = ""
 		n++
 	}
+
 	if n != lines {
 		t.Errorf("%d lines in the log", n)
 	}
@@ -199,18 +210,22 @@ func TestStdinEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer rd.Close()
+
 		if err := f.input.open(); err != nil {
 			t.Fatal(err)
 		}
+
 		c := f.attach(t, true, true, true)
 		fmt.Fprint(c, "in")
 		buf := make([]byte, 2)
 		if _, err := io.ReadFull(rd, buf); err != nil || string(buf) != "in" {
 			t.Errorf("%q, %v", buf, err)
 		}
+
 		if err := c.CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
+
 		if !once {
 			// The end of one client is not the container's: another goes on.
 			c2 := f.attach(t, true, false, false)
@@ -225,6 +240,7 @@ func TestStdinEnds(t *testing.T) {
 			}
 			continue
 		}
+
 		select {
 		case <-f.ended:
 		case <-time.After(time.Minute):
@@ -240,21 +256,25 @@ func TestFDStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		fmt.Fprint(wr, text)
 		wr.Close()
 		if err := wire.Put(t.Context(), f.opts.Socket, "n", []*os.File{rd}); err != nil {
 			t.Fatal(err)
 		}
+
 		rd.Close()
 		got, err := wire.Get(t.Context(), f.opts.Socket, "n")
 		if err != nil || len(got) != 1 {
 			t.Fatalf("%v, %v", got, err)
 		}
+
 		if b, err := io.ReadAll(got[0]); err != nil || string(b) != text {
 			t.Errorf("%q, %v", b, err)
 		}
 		got[0].Close()
 	}
+
 	if err := wire.Put(t.Context(), f.opts.Socket, "n", nil); err != nil {
 		t.Fatal(err)
 	}

@@ -101,10 +101,12 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 		return err
 	}
 	defer unix.Close(fd)
+
 	uid, gid := h.Uid, h.Gid
 	if u.o.Owner != nil {
 		uid, gid = u.o.Owner.UID, u.o.Owner.GID
 	}
+
 	if !u.o.NoChown {
 		if err := unix.Fchownat(fd, "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
 			return err
@@ -113,9 +115,11 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 	if h.Typeflag == tar.TypeSymlink {
 		return unix.UtimesNanoAt(pl.dir, pl.base, times(h), unix.AT_SYMLINK_NOFOLLOW)
 	}
+
 	if err := unix.Chmod(self(fd), uint32(h.Mode&0o7777)); err != nil {
 		return err
 	}
+
 	if v := h.PAXRecords[xattrKey]; v != "" && h.Typeflag == tar.TypeReg && !u.o.NoChown {
 		if err := unix.Setxattr(self(fd), capability, []byte(v), 0); err != nil && !errors.Is(err, unix.ENOTSUP) {
 			return err

@@ -65,14 +65,17 @@ func (p *packer) entry(fd int, name string) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
 	}
+
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return at(name, err)
 	}
+
 	h, err := p.header(fd, &st, name)
 	if h == nil || err != nil {
 		return at(name, err)
 	}
+
 	switch h.Typeflag {
 	case tar.TypeDir:
 		if name != "" {
@@ -92,6 +95,7 @@ func (p *packer) header(fd int, st *unix.Stat_t, name string) (*tar.Header, erro
 	h := &tar.Header{
 		Name: name, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Unix()), Format: tar.FormatPAX,
 	}
+
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
 		h.Typeflag = tar.TypeDir
@@ -118,6 +122,7 @@ func (p *packer) header(fd int, st *unix.Stat_t, name string) (*tar.Header, erro
 	default:
 		return nil, nil
 	}
+
 	if st.Nlink > 1 {
 		id := inode{st.Dev, st.Ino}
 		if first, ok := p.seen[id]; ok {
@@ -183,15 +188,18 @@ func (p *packer) folder(fd int, name string) error {
 	if p.mount != 0 && mountID(fd) != p.mount {
 		return nil // another mount: its mount point stands in the archive, empty
 	}
+
 	dir, err := reopen(fd)
 	if err != nil {
 		return at(name, err)
 	}
 	defer dir.Close()
+
 	names, err := dir.Readdirnames(-1)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return at(name, err)
 	}
+
 	slices.Sort(names)
 	for _, n := range names {
 		if err := p.child(dir, n, join(name, n)); err != nil {

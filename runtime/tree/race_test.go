@@ -18,9 +18,11 @@ func TestRace(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(a, "deep"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.Symlink("../../../../../../../../.."+filepath.Dir(w.secret), b); err != nil {
 		t.Fatal(err)
 	}
+
 	stop, stopped := make(chan struct{}), make(chan int)
 	go func() {
 		n := 0
@@ -35,6 +37,7 @@ func TestRace(t *testing.T) {
 			}
 		}
 	}()
+
 	tape := archive(t, tar.Header{Name: "secret", Typeflag: tar.TypeReg}, tar.Header{Name: "deep/secret", Typeflag: tar.TypeReg}).Bytes()
 	worked := 0
 	for range 400 {
@@ -48,6 +51,7 @@ func TestRace(t *testing.T) {
 		}
 		w.unharmed()
 	}
+
 	close(stop)
 	if n := <-stopped; n < 100 || worked == 0 {
 		t.Errorf("%d swaps, %d of 400 archives laid down: no race was tried", n, worked)
@@ -62,6 +66,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(archive(f, tar.Header{Name: "up/secret", Typeflag: tar.TypeReg}, tar.Header{Name: "up", Typeflag: tar.TypeDir}).Bytes())
 	f.Add([]byte("BZh91AY"))
 	f.Add([]byte{0x1f, 0x8b, 8})
+
 	f.Fuzz(func(t *testing.T, tape []byte) {
 		if tr := tar.NewReader(bytes.NewReader(tape)); oversized(tr) {
 			t.Skip("fills the disk, as it is meant to")

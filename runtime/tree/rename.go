@@ -26,6 +26,7 @@ func rename(in io.Reader, out io.Writer, from, to string) error {
 		if err != nil {
 			return bad(err)
 		}
+
 		h.Name = renamed(h.Name, from, to)
 		if h.Typeflag == tar.TypeLink {
 			h.Linkname = renamed(h.Linkname, from, to)

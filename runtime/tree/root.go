@@ -148,6 +148,7 @@ func fileMode(m uint32) fs.FileMode {
 			mode |= b.ours
 		}
 	}
+
 	switch m & unix.S_IFMT {
 	case unix.S_IFDIR:
 		mode |= fs.ModeDir
@@ -214,6 +215,7 @@ func (r *Root) make(p string, folder bool) (int, error) {
 		return -1, err
 	}
 	defer unix.Close(dir)
+
 	if folder {
 		err = unix.Mkdirat(dir, path.Base(p), 0o755)
 	} else {

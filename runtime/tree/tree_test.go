@@ -71,6 +71,7 @@ func packed(t testing.TB, r *Root, p string, o PackOptions) []string {
 	if err := r.Pack(t.Context(), &b, p, o); err != nil {
 		t.Fatal(err)
 	}
+
 	var out []string
 	tr := tar.NewReader(&b)
 	for {
@@ -98,10 +99,12 @@ func archive(t testing.TB, headers ...tar.Header) *bytes.Buffer {
 		if h.Typeflag == tar.TypeReg {
 			body = "new"
 		}
+
 		h.Size = int64(len(body))
 		if h.Mode == 0 {
 			h.Mode = 0o644
 		}
+
 		h.Uid, h.Gid = os.Getuid(), os.Getgid()
 		if err := tw.WriteHeader(&h); err != nil {
 			t.Fatal(err)
@@ -110,6 +113,7 @@ func archive(t testing.TB, headers ...tar.Header) *bytes.Buffer {
 			t.Fatal(err)
 		}
 	}
+
 	if err := tw.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -123,6 +127,7 @@ func TestStatAndPackStayInside(t *testing.T) {
 	w.link("dir", "folder")
 	w.link("loop", "loop")
 	w.link("/proc/self/root/"+w.secret, "magic")
+
 	for _, c := range []struct{ path, name, target, err string }{
 		{"up", "up", "/secret", ""},
 		{"abs", "abs", "/secret", ""},
@@ -149,10 +154,12 @@ func TestStatAndPackStayInside(t *testing.T) {
 			t.Errorf("%q: %+v, %v", c.path, s, err)
 		}
 	}
+
 	var b bytes.Buffer
 	if err := w.root.Pack(t.Context(), &b, "magic/", PackOptions{}); err == nil {
 		t.Error("a magic link was followed")
 	}
+
 	got := packed(t, w.root, "../secret", PackOptions{Name: "secret"})
 	if !slices.Equal(got, []string{"secret 0  inner"}) {
 		t.Errorf("the root's own file is meant: %q", got)
@@ -165,6 +172,7 @@ func TestPackForms(t *testing.T) {
 	if err := errors.Join(os.Link(filepath.Join(w.dir, "dir/file"), filepath.Join(w.dir, "dir/twin")), syscall.Mkfifo(filepath.Join(w.dir, "dir/pipe"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		path, name string
 		want       []string
@@ -178,6 +186,7 @@ func TestPackForms(t *testing.T) {
 			t.Errorf("%s as %q:\n got %q\nwant %q", c.path, c.name, got, c.want)
 		}
 	}
+
 	if got := packed(t, w.root, "/", PackOptions{Name: "/"}); got[0] != "/ 5" || got[1] != "/dir/ 5" {
 		t.Errorf("the root: %q", got)
 	}
@@ -192,23 +201,28 @@ func TestRoundTrip(t *testing.T) {
 		os.Chtimes(filepath.Join(w.dir, "dir/file"), old, old), os.Chtimes(filepath.Join(w.dir, "dir"), old, old)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, zip := range []bool{false, true} {
 		var b bytes.Buffer
 		out := io.WriteCloser(nopCloser{&b})
 		if zip {
 			out = gzip.NewWriter(&b)
 		}
+
 		if err := errors.Join(w.root.Pack(t.Context(), out, "dir", PackOptions{Name: "dir"}), out.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		other := newWorld(t)
 		if err := other.root.Unpack(t.Context(), &b, "/", UnpackOptions{KeepKind: true}); err != nil {
 			t.Fatal(err)
 		}
+
 		want, got := packed(t, w.root, "dir", PackOptions{Name: "d"}), packed(t, other.root, "dir", PackOptions{Name: "d"})
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+
 		for _, p := range []string{"dir", "dir/file", "dir/sub", "dir/link"} {
 			a, err1 := w.root.Stat(p)
 			b, err2 := other.root.Stat(p)
@@ -266,6 +280,7 @@ func TestUnpackReplaces(t *testing.T) {
 	if err := into("dir", UnpackOptions{KeepKind: true}, tar.Header{Name: "sub", Typeflag: tar.TypeReg}); err == nil || !strings.Contains(err.Error(), `cannot overwrite directory "/dir/sub" with non-directory`) {
 		t.Errorf("file over folder: %v", err)
 	}
+
 	if err := into("dir", UnpackOptions{KeepKind: true}, tar.Header{Name: "file", Typeflag: tar.TypeDir}); err == nil || !strings.Contains(err.Error(), `cannot overwrite non-directory "/dir/file" with directory`) {
 		t.Errorf("folder over file: %v", err)
 	}
@@ -275,9 +290,11 @@ func TestUnpackReplaces(t *testing.T) {
 	if err := into("nope", UnpackOptions{}, tar.Header{Name: "x", Typeflag: tar.TypeReg}); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("into nothing: %v", err)
 	}
+
 	if err := into("dir", UnpackOptions{Owner: &Owner{1234, 4321}}, tar.Header{Name: "sub/deep", Typeflag: tar.TypeReg}, tar.Header{Name: "sub", Typeflag: tar.TypeReg, Mode: 0o4755}, tar.Header{Name: "a/b/c", Typeflag: tar.TypeReg}); os.Getuid() == 0 && err != nil {
 		t.Errorf("replace: %v", err)
 	}
+
 	if os.Getuid() == 0 {
 		st, err := os.Lstat(filepath.Join(w.dir, "dir/sub"))
 		if err != nil || st.Mode() != 0o755|fs.ModeSetuid || st.Sys().(*syscall.Stat_t).Uid != 1234 || st.Sys().(*syscall.Stat_t).Gid != 4321 {
@@ -287,9 +304,11 @@ func TestUnpackReplaces(t *testing.T) {
 			t.Errorf("folders that are not listed: %q, %v", b, err)
 		}
 	}
+
 	if err := w.root.Unpack(t.Context(), strings.NewReader(strings.Repeat("junk", 300)), "dir", UnpackOptions{}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("junk: %v", err)
 	}
+
 	cut := archive(t, tar.Header{Name: "cut", Typeflag: tar.TypeReg}).Bytes()[:514]
 	if err := w.root.Unpack(t.Context(), bytes.NewReader(cut), "dir", UnpackOptions{}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("cut short: %v", err)
@@ -304,15 +323,18 @@ func TestUnpackOntoMountPoint(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	w := newWorld(t)
 	source, target := filepath.Join(w.dir, "source"), filepath.Join(w.dir, "dir/file")
 	if err := os.WriteFile(source, []byte("mounted"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := syscall.Mount(source, target, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(target, syscall.MNT_DETACH) })
+
 	if err := w.root.Unpack(t.Context(), archive(t, tar.Header{Name: "file", Typeflag: tar.TypeReg}), "dir", UnpackOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -322,6 +344,7 @@ func TestUnpackOntoMountPoint(t *testing.T) {
 	if err := w.root.Unpack(t.Context(), archive(t, tar.Header{Name: "dir", Typeflag: tar.TypeSymlink, Linkname: "x"}), "/", UnpackOptions{}); !errors.Is(err, syscall.EBUSY) {
 		t.Errorf("a folder with a mount below it was removed: %v", err)
 	}
+
 	if got := packed(t, w.root, "dir", PackOptions{Name: "dir"}); !slices.Contains(got, "dir/file 0  new") {
 		t.Errorf("archive without the mount: %q", got)
 	}
@@ -351,10 +374,12 @@ func TestRename(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
 		}
 	}
+
 	in := archive(t, tar.Header{Name: "src/a", Typeflag: tar.TypeReg}, tar.Header{Name: "src/b", Linkname: "src/a", Typeflag: tar.TypeLink})
 	w := newWorld(t)
 	r := Rename(in, "src", "dst")
 	defer r.Close()
+
 	if err := w.root.Unpack(t.Context(), r, "/", UnpackOptions{NoChown: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -389,12 +414,14 @@ func TestStoppedHalfway(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	if err := w.WriteHeader(&tar.Header{Name: "large", Mode: 0o600, Size: 1 << 30}); err != nil {
 		t.Fatal(err)
 	}
+
 	in := io.MultiReader(&b, readerFunc(func(p []byte) (int, error) {
 		if st, err := os.Stat(filepath.Join(dir, "large")); err == nil && st.Size() > 1<<20 {
 			cancel()
@@ -405,6 +432,7 @@ func TestStoppedHalfway(t *testing.T) {
 	if err := root.Unpack(ctx, in, "/", UnpackOptions{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
+
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}

@@ -45,6 +45,7 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 		return err
 	}
 	defer unix.Close(fd)
+
 	flat, err := plain.Open(ctx, in)
 	if errdefs.IsNotImplemented(err) {
 		return err
@@ -106,6 +107,7 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	if h.Typeflag == tar.TypeXGlobalHeader {
 		return nil
 	}
+
 	name, err := inside(h.Name)
 	if err != nil {
 		return err
@@ -113,11 +115,13 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	if name == "." { // the folder itself: only what is in it is asked for
 		return nil
 	}
+
 	dir, err := u.root.folder(u.top, path.Dir(name))
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
+
 	pl := place{dir, path.Base(name)}
 	there, err := u.clear(pl, h)
 	if err != nil || there == done {
@@ -126,6 +130,7 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	if there == mountPoint {
 		return at(h.Name, u.overwrite(pl, h, body))
 	}
+
 	if err := u.create(pl, h, body); err != nil {
 		return at(h.Name, err)
 	}
@@ -154,10 +159,12 @@ func (u *unpacker) clear(pl place, h *tar.Header) (found, error) {
 		return free, at(h.Name, err)
 	}
 	defer unix.Close(fd)
+
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return free, at(h.Name, err)
 	}
+
 	isDir, wantDir := st.Mode&unix.S_IFMT == unix.S_IFDIR, h.Typeflag == tar.TypeDir
 	switch {
 	case isDir && wantDir:
@@ -168,6 +175,7 @@ func (u *unpacker) clear(pl place, h *tar.Header) (found, error) {
 	case u.o.KeepKind && wantDir:
 		return free, fmt.Errorf("cannot overwrite non-directory %q with directory %q: %w", path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
 	}
+
 	// Unlinking a mount point of another mount namespace works, and takes the mount away: /etc/hosts would lose its content
 	// for good. A file is written to instead.
 	if mountID(fd) != mountID(pl.dir) {
@@ -185,19 +193,23 @@ func removeAll(pl place) error {
 	if err == nil || errors.Is(err, unix.ENOENT) || !errors.Is(err, unix.EISDIR) {
 		return err
 	}
+
 	fd, err := unix.Openat(pl.dir, pl.base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
+
 	dir := os.NewFile(uintptr(fd), pl.base)
 	defer dir.Close()
 	if mountID(fd) != mountID(pl.dir) {
 		return unix.EBUSY
 	}
+
 	names, err := dir.Readdirnames(-1)
 	if err != nil {
 		return err
 	}
+
 	for _, n := range names {
 		if err := removeAll(place{fd, n}); err != nil {
 			return err

@@ -26,16 +26,19 @@ func (l *Local) Fill(ctx context.Context, v *Volume, root, target string) error 
 	if empty, err := l.Empty(v.Name); err != nil || !empty {
 		return err
 	}
+
 	src, err := openBelow(root, target)
 	if err != nil || src == nil {
 		return err
 	}
 	defer src.Close()
+
 	dst, err := os.Open(l.Path(v.Name))
 	if err != nil {
 		return fmt.Errorf("fill volume %s: %w", v.Name, err)
 	}
 	defer dst.Close()
+
 	if w, _ := parse(v.Options); w != nil { // another file system: nothing can be moved there
 		err = copyTree(ctx, src, dst, w.onServer())
 	} else {
@@ -53,18 +56,22 @@ func (l *Local) fillPlain(ctx context.Context, name string, src, dst *os.File) (
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(stage)) }()
+
 	from, err := os.Open(stage)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+
 	if err := copyTree(ctx, src, from, false); err != nil {
 		return err
 	}
+
 	names, err := os.ReadDir(stage)
 	if err != nil {
 		return err
 	}
+
 	for _, n := range names {
 		// A container that runs with the volume may have made one of the same name meanwhile: that one stays.
 		err := unix.Renameat2(fd(from), n.Name(), fd(dst), n.Name(), unix.RENAME_NOREPLACE)
@@ -85,9 +92,11 @@ func openBelow(root, target string) (*os.File, error) {
 		return nil, err
 	}
 	defer at.Close()
+
 	n, err := tree.Openat2(fd(at), target, unix.OpenHow{
 		Flags: unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
 	})
+
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil, nil
@@ -142,6 +151,7 @@ func (c *copier) entry(src, dst *os.File, name, rel string) error {
 	if err := unix.Fstatat(fd(src), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
+
 	kind := st.Mode & unix.S_IFMT
 	if kind != unix.S_IFDIR && st.Nlink > 1 {
 		id := inode{uint64(st.Dev), st.Ino}
@@ -150,6 +160,7 @@ func (c *copier) entry(src, dst *os.File, name, rel string) error {
 		}
 		c.links[id] = rel
 	}
+
 	switch kind {
 	case unix.S_IFDIR:
 		return c.subfolder(src, dst, name, rel)
@@ -158,6 +169,7 @@ func (c *copier) entry(src, dst *os.File, name, rel string) error {
 	case unix.S_IFLNK:
 		return symlink(src, dst, name, &st, c.lax)
 	}
+
 	if err := unix.Mknodat(fd(dst), name, kind|0o600, int(st.Rdev)); err != nil {
 		return err
 	}
@@ -168,16 +180,19 @@ func (c *copier) subfolder(src, dst *os.File, name, rel string) error {
 	if err := unix.Mkdirat(fd(dst), name, 0o700); err != nil {
 		return err
 	}
+
 	from, err := openAt(src, name, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+
 	to, err := openAt(dst, name, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return err
 	}
 	defer to.Close()
+
 	if err := c.folder(from, to, rel); err != nil {
 		return err
 	}
@@ -256,6 +271,7 @@ func copyAttributes(src, dst *os.File, lax bool) error {
 	if err := unix.Fstat(fd(src), &st); err != nil {
 		return err
 	}
+
 	if err := pardon(unix.Fchown(fd(dst), int(st.Uid), int(st.Gid)), lax); err != nil {
 		return err
 	}
@@ -265,6 +281,7 @@ func copyAttributes(src, dst *os.File, lax bool) error {
 	if err := pardon(copyXattrs(src, dst), lax); err != nil {
 		return err
 	}
+
 	// By the file's own handle: a name in between could be another file by now.
 	return pardon(unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd(dst)), []unix.Timespec{st.Atim, st.Mtim}, 0), lax)
 }
@@ -286,10 +303,12 @@ func copyXattrs(src, dst *os.File) error {
 	if err != nil {
 		return fmt.Errorf("list extended attributes: %w", err)
 	}
+
 	list := make([]byte, size)
 	if size, err = unix.Flistxattr(fd(src), list); err != nil {
 		return fmt.Errorf("list extended attributes: %w", err)
 	}
+
 	value := make([]byte, 64<<10) // the kernel's limit for one (XATTR_SIZE_MAX)
 	for name := range strings.SplitSeq(strings.TrimRight(string(list[:size]), "\x00"), "\x00") {
 		n, err := unix.Fgetxattr(fd(src), name, value)

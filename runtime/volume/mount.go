@@ -48,19 +48,23 @@ func parse(o map[string]string) (*wish, error) {
 	if len(o) == 0 {
 		return nil, nil
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(o)) {
 		if !slices.Contains([]string{"type", "device", "o", "size"}, k) {
 			return nil, fmt.Errorf("invalid option: %q: %w", k, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	if _, ok := o["size"]; ok {
 		return nil, fmt.Errorf("minictl does not support the volume option size yet; for a tmpfs say o=size=%s: %w", o["size"], errdefs.ErrNotImplemented)
 	}
+
 	for _, need := range []string{"type", "device"} {
 		if _, ok := o[need]; !ok {
 			return nil, fmt.Errorf("missing required option: %q: %w", need, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	w := &wish{source: o["device"], kind: o["type"]}
 	var data []string
 	for word := range strings.SplitSeq(o["o"], ",") {
@@ -75,6 +79,7 @@ func parse(o map[string]string) (*wish, error) {
 			w.flags |= f.flag
 		}
 	}
+
 	w.data = strings.Join(data, ",")
 	return w, w.check()
 }
@@ -120,10 +125,12 @@ func (l *Local) Mount(v *Volume) error {
 	if w == nil {
 		return nil
 	}
+
 	at := l.Path(v.Name)
 	if on, err := mountinfo.Mounted(at); err != nil || on {
 		return err
 	}
+
 	if w.onServer() {
 		located, err := w.locate()
 		if err != nil {
@@ -131,6 +138,7 @@ func (l *Local) Mount(v *Volume) error {
 		}
 		w = &located
 	}
+
 	err = unix.Mount(w.source, at, w.kind, w.flags, w.data)
 	if err != nil && w.onServer() {
 		err = w.reason(err)

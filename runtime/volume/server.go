@@ -81,11 +81,13 @@ func (w *wish) reason(refused error) error {
 	if !errors.Is(refused, unix.EINVAL) {
 		return refused
 	}
+
 	fs, err := unix.Fsopen(w.kind, unix.FSOPEN_CLOEXEC)
 	if err != nil {
 		return refused
 	}
 	defer unix.Close(fs)
+
 	err = unix.FsconfigSetString(fs, "source", w.source)
 	for word := range strings.SplitSeq(w.data, ",") {
 		if err != nil {
@@ -100,6 +102,7 @@ func (w *wish) reason(refused error) error {
 	if err == nil {
 		_ = unix.FsconfigCreate(fs)
 	}
+
 	said := make([]byte, 1024)
 	n, err := unix.Read(fs, said) // "e nfs: Unknown parameter 'x'"
 	if err != nil || n < 3 {

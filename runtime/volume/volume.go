@@ -55,11 +55,13 @@ func CheckName(name string) error {
 	if len(name) == 1 {
 		return fmt.Errorf("volume name is too short, names should be at least two alphanumeric characters: %w", errdefs.ErrInvalidArgument)
 	}
+
 	ok := len(name) <= 255 // the kernel's limit for a folder's name
 	for i, r := range name {
 		alnum := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 		ok = ok && (alnum || i > 0 && strings.ContainsRune("_.-", r))
 	}
+
 	if !ok || name == "" {
 		if len(name) > 128 {
 			name = strings.ToValidUTF8(name[:128], "") + "…"
@@ -102,6 +104,7 @@ func (l *Local) Remove(v *Volume) error {
 	if err := l.Unmount(v); err != nil {
 		return fmt.Errorf("remove %s: %w", v.Name, err)
 	}
+
 	dir := filepath.Join(l.dir, v.Name)
 	inside, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 	if err != nil {
@@ -110,6 +113,7 @@ func (l *Local) Remove(v *Volume) error {
 	if len(inside) > 0 {
 		return fmt.Errorf("remove %s: something is mounted at %s: unmount it first: %w", v.Name, inside[0].Mountpoint, errdefs.ErrConflict)
 	}
+
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove %s: %w", v.Name, err)
 	}
@@ -144,16 +148,19 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 	if w, err := parse(v.Options); err == nil && w != nil && w.onServer() {
 		return -1, nil
 	}
+
 	type inode struct{ dev, ino uint64 }
 	seen := map[inode]bool{}
 	err = filepath.WalkDir(l.Path(v.Name), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return ignoreGone(err)
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return ignoreGone(err)
 		}
+
 		if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Nlink > 1 {
 			id := inode{uint64(st.Dev), st.Ino}
 			if seen[id] {
@@ -161,6 +168,7 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 			}
 			seen[id] = true
 		}
+
 		size += info.Size()
 		return nil
 	})

@@ -116,6 +116,7 @@ func TestServerUnreachable(t *testing.T) {
 	if _, err := l.Ensure("data"); err != nil {
 		t.Fatal(err)
 	}
+
 	for o, want := range map[string]string{
 		"addr=no such":                      "error resolving passed in network volume address: ",
 		"addr=127.0.0.1,vers=4,port=1,soft": "failed to mount local volume: mount :/x:" + l.Path("data"),
@@ -138,14 +139,17 @@ func TestLife(t *testing.T) {
 			t.Errorf("call %d: %v, %v", i+1, made, err)
 		}
 	}
+
 	if empty, err := l.Empty("data"); err != nil || !empty {
 		t.Error(empty, err)
 	}
+
 	at := l.Path("data")
 	write(t, filepath.Join(at, "a"), "0123456789")
 	if err := errors.Join(os.Link(filepath.Join(at, "a"), filepath.Join(at, "b")), os.Mkdir(filepath.Join(at, "d"), 0), os.Symlink("12345", filepath.Join(at, "l"))); err != nil {
 		t.Fatal(err)
 	}
+
 	write(t, filepath.Join(at, "d/x"), "123")
 	if n, err := l.Usage(&Volume{Name: "data"}); err != nil || n != 18 {
 		t.Errorf("usage %d, %v", n, err)
@@ -153,12 +157,14 @@ func TestLife(t *testing.T) {
 	if empty, err := l.Empty("data"); err != nil || empty {
 		t.Error(empty, err)
 	}
+
 	v := &Volume{Name: "data"}
 	for range 2 {
 		if err := l.Remove(v); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if left, _ := os.ReadDir(l.dir); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
@@ -177,6 +183,7 @@ func TestMounts(t *testing.T) {
 	l := NewLocal(filepath.Join(t.TempDir(), "volumes"))
 	host := t.TempDir()
 	write(t, filepath.Join(host, "theirs"), "x")
+
 	for _, v := range []*Volume{
 		{Name: "mem", Options: map[string]string{"type": "tmpfs", "device": "tmpfs", "o": "size=64k"}},
 		{Name: "bind", Options: map[string]string{"type": "none", "device": host, "o": "bind,ro"}},
@@ -186,23 +193,28 @@ func TestMounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = unix.Unmount(l.Path(v.Name), unix.MNT_DETACH) })
+
 			for range 2 {
 				if err := l.Mount(v); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			if n := strings.Count(mounts(t), " "+l.Path(v.Name)+" "); n != 1 {
 				t.Errorf("mounted %d times", n)
 			}
+
 			var st unix.Statfs_t
 			if err := unix.Statfs(l.Path(v.Name), &st); err != nil || (st.Flags&unix.ST_RDONLY != 0) != (v.Name == "bind") {
 				t.Errorf("flags 0x%x, %v", st.Flags, err)
 			}
+
 			for range 2 {
 				if err := l.Unmount(v); err != nil {
 					t.Error(err)
 				}
 			}
+
 			if err := l.Mount(v); err != nil {
 				t.Fatal(err)
 			}
@@ -214,6 +226,7 @@ func TestMounts(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("somebody's mount inside", func(t *testing.T) {
 		v := &Volume{Name: "data"}
 		if _, err := l.Ensure(v.Name); err != nil {
@@ -228,13 +241,16 @@ func TestMounts(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	if b, err := os.ReadFile(filepath.Join(host, "theirs")); err != nil || string(b) != "x" {
 		t.Errorf("the host's file: %q, %v", b, err)
 	}
+
 	bad := &Volume{Name: "bad", Options: map[string]string{"type": "none", "device": filepath.Join(host, "nope"), "o": "bind"}}
 	if _, err := l.Ensure(bad.Name); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := l.Mount(bad); !errors.Is(err, unix.ENOENT) {
 		t.Error(err)
 	}
@@ -294,6 +310,7 @@ func TestFill(t *testing.T) {
 	if err := unix.Setxattr(filepath.Join(root, "data/cap"), "security.capability", capability, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	l := NewLocal(filepath.Join(t.TempDir(), "volumes"))
 	mem := &Volume{Name: "mem", Options: map[string]string{"type": "tmpfs", "device": "tmpfs"}}
 	for _, v := range []*Volume{{Name: "plain"}, mem} {
@@ -302,20 +319,25 @@ func TestFill(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = l.Unmount(v) })
+
 			if err := errors.Join(l.Mount(v), l.Fill(t.Context(), v, root, "/data")); err != nil {
 				t.Fatal(err)
 			}
+
 			want, got := normal(sh(t, filepath.Join(root, "data"), shape)), normal(sh(t, l.Path(v.Name), shape))
 			if got != want {
 				t.Errorf("got\n%s\nwant\n%s", got, want)
 			}
+
 			value := make([]byte, 64)
 			if n, err := unix.Getxattr(filepath.Join(l.Path(v.Name), "cap"), "security.capability", value); err != nil || !bytes.Equal(value[:n], capability) {
 				t.Errorf("capability %x, %v", value[:max(n, 0)], err)
 			}
+
 			if left, _ := filepath.Glob(filepath.Join(l.dir, v.Name, "*")); len(left) != 1 {
 				t.Errorf("beside the content: %v", left)
 			}
+
 			write(t, filepath.Join(root, "data/later"), "x")
 			if err := l.Fill(t.Context(), v, root, "/data"); err != nil {
 				t.Error(err)
@@ -378,12 +400,14 @@ func TestFillCutOff(t *testing.T) {
 	if _, err := l.Ensure(v.Name); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := l.Fill(&tired{t.Context(), 1}, v, root, "/data"); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	if left := sh(t, filepath.Join(l.dir, v.Name), "find . -mindepth 1"); left != "./_data\n" {
 		t.Errorf("left: %s", left)
 	}
+
 	// What a daemon that died left behind is no content, and is tidied.
 	sh(t, filepath.Join(l.dir, v.Name), "mkdir -p _fill/x")
 	if err := errors.Join(l.Fill(t.Context(), v, root, "/data"), l.Tidy(v.Name)); err != nil {

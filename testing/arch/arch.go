@@ -64,6 +64,7 @@ func Read(root string) ([]File, error) {
 		if err != nil {
 			return err
 		}
+
 		name := d.Name()
 		if d.IsDir() && p != root && (strings.HasPrefix(name, ".") || name == "testdata" || name == "bin") {
 			return filepath.SkipDir
@@ -71,10 +72,12 @@ func Read(root string) ([]File, error) {
 		if d.IsDir() || filepath.Ext(name) != ".go" || filepath.Dir(p) == root {
 			return nil
 		}
+
 		text, err := os.ReadFile(p)
 		if err != nil {
 			return err
 		}
+
 		rel, err := filepath.Rel(root, p)
 		out = append(out, File{filepath.ToSlash(rel), string(text)})
 		return err
@@ -101,11 +104,13 @@ func Check(files []File) []string {
 			documented[dir] = documented[dir] || hasDoc(dir, parsed)
 		}
 	}
+
 	for dir, ok := range documented {
 		if !ok {
 			bad = append(bad, dir+": no package doc that begins with its name")
 		}
 	}
+
 	slices.Sort(bad)
 	return slices.Compact(bad)
 }
@@ -125,21 +130,25 @@ func imports(file string, f *ast.File) []string {
 		if err != nil {
 			continue // the parser accepted it, so it is quoted
 		}
+
 		for module, homes := range only {
 			if under(target, module) && !under(dir, homes...) {
 				bad = append(bad, fmt.Sprintf("imports %s, which only %s may", target, strings.Join(homes, ", ")))
 			}
 		}
+
 		ours, ok := strings.CutPrefix(target, Module+"/")
 		if !ok {
 			continue
 		}
+
 		for _, p := range parts {
 			others := slices.DeleteFunc(slices.Concat(parts, []string{"cmd"}), func(o string) bool { return o == p })
 			if under(dir, p) && under(ours, others...) {
 				bad = append(bad, fmt.Sprintf("imports %s: %s knows nothing of its neighbours; declare an interface and let cmd/internal/daemon adapt", ours, p))
 			}
 		}
+
 		if under(ours, "testing") && !under(dir, "testing") && !isTest(file) {
 			bad = append(bad, fmt.Sprintf("imports %s outside a test", ours))
 		}
@@ -157,6 +166,7 @@ func code(file File, f *ast.File) []string {
 			bad = append(bad, fmt.Sprintf("package name %q says nothing", name))
 		}
 	}
+
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:

@@ -25,6 +25,7 @@ func TestRulesCanFail(t *testing.T) {
 	imp := func(paths ...string) string {
 		return doc + "import (\n_ \"" + strings.Join(paths, "\"\n_ \"") + "\"\n)\n"
 	}
+
 	for _, c := range []struct{ file, text, want string }{
 		{"cluster/x/a.go", imp(Module + "/netdriver/ipam"), "imports netdriver/ipam: cluster knows nothing"},
 		{"runtime/x/a.go", imp(Module + "/cluster"), "imports cluster: runtime knows nothing"},

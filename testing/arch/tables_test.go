@@ -21,10 +21,12 @@ func holdTable(t *testing.T, file string, want int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	files, err := Read("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	have := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	for _, f := range files {
@@ -32,6 +34,7 @@ func holdTable(t *testing.T, file string, want int) {
 			have[path.Base(path.Dir(f.Path))+"."+m[1]] = true
 		}
 	}
+
 	named := regexp.MustCompile(`\b[a-z0-9]+\.Test\w+`)
 	rows := 0
 	for line := range strings.Lines(string(table)) {
@@ -49,6 +52,7 @@ func holdTable(t *testing.T, file string, want int) {
 			}
 		}
 	}
+
 	if rows != want {
 		t.Errorf("%d rows, want %d", rows, want)
 	}

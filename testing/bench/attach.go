@@ -32,11 +32,13 @@ func (b *bench) attach() error {
 	if _, err := cli(b.h1, "run", "-d", "--name", "joiner", "busybox", "sleep", "86400"); err != nil {
 		return err
 	}
+
 	there, first := 0, 0.0
 	for _, n := range []int{10, 100, 1000} {
 		if err := b.fill(there, n); err != nil {
 			return err
 		}
+
 		there = n
 		var took sample
 		for range attachRepeats {
@@ -49,6 +51,7 @@ func (b *bench) attach() error {
 				return err
 			}
 		}
+
 		f := figure{what: fmt.Sprintf("`network connect` to an overlay with %d endpoints on two hosts", n), values: took, format: "%.1f ms"}
 		if first == 0 {
 			first = took.median()

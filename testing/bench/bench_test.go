@@ -31,6 +31,7 @@ func TestTableSaysWhetherTargetsAreMet(t *testing.T) {
 	if got := tab.String(); got != "" {
 		t.Errorf("an empty table: %q", got)
 	}
+
 	tab.add(figure{what: "a", values: sample{300}, target: 300, peer: sample{600, 1000, 400}, ratio: 0.5})
 	tab.add(figure{what: "b", values: sample{301}, target: 300, ratio: 0.5})
 	tab.add(figure{what: "c", values: sample{50}, target: 50, more: true, format: "%.0f"})
@@ -54,6 +55,7 @@ func TestTableSaysWhetherTargetsAreMet(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", lines[i], want)
 		}
 	}
+
 	if want := "Docker was not measured: it is away.\n"; !strings.HasSuffix(text, want) {
 		t.Errorf("no %q in\n%s", want, text)
 	}
@@ -92,11 +94,13 @@ func TestPointsOf(t *testing.T) {
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
+
 	for _, bad := range []string{"", "soon create\n", strings.Replace(events, "die", "pause", 1)} {
 		if got, err := pointsOf(runPhases(), bad, begin, end); err == nil {
 			t.Errorf("%q: %v", bad, got)
 		}
 	}
+
 	const exec = "2000000000 exec_create: true\n3000000000 exec_start: sh -c a:b\n"
 	got, err = pointsOf(execPhases(), exec, begin, end)
 	want = []time.Time{begin, time.Unix(2, 0), time.Unix(3, 0), end}

@@ -51,6 +51,7 @@ func (b *bench) clusters() error {
 		func() error { return g.grow(allHosts, true) },
 		g.traffic, g.reach,
 	}
+
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
@@ -75,19 +76,23 @@ func (g *growing) grow(n int, atOnce bool) error {
 		h.Daemon()
 		more = append(more, h)
 	}
+
 	if len(g.hosts) == 0 {
 		if _, err := cli(more[0], "cluster", "init", "--advertise-addr", "eth0"); err != nil {
 			return err
 		}
 		g.hosts, more = more[:1], more[1:]
 	}
+
 	token, err := cli(g.hosts[0], "cluster", "token", "-q")
 	if err != nil {
 		return err
 	}
+
 	join := func(h *lab.Host) (call, error) {
 		return cli(h, "cluster", "join", "--token", strings.TrimSpace(token.out), g.hosts[0].Addr().String())
 	}
+
 	if !atOnce {
 		for _, h := range more {
 			c, err := join(h)
@@ -99,6 +104,7 @@ func (g *growing) grow(n int, atOnce bool) error {
 		}
 		return g.settled()
 	}
+
 	errs := make([]error, len(more))
 	var all sync.WaitGroup
 	began := time.Now()
@@ -110,6 +116,7 @@ func (g *growing) grow(n int, atOnce bool) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	g.hosts = append(g.hosts, more...)
 	g.table.add(figure{what: fmt.Sprintf("joins per second, %d hosts at once into a cluster of %d", len(more), n-len(more)), values: sample{float64(len(more)) / took}, format: "%.1f"})
 	return g.settled()
@@ -140,16 +147,19 @@ func (g *growing) traffic() error {
 	if err != nil {
 		return err
 	}
+
 	time.Sleep(quietTime)
 	after, now, err := g.counters()
 	if err != nil {
 		return err
 	}
+
 	var perHost, busy sample
 	for i := range after {
 		perHost = append(perHost, float64(after[i]-before[i])*8/1000/quietTime.Seconds())
 		busy = append(busy, 100*(now[i]-used[i]).Seconds()/quietTime.Seconds())
 	}
+
 	g.table.add(figure{what: fmt.Sprintf("control traffic of a host without work, %d members, both directions", len(g.hosts)), values: perHost, format: "%.0f kbit/s"})
 	g.table.add(figure{what: "… its processor", values: busy, format: "%.2f %%"})
 	return nil
@@ -207,6 +217,7 @@ func (g *growing) leaderDies() error {
 	if err != nil {
 		return err
 	}
+
 	var dead, other *lab.Host
 	for _, h := range g.hosts {
 		if h.Name() == strings.TrimSpace(c.out) {
@@ -215,13 +226,16 @@ func (g *growing) leaderDies() error {
 			other = h
 		}
 	}
+
 	if dead == nil {
 		return fmt.Errorf("no leader: %q", c.out)
 	}
+
 	dead.Halt()
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
 	defer cancel()
+
 	err = await(ctx, func() error {
 		c, err := cli(other, "cluster", "status", "-f", "{{range .Nodes}}{{if .Leader}}{{.Name}}{{end}}{{end}}")
 		if now := strings.TrimSpace(c.out); err == nil && (now == "" || now == dead.Name()) {
@@ -232,6 +246,7 @@ func (g *growing) leaderDies() error {
 	if err != nil {
 		return err
 	}
+
 	g.table.add(figure{what: "a leader's power cut, 3 voters: until the others have one", values: sample{time.Since(began).Seconds()}, format: "%.1f s", target: targetLeaderS})
 	err = await(ctx, func() error {
 		_, err := cli(other, "network", "create", "-d", "overlay", "after-"+dead.Name())
@@ -240,6 +255,7 @@ func (g *growing) leaderDies() error {
 	if err != nil {
 		return err
 	}
+
 	g.table.add(figure{what: "… until `network create` has succeeded there", values: sample{time.Since(began).Seconds()}, format: "%.1f s"})
 	dead.Boot()
 	dead.RestartDaemon()
@@ -260,6 +276,7 @@ func (g *growing) reach() error {
 			return err
 		}
 	}
+
 	var late, runs sample
 	for i := range g.n {
 		here, there := g.hosts[i%len(g.hosts)], g.hosts[(i+1)%len(g.hosts)]
@@ -268,6 +285,7 @@ func (g *growing) reach() error {
 		if err != nil {
 			return err
 		}
+
 		runs = append(runs, ms(c.wall))
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
@@ -281,6 +299,7 @@ func (g *growing) reach() error {
 		if err != nil {
 			return err
 		}
+
 		if tries == 1 {
 			late = append(late, 0) // already true
 		} else {
@@ -290,6 +309,7 @@ func (g *growing) reach() error {
 			return err
 		}
 	}
+
 	g.table.add(figure{what: fmt.Sprintf("from `run`'s return until another host of %d resolves and pings it; 0: at the first try", len(g.hosts)), values: late})
 	g.table.add(figure{what: fmt.Sprintf("`run -d` on an overlay of %d hosts", len(g.hosts)), values: runs})
 	return nil
@@ -304,6 +324,7 @@ func (g *growing) hostDies() error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
 	defer cancel()
+
 	var gone sample
 	for _, h := range rest {
 		err := await(ctx, func() error {
@@ -317,6 +338,7 @@ func (g *growing) hostDies() error {
 		}
 		gone = append(gone, time.Since(began).Seconds())
 	}
+
 	last := gone.sorted()[len(gone)-1]
 	g.table.add(figure{what: fmt.Sprintf("a host's power cut: until the last of %d others has forgotten its names", len(rest)), values: sample{last}, format: "%.1f s", target: targetGoneS})
 	dead.Boot()

@@ -14,6 +14,7 @@ func (b *bench) dns() error {
 	if err != nil {
 		return err
 	}
+
 	err = b.each(func(e *engine) error {
 		second, err := b.second(e)
 		if err == nil {
@@ -27,6 +28,7 @@ func (b *bench) dns() error {
 	if err != nil {
 		return err
 	}
+
 	for _, m := range []struct{ kind, what string }{{"dns1", "DNS, one client"}, {"dns8", "DNS, eight clients"}} {
 		var late pair
 		p, err := b.turns(dnsRepeats, func(e *engine) (float64, error) {
@@ -44,6 +46,7 @@ func (b *bench) dns() error {
 		if err != nil {
 			return err
 		}
+
 		f := versus(m.what, p, ratioDNS)
 		f.format, f.more = "%.0f /s", true
 		b.table.add(f)
@@ -51,6 +54,7 @@ func (b *bench) dns() error {
 		f.format = "%.3f ms"
 		b.table.add(f)
 	}
+
 	return b.each(func(e *engine) error {
 		second, err := b.second(e)
 		if err == nil {

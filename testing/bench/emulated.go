@@ -17,13 +17,16 @@ func onKernel(ctx context.Context, kernel string) error {
 	if err != nil {
 		return err
 	}
+
 	root, err := os.Getwd()
 	if err != nil {
 		return err
 	}
+
 	if kernel, err = filepath.Abs(kernel); err != nil {
 		return err
 	}
+
 	dir, err := os.MkdirTemp("", "bench-machine")
 	if err != nil {
 		return err
@@ -37,6 +40,7 @@ func onKernel(ctx context.Context, kernel string) error {
 			programs = append(programs, p)
 		}
 	}
+
 	// Docker's swarm needs the modules; it asks for others itself. The lab's hosts share /tmp, and layers cannot lie on a root that
 	// consists of some.
 	script := fmt.Sprintf("for m in ip_vs ip_vs_rr xt_ipvs; do busybox modprobe $m; done\nmount -t tmpfs tmpfs /tmp\nexport TMPDIR=/tmp\ncd '%s'\n'%s'", root, self)
@@ -45,10 +49,12 @@ func onKernel(ctx context.Context, kernel string) error {
 			script += fmt.Sprintf(" '-%s=%v'", f.Name, f.Value)
 		}
 	})
+
 	m, err := machine.On(kernel, dir, root, script+" 2>&1", programs)
 	if err != nil {
 		return err
 	}
+
 	m.Args = append(m.Args, "-m", "6G")
 	return m.Run(ctx, func(line string) { fmt.Println(line) })
 }

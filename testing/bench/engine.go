@@ -52,6 +52,7 @@ func (b *bench) turns(n int, measure turn) (pair, error) {
 	if err != nil {
 		return pair{}, err
 	}
+
 	var p pair
 	for range n {
 		for k := range all {

@@ -20,6 +20,7 @@ func (b *bench) list() error {
 	if err != nil {
 		return err
 	}
+
 	p, err := b.turns(b.n, func(e *engine) (float64, error) {
 		c, err := e.run("ps", "-a")
 		if n := strings.Count(c.out, "\n"); err == nil && n < listedContainers {
@@ -30,6 +31,7 @@ func (b *bench) list() error {
 	if err != nil {
 		return err
 	}
+
 	b.table.add(versus(fmt.Sprintf("`ps -a` with %d containers", listedContainers), p, 1))
 	return b.each(func(e *engine) error {
 		_, err := e.run("container", "prune", "-f")
@@ -43,6 +45,7 @@ func (e *engine) createMany(n int) error {
 		return new(net.Dialer).DialContext(ctx, "unix", e.socket)
 	}}}
 	defer http.CloseIdleConnections()
+
 	var g errgroup.Group
 	g.SetLimit(4)
 	for i := range n {

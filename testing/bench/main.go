@@ -27,12 +27,14 @@ func main() {
 		}
 		return
 	}
+
 	b := &bench{}
 	b.Log = func(text string) { fmt.Fprintln(os.Stderr, text) }
 	var names []string
 	for _, p := range b.parts() {
 		names = append(names, p.name)
 	}
+
 	only := flag.String("only", "", "measure these `parts` only, separated by commas (services: all that begin so): "+strings.Join(names, ", "))
 	flag.IntVar(&b.n, "n", 20, "repeat each `run --rm` so often")
 	flag.IntVar(&b.changes, "updates", updateTimes, "update a service so often while its lost requests are counted")
@@ -42,6 +44,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if *kernel != "" {
 		if err := onKernel(ctx, *kernel); err != nil {
 			fmt.Fprintln(os.Stderr, "bench:", err)
@@ -49,14 +52,17 @@ func main() {
 		}
 		return
 	}
+
 	b.Interrupt = ctx.Done()
 	err := b.choose(*only)
 	if err == nil {
 		err = b.Run(b.measure)
 	}
+
 	if b.table.alone = b.dockerGone; !b.docker {
 		b.table.alone = "left out (-docker=false)"
 	}
+
 	fmt.Print(b.table)
 	if err == nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
@@ -143,10 +149,12 @@ func (b *bench) hosts() error {
 	if b.lab == nil {
 		b.lab = lab.New(b)
 	}
+
 	image, err := filepath.Abs("bin/images/busybox.tar")
 	if err != nil {
 		return err
 	}
+
 	h1, h2 := b.lab.Host("host1"), b.lab.Host("host2")
 	for _, h := range []*lab.Host{h1, h2} {
 		h.Daemon()
@@ -154,6 +162,7 @@ func (b *bench) hosts() error {
 			return err
 		}
 	}
+
 	b.h1, b.h2 = h1, h2
 	return nil
 }

@@ -84,14 +84,17 @@ func (m *inProcess) open(n int) (err error) {
 	if m.dir, err = os.MkdirTemp("", "minictl-bench-"); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), peerPatience+time.Duration(n)*joinPatience)
 	defer cancel()
+
 	token := ""
 	for i := range n {
 		c, err := cluster.Open(ctx, cluster.Config{Dir: filepath.Join(m.dir, fmt.Sprint(i)), Name: fmt.Sprintf("bench%d", i), Version: "bench"})
 		if err != nil {
 			return err
 		}
+
 		m.all = append(m.all, c)
 		// The process's number keeps two benches on one machine apart.
 		pid := os.Getpid()
@@ -105,10 +108,12 @@ func (m *inProcess) open(n int) (err error) {
 			}
 			continue
 		}
+
 		if err := c.Join(ctx, cluster.JoinOptions{Token: token, Remote: m.all[0].Self().Addr.String(), InitOptions: o}); err != nil {
 			return err
 		}
 	}
+
 	return await(ctx, func() error {
 		for _, c := range m.all {
 			for _, x := range c.Members() {
@@ -145,6 +150,7 @@ func (m *inProcess) publish() error {
 			return fmt.Errorf("publish: %v, %w", missing, err)
 		}
 	}
+
 	o := took.sorted()
 	what := fmt.Sprintf("what `run` waits for, a record acknowledged by all of %d members (in one process)", len(m.all))
 	m.table.add(figure{what: what, values: took, format: "%.1f ms"})
@@ -158,6 +164,7 @@ func (m *inProcess) addresses(hosts int) error {
 	errs := make([]error, hosts)
 	var all sync.WaitGroup
 	began := time.Now()
+
 	for i := range hosts {
 		all.Go(func() {
 			for range addressesTaken / hosts {
@@ -172,10 +179,12 @@ func (m *inProcess) addresses(hosts int) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	pairs, _, err := m.all[0].Store().Range(context.Background(), prefix, true)
 	if want := addressesTaken / hosts * hosts; err != nil || len(pairs) != want {
 		return fmt.Errorf("%d addresses of %d: %w", len(pairs), want, err)
 	}
+
 	m.table.add(figure{what: fmt.Sprintf("addresses per second, taken in order by %d of %d members (in one process)", hosts, len(m.all)),
 		values: sample{addressesTaken / took}, format: "%.0f", target: targetAddresses, more: true})
 	return nil
@@ -187,10 +196,12 @@ func takeLowest(s store.Store, prefix string) error {
 	if err != nil {
 		return err
 	}
+
 	pairs, _, err := s.Range(context.Background(), prefix, true)
 	if err != nil {
 		return err
 	}
+
 	for i := len(pairs); ; i++ { // nothing is freed here, so the count is the lowest
 		key := fmt.Sprintf("%s%05d", prefix, i)
 		_, err = s.Txn(context.Background(), store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: value}}})
@@ -213,8 +224,10 @@ func (m *inProcess) records() error {
 			return fmt.Errorf("publish %d records: %w", len(list), err)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
 	defer cancel()
+
 	held := len(m.all) * (manyRecords / len(m.all))
 	if err := await(ctx, func() error {
 		for _, c := range m.all {
@@ -226,17 +239,20 @@ func (m *inProcess) records() error {
 	}); err != nil {
 		return err
 	}
+
 	mb := float64(heap()-before) / 1e6 / float64(len(m.all))
 	m.table.add(figure{what: fmt.Sprintf("memory of %d endpoint records in each of %d members (in one process)", manyRecords, len(m.all)), values: sample{mb}, format: "%.1f MB", target: targetRecordsMB})
 	used, err := ownCPU()
 	if err != nil {
 		return err
 	}
+
 	time.Sleep(idleMembers)
 	now, err := ownCPU()
 	if err != nil {
 		return err
 	}
+
 	idle := 100 * (now - used).Seconds() / idleMembers.Seconds() / float64(len(m.all))
 	m.table.add(figure{what: "… processor of such a member while nothing happens", values: sample{idle}, format: "%.2f %%", target: targetIdle})
 	return nil

@@ -35,15 +35,18 @@ func (b *bench) memory() error {
 	if err := b.cluster(); err != nil {
 		return err
 	}
+
 	b.h1.StopDaemon()
 	b.h1.RestartDaemon()
 	if err := b.weighDaemons("without containers"); err != nil {
 		return err
 	}
+
 	remove := []string{"rm", "-f"}
 	for i := range memoryContainers {
 		remove = append(remove, fmt.Sprintf("memory%d", i))
 	}
+
 	err := b.each(func(e *engine) error {
 		for _, name := range remove[2:] {
 			if _, err := e.run("run", "-d", "--name", name, "--network", overlay, "busybox", "sleep", "86400"); err != nil {
@@ -55,17 +58,21 @@ func (b *bench) memory() error {
 	if err != nil {
 		return err
 	}
+
 	if err := b.weighDaemons(fmt.Sprintf("with %d containers", memoryContainers)); err != nil {
 		return err
 	}
+
 	shims, err := shims(b.h1)
 	if err != nil {
 		return err
 	}
+
 	var private, resident sample
 	for _, u := range shims {
 		private, resident = append(private, u.Private), append(resident, u.Resident)
 	}
+
 	b.table.add(figure{what: "a container's shim, private", values: private, format: "%.1f MB", target: targetShimMB})
 	b.table.add(figure{what: "… resident, the program's pages shared with the others", values: resident, format: "%.1f MB"})
 	return b.each(func(e *engine) error {
@@ -92,9 +99,11 @@ func (b *bench) weighDaemons(when string) error {
 	if err != nil {
 		return err
 	}
+
 	f := versus("daemon "+when+", resident (docker: dockerd and containerd)", resident, ratioMemory)
 	f.format, f.target = "%.1f MB", targetDaemonMB
 	b.table.add(f)
+
 	// The other host's daemon shares the program's pages, some 33 MB of the resident ones; on a machine of its own they
 	// would count as private, though the kernel may drop them at any time.
 	f = versus("… private, the program's pages being shared here", private, 0)
@@ -113,12 +122,14 @@ func (b *bench) idle() error {
 	if err != nil {
 		return err
 	}
+
 	before := make([]time.Duration, len(all))
 	for i := range all {
 		if before[i], err = all[i].used(); err != nil {
 			return err
 		}
 	}
+
 	time.Sleep(idleTime)
 	var p pair
 	for i := range all {
@@ -128,6 +139,7 @@ func (b *bench) idle() error {
 		}
 		p.add(&all[i], ms(after-before[i]))
 	}
+
 	b.table.add(versus(fmt.Sprintf("processor time of the daemon in %.0f idle seconds, two hosts joined", idleTime.Seconds()), p, 1))
 	return nil
 }
@@ -152,6 +164,7 @@ func processorTime(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var sum time.Duration
 	for _, f := range files {
 		text, err := os.ReadFile(f)
@@ -164,6 +177,7 @@ func processorTime(pid int) (time.Duration, error) {
 		}
 		sum += time.Duration(ran)
 	}
+
 	if len(files) == 0 {
 		return 0, fmt.Errorf("no process %d", pid)
 	}
@@ -176,29 +190,35 @@ func shims(h *lab.Host) ([]usage, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
 		return nil, err
 	}
+
 	var out []usage
 	for _, dir := range dirs {
 		comm, err := os.ReadFile(filepath.Join(dir, "comm"))
 		if err != nil || !strings.HasPrefix(string(comm), "minictl-shim") {
 			continue // ended meanwhile, or none of ours
 		}
+
 		if at, err := os.Readlink(filepath.Join(dir, "ns/pid")); err != nil || at != space {
 			continue // another host's
 		}
+
 		pid, err := strconv.Atoi(filepath.Base(dir))
 		if err != nil {
 			continue
 		}
+
 		u, err := weigh(pid)
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, u)
 	}
+
 	if len(out) == 0 {
 		return nil, fmt.Errorf("no shim runs on %s", h.Name())
 	}
@@ -227,10 +247,12 @@ func parseRollup(r io.Reader) (usage, error) {
 		if len(f) != 3 || f[2] != "kB" {
 			continue
 		}
+
 		kb, err := strconv.ParseFloat(f[1], 64)
 		if err != nil {
 			return usage{}, fmt.Errorf("line %q: %w", sc.Text(), err)
 		}
+
 		mb := kb * 1024 / 1e6
 		switch f[0] {
 		case "Rss:":
@@ -239,6 +261,7 @@ func parseRollup(r io.Reader) (usage, error) {
 			u.Private, found = u.Private+mb, found+1
 		}
 	}
+
 	if found != 3 {
 		return usage{}, fmt.Errorf("found %d of 3 lines", found)
 	}

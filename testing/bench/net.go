@@ -64,18 +64,22 @@ func (b *bench) network() error {
 	if err != nil {
 		return err
 	}
+
 	all, err := b.engines()
 	if err != nil {
 		return err
 	}
+
 	for _, h := range []*lab.Host{b.h1, b.h2} {
 		h.Start(self, "probe", "serve")
 	}
+
 	paths := []*path{{what: "host to host", target: b.h2.Addr().String(), client: onHost(b.h1, self)}}
 	hand, err := b.handMade(self)
 	if err != nil {
 		return fmt.Errorf("hand-made VXLAN: %w", err)
 	}
+
 	paths = append(paths, hand)
 	var ways [2][]*path
 	for i := range all {
@@ -87,6 +91,7 @@ func (b *bench) network() error {
 			return fmt.Errorf("%s: %w", all[i].name, err)
 		}
 	}
+
 	for i, p := range ways[0] {
 		if ways[1] != nil {
 			p.theirs = ways[1][i]
@@ -94,6 +99,7 @@ func (b *bench) network() error {
 		}
 		paths = append(paths, p)
 	}
+
 	for i := range netRepeats {
 		for _, m := range metrics() {
 			for k := range paths { // each round begins with another: who comes after whom matters, too
@@ -104,6 +110,7 @@ func (b *bench) network() error {
 			}
 		}
 	}
+
 	for _, m := range metrics() {
 		for _, p := range append(paths[:2:2], ways[0]...) {
 			f := p.figure(m.kind, m.what, m.format)
@@ -116,6 +123,7 @@ func (b *bench) network() error {
 			}
 		}
 	}
+
 	return b.each(func(e *engine) error {
 		second, err := b.second(e)
 		if err == nil {
@@ -150,9 +158,11 @@ func (p *path) measure(kind string) error {
 	if err != nil {
 		return err
 	}
+
 	if p.values == nil {
 		p.values = map[string]sample{}
 	}
+
 	values, err := numbers(out)
 	for i, v := range values {
 		p.values[kind] = append(p.values[kind], v)
@@ -209,6 +219,7 @@ func (b *bench) handMade(self string) (*path, error) {
 			h.MustRun(strings.Fields(c)...)
 		}
 	}
+
 	b.h2.Start("ip", "netns", "exec", "handbox", self, "probe", "serve")
 	return &path{what: "hand-made VXLAN", target: "10.99.0.2", client: onHost(b.h1, self, "ip", "netns", "exec", "handbox")}, b.awaitProbe(onHost(b.h1, self, "ip", "netns", "exec", "handbox"), "10.99.0.2")
 }
@@ -251,27 +262,33 @@ func (b *bench) ways(e *engine, second client, self string) ([]*path, error) {
 			return nil, err
 		}
 	}
+
 	address := func(of client, name string) (string, error) {
 		c, err := of.run("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", name)
 		return strings.TrimSpace(c.out), err
 	}
+
 	// Addresses, not names: a question for each connection would be measured, too.
 	bridge, err := address(e.client, "net-br2")
 	if err != nil {
 		return nil, err
 	}
+
 	near, err := address(e.client, "net-near")
 	if err != nil {
 		return nil, err
 	}
+
 	far, err := address(second, "net-far")
 	if err != nil {
 		return nil, err
 	}
+
 	other := b.h2.Addr().String()
 	if e.name != ourName {
 		other = b.dockerSecond.host.Addr().String()
 	}
+
 	list := []*path{
 		{what: "overlay across hosts", target: far, client: e.inside("net-from")},
 		{what: "overlay on one host", target: near, client: e.inside("net-from")},

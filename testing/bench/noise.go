@@ -13,16 +13,19 @@ func (b *bench) noise() error {
 	if err := b.cluster(); err != nil {
 		return err
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+
 	if _, err := cli(b.h1, "run", "-d", "--name", "asks", "--network", overlay, "busybox", "sleep", "86400"); err != nil {
 		return err
 	}
 	if _, err := cli(b.h2, "run", "-d", "--name", "page", "-p", "8099:80", "busybox", "httpd", "-f", "-h", "/etc"); err != nil {
 		return err
 	}
+
 	calm, err := b.others()
 	if err != nil {
 		return err
@@ -52,6 +55,7 @@ func (b *bench) noise() error {
 			return err
 		}
 	}
+
 	_, err = cli(b.h1, "rm", "-f", "asks")
 	if err == nil {
 		_, err = cli(b.h2, "rm", "-f", "page")

@@ -42,27 +42,33 @@ func (b *bench) peer() (*engine, error) {
 	if !b.docker || b.dockerGone != "" || b.dockerEngine != nil {
 		return b.dockerEngine, nil
 	}
+
 	dir, err := filepath.Abs(peerDir)
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := os.Stat(filepath.Join(dir, "usr/sbin/dockerd")); errors.Is(err, fs.ErrNotExist) {
 		b.dockerGone = "there is no Docker Engine in " + peerDir + " (make bench-deps)"
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
+
 	first, err := startPeer(b.lab.Host("docker1"), dir)
 	if err != nil {
 		return nil, err
 	}
+
 	second, err := startPeer(b.lab.Host("docker2"), dir)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := swarm(first, second); err != nil {
 		return nil, err
 	}
+
 	b.dockerEngine, b.dockerSecond = first, second
 	return first, nil
 }
@@ -73,6 +79,7 @@ func startPeer(h *lab.Host, dir string) (*engine, error) {
 	if err := os.WriteFile(config, []byte(containerdConfig), 0o644); err != nil {
 		return nil, err
 	}
+
 	// The programs find each other, their libraries and iptables' extensions below dir.
 	libs, err := filepath.Glob(filepath.Join(dir, "usr/lib/*-linux-gnu*"))
 	if err != nil {
@@ -81,6 +88,7 @@ func startPeer(h *lab.Host, dir string) (*engine, error) {
 	if len(libs) != 1 {
 		return nil, fmt.Errorf("docker's libraries: want one folder of them in %s, found %q", dir, libs)
 	}
+
 	lib := libs[0]
 	env := []string{
 		"env", "PATH=" + strings.Join([]string{dir + "/bin", dir + "/usr/sbin", dir + "/usr/bin", os.Getenv("PATH"), "/usr/sbin", "/sbin"}, ":"),
@@ -90,14 +98,17 @@ func startPeer(h *lab.Host, dir string) (*engine, error) {
 	if err := awaitFile(h.Path(peerContainer)); err != nil {
 		return nil, fmt.Errorf("%w\n%s", err, containerd.Output())
 	}
+
 	dockerd := h.Start(append(env, "dockerd", "-H", "unix://"+peerSocket, "--data-root", peerState+"/docker",
 		"--containerd", peerContainer, "--storage-driver", "overlay2", "--exec-opt", "native.cgroupdriver=cgroupfs")...)
 	e := &engine{
 		name: "docker", dir: dir, host: h, socket: h.Path(peerSocket), runc: "/run/docker/runtime-runc/moby", pids: func() []int { return []int{containerd.Pid(), dockerd.Pid()} },
 		client: client{bin: filepath.Join(dir, "usr/bin/docker"), args: []string{"-H", "unix://" + h.Path(peerSocket)}, config: h.Dir()},
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
 	defer cancel()
+
 	err = await(ctx, func() error {
 		_, err := e.run("version")
 		return err
@@ -105,6 +116,7 @@ func startPeer(h *lab.Host, dir string) (*engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("docker on %s: %w\n%s", h.Name(), err, dockerd.Output())
 	}
+
 	_, err = e.run("load", "-q", "-i", "bin/images/busybox.tar")
 	return e, err
 }

@@ -30,10 +30,12 @@ func (b *bench) pull() error {
 	if err := b.cluster(); err != nil {
 		return err
 	}
+
 	addr, ca, err := b.registry()
 	if err != nil {
 		return err
 	}
+
 	name := addr + "/bench/large:1"
 	p, err := b.turns(pullRepeats, func(e *engine) (float64, error) {
 		if e.name != ourName {
@@ -49,6 +51,7 @@ func (b *bench) pull() error {
 	if err != nil {
 		return err
 	}
+
 	f := versus(fmt.Sprintf("pull and unpack an image of %d MB (beside it: `ctr`)", pullLayers*pullFiles*pullFile/1_000_000), p, 1)
 	f.format = "%.2f s"
 	b.table.add(f)
@@ -98,16 +101,19 @@ func (b *bench) registry() (addr, ca string, err error) {
 	if err != nil {
 		return "", "", err
 	}
+
 	far.Start(reg.Args()...)
 	if err := reg.Await(nil); err != nil {
 		return "", "", err
 	}
+
 	certs := b.h1.Path("/etc/docker/certs.d/" + addr)
 	ca = filepath.Join(far.Dir(), "ca.crt")
 	err = errors.Join(os.MkdirAll(certs, 0o755), os.WriteFile(filepath.Join(certs, "ca.crt"), reg.CA, 0o644), os.WriteFile(ca, reg.CA, 0o644))
 	if err != nil {
 		return "", "", err
 	}
+
 	blobs, err := largeImage()
 	if err != nil {
 		return "", "", err

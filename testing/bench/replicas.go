@@ -59,13 +59,16 @@ func (b *bench) created(t *trio, n int) error {
 		if err != nil {
 			return err
 		}
+
 		began := time.Now()
 		if err := t.serve("web", "--detach", "--replicas", fmt.Sprint(n), "-p", webPort+":80"); err != nil {
 			return err
 		}
+
 		if err := t.answer(n, t.hosts); err != nil {
 			return err
 		}
+
 		wall := time.Since(began)
 		after, err := t.cpu()
 		if err != nil {
@@ -74,10 +77,12 @@ func (b *bench) created(t *trio, n int) error {
 		if i > 0 { // the first one brings the image to all hosts
 			took, used = append(took, wall.Seconds()), append(used, (after-before).Seconds())
 		}
+
 		if err := t.remove("web"); err != nil {
 			return err
 		}
 	}
+
 	b.table.add(figure{what: fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all answer by a port", n), values: took, format: "%.2f s"})
 	b.table.add(figure{what: "… processor time of all it takes on the hosts", values: used, format: "%.2f s"})
 	return nil
@@ -144,16 +149,19 @@ func (b *bench) remotePort(t *trio) error {
 	if _, err := t.run(append(append(args, probe.Published()...), "busybox", probeBin, "probe", "serve")...); err != nil {
 		return err
 	}
+
 	client := onHost(t.visitor, t.self)
 	paths := []*path{
 		{what: "a service's port on the replica's host", target: probe.PublishedOn(t.hosts[1].Addr().String()), client: client},
 		{what: "a service's port on a host without a replica", target: probe.PublishedOn(t.hosts[0].Addr().String()), client: client},
 	}
+
 	metrics := []metric{
 		{kind: "tcp1", what: "TCP, one stream", format: "%.2f Gbit/s", more: true},
 		{kind: "rr", what: "a byte there and back, both ends on one processor", format: "%.1f µs"},
 		{kind: "conns", what: "new connections, both ends on one processor", format: "%.0f /s", more: true},
 	}
+
 	for range portRepeats {
 		for _, m := range metrics {
 			for _, p := range paths {
@@ -163,6 +171,7 @@ func (b *bench) remotePort(t *trio) error {
 			}
 		}
 	}
+
 	for _, m := range metrics {
 		for _, p := range paths {
 			f := p.figure(m.kind, m.what, m.format)
@@ -180,6 +189,7 @@ func (b *bench) powerCut(t *trio) error {
 	if err != nil {
 		return err
 	}
+
 	var took sample
 	for i, dead := range t.hosts {
 		rest := []*lab.Host{t.hosts[(i+1)%trioSize], t.hosts[(i+2)%trioSize]}
@@ -203,6 +213,7 @@ func (b *bench) powerCut(t *trio) error {
 			return err
 		}
 	}
+
 	b.table.add(figure{what: "a host's power cut: until 3 replicas answer by the other hosts' ports", values: took, format: "%.1f s", target: targetWholeS})
 	return t.remove("web")
 }
@@ -219,9 +230,11 @@ func (t *trio) spread(service string) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := t.run("service", "rebalance", service); err != nil {
 		return err
 	}
+
 	return t.until(func() error {
 		c, err := t.run("service", "ps", service, "--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}")
 		for _, h := range t.hosts {
@@ -239,6 +252,7 @@ func (b *bench) idleServices(t *trio) error {
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	for i := range idleServices {
 		names = append(names, fmt.Sprintf("idle-%02d", i)) // none begins another
@@ -246,15 +260,18 @@ func (b *bench) idleServices(t *trio) error {
 			return err
 		}
 	}
+
 	for _, name := range names {
 		if err := t.whole(name); err != nil {
 			return err
 		}
 	}
+
 	with, err := t.calm()
 	if err != nil {
 		return err
 	}
+
 	what := fmt.Sprintf("%d services on 3 hosts", idleServices)
 	b.table.add(figure{what: what + ": the daemon's memory more than without, resident", values: sample{with.Resident - without.Resident}, format: "%.1f MB", target: targetServicesMB})
 	b.table.add(figure{what: "… private", values: sample{with.Private - without.Private}, format: "%.1f MB"})
@@ -277,11 +294,13 @@ func (t *trio) calm() (q quiet, err error) {
 	if err != nil {
 		return q, err
 	}
+
 	time.Sleep(idleServiceTime)
 	after, err := processorTime(pid)
 	if err != nil {
 		return q, err
 	}
+
 	q.busy = 100 * (after - before).Seconds() / idleServiceTime.Seconds()
 	q.usage, err = weigh(pid)
 	return q, err

@@ -35,16 +35,19 @@ func (b *bench) runs() error {
 	if err := b.repeat(&cold); err != nil {
 		return err
 	}
+
 	stop, err := b.keep("keep")
 	if err != nil {
 		return err
 	}
+
 	none := kind{what: "none", network: "none", ratio: ratioNone}
 	bridge := kind{what: "bridge", network: "bridge", ratio: ratioBridge}
 	warm := kind{what: "overlay", network: overlay, target: targetOverlayMs, ratio: ratioOverlay}
 	if err := b.repeat(&none, &bridge, &warm); err != nil {
 		return err
 	}
+
 	for _, k := range []kind{none, bridge, warm, cold} {
 		f := versus("`run --rm busybox true`, "+k.what, k.wall, k.ratio)
 		f.target = k.target
@@ -74,6 +77,7 @@ func (b *bench) repeat(kinds ...*kind) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range b.n + 1 {
 		for _, k := range kinds {
 			for j := range all {
@@ -111,6 +115,7 @@ func (b *bench) execs() error {
 	if err != nil {
 		return err
 	}
+
 	var used pair
 	p, err := b.turns(b.n, func(e *engine) (float64, error) {
 		wall, cpu, err := e.costOf("exec", "exec", "true")
@@ -120,6 +125,7 @@ func (b *bench) execs() error {
 	if err != nil {
 		return err
 	}
+
 	b.table.add(versus("`exec CONTAINER true`", p, ratioExec))
 	b.table.add(versus("… processor time of all it takes", used, 0))
 	return stop()
@@ -139,6 +145,7 @@ func (b *bench) concurrent() error {
 	if err != nil {
 		return err
 	}
+
 	for _, network := range []string{"none", overlay} {
 		p, err := b.turns(manyRepeats, func(e *engine) (float64, error) { return e.atOnce(network) })
 		if err != nil {
@@ -193,6 +200,7 @@ func (b *bench) many() error {
 	if err != nil {
 		return err
 	}
+
 	f := versus(fmt.Sprintf("%d × `run -d` on an overlay, total", manyContainers), started, ratioMany)
 	f.format = "%.2f s"
 	b.table.add(f)

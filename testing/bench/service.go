@@ -35,10 +35,12 @@ func (b *bench) serviceAddress() error {
 	if err != nil {
 		return err
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+
 	second, err := b.second(&e)
 	if err == nil {
 		err = serveProbe(second, self, "svc-far", overlay)
@@ -52,14 +54,17 @@ func (b *bench) serviceAddress() error {
 	if err != nil {
 		return err
 	}
+
 	far, err := second.run("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "svc-far")
 	if err != nil {
 		return err
 	}
+
 	replica, err := netip.ParseAddr(strings.TrimSpace(far.out))
 	if err != nil {
 		return err
 	}
+
 	from, err := e.run("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "svc-from")
 	if err != nil {
 		return err
@@ -70,9 +75,11 @@ func (b *bench) serviceAddress() error {
 	vip := netip.AddrFrom4(address)
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
+
 	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Wish{vip: {replica}}); err != nil {
 		return err
 	}
+
 	for _, m := range []struct {
 		kind, what, format string
 		more               bool
@@ -95,6 +102,7 @@ func (b *bench) serviceAddress() error {
 		}
 		b.table.add(f)
 	}
+
 	if _, err = second.run("rm", "-f", "svc-far"); err == nil {
 		_, err = e.run("rm", "-f", "svc-from", "svc-straight")
 	}
@@ -117,15 +125,18 @@ func (b *bench) serviceChange() (err error) {
 	for i := range 10 {
 		replicas = append(replicas, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))
 	}
+
 	for i := range changedServices {
 		wish[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = replicas
 	}
+
 	var paths []string
 	defer func() {
 		for _, p := range paths {
 			err = errors.Join(err, sandbox.Remove(p))
 		}
 	}()
+
 	for i := range changedSandboxes {
 		p := filepath.Join(dir, fmt.Sprint("c", i))
 		if _, err := sandbox.Create(ctx, p); err != nil {
@@ -150,6 +161,7 @@ func (b *bench) serviceChange() (err error) {
 			took = append(took, ms(time.Since(began)))
 		}
 	}
+
 	b.table.add(figure{what: fmt.Sprintf("one service's replicas change, on a host with %d services and %d containers", changedServices, changedSandboxes),
 		values: took, format: "%.0f ms", target: targetChange})
 	return nil

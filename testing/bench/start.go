@@ -38,13 +38,16 @@ func (b *bench) starts() error {
 	if err != nil {
 		return err
 	}
+
 	if err := os.Setenv("MINICTL_BIN", bin); err != nil {
 		return err
 	}
 	defer os.Unsetenv("MINICTL_BIN")
+
 	if b.lab == nil {
 		b.lab = lab.New(b)
 	}
+
 	h := b.lab.Host("fresh")
 	var cold, warm sample
 	for range startRepeats {
@@ -58,6 +61,7 @@ func (b *bench) starts() error {
 			return err
 		}
 	}
+
 	h.Halt()
 	b.table.add(figure{what: "daemon's start to ready, first on a machine", values: cold})
 	b.table.add(figure{what: "… on its old folders", values: warm})

@@ -29,6 +29,7 @@ func (b *bench) streams() error {
 		return err
 	}
 	defer null.Close()
+
 	rate := func(d time.Duration) float64 { return streamBytes / 1e6 / d.Seconds() }
 	live, err := b.turns(streamRepeats, func(e *engine) (float64, error) {
 		c, err := e.runTo(null, append([]string{"run", "--rm", "--network", "none"}, printer()...)...)
@@ -37,6 +38,7 @@ func (b *bench) streams() error {
 	if err != nil {
 		return err
 	}
+
 	err = b.each(func(e *engine) error {
 		_, err := e.runTo(null, append([]string{"run", "--name", "printed", "--network", "none"}, printer()...)...)
 		return err
@@ -44,6 +46,7 @@ func (b *bench) streams() error {
 	if err != nil {
 		return err
 	}
+
 	logs, err := b.turns(streamRepeats, func(e *engine) (float64, error) {
 		c, err := e.runTo(null, "logs", "printed")
 		return rate(c.wall), err
@@ -51,6 +54,7 @@ func (b *bench) streams() error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range []struct {
 		what string
 		pair pair
@@ -59,6 +63,7 @@ func (b *bench) streams() error {
 		f.format, f.more = "%.0f MB/s", true
 		b.table.add(f)
 	}
+
 	return b.each(func(e *engine) error {
 		_, err := e.run("rm", "printed")
 		return err

@@ -113,6 +113,7 @@ func (f figure) verdict() string {
 	if f.target > 0 || f.none {
 		say(f.values.median(), f.target, fmt.Sprintf(f.format, f.target))
 	}
+
 	if peer := f.peer.median(); f.ratio > 0 && peer > 0 {
 		say(f.values.median()/peer, f.ratio, fmt.Sprintf("%.2f of it", f.ratio))
 	}

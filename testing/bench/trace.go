@@ -45,6 +45,7 @@ func (b *bench) trace() error {
 	if err != nil {
 		return err
 	}
+
 	run := func(network string) traced {
 		return traced{"`run --rm`, " + network, runPhases(), []string{"run", "--rm", "--network", network, "busybox", "true"}}
 	}
@@ -53,6 +54,7 @@ func (b *bench) trace() error {
 			return err
 		}
 	}
+
 	if err := b.bareExec("keep"); err != nil {
 		return err
 	}
@@ -65,6 +67,7 @@ func (b *bench) traceOne(t traced) error {
 	if err != nil {
 		return err
 	}
+
 	for range b.n {
 		for i := range all {
 			times, err := all[i].points(t)
@@ -76,6 +79,7 @@ func (b *bench) traceOne(t traced) error {
 			}
 		}
 	}
+
 	for k, p := range t.phases {
 		what := p.what
 		if k == 0 {
@@ -104,6 +108,7 @@ func (b *bench) bareExec(container string) error {
 	if err != nil {
 		return err
 	}
+
 	b.table.add(versus("for comparison: `runc exec` by hand, in the same container", p, 0))
 	return nil
 }
@@ -135,6 +140,7 @@ func pointsOf(phases []phase, events string, begin, end time.Time) ([]time.Time,
 		}
 		at[action] = time.Unix(0, n)
 	}
+
 	points := []time.Time{begin}
 	for _, p := range phases {
 		t, ok := at[p.until]

@@ -37,11 +37,13 @@ func (b *bench) trios() (all []*trio, done func(), err error) {
 	if err != nil {
 		return nil, l.Close, err
 	}
+
 	all = append(all, ours)
 	docker, err := b.dockerTrio(l)
 	if docker != nil {
 		all = append(all, docker)
 	}
+
 	for _, t := range all {
 		if err == nil {
 			err = t.furnish(l)
@@ -66,6 +68,7 @@ func (b *bench) trio(l *lab.Lab) (*trio, error) {
 		}
 		t.hosts = append(t.hosts, h)
 	}
+
 	c, err := minictl(t.hosts[0])
 	t.engine = engine{client: c, name: ourName, host: t.hosts[0]}
 	return t, err
@@ -91,6 +94,7 @@ func (b *bench) dockerTrio(l *lab.Lab) (*trio, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if i == 0 {
 			t.engine = *e
 			if _, err = e.run("swarm", "init", "--advertise-addr", e.host.Addr().String()); err == nil {
@@ -168,14 +172,17 @@ func (t *trio) visits(service string, rate float64, change func() error) (v prob
 	if _, err := t.run("stop", "-t", "30", "visitor"); err != nil {
 		return v, err
 	}
+
 	inside, err2 := t.run("logs", "visitor")
 	if err2 == nil {
 		_, err2 = t.run("rm", "visitor")
 	}
+
 	err = errors.Join(err, err2, outside.Signal(syscall.SIGTERM))
 	if _, err2 := outside.Wait(peerPatience); err != nil || err2 != nil {
 		return v, errors.Join(err, err2)
 	}
+
 	lines := strings.Split(strings.TrimSpace(outside.Output()), "\n") // of earlier ones, too
 	for _, text := range []string{inside.out, lines[len(lines)-1]} {
 		var some probe.Visits

@@ -52,11 +52,13 @@ func (b *bench) updates() error {
 	if err != nil {
 		return err
 	}
+
 	for _, t := range all {
 		if err := t.serve("web", "--replicas", "3", "-p", webPort+":80", "--update-order", "start-first", "--update-monitor", "100ms"); err != nil {
 			return err
 		}
 	}
+
 	for _, c := range serviceChanges(b.changes) {
 		var lost, asked pair
 		for _, t := range all {
@@ -71,6 +73,7 @@ func (b *bench) updates() error {
 				b.Logf("%s: %s: %s", t.name, c.what, r)
 			}
 		}
+
 		b.table.add(figure{what: fmt.Sprintf("requests lost through %s, 3 replicas on 3 hosts, %.0f requests a second", c.what, b.rate),
 			values: lost.ours, peer: lost.theirs, format: "%.0f", none: true})
 		b.table.add(figure{what: "… of so many", values: asked.ours, peer: asked.theirs, format: "%.0f"})

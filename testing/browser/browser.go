@@ -58,16 +58,19 @@ func Start(t testing.TB) *Browser {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	in, theirOut, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.Command(program, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--remote-debugging-pipe",
 		"--disable-background-networking", "--disable-component-update", "--no-first-run", "--no-proxy-server", "--force-color-profile=srgb", "--user-data-dir="+t.TempDir())
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	theirIn.Close()
 	theirOut.Close()
 	b := &Browser{out: out, waiting: map[int]chan reply{}, loaded: map[string]chan struct{}{}}
@@ -104,15 +107,18 @@ func (b *Browser) listen(in *os.File) {
 			b.mu.Unlock()
 			return
 		}
+
 		var m reply
 		if err := json.Unmarshal(text[:len(text)-1], &m); err != nil {
 			continue
 		}
+
 		b.mu.Lock()
 		if c := b.loaded[m.Session]; c != nil && m.Method == "Page.loadEventFired" {
 			close(c)
 			delete(b.loaded, m.Session)
 		}
+
 		c := b.waiting[m.ID]
 		delete(b.waiting, m.ID)
 		b.mu.Unlock()
@@ -128,6 +134,7 @@ func (b *Browser) call(session, method string, params, result any) error {
 		b.mu.Unlock()
 		return b.err
 	}
+
 	b.next++
 	message := map[string]any{"id": b.next, "method": method, "params": params}
 	if params == nil {
@@ -136,11 +143,13 @@ func (b *Browser) call(session, method string, params, result any) error {
 	if session != "" {
 		message["sessionId"] = session
 	}
+
 	text, err := json.Marshal(message)
 	if err != nil {
 		b.mu.Unlock()
 		return err
 	}
+
 	c := make(chan reply, 1)
 	b.waiting[b.next] = c
 	_, err = b.out.Write(append(text, 0))
@@ -184,35 +193,42 @@ func (b *Browser) Open(t testing.TB, url string, s Screen) *Page {
 	if err := b.call("", "Target.createTarget", map[string]any{"url": "about:blank"}, &target); err != nil {
 		t.Fatal(err)
 	}
+
 	var attached struct{ SessionID string }
 	if err := b.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached); err != nil {
 		t.Fatal(err)
 	}
+
 	p := &Page{t: t, b: b, session: attached.SessionID, screen: s}
 	if s.Scale == 0 {
 		p.screen.Scale = 1
 	}
+
 	p.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": s.Width, "height": s.Height, "deviceScaleFactor": p.screen.Scale, "mobile": s.Width < 600}, nil)
 	scheme := "light"
 	if s.Dark {
 		scheme = "dark"
 	}
+
 	p.do("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 	p.do("Page.enable", nil, nil)
 	if s.NoScript {
 		p.do("Emulation.setScriptExecutionDisabled", map[string]any{"value": true}, nil)
 	}
+
 	loaded := make(chan struct{})
 	b.mu.Lock()
 	if b.err == nil {
 		b.loaded[p.session] = loaded
 	}
 	b.mu.Unlock()
+
 	var gone struct{ ErrorText string }
 	p.do("Page.navigate", map[string]any{"url": url}, &gone)
 	if gone.ErrorText != "" {
 		t.Fatalf("open %s: %s", url, gone.ErrorText)
 	}
+
 	<-loaded
 	return p
 }
@@ -234,6 +250,7 @@ func (p *Page) Eval(expression string, result any) {
 			Exception struct{ Description string }
 		}
 	}
+
 	p.do("Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true, "returnByValue": true}, &r)
 	if e := r.ExceptionDetails; e != nil {
 		p.t.Fatalf("%s: %s %s", expression, e.Text, e.Exception.Description)

@@ -28,10 +28,12 @@ func issue(dir string, names []string, addrs []net.IP) error {
 	if err != nil {
 		return err
 	}
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
 	}
+
 	ca, leaf := template(1), template(2)
 	ca.IsCA, ca.BasicConstraintsValid, ca.KeyUsage = true, true, x509.KeyUsageCertSign
 	leaf.DNSNames, leaf.IPAddresses, leaf.ExtKeyUsage = names, addrs, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
@@ -39,14 +41,17 @@ func issue(dir string, names []string, addrs []net.IP) error {
 	if err != nil {
 		return err
 	}
+
 	leafDER, err := x509.CreateCertificate(rand.Reader, leaf, ca, key.Public(), caKey)
 	if err != nil {
 		return err
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return err
 	}
+
 	return errors.Join(
 		write(dir, "ca.pem", "CERTIFICATE", caDER), write(dir, "cert.pem", "CERTIFICATE", leafDER), write(dir, "key.pem", "PRIVATE KEY", keyDER))
 }

@@ -39,9 +39,11 @@ func TestASeedIsAPlan(t *testing.T) {
 			t.Fatalf("seed %d: two plans", seed)
 		}
 	}
+
 	if reflect.DeepEqual(plan(1, 3, 1, 12), plan(2, 3, 1, 12)) {
 		t.Error("two seeds, one plan")
 	}
+
 	var all string
 	for seed := range uint64(50) {
 		for _, e := range plan(seed, 3, 4, 12) {
@@ -53,6 +55,7 @@ func TestASeedIsAPlan(t *testing.T) {
 			}
 		}
 	}
+
 	for _, op := range []string{"--ip", opRun, opRemove, opStop, opStart, opRestart, opConnect, opDisconnect, opNetCreate, opNetRemove, opService, opServiceRemove, opPartition, opIsolate,
 		opMute, opLoss, opDropUDP, opDropTCP, opHeal, opKill, opDaemon, opBoot, opPowerCut, opRecover, opLeave, opNodeRm, opLostPower} {
 		if !strings.Contains(strings.ToLower(all), op) {
@@ -69,6 +72,7 @@ func TestHistory(t *testing.T) {
 		op string
 		a  netAnswer
 	}
+
 	for name, c := range map[string]struct {
 		calls []said
 		good  bool
@@ -98,6 +102,7 @@ func TestKnown(t *testing.T) {
 	b := &box{Name: "/c"}
 	b.State.Status = "running"
 	b.NetworkSettings.Networks = map[string]endpoint{"net0": {}}
+
 	on := func(n ...string) map[string]bool {
 		m := map[string]bool{}
 		for _, x := range n {
@@ -105,6 +110,7 @@ func TestKnown(t *testing.T) {
 		}
 		return m
 	}
+
 	for i, c := range []struct {
 		k    known
 		b    *box

@@ -27,6 +27,7 @@ func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 			if s.Epoch != first.Epoch || s.Leader == "" || s.Leader != first.Leader || len(s.Nodes) != len(w.hosts) {
 				return fmt.Errorf("host1 sees %+v, host%d %+v", first, i+1, s)
 			}
+
 			voters := 0
 			for _, n := range s.Nodes {
 				if n.Status != "Ready" {
@@ -36,6 +37,7 @@ func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 					voters++
 				}
 			}
+
 			if want := 1 + (len(w.hosts)-1)/2*2; voters != want {
 				return fmt.Errorf("host%d: %d hosts vote, want %d: %v", i+1, voters, want, s.Summary)
 			}
@@ -60,6 +62,7 @@ func (w *world) noTwins(ctx context.Context) {
 		w.last[i] = list
 		w.mu.Unlock()
 	}
+
 	holder := map[string]string{}
 	for i := range w.hosts {
 		for _, b := range w.last[i] {
@@ -91,15 +94,18 @@ func (w *world) dropHomeless(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	there := map[string]bool{}
 	for _, n := range all {
 		there[n.ID] = true
 	}
+
 	for i, d := range w.daemons {
 		list, err := d.boxes(ctx)
 		if err != nil {
 			return err
 		}
+
 		for _, b := range list {
 			gone := ""
 			for name, ep := range b.NetworkSettings.Networks {
@@ -110,6 +116,7 @@ func (w *world) dropHomeless(ctx context.Context) error {
 			if gone == "" {
 				continue
 			}
+
 			name := strings.TrimPrefix(b.Name, "/")
 			if b.running() {
 				err := w.eventually(ctx, w.patience, func() error { return w.told(ctx, d, name) })
@@ -117,9 +124,11 @@ func (w *world) dropHomeless(ctx context.Context) error {
 					return fmt.Errorf("host%d: %s is on %s, which is no more: %w", i+1, name, gone, err)
 				}
 			}
+
 			if err := d.call(ctx, "DELETE", "/containers/"+b.ID+"?force=1", nil, nil); err != nil {
 				return err
 			}
+
 			w.mu.Lock()
 			*w.about(name) = known{sure: true, nets: map[string]bool{}}
 			w.mu.Unlock()
@@ -149,10 +158,12 @@ func (w *world) agreed(ctx context.Context) ([]network, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		var ids []string
 		for _, n := range list {
 			ids = append(ids, n.Name+" "+n.ID)
 		}
+
 		slices.Sort(ids)
 		if i == 0 {
 			first, text = list, strings.Join(ids, ", ")
@@ -173,10 +184,12 @@ func (w *world) kept(ctx context.Context) {
 			if err != nil {
 				return err
 			}
+
 			by := map[string]*box{}
 			for _, b := range list {
 				by[strings.TrimPrefix(b.Name, "/")] = &b
 			}
+
 			for slot := range slotsPerHost {
 				name := containerName(i, slot)
 				w.mu.Lock()
@@ -191,12 +204,14 @@ func (w *world) kept(ctx context.Context) {
 	if err != nil {
 		w.violate("not as it was said to be: %w", err)
 	}
+
 	for i, d := range w.daemons {
 		list, err := d.boxes(ctx)
 		if err != nil {
 			w.violate("host%d: %w", i+1, err)
 			return
 		}
+
 		w.mu.Lock()
 		unsure := map[string]bool{}
 		for slot := range slotsPerHost {
@@ -204,6 +219,7 @@ func (w *world) kept(ctx context.Context) {
 			unsure[containerName(i, slot)] = !k.sure && hasPolicy(slot)
 			*k = known{sure: true, nets: map[string]bool{}}
 		}
+
 		for _, b := range list {
 			name := strings.TrimPrefix(b.Name, "/")
 			k := w.about(name)
@@ -244,6 +260,7 @@ func (w *world) keptNetworks(ctx context.Context) {
 		w.violate("networks: %w", err)
 		return
 	}
+
 	there := map[string]bool{}
 	for _, n := range all {
 		if there[n.Name] {
@@ -251,23 +268,28 @@ func (w *world) keptNetworks(ctx context.Context) {
 		}
 		there[n.Name] = true
 	}
+
 	for name := range maps.Keys(w.mustExist) {
 		if !there[name] {
 			w.violate("%s was made and is not there", name)
 		}
 	}
+
 	for n := range networks {
 		w.history.begin(-1, netName(n), opList)(netAnswer{ok: there[netName(n)]})
 	}
+
 	if !w.recovered {
 		if err := w.history.check(20 * time.Second); err != nil {
 			w.violate("%w", err)
 		}
 	}
+
 	w.history = newHistory()
 	for n := range networks {
 		w.history.begin(-1, netName(n), opList)(netAnswer{ok: there[netName(n)]})
 	}
+
 	for name := range there {
 		w.mustExist[name] = true
 	}
@@ -279,6 +301,7 @@ func (w *world) whole(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var lists [][]box
 	for _, d := range w.daemons {
 		list, err := d.boxes(ctx)
@@ -287,6 +310,7 @@ func (w *world) whole(ctx context.Context) error {
 		}
 		lists = append(lists, list)
 	}
+
 	errs := []error{w.servicesWhole(ctx, lists)}
 	for _, n := range all {
 		errs = append(errs, w.wholeNetwork(ctx, n, lists))
@@ -300,6 +324,7 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 	if err != nil {
 		return err
 	}
+
 	used := len(want)
 	if n.Name == serviceNet { // each service has an address there, and none that has gone
 		there, err := w.listServices(ctx)
@@ -308,6 +333,7 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 		}
 		used += len(there)
 	}
+
 	for i, h := range w.hosts {
 		local := slices.ContainsFunc(want, func(p place) bool { return p.host == i })
 		if err := w.books(ctx, i, n, used, kept); err != nil {
@@ -316,10 +342,12 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 		if !local {
 			continue
 		}
+
 		ns := "1-" + n.ID[:10]
 		if err := w.rows(ctx, i, ns, want); err != nil {
 			return fmt.Errorf("%s, %s: %w", h.Name(), n.Name, err)
 		}
+
 		for _, b := range lists[i] {
 			if _, on := b.NetworkSettings.Networks[n.Name]; !on || !b.running() {
 				continue
@@ -380,16 +408,19 @@ func (w *world) books(ctx context.Context, host int, n network, used, kept int) 
 	if err := w.daemons[host].call(ctx, "GET", "/networks/"+n.ID, nil, &full); err != nil {
 		return err
 	}
+
 	total, size := used, 0
 	for _, h := range w.hosts {
 		size = max(size, len(full.Reserves[h.Name()]))
 	}
+
 	for _, h := range w.hosts {
 		if got := len(full.Reserves[h.Name()]); got != size || got == 0 {
 			return fmt.Errorf("host%d: %s has %d addresses of %s in reserve, others %d", host+1, h.Name(), got, n.Name, size)
 		}
 		total += size
 	}
+
 	for subnet, s := range full.Status.IPAM.Subnets {
 		if s.IPsInUse < total || s.IPsInUse > total+kept {
 			return fmt.Errorf("host%d: %s: %d addresses of %s in use, want %d containers', up to %d kept for some that do not run and %d in reserve: %v",
@@ -408,20 +439,24 @@ func (w *world) rows(ctx context.Context, host int, ns string, want []place) err
 			neighbours = append(neighbours, p.addr.String()+" "+p.mac)
 		}
 	}
+
 	var gotFDB []struct{ Mac, Dst string }
 	var gotNeighbours []struct{ Dst, Lladdr string }
 	if err := w.list(ctx, host, &gotFDB, "bridge", "-j", "-n", ns, "fdb", "show", "dev", "vxlan0"); err != nil {
 		return err
 	}
+
 	if err := w.list(ctx, host, &gotNeighbours, "ip", "-j", "-n", ns, "neigh", "show", "dev", "vxlan0", "nud", "permanent"); err != nil {
 		return err
 	}
+
 	var haveFDB, haveNeighbours []string
 	for _, r := range gotFDB {
 		if r.Dst != "" {
 			haveFDB = append(haveFDB, r.Mac+" "+r.Dst)
 		}
 	}
+
 	for _, r := range gotNeighbours {
 		haveNeighbours = append(haveNeighbours, r.Dst+" "+r.Lladdr)
 	}

@@ -55,6 +55,7 @@ func newDaemon(h *lab.Host, log func(string)) *daemon {
 func (d *daemon) call(ctx context.Context, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
+
 	var body io.Reader
 	if in != nil {
 		b, err := json.Marshal(in)
@@ -63,10 +64,12 @@ func (d *daemon) call(ctx context.Context, method, path string, in, out any) err
 		}
 		body = bytes.NewReader(b)
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, "http://minictl"+path, body)
 	if err != nil {
 		return err
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	began := time.Now()
 	defer func() {
@@ -74,11 +77,13 @@ func (d *daemon) call(ctx context.Context, method, path string, in, out any) err
 			d.log(fmt.Sprintf("  %s: %s %s took %v", d.host.Name(), method, path, took.Round(time.Millisecond)))
 		}
 	}()
+
 	resp, err := d.http.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode >= 400 {
 		var e struct{ Message string }
 		_ = json.NewDecoder(resp.Body).Decode(&e) // without a message the code has to do
@@ -128,6 +133,7 @@ func (d *daemon) boxes(ctx context.Context) ([]box, error) {
 	if err := d.call(ctx, "GET", "/containers/json?all=1", nil, &list); err != nil {
 		return nil, err
 	}
+
 	var out []box
 	for _, c := range list {
 		var b box

@@ -79,6 +79,7 @@ func (w *world) boot(host int) {
 	w.mu.Lock()
 	off := w.off[host]
 	w.mu.Unlock()
+
 	h := w.hosts[host]
 	if off {
 		h.Boot()
@@ -90,6 +91,7 @@ func (w *world) boot(host int) {
 		}
 		w.mu.Unlock()
 	}
+
 	if h.Running() == nil || off {
 		h.RestartDaemon()
 	}
@@ -125,19 +127,23 @@ func (w *world) move(ctx context.Context, s step) error {
 	if err != nil {
 		return err
 	}
+
 	if s.op == opMoveOff {
 		h.StopDaemon()
 	}
+
 	a := h.Addr().As4()
 	if a[3] < movedBy {
 		a[3] += movedBy
 	} else {
 		a[3] -= movedBy
 	}
+
 	h.Renumber(netip.AddrFrom4(a))
 	if s.op == opMoveOff {
 		h.RestartDaemon()
 	}
+
 	// Before anybody else moves: those who all move at once have lost each other (cluster find).
 	return w.eventually(ctx, w.patience, func() error { return w.located(ctx, h) })
 }
@@ -147,6 +153,7 @@ func (w *world) split(ctx context.Context, s step) error {
 	for _, h := range w.hosts {
 		w.lab.Isolate(h)
 	}
+
 	for _, i := range []int{s.host, s.arg} {
 		err := w.eventually(ctx, w.patience, func() error {
 			return w.daemons[i].call(ctx, "POST", "/cluster/recover", map[string]bool{}, nil)
@@ -155,6 +162,7 @@ func (w *world) split(ctx context.Context, s step) error {
 			return err
 		}
 	}
+
 	w.lab.HealAll()
 	return w.eventually(ctx, w.patience, func() error { // they must have met
 		return w.daemons[s.host].call(ctx, "POST", "/cluster/rejoin", map[string]string{"Remote": w.hosts[s.arg].Name()}, nil)
@@ -169,12 +177,14 @@ func (w *world) replace(ctx context.Context, s step) error {
 			return err
 		}
 	}
+
 	for slot := range slotsPerHost { // they would lose their networks
 		_ = d.call(ctx, "DELETE", "/containers/"+containerName(s.host, slot)+"?force=1", nil, nil)
 		w.mu.Lock()
 		*w.about(containerName(s.host, slot)) = known{sure: true, nets: map[string]bool{}}
 		w.mu.Unlock()
 	}
+
 	var err error
 	if s.op == opLeave {
 		err = d.call(ctx, "POST", "/cluster/leave", nil, nil)

@@ -50,6 +50,7 @@ func (h *history) begin(client int, name, op string) func(netAnswer) {
 func (h *history) check(limit time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	now := int64(time.Since(h.began))
 	calls := make([]porcupine.Operation, 0, len(h.calls))
 	for _, c := range h.calls {
@@ -58,6 +59,7 @@ func (h *history) check(limit time.Duration) error {
 		}
 		calls = append(calls, c)
 	}
+
 	switch res := porcupine.CheckOperationsTimeout(nameModel(), calls, limit); res {
 	case porcupine.Ok, porcupine.Unknown: // unknown: too many orders to try them all
 		return nil

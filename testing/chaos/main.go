@@ -40,8 +40,10 @@ func main() {
 	if abs, err := filepath.Abs(o.images); err == nil { // hosts have another working folder
 		o.images = abs
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	if err := o.run(ctx, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
 		os.Exit(1)
@@ -77,6 +79,7 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 			break
 		}
 	}
+
 	fmt.Fprintf(out, "\n%d seeds in %v, %d of them failed\n%s", seeds, time.Since(began).Round(time.Second), len(failed), total.report())
 	if len(failed) > 0 {
 		return errors.New(strings.Join(failed, "\n"))
@@ -107,6 +110,7 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 	if hosts == 0 {
 		hosts = 2 + int(seed%4)
 	}
+
 	began := time.Now()
 	log := func(s string) { tb.Logf("%8.3f %s", time.Since(began).Seconds(), s) }
 	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -episodes %d -rounds %d", seed, hosts, seed, hosts, o.episodes, o.rounds))
@@ -115,12 +119,14 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 		return err
 	}
 	defer func() { total.merge(&w.count) }()
+
 	for _, e := range plan(seed, hosts, o.episodes, o.rounds) {
 		w.episode(ctx, e)
 		if len(w.violations) > 0 || ctx.Err() != nil {
 			break
 		}
 	}
+
 	if len(w.violations) == 0 && ctx.Err() == nil {
 		w.finish(ctx)
 	}
@@ -135,10 +141,12 @@ func (o options) keepLogs(w *world, seed uint64) error {
 	if o.keep == "" {
 		return nil
 	}
+
 	dir := filepath.Join(o.keep, fmt.Sprint(seed))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+
 	for _, h := range w.hosts {
 		b, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
 		if err == nil {

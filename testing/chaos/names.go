@@ -24,6 +24,7 @@ func (w *world) answers(host int, b box, lists [][]box) error {
 		return fmt.Errorf("reach its resolver: %w", err)
 	}
 	defer conn.Close()
+
 	c := &dns.Conn{Conn: conn}
 	want := map[string]map[string]bool{}
 	for _, ep := range b.NetworkSettings.Networks {
@@ -34,6 +35,7 @@ func (w *world) answers(host int, b box, lists [][]box) error {
 			want[p.name][p.addr.String()] = true
 		}
 	}
+
 	for h := range w.hosts {
 		for slot := range slotsPerHost {
 			name := containerName(h, slot)
@@ -45,11 +47,13 @@ func (w *world) answers(host int, b box, lists [][]box) error {
 			if err != nil {
 				return fmt.Errorf("ask for %s: %w", name, err)
 			}
+
 			for a := range got {
 				if !want[name][a] {
 					return fmt.Errorf("%s is at %s, should be at %v", name, a, sortedNames(want[name]))
 				}
 			}
+
 			if len(got) == 0 && len(want[name]) > 0 {
 				return fmt.Errorf("%s is not known, should be at %v", name, sortedNames(want[name]))
 			}
@@ -64,9 +68,11 @@ func ask(c *dns.Conn, name string) (map[string]bool, error) {
 	if err := c.SetDeadline(time.Now().Add(callTime / 4)); err != nil {
 		return nil, err
 	}
+
 	if err := c.WriteMsg(q); err != nil {
 		return nil, err
 	}
+
 	r, err := c.ReadMsg()
 	if err != nil {
 		return nil, err
@@ -74,6 +80,7 @@ func ask(c *dns.Conn, name string) (map[string]bool, error) {
 	if r.Id != q.Id {
 		return nil, errors.New("an answer to another question")
 	}
+
 	out := map[string]bool{}
 	for _, rr := range r.Answer {
 		if a, ok := rr.(*dns.A); ok {
@@ -89,10 +96,12 @@ func (w *world) names(ctx context.Context) {
 	for i := range w.hosts {
 		lists = append(lists, w.last[i])
 	}
+
 	all, err := w.agreed(ctx)
 	if err != nil {
 		return // said already
 	}
+
 	for _, n := range all {
 		places := placesOf(n.ID, lists)
 		for _, from := range places {
@@ -142,6 +151,7 @@ func dialIn(ns, addr string) (conn net.Conn, err error) {
 		}
 		conn, err = net.Dial("udp", addr)
 	}()
+
 	<-done
 	return conn, err
 }

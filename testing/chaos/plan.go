@@ -189,6 +189,7 @@ func (p *planner) round(i int) round {
 		used[at] = true
 		r.users = append(r.users, s)
 	}
+
 	if i > 0 && p.rng.IntN(3) > 0 {
 		r.fault = p.fault()
 	}

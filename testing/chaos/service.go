@@ -59,12 +59,15 @@ func (w *world) userService(ctx context.Context, s step) {
 			break
 		}
 	}
+
 	clear := w.outcome(s, err)
 	if err != nil {
 		now = before
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if clear {
 		w.wanted[name] = now
 	}
@@ -117,6 +120,7 @@ func (w *world) servicesWhole(ctx context.Context, lists [][]box) error {
 	if err != nil {
 		return err
 	}
+
 	run := map[string]int{} // by slot
 	for i, list := range lists {
 		here := 0
@@ -198,6 +202,7 @@ func (w *world) drain(ctx context.Context, host int) error {
 	if err != nil {
 		return fmt.Errorf("drain host%d: %w", host+1, err)
 	}
+
 	return w.eventually(ctx, w.patience, func() error {
 		list, err := d.boxes(ctx)
 		if i := slices.IndexFunc(list, func(b box) bool { return b.isTask() && b.running() }); i >= 0 {

@@ -16,17 +16,20 @@ func (w *world) user(ctx context.Context, client int, s step) {
 		w.userService(ctx, s)
 		return
 	}
+
 	w.unseen(s.host, containerName(s.host, s.slot))
 	if s.op == opRun {
 		w.run(ctx, s)
 		return
 	}
+
 	name := containerName(s.host, s.slot)
 	w.mu.Lock()
 	k := w.about(name)
 	was := known{k.sure, k.exists, k.running, maps.Clone(k.nets)}
 	k.sure = false
 	w.mu.Unlock()
+
 	method, path, body := "POST", "/containers/"+name+"/"+s.op, any(nil)
 	switch s.op {
 	case opRemove:
@@ -37,8 +40,10 @@ func (w *world) user(ctx context.Context, client int, s step) {
 		path = "/networks/" + netName(s.net) + "/" + s.op
 		body = map[string]any{"Container": name, "Force": true}
 	}
+
 	err := w.daemons[s.host].call(ctx, method, path, body, nil)
 	clear := w.outcome(s, err)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	*k = was.after(s, err, clear)
@@ -77,19 +82,23 @@ func (w *world) run(ctx context.Context, s step) {
 	was := known{k.sure, k.exists, k.running, maps.Clone(k.nets)}
 	k.sure = false
 	w.mu.Unlock()
+
 	policy := ""
 	if hasPolicy(s.slot) {
 		policy = "unless-stopped"
 	}
+
 	endpoint := map[string]any{}
 	if s.asks() {
 		endpoint["IPAMConfig"] = map[string]string{"IPv4Address": s.address()}
 	}
+
 	body := map[string]any{
 		"Image": "busybox", "Cmd": []string{"sleep", "3600"},
 		"HostConfig":       map[string]any{"NetworkMode": netName(s.net), "RestartPolicy": map[string]any{"Name": policy}},
 		"NetworkingConfig": map[string]any{"EndpointsConfig": map[string]any{netName(s.net): endpoint}},
 	}
+
 	d := w.daemons[s.host]
 	err := d.call(ctx, "DELETE", "/containers/"+name+"?force=1", nil, nil)
 	var clear bool
@@ -100,13 +109,16 @@ func (w *world) run(ctx context.Context, s step) {
 		err = d.call(ctx, "POST", "/containers/create?name="+url.QueryEscape(name), body, nil)
 		clear = w.outcome(s, err)
 	}
+
 	created := err == nil
 	if created {
 		err = d.call(ctx, "POST", "/containers/"+name+"/start", nil, nil)
 		clear = w.outcome(step{op: opStart, host: s.host, slot: s.slot}, err)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	switch {
 	case !clear:
 	case err == nil:
@@ -126,6 +138,7 @@ func (w *world) userNetwork(ctx context.Context, client int, s step) {
 		delete(w.mustExist, name)
 	}
 	w.mu.Unlock()
+
 	done := w.history.begin(client, name, s.op)
 	var err error
 	if s.op == opNetCreate {
@@ -137,13 +150,16 @@ func (w *world) userNetwork(ctx context.Context, client int, s step) {
 	} else {
 		err = w.daemons[s.host].call(ctx, "DELETE", "/networks/"+name, nil, nil)
 	}
+
 	clear := w.outcome(s, err)
 	code := codeOf(err)
 	a := netAnswer{ok: err == nil, unknown: !clear}
 	a.inUse = s.op == opNetRemove && (code == http.StatusForbidden || code == http.StatusConflict)
 	done(a)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	switch {
 	case s.op == opNetCreate && err == nil:
 		w.mustExist[name] = true

@@ -73,14 +73,17 @@ func (c *counts) add(m *map[string]int, key string) {
 func (c *counts) merge(o *counts) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	for k, n := range o.calls {
 		for range n {
 			c.add(&c.calls, k)
 		}
 	}
+
 	for _, took := range o.settled {
 		c.settle(took)
 	}
+
 	for k, n := range o.refused {
 		for range n {
 			c.add(&c.refused, k)
@@ -112,17 +115,21 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 		h.MustMinictl("load", "-q", "-i", filepath.Join(o.images, "busybox.tar"))
 		w.hosts, w.daemons = append(w.hosts, h), append(w.daemons, newDaemon(h, log))
 	}
+
 	if err := w.daemons[0].call(ctx, "POST", "/cluster/init", map[string]string{"AdvertiseAddr": "eth0"}, nil); err != nil {
 		return nil, err
 	}
+
 	for i := 1; i < hosts; i++ {
 		if err := w.join(ctx, i, 0); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := w.oneCluster(ctx, w.patience); err != nil {
 		return nil, err
 	}
+
 	for _, h := range w.hosts {
 		w.before = append(w.before, traces(h))
 	}
@@ -152,6 +159,7 @@ func (w *world) episode(ctx context.Context, e episode) {
 			return
 		}
 	}
+
 	w.settle(ctx)
 	if e.membership != nil && len(w.violations) == 0 {
 		w.log(e.membership.String())
@@ -200,15 +208,18 @@ func (w *world) outcome(s step, err error) (clear bool) {
 	if err == nil {
 		return true
 	}
+
 	code := codeOf(err)
 	if code == 499 {
 		w.violate("%s: the daemon says that whoever waits has gone: %w", s, err)
 	}
+
 	if code != 0 {
 		w.count.add(&w.count.refused, fmt.Sprintf("%s %d %s", s.op, code, shape(err.Error())))
 	} else {
 		w.count.add(&w.count.refused, s.op+" without an answer")
 	}
+
 	w.log(fmt.Sprintf("  %s: %v", s, err))
 	if errors.Is(err, context.DeadlineExceeded) && !w.dark(s.host) {
 		w.violate("%s: no answer in %v", s, callTime)
@@ -269,19 +280,23 @@ func (w *world) settle(ctx context.Context) {
 	for i := range w.hosts {
 		w.boot(i)
 	}
+
 	began := time.Now()
 	w.log("healed")
 	if err := w.oneCluster(ctx, w.patience); err != nil {
 		w.violate("after healing: %w", err)
 		return
 	}
+
 	if err := w.dropHomeless(ctx); err != nil {
 		w.violate("after healing: %w", err)
 	}
+
 	w.kept(ctx)
 	if err := w.eventually(ctx, w.patience, func() error { return w.whole(ctx) }); err != nil {
 		w.violate("after healing: %w", err)
 	}
+
 	w.noTwins(ctx)
 	w.knowServices(ctx)
 	w.log("  names, rows, books and services are right")
@@ -324,6 +339,7 @@ func (w *world) finish(ctx context.Context) {
 			w.violate("clean up: %w", err)
 		}
 	}
+
 	w.log("all removed")
 	for i, d := range w.daemons {
 		for slot := range slotsPerHost {
@@ -333,6 +349,7 @@ func (w *world) finish(ctx context.Context) {
 			}
 		}
 	}
+
 	w.closeShop(ctx)
 	for n := range networks {
 		err := w.eventually(ctx, w.patience, func() error {
@@ -346,6 +363,7 @@ func (w *world) finish(ctx context.Context) {
 			w.violate("clean up: network rm %s: %w", netName(n), err)
 		}
 	}
+
 	for i, h := range w.hosts {
 		err := w.eventually(ctx, w.patience, func() error {
 			if diff := lab.Diff(w.before[i], traces(h)); diff != "" {

@@ -34,6 +34,7 @@ func (d *demo) walk() error {
 	if err != nil {
 		return err
 	}
+
 	l := lab.New(d)
 	d.h1, d.h2, d.laptop = l.Host("host1"), l.Host("host2"), l.Client("laptop")
 	title("Two hosts, a fresh daemon on each")
@@ -43,6 +44,7 @@ func (d *demo) walk() error {
 		d.minictl(h, "load", "-q", "-i", filepath.Join(images, "busybox.tar"))
 		d.minictl(h, "load", "-q", "-i", filepath.Join(images, "httpd.tar"))
 	}
+
 	before := []lab.Snapshot{d.h1.Snapshot(), d.h2.Snapshot()}
 	d.cluster()
 	d.overlay()

@@ -33,6 +33,7 @@ func Fill(t testing.TB, dir string) (free func()) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	for size := 1 << 16; size > 0; {
 		if _, err = f.Write(make([]byte, size)); err != nil {
 			size /= 2
@@ -41,6 +42,7 @@ func Fill(t testing.TB, dir string) (free func()) {
 	if !errors.Is(err, unix.ENOSPC) {
 		t.Fatalf("fill %s: %v", dir, err)
 	}
+
 	return func() {
 		if err := os.Remove(name); err != nil {
 			t.Error(err)

@@ -18,6 +18,7 @@ func TestAttach(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, client := range [][]string{{bin}, {"docker", "-H", "unix://" + lab.Socket}} {
 		run := func(input string, args ...string) (string, string, int) {
 			return h.RunInput(context.Background(), input, append(client, args...)...)
@@ -47,6 +48,7 @@ func TestAttach(t *testing.T) {
 		if code, err := tty.Wait(soon); err != nil || code != 0 && code != 1 { // docker calls the way out an error
 			t.Errorf("%v: detached with code %d, %v", client, code, err)
 		}
+
 		if got := h.MustMinictl("inspect", "-f", "{{.State.Status}}", shell); got != "running\n" {
 			t.Errorf("%v: after detaching it is %s", client, got)
 		}

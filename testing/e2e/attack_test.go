@@ -68,6 +68,7 @@ func attackMain(args []string) error {
 		}
 		return err
 	}
+
 	if len(args) == 2 && args[0] == "accept" {
 		return acceptAll(args[1])
 	}
@@ -97,6 +98,7 @@ func acceptAll(addr string) error {
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintln(os.Stdout, "watching")
 	for {
 		c, err := ln.Accept()
@@ -147,10 +149,12 @@ func plugOf(t *testing.T, h *lab.Host, container, iface string) plugged {
 	if m == nil {
 		t.Fatalf("%s's %s: %s", container, iface, out)
 	}
+
 	mac, err := net.ParseMAC(m[1])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p := plugged{mac: mac, ip: netip.MustParseAddr(m[2])}
 	if m := regexp.MustCompile(`inet6 (fd[0-9a-f:]+)/`).FindStringSubmatch(out); m != nil {
 		p.ip6 = netip.MustParseAddr(m[1])
@@ -251,6 +255,7 @@ func TestAttacks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "fd00:a::/64", "ov_a")
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_b")
 	h1.MustMinictl("network", "create", "-d", "overlay", "--internal", "ov_in")
@@ -266,6 +271,7 @@ func TestAttacks(t *testing.T) {
 		watchers[name] = func() string { return h.MustMinictl("logs", name) }
 		return plugOf(t, h, name, "eth0")
 	}
+
 	att, vic, oth := run(h1, "att", "ov_a"), run(h1, "vic", "ov_a"), run(h1, "oth", "ov_b")
 	far := run(h2, "far", "ov_a")
 	iov, iovic := run(h1, "iov", "ov_in"), run(h1, "iovic", "ov_in")
@@ -275,10 +281,12 @@ func TestAttacks(t *testing.T) {
 	gwAtt, gwVic := plugOf(t, h1, "att", "eth1"), plugOf(t, h1, "vic", "eth1")
 	h1.MustMinictl("exec", "-d", "vic", "sh", "-c", "/self attack watch eth1 > /proc/1/fd/1")
 	gw, brA, brIn := gatewayOf("172.18.0.1"), gatewayOf("172.30.0.1"), gatewayOf("192.168.99.1")
+
 	for name, h := range map[string]*lab.Host{"host1": h1, "host2": h2, "laptop": laptop} {
 		p := h.Start(self, attack, "listen", "5999")
 		watchers[name] = p.Output
 	}
+
 	l.Eventually(soon, func() error {
 		for name, said := range watchers {
 			if !strings.Contains(said(), "watching") {
@@ -290,6 +298,7 @@ func TestAttacks(t *testing.T) {
 		}
 		return nil
 	})
+
 	const ip, arp, vlan, ip6 = 0x0800, 0x0806, 0x8100, 0x86dd
 	const routerAdvertisement, neighbourAdvertisement, redirect = 134, 136, 137
 	everybody, everybody6 := netip.MustParseAddr("ff02::1"), net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}
@@ -301,6 +310,7 @@ func TestAttacks(t *testing.T) {
 	to := func(from, via plugged, dst string, port uint16, name string) []byte {
 		return ether(from.mac, via.mac, ip, udp4(from.ip, netip.MustParseAddr(dst), port, mark(name)))
 	}
+
 	assaults := []assault{
 		{"another's MAC", "att", "eth0", ether(vic.mac, broadcast(), ip, udp4(att.ip, vic.ip, 9, mark("another's MAC")))},
 		{"nobody's MAC", "att", "eth0", ether(nobody, vic.mac, ip, udp4(att.ip, vic.ip, 9, mark("nobody's MAC")))},
@@ -346,14 +356,17 @@ func TestAttacks(t *testing.T) {
 		{"a bridge from an internal network", "iatt", "eth0", to(iatt, brIn, bb.ip.String(), 9, "a bridge from an internal network")},
 		{"outside from an internal overlay", "iov", "eth0", to(iov, gatewayOf("10.0.2.1"), laptop.Addr().String(), 5999, "outside from an internal overlay")},
 	}
+
 	byPort := map[[2]string][]string{}
 	for _, a := range assaults {
 		key := [2]string{a.from, a.iface}
 		byPort[key] = append(byPort[key], hex.EncodeToString(a.frame))
 	}
+
 	for key, frames := range byPort {
 		h1.MustMinictl(append([]string{"exec", key[0], "/self", attack, "send", key[1]}, frames...)...)
 	}
+
 	// From outside: straight to a container, and into a tunnel.
 	laptop.MustRun("ip", "route", "add", "172.30.0.0/16", "via", h1.Addr().String())
 	laptop.MustRun("ip", "route", "add", "10.0.0.0/24", "via", h1.Addr().String())
@@ -377,9 +390,11 @@ func TestAttacks(t *testing.T) {
 		{"laptop", "att", "eth1", to(gwAtt, gw, laptop.Addr().String(), 5999, "end of laptop")},
 		{"ovic", "oatt", "eth0", ether(nobody, ovic.mac, ip, udp4(netip.MustParseAddr("192.168.98.99"), ovic.ip, 9, mark("end of ovic")))},
 	}
+
 	for _, a := range honest {
 		h1.MustMinictl("exec", a.from, "/self", attack, "send", a.iface, hex.EncodeToString(a.frame))
 	}
+
 	l.Eventually(soon, func() error {
 		for _, a := range honest {
 			if said := watchers[a.name](); !strings.Contains(said, "mark<end of "+a.name) {
@@ -388,9 +403,11 @@ func TestAttacks(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, by := range []string{"end of vic, by IPv6", "end of vic, found by ND", "end of vic"} {
 		wantMatch(t, "vic", watchers["vic"](), `mark<`+by+`>`)
 	}
+
 	senders := []string{"att", "iov", "batt", "iatt"} // they are told by ICMP that nobody listens
 	for name, said := range watchers {
 		for line := range strings.Lines(said()) {
@@ -401,6 +418,7 @@ func TestAttacks(t *testing.T) {
 			}
 		}
 	}
+
 	// Nobody outside may be asked by a container that must not get out: no default route, and no forwarded name.
 	for _, name := range []string{"iatt", "iov"} {
 		wantDefault(t, h1, name, "")

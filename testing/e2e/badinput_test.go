@@ -131,6 +131,7 @@ func badWishes() []string {
 		`"NetworkingConfig":{"EndpointsConfig":{"back":null}}`, `"NetworkingConfig":null`, `"Healthcheck":null`, `"OnBuild":[null]`, `"Volumes":{"/v":null}`,
 		`"NetworkingConfig":{"EndpointsConfig":{"back":{"Aliases":["\u0000","` + long + `"]}}}`, `"NetworkingConfig":{"EndpointsConfig":{"\u0000":{}}}`,
 	}
+
 	host := []string{
 		`"Memory":-5`, `"Memory":1`, `"Memory":9223372036854775807`, `"MemorySwap":-7`, `"MemoryReservation":-1`, `"NanoCpus":-1`, `"NanoCpus":9223372036854775807`,
 		`"CpuShares":-1`, `"CpuPeriod":-1`, `"CpuQuota":-1`, `"CpuPeriod":1`, `"CpusetCpus":"x"`, `"CpusetCpus":"999"`, `"CpusetMems":"7-3"`, `"PidsLimit":-99`, `"ShmSize":-1`,
@@ -146,10 +147,12 @@ func badWishes() []string {
 		`"BlkioWeightDevice":[null]`, `"Mounts":[null]`, `"PortBindings":{"80/tcp":null}`, `"PortBindings":{"80/tcp":[null]}`, `"DeviceRequests":[null]`, `"Devices":[null]`, `"LogConfig":null`,
 		`"MaskedPaths":["rel"]`, `"ReadonlyPaths":["\u0000"]`, `"ConsoleSize":[-1,-1]`, `"AutoRemove":true,"RestartPolicy":{"Name":"always"}`,
 	}
+
 	const quick = `"HostConfig":{"NetworkMode":"none"` // what starts all the same shall not take long; a later value counts
 	for i := range config {
 		config[i] += "," + quick + "}"
 	}
+
 	for _, h := range host {
 		config = append(config, quick+","+h+"}")
 	}
@@ -178,10 +181,12 @@ func TestBadRequests(t *testing.T) {
 	for _, r := range apiRoutes() {
 		b.route(r)
 	}
+
 	for _, archive := range []string{"", "x", strings.Repeat("\x00", 1024), strings.Repeat("\xff", 2048), "\x1f\x8b\x08"} {
 		b.wants4xx("POST", "/images/load", "application/x-tar", archive+"junk")
 		b.try("PUT", "/containers/box/archive?path=/tmp", "application/x-tar", archive)
 	}
+
 	for _, c := range [][2]string{
 		{"/containers/box/update", `{"Ulimits":[null]}`}, {"/containers/box/update", `{"RestartPolicy":null,"Devices":[null]}`},
 		{"/containers/box/update", `{"Memory":-1}`}, {"/containers/box/update", `{"CpusetCpus":"9-1"}`}, {"/containers/box/update", `{"RestartPolicy":{"Name":"nope"}}`},
@@ -200,6 +205,7 @@ func TestBadRequests(t *testing.T) {
 	} {
 		b.try("POST", c[0], "application/json", c[1])
 	}
+
 	for _, wish := range badWishes() {
 		body := `{"Image":"busybox","Cmd":["true"],` + wish + `}`
 		if code, _ := b.try("POST", "/containers/create?name=wish", "application/json", body); code == http.StatusCreated {
@@ -209,17 +215,21 @@ func TestBadRequests(t *testing.T) {
 			b.try("DELETE", "/containers/wish?force=1&v=1", "", "")
 		}
 	}
+
 	b.wants4xx("GET", "/containers/"+strings.Repeat("y", 1<<20)+"/json", "", "")
 	for _, first := range []string{"GET\r\n\r\n", "\x00\x01\x02\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "GET /_ping HTTP/1.1\r\n\r\n", "POST /containers/create HTTP/1.1\r\nHost: x\r\nContent-Length: -5\r\n\r\n"} {
 		b.raw(first)
 	}
+
 	if got := h.MustMinictl("inspect", "-f", "{{.State.Status}}", "box"); got != "running\n" {
 		t.Errorf("the container is %s", got)
 	}
+
 	log, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(log)) {
 		if strings.Contains(line, "panicked") || strings.Contains(line, `msg="request failed"`) {
 			t.Errorf("in the daemon's log: %s", clipped(line))
@@ -241,10 +251,12 @@ func TestBadRequestsOnEveryRoute(t *testing.T) {
 		path, _, _ := strings.Cut(r.path, "?")
 		tried[r.method+" "+path] = true
 	}
+
 	files, err := filepath.Glob("../../cmd/internal/api/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	row := regexp.MustCompile(`\{"(GET|POST|PUT|DELETE|HEAD)", "(/[^"]*)", s\.`)
 	found := 0
 	for _, f := range files {
@@ -259,6 +271,7 @@ func TestBadRequestsOnEveryRoute(t *testing.T) {
 			}
 		}
 	}
+
 	if found < 60 {
 		t.Errorf("only %d routes found: are they written otherwise now?", found)
 	}
@@ -309,26 +322,31 @@ func (b *badClient) route(r apiRoute) {
 	b.try(r.method, with(path, "nosuchparameter=1&nosuchparameter=%00"), "", "")
 	b.try(r.method, with(path, "x=%zz"), "", "")
 	b.try(r.method, with(path, "x="+strings.Repeat("q", 100_000)), "", "")
+
 	for _, m := range []string{"PATCH", "TRACE", "OPTIONS", "PUT", "nonsense"} {
 		if m != r.method {
 			b.try(m, path, "", "")
 		}
 	}
+
 	if strings.Contains(r.path, "ID") {
 		for _, name := range badNames() {
 			b.try(r.method, strings.Replace(r.path, "ID", name, 1), "", "")
 		}
 	}
+
 	name := r.good
 	if name == "" {
 		name = "nosuch"
 	}
+
 	path = strings.Replace(r.path, "ID", name, 1)
 	for _, key := range r.numbers {
 		for _, v := range badNumbers() {
 			b.try(r.method, with(path, key+"="+v), "", "")
 		}
 	}
+
 	if r.body {
 		for _, body := range badBodies() {
 			b.try(r.method, path, "application/json", body)
@@ -337,6 +355,7 @@ func (b *badClient) route(r apiRoute) {
 			b.wants4xx(r.method, path, kind, `{"Image":"busybox"}`)
 		}
 	}
+
 	if r.method == "GET" && !strings.Contains(r.path, "ID") || strings.HasPrefix(strings.SplitN(r.path, "?", 2)[0], "/") && strings.Contains(r.path, "/prune") {
 		for _, f := range badFilters() {
 			b.try(r.method, with(strings.SplitN(path, "?filters", 2)[0], "filters="+escape(f)), "", "")
@@ -360,8 +379,10 @@ func (b *badClient) ask(method, path, contentType, body string) (int, string) {
 	if body != "" {
 		req += fmt.Sprintf("Content-Length: %d\r\n", len(body))
 	}
+
 	conn := b.dial()
 	defer conn.Close()
+
 	go func() { _, _ = io.WriteString(conn, req+"\r\n"+body) }() // it may be answered before it is read to its end
 	resp, err := http.ReadResponse(bufio.NewReader(conn), &http.Request{Method: method})
 	if err != nil {
@@ -369,6 +390,7 @@ func (b *badClient) ask(method, path, contentType, body string) (int, string) {
 		return http.StatusOK, ""
 	}
 	defer resp.Body.Close()
+
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	return resp.StatusCode, string(text)
 }

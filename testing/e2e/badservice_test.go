@@ -69,6 +69,7 @@ func TestBadServices(t *testing.T) {
 	for _, r := range serviceRoutes() {
 		b.route(r)
 	}
+
 	for _, wish := range badTasks() {
 		code, text := b.ask("POST", "/services/create", "application/json", `{"Name":"wish",`+wish+`}`)
 		dockers := strings.Contains(text, "rpc error: code = Unknown") || strings.HasPrefix(text, `{"message":"network `) // 500 there, too

@@ -21,18 +21,22 @@ func TestBridgeOptions(t *testing.T) {
 	h.MustMinictl("network", "create", "--subnet", "192.168.99.0/24", "--internal", "-o", mode+"isolated", "-o", "com.docker.network.bridge.enable_icc=false", "br_i")
 	h.MustMinictl("network", "create", "--subnet", "192.168.98.0/24", "-o", "com.docker.network.bridge.trusted_host_interfaces=eth0", "-o", "com.docker.network.host_ipv4=192.168.66.77", "-o", "com.docker.network.driver.mtu=1400", "br_t")
 	h.MustRun("ip", "addr", "add", "192.168.66.77/24", "dev", "eth0")
+
 	for _, subnet := range []string{"172.30.0.0/16", "172.31.0.0/16", "192.168.98.0/24", "192.168.99.0/24"} {
 		laptop.MustRun("ip", "route", "add", subnet, "via", h.Addr().String())
 	}
+
 	h.MustMinictl("run", "-d", "--name", "ro", "--network", "br_r", "-p", "8080:80", "httpd")
 	h.MustMinictl("run", "-d", "--name", "un", "--network", "br_u", "-p", "8081:80", "httpd")
 	h.MustMinictl("run", "-d", "--name", "i1", "--network", "br_i", "-p", "8082:80", "httpd")
 	h.MustMinictl("run", "-d", "--name", "i2", "--network", "br_i", "busybox", "sleep", "600")
 	h.MustMinictl("run", "-d", "--name", "tr", "--network", "br_t", "-p", "8083:80", "httpd")
 	h.MustMinictl("run", "-d", "--name", "plain", "--network", "br_t", "httpd")
+
 	for _, name := range []string{"ro", "un", "i1", "tr", "plain"} {
 		awaitListener(t, l, h, name, 80)
 	}
+
 	wantInterfaces(t, h, "ro", "wan0 172.30.0.2/16")
 	wantMatch(t, "MTU", h.MustMinictl("exec", "tr", "cat", "/sys/class/net/eth0/mtu"), `^1400`)
 	for _, c := range []struct {
@@ -60,6 +64,7 @@ func TestBridgeOptions(t *testing.T) {
 			t.Errorf("%s: reached %v (%v)", c.what, err == nil, err)
 		}
 	}
+
 	seen := laptop.Start(self(t), attack, "accept", ":7000")
 	awaitWatcher(l, seen)
 	for container, as := range map[string]string{"ro": routed, "un": "192.168.66.11", "tr": "192.168.66.77"} {
@@ -71,10 +76,12 @@ func TestBridgeOptions(t *testing.T) {
 			return nil
 		})
 	}
+
 	wantMatch(t, "a routed port", h.MustMinictl("ps", "--filter", "name=^ro$", "--format", "{{.Ports}}"), `(?m)^80/tcp$`)
 	if _, _, code := h.Minictl("exec", "i2", "wget", "-q", "-T", "2", "-O", "-", "http://192.168.99.2/"); code == 0 {
 		t.Error("ICC is off, yet i2 reaches i1")
 	}
+
 	for _, c := range []struct{ pattern, option string }{
 		{`gateway mode 'isolated' can only be used for an internal network`, mode + "isolated"},
 		{`"bridged" is not nat, nat-unprotected, routed or isolated`, mode + "bridged"},
@@ -82,11 +89,13 @@ func TestBridgeOptions(t *testing.T) {
 	} {
 		fails(t, h, 1, c.pattern, "network", "create", "-o", c.option, "refused")
 	}
+
 	fails(t, h, 1, `option encrypted: minictl does not encrypt`, "network", "create", "-d", "overlay", "-o", "encrypted", "refused")
 	_, errOut, code := h.Minictl("network", "create", "-o", "com.docker.network.bridge.typo=1", "odd")
 	if code != 0 || !strings.Contains(errOut, "does not know, and keeps without effect: com.docker.network.bridge.typo") {
 		t.Errorf("an unknown option: code %d, %s", code, errOut)
 	}
+
 	h.MustMinictl("rm", "-f", "ro", "un", "i1", "i2", "tr", "plain")
 	h.MustMinictl("network", "rm", "br_r", "br_u", "br_i", "br_t", "odd")
 	h.MustRun("ip", "addr", "del", "192.168.66.77/24", "dev", "eth0")
@@ -107,9 +116,11 @@ func TestPortForms(t *testing.T) {
 	for _, want := range []string{`tcp \. 20000-29999 : 172\.17\.0\.2`, `udp \. 9000-9002 : 172\.17\.0\.2`, `sctp \. 3868 : 172\.17\.0\.2 \. 3868`, `tcp \. 40009 : 172\.17\.0\.2 \. 25009`} {
 		wantMatch(t, "the table", table, want)
 	}
+
 	if n := strings.Count(table, "172.17.0.2"); n != 3+10 { // ports that keep their numbers are one, the others one each
 		t.Errorf("%d elements for the container", n)
 	}
+
 	awaitListener(t, l, h, "many", 25000)
 	for _, from := range []*lab.Host{laptop, h} {
 		for _, port := range []string{"25000", "40000"} {
@@ -121,6 +132,7 @@ func TestPortForms(t *testing.T) {
 			c.Close()
 		}
 	}
+
 	wantMatch(t, "sctp is shown", h.MustMinictl("port", "many", "3868/sctp"), `0\.0\.0\.0:3868`)
 	fails(t, h, 125, `29999 failed: port is already allocated: many holds it`, "run", "--rm", "-p", "29999:80", "busybox", "true")
 	h.KillDaemon()
@@ -132,6 +144,7 @@ func TestPortForms(t *testing.T) {
 	if err := p.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	h.MustMinictl("rm", "-f", "many")
 	h.MustMinictl("run", "--rm", "-p", "7000:80", "-p", "20000:80", "busybox", "true")
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {

@@ -28,6 +28,7 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	sh(h, "mkdir -p /run/ctx; echo FROM busybox >/run/ctx/Dockerfile")
+
 	for name, build := range builders(t, h) {
 		_, errs, code := build("/run/ctx")
 		if code == 0 {
@@ -35,10 +36,12 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 		}
 		wantMatch(t, name, errs, `building needs a BuildKit daemon, and none serves unix:///run/buildkit/buildkitd.sock: start buildkitd .*--buildkit ADDR.*buildx build -o type=docker`)
 	}
+
 	_, errs, code := h.Run(t.Context(), "sh", "-c", "curl -s --unix-socket "+lab.Socket+" -X POST http://d/session; curl -s --unix-socket "+lab.Socket+" -X POST http://d/grpc >&2")
 	if code != 0 || !strings.Contains(errs, "DOCKER_BUILDKIT=0 docker build") {
 		t.Errorf("grpc: %d %s", code, errs)
 	}
+
 	h.StopDaemon()
 	h.Daemon("--buildkit", "unix:///run/nobody.sock")
 	_, errs, code = h.Minictl("build", "/run/ctx")
@@ -55,6 +58,7 @@ func TestBuild(t *testing.T) {
 	if err != nil {
 		t.Skip("no buildkitd in PATH: what speaks to it is tested in runtime/ctrd/buildkit")
 	}
+
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
@@ -64,6 +68,7 @@ func TestBuild(t *testing.T) {
 	if err := os.MkdirAll(ctx, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{
 		"Dockerfile":    "FROM busybox AS base\nARG V=none\nRUN echo v$V >/v\nFROM base AS mid\nCOPY . /ctx/\nFROM mid\nRUN touch /last\nCMD [\"cat\", \"/v\"]\n",
 		".dockerignore": "secret\n", "secret": "s", "a.txt": "a", "Other": "FROM nowhere.invalid/x\n", "Broken": "FROM busybox\nRUN exit 7\n",
@@ -72,6 +77,7 @@ func TestBuild(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, build := range builders(t, h) {
 		t.Run(name, func(t *testing.T) {
 			must := func(args ...string) string {
@@ -81,6 +87,7 @@ func TestBuild(t *testing.T) {
 				}
 				return out
 			}
+
 			app := "app-" + name
 			out := must("-t", app+":1", "-t", app+":2", "--build-arg", "V="+name, "--label", "k=l", "--iidfile", "/run/iid", "/run/ctx")
 			id := strings.TrimSpace(sh(h, "cat /run/iid"))
@@ -89,6 +96,7 @@ func TestBuild(t *testing.T) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}
+
 			if got := h.MustMinictl("run", "--rm", app+":2"); got != "v"+name+"\n" {
 				t.Errorf("the image says %q", got)
 			}
@@ -98,6 +106,7 @@ func TestBuild(t *testing.T) {
 			if got := h.MustMinictl("image", "inspect", "-f", "{{.Id}} {{.Config.Labels.k}}", app+":1"); got != id+" l\n" {
 				t.Errorf("inspect: %s", got)
 			}
+
 			// A second image under the name leaves the first one dangling, as a pull does.
 			if got := must("-q", "-t", app+":1", "--target", "base", "--no-cache", "/run/ctx"); !strings.HasPrefix(got, "sha256:") || len(lines(got)) != 1 {
 				t.Errorf("quiet: %q", got)
@@ -105,10 +114,12 @@ func TestBuild(t *testing.T) {
 			if got := h.MustMinictl("run", "--rm", app+":1", "ls", "/"); strings.Contains(got, "last") {
 				t.Errorf("the target was passed by:\n%s", got)
 			}
+
 			h.MustMinictl("run", "--rm", app+":2", "true")
 			if got := strings.TrimSpace(must("-q", "/run/ctx")); h.MustMinictl("image", "inspect", "-f", "{{len .RepoTags}}", got) != "0\n" {
 				t.Errorf("an image without a name: %s", got)
 			}
+
 			for file, want := range map[string]string{"Broken": "exit code: 7", "Other": "nowhere.invalid", "Missing": "Dockerfile|no such file"} {
 				out, errs, code := build("-f", "/run/ctx/"+file, "/run/ctx")
 				if code == 0 {
@@ -116,11 +127,13 @@ func TestBuild(t *testing.T) {
 				}
 				wantMatch(t, file, out+errs, want)
 			}
+
 			if _, errs, code := build("--network", "web", "/run/ctx"); code == 0 || !strings.Contains(errs, `network "web" is not supported`) {
 				t.Errorf("a network of ours: %d %s", code, errs)
 			}
 		})
 	}
+
 	t.Run("compose", func(t *testing.T) {
 		c := project(t, h)
 		for name, text := range map[string]string{
@@ -131,10 +144,12 @@ func TestBuild(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		c.must("build")
 		if got := h.MustMinictl("run", "--rm", "composed:1"); got != "vcomposed\n" {
 			t.Errorf("the image says %q", got)
 		}
+
 		wantMatch(t, "up --build", c.must("up", "--build"), `app-1 +\| vcomposed`)
 		c.must("down")
 	})

@@ -61,13 +61,16 @@ func project(t *testing.T, h *lab.Host) *compose {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := os.Stat(filepath.Join(plugins, "docker-compose")); err != nil {
 		t.Fatalf("no docker compose: run testing/compose.sh: %v", err)
 	}
+
 	h.MustDocker("version") // makes the CLI's folder
 	if err := os.Symlink(plugins, filepath.Join(h.Dir(), "docker-config", "cli-plugins")); err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/compose")); err != nil {
 		t.Fatal(err)
@@ -122,10 +125,12 @@ func TestCompose(t *testing.T) {
 	if out := c.must("exec", "-T", "web", "sh", "-c", "echo $GREETING; cat /conf/a"); out != "hello\nfrom the project\n" {
 		t.Errorf("exec: %q", out)
 	}
+
 	wantMatch(t, "exec by alias", c.must("exec", "-T", "web", "ping", "-c", "1", "database"), ` 0% packet loss`)
 	if out, code := c.try("exec", "-T", "db", "sh", "-c", "exit 9"); code != 9 {
 		t.Errorf("exec: code %d, %s", code, out)
 	}
+
 	wantMatch(t, "images", c.must("images"), `shop-web-1 +httpd +latest .* (seconds?|minutes?) ago`)
 	wantMatch(t, "top", c.must("top", "web"), `httpd -f`)
 	wantMatch(t, "port", c.must("port", "web", "80"), `^0\.0\.0\.0:8080\n$`)
@@ -138,9 +143,11 @@ func TestCompose(t *testing.T) {
 	if id("web") != web || id("db") != db {
 		t.Error("up of what is up made new containers")
 	}
+
 	if err := os.WriteFile(filepath.Join(c.dir, ".env"), []byte("GREETING=changed\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	c.must("up", "-d")
 	if id("web") == web || id("db") != db {
 		t.Error("a changed service was not replaced, or one that was not changed was")
@@ -148,14 +155,17 @@ func TestCompose(t *testing.T) {
 	if out := c.must("exec", "-T", "web", "sh", "-c", "echo $GREETING"); out != "changed\n" {
 		t.Errorf("the new container's environment: %q", out)
 	}
+
 	// So is one with an address of its own, which the last container has until the next one starts.
 	if err := os.WriteFile(filepath.Join(c.dir, ".env"), []byte("GREETING=changed\nPLACE=there\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	c.must("up", "-d", "--wait")
 	if id("db") == db {
 		t.Error("a changed service with an address was not replaced")
 	}
+
 	wantMatch(t, "its address", c.must("exec", "-T", "db", "sh", "-c", "echo $PLACE; ip -4 addr show eth0"), `^there\n(.|\n)* 172\.30\.9\.2/24`)
 	if out := c.must("run", "--rm", "-T", "web", "echo", "once"); !strings.HasSuffix(out, "once\n") && !strings.HasPrefix(out, "once\n") {
 		t.Errorf("run: %q", out)
@@ -197,12 +207,14 @@ func TestComposeForeground(t *testing.T) {
 		out, code := c.try("up", "--exit-code-from", "db")
 		done <- out + "code " + itoa(code)
 	}()
+
 	l.Eventually(clientTime, func() error {
 		if out, _ := c.try("ps", "--format", "{{.Service}}"); len(lines(out)) != 2 {
 			return errf("not up: %s", out)
 		}
 		return nil
 	})
+
 	h.MustDocker("stop", "shop-db-1")
 	out := <-done
 	wantMatch(t, "up", out, `db-1 +\| ready`)

@@ -24,6 +24,7 @@ func serve(t *testing.T, l *lab.Lab, scheme string) *keyServer {
 	s := &keyServer{Host: l.Client("keys"), scheme: scheme}
 	dir := filepath.Join(s.Dir(), "keys")
 	var err error
+
 	switch scheme {
 	case "etcd":
 		s.port = "2379"
@@ -38,6 +39,7 @@ func serve(t *testing.T, l *lab.Lab, scheme string) *keyServer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s.start(l)
 	return s
 }
@@ -93,10 +95,12 @@ func storeMembers(t *testing.T, w *walk, keys *keyServer) {
 			}
 			return nil
 		})
+
 		wantMatch(t, "node ls", w.c.must(h, "node", "ls"), `(?m)^\w{25}.*host1 +Ready`)
 		wantMatch(t, "info", h.MustMinictl("info"), `(?m)^ Cluster Store: `+keys.shown()+`$`)
 		wantMatch(t, "node ls", h.MustMinictl("node", "ls"), keys.scheme+` client +`+h.Addr().String()+`:7946`)
 		wantMatch(t, "cluster status", h.MustMinictl("cluster", "status"), `2 hosts; `+keys.shown()+` decides on networks and addresses\.`)
+
 		for _, args := range [][]string{{"cluster", "init"}, {"cluster", "join", "--token", "x", "192.168.66.11"}, {"cluster", "token"}} {
 			fails(t, h, 1, `--cluster-store `+keys.shown(), args...)
 		}
@@ -109,17 +113,20 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 	if err := keys.proc.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	w.l.Eventually(3*soon, func() error {
 		if out := w.h1.MustMinictl("cluster", "status"); !strings.Contains(out, "nobody decides") {
 			return errf("host1 has not noticed: %s", out)
 		}
 		return nil
 	})
+
 	fails(t, w.h1, 1, keys.shown()+` does not answer`, "network", "create", "-d", "overlay", "ov_net9")
 	w.c.must(w.h1, "run", "--rm", "--network", "ov_net1", "busybox", "true") // with an address out of the host's reserve
 	w.h1.StopDaemon()
 	w.h1.RestartDaemon()
 	wantMatch(t, "network ls without the store", w.c.must(w.h1, "network", "ls"), `ov_net1 +overlay +global`)
+
 	for h, ping := range map[*lab.Host][]string{w.h1: {"bbox1", "bbox2"}, w.h2: {"bbox2", "bbox1"}} {
 		w.l.Eventually(soon, func() error {
 			if out, errOut, code := w.c.try(h, "exec", ping[0], "ping", "-c", "1", "-W", "1", ping[1]); code != 0 {
@@ -128,6 +135,7 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 			return nil
 		})
 	}
+
 	keys.start(w.l)
 	w.l.Eventually(6*soon, func() error {
 		if _, errOut, code := w.c.try(w.h1, "network", "create", "-d", "overlay", "ov_net2"); code != 0 {
@@ -135,12 +143,14 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 		}
 		return nil
 	})
+
 	w.l.Eventually(6*soon, func() error {
 		if out := w.h2.MustMinictl("cluster", "status"); strings.Contains(out, "nobody decides") {
 			return errf("host2 has not noticed that the store is back: %s", out)
 		}
 		return nil
 	})
+
 	wantMatch(t, "an address on host2, in order", w.c.must(w.h2, "run", "--rm", "--network", "ov_net1", "busybox", "ip", "r"), `src 10\.0\.0\.4`)
 	wantMatch(t, "ov_net2 on host2", w.c.must(w.h2, "network", "inspect", "ov_net2"), `10\.0\.1\.0/24`)
 }
@@ -153,16 +163,19 @@ func storeLeave(t *testing.T, w *walk, keys *keyServer) {
 	fails(t, w.h2, 1, `--cluster-store`, "daemon")
 	w.h2.RestartDaemon()
 	wantMatch(t, "leave", w.h2.MustMinictl("cluster", "leave"), `--cluster-store `+keys.shown()+` comes into it again`)
+
 	w.l.Eventually(soon, func() error {
 		if out := w.c.must(w.h1, "node", "ls"); strings.Contains(out, "host2") {
 			return errf("host2 is still listed: %s", out)
 		}
 		return nil
 	})
+
 	w.h2.StopDaemon()
 	w.h2.RestartDaemon()
 	wantMatch(t, "node ls after coming again", w.c.must(w.h1, "node", "ls"), `host2 +Ready`)
 	w.h2.KillDaemon()
+
 	w.l.Eventually(3*soon, func() error {
 		_, errOut, code := w.c.try(w.h1, "node", "rm", "host2") // refused while it is thought alive
 		if code != 0 {
@@ -170,6 +183,7 @@ func storeLeave(t *testing.T, w *walk, keys *keyServer) {
 		}
 		return nil
 	})
+
 	if out := w.c.must(w.h1, "node", "ls"); strings.Contains(out, "host2") {
 		t.Errorf("host2 is still listed: %s", out)
 	}

@@ -98,6 +98,7 @@ func TestCNI(t *testing.T) {
 			if web == nil || !strings.HasPrefix(web.IPAddress.String(), "10.244.1.") || web.IPPrefixLen != 24 || web.Gateway.String() != "10.244.1.1" || len(web.MacAddress) != 6 {
 				t.Fatalf("inspect: %+v", web)
 			}
+
 			wantMatch(t, "network inspect", h.MustDocker("network", "inspect", "net1"), `"Name": "web1",\s*"EndpointID": "[0-9a-f]{64}",\s*"MacAddress": "`+web.MacAddress.String()+`",\s*"IPv4Address": "`+web.IPAddress.String()+`/24"`)
 			wantMatch(t, "the configuration is kept", h.MustMinictl("network", "inspect", "-f", "{{.Options.config}} {{.IPAM.Driver}} {{.Scope}}", "net1"), `"hairpinMode":true.* cni local`)
 			wantMatch(t, "ps", h.MustDocker("ps", "--format", "{{.Names}} {{.Ports}}"), `(?m)^web1 0\.0\.0\.0:8080->80/tcp$`)
@@ -119,6 +120,7 @@ func TestCNI(t *testing.T) {
 			if got := leases(t, h); len(got) != 2 {
 				t.Errorf("two containers have the addresses %v", got)
 			}
+
 			h.MustDocker("rm", "-f", "web1", "box1")
 			idle("rm -f")
 			h.MustDocker("network", "rm", "net1")
@@ -141,12 +143,14 @@ func TestCNIBeside(t *testing.T) {
 	quietBridge(t, l, h, "net1")
 	used(l, h, "br1", "ov1")
 	before := h.Snapshot()
+
 	served := func(when string) {
 		t.Helper()
 		awaitListener(t, l, h, "web1", 80)
 		wantMatch(t, when, fetch(t, laptop, "http://"+h.Addr().String()+":8080/"), "It works!")
 		wantMatch(t, when+", on loopback", fetch(t, h, "http://127.0.0.1:8081/"), "It works!")
 	}
+
 	h.MustMinictl("run", "-d", "--name", "web1", "--network", "net1", "-p", "8080:80", "-p", "127.0.0.1:8081:80", "httpd")
 	served("on one network")
 	wantDefault(t, h, "web1", "10.244.1.1 dev eth0")
@@ -224,6 +228,7 @@ func TestCNIKilled(t *testing.T) {
 		}
 		return nil
 	}}
+
 	m.settle = func(t *testing.T) {
 		t.Helper()
 		for _, c := range lines(h.MustMinictl("ps", "-a", "--format", "{{.Names}} {{.State}}")) {
@@ -236,6 +241,7 @@ func TestCNIKilled(t *testing.T) {
 			h.MustMinictl("rm", "-f", name)
 		}
 	}
+
 	run := []string{"run", "-d", "--name", "victim", "-p", "8080:80", "--network", "net1", "busybox", "sleep", "600"}
 	onBridge := []string{"run", "-d", "--name", "victim", "--network", "br1", "busybox", "sleep", "600"}
 	connect := []string{"network", "connect", "net1", "victim"}
@@ -256,6 +262,7 @@ func TestCNIKilled(t *testing.T) {
 		if err := os.WriteFile(h.Path("/run/cni-bin/slow"), []byte(script), 0o755); err != nil {
 			t.Fatal(err)
 		}
+
 		slow := confFile(t, h, "20-slow.conf", `{"name": "slow", "cniVersion": "1.0.0", "type": "slow"}`)
 		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+slow, "-o", "bin-path=/run/cni-bin", "net2")
 		added := make(chan struct{})
@@ -263,6 +270,7 @@ func TestCNIKilled(t *testing.T) {
 			defer close(added)
 			_, _, _ = h.Minictl("run", "-d", "--name", "victim", "--network", "net2", "busybox", "sleep", "600")
 		}()
+
 		var pid string
 		l.Eventually(soon, func() error {
 			b, err := os.ReadFile(h.Path("/run/cni-add"))
@@ -272,6 +280,7 @@ func TestCNIKilled(t *testing.T) {
 			}
 			return nil
 		})
+
 		h.MustMinictl("run", "--rm", "--network", "br1", "busybox", "true") // nobody else waits for the plugin
 		fails(t, h, 1, "network net2 has active endpoints", "network", "rm", "net2")
 		h.KillDaemon()
@@ -280,12 +289,14 @@ func TestCNIKilled(t *testing.T) {
 		if _, err := os.Stat(h.Path("/run/cni-del")); err != nil {
 			t.Errorf("DEL was not called: %v", err)
 		}
+
 		l.Eventually(soon, func() error {
 			if b, err := os.ReadFile(h.Path("/proc/" + pid + "/stat")); err == nil && !strings.Contains(string(b), ") Z ") {
 				return errf("the plugin still works: %s", b)
 			}
 			return nil
 		})
+
 		h.MustMinictl("rm", "-f", "victim")
 		h.MustMinictl("network", "rm", "net2")
 	})
@@ -304,6 +315,7 @@ func TestCNIAcross(t *testing.T) {
 	l := lab.New(t)
 	hosts := []*lab.Host{start(t, l, "host1"), start(t, l, "host2")}
 	h1, h2 := hosts[0], hosts[1]
+
 	for i, h := range hosts {
 		h.MustRun("mkdir", "-p", "/run/cni-bin")
 		h.MustRun("ln", "-s", "/usr/lib/cni/bridge", "/run/cni-bin/flannel")
@@ -318,12 +330,14 @@ func TestCNIAcross(t *testing.T) {
 		h.MustMinictl("run", "-d", "--name", box, "--network", "net1", "--network-alias", "alias"+itoa(1+i), "busybox", "sleep", "600")
 		h.MustMinictl("run", "-d", "--name", "web"+itoa(1+i), "--network", "web", "busybox", "sleep", "600")
 	}
+
 	ping := func(h *lab.Host, from, to string) error {
 		if out, errOut, _ := h.Minictl("exec", from, "ping", "-c", "1", "-W", "2", to); !strings.Contains(out, " 0% packet loss") {
 			return errf("%s to %s: %s%s", from, to, out, errOut)
 		}
 		return nil
 	}
+
 	each := func(when string) {
 		t.Helper()
 		for _, to := range []string{"box2", "alias2", "box2.net1"} {
@@ -335,6 +349,7 @@ func TestCNIAcross(t *testing.T) {
 			t.Fatal(when)
 		}
 	}
+
 	gone := func(name string) {
 		t.Helper()
 		l.Eventually(soon, func() error {
@@ -344,12 +359,14 @@ func TestCNIAcross(t *testing.T) {
 			return nil
 		})
 	}
+
 	join(t, h1, h2)
 	each("joined after the containers began")
 	h2.KillDaemon()
 	if err := ping(h1, "box1", "box2"); err != nil {
 		t.Errorf("while the other host's daemon is away: %v", err)
 	}
+
 	h2.Daemon()
 	each("after a restart of a daemon")
 	h2.MustMinictl("cluster", "leave")

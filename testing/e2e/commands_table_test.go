@@ -47,6 +47,7 @@ context, manifest, trust, completion.
 | docker … | here | tests |
 |---|---|---|
 `)
+
 	for _, s := range steps {
 		here, tests := "works", []string{}
 		switch {

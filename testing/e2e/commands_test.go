@@ -21,6 +21,7 @@ func TestRun(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(shared, "in"), []byte("from the host\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range clients() {
 		t.Run(c.name, func(t *testing.T) {
 			for _, r := range []struct {
@@ -57,15 +58,18 @@ func TestRun(t *testing.T) {
 				}
 				wantMatch(t, r.name, out, r.out)
 			}
+
 			if out, _, _ := c.try(h, "ps", "-aq"); out != "" && c.name == "minictl" {
 				t.Errorf("containers left: %s", out)
 			}
+
 			out, _, _ := c.try(h, "ps", "-aq")
 			for _, id := range lines(out) { // docker's own run leaves what never started
 				c.try(h, "rm", "-f", id)
 			}
 		})
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
@@ -80,6 +84,7 @@ func TestStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	big := strings.Repeat("0123456789abcde\n", 1<<14)
 	for _, client := range [][]string{{bin}, {"docker", "-H", "unix://" + lab.Socket}} {
 		run := func(input string, args ...string) (string, string, int) {
@@ -94,6 +99,7 @@ func TestStreams(t *testing.T) {
 			t.Errorf("%v: streams are not apart: %q %q", client, out, errOut)
 		}
 	}
+
 	h.MustMinictl("run", "-d", "--name", "talk", "busybox", "sh", "-c", "for i in 1 2 3; do echo line $i; echo err $i >&2; done; exec sleep 600")
 	l.Eventually(soon, func() error {
 		if out := h.MustMinictl("logs", "talk"); !strings.Contains(out, "line 3") {
@@ -101,9 +107,11 @@ func TestStreams(t *testing.T) {
 		}
 		return nil
 	})
+
 	if got := h.MustMinictl("logs", "--tail", "1", "talk"); strings.Contains(got, "line 1") {
 		t.Errorf("--tail 1 gave %q", got)
 	}
+
 	wantMatch(t, "--timestamps", h.MustMinictl("logs", "-t", "talk"), `(?m)^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z line 1$`)
 	for _, c := range clients() {
 		for _, x := range []struct {
@@ -124,16 +132,19 @@ func TestStreams(t *testing.T) {
 				t.Errorf("%s %v: %q, code %d: %s", c.name, x.args, out, code, errOut)
 			}
 		}
+
 		if _, _, code := c.try(h, "exec", "talk", "nope"); code != 127 {
 			t.Errorf("%s exec of nothing: code %d, want 127", c.name, code)
 		}
 	}
+
 	l.Eventually(soon, func() error {
 		if _, _, code := h.Minictl("exec", "talk", "test", "-e", "/made"); code != 0 {
 			return errf("exec -d made nothing")
 		}
 		return nil
 	})
+
 	// The next run's output is the client's, however lately the one before has ended.
 	h.MustMinictl("create", "--name", "short", "busybox", "echo", "out")
 	for range 3 {
@@ -143,6 +154,7 @@ func TestStreams(t *testing.T) {
 			}
 		}
 	}
+
 	h.MustMinictl("stop", "-t", "0", "talk")
 	if got := strings.TrimSpace(h.MustMinictl("wait", "talk")); got != "137" {
 		t.Errorf("wait: %s", got)
@@ -156,6 +168,7 @@ func TestFormats(t *testing.T) {
 	h := start(t, l, "host1")
 	id := strings.TrimSpace(h.MustMinictl("run", "-d", "--name", "one", "--label", "a=b", "busybox", "sleep", "600"))
 	h.MustMinictl("create", "--name", "two", "busybox", "true")
+
 	for _, c := range []struct {
 		args []string
 		want string
@@ -176,6 +189,7 @@ func TestFormats(t *testing.T) {
 	} {
 		wantMatch(t, strings.Join(c.args, " "), h.MustMinictl(c.args...), c.want)
 	}
+
 	var row struct{ ID, Names, Image string }
 	if err := json.Unmarshal([]byte(h.MustMinictl("ps", "--format", "json")), &row); err != nil || row.Names != "one" || row.Image != "busybox" {
 		t.Errorf("ps --format json: %+v, %v", row, err)
@@ -199,6 +213,7 @@ func TestImages(t *testing.T) {
 	if out, errOut, code := h.Run(context.Background(), "tar", "-C", "/bin", "-cf", tar, "busybox"); code != 0 {
 		t.Fatal(out, errOut)
 	}
+
 	wantMatch(t, "import", h.MustMinictl("import", "-c", `CMD ["/busybox","echo","imported"]`, tar, "imp:1"), `^sha256:[0-9a-f]{64}\n$`)
 	wantMatch(t, "run what was imported", h.MustMinictl("run", "--rm", "imp:1"), `^imported\n$`)
 }

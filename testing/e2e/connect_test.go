@@ -127,6 +127,7 @@ func TestConnect(t *testing.T) {
 				wantResolve(t, who.h, who.name, "web1", "10.0.1.4")
 				wantResolve(t, who.h, who.name, "www", "10.0.1.4")
 			}
+
 			wantMatch(t, "the first packet", h2.MustMinictl("exec", "bbox2", "ping", "-c", "1", "-W", "1", "www"), ` 0% packet loss`)
 			wantMatch(t, "and the other way", h1.MustMinictl("exec", "web1", "ping", "-c", "1", "-W", "1", "bbox2"), ` 0% packet loss`)
 			wantDefault(t, h1, "web1", "172.18.0.1 dev eth1")
@@ -158,6 +159,7 @@ func TestConnect(t *testing.T) {
 			wantInterfaces(t, h1, "web1", "eth0 10.0.0.2/24, eth2 10.0.1.4/24, eth3 172.30.0.2/16")
 			wantDefault(t, h1, "web1", "172.30.0.1 dev eth3")
 			page("after the restart")
+
 			l.Eventually(soon, func() error { // until it has heard of host2 again it can tell it nothing at once
 				if out := h1.MustMinictl("node", "ls", "--filter", "name=host2", "--format", "{{.Status}}"); strings.TrimSpace(out) != "Ready" {
 					return errf("host2 is %s after the restart", out)
@@ -179,15 +181,18 @@ func TestConnect(t *testing.T) {
 			if hosts := h1.MustMinictl("exec", "web1", "cat", "/etc/hosts"); strings.Contains(hosts, "10.0.1.4") || !strings.Contains(hosts, "mine") {
 				t.Errorf("/etc/hosts after disconnect:\n%s", hosts)
 			}
+
 			_, errOut, code = c.try(h1, "network", "disconnect", "ov_net2", "web1")
 			if code != 1 {
 				t.Errorf("disconnect twice: code %d", code)
 			}
+
 			wantMatch(t, "disconnect twice", errOut, `is not connected to the network ov_net2`)
 			c.must(h1, "network", "disconnect", "ov_net1", "web1")
 			if got := interfaces(t, h1, "web1"); len(got) > 0 {
 				t.Errorf("left on no network: %v", got)
 			}
+
 			id := strings.TrimSpace(c.must(h1, "inspect", "-f", "{{.Id}}", "web1"))
 			events := c.must(h1, "events", "--since", "1h", "--until", now(), "--filter", "type=network", "--filter", "event=connect", "--filter", "event=disconnect", "--format", "{{json .}}")
 			wantEvents(t, events, id, "disconnect br_net", "disconnect ov_net2", "disconnect ov_net1")
@@ -220,6 +225,7 @@ func wantEvents(t *testing.T, out, id string, want ...string) {
 			got = append(got, m.Action+" "+m.Actor.Attributes["name"])
 		}
 	}
+
 	for _, w := range want {
 		if !slices.Contains(got, w) {
 			t.Errorf("no event %q among %q", w, got)
@@ -246,6 +252,7 @@ func TestConnectStopped(t *testing.T) {
 			wantInterfaces(t, h, "bbox1", "eth0 10.0.0.2/24, eth1 172.30.9.9/16")
 			wantDefault(t, h, "bbox1", "172.30.0.1 dev eth1")
 			wantResolve(t, h, "bbox1", "db", "10.0.0.2")
+
 			// From the default bridge, which has no resolver, to a network that has one, and back.
 			c.must(h, "run", "-d", "--name", "plain", "busybox", "sleep", "600")
 			c.must(h, "network", "connect", "ov_net1", "plain")
@@ -258,6 +265,7 @@ func TestConnectStopped(t *testing.T) {
 			if conf := h.MustMinictl("exec", "plain", "cat", "/etc/resolv.conf"); strings.Contains(conf, "127.0.0.11") {
 				t.Errorf("resolv.conf on the default bridge alone:\n%s", conf)
 			}
+
 			for _, bad := range []struct {
 				name, pattern string
 				args          []string
@@ -289,6 +297,7 @@ func TestConnectStopped(t *testing.T) {
 					t.Errorf("%s: left behind:\n%s", bad.name, diff)
 				}
 			}
+
 			for _, mode := range []string{"host", "none", "container:plain"} {
 				c.must(h, "run", "-d", "--name", "other", "--network", mode, "busybox", "sleep", "600")
 				if _, errOut, code := c.try(h, "network", "connect", "br_net", "other"); code != 1 || !strings.Contains(errOut, "cannot be connected to") {
@@ -319,12 +328,14 @@ func TestFailedConnect(t *testing.T) {
 			if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 				t.Errorf("left behind:\n%s", diff)
 			}
+
 			wantInterfaces(t, h, "web1", "eth0 10.0.0.2/24, eth1 172.18.0.2/16")
 			wantDefault(t, h, "web1", "172.18.0.1 dev eth1")
 			wantMatch(t, "the page", fetch(t, h, "http://192.168.66.11:8080/"), "It works!")
 			if got := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{len .NetworkSettings.Networks}}", "web1")); got != "1" {
 				t.Errorf("on %s networks", got)
 			}
+
 			// The address is free.
 			h.MustMinictl("run", "--rm", "--network", "br_net", "--ip", "172.30.7.7", "busybox", "true")
 			settle(l, h)

@@ -54,6 +54,7 @@ func (m *matrix) steps(t *testing.T, d deed) []string {
 	if err := os.RemoveAll(seen); err != nil {
 		t.Fatal(err)
 	}
+
 	arm(t, m.host, "list")
 	m.at.MustMinictl(d.do...)
 	disarm(t, m.host)
@@ -61,6 +62,7 @@ func (m *matrix) steps(t *testing.T, d deed) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.settled(t)
 	var out []string
 	for _, s := range lines(string(b)) {
@@ -105,6 +107,7 @@ func steps(t *testing.T, dir string) []string {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no sources in %s: %v", dir, err)
 	}
+
 	var out []string
 	for _, f := range files {
 		b, err := os.ReadFile(f)
@@ -189,9 +192,11 @@ func TestKilledAtEachStep(t *testing.T) {
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.0.9.0/24", "ov_net2")
 	h1.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "br_net")
+
 	for _, n := range []string{"ov_net1", "ov_net2"} {
 		h2.MustMinictl("run", "-d", "--name", "on-"+n, "--network", n, "busybox", "sleep", "6000")
 	}
+
 	used(l, h1, "ov_net1", "br_net")
 	before := stateOf(h1, h1, h2)
 	m := &matrix{l: l, host: h1, at: h1, done: map[string]bool{}, same: func() error { return before.unlike(stateOf(h1, h1, h2)) }}
@@ -208,6 +213,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				t.Errorf("rm %s: %s", name, errOut)
 			}
 		}
+
 		l.Eventually(soon, func() error { // a network is removed only while somebody decides
 			for _, n := range lines(h1.MustMinictl("network", "ls", "-q", "-f", "name=fresh")) {
 				if _, errOut, code := h1.Minictl("network", "rm", n); code != 0 {
@@ -217,6 +223,7 @@ func TestKilledAtEachStep(t *testing.T) {
 			return nil
 		})
 	}
+
 	run := []string{"run", "-d", "--name", "victim", "-v", "/v", "-p", "8080:80", "--network", "ov_net1", "--network", "name=ov_net2,ip=10.0.9.77", "busybox", "sleep", "600"}
 	onBridge := append([][]string{run}, []string{"network", "connect", "br_net", "victim"})
 	for _, d := range []deed{
@@ -263,6 +270,7 @@ func TestKilledInCluster(t *testing.T) {
 	l := breakable(t)
 	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
 	alone := []lab.Snapshot{h1.Snapshot(), h2.Snapshot()}
+
 	same := func(before []lab.Snapshot, nodes int) func() error {
 		return func() error {
 			for i, h := range []*lab.Host{h1, h2} {
@@ -276,6 +284,7 @@ func TestKilledInCluster(t *testing.T) {
 			return nil
 		}
 	}
+
 	// again types what may have been done before the crash, or not.
 	again := func(t *testing.T, h *lab.Host, args ...string) {
 		t.Helper()
@@ -286,6 +295,7 @@ func TestKilledInCluster(t *testing.T) {
 			return nil
 		})
 	}
+
 	joined := func(t *testing.T) {
 		t.Helper()
 		again(t, h2, append(joinArgs(t, h1), "192.168.66.11")...)
@@ -297,6 +307,7 @@ func TestKilledInCluster(t *testing.T) {
 			}
 			return nil
 		})
+
 		again(t, h2, "network", "create", "-d", "overlay", "fresh")
 		h1.MustMinictl("run", "-d", "--name", "web", "--network", "fresh", "busybox", "sleep", "600")
 		l.Eventually(patient, func() error { // a busy machine's members may lose sight of each other for a moment
@@ -305,9 +316,11 @@ func TestKilledInCluster(t *testing.T) {
 			}
 			return nil
 		})
+
 		h1.MustMinictl("rm", "-f", "web")
 		h1.MustMinictl("network", "rm", "fresh")
 	}
+
 	init := []string{"cluster", "init", "--advertise-addr", "eth0"}
 	m := &matrix{l: l, host: h1, at: h1, done: map[string]bool{}, same: func() error { return same(alone, 1)() }}
 	m.settle = func(t *testing.T) {
@@ -321,11 +334,13 @@ func TestKilledInCluster(t *testing.T) {
 	h1.MustMinictl(init...)
 	founded := []lab.Snapshot{h1.Snapshot(), h2.Snapshot()}
 	m.same = func() error { return same(founded, 1)() }
+
 	m.settle = func(t *testing.T) {
 		t.Helper()
 		joined(t)
 		h2.MustMinictl("cluster", "leave")
 	}
+
 	join := append(joinArgs(t, h1), "192.168.66.11")
 	m.at = h2
 	m.run(t, deed{name: "admit", do: join})
@@ -345,14 +360,17 @@ func TestKilledJoiningAgain(t *testing.T) {
 	l := breakable(t)
 	taker, loser := pair(t, l)
 	loser.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	for i, h := range []*lab.Host{taker, loser} {
 		h.MustMinictl("run", "-d", "--name", fmt.Sprint("bbox", i+1), "--network", "ov_net1", "busybox", "sleep", "600")
 	}
+
 	taker, loser = loser, taker // the first that gives its side up is the one that decides
 	for i, step := range steps(t, "cluster") {
 		if !strings.HasPrefix(step, rejoinSteps) {
 			continue
 		}
+
 		solo := fmt.Sprint("solo", i)
 		l.Isolate(taker)
 		takeOver(l, clients()[0], taker)
@@ -362,16 +380,19 @@ func TestKilledJoiningAgain(t *testing.T) {
 		if _, err := loser.Running().Wait(2 * soon); err != nil {
 			t.Fatalf("%s: the daemon was not killed: %v", step, err)
 		}
+
 		disarm(t, loser)
 		loser.KillDaemon()
 		loser.RestartDaemon()
 		oneCluster(t, l, taker, loser)
+
 		l.Eventually(soon, func() error {
 			if got := lines(taker.MustMinictl("network", "ls", "--format", "{{.Name}}")); !slices.Contains(got, solo) {
 				return errf("%s: %s is lost: %v", step, solo, got)
 			}
 			return nil
 		})
+
 		noTwins(t, l, 2, taker, loser)
 		for _, h := range []*lab.Host{taker, loser} {
 			reaches(t, l, h, lines(h.MustMinictl("ps", "--format", "{{.Names}}"))[0], "bbox1", "bbox2")
@@ -388,20 +409,24 @@ func TestSlowToClear(t *testing.T) {
 	h := start(t, l, "host1")
 	h.MustMinictl("run", "-d", "--name", "box", "busybox", "sleep", "600")
 	arm(t, h, "left wait")
+
 	type answer struct {
 		errOut string
 		code   int
 	}
+
 	done := make(chan answer, 1)
 	go func() {
 		_, errOut, code := h.Minictl("rm", "-f", "box")
 		done <- answer{errOut, code}
 	}()
+
 	select {
 	case a := <-done:
 		t.Errorf("removed before all is given back: exit %d, %s", a.code, a.errOut)
 	case <-time.After(11 * time.Second): // a process has ten seconds to end
 	}
+
 	disarm(t, h)
 	if a := <-done; a.code != 0 {
 		t.Errorf("rm -f: exit %d, %s", a.code, a.errOut)

@@ -26,9 +26,11 @@ func TestDaemonTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	files := func(dir string) []string {
 		return []string{"--tlsverify", "--tlscacert", filepath.Join(dir, "ca.pem"), "--tlscert", filepath.Join(dir, "cert.pem"), "--tlskey", filepath.Join(dir, "key.pem")}
 	}
+
 	// What would give the host away does not start.
 	fails(t, h1, 1, `whoever reaches it is root on this host: add --tlsverify`, "daemon", "-H", "tcp://0.0.0.0:2375")
 	h1.Daemon(append([]string{"-H", "unix://" + lab.Socket, "-H", "tcp://0.0.0.0:2376"}, files(mine)...)...)
@@ -39,6 +41,7 @@ func TestDaemonTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, program := range []string{bin, "docker"} {
 		run := func(args ...string) string {
 			return laptop.MustRun(slices.Concat([]string{program, "--config", t.TempDir()}, remote, files(mine), args)...)
@@ -51,6 +54,7 @@ func TestDaemonTLS(t *testing.T) {
 			t.Errorf("%s: exec over TLS: %q", program, got)
 		}
 	}
+
 	fails(t, laptop, 1, `certificate signed by unknown authority`, slices.Concat(remote, files(others), []string{"ps"})...)
 	stranger := slices.Concat(files(mine)[:3], files(others)[3:], []string{"ps"}) // trusts the daemon, which does not trust it
 	fails(t, laptop, 1, `remote error: tls: .*certificate`, slices.Concat(remote, stranger)...)
@@ -66,6 +70,7 @@ func TestDaemonConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	file, other := filepath.Join(dir, "daemon.json"), "/run/second.sock"
 	configure := func(text string) {
 		t.Helper()
@@ -88,6 +93,7 @@ func TestDaemonConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { said.Close() })
+
 	hear := func(want string) {
 		t.Helper()
 		buf := make([]byte, 1000)
@@ -99,12 +105,14 @@ func TestDaemonConfiguration(t *testing.T) {
 			t.Fatalf("systemd heard %q, %v, want %q", buf[:n], err, want)
 		}
 	}
+
 	t.Setenv("NOTIFY_SOCKET", filepath.Join(dir, "n"))
 	p := h.Daemon("--config-file", file)
 	hear("READY=1")
 	if got := h.MustMinictl("-H", "unix://"+other, "info", "-f", "{{.Debug}}"); got != "false\n" {
 		t.Errorf("debug: %q", got)
 	}
+
 	reload := func() {
 		t.Helper()
 		if err := p.Signal(syscall.SIGHUP); err != nil {
@@ -113,6 +121,7 @@ func TestDaemonConfiguration(t *testing.T) {
 		hear("RELOADING=1\nMONOTONIC_USEC=")
 		hear("READY=1")
 	}
+
 	configure("\ufeff" + `{` + hosts + `, "web": "off", "debug": true, "labels": ["rack=7"], "log-driver": "local", "log-opts": {"max-file": "3"}, "live-restore": false,
 		"default-ulimits": {"nofile": {"Name": "nofile", "Soft": 777, "Hard": 888}}, "default-shm-size": "7m", "init": true, "registry-mirrors": ["https://m.example"]}`)
 	reload()
@@ -123,6 +132,7 @@ func TestDaemonConfiguration(t *testing.T) {
 	if got := h.MustMinictl("info", "-f", "{{.Debug}} {{.Labels}}"); got != "true [rack=7]\n" {
 		t.Errorf("after reload: %q", got)
 	}
+
 	loadImages(t, h)
 	for _, c := range clients() {
 		if got := c.must(h, "info", "-f", "{{.LoggingDriver}}"); got != "local\n" {
@@ -139,11 +149,13 @@ func TestDaemonConfiguration(t *testing.T) {
 			t.Errorf("%s: what the daemon gives containers: %q", c.name, got)
 		}
 	}
+
 	configure(`{` + hosts + `, "node-name": "x", "debug": false}`)
 	reload()
 	if got := h.MustMinictl("info", "-f", "{{.Debug}}"); got != "true\n" {
 		t.Errorf("half a configuration was applied: debug %q", got)
 	}
+
 	wantMatch(t, "daemon's log", p.Output(), `\[log-driver log-opts node-name web\] cannot change while the daemon runs`)
 	h.StopDaemon()
 	hear("STOPPING=1")
@@ -157,6 +169,7 @@ func TestDefaultBridge(t *testing.T) {
 	h, laptop := start(t, l, "host1"), l.Client("laptop")
 	six := sixth(h, 11)
 	sixth(laptop, 99)
+
 	restart := func(settings string) {
 		t.Helper()
 		h.KillDaemon()
@@ -166,13 +179,16 @@ func TestDefaultBridge(t *testing.T) {
 		}
 		h.Daemon("--config-file", file)
 	}
+
 	config := func() string {
 		return h.MustDocker("network", "inspect", "-f", "{{.EnableIPv6}}{{range .IPAM.Config}} {{.Subnet}} {{.IPRange}} {{.Gateway}}{{end}}", "bridge")
 	}
+
 	const before = "false 172.17.0.0/16  172.17.0.1\n"
 	if got := config(); got != before {
 		t.Fatalf("the default bridge: %q", got)
 	}
+
 	h.MustMinictl("run", "-d", "--name", "old", "busybox", "sleep", "600")
 	const settings = `{"bip": "10.77.0.9/24", "fixed-cidr": "10.77.0.64/26", "ipv6": true, "fixed-cidr-v6": "fd00:d::/64", "ip6tables": true, "mtu": 1400, "ip": "192.168.66.11",
 		"dns": ["192.168.66.1"], "dns-search": ["example"], "dns-opts": ["timeout:3"], "default-network-opts": {"bridge": {"com.docker.network.driver.mtu": "1300"}}}`
@@ -180,31 +196,37 @@ func TestDefaultBridge(t *testing.T) {
 	if got := config(); got != before {
 		t.Errorf("the default bridge under a container: %q", got)
 	}
+
 	h.MustMinictl("rm", "-f", "old")
 	restart(settings)
 	if got, want := config(), "true 10.77.0.0/24 10.77.0.64/26 10.77.0.9 fd00:d::/64  fd00:d::1\n"; got != want {
 		t.Errorf("the default bridge: %q, want %q", got, want)
 	}
+
 	h.MustMinictl("run", "-d", "--name", "web", "-p", "8080:80", "-p", "[::]:8081:80", "httpd")
 	awaitListener(t, l, h, "web", 80)
 	addrs := h.MustMinictl("exec", "web", "ip", "addr", "show", "eth0")
 	for _, want := range []string{`mtu 1400`, `inet 10\.77\.0\.64/24`, `inet6 fd00:d::2/64`} {
 		wantMatch(t, "a container", addrs, want)
 	}
+
 	wantDefault(t, h, "web", "10.77.0.9 dev eth0")
 	wantMatch(t, "outside by IPv6", h.MustMinictl("exec", "web", "ping", "-6", "-c", "1", "-W", "10", "fd00:66::99"), ` 0% packet loss`)
 	wantMatch(t, "by IPv6", fetch(t, laptop, "http://["+six+"]:8081/"), "It works!")
 	wantMatch(t, "by the address of --ip", fetch(t, laptop, "http://192.168.66.11:8080/"), "It works!")
+
 	if c, err := dial(h, "127.0.0.1:8080"); err == nil {
 		c.Close()
 		t.Error("a port answers beside --ip")
 	}
+
 	wantMatch(t, "resolv.conf", h.MustMinictl("exec", "web", "cat", "/etc/resolv.conf"), `(?s)nameserver 192\.168\.66\.1\nsearch example\noptions timeout:3\n`)
 	h.MustMinictl("network", "create", "plain")
 	h.MustMinictl("network", "create", "-o", "com.docker.network.driver.mtu=1200", "own")
 	for network, mtu := range map[string]string{"plain": "1300", "own": "1200"} {
 		wantMatch(t, network, h.MustMinictl("run", "--rm", "--network", network, "busybox", "ip", "link", "show", "eth0"), `mtu `+mtu+` `)
 	}
+
 	wantMatch(t, "resolv.conf with the resolver", h.MustMinictl("run", "--rm", "--network", "own", "busybox", "cat", "/etc/resolv.conf"), `(?s)search example\n.*# ExtServers: \[192\.168\.66\.1\]`)
 	h.MustMinictl("rm", "-f", "web")
 	restart(`{"ipv6": true, "userland-proxy": false}`)
@@ -215,9 +237,11 @@ func TestDefaultBridge(t *testing.T) {
 	if _, err := dial(h, "[::1]:8080"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("without the proxy: %v", err)
 	}
+
 	if out := h.MustMinictl("port", "web"); out != "80/tcp -> 0.0.0.0:8080\n" {
 		t.Errorf("without the proxy: %q", out)
 	}
+
 	restart(`{}`)
 	if got := config(); got != before {
 		t.Errorf("without settings: %q", got)
@@ -244,6 +268,7 @@ func TestDaemonCleanup(t *testing.T) {
 			t.Errorf("%s: ip_forward is %q", when, got)
 		}
 	}
+
 	h.Daemon()
 	loadImages(t, h)
 	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
@@ -251,6 +276,7 @@ func TestDaemonCleanup(t *testing.T) {
 	h.MustMinictl("volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "scratch")
 	h.MustMinictl("run", "-d", "--name", "web1", "--network", "ov_net1", "-p", "8080:80", "-v", "scratch:/s", "httpd")
 	h.MustMinictl("run", "-d", "--name", "bbox1", "--shm-size", "1m", "busybox", "sleep", "600")
+
 	// As docker and systemd do inside a container. What is frozen does not die by a signal alone.
 	h.MustMinictl("run", "-d", "--name", "nested", "--privileged", "busybox", "sh", "-c", `for d in /sys/fs/cgroup /sys/fs/cgroup/*; do
   [ -e $d/cgroup.procs ] && mkdir -p $d/own || continue
@@ -258,16 +284,19 @@ func TestDaemonCleanup(t *testing.T) {
   echo 1 >$d/own/cgroup.procs
 done
 echo moved; exec sleep 600`)
+
 	l.Eventually(soon, func() error {
 		if got := h.MustMinictl("logs", "nested"); got != "moved\n" {
 			return errf("nested: %q", got)
 		}
 		return nil
 	})
+
 	h.MustMinictl("pause", "bbox1")
 	if got := h.MustRun("cat", forward); got != "1\n" {
 		t.Errorf("ip_forward is %q with containers", got)
 	}
+
 	fails(t, h, 1, `another minictl daemon`, "daemon", "--cleanup")
 	h.KillDaemon()
 	fails(t, h, 1, `3 containers still run \([0-9a-f]{12}, [0-9a-f]{12}, [0-9a-f]{12}\): stop them first, or end them with --force`, "daemon", "--cleanup")

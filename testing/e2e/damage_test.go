@@ -42,10 +42,12 @@ func TestDamagedContainerd(t *testing.T) {
 			}
 		}
 	}
+
 	h.Daemon()
 	if got := h.MustMinictl("inspect", "-f", "{{.State.Pid}}", "web"); got != pid {
 		t.Errorf("pid %s, then %s", pid, got)
 	}
+
 	h.MustMinictl("exec", "web", "cat", "/kept")
 	// What the sentence says, done.
 	h.StopDaemon()
@@ -56,6 +58,7 @@ func TestDamagedContainerd(t *testing.T) {
 	if left := h.MustRun("ps", "ax"); strings.Contains(left, "sleep 1000000") {
 		t.Errorf("it still runs, and nobody knows it:\n%s", left)
 	}
+
 	h.MustMinictl("rm", "web")
 	loadImages(t, h)
 	h.MustMinictl("run", "--rm", "--name", "web", "busybox", "true")

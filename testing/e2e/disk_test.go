@@ -20,6 +20,7 @@ func TestFullFileSystem(t *testing.T) {
 		"create --name NAME busybox true",
 		"volume create NAME",
 	}
+
 	for name, c := range map[string]struct {
 		options, fill string
 		refused       []string // also
@@ -45,23 +46,28 @@ func TestFullFileSystem(t *testing.T) {
 				old, volumes = append(old, fmt.Sprint("old", i)), append(volumes, fmt.Sprint("oldvol", i))
 				h1.MustMinictl("create", "--name", old[i], "--volume", volumes[i]+":/x", "--network", "near", "busybox", "true")
 			}
+
 			h2.MustMinictl("run", "-d", "--name", "peer", "--network", "ov", "busybox", "sleep", "1000000")
 			before := held(h1)
 			if out, errOut, code := h1.Run(context.Background(), "sh", "-c", c.fill); code != 0 {
 				t.Fatal(out, errOut)
 			}
+
 			for _, make := range slices.Concat(refused, c.refused) {
 				refusedWhenFull(t, h1, make)
 			}
+
 			if now := held(h1); !slices.Equal(now, before) {
 				t.Errorf("there were\n%s\nnow there are\n%s", before, now)
 			}
+
 			h1.MustMinictl("exec", "web", "ping", "-c1", "peer")
 			h2.MustMinictl("exec", "peer", "ping", "-c1", "web")
 			h1.MustMinictl("rm", "-f", "idle")
 			h1.MustMinictl(append([]string{"rm"}, old...)...)
 			h1.MustMinictl(append([]string{"volume", "rm"}, volumes...)...)
 			h1.MustMinictl("network", "rm", "near")
+
 			// The cluster may have no room to decide on its networks: this keeps nothing else.
 			if _, errOut, code := h1.Minictl("system", "prune", "-af", "--volumes"); code != 0 && (code != 1 || !strings.Contains(errOut, "remove network unused: ")) {
 				t.Errorf("system prune: exit %d: %s", code, errOut)
@@ -69,6 +75,7 @@ func TestFullFileSystem(t *testing.T) {
 			if kept := strings.TrimSpace(h1.MustMinictl("images", "--format", "{{.Repository}}")); kept != "busybox" {
 				t.Errorf("unused images are still there: %s", kept)
 			}
+
 			h1.MustRun("rm", "-r", "/var/lib/minictl/filler")
 			loadImages(t, h1)
 			l.Eventually(soon, func() error {
@@ -77,6 +84,7 @@ func TestFullFileSystem(t *testing.T) {
 				}
 				return nil
 			})
+
 			h1.MustMinictl("run", "--rm", "--network", "extra", "--volume", "extra:/x", "busybox", "true")
 			h1.MustMinictl("rm", "-f", "web")
 			h2.MustMinictl("rm", "-f", "peer")

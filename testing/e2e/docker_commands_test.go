@@ -34,6 +34,7 @@ func dockerSteps() []dockerStep {
 		builds   = "works where a BuildKit daemon is reachable, else refused with a sentence that says how to get one"
 		chosen   = "refused: the cluster itself chooses who decides"
 	)
+
 	return []dockerStep{
 		{command: "version", want: `(?s)Server: minictl.*API version: +1\.51 \(minimum version 1\.24\)`},
 		{command: "system info", want: `(?s)Server Version: .*Storage Driver: overlayfs`},
@@ -122,12 +123,14 @@ func TestDockerCommands(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(tmp, "empty"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.WriteFile(filepath.Join(tmp, "empty", "Dockerfile"), []byte("FROM scratch\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if out, errOut, code := h.Run(context.Background(), "tar", "-C", tmp, "-cf", filepath.Join(tmp, "root.tar"), "empty"); code != 0 {
 		t.Fatal(out, errOut)
 	}
+
 	tests, own := testNames(t), dockersOwn(t)
 	var known []string
 	for _, s := range dockerSteps() {
@@ -135,15 +138,18 @@ func TestDockerCommands(t *testing.T) {
 		if s.test != "" && !slices.Contains(tests, s.test) {
 			t.Errorf("%s is driven by %s, which is no test", s.command, s.test)
 		}
+
 		if !slices.Contains(own, s.command) {
 			continue // this docker is older than the command
 		}
+
 		if s.args == "" && s.want == "" {
 			if s.test == "" {
 				t.Errorf("nothing drives %s", s.command)
 			}
 			continue
 		}
+
 		args := append([]string{"env", "DOCKER_BUILDKIT=0", "docker", "-H", "unix://" + lab.Socket}, strings.Fields(s.command)...)
 		args = append(args, strings.Fields(strings.ReplaceAll(s.args, "TMP", tmp))...)
 		out, errOut, code := h.RunInput(context.Background(), s.input, args...)
@@ -152,6 +158,7 @@ func TestDockerCommands(t *testing.T) {
 		}
 		wantMatch(t, s.command+" "+s.args, out+errOut, s.want)
 	}
+
 	for _, command := range own {
 		if !slices.Contains(known, command) {
 			t.Errorf("docker has a command %q that no test drives", command)
@@ -211,6 +218,7 @@ func helpCommands(t *testing.T, noun ...string) []string {
 	if err != nil {
 		t.Fatalf("%v: %v", cmd.Args, err)
 	}
+
 	var out []string
 	listing := false
 	row := regexp.MustCompile(`^  ([a-z][a-z-]*) `)
@@ -232,6 +240,7 @@ func testNames(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out []string
 	for _, f := range files {
 		src, err := os.ReadFile(f)

@@ -22,6 +22,7 @@ func TestDoctor(t *testing.T) {
 	h2.MustMinictl("run", "-d", "--name", "bbox2", "--network", "ov_net1", "busybox", "sleep", "6000")
 	h2.MustMinictl("run", "-d", "--name", "bbox3", "busybox", "sleep", "6000")
 	awaitListener(t, l, h1, "bbox1", 8080)
+
 	pings := func(from string) bool {
 		_, _, code := h2.Minictl("exec", from, "ping", "-c", "1", "-W", "1", "bbox1")
 		return code == 0
@@ -29,12 +30,14 @@ func TestDoctor(t *testing.T) {
 	if !pings("bbox2") {
 		t.Fatal("bbox2 does not reach bbox1")
 	}
+
 	wantMatch(t, "healthy", h1.MustMinictl("doctor"), `(?s)^host1 - host2  ok.*Nothing is wrong`)
 	wantMatch(t, "healthy containers", h1.MustMinictl("doctor", "bbox2", "bbox1"), `(?s)ov_net1.*Nothing is wrong`)
 
 	rule := func(args string) func() {
 		return func() { h1.MustRun(append([]string{"iptables"}, strings.Fields(args)...)...) }
 	}
+
 	typed := regexp.MustCompile(`Type (?:here, )?on (\w+):\n\n    (.*)\n`)
 	for _, c := range []struct {
 		name   string
@@ -54,16 +57,19 @@ func TestDoctor(t *testing.T) {
 			if c.pings != "" && pings(c.pings) {
 				t.Fatal("nothing is broken: this test shows nothing")
 			}
+
 			args := append([]string{"doctor"}, strings.Fields(c.args)...)
 			out, errOut, code := h2.Minictl(args...)
 			if code != 2 {
 				t.Errorf("code %d, want 2: %s", code, errOut)
 			}
+
 			wantMatch(t, "the cause", strings.ReplaceAll(out, "\n", " "), c.want)
 			cures := typed.FindAllStringSubmatch(out, -1)
 			if cures == nil {
 				t.Fatalf("nothing to type: %s", out)
 			}
+
 			for _, cure := range cures {
 				if rest, ours := strings.CutPrefix(cure[2], "minictl "); ours {
 					hosts[cure[1]].MustMinictl(strings.Fields(rest)...)
@@ -71,9 +77,11 @@ func TestDoctor(t *testing.T) {
 					hosts[cure[1]].MustRun("sh", "-c", cure[2])
 				}
 			}
+
 			if c.pings != "" && !pings(c.pings) {
 				t.Errorf("not cured: %s", out)
 			}
+
 			l.Eventually(soon, func() error {
 				if out, _, code := h2.Minictl(args...); code != 0 {
 					return fmt.Errorf("still found: %s", out)
@@ -120,6 +128,7 @@ func TestDoctor(t *testing.T) {
 	for _, args := range []string{"-P FORWARD ACCEPT", "-F", "-A INPUT -p udp --dport 4789 -j DROP"} {
 		rule(args)()
 	}
+
 	h2.Minictl("doctor")
 	h2.Minictl("doctor")
 	wantMatch(t, "cluster status", h1.MustMinictl("cluster", "status"), `host1# iptables -I INPUT -p udp --dport 4789 -j ACCEPT`)
@@ -127,12 +136,15 @@ func TestDoctor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), patient)
 	defer cancel()
+
 	out, errOut, _ := h1.RunInput(ctx, "y\n", bin, "doctor", "--fix", "--report", "/run/found.tgz")
 	wantMatch(t, "--fix", out+errOut, `(?s)taken back by:\n\n    iptables -D INPUT.*Done`)
 	wantMatch(t, "--report", h1.MustRun("tar", "-tzf", "/run/found.tgz"), `doctor.json\nstatus.json\ninfo.json`)
 	wantMatch(t, "fixed", h1.MustMinictl("doctor"), "Nothing is wrong")
+
 	l.Eventually(patient, func() error { // the other host has yet to look again
 		if out := h1.MustMinictl("cluster", "status"); strings.Contains(out, "iptables") {
 			return errf("it is over: %s", out)

@@ -23,6 +23,7 @@ func TestDrift(t *testing.T) {
 	awaitListener(t, l, h1, "web2", 80)
 	wantMatch(t, "figures", fetch(t, h1, "http://127.0.0.1:9323/metrics"), `(?s)minictl_drift_repaired_total\{kind="nft"\} 0\n.*minictl_endpoints 3\n.*minictl_host_up\{host="host2"\} 1\n.*minictl_leader_known 1\n.*minictl_members\{state="alive"\} 2\n`)
 	ns := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "ov_net1"))[:10]
+
 	works := func() error {
 		for _, port := range []string{"8080", "8081"} {
 			if _, errOut, code := laptop.Run(deadline(), "curl", "-sS", "-m", "2", "http://192.168.66.11:"+port+"/"); code != 0 {
@@ -39,6 +40,7 @@ func TestDrift(t *testing.T) {
 		}
 		return nil
 	}
+
 	l.Eventually(patient, works)
 	whole := h1.Snapshot()
 	links := func(h *lab.Host, prefix string) string {
@@ -51,6 +53,7 @@ func TestDrift(t *testing.T) {
 		t.Fatalf("no link on %s", prefix)
 		return ""
 	}
+
 	for _, c := range []struct {
 		name, kind string
 		do         [][]string
@@ -75,6 +78,7 @@ func TestDrift(t *testing.T) {
 			})
 		})
 	}
+
 	_, errOut, _ := h1.Minictl("info")
 	const repaired = `omething else on this host has changed .* nft \d+, link \d+, fdb \d+, neighbour \d+; last at \d{4}-\S+: \S`
 	wantMatch(t, "info", errOut, `(?m)^WARNING: s`+repaired)
@@ -82,6 +86,7 @@ func TestDrift(t *testing.T) {
 	if out := h2.MustMinictl("cluster", "status"); strings.Contains(out, "omething else") {
 		t.Errorf("nobody has changed anything on host2: %s", out)
 	}
+
 	l.Eventually(patient, func() error {
 		now := h1.Snapshot()
 		if diff := lab.Diff(section(whole, "nft"), section(now, "nft")); diff != "" {
@@ -89,16 +94,19 @@ func TestDrift(t *testing.T) {
 		}
 		return nil
 	})
+
 	// Docker forwards only what it knows, and leaves a chain to others, which is used.
 	h1.MustRun("nft", "add", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "DOCKER-USER")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "FORWARD", "{ type filter hook forward priority 0; policy drop; }")
 	h1.MustRun("nft", "add", "rule", "ip", "filter", "FORWARD", "jump", "DOCKER-USER")
 	l.Eventually(patient, works)
+
 	// An administrator's rules are not touched, but told.
 	h1.MustRun("nft", "delete", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "FORWARD", "{ type filter hook forward priority 0; policy drop; }")
+
 	l.Eventually(patient, func() error {
 		_, errOut, _ := h1.Minictl("info")
 		for _, bridge := range []string{"mini0", "mini_gwbridge"} {
@@ -108,14 +116,17 @@ func TestDrift(t *testing.T) {
 		}
 		return nil
 	})
+
 	if works() == nil {
 		t.Error("a policy of drop drops nothing: this test shows nothing")
 	}
+
 	for _, bridge := range []string{"mini0", "mini_gwbridge"} { // what iptables would write
 		for _, direction := range []string{"iifname", "oifname"} {
 			h1.MustRun("nft", "insert", "rule", "ip", "filter", "FORWARD", direction, bridge, "accept")
 		}
 	}
+
 	l.Eventually(patient, works)
 	l.Eventually(patient, func() error {
 		if _, errOut, _ := h1.Minictl("info"); strings.Contains(errOut, "-j ACCEPT") {

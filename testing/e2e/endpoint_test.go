@@ -24,6 +24,7 @@ func TestSeveralNetworks(t *testing.T) {
 			c.must(h, "network", "create", "--subnet", "172.30.0.0/16", "br_b")
 			c.must(h, "network", "create", "--subnet", "172.31.0.0/16", "br_a")
 			c.must(h, "network", "create", "--subnet", "192.168.99.0/24", "--internal", "br_in")
+
 			for _, v := range []struct {
 				name, interfaces, route string
 				args                    []string
@@ -41,6 +42,7 @@ func TestSeveralNetworks(t *testing.T) {
 				wantDefault(t, h, "box", v.route)
 				c.must(h, "rm", "-f", "box")
 			}
+
 			c.must(h, "run", "-d", "--name", "box", "--network", "name=ov_net1,mac-address=02:aa:bb:cc:dd:01,\"driver-opt=com.docker.network.endpoint.sysctls=net.ipv4.conf.IFNAME.log_martians=1,net.ipv4.conf.IFNAME.forwarding=0\"", "busybox", "sleep", "600")
 			wantMatch(t, "mac", h.MustMinictl("exec", "box", "ip", "link", "show", "eth0"), `link/ether 02:aa:bb:cc:dd:01`)
 			wantMatch(t, "sysctl", h.MustMinictl("exec", "box", "cat", "/proc/sys/net/ipv4/conf/eth0/log_martians"), `^1`)
@@ -49,6 +51,7 @@ func TestSeveralNetworks(t *testing.T) {
 			if code != 125 {
 				t.Errorf("one interface name twice: code %d", code)
 			}
+
 			wantMatch(t, "one interface name twice", errOut, `x0 of network br_b is in use on network br_a`)
 			if c.name == "minictl" { // docker's client sends its networks by name
 				c.must(h, "run", "-d", "--name", "ordered", "--network", "br_in", "--network", "ov_net1", "--network", "br_b", "--network", "br_a", "busybox", "sleep", "600")
@@ -84,6 +87,7 @@ func TestLinks(t *testing.T) {
 	h1.MustMinictl("rename", "web2", "web1")
 	h2.KillDaemon()
 	h2.Daemon()
+
 	l.Eventually(soon, func() error { // host1's records come again
 		if got := resolve(h2, "linked", "db"); got != "10.0.0.2" {
 			return errf("linked resolves db to %q", got)
@@ -104,10 +108,12 @@ func TestLinks(t *testing.T) {
 		wantMatch(t, "hosts", c.must(h2, "exec", app, "cat", "/etc/hosts"), `(?m)^172\.17\.0\.2\tmy-db box store$`)
 		wantMatch(t, "ping", c.must(h2, "exec", app, "ping", "-c", "1", "-W", "5", "my-db"), ` 0% packet loss`)
 	}
+
 	h2.MustMinictl("stop", "-t", "0", "store", "app1")
 	fails(t, h2, 1, `Cannot link to a non running container: /store AS /app1/my-db`, "start", "app1")
 	h2.MustMinictl("run", "-d", "--name", "thief", "busybox", "sleep", "600") // takes the free address
 	h2.MustMinictl("start", "store", "app1")
+
 	for _, app := range []string{"app0", "app1"} {
 		wantMatch(t, "the address after a restart", h2.MustMinictl("exec", app, "ping", "-c", "1", "-W", "5", "store"), ` 0% packet loss`)
 	}
@@ -121,12 +127,14 @@ func TestStaticAddress(t *testing.T) {
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	h1.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "br_net")
+
 	taken := func(h *lab.Host, network, ip, holder string) {
 		t.Helper()
 		h.MustMinictl("create", "--name", "thief", "--network", network, "--ip", ip, "busybox", "true")
 		fails(t, h, 1, `Address already in use: `+strings.ReplaceAll(ip, ".", `\.`)+` on network `+network+` is held by container `+holder, "start", "thief")
 		h.MustMinictl("rm", "thief")
 	}
+
 	// Created, never started: nobody else gets it by chance, who asks for it does.
 	h1.MustMinictl("create", "--name", "web1", "--network", "ov_net1", "--ip", "10.0.0.2", "busybox", "sleep", "600")
 	h1.MustDocker("create", "--name", "loc1", "--network", "br_net", "--ip", "172.30.0.2", "busybox", "sleep", "600")
@@ -134,6 +142,7 @@ func TestStaticAddress(t *testing.T) {
 	if got := address(t, h2, "dyn", "ov_net1").String(); got != "10.0.0.3" {
 		t.Errorf("dyn has %s", got)
 	}
+
 	h1.MustMinictl("run", "-d", "--name", "locdyn", "--network", "br_net", "busybox", "sleep", "600")
 	wantInterfaces(t, h1, "locdyn", "eth0 172.30.0.3/16")
 	for range 2 {
@@ -146,6 +155,7 @@ func TestStaticAddress(t *testing.T) {
 			}
 			return nil
 		})
+
 		taken(h1, "ov_net1", "10.0.0.2", "web1 on host1")
 		taken(h2, "ov_net1", "10.0.0.2", "web1 on host1")
 		taken(h1, "br_net", "172.30.0.2", "loc1 on host1")
@@ -157,21 +167,25 @@ func TestStaticAddress(t *testing.T) {
 		h1.Daemon()
 		h1.MustMinictl("run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.2", "busybox", "true")
 		h1.MustMinictl("run", "--rm", "--network", "br_net", "--ip", "172.30.0.2", "busybox", "true")
+
 		l.Eventually(soon, func() error { // as above
 			if _, errOut, code := h2.Minictl("run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.2", "busybox", "true"); code != 0 {
 				return errf("host2 does not get it: %s", errOut)
 			}
 			return nil
 		})
+
 		wantMatch(t, "by chance", h2.MustMinictl("run", "--rm", "--network", "ov_net1", "busybox", "ip", "addr"), `inet 10\.0\.0\.4/24`)
 		wantMatch(t, "by chance", h1.MustMinictl("run", "--rm", "--network", "br_net", "busybox", "ip", "addr"), `inet 172\.30\.0\.4/16`)
 	}
+
 	// With the removal and with the disconnect it is an address like any other.
 	h1.MustMinictl("rm", "web1", "loc1")
 	wantMatch(t, "after rm", h2.MustMinictl("run", "--rm", "--network", "ov_net1", "busybox", "ip", "addr"), `inet 10\.0\.0\.2/24`)
 	h1.MustMinictl("create", "--name", "loc2", "--network", "br_net", "--ip", "172.30.0.2", "busybox", "sleep", "600")
 	h1.MustMinictl("network", "disconnect", "br_net", "loc2")
 	wantMatch(t, "after disconnect", h1.MustMinictl("run", "--rm", "--network", "br_net", "busybox", "ip", "addr"), `inet 172\.30\.0\.2/16`)
+
 	// A container that does not run keeps no network.
 	h2.MustMinictl("stop", "-t", "0", "dyn")
 	h1.MustMinictl("create", "--name", "web3", "--network", "ov_net1", "--ip", "10.0.0.9", "busybox", "true")
@@ -212,6 +226,7 @@ func TestLeftovers(t *testing.T) {
 	addRecord(t, h1.Path("/var/lib/minictl/cluster/records.json"), "ov_net2", "ghost", "10.0.1.66")
 	h1.Daemon()
 	wantInterfaces(t, h1, "web1", "eth0 10.0.0.2/24, eth2 172.18.0.2/16")
+
 	l.Eventually(soon, func() error {
 		if a, b := resolve(h2, "bbox2", "web1"), resolve(h2, "bbox2", "ghost"); a+b != "" {
 			return errf("web1 is %q, ghost is %q", a, b)
@@ -229,6 +244,7 @@ func unwish(t *testing.T, path, network string) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	err = db.Update(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte("containers"))
 		return b.ForEach(func(k, v []byte) error {
@@ -236,6 +252,7 @@ func unwish(t *testing.T, path, network string) {
 			if err := json.Unmarshal(v, &r); err != nil {
 				return err
 			}
+
 			delete(r["spec"]["networks"].(map[string]any), network)
 			var order []any
 			for _, key := range r["spec"]["networkOrder"].([]any) {
@@ -243,6 +260,7 @@ func unwish(t *testing.T, path, network string) {
 					order = append(order, key)
 				}
 			}
+
 			r["spec"]["networkOrder"] = order
 			v, err := json.Marshal(r)
 			if err != nil {
@@ -263,10 +281,12 @@ func addRecord(t *testing.T, path, network, name, addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var records []map[string]any
 	if err := json.Unmarshal(text, &records); err != nil || len(records) == 0 {
 		t.Fatalf("records: %v: %s", err, text)
 	}
+
 	ghost := map[string]any{}
 	for _, r := range records {
 		if ip := field(r, "address"); strings.HasPrefix(ip, "10.0.1.") {
@@ -275,6 +295,7 @@ func addRecord(t *testing.T, path, network, name, addr string) {
 			}
 		}
 	}
+
 	for k := range ghost {
 		switch strings.ToLower(k) {
 		case "id":
@@ -287,13 +308,16 @@ func addRecord(t *testing.T, path, network, name, addr string) {
 			ghost[k] = addr
 		}
 	}
+
 	if len(ghost) == 0 {
 		t.Fatalf("no record on %s in %s", network, text)
 	}
+
 	text, err = json.Marshal(append(records, ghost))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -318,9 +342,11 @@ func TestNodeRemove(t *testing.T) {
 			h3 := start(t, l, "host3")
 			h3.MustMinictl(append(joinArgs(t, h1), "192.168.66.11")...)
 			h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 			for h, name := range map[*lab.Host]string{h1: "bbox1", h2: "bbox2"} {
 				h.MustMinictl("run", "-d", "--name", name, "--network", "ov_net1", "busybox", "sleep", "600")
 			}
+
 			h3.MustMinictl("run", "-d", "--name", "gone1", "--network", "ov_net1", "busybox", "sleep", "600")
 			h3.MustMinictl("run", "-d", "--name", "gone2", "--network", "ov_net1", "busybox", "sleep", "600")
 			for _, bad := range []struct {
@@ -338,6 +364,7 @@ func TestNodeRemove(t *testing.T) {
 				}
 				wantMatch(t, strings.Join(bad.args, " "), errOut, bad.pattern)
 			}
+
 			h3.Halt()
 			l.Eventually(4*soon, func() error {
 				if out := h1.MustMinictl("node", "ls", "--filter", "name=host3", "--format", "{{.Status}}"); strings.TrimSpace(out) != "Down" {
@@ -345,6 +372,7 @@ func TestNodeRemove(t *testing.T) {
 				}
 				return nil
 			})
+
 			// A container on a dead host can be let go alone, by force; then the host with all it had.
 			c.must(h1, "network", "disconnect", "-f", "ov_net1", "gone1")
 			c.must(h2, "run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.4", "busybox", "true")
@@ -352,11 +380,13 @@ func TestNodeRemove(t *testing.T) {
 			if code != 125 {
 				t.Errorf("an address of a host that may come back: code %d", code)
 			}
+
 			wantMatch(t, "an address of a host that may come back", errOut, `10\.0\.0\.5 .*gone2 on host3`)
 			wantMatch(t, "node rm", c.must(h2, "node", "rm", "host3"), `^host3`)
 			c.must(h2, "run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.5", "busybox", "true")
 			h1.KillDaemon()
 			h1.Daemon()
+
 			for _, h := range []*lab.Host{h1, h2} {
 				if got := lines(c.must(h, "node", "ls", "-q")); len(got) != 2 {
 					t.Errorf("%s lists %v", h.Name(), got)
@@ -376,6 +406,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 	for _, r := range []string{"10.0.0.0/24", "0.0.0.0/1", "128.0.0.0/1", "10.0.0.0/8"} {
 		h2.MustRun("ip", "route", "add", r, "via", "192.168.66.1", "dev", "eth0", "onlink")
 	}
+
 	h2.Daemon()
 	loadImages(t, h2)
 	join(t, h1, h2)
@@ -386,6 +417,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 	if got := subnet("n1"); got != "10.0.1.0/24" {
 		t.Errorf("n1 has %s", got)
 	}
+
 	h2.MustRun("ip", "route", "add", "10.0.2.0/24", "via", "192.168.66.1", "dev", "eth0", "onlink")
 	l.Eventually(soon, func() error {
 		got := subnet("n2")
@@ -395,6 +427,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 		}
 		return nil
 	})
+
 	// Local networks keep off them too; each host's gateway bridge may stand where the others' stand.
 	h2.MustRun("ip", "route", "add", "172.19.0.0/16", "via", "192.168.66.1", "dev", "eth0", "onlink")
 	l.Eventually(soon, func() error {
@@ -406,6 +439,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, h := range []*lab.Host{h1, h2} {
 		used(l, h, "n1")
 		wantMatch(t, "the gateway bridge of "+h.Name(), h.MustMinictl("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "mini_gwbridge"), `^172\.`)

@@ -21,9 +21,11 @@ func TestEventOrder(t *testing.T) {
 	h := start(t, l, "host1")
 	const withCodes = `{{.Action}}{{with .Actor.Attributes.signal}}({{.}}){{end}}{{with .Actor.Attributes.exitCode}}({{.}}){{end}}`
 	const obedient, deaf = "trap 'exit 0' TERM; echo up; while :; do usleep 20000; done", "trap '' TERM; echo up; while :; do usleep 20000; done"
+
 	run := func(name, script string, flags ...string) {
 		h.MustDocker(append(append([]string{"run", "-d", "--name", name, "--network", "none"}, flags...), "busybox", "sh", "-c", script)...)
 	}
+
 	up := func(name string) { // its trap is set
 		l.Eventually(soon, func() error {
 			if out := h.MustDocker("logs", name); !strings.Contains(out, "up") {
@@ -32,6 +34,7 @@ func TestEventOrder(t *testing.T) {
 			return nil
 		})
 	}
+
 	for _, c := range []struct {
 		name, want string
 		act        func(name string)
@@ -130,6 +133,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 	image := strings.TrimSpace(h.MustDocker("image", "inspect", "-f", "{{.Id}}", "busybox"))
 	h.MustDocker("tag", "busybox", "mine/box:1")
 	h.MustDocker("rmi", "mine/box:1")
+
 	of := func(kind string, filters ...string) string {
 		args := []string{"events", "--since", "0", "--until", "0s", "--filter", "type=" + kind, "--format", "{{.Action}} {{.Actor.Attributes.name}}"}
 		for _, f := range filters {
@@ -140,6 +144,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 	if got, want := of("image", "image="+image), "load busybox:latest, tag mine/box:1, untag mine/box:1"; got != want {
 		t.Errorf("image: %s, want %s", got, want)
 	}
+
 	h.MustDocker("rmi", "httpd")
 	if got := of("image", "image=httpd"); got != "load httpd:latest, untag httpd:latest" {
 		t.Errorf("the image by its name: %s", got)
@@ -154,12 +159,14 @@ func TestEventsOfOtherObjects(t *testing.T) {
 	h.MustDocker("network", "connect", "front", "one")
 	h.MustDocker("network", "disconnect", "front", "one")
 	h.MustDocker("rm", "-f", "one")
+
 	// What a run's end takes with it has gone when its end is told: die, then stop or destroy. Of the beginning docker's
 	// own order has changed between versions.
 	h.MustDocker("run", "-d", "--name", "two", "--network", "back", "-v", "data:/data", "busybox", "sleep", "600")
 	h.MustDocker("stop", "-t", "0", "two")
 	h.MustDocker("rm", "two")
 	h.MustDocker("run", "--rm", "--name", "three", "--network", "back", "-v", "data:/data", "busybox", "true")
+
 	for name, want := range map[string]string{
 		"two": "disconnect unmount die stop destroy", "three": "disconnect unmount die destroy",
 	} {
@@ -175,6 +182,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 			t.Errorf("the end of %s: %s, want %s", name, got, want)
 		}
 	}
+
 	// Times may have fractions: of two events the first alone is from before the second.
 	stamps := lines(h.MustDocker("events", "--since", "0", "--until", "0s", "--filter", "container=two", "--format", "{{.TimeNano}}"))
 	second := func(nano string) string { return nano[:len(nano)-9] + "." + nano[len(nano)-9:] }
@@ -182,9 +190,11 @@ func TestEventsOfOtherObjects(t *testing.T) {
 	if n := len(lines(h.MustDocker("events", "--since", first, "--until", last, "--filter", "container=two", "--format", "{{.Action}}"))); n != len(stamps) {
 		t.Errorf("from %s to %s: %d of %d events", first, last, n, len(stamps))
 	}
+
 	if got := lines(h.MustDocker("events", "--since", first, "--until", first, "--filter", "container=two", "--format", "{{.Action}}")); len(got) != 1 || got[0] != "create" {
 		t.Errorf("at %s: %v", first, got)
 	}
+
 	h.MustDocker("network", "rm", "front", "back")
 	h.MustDocker("volume", "rm", "data")
 	for _, name := range []string{"front", "back"} {
@@ -196,6 +206,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 			t.Errorf("network %s: %s, want %s", name, got, want)
 		}
 	}
+
 	if got, want := actions(h, "volume", "data", "{{.Action}}"), "create"+strings.Repeat(" mount unmount", 3)+" destroy"; got != want {
 		t.Errorf("volume: %s, want %s", got, want)
 	}

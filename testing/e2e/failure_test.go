@@ -88,6 +88,7 @@ func TestJoinRefused(t *testing.T) {
 	h3.Daemon("--node-name", "host3")
 	h1.MustMinictl("cluster", "token", "--rotate")
 	fails(t, h3, 1, `token`, append(token, "192.168.66.11")...)
+
 	// Through the member that is not the one that decides.
 	h3.MustMinictl(append(joinArgs(t, h2), "192.168.66.12")...)
 	for _, h := range []*lab.Host{h1, h2, h3} {
@@ -116,12 +117,14 @@ func TestFailedSteps(t *testing.T) {
 			if got := h1.MustMinictl("ps", "-aq"); got != "" {
 				t.Errorf("containers left: %s", got)
 			}
+
 			noVolumes(t, h1)
 			for i, h := range []*lab.Host{h1, h2} {
 				if diff := lab.Diff(before[i], h.Snapshot()); diff != "" {
 					t.Errorf("%s: left behind:\n%s", h.Name(), diff)
 				}
 			}
+
 			// Its name, its port and its address are free again.
 			h1.MustMinictl("run", "-d", "--name", "victim", "-p", "8080:80", "--network", "ov_net1", "busybox", "sleep", "60")
 			wantMatch(t, "the address is free again", h1.MustMinictl("exec", "victim", "ip", "r"), `src 10\.0\.0\.2`)
@@ -155,6 +158,7 @@ func TestRestart(t *testing.T) {
 			if got := strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.State.Pid}}", "web1")); got != pid {
 				t.Errorf("web1 is process %s, was %s", got, pid)
 			}
+
 			wantMatch(t, "the page after", fetch(t, laptop, "http://192.168.66.11:8080/"), "It works!")
 			l.Eventually(soon, func() error {
 				_, errOut, code := h1.Minictl("exec", "web1", "ping", "-c", "1", "-W", "1", "bbox2")
@@ -163,6 +167,7 @@ func TestRestart(t *testing.T) {
 				}
 				return nil
 			})
+
 			l.Eventually(soon, func() error {
 				_, errOut, code := h2.Minictl("exec", "bbox2", "ping", "-c", "1", "-W", "1", "web1")
 				if code != 0 {
@@ -170,10 +175,12 @@ func TestRestart(t *testing.T) {
 				}
 				return nil
 			})
+
 			wantMatch(t, "exec after", h1.MustMinictl("exec", "count", "echo", "hello"), "hello")
 			fails(t, h1, 125, `port is already allocated`, "run", "--rm", "-p", "8080:80", "busybox", "true")
 		})
 	}
+
 	t.Run("exit while away", func(t *testing.T) {
 		rootfs := "/proc/" + strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.State.Pid}}", "ends")) + "/root/stop"
 		h1.KillDaemon()
@@ -187,6 +194,7 @@ func TestRestart(t *testing.T) {
 		h1.Daemon()
 		wantMatch(t, "ps", h1.MustMinictl("ps", "-a", "--filter", "name=ends"), `Exited \(7\)`)
 	})
+
 	t.Run("no line lost", func(t *testing.T) {
 		h1.MustMinictl("kill", "count")
 		for i, line := range lines(h1.MustMinictl("logs", "count")) {

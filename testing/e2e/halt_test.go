@@ -17,6 +17,7 @@ func TestHalt(t *testing.T) {
 	obeys := func(signal, code string) string {
 		return "trap 'exit " + code + "' " + signal + "; while :; do sleep 60 & wait $!; done"
 	}
+
 	for _, c := range []struct{ name, flags, script string }{
 		{"db", "--restart unless-stopped --stop-signal USR1", obeys("USR1", "0")},
 		{"web", "--restart always", obeys("TERM", "0")},
@@ -30,6 +31,7 @@ func TestHalt(t *testing.T) {
 	} {
 		h.MustMinictl(slices.Concat([]string{"run", "-d", "--name", c.name}, strings.Fields(c.flags), []string{"busybox", "sh", "-c", c.script})...)
 	}
+
 	h.MustMinictl("stop", "stopped")
 	h.MustMinictl("pause", "paused")
 
@@ -64,6 +66,7 @@ func TestHalt(t *testing.T) {
 				}
 				got = append(got, name+" "+status)
 			}
+
 			if slices.Sort(got); !slices.Equal(got, want) {
 				return errf("%s, after the boot: %q, want %q", when, got, want)
 			}

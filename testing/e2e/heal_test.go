@@ -23,6 +23,7 @@ func TestServicesHeal(t *testing.T) {
 	if len(first) != 3 {
 		t.Fatalf("%d replicas: %q", len(first), first)
 	}
+
 	same := func() error {
 		if now := replicas(hosts...); !slices.Equal(now, first) {
 			return errf("replicas %q run, want %q", now, first)
@@ -37,12 +38,15 @@ func TestServicesHeal(t *testing.T) {
 		h.RestartDaemon()
 		l.Eventually(soon, func() error { return nodeIs(hosts[(i+1)%3], h, "Ready") })
 	}
+
 	for _, h := range hosts {
 		h.KillDaemon()
 	}
+
 	for _, h := range hosts {
 		h.RestartDaemon()
 	}
+
 	l.Eventually(soon, func() error { return replicasRun(h1, 3) })
 	if err := same(); err != nil {
 		t.Error(err)
@@ -56,12 +60,14 @@ func TestServicesHeal(t *testing.T) {
 	l.Isolate(cut)
 	cut.MustMinictl("kill", own)
 	l.Eventually(soon, func() error { return replicasRun(h1, 3, cut) })
+
 	l.Eventually(soon, func() error {
 		if !slices.Equal(replicas(cut), []string{own}) {
 			return errf("%s does not run again", own)
 		}
 		return nil
 	})
+
 	l.HealAll()
 	l.Eventually(soon, same)
 	for _, h := range hosts {
@@ -108,12 +114,14 @@ func TestServicesOutliveTakeover(t *testing.T) {
 	h1.MustDocker("service", "scale", "--detach", "web=4")
 	l.HealAll()
 	oneCluster(t, l, h1, h2)
+
 	l.Eventually(soon, func() error {
 		if n := len(replicas(h1, h2)); n != 3 {
 			return errf("%d containers of web, want 3\n%s%s", n, h1.MustDocker("service", "ls"), h2.MustDocker("service", "ps", "web"))
 		}
 		return replicasRun(h1, 3)
 	})
+
 	if now := replicas(h1); !slices.Equal(now, own) {
 		t.Errorf("host1 runs %q, before the cut %q", now, own)
 	}

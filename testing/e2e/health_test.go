@@ -29,16 +29,19 @@ func TestHealth(t *testing.T) {
 			c.must(h, "run", "-d", "--name", "web", "--health-cmd", "echo looking at $WHAT; test -e /ok", "--health-interval", "100ms", "--health-retries", "2",
 				"--health-start-period", "1h", "--health-start-interval", "100ms", "-e", "WHAT=ok", "busybox", "sleep", "600")
 			wantMatch(t, "ps at first", c.must(h, "ps"), `Up \S+ .*\(health: starting\)`)
+
 			l.Eventually(soon, func() error { // failures within the start period count for nothing
 				if s := health(t, h, "web"); len(s.Log) < 5 || s.Status != container.Starting || s.FailingStreak != 0 {
 					return errf("%+v", s)
 				}
 				return nil
 			})
+
 			r := health(t, h, "web").Log[4]
 			if r.ExitCode != 1 || r.Output != "looking at ok\n" || !r.End.After(r.Start) {
 				t.Errorf("result %+v", r)
 			}
+
 			c.must(h, "exec", "web", "touch", "/ok")
 			c.until(l, h, "web", "{{.State.Health.Status}}", "healthy")
 			wantMatch(t, "ps", c.must(h, "ps"), `Up \S+ .*\(healthy\)`)
@@ -47,6 +50,7 @@ func TestHealth(t *testing.T) {
 			if s := health(t, h, "web"); s.FailingStreak < 2 || len(s.Log) != 5 {
 				t.Errorf("unhealthy with %+v", s)
 			}
+
 			told := regexp.MustCompile(`exec_create: /bin/sh -c echo .* exec_die.* health_status: healthy .*health_status: unhealthy`)
 			l.Eventually(soon, func() error { // as with docker, the state is there a moment before the event
 				if got := happened(h, "web"); !told.MatchString(got) {
@@ -54,6 +58,7 @@ func TestHealth(t *testing.T) {
 				}
 				return nil
 			})
+
 			for filter, want := range map[string]string{"unhealthy": "web", "healthy": "", "none": ""} {
 				if got := strings.TrimSpace(c.must(h, "ps", "--filter", "health="+filter, "--format", "{{.Names}}")); got != want {
 					t.Errorf("filter health=%s: %q, want %q", filter, got, want)
@@ -108,6 +113,7 @@ func TestHealthOfImage(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	h.MustMinictl("load", "-q", "-i", checkedImage(t))
+
 	run := func(name string, flags ...string) {
 		h.MustMinictl(append(append([]string{"run", "-d", "--name", name}, flags...), "checked", "sleep", "600")...)
 	}
@@ -131,19 +137,23 @@ func checkedImage(t *testing.T) string {
 		RepoTags []string
 		Layers   []string
 	}
+
 	if err := json.Unmarshal(files["manifest.json"], &manifest); err != nil {
 		t.Fatal(err)
 	}
+
 	var config map[string]any
 	if err := json.Unmarshal(files[manifest[0].Config], &config); err != nil {
 		t.Fatal(err)
 	}
+
 	config["config"].(map[string]any)["Healthcheck"] = map[string]any{"Test": []string{"CMD", "/bin/true"}, "Interval": 100 * time.Millisecond}
 	manifest[0].Config, manifest[0].RepoTags = "config.json", []string{"checked:latest"}
 	out := map[string][]byte{}
 	for _, layer := range manifest[0].Layers {
 		out[layer] = files[layer]
 	}
+
 	for name, v := range map[string]any{"config.json": config, "manifest.json": manifest} {
 		b, err := json.Marshal(v)
 		if err != nil {
@@ -151,6 +161,7 @@ func checkedImage(t *testing.T) string {
 		}
 		out[name] = b
 	}
+
 	path := filepath.Join(t.TempDir(), "checked.tar")
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
@@ -162,6 +173,7 @@ func checkedImage(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -178,6 +190,7 @@ func archive(t *testing.T, path string) map[string][]byte {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	out := map[string][]byte{}
 	for r := tar.NewReader(f); ; {
 		head, err := r.Next()

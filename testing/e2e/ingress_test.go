@@ -27,6 +27,7 @@ func TestPortOnEveryHost(t *testing.T) {
 		loadImages(t, h)
 		hosts = append(hosts, h)
 	}
+
 	laptop := l.Client("laptop")
 	client6 := sixth(laptop, 99)
 	h1, h2, h3 := hosts[0], hosts[1], hosts[2]
@@ -62,6 +63,7 @@ func TestPortOnEveryHost(t *testing.T) {
 			return nil
 		})
 	}
+
 	everywhere := func() {
 		t.Helper()
 		for i, h := range hosts {
@@ -70,11 +72,13 @@ func TestPortOnEveryHost(t *testing.T) {
 		}
 	}
 	everywhere()
+
 	for _, h := range hosts {
 		answered(t, l, laptop, h.Addr().String()+":5353")
 		fetch(t, h, "http://127.0.0.1/cgi-bin/who")
 		fetch(t, h, "http://[::1]/cgi-bin/who")
 	}
+
 	wantMatch(t, "the network", h3.MustDocker("network", "ls", "--format", "{{.Name}} {{.Driver}} {{.Scope}}"), `(?m)^ingress overlay`)
 	fails(t, h1, 125, `network ingress not manually attachable`, "run", "--network", "ingress", "busybox")
 	fails(t, h3, 125, `port is already allocated: service web`, "run", "-p", "80:80", "busybox")
@@ -94,15 +98,18 @@ func TestPortOnEveryHost(t *testing.T) {
 			outside = append(outside, laptop.Start(self(t), traffic, kind, h.Addr().String()+":7000"))
 		}
 	}
+
 	for _, h := range hosts[:2] {
 		h.KillDaemon()
 		everywhere()
 		h.RestartDaemon()
 		everywhere()
 	}
+
 	for _, p := range outside {
 		_ = p.Signal(15)
 	}
+
 	for _, p := range outside {
 		if code, err := p.Wait(patient); code != 0 || err != nil {
 			t.Errorf("from outside: code %d, %v: %s", code, err, p.Output())

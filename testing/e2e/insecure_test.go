@@ -25,16 +25,19 @@ func plainRegistry(t *testing.T, l *lab.Lab, h *lab.Host) (r *registry.Registry,
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	far.Start(r.Args()...)
 	if err := r.Await(nil); err != nil {
 		t.Fatal(err)
 	}
+
 	g = r.Gate()
 	addr = far.Addr().String() + ":5000"
 	var ln net.Listener
 	if err := far.Do(func() (err error) { ln, err = net.Listen("tcp", addr); return err }); err != nil {
 		t.Fatal(err)
 	}
+
 	srv := &http.Server{Handler: g, ReadHeaderTimeout: time.Minute}
 	go func() { _ = srv.Serve(ln) }()
 	t.Cleanup(func() { _ = srv.Close() })
@@ -69,9 +72,11 @@ func TestInsecureRegistry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := reg.Push(t.Context(), "library/multi", "1", idx); err != nil {
 		t.Fatal(err)
 	}
+
 	name := addr + "/library/multi:1"
 	h.Daemon()
 	for _, c := range clients() {
@@ -81,6 +86,7 @@ func TestInsecureRegistry(t *testing.T) {
 		}
 		wantMatch(t, c.name, errs, "server gave HTTP response to HTTPS client.*--insecure-registry "+addr)
 	}
+
 	h.StopDaemon()
 	fails(t, h, 1, "insecure registry .*'://'", "daemon", "--insecure-registry", "ftp://"+addr)
 	fails(t, h, 1, "invalid mirror", "daemon", "--registry-mirror", "nothing")
@@ -95,16 +101,20 @@ func TestInsecureRegistry(t *testing.T) {
 					t.Errorf("no %q in\n%s", want, out)
 				}
 			}
+
 			id := func() string {
 				return strings.TrimSpace(c.must(h, "images", "-q", "--no-trunc", addr+"/library/multi"))
 			}
+
 			want, err := mine.ID()
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if got := id(); got != want {
 				t.Errorf("this platform's image is %s, want %s", got, want)
 			}
+
 			wantMatch(t, "digests", c.must(h, "images", "--digests"), `(?m)^`+addr+`/library/multi +1 +`+digest+` +\w{12} `)
 			wantMatch(t, "inspect", c.must(h, "image", "inspect", "-f", "{{.RepoDigests}}", name), regexp.QuoteMeta("["+addr+"/library/multi@"+digest+"]"))
 			wantMatch(t, "again", c.must(h, "pull", name), "Status: Image is up to date for "+name)
@@ -112,6 +122,7 @@ func TestInsecureRegistry(t *testing.T) {
 			if want, err = foreign.ID(); err != nil || id() != want {
 				t.Errorf("the other platform's image is %s, want %s, %v", id(), want, err)
 			}
+
 			wantMatch(t, "its platform", c.must(h, "image", "inspect", "-f", "{{.Os}}/{{.Architecture}}", name), "linux/"+other)
 			_, errs, _ := c.try(h, "pull", "--platform", "linux/s390x", name)
 			wantMatch(t, "no such platform", errs, "no matching manifest for linux/s390x in the manifest list entries")
@@ -134,35 +145,43 @@ func TestInsecureRegistry(t *testing.T) {
 			c.must(h, "rmi", "multi:1")
 		})
 	}
+
 	t.Run("crash", func(t *testing.T) {
 		img := layered(t, runtime.GOARCH, "d first", "e second")
 		b, err := img.Blobs()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		layers, err := b.Layers()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if err := reg.Push(t.Context(), "crash", "1", b); err != nil {
 			t.Fatal(err)
 		}
+
 		name := addr + "/crash:1"
 		release := gate.Hold(layers[1])
 		defer release()
+
 		ended := make(chan string, 1)
 		go func() { _, errs, _ := h.Minictl("pull", name); ended <- errs }()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		if err := gate.Await(ctx, func() bool { return len(gate.Asked(layers[1])) > 0 }); err != nil {
 			t.Fatal(err)
 		}
+
 		l.Eventually(soon, func() error { // the first layer lies in the store
 			if _, err := os.Stat(h.Path(filepath.Join("/var/lib/minictl/containerd/io.containerd.content.v1.content/blobs/sha256", strings.TrimPrefix(layers[0], "sha256:")))); err != nil {
 				return err
 			}
 			return nil
 		})
+
 		h.KillDaemon()
 		wantMatch(t, "the client", <-ended, ".")
 		release()

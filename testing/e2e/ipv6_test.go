@@ -91,11 +91,13 @@ func TestIPv6(t *testing.T) {
 	if out := h1.MustDocker("port", "s1"); out != "80/tcp -> [::]:8083\n" {
 		t.Errorf("ports of a container of IPv6 alone: %q", out)
 	}
+
 	h1.MustMinictl("run", "-d", "--name", "four", "-p", "8084:80", "-p", "[::1]:8085:80", "-p", "[::1]:5301:53/udp", "-p", "5302:53/udp", "-v", self(t)+":/echo:ro", "httpd")
 	h1.MustMinictl("exec", "-d", "four", "/echo", udpEcho)
 	for _, name := range []string{"s1", "four"} {
 		awaitListener(t, l, h1, name, 80)
 	}
+
 	wantMatch(t, "a container of IPv6 alone", fetch(t, laptop, "http://["+a1+"]:8083/"), "It works!")
 	wantMatch(t, "the port of one of IPv4 alone", h1.MustDocker("port", "four", "80/tcp"), `(?m)^0\.0\.0\.0:8084\n\[::1\]:8085\n\[::\]:8084$`)
 	for range 2 {

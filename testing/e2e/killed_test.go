@@ -52,6 +52,7 @@ func TestShimKilled(t *testing.T) {
 	h := start(t, l, "host1")
 	used(l, h, "bridge")
 	before, was := h.Snapshot(), traces(h)
+
 	await := func(name, format, pattern string) {
 		t.Helper()
 		l.Eventually(patient, func() error {
@@ -62,11 +63,13 @@ func TestShimKilled(t *testing.T) {
 			return nil
 		})
 	}
+
 	run := func(name string, args ...string) (pid string) {
 		t.Helper()
 		h.MustMinictl(append(append([]string{"run", "-d", "--name", name, "-p", "8080:80"}, args...), "busybox", "sleep", "6000")...)
 		return strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.State.Pid}}", name))
 	}
+
 	t.Run("daemon is there", func(t *testing.T) {
 		pid := run("victim")
 		killShim(t, h, "victim")
@@ -79,6 +82,7 @@ func TestShimKilled(t *testing.T) {
 		h.MustMinictl("rm", "-f", "victim")
 		clean(l, h, before, was)
 	})
+
 	t.Run("daemon is away", func(t *testing.T) {
 		run("victim")
 		h.KillDaemon()
@@ -90,6 +94,7 @@ func TestShimKilled(t *testing.T) {
 		h.MustMinictl("rm", "-f", "victim")
 		clean(l, h, before, was)
 	})
+
 	t.Run("restart policy", func(t *testing.T) {
 		pid := run("again", "--restart", "on-failure")
 		killShim(t, h, "again")
@@ -136,9 +141,11 @@ func TestShimSilent(t *testing.T) {
 	if diff := lab.Diff(running, h.Snapshot()); diff != "" {
 		t.Errorf("its network is not what it was:\n%s", diff)
 	}
+
 	if _, _, code := h.Minictl("exec", "victim", "true"); code == 0 {
 		t.Error("the shim answers: nothing is tested here")
 	}
+
 	disarm(t, h)
 	l.Eventually(patient, func() error {
 		if _, errOut, code := h.Minictl("exec", "victim", "true"); code != 0 {
@@ -146,10 +153,12 @@ func TestShimSilent(t *testing.T) {
 		}
 		return nil
 	})
+
 	h.MustMinictl("stop", "-t", "0", "victim")
 	if got := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.State.Status}} {{.State.ExitCode}}", "victim")); got != "exited 137" {
 		t.Errorf("it is %s", got)
 	}
+
 	h.MustMinictl("rm", "victim")
 	h.MustMinictl("network", "rm", "lan")
 	clean(l, h, before, was)
@@ -166,6 +175,7 @@ func TestRuncKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Over runc in this host's own mounts; the real one is beside it.
 	wrapper := `#!/bin/sh
 case " $* " in *" $(cat /run/runc-dies-before 2>/dev/null || echo /) "*) kill -9 $$;; esac
@@ -177,6 +187,7 @@ exit $code
 	if err := os.WriteFile(h.Path("/run/runc-wrapper"), []byte(wrapper), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	h.MustRun("cp", runc, "/run/runc-real")
 	h.MustRun("mount", "--bind", "/run/runc-wrapper", runc)
 	before, was := h.Snapshot(), traces(h)
@@ -187,12 +198,14 @@ exit $code
 				if err := os.WriteFile(dies, []byte(verb), 0o600); err != nil {
 					t.Fatal(err)
 				}
+
 				_, errOut, code := h.Minictl("run", "-d", "--name", "victim", "-p", "8080:80", "busybox", "sleep", "6000")
 				if begins := verb == "create" || verb == "start"; begins && code == 0 {
 					t.Error("run succeeded")
 				} else if !begins && code != 0 {
 					t.Errorf("run: %s", errOut)
 				}
+
 				_, _, code = h.Minictl("rm", "-f", "victim")
 				if err := os.Remove(dies); err != nil {
 					t.Fatal(err)
@@ -200,6 +213,7 @@ exit $code
 				if code != 0 {
 					h.MustMinictl("rm", "-f", "victim")
 				}
+
 				clean(l, h, before, was)
 				h.MustMinictl("run", "--rm", "--name", "victim", "-p", "8080:80", "busybox", "true")
 			})

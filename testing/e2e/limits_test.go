@@ -75,10 +75,12 @@ func testLimits(t *testing.T, h *lab.Host) {
 					args[len(args)-1] = f
 				}
 			}
+
 			out, errOut, code := h.Minictl(append(args, "busybox", "sh", "-c", c.script)...)
 			if code != c.code {
 				t.Errorf("code %d, want %d", code, c.code)
 			}
+
 			wantMatch(t, c.script, strings.TrimSpace(out)+"\n"+strings.TrimSpace(errOut), strings.TrimSuffix(c.pattern, "$"))
 			if c.name == "memory" {
 				if got := clients()[0].field(h, "limited", "{{.State.OOMKilled}} {{.State.ExitCode}} {{.HostConfig.MemorySwap}}"); got != "true 137 33554432" {
@@ -89,9 +91,11 @@ func testLimits(t *testing.T, h *lab.Host) {
 			h.MustMinictl("rm", "limited")
 		})
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
+
 	for _, c := range []struct{ flags, pattern string }{
 		{"-m 1m", `Minimum memory limit allowed is 6MB`},
 		{"-m 16m --memory-swap 8m", `Minimum memoryswap limit should be larger than memory limit`},
@@ -120,10 +124,12 @@ func TestInit(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
+
 	// systemd gives the daemon a score of its own, which is not the containers'.
 	h.MustRun("sh", "-c", "echo 300 >/proc/$(cat /run/minictl/daemon.lock)/oom_score_adj")
 	h.MustMinictl("run", "-d", "--init", "-u", "nobody", "--name", "reaped", "busybox", "sh", "-c",
 		"trap 'exit 5' TERM; (sleep 0 & ) ; (sh -c 'sleep 0 & exec true') ; while :; do sleep 60 & wait $!; done")
+
 	l.Eventually(soon, func() error {
 		out := h.MustMinictl("exec", "reaped", "ps", "-o", "stat,args")
 		if strings.Contains(out, "Z") || !strings.Contains(out, "sleep 60") {
@@ -131,9 +137,11 @@ func TestInit(t *testing.T) {
 		}
 		return nil
 	})
+
 	if got := h.MustMinictl("exec", "reaped", "cat", "/proc/1/oom_score_adj", "/proc/self/oom_score_adj"); got != "0\n0\n" {
 		t.Errorf("oom_score_adj of init and exec: %q, want 0", got)
 	}
+
 	h.MustDocker("stop", "reaped") // within the ten seconds, or it would be 137
 	if got := clients()[0].field(h, "reaped", "{{.State.ExitCode}}"); got != "5" {
 		t.Errorf("exit code %s, want the trap's 5", got)
@@ -160,6 +168,7 @@ func TestSharedNamespaces(t *testing.T) {
 	fails(t, h, 125, `non-shareable IPC`, "run", "--rm", "--ipc", "container:private", "busybox", "true")
 	h.MustMinictl("rm", "-f", "donor", "private")
 	fails(t, h, 125, `No such container: donor`, "run", "--rm", "--pid", "container:donor", "busybox", "true")
+
 	if _, err := os.Stat(h.Path("/run/minictl/shm")); err == nil {
 		if left, _ := os.ReadDir(h.Path("/run/minictl/shm")); len(left) > 0 {
 			t.Errorf("shared memory left: %v", left)

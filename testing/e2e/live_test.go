@@ -24,6 +24,7 @@ func TestPause(t *testing.T) {
 			if got := c.field(h, "count", "{{.State.Status}} {{.State.Paused}} {{.State.Running}}"); got != "paused true true" {
 				t.Errorf("state %s", got)
 			}
+
 			first := c.must(h, "logs", "count")
 			for _, bad := range []struct{ pattern, args string }{
 				{`already paused`, "pause count"},
@@ -37,6 +38,7 @@ func TestPause(t *testing.T) {
 				}
 				wantMatch(t, bad.args, errOut, bad.pattern)
 			}
+
 			h.KillDaemon()
 			h.Daemon()
 			if got := c.field(h, "count", "{{.State.Status}}"); got != "paused" {
@@ -45,6 +47,7 @@ func TestPause(t *testing.T) {
 			if again := c.must(h, "logs", "count"); again != first {
 				t.Errorf("it went on: %d bytes of log, then %d", len(first), len(again))
 			}
+
 			c.must(h, "unpause", "count")
 			l.Eventually(soon, func() error {
 				if c.must(h, "logs", "count") == first {
@@ -52,6 +55,7 @@ func TestPause(t *testing.T) {
 				}
 				return nil
 			})
+
 			_, errOut, _ := c.try(h, "unpause", "count")
 			wantMatch(t, "unpause twice", errOut, `is not paused`)
 			c.must(h, "pause", "count")
@@ -59,6 +63,7 @@ func TestPause(t *testing.T) {
 			if got := c.field(h, "count", "{{.State.Status}} {{.State.ExitCode}}"); got != "exited 6" {
 				t.Errorf("a paused one that was stopped: %s", got)
 			}
+
 			wantMatch(t, "events", happened(h, "count"), `unpause pause kill unpause die stop$`)
 			_, errOut, _ = c.try(h, "pause", "count")
 			wantMatch(t, "pause what is stopped", errOut, `is not running`)
@@ -87,10 +92,12 @@ func TestTopAndStats(t *testing.T) {
 			if n := len(lines(out)); n != 3 {
 				t.Errorf("%d lines, want a title and two processes:\n%s", n, out)
 			}
+
 			_, errOut, code := c.try(h, "top", "busy", "-o", "args")
 			if code == 0 {
 				t.Error("top without PID: no error")
 			}
+
 			wantMatch(t, "top without PID", errOut, `Couldn't find PID field in ps output`)
 			_, errOut, _ = c.try(h, "top", "busy", "--nonsense")
 			wantMatch(t, "top with nonsense", errOut, `ps: error: unknown gnu long option`)
@@ -112,11 +119,13 @@ func TestTopAndStats(t *testing.T) {
 
 			client := h.HTTP()
 			defer client.CloseIdleConnections()
+
 			resp, err := client.Get("http://minictl/containers/busy/stats?stream=1")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer resp.Body.Close()
+
 			dec := json.NewDecoder(resp.Body)
 			var s [2]container.StatsResponse
 			for i := range s {
@@ -127,6 +136,7 @@ func TestTopAndStats(t *testing.T) {
 			if s[0].PreCPUStats.SystemUsage != 0 || s[1].PreCPUStats.CPUUsage.TotalUsage != s[0].CPUStats.CPUUsage.TotalUsage || !s[1].PreRead.Equal(s[0].Read) {
 				t.Errorf("the second sample does not follow the first: %+v\n%+v", s[0], s[1])
 			}
+
 			if _, ok := s[1].Networks["eth0"]; !ok || len(s[1].Networks) != 2 { // the gateway bridge's is the other
 				t.Errorf("networks %v", s[1].Networks)
 			}
@@ -154,6 +164,7 @@ func TestUpdate(t *testing.T) {
 			if got, want := limits(), "67108864 33 50000 0"; got != want {
 				t.Errorf("limits %s, want %s", got, want)
 			}
+
 			for _, bad := range []struct{ pattern, args string }{
 				{`Memory limit should be smaller than already set memoryswap limit`, "update -m 1g box"},
 				{`CPU Quota cannot be updated as NanoCPUs has already been set`, "update --cpu-quota 20000 box"},
@@ -167,6 +178,7 @@ func TestUpdate(t *testing.T) {
 				}
 				wantMatch(t, bad.args, errOut, bad.pattern)
 			}
+
 			c.must(h, "exec", "box", "true")
 			h.KillDaemon()
 			h.Daemon()
@@ -177,6 +189,7 @@ func TestUpdate(t *testing.T) {
 			if got := c.field(h, "box", "{{.HostConfig.RestartPolicy.Name}}:{{.HostConfig.RestartPolicy.MaximumRetryCount}}"); got != "on-failure:2" {
 				t.Errorf("policy %s", got)
 			}
+
 			wantMatch(t, "events", happened(h, "box"), `kill die stop start restart`)
 			c.must(h, "rm", "-f", "box")
 		})

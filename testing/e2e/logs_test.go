@@ -27,10 +27,12 @@ func counted(t *testing.T, what, log string, tail bool) {
 		t.Errorf("%s: %d lines without the last", what, len(all))
 		return
 	}
+
 	want := 0
 	if tail {
 		_, _ = fmt.Sscanf(all[0], "line %d", &want)
 	}
+
 	for _, line := range all[:len(all)-1] {
 		if line != "line "+strconv.Itoa(want) {
 			t.Errorf("%s: want line %d, got %q", what, want, line)
@@ -38,6 +40,7 @@ func counted(t *testing.T, what, log string, tail bool) {
 		}
 		want++
 	}
+
 	if got := all[len(all)-1]; got != "last "+strconv.Itoa(want) {
 		t.Errorf("%s: %q after line %d", what, got, want-1)
 	}
@@ -75,16 +78,19 @@ func TestLogDrivers(t *testing.T) {
 		if n := len(lines(got)); n < 100 || n > 1000 {
 			t.Errorf("%s: %d lines in three files of 10 kB", c.name, n)
 		}
+
 		dir := filepath.Join(h.Path("/var/lib/minictl"), "containers", c.field(h, "short", "{{.Id}}"), "log")
 		files, err := os.ReadDir(dir)
 		if err != nil || len(files) != 3 {
 			t.Errorf("%s: files %v, %v", c.name, files, err)
 		}
+
 		for _, f := range files {
 			if fi, err := f.Info(); err != nil || fi.Size() > 10e3 {
 				t.Errorf("%s: %s has %d bytes, %v", c.name, f.Name(), fi.Size(), err)
 			}
 		}
+
 		c.must(h, "run", "--name", "packed", "--log-driver", "local", "--log-opt", "max-size=10k", "--log-opt", "max-file=300",
 			"busybox", "sh", "-c", "i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done; echo last $i")
 		counted(t, c.name+" compressed", c.must(h, "logs", "packed"), false)
@@ -93,6 +99,7 @@ func TestLogDrivers(t *testing.T) {
 		if files, err := filepath.Glob(filepath.Join(dir, "json.log.*")); err != nil || len(files) < 10 || !strings.HasSuffix(files[0], ".gz") {
 			t.Errorf("%s: files %v, %v", c.name, files, err)
 		}
+
 		if got := c.field(h, "short", "{{.HostConfig.LogConfig.Type}} {{index .HostConfig.LogConfig.Config \"max-size\"}}"); got != "local 10k" {
 			t.Errorf("%s: inspect: %s", c.name, got)
 		}
@@ -171,6 +178,7 @@ func TestLogsUnderFire(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	h.MustMinictl("run", "-d", "--name", "count", "--log-opt", "max-size=20k", "--log-opt", "max-file=5000", "--log-opt", "compress=true", "busybox", "sh", "-c", endless)
+
 	written := func(n int) {
 		t.Helper()
 		l.Eventually(patient, func() error {
@@ -197,18 +205,21 @@ func TestLogsUnderFire(t *testing.T) {
 			followed <- result{c.name, out}
 		}()
 	}
+
 	written(number(h.MustMinictl("logs", "--tail", "1", "count")) + 300)
 	h.Minictl("exec", "count", "touch", "/stop") // 137 if the container's end is faster than its own
 	for range clients() {
 		r := <-followed
 		counted(t, r.name+" logs -f", r.out, false)
 	}
+
 	all := h.MustMinictl("logs", "count")
 	counted(t, "logs", all, false)
 	files, err := filepath.Glob(filepath.Join(h.Path("/var/lib/minictl"), "containers", "*", "log", "json.log.*"))
 	if err != nil || len(files) < 2 {
 		t.Errorf("it never rotated: %v, %v", files, err)
 	}
+
 	// Lines that the shim read together have one time.
 	stamped := lines(h.MustDocker("logs", "-t", "count"))
 	at, _, _ := strings.Cut(stamped[len(stamped)/2], " ")
@@ -221,6 +232,7 @@ func TestLogsUnderFire(t *testing.T) {
 			after = append(after, line)
 		}
 	}
+
 	for _, c := range clients() {
 		if got := lines(c.must(h, "logs", "-t", "--since", at, "count")); !slices.Equal(got, after) {
 			t.Errorf("%s: --since gives %d lines, want %d", c.name, len(got), len(after))
@@ -249,6 +261,7 @@ func TestFullDisk(t *testing.T) {
 	if out, errOut, code := h.Run(context.Background(), "sh", "-ec", "mkdir -p "+dir+" && mount -t tmpfs -o size=64k small "+dir); code != 0 {
 		t.Fatal(out, errOut)
 	}
+
 	h.MustMinictl("start", "chatty")
 	l.Eventually(patient, func() error {
 		if _, _, code := h.Minictl("exec", "chatty", "test", "-e", "/done"); code != 0 {
@@ -256,6 +269,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	wantMatch(t, "what was written", h.MustMinictl("logs", "--tail", "100000", "chatty"), `^first\n`)
 	h.MustRun("mount", "-o", "remount,size=1m", dir)
 	h.MustMinictl("exec", "chatty", "touch", "/room")
@@ -266,6 +280,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	})
+
 	h.MustMinictl("kill", "chatty")
 	h.MustRun("umount", "-l", dir)
 	h.MustMinictl("rm", "-f", "chatty")
@@ -280,16 +295,19 @@ func TestLoudLog(t *testing.T) {
 	dir := "/var/lib/minictl/containers/" + id + "/log"
 	h.MustRun("sh", "-ec", "mkdir -p "+dir+" && truncate -s 200m /run/disk && mkfs.ext4 -q -F -m 0 /run/disk && mount -o loop /run/disk "+dir)
 	h.MustMinictl("start", "loud")
+
 	l.Eventually(patient, func() error {
 		if _, errOut, _ := h.Minictl("logs", "--tail", "1", "loud"); !strings.Contains(errOut, "from here on log entries are lost, until there is room") {
 			return errf("it goes on: %q", errOut)
 		}
 		return nil
 	})
+
 	free, err := strconv.Atoi(strings.Fields(h.MustRun("stat", "-f", "-c", "%a %S", dir))[0])
 	if err != nil || free < 500 { // blocks, of 1 or 4 KiB
 		t.Errorf("%d blocks are free, %v", free, err)
 	}
+
 	h.MustMinictl("kill", "loud")
 	h.MustRun("umount", "-l", dir)
 	h.MustMinictl("rm", "-f", "loud")

@@ -29,11 +29,13 @@ func TestManyAtOnce(t *testing.T) {
 		}
 		wg.Wait()
 	}
+
 	forAll(func(h *lab.Host, name string) {
 		if _, errOut, code := h.Minictl("run", "-d", "--name", name, "--network", "ov_net1", "busybox", "sleep", "600"); code != 0 {
 			t.Errorf("run %s: %s", name, errOut)
 		}
 	})
+
 	addresses := map[string]string{}
 	for _, h := range hosts {
 		n := inspect[inspected](t, h.MustMinictl("network", "inspect", "ov_net1"))
@@ -47,6 +49,7 @@ func TestManyAtOnce(t *testing.T) {
 			addresses[c.IPv4Address] = c.Name
 		}
 	}
+
 	// In order, unless a host was kept waiting and took of its reserve, which stands at the subnet's other end.
 	inOrder := true
 	for a, name := range addresses {
@@ -55,11 +58,13 @@ func TestManyAtOnce(t *testing.T) {
 			t.Logf("%s has %s, out of its host's reserve", name, a)
 		}
 	}
+
 	for i := range 2 * each {
 		if a := fmt.Sprintf("10.0.0.%d/24", i+2); inOrder && addresses[a] == "" {
 			t.Errorf("%s was left out", a)
 		}
 	}
+
 	forAll(func(h *lab.Host, name string) {
 		var to strings.Builder
 		for i := range each {
@@ -69,11 +74,13 @@ func TestManyAtOnce(t *testing.T) {
 			t.Errorf("%s does not reach all: %s%s", name, out, errOut)
 		}
 	})
+
 	forAll(func(h *lab.Host, name string) {
 		if _, errOut, code := h.Minictl("rm", "-f", name); code != 0 {
 			t.Errorf("rm %s: %s", name, errOut)
 		}
 	})
+
 	for i, h := range []*lab.Host{h1, h2} {
 		if diff := lab.Diff(before[i], h.Snapshot()); diff != "" {
 			t.Errorf("%s: left behind:\n%s", h.Name(), diff)

@@ -34,12 +34,14 @@ func TestBackup(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("s3cret"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	h1.MustDocker("secret", "create", "password", secret)
 	h1.MustDocker("service", "create", "--quiet", "--name", "web", "--replicas", "2", "--secret", "password", "busybox", "sleep", "600")
 	file := filepath.Join(h1.Dir(), "cluster.age")
 	if _, errOut, code := phrase(t, h1, "correct horse", "cluster", "backup", file); code != 0 {
 		t.Fatalf("backup: %s", errOut)
 	}
+
 	h2.MustMinictl("run", "-d", "--name", "later2", "--network", "ov_net1", "busybox", "sleep", "600")
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net2")
 	wantMatch(t, "backup of a fresh host", refusedBackup(t, h1, file), `minictl cluster leave`)
@@ -48,24 +50,30 @@ func TestBackup(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(h1.Dir(), "data", "cluster")); err != nil {
 		t.Fatal(err)
 	}
+
 	h1.Boot()
 	h1.RestartDaemon()
 	if _, errOut, code := phrase(t, h1, "wrong horse", "cluster", "restore", file); code != 1 || !strings.Contains(errOut, "the passphrase is wrong") {
 		t.Errorf("wrong passphrase: code %d, %s", code, errOut)
 	}
+
 	out, errOut, code := phrase(t, h1, "correct horse", "cluster", "restore", file)
 	if code != 0 {
 		t.Fatalf("restore: %s", errOut)
 	}
+
 	wantMatch(t, "restore", out, `(?s)This host is node host1 .*Missing: host2\. .*minictl cluster accept host2.*minictl cluster rejoin.*minictl cluster ca rotate`)
 	h1.MustMinictl("start", "bbox1")
+
 	// What host2 may have given out since is not known here yet.
 	wantMatch(t, "an address from the middle", addressOf(h1, "bbox1"), inTheMiddle)
 	says(t, l, h2, "minictl cluster rejoin")
+
 	// It may have been removed after the backup was made.
 	if _, errOut, code := h2.Minictl("cluster", "rejoin", "-f"); code != 1 || !strings.Contains(errOut, "run `minictl cluster accept host2` on host1") {
 		t.Errorf("rejoin of a host that nobody has accepted: %d, %s", code, errOut)
 	}
+
 	h1.MustMinictl("cluster", "accept", "host2")
 	h2.MustMinictl("cluster", "rejoin", "-f")
 	oneCluster(t, l, h1, h2)
@@ -73,6 +81,7 @@ func TestBackup(t *testing.T) {
 	reaches(t, l, h2, "later2", "bbox1", "bbox2")
 	noTwins(t, l, 3, h1, h2)
 	whole(t, l, 8, 3, h1, h2)
+
 	l.Eventually(soon, func() error {
 		for _, h := range []*lab.Host{h1, h2} {
 			ids := replicas(h)
@@ -85,6 +94,7 @@ func TestBackup(t *testing.T) {
 		}
 		return nil
 	})
+
 	l.Eventually(soon, func() error { // made after the backup, and known to h2 alone
 		if out := h1.MustMinictl("network", "ls", "-q", "--filter", "name=ov_net2"); strings.TrimSpace(out) == "" {
 			return errf("ov_net2 is lost")
@@ -112,9 +122,11 @@ func TestRevoke(t *testing.T) {
 	token := joinArgs(t, h1)
 	h3.MustMinictl(append(token, "192.168.66.11")...)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	for h, name := range map[*lab.Host]string{h1: "bbox1", h2: "bbox2", h3: "bbox3"} {
 		h.MustMinictl("run", "-d", "--name", name, "--network", "ov_net1", "busybox", "sleep", "600")
 	}
+
 	reaches(t, l, h3, "bbox3", "bbox1", "bbox2")
 	target := addressOf(h1, "bbox1")
 	h2.MustMinictl("node", "rm", "--force", "host3")
@@ -125,6 +137,7 @@ func TestRevoke(t *testing.T) {
 	if out, _, code := h3.Minictl("exec", "bbox3", "ping", "-c", "1", "-W", "1", target); code == 0 {
 		t.Errorf("a packet of the removed host got in: %s", out)
 	}
+
 	says(t, l, h3, "not a member of this cluster, or no longer: run `minictl cluster leave --force`")
 	h3.MustMinictl("cluster", "leave", "--force")
 	h3.MustMinictl("rm", "-f", "bbox3")
@@ -142,9 +155,11 @@ func TestAddressChanges(t *testing.T) {
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	for i, h := range []*lab.Host{h1, h2} {
 		h.MustMinictl("run", "-d", "--name", "bbox"+itoa(i+1), "--network", "ov_net1", "busybox", "sleep", "3600")
 	}
+
 	// The interfaces are noted a moment after the addresses are taken.
 	noted := func(h *lab.Host) {
 		l.Eventually(soon, func() error {
@@ -155,6 +170,7 @@ func TestAddressChanges(t *testing.T) {
 			return nil
 		})
 	}
+
 	follows := func(h *lab.Host, addr string) {
 		t.Helper()
 		oneCluster(t, l, h1, h2)
@@ -170,6 +186,7 @@ func TestAddressChanges(t *testing.T) {
 		reaches(t, l, h2, "bbox2", "bbox1")
 		h.MustMinictl("network", "create", "-d", "overlay", "n-"+addr)
 	}
+
 	noted(h1)
 	noted(h2)
 	h2.Renumber(netip.MustParseAddr("192.168.66.52"))

@@ -27,6 +27,7 @@ func TestMirrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var asked roll
 	serve := func(port string, handler http.Handler) (mirror string) {
 		t.Helper()
@@ -43,9 +44,11 @@ func TestMirrors(t *testing.T) {
 		t.Cleanup(func() { _ = srv.Close() })
 		return "http://" + addr
 	}
+
 	only := func(status int) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "{}", status) })
 	}
+
 	serve("80", static(image)) // without TLS, as --insecure-registry allows
 	h.Daemon("--insecure-registry", "192.168.66.0/24", "--registry-mirror", "http://"+hub.Addr().String()+":1",
 		"--registry-mirror", serve("81", only(http.StatusNotFound)), "--registry-mirror", serve("82", only(http.StatusInternalServerError)))
@@ -70,6 +73,7 @@ func static(b bake.Blobs) http.Handler {
 		if manifest && !strings.Contains(name, ":") {
 			d = b.Manifest.Digest
 		}
+
 		blob, ok := b.ByDigest[d]
 		switch {
 		case !ok && name != "":

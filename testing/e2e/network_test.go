@@ -23,10 +23,12 @@ func TestNames(t *testing.T) {
 	h1.MustMinictl("run", "-d", "--name", "b1", "--network", "br1", "busybox", "sleep", "600")
 	h1.MustMinictl("run", "-d", "--name", "b2", "--network-alias", "dup", "--network", "br1", "busybox", "sleep", "600")
 	h2.MustMinictl("run", "-d", "--name", "bbox2", "--network", "ov_net1", "busybox", "sleep", "600")
+
 	ask := func(h *lab.Host, from string, args ...string) string {
 		out, errOut, _ := h.Minictl(append([]string{"exec", from, "nslookup"}, args...)...)
 		return out + errOut
 	}
+
 	for _, h := range []struct {
 		h    *lab.Host
 		from string
@@ -43,6 +45,7 @@ func TestNames(t *testing.T) {
 		wantMatch(t, "resolv.conf", h.h.MustMinictl("exec", h.from, "cat", "/etc/resolv.conf"), `(?m)^nameserver 127\.0\.0\.11$`)
 		wantMatch(t, "hosts", h.h.MustMinictl("exec", h.from, "cat", "/etc/hosts"), `(?m)^10\.0\.0\.[23]\s`)
 	}
+
 	wantMatch(t, "a user-defined bridge", h1.MustMinictl("exec", "b1", "ping", "-c", "1", "b2"), ` 0% packet loss`)
 	wantMatch(t, "another network's name", ask(h1, "b1", "-type=a", "bbox1"), `NXDOMAIN`)
 	h1.MustMinictl("run", "-d", "--name", "both", "--network", "br1", "--network", "ov_net1", "busybox", "sleep", "600")
@@ -63,10 +66,12 @@ func TestPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, network := range []string{"bridge", "ov"} {
 		if network == "ov" {
 			h.MustMinictl("network", "create", "-d", "overlay", "ov")
 		}
+
 		t.Run(network, func(t *testing.T) {
 			h.MustMinictl("run", "-d", "--name", "web", "--network", network, "-p", "8080:80", "-p", "127.0.0.1:8081:80", "-p", "192.168.66.11:8082:80",
 				"-p", "80", "-p", "9000-9001:80-81", "-p", "5300:53/udp", "-v", self+":/echo:ro", "httpd")
@@ -75,9 +80,11 @@ func TestPorts(t *testing.T) {
 				wantMatch(t, "laptop "+url, fetch(t, laptop, url), "It works!")
 				wantMatch(t, "host "+url, fetch(t, h, url), "It works!")
 			}
+
 			for _, url := range []string{"http://127.0.0.1:8080/", "http://127.0.0.1:8081/"} {
 				wantMatch(t, "host "+url, fetch(t, h, url), "It works!")
 			}
+
 			if c, err := dial(laptop, "192.168.66.11:8081"); err == nil {
 				c.Close()
 				t.Error("a port bound to 127.0.0.1 is reachable from the wire")
@@ -86,6 +93,7 @@ func TestPorts(t *testing.T) {
 				c.Close()
 				t.Error("a port bound to 192.168.66.11 answers on 127.0.0.1")
 			}
+
 			ports := h.MustMinictl("port", "web")
 			wantMatch(t, "port", ports, `(?m)^80/tcp -> 0\.0\.0\.0:8080$`)
 			wantMatch(t, "port", ports, `(?m)^80/tcp -> 127\.0\.0\.1:8081$`)
@@ -97,10 +105,12 @@ func TestPorts(t *testing.T) {
 					wantMatch(t, "port "+p, fetch(t, laptop, "http://192.168.66.11:"+p+"/"), "It works!")
 				}
 			}
+
 			udp(t, l, h, laptop, "web")
 			h.MustMinictl("rm", "-f", "web")
 		})
 	}
+
 	h.MustMinictl("network", "rm", "ov")
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
@@ -122,15 +132,18 @@ func udp(t *testing.T, l *lab.Lab, h, laptop *lab.Host, name string) {
 			return err
 		}
 		defer c.Close()
+
 		_ = c.SetDeadline(time.Now().Add(200 * time.Millisecond))
 		if _, err := c.Write([]byte("ping")); err != nil {
 			return err
 		}
+
 		buf := make([]byte, 100)
 		n, err := c.Read(buf)
 		if err != nil {
 			return err
 		}
+
 		if want := "ping from " + c.LocalAddr().String(); string(buf[:n]) != want {
 			t.Errorf("the echo says %q, want %q", buf[:n], want)
 		}

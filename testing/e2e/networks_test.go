@@ -32,9 +32,11 @@ func TestNetworkCommands(t *testing.T) {
 				t.Errorf("%s: %s: %q, want %q", c.name, filters, got, want)
 			}
 		}
+
 		for _, bad := range []string{"type=odd", "dangling=perhaps", "nosuch=1"} {
 			refused(t, c, h, 1, `invalid filter`, "network", "ls", "-f", bad)
 		}
+
 		if got := c.must(h, "network", "ls", "-f", "name=a2", "--no-trunc", "--format", "{{.ID}} {{.Driver}} {{.Scope}} {{.Internal}} {{.Labels}} {{.Label \"tier\"}}"); got != id+" bridge local true tier=db db\n" {
 			t.Errorf("%s: formatted: %q", c.name, got)
 		}
@@ -50,10 +52,12 @@ func TestNetworkCommands(t *testing.T) {
 		for _, name := range []string{"bridge", "host", "none"} {
 			refused(t, c, h, 1, name+` is a pre-defined network and cannot be removed`, "network", "rm", name)
 		}
+
 		out, errOut, code = c.try(h, "network", "rm", "nosuch", "a2")
 		if code != 1 || out != "a2\n" || !strings.Contains(errOut, "network nosuch not found") {
 			t.Errorf("%s: rm of one that is not there: %d %q %q", c.name, code, out, errOut)
 		}
+
 		c.must(h, "network", "create", "--label", "tier=db", "a2")
 		for _, c2 := range []struct{ filters, want string }{
 			{"until=1h", ""}, {"label=tier=none", ""}, {"label!=tier", ""}, {"label=tier=db", "a2"}, {"", "a3"},
@@ -67,6 +71,7 @@ func TestNetworkCommands(t *testing.T) {
 				t.Errorf("%s: prune %s: %q, want %q", c.name, c2.filters, got, c2.want)
 			}
 		}
+
 		for want, args := range map[string][]string{
 			"does not support --config-only":               {"--config-only"},
 			"--config-only and --config-from":              {"--config-from", "a1"},
@@ -89,6 +94,7 @@ func TestNetworkCommands(t *testing.T) {
 			}
 			refused(t, c, h, 1, want, append(append([]string{"network", "create"}, args...), name)...)
 		}
+
 		c.must(h, "network", "create", "-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=4242", "a3")
 		wantMatch(t, c.name+" VNI", h.MustMinictl("network", "inspect", "a3"), `"VNI": 4242`)
 		c.must(h, "rm", "-f", "box")

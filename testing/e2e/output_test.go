@@ -17,6 +17,7 @@ func TestOutputIsDockers(t *testing.T) {
 		t.Log("nothing to compare with")
 		return
 	}
+
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	h.MustMinictl("network", "create", "--label", "a=b", "br_net")
@@ -24,6 +25,7 @@ func TestOutputIsDockers(t *testing.T) {
 	h.MustMinictl("run", "-d", "--name", "web1", "--label", "tier=web", "-p", "127.0.0.1:8080:80", "--network", "br_net", "-v", "data:/data:ro", "httpd")
 	h.Minictl("run", "--name", "ended", "busybox", "sh", "-c", "echo hello; exit 3")
 	h.MustMinictl("tag", "busybox", "mine/busybox:1.0")
+
 	for _, line := range strings.Split(strings.TrimSpace(looks), "\n") {
 		args := strings.Fields(line)
 		for i, a := range args {

@@ -20,11 +20,13 @@ func TestPackaging(t *testing.T) {
 	if err != nil {
 		t.Fatalf("make deb: %v", err)
 	}
+
 	made := lines(string(out))
 	deb, err := filepath.Abs(filepath.Join(build.Dir, made[len(made)-1]))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Run("deb", func(t *testing.T) { t.Parallel(); testDeb(t, deb) })
 	t.Run("install", func(t *testing.T) { t.Parallel(); testInstall(t, filepath.Dir(filepath.Dir(deb))) })
 }
@@ -35,6 +37,7 @@ func testDeb(t *testing.T, deb string) {
 	t.Helper()
 	l := lab.New(t)
 	h := l.Host("host1")
+
 	// The copy is this machine with a writable layer above it. It shares /run, mounts included, with the host.
 	h.MustRun("sh", "-ec", `mount -t tmpfs tmpfs /mnt
 mkdir /mnt/up /mnt/work /mnt/root
@@ -42,10 +45,12 @@ mount -t overlay -o lowerdir=/,upperdir=/mnt/up,workdir=/mnt/work overlay /mnt/r
 mount --make-shared /run
 for d in proc sys dev run; do mount --rbind /$d /mnt/root/$d; done
 cp "$0" /mnt/root/minictl.deb`, deb)
+
 	inside := func(script string) string {
 		t.Helper()
 		return h.MustRun("chroot", "/mnt/root", "sh", "-ec", "exec 2>&1\nPATH=/usr/sbin:/usr/bin:/sbin:/bin\n"+script)
 	}
+
 	got := inside(`dpkg --no-triggers --force-depends -i /minictl.deb >/dev/null
 dpkg --verify minictl
 getent group minictl | cut -d: -f1
@@ -55,11 +60,13 @@ ls /usr/share/man/man1/minictl-run.1.gz /usr/share/bash-completion/completions/m
 grep ExecStart= /usr/lib/systemd/system/minictl.service
 dpkg --no-triggers --force-depends -i /minictl.deb >/dev/null
 dpkg -s minictl | grep Status`)
+
 	for _, want := range []string{"minictl\nminictl version ", "configuration OK\n", "ExecStart=/usr/bin/minictl daemon\n", "Status: install ok installed\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("installed: no %q in:\n%s", want, got)
 		}
 	}
+
 	for units, want := range map[string]string{
 		"active minictl.service, enabled minictl.service":         "restart minictl.service",
 		"enabled minictl.service":                                 "restart minictl.service", // ended by hand, or new
@@ -79,6 +86,7 @@ dpkg -s minictl | grep Status`)
 	d := h.Daemon()
 	loadImages(t, h)
 	h.MustMinictl("run", "-d", "--name", "bbox1", "busybox", "sleep", "600")
+
 	got = inside(`echo '{"debug": true}' >/etc/minictl/daemon.json
 dpkg --no-triggers -r minictl
 dpkg -s minictl | grep Status
@@ -89,19 +97,23 @@ command -v minictl || echo gone`)
 			t.Errorf("removed: no %q in:\n%s", want, got)
 		}
 	}
+
 	if code, err := d.Wait(soon); code != 0 || err != nil {
 		t.Errorf("removed: the daemon ended with %d, %v", code, err)
 	}
+
 	wantMatch(t, "the daemon's log", d.Output(), `ending all containers`)
 	if table := h.MustRun("nft", "list", "ruleset"); strings.Contains(table, "minictl") {
 		t.Errorf("removed: there are rules left:\n%s", table)
 	}
+
 	got = inside(`touch /var/lib/minictl/x
 flock /var/lib/minictl/daemon.lock /var/lib/dpkg/info/minictl.postrm purge
 ls /var/lib/minictl/x`)
 	if want := "minictl: a daemon uses /var/lib/minictl: it stays\n/var/lib/minictl/x\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("purged under a daemon: %q, want %q", got, want)
 	}
+
 	got = inside(`mount -t tmpfs disk /var/lib/minictl; touch /var/lib/minictl/x
 /var/lib/dpkg/info/minictl.postrm purge
 ls -A /var/lib/minictl; umount /var/lib/minictl
@@ -109,6 +121,7 @@ ls /var/lib/minictl/x`)
 	if want := "/var/lib/minictl/x\n"; !strings.HasSuffix(got, want) || strings.Contains(got, "\nx\n") || strings.Contains(got, "busy") {
 		t.Errorf("purged a disk of its own: %q", got)
 	}
+
 	got = inside(`
 dpkg --no-triggers -P minictl >/dev/null 2>&1
 ls -d /var/lib/minictl /etc/minictl 2>&1 || true
@@ -156,11 +169,13 @@ func testInstall(t *testing.T, repo string) {
 	if out, code := make("install"); code != 0 {
 		t.Fatalf("make install: %s", out)
 	}
+
 	for _, file := range []string{"bin/minictl", "share/man/man1/minictl-run.1", "share/man/man1/minictl-network-create.1",
 		"share/bash-completion/completions/minictl", "share/zsh/site-functions/_minictl", "share/fish/vendor_completions.d/minictl.fish",
 		"lib/systemd/system/minictl.socket"} {
 		h.MustRun("test", "-s", "/run/local/"+file)
 	}
+
 	wantMatch(t, "unit", h.MustRun("cat", "/run/local/lib/systemd/system/minictl.service"), `(?m)^ExecStart=/run/local/bin/minictl daemon$`)
 	h.Daemon()
 	loadImages(t, h)
@@ -169,12 +184,14 @@ func testInstall(t *testing.T, repo string) {
 	if code == 0 {
 		t.Error("uninstalled under a running daemon")
 	}
+
 	wantMatch(t, "with a daemon", out, `another minictl daemon, pid \d+, owns /var/lib/minictl: stop it`)
 	h.StopDaemon()
 	out, code = make("uninstall")
 	if code == 0 {
 		t.Error("uninstalled under a running container")
 	}
+
 	wantMatch(t, "with a container", out, `1 container still runs \([0-9a-f]{12}\): stop them first, or end them with --force`)
 	h.MustRun("sh", "-c", "/run/local/bin/minictl daemon --cleanup --force")
 	if out, code := make("uninstall"); code != 0 {
@@ -183,6 +200,7 @@ func testInstall(t *testing.T, repo string) {
 	if left := h.MustRun("find", "/run/local", "-type", "f"); left != "" {
 		t.Errorf("uninstall left %s", left)
 	}
+
 	l.Eventually(soon, func() error {
 		if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 			return errf("uninstall left behind:\n%s", diff)

@@ -39,22 +39,26 @@ func TestPortainer(t *testing.T) {
 	for _, c := range p.list("/containers/json?all=1", "Id", "State", "Labels", "Names", "NetworkSettings.Networks") {
 		p.get("/containers/"+at(c, "Id").(string)+"/json", "Config.Env", "HostConfig", "State.Status")
 	}
+
 	p.get("/info", "Swarm.NodeID", "Swarm.Nodes", "Swarm.Managers", "Swarm.Cluster.ID", "NCPU", "MemTotal", "Plugins.Volume", "Plugins.Network", "Plugins.Log")
 	if info := p.get("/info"); at(info, "Swarm.ControlAvailable") != true {
 		t.Errorf("no manager: %v", at(info, "Swarm"))
 	}
+
 	p.get("/volumes", "Volumes")
 	p.get("/version", "ApiVersion", "Components")
 	p.get("/swarm", "ID", "Spec")
 	for _, path := range []string{"/images/json?all=0", "/secrets", "/configs", "/plugins", "/services"} {
 		p.list(path)
 	}
+
 	p.read("GET", "/_ping", nil)
 	p.read("GET", "/events?since=0&until=1", nil)
 	p.read("GET", service+"/logs?stdout=true&stderr=true&tail=100", nil)
 	if of := p.list("/services?filters=" + url.QueryEscape(`{"label":["com.docker.stack.namespace=shop"]}`)); len(of) != 1 {
 		t.Errorf("the stack's services: %v", of)
 	}
+
 	for _, task := range p.tasks() {
 		p.get("/tasks/"+at(task, "ID").(string), "Slot", "NodeID", "Spec.ContainerSpec.Image", "Status.ContainerStatus.ContainerID", "UpdatedAt")
 	}
@@ -119,16 +123,19 @@ func (p portainer) read(method, path string, body any) []byte {
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	req, err := http.NewRequestWithContext(p.t.Context(), method, "http://minictl"+path, bytes.NewReader(sent))
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := p.h.HTTP().Do(req)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	got, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode > 299 {
 		p.t.Fatalf("%s %s: %s, %v: %s", method, path, resp.Status, err, got)

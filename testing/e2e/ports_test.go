@@ -20,6 +20,7 @@ func TestPortsAgain(t *testing.T) {
 			c.must(h, "network", "create", "-d", "overlay", "ov_net1")
 			c.must(h, "network", "create", "--subnet", "172.30.0.0/16", "br_net")
 			c.must(h, "run", "-d", "--name", "web", "--network", "ov_net1", "-p", "8080:80", "-p", "9000-9002:80-82", "-p", "7000-7010:80", "-P", "--expose", "5000-5001", "httpd")
+
 			port := func(of string) string {
 				t.Helper()
 				m := regexp.MustCompile(`0\.0\.0\.0:(\d+)`).FindStringSubmatch(c.must(h, "port", "web", of))
@@ -28,14 +29,17 @@ func TestPortsAgain(t *testing.T) {
 				}
 				return m[1]
 			}
+
 			given := c.must(h, "port", "web", "80")
 			for _, want := range []string{":8080", ":9000", ":7000"} {
 				wantMatch(t, "given ports", given, want)
 			}
+
 			random := port("5000")
 			if random == port("5001") {
 				t.Errorf("5000 and 5001 both at %s", random)
 			}
+
 			awaitListener(t, l, h, "web", 80)
 			wantMatch(t, "the page", fetch(t, laptop, "http://192.168.66.11:7000/"), "It works!")
 
@@ -79,6 +83,7 @@ func TestPortsAgain(t *testing.T) {
 			if got := port("5000"); got == random {
 				t.Errorf("5000 is at %s again", got)
 			}
+
 			// The old name's claims are the new name's, and free with its end.
 			c.must(h, "rename", "web", "renamed")
 			_, errOut, _ = c.try(h, "run", "--rm", "-p", "8080:80", "busybox", "true")
@@ -103,10 +108,12 @@ func TestUDPStreams(t *testing.T) {
 	sixth(laptop, 99)
 	h.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "--subnet", "fd00:30::/64", "br_net")
 	h.MustMinictl("network", "create", "--subnet", "172.31.0.0/16", "--subnet", "fd00:31::/64", "br_a")
+
 	serve := func(name, network string) {
 		h.MustMinictl("run", "-d", "--name", name, "--network", network, "-p", "5300:53/udp", "-v", self(t)+":/echo:ro", "busybox", "sleep", "600")
 		h.MustMinictl("exec", "-d", name, "/echo", udpEcho)
 	}
+
 	var streams []net.Conn
 	for _, to := range []string{"192.168.66.11:5300", "[" + six + "]:5300"} {
 		conn, err := laptop.Dial(deadline(), "udp", to)
@@ -116,25 +123,30 @@ func TestUDPStreams(t *testing.T) {
 		defer conn.Close()
 		streams = append(streams, conn)
 	}
+
 	answered := func(what string) {
 		t.Helper()
 		for _, conn := range streams {
 			l.Eventually(10*time.Second, func() error { return echoed(conn, what) }) // less than the kernel remembers a stream
 		}
 	}
+
 	serve("first", "br_a")
 	answered("first")
 	h.MustMinictl("rm", "-f", "first")
 	for _, conn := range streams {
 		_, _ = conn.Write([]byte("to nobody")) // the kernel notes a stream to the host itself
 	}
+
 	serve("second", "br_net")
 	answered("second")
+
 	// And after a move to another network, which gives it other addresses.
 	h.MustMinictl("network", "connect", "br_a", "second")
 	answered("moved to the first by name")
 	h.MustMinictl("network", "disconnect", "br_a", "second")
 	answered("moved back")
+
 	// To a network without IPv6, where the daemon itself leads there, and back to the rules.
 	h.MustMinictl("network", "connect", "bridge", "second")
 	h.MustMinictl("network", "disconnect", "br_net", "second")

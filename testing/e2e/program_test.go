@@ -21,6 +21,7 @@ func TestProgram(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const programs = "/var/lib/minictl/programs"
 	wantMatch(t, "validate", h.MustRun("sh", "-c", `"$0" daemon --validate 2>&1`, bin), `^configuration OK\n$`)
 	wantMatch(t, "help", h.MustMinictl("help", "daemon"), `(?s)^Run the daemon on this host\..*--data-root`)
@@ -29,6 +30,7 @@ func TestProgram(t *testing.T) {
 	if _, errOut, code := h.Minictl("-H", "unix:///x", "daemon"); code != 1 || !strings.Contains(errOut, "--host in front of daemon") {
 		t.Errorf("code %d: %s", code, errOut)
 	}
+
 	h.MustRun("rm", "-rf", programs)
 	h.MustMinictl("daemon", "--help")
 	h.MustRun("test", "!", "-e", programs)
@@ -44,14 +46,17 @@ func TestProgram(t *testing.T) {
 			}
 			return nil
 		})
+
 		exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.Pid()))
 		if err != nil {
 			t.Error(err)
 		}
+
 		args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.Pid()))
 		if want := bin + "\x00daemon\x00"; err != nil || !strings.HasPrefix(string(args), want) {
 			t.Errorf("its arguments are %q, %v: want %q", args, err, want)
 		}
+
 		if err := p.Signal(syscall.SIGTERM); err != nil {
 			t.Error(err)
 		}
@@ -60,6 +65,7 @@ func TestProgram(t *testing.T) {
 		}
 		return exe
 	}
+
 	h.MustRun("mkdir", "-p", programs+"/0123456789abcdef")
 	first := run()
 	wantMatch(t, "program", first, `/programs/[0-9a-f]{16}/minictl$`)
@@ -67,12 +73,14 @@ func TestProgram(t *testing.T) {
 	if got := run(); got != first {
 		t.Errorf("the second start runs %s, the first %s", got, first)
 	}
+
 	if got := h.MustRun("stat", "-c", "%i %Z", programs+"/"+filepath.Base(filepath.Dir(first))+"/minictl"); got != inode {
 		t.Errorf("unpacked again: %s, was %s", got, inode)
 	}
 	if got := lines(h.MustRun("ls", "-A", programs)); len(got) != 1 {
 		t.Errorf("programs of other versions stay: %q", got)
 	}
+
 	h.MustRun("rm", "-rf", programs)
 	h.MustRun("mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", "/var/lib/minictl")
 	wantMatch(t, "without a place to run it from", run("--data-root", "/run/data"), `memfd:minictl`)

@@ -53,10 +53,12 @@ func (p *third) start(o plugin.Options) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		p.t.Fatal(err)
 	}
+
 	socket := "/run/docker/plugins/" + p.name + ".sock"
 	p.p = p.h.Start(self, pluginRole, socket, string(text))
 	p.Control = plugin.Control{Socket: p.h.Path(socket)}
@@ -119,6 +121,7 @@ func TestRemoteDriver(t *testing.T) {
 	if err != nil && os.Getenv("GOLDEN") != "update" {
 		t.Fatal(err)
 	}
+
 	for _, client := range []string{"minictl", "docker"} {
 		t.Run(client, func(t *testing.T) {
 			t.Parallel()
@@ -128,6 +131,7 @@ func TestRemoteDriver(t *testing.T) {
 			if client == "docker" {
 				must = h.MustDocker
 			}
+
 			// One of ours that has the gateway bridge made: it stays.
 			p := startPlugin(t, l, h, "third", plugin.Options{})
 			must("network", "create", "-d", "third", "--subnet", "10.7.0.0/24", "net0")
@@ -161,6 +165,7 @@ func TestRemoteDriver(t *testing.T) {
 			} else if calls != string(want) {
 				t.Errorf("the plugin heard\n%s\nwant\n%s", calls, want)
 			}
+
 			p.wantEmpty()
 			if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 				t.Errorf("left behind:\n%s", diff)
@@ -190,6 +195,7 @@ func TestRemoteGateway(t *testing.T) {
 	wantMatch(t, "network inspect", h.MustDocker("network", "inspect", "-v", "net1"), `"end": "veth"`)
 	wantMatch(t, "calls", p.heard(), `ProgramExternalConnectivity .*"Proto":6,"IP":"","Port":80,"HostIP":"","HostPort":8080`)
 	wantMatch(t, "port", h.MustMinictl("port", "box1"), `80/tcp -> 0.0.0.0:8080`)
+
 	// Another network takes the way out over, and gives it back.
 	h.MustMinictl("network", "connect", "--gw-priority", "1", "aside", "box1")
 	wantDefault(t, h, "box1", "10.8.0.1 dev eth0")
@@ -198,6 +204,7 @@ func TestRemoteGateway(t *testing.T) {
 	h.MustMinictl("network", "disconnect", "aside", "box1")
 	wantDefault(t, h, "box1", "10.9.0.1 dev third0")
 	wantMatch(t, "calls", p.heard(), `ProgramExternalConnectivity`)
+
 	// What the plugin decided is known over a restart of the daemon, and it is not asked again.
 	h.KillDaemon()
 	h.Daemon()
@@ -205,8 +212,10 @@ func TestRemoteGateway(t *testing.T) {
 	if calls := p.heard(); calls != "" {
 		t.Errorf("after a restart of the daemon the plugin heard %s", calls)
 	}
+
 	h.MustMinictl("rm", "-f", "box1")
 	wantMatch(t, "calls", p.heard(), `(?s)Revoke.*Leave.*DeleteEndpoint`)
+
 	// A plugin may want no way out at all, or find it by itself.
 	p.set(plugin.Options{NoService: true})
 	h.MustMinictl("run", "-d", "--name", "box2", "--network", "net1", "busybox", "sleep", "600")
@@ -217,6 +226,7 @@ func TestRemoteGateway(t *testing.T) {
 	wantDefault(t, h, "box3", "10.9.0.9 dev eth0")
 	h.MustMinictl("restart", "-t", "0", "box3")
 	wantDefault(t, h, "box3", "10.9.0.9 dev eth0")
+
 	// Or give no interface.
 	p.set(plugin.Options{Answer: map[string]json.RawMessage{"NetworkDriver.Join": json.RawMessage("{}")}})
 	h.MustMinictl("run", "-d", "--name", "box4", "--network", "net1", "--network", "aside", "busybox", "sleep", "600")
@@ -227,6 +237,7 @@ func TestRemoteGateway(t *testing.T) {
 	if calls := p.heard(); calls != "" {
 		t.Errorf("after a restart of the daemon the plugin heard %s", calls)
 	}
+
 	h.MustMinictl("rm", "-f", "box4")
 	p.set(plugin.Options{})
 	h.MustMinictl("rm", "-f", "box2", "box3")
@@ -244,6 +255,7 @@ func TestRemoteIPAM(t *testing.T) {
 	if err != nil && os.Getenv("GOLDEN") != "update" {
 		t.Fatal(err)
 	}
+
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	p := startPlugin(t, l, h, "third", plugin.Options{WantMAC: true})
@@ -277,10 +289,12 @@ func TestRemoteIPAM(t *testing.T) {
 	} else if calls != string(want) {
 		t.Errorf("the plugin heard\n%s\nwant\n%s", calls, want)
 	}
+
 	p.wantEmpty()
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
+
 	// IPv6, last: the host keeps what it switches on.
 	h.MustMinictl("network", "create", "-d", "third", "--ipam-driver", "third", "--ipv6", "--internal", "net6")
 	h.MustMinictl("run", "-d", "--name", "box5", "--network", "net6", "busybox", "sleep", "600")
@@ -313,9 +327,11 @@ func TestRemoteKnown(t *testing.T) {
 				h.MustRun("ip", "link", "add", "weave", "type", "bridge")
 				h.MustRun("ip", "addr", "add", "10.32.255.254/12", "dev", "weave") // as weave expose does
 				h.MustRun("ip", "link", "set", "weave", "up")
+
 				for _, name := range []string{"net1", "net2"} {
 					h.MustMinictl("network", "create", "-d", c.As, "--ipam-driver", c.As, name)
 				}
+
 				h.MustMinictl("run", "-d", "--name", "box1", "--network", "net1", "busybox", "sleep", "600")
 				h.MustMinictl("run", "-d", "--name", "box2", "--network", "net1", "busybox", "sleep", "600")
 				h.MustMinictl("run", "--rm", "--network", "net2", "busybox", "true")
@@ -367,6 +383,7 @@ func TestRemoteFailures(t *testing.T) {
 	create := []string{"network", "create", "-d", "third", "--ipam-driver", "third", "--internal", "net1"}
 	fails(t, h, 1, `create network net1: plugin third refuses NetworkDriver.CreateNetwork: the moon is not full`, create...)
 	p.wantEmpty()
+
 	for method, answer := range map[string]string{
 		"NetworkDriver.CreateNetwork": `[]`, "IpamDriver.RequestPool": `{"PoolID":"x","Pool":"fd00::/64"}`, "IpamDriver.RequestAddress": `{"Address":"10.77.0.300/24"}`,
 		"IpamDriver.GetDefaultAddressSpaces": `{"LocalDefaultAddressSpace":7}`,
@@ -374,6 +391,7 @@ func TestRemoteFailures(t *testing.T) {
 		p.set(plugin.Options{Answer: map[string]json.RawMessage{method: json.RawMessage(answer)}})
 		fails(t, h, 1, `plugin third answers `+method, create...)
 	}
+
 	p.wantEmpty()
 	p.set(plugin.Options{})
 	h.MustMinictl(create...)
@@ -383,11 +401,13 @@ func TestRemoteFailures(t *testing.T) {
 		fails(t, h, 125, `plugin third refuses `+method+`: open /run/third.env: there is no such file`, run...)
 		wantNoEndpoints(t, p)
 	}
+
 	for _, method := range []string{"NetworkDriver.CreateEndpoint", "NetworkDriver.Join"} {
 		p.set(plugin.Options{Missing: []string{method}})
 		fails(t, h, 125, method+`: not implemented by the plugin`, run...)
 		wantNoEndpoints(t, p)
 	}
+
 	for _, a := range []struct{ method, answer, sentence string }{
 		{"NetworkDriver.CreateEndpoint", `{"Interface":{"Address":"10.77.0.99/24"}}`, `it modified the interface's address: it was given 10.77.0.2/24 and answered "10.77.0.99/24"`},
 		{"NetworkDriver.Join", `{"InterfaceName":{"SrcName":"nosuch0","DstPrefix":"eth"}}`, `it names the interface nosuch0, which this host does not have`},
@@ -400,6 +420,7 @@ func TestRemoteFailures(t *testing.T) {
 		// With an answer out of its hands the plugin has its books of what it really did to complain of; it has forgotten.
 		wantNoEndpoints(t, p)
 	}
+
 	p.set(plugin.Options{})
 	h.MustMinictl(run...)
 	h.MustMinictl("network", "rm", "net1")
@@ -426,13 +447,16 @@ func TestRemoteGone(t *testing.T) {
 	p := startPlugin(t, l, h, "third", plugin.Options{})
 	before := h.Snapshot()
 	h.MustMinictl("network", "create", "-d", "third", "--ipam-driver", "third", "--internal", "net1")
+
 	for _, name := range []string{"box1", "box2", "box3"} {
 		h.MustMinictl("run", "-d", "--name", name, "--network", "net1", "busybox", "sleep", "600")
 	}
+
 	ping := func(from, to string) {
 		t.Helper()
 		wantMatch(t, from+" reaches "+to, h.MustMinictl("exec", from, "ping", "-c", "1", to), ` 0% packet loss`)
 	}
+
 	p.set(plugin.Options{Hang: []string{"IpamDriver.RequestAddress"}})
 	fails(t, h, 125, `plugin third did not answer IpamDriver.RequestAddress within 30s: see whether it hangs, then try again`, "run", "--rm", "--name", "box4", "--network", "net1", "busybox", "true")
 	ping("box1", "box2")
@@ -450,15 +474,18 @@ func TestRemoteGone(t *testing.T) {
 	h.Daemon()
 	wantMatch(t, "what it still has", h.MustMinictl("info", "--format", "{{.Warnings}}"), `\(box3\) of network net1`)
 	p.signal(syscall.SIGCONT)
+
 	l.Eventually(soon, func() error {
 		if w := h.MustMinictl("info", "--format", "{{.Warnings}}"); strings.Contains(w, "plugin") {
 			return errf("still %s", w)
 		}
 		return nil
 	})
+
 	if b := p.books(); len(b.Endpoints) != 1 || len(b.Joined) != 1 || len(b.Addresses) != 2 {
 		t.Errorf("it has %+v", b)
 	}
+
 	h.MustMinictl("network", "connect", "net1", "box2")
 	ping("box1", "box2")
 
@@ -474,6 +501,7 @@ func TestRemoteGone(t *testing.T) {
 	fails(t, h, 1, `remove network net1: plugin "third" not found|network net1 has active endpoints`, "network", "rm", "net1")
 	h.MustMinictl("rm", "-f", "box1", "box2")
 	fails(t, h, 1, `remove network net1: plugin "third" not found`, "network", "rm", "net1")
+
 	// Another one takes its place, which knows of nothing: it complains, and all is forgotten.
 	p.start(plugin.Options{})
 	l.Eventually(soon, func() error {
@@ -482,17 +510,20 @@ func TestRemoteGone(t *testing.T) {
 		}
 		return nil
 	})
+
 	fails(t, h, 125, `plugin third refuses IpamDriver.RequestAddress: pool "here/10.77.0.0/24" is unknown`, "run", "--rm", "--name", "box5", "--network", "net1", "busybox", "true")
 	h.MustMinictl("network", "rm", "net1")
 	h.MustMinictl("network", "create", "-d", "third", "--ipam-driver", "third", "--internal", "net1")
 	h.MustMinictl("run", "--rm", "--network", "net1", "busybox", "true")
 	h.MustMinictl("network", "rm", "net1")
 	p.wantEmpty()
+
 	for _, link := range lines(h.MustRun("sh", "-c", "ls /sys/class/net")) { // what the dead one made is nobody's now
 		if strings.HasPrefix(link, "pn") || strings.HasPrefix(link, "pp") {
 			h.MustRun("ip", "link", "del", link)
 		}
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
@@ -524,6 +555,7 @@ func TestRemoteCluster(t *testing.T) {
 			return nil
 		})
 	}
+
 	l.Eventually(soon, func() error {
 		out, _, code := h2.Minictl("exec", "box2", "ping", "-c", "1", "-W", "1", "box1")
 		if code != 0 {
@@ -531,10 +563,12 @@ func TestRemoteCluster(t *testing.T) {
 		}
 		return nil
 	})
+
 	h2.MustMinictl("stop", "-t", "0", "box2")
 	if b := p2.books(); !slices.Equal(b.Networks, nil) {
 		t.Errorf("without containers host2's plugin has %+v", b)
 	}
+
 	h2.MustMinictl("rm", "box2")
 	h1.MustMinictl("rm", "-f", "box1")
 	h2.MustMinictl("network", "rm", "net1")
@@ -545,12 +579,14 @@ func TestRemoteCluster(t *testing.T) {
 			t.Errorf("host %s: the plugin still has %+v", p.h.Name(), b)
 		}
 	}
+
 	wantMatch(t, "calls", p2.heard(), `FreeNetwork`)
 	for h, before := range map[*lab.Host]lab.Snapshot{h1: before1, h2: before2} {
 		if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 			t.Errorf("left behind on %s:\n%s", h.Name(), diff)
 		}
 	}
+
 	h2.StopDaemon()
 	l.Eventually(patient, func() error {
 		if got := p1.books().Nodes; !slices.Equal(got, both[:1]) {

@@ -15,10 +15,12 @@ func TestRename(t *testing.T) {
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	h1.MustMinictl("run", "-d", "--name", "first", "--network", "ov_net1", "--network-alias", "alias1", "busybox", "sleep", "600")
 	h2.MustMinictl("run", "-d", "--name", "other", "--network", "ov_net1", "busybox", "sleep", "600")
+
 	ask := func(h *lab.Host, from, what string) string {
 		out, errOut, _ := h.Minictl("exec", from, "nslookup", "-type=a", what)
 		return out + errOut
 	}
+
 	name := "first"
 	for _, c := range clients() {
 		was := name
@@ -32,6 +34,7 @@ func TestRename(t *testing.T) {
 			wantMatch(t, h.from+" asks the alias", ask(h.h, h.from, "alias1"), `Address: +10\.0\.0\.2`)
 			wantMatch(t, h.from+" asks the old name", ask(h.h, h.from, was), `NXDOMAIN`)
 		}
+
 		wantMatch(t, "reverse", ask(h2, "other", "10.0.0.2"), `name = `+name+`\.ov_net1|10\.0\.0\.2`)
 		c.must(h1, "create", "--name", "taken", "busybox", "true")
 		for _, bad := range []struct{ pattern, to string }{
@@ -47,6 +50,7 @@ func TestRename(t *testing.T) {
 		}
 		c.must(h1, "rm", "taken")
 	}
+
 	h1.KillDaemon()
 	h1.Daemon()
 	wantMatch(t, "after the daemon's restart", ask(h2, "other", name), `Address: +10\.0\.0\.2`)
@@ -61,6 +65,7 @@ func TestSharedNetwork(t *testing.T) {
 	h.MustMinictl("run", "-d", "--name", "owner", "--hostname", "house", "--domainname", "example.org", "--add-host", "extra:10.9.8.7", "--network", "br1", "busybox", "sleep", "600")
 	h.MustMinictl("run", "-d", "--name", "peer", "--network", "br1", "busybox", "sleep", "600")
 	h.MustMinictl("run", "-d", "--name", "guest", "--network", "container:owner", "busybox", "sleep", "600")
+
 	for _, c := range clients() {
 		for _, of := range []string{"owner", "guest"} {
 			out := c.must(h, "run", "--rm", "--network", "container:"+of, "busybox", "sh", "-c", "hostname -f; cat /etc/hosts; ping -c 1 peer && ping -c 1 -W 1 house")
@@ -84,6 +89,7 @@ func TestEventFilters(t *testing.T) {
 	stamp := lines(h.MustMinictl("events", "--since", "10m", "--until", now(), "--filter", "event=start", "--format", "{{.TimeNano}}"))[0]
 	started := stamp[:len(stamp)-9] + "." + stamp[len(stamp)-9:]
 	h.MustMinictl("network", "create", "br1")
+
 	for _, c := range clients() {
 		for _, q := range []struct{ filters, want string }{
 			{"container=" + id[:7], "create start exec_create: true exec_start: true exec_die"},
@@ -106,9 +112,11 @@ func TestEventFilters(t *testing.T) {
 				t.Errorf("%s %s: %q, want %q", c.name, q.filters, got, q.want)
 			}
 		}
+
 		if got := lines(c.must(h, "events", "--since", "10m", "--until", started, "--filter", "type=container", "--format", "{{.Action}}")); len(got) != 2 || got[1] != "start" {
 			t.Errorf("%s: until the start: %v", c.name, got)
 		}
+
 		_, errOut, code := c.try(h, "events", "--until", "0s", "--filter", "nonsense=1")
 		if code == 0 {
 			t.Errorf("%s: an unknown filter is taken", c.name)
@@ -124,6 +132,7 @@ func TestExecRefusals(t *testing.T) {
 	h := start(t, l, "host1")
 	h.MustMinictl("run", "-d", "--name", "web", "-e", "HOME=/h", "-e", "KEPT=1", "busybox", "sleep", "600")
 	h.MustMinictl("create", "--name", "still", "busybox", "true")
+
 	for _, c := range clients() {
 		for _, q := range []struct {
 			args, pattern string
@@ -142,9 +151,11 @@ func TestExecRefusals(t *testing.T) {
 			}
 			wantMatch(t, c.name+" exec "+q.args, strings.TrimPrefix(strings.TrimSpace(out+errOut), "minictl: "), q.pattern)
 		}
+
 		if got := c.must(h, "exec", "-e", "NOT_SET_ANYWHERE", "-e", "KEPT", "web", "env"); strings.Contains(got, "KEPT") || !strings.Contains(got, "HOME=/h") {
 			t.Errorf("%s: a bare name takes a variable out: %s", c.name, got)
 		}
+
 		_, errOut, code := c.try(h, "run", "--rm", "busybox", "nosuch")
 		if code != 127 || strings.Contains(errOut, "Error waiting for container") {
 			t.Errorf("%s run --rm of nothing: code %d: %s", c.name, code, errOut)

@@ -56,6 +56,7 @@ func TestRestartPolicy(t *testing.T) {
 				}
 				return nil
 			})
+
 			wantMatch(t, "ps", c.must(h, "ps"), `Restarting \(1\) \S+ `)
 			wantMatch(t, "filter", c.must(h, "ps", "-q", "--filter", "status=restarting"), `\S`)
 			for _, bad := range []struct{ pattern, args string }{
@@ -71,10 +72,12 @@ func TestRestartPolicy(t *testing.T) {
 					return nil
 				})
 			}
+
 			c.must(h, "stop", "always")
 			if got := c.field(h, "always", "{{.State.Status}} {{.State.Running}}"); got != "exited false" {
 				t.Errorf("after stop in the back-off: %s", got)
 			}
+
 			c.must(h, "start", "always")
 			c.until(l, h, "always", "{{.State.Status}} {{ge .RestartCount 4}}", "restarting true")
 			c.must(h, "kill", "always")
@@ -131,6 +134,7 @@ func TestRestartPolicyReboot(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	c.must(h, "network", "create", "-d", "overlay", "ov_net1")
+
 	run := func(name, policy string, command ...string) {
 		c.must(h, append([]string{"run", "-d", "--name", name, "--network", "ov_net1", "--restart", policy, "busybox"}, command...)...)
 	}

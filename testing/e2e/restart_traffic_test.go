@@ -21,6 +21,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 	w := &trafficWorld{l: l, hosts: []*lab.Host{h1, h2}, laptop: l.Client("laptop"), addrs: map[string]string{}, watched: map[*lab.Host]*watcher{}}
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	w.ns = "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "ov_net1"))[:10]
+
 	for _, h := range w.hosts {
 		name := "server-" + h.Name()
 		h.MustMinictl("run", "-d", "--name", name, "--network", "ov_net1", "-p", "8080:7000", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "serve", "7000")
@@ -28,6 +29,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 		awaitListener(t, l, h, name, 7000)
 		w.watched[h] = w.watch(h)
 	}
+
 	other := filepath.Join(t.TempDir(), "minictl-next")
 	copyProgram(t, other)
 	for _, who := range []struct {
@@ -37,6 +39,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 		t.Run("SIGTERM of "+who.name, func(t *testing.T) { w.restart(t, who.hosts, false, (*lab.Host).StopDaemon) })
 		t.Run("SIGKILL of "+who.name, func(t *testing.T) { w.restart(t, who.hosts, true, (*lab.Host).KillDaemon) })
 	}
+
 	t.Run("away for long", func(t *testing.T) {
 		w.restart(t, w.hosts[:1], false, func(h *lab.Host) {
 			h.StopDaemon()
@@ -49,6 +52,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 			wantResolve(t, h2, "server-host2", "server-host1", w.addrs["server-host1"])
 		})
 	})
+
 	t.Run("upgrade", func(t *testing.T) {
 		h1.Use(other)
 		w.restart(t, w.hosts[:1], false, (*lab.Host).StopDaemon)
@@ -83,23 +87,28 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 				h.MustMinictl("rm", "-f", name)
 			})
 		}
+
 		ask := []string{"ask"}
 		if again {
 			ask = append(ask, "-again")
 		}
+
 		for name, addr := range w.addrs {
 			ask = append(ask, name+"="+addr)
 		}
+
 		run("stream-"+h.Name(), "stream", w.addrs["server-"+far.Name()]+":7000")
 		run("ask-"+h.Name(), ask...)
 		sockets[h] = h.Path("/proc/" + strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.State.Pid}}", "ask-"+h.Name())) + "/net/udp")
 	}
+
 	var outside []*lab.Process
 	for _, h := range w.hosts {
 		for _, kind := range []string{"connect", "stream"} {
 			outside = append(outside, w.laptop.Start(self(t), traffic, kind, h.Addr().String()+":8080"))
 		}
 	}
+
 	before := map[*lab.Host]string{}
 	for _, h := range w.hosts {
 		before[h] = w.kernel(h)
@@ -109,6 +118,7 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 	for _, h := range hosts {
 		end(h)
 	}
+
 	for _, h := range hosts {
 		// The kernel's default room would hold fewer, so a smaller one never gets there.
 		w.l.Eventually(patient, func() error {
@@ -118,6 +128,7 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 			}
 			return err
 		})
+
 		conn, err := w.laptop.Dial(t.Context(), "tcp", h.Addr().String()+":8080")
 		if err == nil {
 			err = echoOnce(conn)
@@ -126,9 +137,11 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 			t.Errorf("connect while the daemon is away: %v", err)
 		}
 	}
+
 	for _, h := range hosts {
 		h.RestartDaemon()
 	}
+
 	for _, h := range w.hosts {
 		w.l.Eventually(patient, func() error {
 			n, dropped, err := waiting(sockets[h])
@@ -141,6 +154,7 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 			return err
 		})
 	}
+
 	oneCluster(t, w.l, w.hosts...)
 	for _, h := range w.hosts {
 		after := w.kernel(h)
@@ -178,6 +192,7 @@ func (w *trafficWorld) kernel(h *lab.Host) string {
 			out = append(out, sec.Lines...)
 		}
 	}
+
 	for _, args := range [][]string{
 		{"ip", "-n", w.ns, "-o", "link", "show"},
 		{"ip", "-n", w.ns, "neigh", "show", "nud", "permanent"},
@@ -220,6 +235,7 @@ func (k *watcher) gone() (events []string) {
 	ended := func(line string) bool {
 		return strings.Contains(line, name) && (strings.HasPrefix(line, "Deleted") || strings.HasPrefix(line, "delete"))
 	}
+
 	k.w.l.Eventually(patient, func() error { // a monitor may not have begun yet
 		for _, in := range []string{"-s", "-n " + k.w.ns} {
 			k.h.MustRun("sh", "-ec", strings.NewReplacer("NAME", name, "IN", in).Replace(
@@ -233,6 +249,7 @@ func (k *watcher) gone() (events []string) {
 		}
 		return nil
 	})
+
 	for i, p := range k.procs {
 		out := p.Output()
 		for _, line := range lines(out[k.read[i]:]) {
@@ -258,9 +275,11 @@ func copyProgram(t *testing.T, to string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if whole := bin + "-daemon"; fileExists(whole) {
 		bin = whole
 	}
+
 	b, err := os.ReadFile(bin)
 	if err == nil {
 		err = os.WriteFile(to, b, 0o755)

@@ -24,16 +24,19 @@ func TestAddressReused(t *testing.T) {
 	h3.MustMinictl(append(joinArgs(t, h1), h1.Addr().String())...)
 	oneCluster(t, l, h1, h2, h3)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	run := func(h *lab.Host, name string, more ...string) {
 		t.Helper()
 		h.MustMinictl(append([]string{"run", "-d", "--name", name, "--network", "ov_net1", "-v", self(t) + ":/traffic:ro"}, more...)...)
 	}
+
 	// The hosts probe each other in network 255, which no containers have.
 	rule := fmt.Sprintf("add rule inet watch in udp dport 4789 ip saddr %s @th,96,24 != 255 counter", h3.Addr())
 	for _, h := range []*lab.Host{h1, h2} {
 		run(h, "stays-"+h.Name(), "busybox", "sleep", "6000") // the network stays here when the address leaves
 		h.MustRun("nft", "add table inet watch; add chain inet watch in { type filter hook prerouting priority raw; }; "+rule)
 	}
+
 	run(h3, "looker", "busybox", "sleep", "6000")
 	dir := t.TempDir()
 	run(h3, "pinger", "-v", dir+":/out", "busybox", "/traffic", traffic, "ping", addr, "/out/answers")
@@ -42,6 +45,7 @@ func TestAddressReused(t *testing.T) {
 		packets, _, _ := strings.Cut(rest, " ")
 		return packets
 	}
+
 	// answers are those to what was sent since, by who gave them.
 	answers := func(since time.Time) map[string]int {
 		b, err := os.ReadFile(filepath.Join(dir, "answers"))
@@ -57,6 +61,7 @@ func TestAddressReused(t *testing.T) {
 		}
 		return got
 	}
+
 	for round := range 20 {
 		now, before := h1, h2
 		if round%2 == 1 {
@@ -65,14 +70,17 @@ func TestAddressReused(t *testing.T) {
 		if round > 0 {
 			before.MustMinictl("rm", "-f", "holder")
 		}
+
 		who := fmt.Sprintf("%s-%d", now.Name(), round)
 		run(now, "holder", "--ip", addr, "busybox", "/traffic", traffic, "who", who)
 		since := time.Now()
+
 		// One packet, sent once: it does not wait for rows that come a moment later. Not the pinger's: its kernel asks for an
 		// address that nobody had once a second, and lets go of what has waited longest.
 		if out, errOut, code := h3.Minictl("exec", "looker", "ping", "-c", "1", "-W", "30", addr); code != 0 {
 			t.Errorf("round %d: %s%s", round, out, errOut)
 		}
+
 		settled := ""
 		l.Eventually(patient, func() error {
 			if n := answers(since)[who]; n < 20 {
@@ -86,6 +94,7 @@ func TestAddressReused(t *testing.T) {
 			}
 			return nil
 		})
+
 		if got := answers(since); len(got) != 1 {
 			t.Errorf("round %d: after run had returned, these have answered: %v", round, got)
 		}

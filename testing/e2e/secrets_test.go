@@ -28,6 +28,7 @@ func TestSecretsAtRest(t *testing.T) {
 		if st, err := os.Stat(filepath.Join(dir, "sealing.json")); err != nil || st.Mode().Perm() != 0o600 {
 			t.Errorf("%s: the key: %v, %v", h.Name(), st, err)
 		}
+
 		read := 0
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || !d.Type().IsRegular() {

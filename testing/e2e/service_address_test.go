@@ -35,9 +35,11 @@ func TestServiceAddress(t *testing.T) {
 		})
 		h.Daemon()
 	}
+
 	answers := func(h *lab.Host, url string) string {
 		return strings.Join(strings.Fields(h.MustMinictl("exec", "client-"+h.Name(), "sh", "-c", "for i in 1 2 3 4; do timeout 5 wget -q -O - "+url+" || echo lost; done")), " ")
 	}
+
 	for _, h := range hosts {
 		l.Eventually(soon, func() error {
 			if got := answers(h, "http://"+vip+"/"); strings.Count(got, "host1") != 2 || strings.Count(got, "host2") != 2 {
@@ -45,6 +47,7 @@ func TestServiceAddress(t *testing.T) {
 			}
 			return nil
 		})
+
 		wantResolve(t, h, "client-"+h.Name(), "web", vip)
 		wantResolve(t, h, "client-"+h.Name(), "www", vip)
 		tasks := h.MustMinictl("exec", "client-"+h.Name(), "nslookup", "-type=a", "tasks.web")
@@ -86,6 +89,7 @@ func serves(t *testing.T, path, name string, service map[string]any) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	err = db.Update(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte("containers"))
 		return b.ForEach(func(k, v []byte) error {

@@ -37,6 +37,7 @@ func TestServiceCommands(t *testing.T) {
 	} else {
 		wantMatch(t, "service ls without a cluster", errOut, `This node is not a swarm manager`)
 	}
+
 	h.MustDocker("swarm", "init")
 	tmp := t.TempDir()
 	for name, text := range map[string]string{"page": "hello\n", "stack.yml": stackFile} {

@@ -49,6 +49,7 @@ func TestSharedConnections(t *testing.T) {
 		}
 		return nil
 	})
+
 	_, warnings, _ := h.Minictl("info")
 	wantMatch(t, "info", warnings, `new connections of container loud are refused`)
 	for range 20 {

@@ -20,16 +20,19 @@ func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := os.Stat(filepath.Join(server, "sshd")); err != nil {
 		if os.Getenv("CI") == "true" {
 			t.Fatalf("no sshd: run make test-deps: %v", err)
 		}
 		t.Skipf("no sshd: run make test-deps: %v", err)
 	}
+
 	program, err := lab.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	bin = filepath.Join(dir, "bin")
 	write := func(name, text string, mode os.FileMode) {
@@ -41,24 +44,30 @@ func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) 
 			t.Fatal(err)
 		}
 	}
+
 	for _, key := range []string{"host", "user"} {
 		h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, key))
 	}
+
 	far := filepath.Join(dir, "far") // what is in the PATH of who comes in
 	if err := os.MkdirAll(far, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.Symlink(program, filepath.Join(far, "minictl")); err != nil {
 		t.Fatal(err)
 	}
+
 	config := fmt.Sprintf("Port %s\nListenAddress %s\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\nStrictModes no\nUsePAM no\nPidFile none\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"+
 		"SetEnv PATH=%s:%s DOCKER_HOST=unix://%s\n", port, h.Addr(), dir, dir, far, os.Getenv("PATH"), lab.Socket)
 	if session := filepath.Join(server, "sshd-session"); exists(session) { // since OpenSSH 9.8 it is of several programs
 		config += "SshdSessionPath " + session + "\n"
 	}
+
 	if auth := filepath.Join(server, "sshd-auth"); exists(auth) {
 		config += "SshdAuthPath " + auth + "\n"
 	}
+
 	write("sshd_config", config, 0o600)
 	// It wants a user and a folder of its own, which the machine that lends the host its files need not have.
 	write("passwd", "root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n", 0o644)
@@ -66,6 +75,7 @@ func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) 
 	p := h.Start("unshare", "-m", "sh", "-ec", script)
 	write("ssh_config", fmt.Sprintf("IdentityFile %s/user\nIdentitiesOnly yes\nUserKnownHostsFile %s/known\nGlobalKnownHostsFile none\nStrictHostKeyChecking accept-new\n", dir, dir), 0o600)
 	write("bin/ssh", "#!/bin/sh\nexec "+strings.TrimSpace(h.MustRun("sh", "-c", "command -v ssh"))+" -F "+dir+"/ssh_config \"$@\"\n", 0o755)
+
 	l.Eventually(soon, func() error {
 		c, err := h.Dial(deadline(), "tcp", h.Addr().String()+":"+port)
 		if err != nil {
@@ -92,6 +102,7 @@ func TestSSH(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	path := "PATH=" + bin + ":" + os.Getenv("PATH")
 	for _, client := range []string{program, "docker"} {
 		run := func(input string, args ...string) (out, errs string, code int) {
@@ -99,6 +110,7 @@ func TestSSH(t *testing.T) {
 			defer cancel()
 			return laptop.RunInput(ctx, input, slices.Concat([]string{"env", path, client, "--config", t.TempDir(), "-H", "ssh://root@" + h.Addr().String() + ":" + port}, args)...)
 		}
+
 		for _, c := range []struct {
 			input, want string
 			args        []string
@@ -116,6 +128,7 @@ func TestSSH(t *testing.T) {
 			}
 		}
 	}
+
 	_, errs, code := laptop.Run(t.Context(), "env", path, program, "-H", "ssh://nobody@"+h.Addr().String()+":"+port, "ps")
 	wantMatch(t, "a stranger: "+itoa(code), errs, `^minictl: cannot reach the minictl daemon at ssh://nobody@.*: .*Permission denied`)
 }

@@ -17,10 +17,12 @@ func TestFirstService(t *testing.T) {
 	hosts := three(t, l)
 	h1, h2, h3 := hosts[0], hosts[1], hosts[2]
 	client := l.Host("client")
+
 	for _, v := range []string{"1", "2"} {
 		h1.MustMinictl("run", "--name", "src"+v, "busybox", "sh", "-c", "mkdir /www; echo version "+v+" > /www/index.html")
 		h1.MustMinictl("commit", "--change", `CMD ["httpd", "-f", "-v", "-p", "80", "-h", "/www"]`, "src"+v, "shop:"+v)
 	}
+
 	version := func(want string) {
 		t.Helper()
 		for _, h := range hosts {
@@ -60,9 +62,11 @@ func TestFirstService(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := logs.Kill(); err != nil {
 		t.Error(err)
 	}
+
 	h3.MustDocker("service", "scale", "web=5")
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` 5/5 `)
 	h3.MustDocker("service", "rollback", "web")
@@ -80,11 +84,13 @@ func TestVotingStack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	changed := filepath.Join(t.TempDir(), "docker-stack.yml")
 	text := strings.NewReplacer("cats or dogs", "tabs or spaces", "replicas: 2", "replicas: 3").Replace(string(file))
 	if err := os.WriteFile(changed, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	original, err := filepath.Abs("testdata/docker-stack.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -102,6 +108,7 @@ func TestVotingStack(t *testing.T) {
 			}
 			return nil
 		})
+
 		for _, h := range hosts {
 			for port, want := range map[string]string{"5000": question, "5001": "votes\n", "8080": "seen\n"} {
 				l.Eventually(soon, func() error { // an update that stops first leaves gaps
@@ -114,6 +121,7 @@ func TestVotingStack(t *testing.T) {
 			}
 		}
 	}
+
 	hosts[0].MustDocker("stack", "deploy", "--detach", "-c", original, "vote")
 	up("2/2", "cats or dogs\n")
 	hosts[2].MustMinictl("stack", "deploy", "--detach", "-c", changed, "vote")
@@ -123,6 +131,7 @@ func TestVotingStack(t *testing.T) {
 	hosts[2].MustMinictl("stack", "deploy", "--detach", "-c", original, "vote")
 	up("2/2", "cats or dogs\n")
 	hosts[2].MustMinictl("stack", "rm", "vote")
+
 	for _, h := range hosts {
 		l.Eventually(soon, func() error {
 			if left := h.MustMinictl("ps", "-aq") + h.MustMinictl("network", "ls", "-q", "--filter", "label=com.docker.stack.namespace"); left != "" {

@@ -13,18 +13,22 @@ func TestSubnets(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
+
 	// Not with docker's client, which sends subnets in no order.
 	h2.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.50.0.0/29", "--subnet", "10.51.0.0/24", "--gateway", "10.50.0.1", "--gateway", "10.51.0.9",
 		"--aux-address", "printer=10.50.0.2", "wide")
 	h1.MustMinictl("run", "-d", "--name", "c1", "--network", "wide", "busybox", "sleep", "600")
+
 	for _, ip := range []string{"10.50.0.4", "10.50.0.5", "10.50.0.6"} {
 		h1.MustMinictl("create", "--network", "wide", "--ip", ip, "busybox")
 	}
+
 	h2.MustDocker("run", "-d", "--name", "c2", "--network", "wide", "busybox", "sleep", "600")
 	wantMatch(t, "an address of the second subnet", h2.MustDocker("inspect", "-f", "{{.NetworkSettings.Networks.wide.IPAddress}}/{{.NetworkSettings.Networks.wide.IPPrefixLen}}", "c2"), `^10\.51\.0\.1/24\s`)
 	wantMatch(t, "from one subnet to the other", h1.MustMinictl("exec", "c1", "ping", "-c", "1", "-W", "10", "c2"), ` 0% packet loss`)
 	wantMatch(t, "and back", h2.MustMinictl("exec", "c2", "ping", "-c", "1", "-W", "10", "c1"), ` 0% packet loss`)
 	wantMatch(t, "the second gateway", h1.MustMinictl("exec", "c1", "ping", "-c", "1", "-W", "10", "10.51.0.9"), ` 0% packet loss`)
+
 	type shown struct {
 		VNI, MTU int
 		Peers    []struct{ Name, IP string }
@@ -35,10 +39,12 @@ func TestSubnets(t *testing.T) {
 		}
 		Reserves map[string][]string
 	}
+
 	got := inspect[shown](t, h1.MustMinictl("network", "inspect", "wide"))
 	if s := got.Status.IPAM.Subnets["10.50.0.0/29"]; s.IPsInUse != 4 || s.DynamicIPsAvailable != 0 {
 		t.Errorf("the first subnet: %+v", got.Status)
 	}
+
 	if s := got.Status.IPAM.Subnets["10.51.0.0/24"]; s.IPsInUse != 17 || s.DynamicIPsAvailable != 236 || len(got.Reserves["host1"]) != 8 {
 		t.Errorf("the second subnet: %+v, %v", got.Status, got.Reserves)
 	}
@@ -89,6 +95,7 @@ func TestEndpointsOfBothFamilies(t *testing.T) {
 	sixth(h, 11)
 	h.MustMinictl("network", "create", "--subnet", "172.30.4.0/24", "four")
 	h.MustMinictl("network", "create", "--subnet", "172.30.6.0/24", "--subnet", "fd00:30:6::/64", "--ip-range", "fd00:30:6::8000/113", "--aux-address", "router=fd00:30:6::8001", "both")
+
 	for _, docker := range []bool{false, true} {
 		name := map[bool]string{false: "minictl", true: "docker"}[docker]
 		t.Run(name, func(t *testing.T) {
@@ -96,14 +103,17 @@ func TestEndpointsOfBothFamilies(t *testing.T) {
 			if docker {
 				must = h.MustDocker
 			}
+
 			in := func(args ...string) string { return must(append([]string{"exec", "box"}, args...)...) }
 			must("run", "-d", "--name", "box", "--network", "name=four,gw-priority=5",
 				"--network", "name=both,ip=172.30.6.66,ip6=fd00:30:6::66,mac-address=02:42:11:22:33:44,alias=twin,link-local-ip=169.254.7.7,link-local-ip=fe80::7,driver-opt=com.docker.network.endpoint.ifname=wan0",
 				"busybox", "sleep", "600")
+
 			addrs := in("ip", "addr", "show", "wan0")
 			for _, want := range []string{`inet 172\.30\.6\.66/24`, `inet6 fd00:30:6::66/64`, `inet 169\.254\.7\.7/16`, `inet6 fe80::7/64`, `02:42:11:22:33:44`} {
 				wantMatch(t, "wan0", addrs, want)
 			}
+
 			wantMatch(t, "the IPv4 way out", in("ip", "-4", "route"), `default via 172\.30\.4\.1 dev eth0`)
 			wantMatch(t, "the IPv6 way out", in("ip", "-6", "route"), `default via fd00:30:6::1 dev wan0`)
 			must("network", "disconnect", "four", "box")
@@ -115,6 +125,7 @@ func TestEndpointsOfBothFamilies(t *testing.T) {
 			if out := in("ip", "-6", "route"); strings.Contains(out, "default") {
 				t.Errorf("IPv6 without an address of it:\n%s", out)
 			}
+
 			must("network", "connect", "--ip6", "fd00:30:6::77", "--alias", "twin", "both", "box")
 			must("run", "-d", "--name", "other", "--network", "both", "busybox", "sleep", "600")
 			wantMatch(t, "the range's first free address", must("inspect", "-f", "{{.NetworkSettings.Networks.both.GlobalIPv6Address}}", "other"), `^fd00:30:6::8000\s`)

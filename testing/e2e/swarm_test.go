@@ -17,6 +17,7 @@ func TestSwarmCommands(t *testing.T) {
 	for _, h := range []*lab.Host{h1, h2} {
 		h.Daemon()
 	}
+
 	refused := func(h *lab.Host, pattern string, args ...string) {
 		t.Helper()
 		_, errOut, code := h.Docker(args...)
@@ -47,6 +48,7 @@ func TestSwarmCommands(t *testing.T) {
 	h1.MustDocker("node", "update", "--label-add", "rack=7", "--label-add", "disk=ssd", "host2")
 	h2.MustDocker("node", "update", "--label-rm", "disk", "self")
 	h1.MustMinictl("node", "update", "--label-add", "zone=a", "host2")
+
 	for _, h := range []*lab.Host{h1, h2} {
 		l.Eventually(soon, func() error {
 			got := strings.TrimSpace(h.MustDocker("node", "inspect", "-f", "{{.Spec.Labels}}", "host2"))
@@ -56,6 +58,7 @@ func TestSwarmCommands(t *testing.T) {
 			return nil
 		})
 	}
+
 	for _, c := range []struct{ want, filter string }{
 		{id2, "node.label=rack=7"}, {id2, "node.label=zone"}, {"", "node.label=rack=8"}, {id2, "name=host2"}, {id2, "id=" + id2[:8]}, {"", "membership=pending"},
 	} {
@@ -63,6 +66,7 @@ func TestSwarmCommands(t *testing.T) {
 			t.Errorf("node ls --filter %s: %q, want %q", c.filter, got, c.want)
 		}
 	}
+
 	wantMatch(t, "node ls", h1.MustDocker("node", "ls"), `(?m)^`+id2+` +host2 +Ready +Active`)
 	wantMatch(t, "node ps", h1.MustDocker("node", "ps", "self"), `^ID +NAME +IMAGE`)
 	h1.MustDocker("node", "update", "--availability", "drain", "host2")
@@ -78,15 +82,18 @@ func TestSwarmCommands(t *testing.T) {
 	if other := h2.MustDocker("swarm", "ca"); other != ca {
 		t.Errorf("the hosts of one cluster trust two:\n%s%s", ca, other)
 	}
+
 	wantMatch(t, "certificates", h1.MustDocker("node", "ls", "--format", "{{.Hostname}} {{.TLSStatus}}"), `^host1 Ready\nhost2 Ready\n$`)
 	wantMatch(t, "certificates", h1.MustDocker("node", "inspect", "--pretty", "host2"), `TLS Info:\n TrustRoot:\n-----BEGIN CERTIFICATE`)
 	refused(h1, `--cert-expiry is not supported`, "swarm", "ca", "--rotate", "--cert-expiry", "48h")
 	h1.MustDocker("swarm", "ca", "--rotate", "--quiet")
+
 	for _, h := range []*lab.Host{h1, h2} {
 		if h.MustDocker("swarm", "ca") == ca {
 			t.Errorf("%s trusts the old authority after its rotation", h.Name())
 		}
 	}
+
 	refused(h1, `--autolock is not supported`, "swarm", "update", "--autolock")
 	refused(h1, `alive`, "node", "rm", "host2")
 
@@ -94,9 +101,11 @@ func TestSwarmCommands(t *testing.T) {
 	if again := strings.TrimSpace(h1.MustDocker("swarm", "join-token", "-q", "worker")); again == token {
 		t.Error("join-token --rotate gave the same token")
 	}
+
 	for _, h := range []*lab.Host{h1, h2} {
 		h.MustDocker("network", "ls")
 	}
+
 	h1.MustDocker("network", "create", "-d", "overlay", "later") // an event that is not the nodes'
 	l.Eventually(soon, func() error {
 		args := []string{"events", "--since", "0", "--until", "0s", "--filter", "type=node", "--format", "{{.Scope}} {{.Action}} {{.Actor.Attributes.name}}"}
@@ -111,9 +120,11 @@ func TestSwarmCommands(t *testing.T) {
 		}
 		return nil
 	})
+
 	if got := lines(h1.MustDocker("events", "--since", "0", "--until", "0s", "--filter", "node="+id2, "--filter", "event=create", "--format", "{{.Actor.ID}}")); !slices.Equal(got, []string{id2}) {
 		t.Errorf("host2's creation: %q", got)
 	}
+
 	h2.MustDocker("swarm", "leave")
 	l.Eventually(soon, func() error {
 		if got := lines(h1.MustDocker("events", "--since", "0", "--until", "0s", "--filter", "node="+id2, "--filter", "event=remove", "--format", "{{.Type}}")); !slices.Equal(got, []string{"node"}) {
@@ -121,6 +132,7 @@ func TestSwarmCommands(t *testing.T) {
 		}
 		return nil
 	})
+
 	wantMatch(t, "after leave", h2.MustDocker("info", "--format", "{{.Swarm.LocalNodeState}}"), `^inactive\n$`)
 	h2.MustDocker("network", "create", "-d", "overlay", "mine")
 	wantMatch(t, "the pools were the cluster's", h2.MustDocker("network", "inspect", "-f", "{{range .IPAM.Config}}{{.Subnet}}{{end}}", "mine"), `^10\.0\.0\.0/24\n$`)

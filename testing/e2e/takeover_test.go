@@ -119,9 +119,11 @@ func TestVoterDies(t *testing.T) {
 			c.must(h2, "stop", "-t", "0", "bbox2", "made")
 			c.must(h2, "start", "bbox2", "made")
 			reaches(t, l, h2, "bbox4", "bbox2", "made")
+
 			for range 10 { // more often than there are addresses in reserve
 				c.must(h2, "run", "--rm", "--network", "ov_net1", "busybox", "true")
 			}
+
 			h2.KillDaemon()
 			h2.RestartDaemon()
 			c.must(h2, "run", "--rm", "--network", "ov_net1", "busybox", "true")
@@ -133,6 +135,7 @@ func TestVoterDies(t *testing.T) {
 			if code != 1 {
 				t.Errorf("network create: code %d, %s", code, out)
 			}
+
 			wantMatch(t, "who is missing and what to type", errOut, `create network ov_net2: host1 \(192\.168\.66\.11\), which decides.*not been heard.*minictl cluster recover`)
 			c.must(h2, "rm", "-f", "bbox4")
 			h1.Boot()
@@ -156,9 +159,11 @@ func TestPowerCut(t *testing.T) {
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	for i, h := range []*lab.Host{h1, h2} {
 		h.MustMinictl("run", "-d", "--restart", "always", "--name", fmt.Sprint("bbox", i+1), "--network", "ov_net1", "busybox", "sleep", "600")
 	}
+
 	whole(t, l, 8, 2, h1, h2)
 	for _, first := range []*lab.Host{h2, h1} {
 		second := map[*lab.Host]*lab.Host{h1: h2, h2: h1}[first]
@@ -187,9 +192,11 @@ func TestPartition(t *testing.T) {
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
+
 	for i, h := range []*lab.Host{h1, h2} {
 		h.MustMinictl("run", "-d", "--name", fmt.Sprint("before", i+1), "--network", "ov_net1", "busybox", "sleep", "600")
 	}
+
 	reaches(t, l, h1, "before1", "before2")
 	l.Partition(h1, h2)
 	for i, h := range []*lab.Host{h1, h2} {
@@ -198,6 +205,7 @@ func TestPartition(t *testing.T) {
 		}
 		h.MustMinictl("rm", "-f", fmt.Sprintf("during%d%c", i+1, 'a'))
 	}
+
 	reaches(t, l, h2, "during2b", "before2", "during2c")
 	reaches(t, l, h1, "during1b", "before1", "during1c")
 	l.HealAll()
@@ -217,6 +225,7 @@ func TestPartitionOfFour(t *testing.T) {
 	for _, h := range hosts[2:] {
 		h.MustMinictl("cluster", "join", "--token", strings.TrimSpace(h1.MustMinictl("cluster", "token", "-q")), h1.Addr().String())
 	}
+
 	var voters, learners []*lab.Host
 	l.Eventually(3*soon, func() error {
 		voters, learners = nil, nil
@@ -233,6 +242,7 @@ func TestPartitionOfFour(t *testing.T) {
 		}
 		return nil
 	})
+
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	whole(t, l, 8, 0, hosts...)
 	most, few := voters[:2], []*lab.Host{voters[2], learners[0]}
@@ -241,6 +251,7 @@ func TestPartitionOfFour(t *testing.T) {
 			l.Partition(a, b)
 		}
 	}
+
 	run := func(h *lab.Host, name string) {
 		t.Helper()
 		h.MustMinictl("run", "-d", "--name", name, "--network", "ov_net1", "busybox", "sleep", "600")
@@ -251,6 +262,7 @@ func TestPartitionOfFour(t *testing.T) {
 			run(h, fmt.Sprintf("d%d%d", i, j))
 		}
 	}
+
 	for _, h := range most {
 		l.Eventually(soon, func() error {
 			if out, errOut, code := h.Minictl("network", "create", "-d", "overlay", "by-"+h.Name()); code != 0 {
@@ -259,10 +271,12 @@ func TestPartitionOfFour(t *testing.T) {
 			return nil
 		})
 	}
+
 	for _, h := range few {
 		says(t, l, h, "minictl cluster recover, here.")
 		fails(t, h, 1, `, which decides? for this cluster, ha(s|ve) not been heard .*minictl cluster recover`, "network", "create", "-d", "overlay", "nobody")
 	}
+
 	reaches(t, l, most[0], "c00", "c01", "d01")
 	reaches(t, l, few[0], "c10", "c11", "d11")
 	l.HealAll()
@@ -271,6 +285,7 @@ func TestPartitionOfFour(t *testing.T) {
 	whole(t, l, 8, 8, hosts...)
 	reaches(t, l, most[0], "c00", "c10", "c11", "d11")
 	reaches(t, l, few[1], "c11", "c00", "d01", "d10")
+
 	for _, h := range few {
 		for _, other := range most {
 			l.Eventually(soon, func() error {
@@ -373,6 +388,7 @@ func TestTakeover(t *testing.T) {
 			if s := statusOf(t, h1); !strings.HasPrefix(s.Epoch, "2.") || s.Leader == s.Self {
 				t.Errorf("host1: %+v", s)
 			}
+
 			noTwins(t, l, 4, h1, h2)
 			whole(t, l, 8, 4, h1, h2)
 			reaches(t, l, h1, "old", "bbox1", "bbox2", "new")
@@ -380,6 +396,7 @@ func TestTakeover(t *testing.T) {
 			if got := strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.State.Pid}}", "bbox1")); got != pid {
 				t.Errorf("bbox1 is process %s, was %s", got, pid)
 			}
+
 			for _, h := range []*lab.Host{h1, h2} {
 				l.Eventually(soon, func() error {
 					if got := strings.Join(lines(h.MustMinictl("network", "ls", "-q", "--filter", "driver=overlay", "--format", "{{.Name}}")), " "); got != "ov_net1 ov_net2 solo" {
@@ -391,6 +408,7 @@ func TestTakeover(t *testing.T) {
 					t.Errorf("%s: %s", h.Name(), got)
 				}
 			}
+
 			h1.MustMinictl("run", "-d", "--name", "after", "--network", "ov_net1", "busybox", "sleep", "600")
 			wantMatch(t, "in order again", addressOf(h1, "after"), `^10\.0\.0\.5$`)
 			h1.KillDaemon()
@@ -422,6 +440,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	l.Unplug(h3)
 	l.Plug(h1)
 	says(t, l, h2, "Not back yet: host3.")
+
 	for i := range 3 {
 		name := fmt.Sprint("new", i)
 		h1.MustMinictl("run", "-d", "--name", name, "--network", "ov_net1", "busybox", "sleep", "600")
@@ -429,6 +448,7 @@ func TestJoinedWhileAway(t *testing.T) {
 			t.Errorf("%s has the address of bbox3, %s", name, got)
 		}
 	}
+
 	l.Plug(h3)
 	hosts := []*lab.Host{h1, h2, h3}
 	oneCluster(t, l, hosts...)
@@ -439,6 +459,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	if got := h3.MustMinictl("inspect", "-f", "{{.State.Pid}}", "bbox3"); got != pid || addressOf(h3, "bbox3") != bbox3 {
 		t.Errorf("bbox3 is process %s at %s, was %s at %s", got, addressOf(h3, "bbox3"), pid, bbox3)
 	}
+
 	if got := strings.Join(statusOf(t, h2).Summary, "\n"); strings.Contains(got, "Not back") {
 		t.Error(got)
 	}
@@ -453,6 +474,7 @@ func TestBothRecovered(t *testing.T) {
 	h3 := start(t, l, "host3")
 	h3.MustMinictl(append(joinArgs(t, h1), "192.168.66.11")...)
 	hosts := []*lab.Host{h1, h2, h3}
+
 	l.Eventually(2*soon, func() error {
 		for _, n := range statusOf(t, h1).Nodes {
 			if n.Role != "voter" {
@@ -461,6 +483,7 @@ func TestBothRecovered(t *testing.T) {
 		}
 		return nil
 	})
+
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.7.0.0/16", "ov_net1")
 	runs := func(h *lab.Host, network, name string) {
 		h.MustMinictl("run", "-d", "--name", name, "--network", network, "busybox", "sleep", "600")
@@ -468,20 +491,24 @@ func TestBothRecovered(t *testing.T) {
 	for i, h := range hosts {
 		runs(h, "ov_net1", fmt.Sprint("bbox", i+1))
 	}
+
 	for _, h := range hosts {
 		l.Isolate(h)
 	}
+
 	for _, h := range []*lab.Host{h2, h3} { // what one side gives the other does not
 		takeOver(l, clients()[0], h)
 		runs(h, "ov_net1", "new-"+h.Name())
 		h.MustMinictl("network", "create", "-d", "overlay", "net-"+h.Name())
 		runs(h, "net-"+h.Name(), "own-"+h.Name())
 	}
+
 	h3.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.5.0.0/24", "solo")
 	e2, e3 := statusOf(t, h2).Epoch, statusOf(t, h3).Epoch
 	if e2[:2] != "2." || e3[:2] != "2." || e2 == e3 {
 		t.Fatalf("epochs %s and %s", e2, e3)
 	}
+
 	l.Unplug(h1) // whom it would follow is not what this is about
 	l.HealAll()
 	says(t, l, h2, "This cluster has gone on apart: here, and on host3 (epoch "+e3+")")
@@ -489,16 +516,19 @@ func TestBothRecovered(t *testing.T) {
 	if got := h2.MustMinictl("network", "ls", "--format", "{{.Name}}"); strings.Contains(got, "solo") {
 		t.Error("merged in silence")
 	}
+
 	h3.MustMinictl("cluster", "rejoin", "-f")
 	l.Plug(h1)
 	oneCluster(t, l, hosts...)
 	if got := statusOf(t, h1).Epoch; got != e2 {
 		t.Errorf("epoch %s, want %s", got, e2)
 	}
+
 	noTwins(t, l, 5, hosts...)
 	for i, h := range hosts {
 		reaches(t, l, h, fmt.Sprint("bbox", i+1), "bbox1", "bbox2", "bbox3", "new-host2", "new-host3")
 	}
+
 	l.Eventually(soon, func() error {
 		got := strings.Fields(h1.MustMinictl("network", "ls", "--format", "{{.Name}}"))
 		for _, n := range []string{"solo", "net-host2", "net-host3"} {
@@ -508,6 +538,7 @@ func TestBothRecovered(t *testing.T) {
 		}
 		return nil
 	})
+
 	for _, h := range []*lab.Host{h2, h3} {
 		runs(h1, "net-"+h.Name(), "beside-"+h.Name())
 		reaches(t, l, h1, "beside-"+h.Name(), "own-"+h.Name())
@@ -522,15 +553,18 @@ func TestReserveLimits(t *testing.T) {
 	h1, h2 := pair(t, l)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	l.Partition(h1, h2)
+
 	for i := range 8 {
 		h2.MustMinictl("run", "-d", "--name", fmt.Sprint("c", i), "--network", "ov_net1", "busybox", "sleep", "600")
 	}
+
 	says(t, l, h2, "minictl cluster recover, here.")
 	fails(t, h2, 125, `ov_net1, of which this host has none left in reserve: host1 .*minictl cluster recover`, "run", "--rm", "--network", "ov_net1", "busybox", "true")
 	says(t, l, h2, "in reserve: ov_net1 (0)")
 	for i := range 7 {
 		h2.MustMinictl("rm", "-f", fmt.Sprint("c", i))
 	}
+
 	h2.MustMinictl("run", "--rm", "--network", "ov_net1", "busybox", "true")
 	h1.MustMinictl("network", "rm", "ov_net1")
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.0.0.0/24", "ov_net1")

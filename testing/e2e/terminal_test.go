@@ -52,6 +52,7 @@ func TestTerminals(t *testing.T) {
 					t.Errorf("the container is %s", got)
 				}
 			}
+
 			// Docker's own attach and exec take the keys for an error of theirs.
 			detached := func(what string, tty *lab.TTY) {
 				t.Helper()
@@ -59,6 +60,7 @@ func TestTerminals(t *testing.T) {
 					t.Errorf("%s after the detach keys: code %d, %v:\n%s", what, got, err, tty.Output())
 				}
 			}
+
 			run := c.terminal(h, "run", "-it", "--name", "box", "busybox", "sh")
 			run.Expect("# ", patient)
 			run.Type("stty size\r")
@@ -133,6 +135,7 @@ func TestHalfClose(t *testing.T) {
 				t.Errorf("%s %s: %d of %d bytes, code %d: %s", c.name, args[0], len(out), len(big), code, errOut)
 			}
 		}
+
 		c.must(h, "create", "-i", "--name", "fed", "busybox", "sh", "-c", "cat; exit 3")
 		if out, errOut, code := c.feed(t, h, "y", "start", "-ai", "fed"); out != "y" || code != 3 {
 			t.Errorf("%s start -ai: %q, code %d: %s", c.name, out, code, errOut)
@@ -161,11 +164,13 @@ func TestManyExecs(t *testing.T) {
 			failed <- err
 		}()
 	}
+
 	for range n {
 		if err := <-failed; err != nil {
 			t.Error(err)
 		}
 	}
+
 	if out := lines(h.MustMinictl("top", "box")); len(out) != 2 {
 		t.Errorf("processes left: %v", out)
 	}

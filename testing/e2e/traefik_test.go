@@ -30,11 +30,13 @@ func TestTraefik(t *testing.T) {
 	if at < 0 {
 		t.Fatalf("networks of scope swarm: %+v", networks)
 	}
+
 	web := networks[at].ID
 	services := get[[]swarm.Service](t, h, "/services")
 	if len(services) != 1 {
 		t.Fatalf("services: %+v", services)
 	}
+
 	s := services[0]
 	if s.Spec.Name != "shop" || s.Spec.Labels["traefik.enable"] != "true" || s.Endpoint.Spec.Mode != swarm.ResolutionModeVIP ||
 		len(s.Endpoint.VirtualIPs) == 0 || s.Endpoint.VirtualIPs[0].NetworkID != web || !s.Endpoint.VirtualIPs[0].Addr.IsValid() {
@@ -45,6 +47,7 @@ func TestTraefik(t *testing.T) {
 	if len(tasks) != 1 || tasks[0].Status.State != swarm.TaskStateRunning || tasks[0].Slot != 1 {
 		t.Fatalf("tasks: %+v", tasks)
 	}
+
 	var addr netip.Prefix
 	for _, a := range tasks[0].NetworksAttachments {
 		if a.Network.ID == web && len(a.Addresses) > 0 {
@@ -54,6 +57,7 @@ func TestTraefik(t *testing.T) {
 	if !addr.IsValid() {
 		t.Errorf("the replica's address: %+v", tasks[0].NetworksAttachments)
 	}
+
 	if n := get[swarm.Node](t, h, "/nodes/"+tasks[0].NodeID); n.Status.Addr != h.Addr().String() {
 		t.Errorf("node: %+v", n)
 	}

@@ -17,11 +17,13 @@ func TestTraefikItself(t *testing.T) {
 	if err != nil {
 		t.Fatal("no minictl-traefik in PATH: run make test-traefik")
 	}
+
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	h.MustDocker("swarm", "init")
 	h.MustDocker("network", "create", "-d", "overlay", "web")
+
 	for name, labels := range map[string][]string{
 		"shop":   {"traefik.http.routers.shop.rule=Host(`shop.example`)", "traefik.http.routers.shop.middlewares=zip", "traefik.http.middlewares.zip.compress=true"},
 		"vip":    {"traefik.swarm.lbswarm=true"},
@@ -44,16 +46,19 @@ func TestTraefikItself(t *testing.T) {
 			LoadBalancer struct{ Servers []struct{ URL string } }
 		}
 	}
+
 	out := h.MustRun(bin, "unix://"+lab.Socket)
 	if err := json.Unmarshal([]byte(out), &found); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+
 	if r := found.Routers["shop"]; r.Rule != "Host(`shop.example`)" || r.Service != "shop" || !slices.Equal(r.Middlewares, []string{"zip"}) {
 		t.Errorf("router shop: %+v", r)
 	}
 	if r := found.Routers["vip"]; r.Rule != "Host(`vip`)" {
 		t.Errorf("router vip: %+v", r)
 	}
+
 	for name, n := range map[string]int{"shop": 2, "vip": 1, "hidden": 0} {
 		servers := found.Services[name].LoadBalancer.Servers
 		if len(servers) != n {

@@ -32,9 +32,11 @@ const traffic = "traffic"
 func trafficMain(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+
 	if len(args) < 2 || args[0] == "ping" && len(args) < 3 {
 		return fmt.Errorf("traffic: %q", args)
 	}
+
 	fmt.Fprintln(os.Stdout, "begun")
 	switch args[0] {
 	case "serve":
@@ -77,6 +79,7 @@ func (t *tally) add(b []byte) {
 func sendBlocks(ctx context.Context, w io.Writer) (t tally, err error) {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
+
 	b := make([]byte, blockSize)
 	for {
 		select {
@@ -121,12 +124,14 @@ func trafficServe(ctx context.Context, port string) error {
 	if err != nil {
 		return err
 	}
+
 	context.AfterFunc(ctx, func() { l.Close() })
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			return nil
 		}
+
 		go func() {
 			defer conn.Close()
 			first := make([]byte, 1)
@@ -152,12 +157,14 @@ func serveStream(conn net.Conn) error {
 		t, _ := sendBlocks(ctx, conn) // the client sees what is wrong
 		sent <- t
 	}()
+
 	taken, _, err := takeBlocks(conn)
 	stop()
 	out := <-sent
 	if err != nil {
 		return err
 	}
+
 	b := make([]byte, blockSize)
 	copy(b, trailer(out, taken))
 	_, err = conn.Write(b)
@@ -178,9 +185,11 @@ func trafficStream(ctx context.Context, addr string) error {
 		return err
 	}
 	defer conn.Close()
+
 	if _, err := conn.Write([]byte("S")); err != nil {
 		return err
 	}
+
 	var taken tally
 	var said []byte
 	var tookErr error
@@ -189,6 +198,7 @@ func trafficStream(ctx context.Context, addr string) error {
 		defer close(done)
 		taken, said, tookErr = takeBlocks(conn)
 	}()
+
 	sent, err := sendBlocks(ctx, conn)
 	if err == nil {
 		err = conn.(*net.TCPConn).CloseWrite()
@@ -196,6 +206,7 @@ func trafficStream(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
+
 	<-done
 	if tookErr != nil {
 		return tookErr
@@ -203,6 +214,7 @@ func trafficStream(ctx context.Context, addr string) error {
 	if want := trailer(taken, sent)[8:]; said == nil || string(said[:len(want)]) != string(want) {
 		return fmt.Errorf("the other side says %x, this one %x", said, want)
 	}
+
 	fmt.Fprintf(os.Stdout, "sent %d blocks, took %d\n", sent.blocks, taken.blocks)
 	return nil
 }
@@ -306,6 +318,7 @@ func trafficAsk(ctx context.Context, args []string) error {
 	if again {
 		args = args[1:]
 	}
+
 	var a attempts
 	slots := make(chan struct{}, askWaiting)
 	var askers []*asker
@@ -318,12 +331,15 @@ func trafficAsk(ctx context.Context, args []string) error {
 		askers = append(askers, k)
 		go k.hear()
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() { askTCP(ctx, &a, args[0], again) })
 	tick := time.NewTicker(time.Second / askRate)
 	defer tick.Stop()
+
 	beat := time.NewTicker(askAgain / 10)
 	defer beat.Stop()
+
 	deadline := time.Time{}
 	for i := 0; ; {
 		open := 0
@@ -371,9 +387,11 @@ func (k *asker) ask(pair string) error {
 	if err != nil {
 		return err
 	}
+
 	k.attempts.mu.Lock()
 	k.made++
 	k.attempts.mu.Unlock()
+
 	_, err = k.conn.Write(b)
 	return err
 }
@@ -387,15 +405,18 @@ func (k *asker) hear() {
 			k.end(time.Now(), err)
 			return
 		}
+
 		m := new(dns.Msg)
 		if err := m.Unpack(b[:n]); err != nil {
 			k.end(time.Now(), err)
 			continue
 		}
+
 		k.mu.Lock()
 		q, ok := k.open[m.Id]
 		delete(k.open, m.Id)
 		k.mu.Unlock()
+
 		if ok {
 			k.end(q.began, answers(m, q.name, q.want))
 			<-k.slots
@@ -448,12 +469,14 @@ func askTCP(ctx context.Context, a *attempts, pair string, again bool) {
 	c := dns.Client{Net: "tcp", Timeout: never}
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
+
 		began := time.Now()
 		m := new(dns.Msg)
 		m.SetQuestion(dns.Fqdn(name), dns.TypeA)
@@ -469,6 +492,7 @@ func askTCP(ctx context.Context, a *attempts, pair string, again bool) {
 		} else {
 			err = answers(r, name, want)
 		}
+
 		a.mu.Lock()
 		a.made++
 		a.mu.Unlock()
@@ -483,6 +507,7 @@ func waiting(path string) (bytes, dropped int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
+
 	for _, line := range lines(string(b))[1:] {
 		f := strings.Fields(line)
 		if len(f) < 13 || !strings.HasPrefix(f[1], "0B00007F:") || f[2] != "00000000:0000" {
@@ -524,10 +549,12 @@ func trafficPing(ctx context.Context, addr, file string) error {
 		return err
 	}
 	defer f.Close()
+
 	c, err := net.Dial("udp", net.JoinHostPort(addr, whoPort))
 	if err != nil {
 		return err
 	}
+
 	go func() {
 		b := make([]byte, 100)
 		for ctx.Err() == nil {
@@ -536,8 +563,10 @@ func trafficPing(ctx context.Context, addr, file string) error {
 			}
 		}
 	}()
+
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:

@@ -83,6 +83,7 @@ func (w *walk) cluster() {
 	if out := w.h1.MustRun("ss", "-Hlntu", "not", "src", "127.0.0.0/8"); strings.TrimSpace(out) != "" {
 		t.Errorf("a fresh daemon listens on the network:\n%s", out)
 	}
+
 	w.c.must(w.h1, "network", "rm", "alone")
 	join(t, w.h1, w.h2)
 	for _, h := range []*lab.Host{w.h1, w.h2} {
@@ -100,6 +101,7 @@ func (w *walk) cluster() {
 			}
 		}
 	}
+
 	page := fetch(t, w.h1, "http://127.0.0.1:7947/")
 	wantMatch(t, "the web page", page, `host2`)
 }
@@ -130,6 +132,7 @@ func (w *walk) network() {
 		for _, want := range []string{`bridge +bridge +local`, `host +host +local`, `none +null +local`} {
 			wantMatch(t, "network ls on "+h.Name(), out, want)
 		}
+
 		for _, l := range lines(out)[1:] {
 			if f := strings.Fields(l); f[3] == "local" {
 				if local[f[0]] {
@@ -138,12 +141,14 @@ func (w *walk) network() {
 				local[f[0]] = true
 			}
 		}
+
 		n := inspect[inspected](t, w.c.must(h, "network", "inspect", "ov_net1"))
 		if n.Name != "ov_net1" || n.ID != w.id || n.Scope != "global" || n.Driver != "overlay" || n.IPAM.Driver != "default" ||
 			len(n.IPAM.Config) != 1 || n.IPAM.Config[0].Subnet != "10.0.0.0/24" || n.IPAM.Config[0].Gateway != "10.0.0.1" || n.Created == "" {
 			t.Errorf("%s: network inspect: %+v", h.Name(), n)
 		}
 	}
+
 	raw := w.c.must(w.h2, "network", "inspect", "ov_net1")
 	for _, key := range []string{"EnableIPv6", "Internal", "Attachable", "Ingress", "ConfigFrom", "ConfigOnly", "Containers", "Options", "Labels"} {
 		wantMatch(t, "network inspect", raw, `"`+key+`":`)
@@ -158,6 +163,7 @@ func (w *walk) container() {
 	if got := lines(w.c.must(w.h1, "exec", "bbox1", "ip", "r")); strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("ip r in bbox1:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+
 	link := w.c.must(w.h1, "exec", "bbox1", "ip", "link", "show", "eth0")
 	wantMatch(t, "eth0", link, `link/ether 02:42:0a:00:00:02`)
 	wantMatch(t, "eth0", link, `mtu 1450`)
@@ -167,10 +173,12 @@ func (w *walk) container() {
 	if len(ep.Name) != len("gateway_")+12 || !strings.HasPrefix(ep.Name, "gateway_") || ep.IPv4Address != "172.18.0.2/16" || ep.MacAddress != "02:42:ac:12:00:02" {
 		t.Errorf("the gateway bridge's endpoint: %+v", ep)
 	}
+
 	if gw.IPAM.Config[0].Subnet != "172.18.0.0/16" || gw.Options["com.docker.network.bridge.enable_icc"] != "false" ||
 		gw.Options["com.docker.network.bridge.enable_ip_masquerade"] != "true" {
 		t.Errorf("the gateway bridge: %+v", gw)
 	}
+
 	// The outside: the laptop, which knows no way back to 172.18.0.0/16.
 	out := w.c.must(w.h1, "exec", "bbox1", "ping", "-c", "1", "-W", "2", w.laptop.Addr().String())
 	wantMatch(t, "ping the outside", out, ` 0% packet loss`)
@@ -242,6 +250,7 @@ func (w *walk) isolation() {
 	wantMatch(t, "ov_net2's VNI", w.h1.MustRun("ip", "netns", "exec", "1-"+id2[:10], "ip", "-d", "link", "show", "vxlan0"), `vxlan id 257`)
 	w.c.must(w.h1, "run", "-itd", "--name", "bbox4", "--network", "ov_net3", "busybox")
 	wantMatch(t, "bbox4's address", w.c.must(w.h1, "exec", "bbox4", "ip", "r"), `10\.22\.1\.0/24 dev eth0 scope link  src 10\.22\.1\.2`)
+
 	// Neither over the overlay nor through the gateway bridge, where both stand on the same host.
 	for _, to := range []string{"10.0.0.2", "172.18.0.2"} {
 		out, _, code := w.c.try(w.h1, "exec", "bbox3", "ping", "-c", "1", "-W", "1", to)
@@ -249,10 +258,12 @@ func (w *walk) isolation() {
 			t.Errorf("bbox3 reaches %s:\n%s", to, out)
 		}
 	}
+
 	out, errOut, code := w.c.try(w.h1, "exec", "bbox3", "ping", "-c", "1", "-W", "1", "bbox1")
 	if code == 0 || !strings.Contains(out+errOut, "bad address 'bbox1'") {
 		t.Errorf("bbox3 knows bbox1:\n%s%s", out, errOut)
 	}
+
 	// Same overlay, same host: by the overlay yes, by the gateway bridge no.
 	w.c.must(w.h1, "run", "-itd", "--name", "bbox5", "--network", "ov_net1", "busybox")
 	w.c.must(w.h1, "exec", "bbox5", "ping", "-c", "1", "-W", "2", "bbox1")

@@ -112,12 +112,14 @@ func TestUpdateLosesNothing(t *testing.T) {
 		out := h1.MustDocker(change...)
 		t.Logf("%v: %s\n%s", change, time.Since(began).Round(time.Millisecond), out)
 	}
+
 	l.Eventually(patient, func() error {
 		if out := h1.MustDocker("node", "ps", "host2", "--filter", "desired-state=running", "-q"); out != "" {
 			return errf("host2 still runs %s", out)
 		}
 		return nil
 	})
+
 	asked, failures := v.end()
 	t.Logf("%d requests", asked)
 	if len(failures) > 0 || asked < 100 {

@@ -48,11 +48,13 @@ func TestUpgrade(t *testing.T) {
 					w.joins(t, h, w.old)
 				}
 			}
+
 			w.works(t, w.hosts[0], w.hosts[1])
 			versions := lines(w.hosts[0].MustMinictl("node", "ls", "--format", "{{.EngineVersion}}"))
 			if len(versions) != 3 || len(slices.Compact(versions)) != 1 {
 				t.Errorf("versions of three upgraded nodes: %v", versions)
 			}
+
 			w.back(t, w.hosts[order[0]])
 			w.all(t, 3)
 		})
@@ -77,29 +79,35 @@ func newUpgrade(t *testing.T) *upgrade {
 	if was == "" {
 		t.Fatalf("%s is not set: make test-upgrade FROM=<an older commit>", oldEnv)
 	}
+
 	is, err := lab.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w := &upgrade{l: lab.New(t), boxes: map[string]*lab.Host{}, facts: map[string]string{}}
 	// By names of their own, since the lab takes a daemon that lies unpacked beside a binary: a user's unpacks itself.
 	dir := t.TempDir()
 	w.old, w.next = filepath.Join(dir, "minictl-old"), filepath.Join(dir, "minictl-next")
+
 	for to, from := range map[string]string{w.old: was, w.next: is} {
 		if err := os.Symlink(from, to); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	w.l.Use(w.old)
 	for _, name := range []string{"host1", "host2", "host3"} {
 		w.hosts = append(w.hosts, start(t, w.l, name))
 	}
+
 	w.laptop = w.l.Client("laptop")
 	h1 := w.hosts[0]
 	line := joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
 	for _, h := range w.hosts[1:] {
 		h.MustMinictl(line...)
 	}
+
 	oneCluster(t, w.l, w.hosts...)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	for i, args := range [][]string{{"-p", "8080:80"}, {"--restart", "always"}, {"--ip", "10.0.0.77"}} {
@@ -111,6 +119,7 @@ func newUpgrade(t *testing.T) *upgrade {
 		w.run(h, "near"+itoa(i+1), []string{"--network", "local", "-v", "kept:/kept", "busybox", "sh", "-c", "echo kept >/kept/it; exec sleep 36000"})
 		w.run(h, "far"+itoa(i+1), []string{"--network", "local", "busybox", "sleep", "36000"})
 	}
+
 	w.older = program(t, h1)
 	w.all(t, 0)
 	return w
@@ -149,6 +158,7 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 	if programs[w.older] != len(w.hosts)-upgraded || len(programs) > 2 {
 		t.Errorf("%d upgraded, and daemons' programs are %v, the older one %s: is that commit this one?", upgraded, programs, w.older)
 	}
+
 	for i, h := range w.hosts {
 		w.l.Eventually(patient, func() error {
 			if s := statusOf(t, h); s.State != "cluster" || !strings.Contains(strings.Join(s.Summary, " "), "have all that was decided") {
@@ -161,6 +171,7 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 		reaches(t, w.l, h, "near"+n, "far"+n)
 		wantMatch(t, "the volume of "+h.Name(), h.MustMinictl("exec", "near"+n, "cat", "/kept/it"), `^kept\n$`)
 	}
+
 	fetch(t, w.laptop, "http://"+w.hosts[0].Addr().String()+":8080/")
 	wantMatch(t, "--ip", addressOf(w.hosts[2], "web3"), `^10\.0\.0\.77$`)
 	noTwins(t, w.l, 6, w.hosts...)
@@ -177,25 +188,30 @@ func (w *upgrade) works(t *testing.T, here, there *lab.Host) {
 	w.runs++
 	n := itoa(w.runs)
 	here.MustMinictl("network", "create", "-d", "overlay", "both"+n)
+
 	w.l.Eventually(patient, func() error {
 		if _, errOut, code := there.Minictl("network", "inspect", "both"+n); code != 0 {
 			return errf("%s: %s", there.Name(), errOut)
 		}
 		return nil
 	})
+
 	for _, h := range []*lab.Host{here, there} {
 		h.MustMinictl("run", "-d", "--name", "on-"+h.Name(), "--network", "both"+n, "busybox", "sleep", "36000")
 		h.MustMinictl("run", "-d", "--name", "too-"+h.Name(), "--network", "ov_net1", "busybox", "sleep", "36000")
 	}
+
 	reaches(t, w.l, here, "on-"+here.Name(), "on-"+there.Name())
 	reaches(t, w.l, there, "on-"+there.Name(), "on-"+here.Name())
 	for i, h := range w.hosts {
 		reaches(t, w.l, h, "bbox"+itoa(i+1), "too-"+here.Name(), "too-"+there.Name())
 	}
+
 	noTwins(t, w.l, 8, w.hosts...)
 	for _, h := range []*lab.Host{here, there} {
 		h.MustMinictl("rm", "-f", "on-"+h.Name(), "too-"+h.Name())
 	}
+
 	w.l.Eventually(patient, func() error { // that the other host's container is gone may be a moment old
 		if _, errOut, code := there.Minictl("network", "rm", "both"+n); code != 0 {
 			return errf("%s: %s", there.Name(), errOut)
@@ -217,9 +233,11 @@ func (w *upgrade) joins(t *testing.T, by *lab.Host, bin string) {
 	oneCluster(t, w.l, append(slices.Clone(w.hosts), h)...)
 	h.MustMinictl("run", "-d", "--name", "guest", "--network", "ov_net1", "busybox", "sleep", "36000")
 	reaches(t, w.l, h, "guest", "bbox1", "bbox2", "bbox3")
+
 	for i, x := range w.hosts {
 		reaches(t, w.l, x, "bbox"+itoa(i+1), "guest")
 	}
+
 	noTwins(t, w.l, 7, append(slices.Clone(w.hosts), h)...)
 	h.MustMinictl("rm", "-f", "guest")
 	h.MustMinictl("cluster", "leave")
@@ -259,6 +277,7 @@ func (w *upgrade) back(t *testing.T, h *lab.Host) {
 		}
 		return resp.Body.Close()
 	})
+
 	if ended {
 		code, _ := p.Wait(0)
 		out := lines(p.Output())

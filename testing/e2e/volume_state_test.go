@@ -19,6 +19,7 @@ func TestVolumeOptions(t *testing.T) {
 	folder := "/srv-of-the-host"
 	h.MustRun("mkdir", folder)
 	t.Cleanup(func() { _ = os.RemoveAll(h.Path(folder)) })
+
 	before := h.Snapshot()
 	for _, c := range clients() {
 		t.Run(c.name, func(t *testing.T) {
@@ -27,6 +28,7 @@ func TestVolumeOptions(t *testing.T) {
 			if o := inspect[inspectedVolume](t, c.must(h, "volume", "inspect", "mem")).Options; o["type"] != "tmpfs" || o["o"] != "size=1m,mode=1770,noexec" {
 				t.Errorf("options: %v", o)
 			}
+
 			// The host's folder gets the image's content, as an empty volume does; the two share the tmpfs.
 			c.must(h, "run", "-d", "--name", "box", "-v", "mem:/m", "-v", "host:/data", "wants", "sleep", "600")
 			wantMatch(t, "the tmpfs", c.must(h, "exec", "box", "grep", " /m ", "/proc/mounts"), `^tmpfs /m tmpfs rw,.*noexec.*size=1024k,mode=1770`)
@@ -34,6 +36,7 @@ func TestVolumeOptions(t *testing.T) {
 			c.must(h, "run", "--rm", "-v", "mem:/m", "busybox", "test", "-e", "/m/shared")
 			h.MustRun("test", "-f", filepath.Join(folder, "sub/inner"))
 			h.MustRun("test", "-f", filepath.Join(folder, "new"))
+
 			// A daemon that ends and comes back leaves both mounted, and takes them back with the last container.
 			h.StopDaemon()
 			h.Daemon()
@@ -53,6 +56,7 @@ func TestVolumeOptions(t *testing.T) {
 			noVolumes(t, h)
 		})
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
@@ -94,6 +98,7 @@ func TestVolumeRestart(t *testing.T) {
 			if got := h.MustMinictl("volume", "ls", "-q", "--filter", "label=a=b", "--filter", "dangling=true"); got != "idle\n" {
 				t.Errorf("the idle one: %q", got)
 			}
+
 			first := h.MustMinictl("exec", "runs", "cat", "/d/now")
 			l.Eventually(soon, func() error {
 				if h.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "cat", "/d/now") == first {
@@ -101,16 +106,19 @@ func TestVolumeRestart(t *testing.T) {
 				}
 				return nil
 			})
+
 			h.MustMinictl("start", "-a", "waits")
 			if got := h.MustMinictl("run", "--rm", "-v", "later:/d", "busybox", "cat", "/d/f"); got != "kept\n" {
 				t.Errorf("written after the restart: %q", got)
 			}
+
 			l.Eventually(soon, func() error {
 				if out := h.MustMinictl("volume", "ls", "-q"); strings.Contains(out, anonymous) {
 					return errf("the anonymous volume of a --rm container is left: %s", out)
 				}
 				return nil
 			})
+
 			h.MustMinictl("rm", "-f", "-v", "runs", "waits")
 			h.MustMinictl("volume", "prune", "-a", "-f")
 			noVolumes(t, h)
@@ -128,6 +136,7 @@ func TestVolumeRefused(t *testing.T) {
 	h := start(t, l, "host1")
 	h.MustMinictl("run", "--rm", "busybox", "true")
 	before := h.Snapshot()
+
 	for _, c := range []struct {
 		name    string
 		code    int
@@ -165,6 +174,7 @@ func TestVolumeRefused(t *testing.T) {
 			noVolumes(t, h)
 		})
 	}
+
 	// A folder that is not there shows at the start; the volume was made by its own command and stays.
 	h.MustMinictl("volume", "create", "-o", "type=none", "-o", "o=bind", "-o", "device=/nope", "data")
 	fails(t, h, 127, `error while mounting volume '/var/lib/minictl/volumes/data/_data': failed to mount local volume: mount /nope:/var/lib/minictl/volumes/data/_data, flags: 0x1000, data: : no such file or directory`,

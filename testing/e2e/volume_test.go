@@ -79,15 +79,18 @@ func TestVolumes(t *testing.T) {
 			if got := strings.TrimSpace(c.must(h, "volume", "create", "--label", "tier=gold", "data")); got != "data" {
 				t.Errorf("create printed %q", got)
 			}
+
 			c.must(h, "volume", "create", "data") // docker's rule: the one that is there
 			v := inspect[inspectedVolume](t, c.must(h, "volume", "inspect", "data"))
 			if v.Name != "data" || v.Driver != "local" || v.Scope != "local" || v.Mountpoint != "/var/lib/minictl/volumes/data/_data" ||
 				v.Labels["tier"] != "gold" || v.Options != nil {
 				t.Errorf("inspect: %+v", v)
 			}
+
 			if _, err := time.Parse(time.RFC3339, v.CreatedAt); err != nil {
 				t.Error(err)
 			}
+
 			web := strings.TrimSpace(c.must(h, "run", "-d", "--name", "web", "-v", "data:/d", "busybox", "sh", "-c", "echo hello > /d/f; sleep 600"))
 			l.Eventually(soon, func() error {
 				out, _, code := c.try(h, "run", "--rm", "-v", "data:/other:ro", "busybox", "cat", "/other/f")
@@ -96,19 +99,23 @@ func TestVolumes(t *testing.T) {
 				}
 				return nil
 			})
+
 			refused(t, c, h, 1, `Read-only file system`, "run", "--rm", "-v", "data:/d:ro", "busybox", "touch", "/d/x")
 			want := inspectedMount{Type: "volume", Name: "data", Source: v.Mountpoint, Destination: "/d", Driver: "local", Mode: "z", RW: true}
 			if got := mountsOf(t, c, h, "web")["/d"]; got != want {
 				t.Errorf("inspect's mount: %+v", got)
 			}
+
 			for _, filter := range []string{"volume=data", "volume=/d"} {
 				if got := strings.TrimSpace(c.must(h, "ps", "--filter", filter, "--format", "{{.Names}} {{.Mounts}} {{.LocalVolumes}}")); got != "web data 1" {
 					t.Errorf("ps --filter %s: %q", filter, got)
 				}
 			}
+
 			if got := c.must(h, "ps", "-q", "--filter", "volume=nope"); got != "" {
 				t.Errorf("ps by an unknown volume: %q", got)
 			}
+
 			listed(t, c, h)
 			refused(t, c, h, 1, `remove data: volume is in use - \[`+web+`\]`, "volume", "rm", "data")
 			c.must(h, "kill", "web")
@@ -135,6 +142,7 @@ func listed(t *testing.T, c cli, h *lab.Host) {
 	if got, want := c.must(h, "volume", "ls"), "DRIVER    VOLUME NAME\nlocal     data\nlocal     idle9\nlocal     idle10\n"; got != want {
 		t.Errorf("volume ls:\n%s", got)
 	}
+
 	for filter, want := range map[string]string{
 		"dangling=true": "idle9\nidle10\n", "dangling=false": "data\n", "name=idle": "idle9\nidle10\n", "name=^idle9$": "idle9\n",
 		"label=tier": "data\n", "label=tier=gold": "data\n", "label=tier=tin": "", "driver=local": "data\nidle9\nidle10\n", "driver=nfs": "",
@@ -143,6 +151,7 @@ func listed(t *testing.T, c cli, h *lab.Host) {
 			t.Errorf("volume ls --filter %s: %q, want %q", filter, got, want)
 		}
 	}
+
 	refused(t, c, h, 1, `invalid filter 'color'`, "volume", "ls", "--filter", "color=red")
 	refused(t, c, h, 1, `invalid filter 'dangling=maybe'`, "volume", "ls", "--filter", "dangling=maybe")
 	if out := c.must(h, "volume", "prune", "-f"); out != "Total reclaimed space: 0B\n" {
@@ -151,10 +160,12 @@ func listed(t *testing.T, c cli, h *lab.Host) {
 	if err := os.WriteFile(filepath.Join(volumeRoot(h), "idle9/_data/f"), make([]byte, 1500), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	out := c.must(h, "volume", "prune", "-a", "-f")
 	if got := lines(out); len(got) != 4 || got[0] != "Deleted Volumes:" || got[3] != "Total reclaimed space: 1.5kB" {
 		t.Errorf("prune -a:\n%s", out)
 	}
+
 	if got := c.must(h, "volume", "ls", "-q"); got != "data\n" {
 		t.Errorf("after prune -a: %q", got)
 	}
@@ -194,10 +205,12 @@ func volumeImage(t *testing.T, h *lab.Host) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	img, err := bake.Busybox(t.Context(), busybox)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var layer bytes.Buffer
 	w := tar.NewWriter(&layer)
 	for _, e := range []entry{
@@ -221,9 +234,11 @@ func volumeImage(t *testing.T, h *lab.Host) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	img.Names = []string{"wants:latest"}
 	img.Layers = append(slices.Clone(img.Layers), layer.Bytes())
 	img.Config.Volumes = map[string]struct{}{"/data": {}}
@@ -232,6 +247,7 @@ func volumeImage(t *testing.T, h *lab.Host) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if err := bake.Save(f, img); err != nil {
 		t.Fatal(err)
 	}
@@ -250,6 +266,7 @@ func TestVolumeContent(t *testing.T) {
 	image := func(mount ...string) string {
 		return h.MustMinictl(slices.Concat([]string{"run", "--rm"}, mount, []string{"wants", "sh", "-c", list})...)
 	}
+
 	t.Run("copied", func(t *testing.T) {
 		want := fmt.Sprintf(`. directory 1750 1000:1000 3 %[1]d
 secret regular file 4640 1001:1001 2 %[1]d
@@ -261,6 +278,7 @@ up symbolic link 777 0:0 1 %[1]d
 /etc/passwd
 ../../../../../../etc
 inner`, bake.Epoch().Unix())
+
 		for name, mount := range map[string][]string{
 			"the image's volume": nil, "-v": {"-v", "full:/data"}, "again": {"-v", "full:/data"}, "--mount": {"--mount", "type=volume,src=full2,dst=/data"},
 			"anonymous -v": {"-v", "/data"}, "anonymous --mount": {"--mount", "type=volume,dst=/data"},
@@ -269,10 +287,12 @@ inner`, bake.Epoch().Unix())
 				t.Errorf("%s:\n%s\nwant\n%s", name, got, want)
 			}
 		}
+
 		if got := strings.TrimSpace(h.MustMinictl("volume", "ls", "-q")); got != "full\nfull2" {
 			t.Errorf("--rm leaves %q", got)
 		}
 	})
+
 	t.Run("not copied", func(t *testing.T) {
 		for _, mount := range [][]string{{"-v", "none:/data:nocopy"}, {"--mount", "type=volume,src=none,dst=/data,volume-nocopy"}} {
 			if got := h.MustMinictl(slices.Concat([]string{"run", "--rm"}, mount, []string{"wants", "ls", "-A", "/data"})...); got != "" {
@@ -285,6 +305,7 @@ inner`, bake.Epoch().Unix())
 			t.Errorf("content over content: %q", got)
 		}
 	})
+
 	t.Run("links on the way stay inside", func(t *testing.T) {
 		if got := h.MustMinictl("run", "--rm", "-v", "l1:/linked", "wants", "ls", "/linked"); got != "inner\n" {
 			t.Errorf("through a link: %q", got)
@@ -293,12 +314,14 @@ inner`, bake.Epoch().Unix())
 			t.Errorf("a link that climbs out gives: %q", got)
 		}
 	})
+
 	h.MustMinictl("volume", "prune", "-a", "-f")
 	noVolumes(t, h)
 	for _, c := range recentClients(t) {
 		t.Run("anonymous "+c.name, func(t *testing.T) { anonymous(t, c, h) })
 		t.Run("volumes-from "+c.name, func(t *testing.T) { volumesFrom(t, c, h) })
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
@@ -310,19 +333,23 @@ func anonymous(t *testing.T, c cli, h *lab.Host) {
 	if len(m.Name) != 64 || m.Type != "volume" || m.Mode != "" || !m.RW {
 		t.Errorf("the image's volume: %+v", m)
 	}
+
 	if v := inspect[inspectedVolume](t, c.must(h, "volume", "inspect", m.Name)); len(v.Labels) != 1 || v.Labels["com.docker.volume.anonymous"] != "" {
 		t.Errorf("labels: %v", v.Labels)
 	}
+
 	c.must(h, "rm", "box") // without -v it stays, and prune takes it
 	wantMatch(t, "prune", c.must(h, "volume", "prune", "-f"), `Deleted Volumes:\n`+m.Name+`\n\nTotal reclaimed space: 44B`)
 	c.must(h, "create", "--name", "box", "-v", "/more", "-v", "named:/n", "wants")
 	if got := mountsOf(t, c, h, "box"); len(got) != 3 {
 		t.Errorf("mounts: %+v", got)
 	}
+
 	c.must(h, "rm", "-f", "-v", "box")
 	if got := c.must(h, "volume", "ls", "-q"); got != "named\n" {
 		t.Errorf("after rm -v: %q", got)
 	}
+
 	// A tmpfs or a bind of the user's at the place leaves nothing to make.
 	c.must(h, "run", "--rm", "--tmpfs", "/data", "wants", "test", "!", "-e", "/data/secret")
 	c.must(h, "run", "--rm", "-v", "/tmp:/data", "wants", "test", "!", "-e", "/data/secret")
@@ -330,6 +357,7 @@ func anonymous(t *testing.T, c cli, h *lab.Host) {
 	if got := len(strings.TrimSpace(c.must(h, "volume", "create"))); got != 64 {
 		t.Errorf("a volume without a name has one of %d characters", got)
 	}
+
 	c.must(h, "volume", "prune", "-f")
 	noVolumes(t, h)
 }
@@ -341,10 +369,12 @@ func volumesFrom(t *testing.T, c cli, h *lab.Host) {
 	c.must(h, "exec", "second", "test", "-e", "/data/written")
 	refused(t, c, h, 1, `Read-only`, "exec", "second", "touch", "/n/x")
 	refused(t, c, h, 1, `Read-only`, "run", "--rm", "--volumes-from", "first:ro", "busybox", "touch", "/data/x")
+
 	// What is asked for as well counts more.
 	if got := mountsOf(t, c, h, strings.TrimSpace(c.must(h, "create", "--name", "third", "--volumes-from", "second", "-v", "other:/data", "busybox"))); got["/data"].Name != "other" || len(got) != 2 {
 		t.Errorf("over what is inherited: %+v", got)
 	}
+
 	c.must(h, "rm", "-v", "third")
 	c.must(h, "rm", "-f", "-v", "first")
 	c.must(h, "exec", "second", "test", "-e", "/data/written") // the volume goes with the last one
@@ -352,6 +382,7 @@ func volumesFrom(t *testing.T, c cli, h *lab.Host) {
 	if got := c.must(h, "volume", "ls", "-q"); got != "named\nother\n" {
 		t.Errorf("after the last: %q", got)
 	}
+
 	refused(t, c, h, 125, `No such container: nope`, "run", "--rm", "--volumes-from", "nope", "busybox", "true")
 	refused(t, c, h, 125, `invalid mode for volumes-from: rx`, "run", "--rm", "--volumes-from", "box:rx", "busybox", "true")
 	c.must(h, "volume", "rm", "named", "other")

@@ -27,6 +27,7 @@ func TestWishes(t *testing.T) {
 	before := h.Snapshot()
 	dir := t.TempDir()
 	profile := filepath.Join(dir, "seccomp.json")
+
 	for name, text := range map[string]string{
 		"seccomp.json": `{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": 37}]}`,
 		"empty.json":   `{"defaultAction": 7}`,
@@ -35,6 +36,7 @@ func TestWishes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for i, w := range []wish{
 		{"userns host", "--userns host", "cat /proc/self/uid_map", `^0\s+0\s+4294967295$`, 0},
 		{"domainname", "--domainname example.org --hostname web", "cat /proc/sys/kernel/domainname; hostname -f", `^example.org\nweb.example.org$`, 0},
@@ -78,9 +80,11 @@ func TestWishes(t *testing.T) {
 			wantMatch(t, w.script, strings.TrimSpace(strings.Trim(out, "\n")+"\n"+errOut), w.pattern)
 		})
 	}
+
 	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
 		t.Errorf("left behind:\n%s", diff)
 	}
+
 	for i, c := range clients() {
 		volume := "kept" + itoa(i)
 		c.must(h, "run", "--rm", "--mount", "type=volume,src="+volume+",dst=/v,volume-label=a=b", "busybox", "true")
@@ -88,6 +92,7 @@ func TestWishes(t *testing.T) {
 			t.Errorf("%s: volume with the label: %q", c.name, got)
 		}
 	}
+
 	h.MustMinictl("run", "-d", "--umask", "027", "--name", "masked", "busybox", "sh", "-c", "touch /made; exec sleep 600")
 	if got := strings.TrimSpace(h.MustMinictl("exec", "masked", "stat", "-c", "%a", "/made")); got != "640" {
 		t.Errorf("--umask 027: %q", got)
@@ -103,6 +108,7 @@ func TestWishesRefused(t *testing.T) {
 	if err := os.WriteFile(profile, []byte(`{"defaultAction": 7}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	h.MustMinictl("run", "-d", "--name", "other", "busybox", "sleep", "600")
 	const no = "minictl does not support "
 	for i, c := range []struct{ flags, pattern string }{
@@ -147,6 +153,7 @@ func TestWishesRefused(t *testing.T) {
 		}
 		wantMatch(t, cl.name+" "+c.flags, errOut, c.pattern)
 	}
+
 	if got := lines(h.MustMinictl("ps", "-aq")); len(got) != 1 {
 		t.Errorf("containers left: %v", got)
 	}
@@ -158,6 +165,7 @@ func TestMountsReach(t *testing.T) {
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	dir := t.TempDir()
+
 	script := func(text string) {
 		t.Helper()
 		if out, errOut, code := h.Run(context.Background(), "sh", "-ec", text); code != 0 {
@@ -165,6 +173,7 @@ func TestMountsReach(t *testing.T) {
 		}
 	}
 	script("mkdir -p " + dir + "/sub " + dir + "/live && mount -t tmpfs below " + dir + "/sub && touch " + dir + "/sub/file && mount -t tmpfs live " + dir + "/live && mount --make-private " + dir + "/live")
+
 	for _, c := range clients() {
 		for _, w := range []wish{
 			{"read-only reaches below", "-v " + dir + ":/x:ro", "touch /x/sub/new", `Read-only file system`, 1},
@@ -182,12 +191,14 @@ func TestMountsReach(t *testing.T) {
 			wantMatch(t, c.name+" "+w.name, strings.TrimSpace(out+errOut), w.pattern)
 		}
 	}
+
 	// To clients of before API 1.44, and so to Debian 12's docker, read-only has never meant more than the mount itself.
 	old := []string{"env", "DOCKER_API_VERSION=1.43", "docker", "--config", t.TempDir(), "-H", "unix://" + lab.Socket, "run", "--rm"}
 	for _, flags := range [][]string{{"-v", dir + ":/x:ro"}, {"--mount", "type=bind,src=" + dir + ",dst=/x,readonly"}} {
 		_, errOut, code := h.Run(context.Background(), slices.Concat(old, flags, []string{"busybox", "sh", "-c", "touch /x/sub/new && touch /x/new"})...)
 		wantMatch(t, "API 1.43: "+itoa(code), errOut, `/x/new: Read-only file system`)
 	}
+
 	script("mount --make-rshared " + dir + "/live && mkdir " + dir + "/live/a " + dir + "/live/b")
 	h.MustMinictl("run", "-d", "--privileged", "--name", "giver", "-v", dir+"/live:/x:rshared", "busybox", "sleep", "600")
 	h.MustDocker("run", "-d", "--name", "taker", "-v", dir+"/live:/x:rslave", "busybox", "sleep", "600")
@@ -198,6 +209,7 @@ func TestMountsReach(t *testing.T) {
 	if got := h.MustMinictl("exec", "private", "ls", "/x/a", "/x/b"); strings.Contains(got, "from") {
 		t.Errorf("a private mount shows what came later: %s", got)
 	}
+
 	h.MustMinictl("rm", "-f", "giver", "taker", "private")
 	script("umount " + dir + "/live/a " + dir + "/live/b " + dir + "/live " + dir + "/sub")
 }
@@ -258,12 +270,14 @@ func TestUpdatedPolicy(t *testing.T) {
 		trapped()
 		c.must(h, "update", "--restart", "on-failure:3", "box")
 		c.must(h, "exec", "-d", "box", "kill", "-USR1", "1")
+
 		l.Eventually(patient, func() error {
 			if got := c.field(h, "box", "{{.State.Status}} {{.RestartCount}}"); got != "running 1" {
 				return errf("%s", got)
 			}
 			return nil
 		})
+
 		trapped()
 		c.must(h, "update", "--restart", "no", "box")
 		c.must(h, "exec", "-d", "box", "kill", "-USR1", "1")
@@ -273,6 +287,7 @@ func TestUpdatedPolicy(t *testing.T) {
 			}
 			return nil
 		})
+
 		h.StopDaemon()
 		h.RestartDaemon()
 		if got := c.field(h, "box", "{{.State.Status}} {{.HostConfig.RestartPolicy.Name}}"); got != "exited no" {
@@ -311,6 +326,7 @@ func TestAPIOnly(t *testing.T) {
 	h := start(t, l, "host1")
 	client := h.HTTP()
 	defer client.CloseIdleConnections()
+
 	create := func(name, body string) (status int, text string) {
 		t.Helper()
 		resp, err := client.Post("http://minictl/containers/create?name="+name, "application/json", strings.NewReader(body))
@@ -324,12 +340,14 @@ func TestAPIOnly(t *testing.T) {
 		}
 		return resp.StatusCode, string(b)
 	}
+
 	if status, text := create("alone", `{"Image":"busybox","Cmd":["ls","/sys/class/net"],"NetworkDisabled":true}`); status != http.StatusCreated {
 		t.Fatal(status, text)
 	}
 	if got := h.MustMinictl("start", "-a", "alone"); got != "lo\n" {
 		t.Errorf("with NetworkDisabled it has %s", got)
 	}
+
 	for body, pattern := range map[string]string{
 		`{"Image":"busybox","HostConfig":{"CpuCount":2}}`:                                  `minictl does not support --cpu-count yet`,
 		`{"Image":"busybox","HostConfig":{"IOMaximumIOps":2}}`:                             `minictl does not support --io-maxiops yet`,
@@ -344,6 +362,7 @@ func TestAPIOnly(t *testing.T) {
 			wantMatch(t, body, text, pattern)
 		}
 	}
+
 	resp, err := client.Post("http://minictl/containers/alone/update", "application/json", strings.NewReader(`{"Ulimits":[{"Name":"nofile","Soft":1,"Hard":1}]}`))
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,7 @@ func TestWitness(t *testing.T) {
 	says(t, l, h1, "minictl witness, on any third machine")
 	token := strings.TrimSpace(h1.MustMinictl("cluster", "token", "-q"))
 	w.Witness("--join", "192.168.66.12", "--token", token)
+
 	l.Eventually(2*soon, func() error {
 		roles := map[string]string{}
 		for _, n := range statusOf(t, h1).Nodes {
@@ -28,11 +29,13 @@ func TestWitness(t *testing.T) {
 		}
 		return nil
 	})
+
 	says(t, l, h2, "2 hosts and the witness third; host1, host2, third decide together on networks and addresses: 2 of them must be up.")
 	wantMatch(t, "node ls", w.MustMinictl("node", "ls"), `third +Ready +Drain +witness`)
 	for _, args := range [][]string{{"ps"}, {"network", "ls"}, {"images"}} {
 		fails(t, w, 1, `this host is a witness: it votes in its cluster and runs no containers: ask host1 or host2`, args...)
 	}
+
 	fails(t, w, 125, `this host is a witness`, "run", "--rm", "busybox", "true")
 	fails(t, w, 1, `a witness joins a cluster and cannot be the first of one`, "cluster", "init")
 	_, warnings, _ := w.Minictl("info")
@@ -46,6 +49,7 @@ func TestWitness(t *testing.T) {
 			t.Error("the witness has addresses in reserve")
 		}
 	}
+
 	// Whoever is cut off may have been the leader, so the next one may have to be found first.
 	creates := func(h *lab.Host, name string) {
 		t.Helper()
@@ -56,6 +60,7 @@ func TestWitness(t *testing.T) {
 			return nil
 		})
 	}
+
 	h1.Halt()
 	creates(h2, "ov_net2")
 	h2.MustMinictl("run", "-d", "--name", "bbox3", "--network", "ov_net2", "busybox", "sleep", "600")
@@ -71,6 +76,7 @@ func TestWitness(t *testing.T) {
 	takeOver(l, clients()[0], h2)
 	l.HealAll()
 	oneCluster(t, l, h1, h2, w)
+
 	l.Eventually(2*soon, func() error { // while somebody is waited for, addresses are given from the middle
 		h2.MustMinictl("run", "-d", "--name", "after", "--network", "ov_net1", "busybox", "sleep", "600")
 		a := addressOf(h2, "after")
@@ -80,6 +86,7 @@ func TestWitness(t *testing.T) {
 		}
 		return nil
 	})
+
 	w.MustMinictl("cluster", "leave")
 	w.StopDaemon()
 	if diff := lab.Diff(before, w.Snapshot()); diff != "" {

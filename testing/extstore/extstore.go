@@ -90,6 +90,7 @@ func Start(t testing.TB, addr string, args ...string) {
 		t.Fatal(err)
 	}
 	defer log.Close()
+
 	cmd.Stdout, cmd.Stderr = log, log
 	err = cmd.Start()
 	if err != nil && os.Getenv("CI") != "true" {
@@ -98,6 +99,7 @@ func Start(t testing.TB, addr string, args ...string) {
 	if err != nil {
 		t.Fatalf("start %s: %v: run make deps", args[0], err)
 	}
+
 	ended := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(ended) }()
 	t.Cleanup(func() {
@@ -108,6 +110,7 @@ func Start(t testing.TB, addr string, args ...string) {
 			t.Logf("%s:\n%s", args[0], b[max(0, len(b)-4000):])
 		}
 	})
+
 	deadline := time.After(patience)
 	for {
 		c, err := net.Dial("tcp", addr)

@@ -55,6 +55,7 @@ func (w *Walk) Each(of any, refused func(set any) error, skip ...string) {
 		if slices.Contains(skip, f.Name) {
 			continue
 		}
+
 		name := typ.Name() + "." + f.Name
 		test, ok := w.known[name]
 		delete(w.known, name)
@@ -65,6 +66,7 @@ func (w *Walk) Each(of any, refused func(set any) error, skip ...string) {
 			}
 			continue
 		}
+
 		p := reflect.New(typ)
 		Fill(p.Elem().Field(i))
 		if err := refused(p.Interface()); !errdefs.IsNotImplemented(err) && !errdefs.IsInvalidArgument(err) {
@@ -91,6 +93,7 @@ func Fill(v reflect.Value) {
 		v.Set(reflect.ValueOf(netip.MustParsePrefix("2001:db8::/64")))
 		return
 	}
+
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString("x")

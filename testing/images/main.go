@@ -30,14 +30,17 @@ func run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	busybox, err := bake.Busybox(ctx, bin)
 	if err != nil {
 		return err
 	}
+
 	httpd, err := bake.HTTPD(busybox)
 	if err != nil {
 		return err
 	}
+
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ func hierarchies() []hierarchy {
 		return nil
 	}
 	defer f.Close()
+
 	var out []hierarchy
 	sc := bufio.NewScanner(f)
 	for sc.Scan() {

@@ -117,11 +117,14 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	if err != nil {
 		h.lab.tb.Fatalf("lab: %s: start daemon: %v", h.name, err)
 	}
+
 	h.mu.Lock()
 	h.daemon, h.verb, h.flags = p, verb, flags
 	h.mu.Unlock()
+
 	ping := h.HTTP()
 	defer ping.CloseIdleConnections()
+
 	err = poll(patience, func() error {
 		select {
 		case <-p.Done():
@@ -138,6 +141,7 @@ func (h *Host) serve(verb string, flags []string) *Process {
 		}
 		return nil
 	})
+
 	select {
 	case <-p.Done():
 		code, _ := p.Wait(0)
@@ -184,9 +188,11 @@ func (h *Host) endDaemon(s syscall.Signal) {
 	if p == nil {
 		h.lab.tb.Fatalf("lab: %s: no daemon to stop", h.name)
 	}
+
 	if err := p.Signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		h.lab.tb.Fatalf("lab: %s: stop daemon: %v", h.name, err)
 	}
+
 	if _, err := p.Wait(patience); err != nil {
 		_ = p.Signal(syscall.SIGQUIT) // Go prints every goroutine's stack: why it hangs
 		_, _ = p.Wait(patience / 4)

@@ -73,10 +73,12 @@ func (n *names) answer(m *dns.Msg, q dns.Question) {
 	n.mu.Lock()
 	addrs, known := n.addrs[strings.ToLower(q.Name)]
 	n.mu.Unlock()
+
 	if !known {
 		m.Rcode = dns.RcodeNameError
 		return
 	}
+
 	h := dns.RR_Header{Name: q.Name, Rrtype: q.Qtype, Class: dns.ClassINET, Ttl: 5}
 	for _, a := range addrs {
 		switch {

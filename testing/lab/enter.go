@@ -31,6 +31,7 @@ func enter(pid int, kinds []string, fn func() error) error {
 			f.Close()
 		}
 	}()
+
 	for _, k := range kinds {
 		f, err := os.Open(fmt.Sprintf("/proc/%d/ns/%s", pid, k))
 		if err != nil {
@@ -38,10 +39,12 @@ func enter(pid int, kinds []string, fn func() error) error {
 		}
 		fds = append(fds, f)
 	}
+
 	// A thread may change its mount namespace only once it shares no working directory with the others.
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return fmt.Errorf("unshare working directory: %w", err)
 	}
+
 	for i, f := range fds {
 		if err := unix.Setns(int(f.Fd()), 0); err != nil {
 			return fmt.Errorf("enter %s namespace: %w", kinds[i], err)

@@ -77,24 +77,29 @@ func (h *Host) boot() error {
 	if err := errors.Join(os.MkdirAll(h.dir, 0o755), makeCgroups(h.lab.cg, h.cgroup())); err != nil {
 		return err
 	}
+
 	share(h.lab.cg, h.lab.cgroupName(), len(h.lab.hosts))
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+
 	c := hostConf{
 		Name: h.name, Dir: h.dir, Self: self, Cgroup: h.cgroup(), Cgroups: h.lab.cg,
 		Hosts:  fmt.Sprintf("127.0.0.1\tlocalhost\n::1\tlocalhost\n%s\t%s\n", h.addr, h.name),
 		Resolv: "nameserver " + Gateway + "\n",
 	}
+
 	flags := uintptr(unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWPID)
 	init, err := startHolder(roleBoot, c, filepath.Join(h.dir, "init.log"), flags)
 	if err != nil {
 		return err
 	}
+
 	h.mu.Lock()
 	h.init = init
 	h.mu.Unlock()
+
 	err = joinCgroups(h.lab.cg, h.cgroup(), "cgroup.procs", init.pid())
 	if err == nil {
 		err = h.lab.underlay.plug(h)
@@ -143,6 +148,7 @@ func (h *Host) Boot() {
 		}
 		return runIn(h.lab.underlay.pid(), netOnly, "", "ip", "link", "del", "dev", h.name)
 	})
+
 	// Containers' cgroups would be gone after a real power cut, too.
 	err = errors.Join(err, removeCgroups(h.lab.cg, h.cgroup()))
 	if err == nil {

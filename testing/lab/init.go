@@ -35,14 +35,17 @@ func bootMain() error {
 			return err
 		}
 	}
+
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWCGROUP); err != nil {
 		return fmt.Errorf("make cgroup namespace: %w", err)
 	}
+
 	var c hostConf
 	if err := conf(&c); err != nil {
 		return err
 	}
+
 	env := []string{roleEnv + "=" + roleHost}
 	for _, kv := range os.Environ() {
 		if !strings.HasPrefix(kv, roleEnv+"=") {
@@ -59,6 +62,7 @@ func hostMain() error {
 	if err := conf(&c); err != nil {
 		return err
 	}
+
 	orphans := make(chan os.Signal, 1)
 	signal.Notify(orphans, unix.SIGCHLD)
 	go func() {
@@ -71,6 +75,7 @@ func hostMain() error {
 			}
 		}
 	}()
+
 	furnished := furnish(c)
 	return serve(func(verb string, _ []string) error {
 		if verb != "ready" {
@@ -125,15 +130,18 @@ func mountSystem(c hostConf) error {
 	if err := errors.Join(os.MkdirAll(old, 0o755), mount(cgroupRoot, old, "", unix.MS_BIND|unix.MS_REC, "")); err != nil {
 		return err
 	}
+
 	if err := mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return err
 	}
 	if err := mount("sysfs", "/sys", "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return err
 	}
+
 	for _, f := range []string{"bpf", "tracefs", "securityfs"} {
 		optionalSys(f)
 	}
+
 	alone := len(c.Cgroups) == 1 && c.Cgroups[0].Mount == cgroupRoot
 	if !alone {
 		if err := mount("tmpfs", cgroupRoot, "tmpfs", 0, "mode=755"); err != nil {
@@ -143,12 +151,14 @@ func mountSystem(c hostConf) error {
 			return err
 		}
 	}
+
 	for _, h := range c.Cgroups {
 		from := filepath.Join(old, strings.TrimPrefix(h.Mount, cgroupRoot), c.Cgroup)
 		if err := errors.Join(os.MkdirAll(h.Mount, 0o755), mount(from, h.Mount, "", unix.MS_BIND, "")); err != nil {
 			return err
 		}
 	}
+
 	if err := unix.Unmount(old, unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("unmount %s: %w", old, err)
 	}
@@ -169,6 +179,7 @@ func copyLinks(from, to string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		if e.Type()&fs.ModeSymlink == 0 {
 			continue
@@ -208,10 +219,12 @@ func mountEtc(c hostConf) error {
 	if err := errors.Join(os.MkdirAll(layer, 0o755), mount("tmpfs", layer, "tmpfs", 0, "mode=755")); err != nil {
 		return err
 	}
+
 	upper, work := filepath.Join(layer, "upper"), filepath.Join(layer, "work")
 	if err := errors.Join(os.Mkdir(upper, 0o755), os.Mkdir(work, 0o755)); err != nil {
 		return err
 	}
+
 	files := map[string]string{"hostname": c.Name + "\n", "hosts": c.Hosts, "resolv.conf": c.Resolv}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(upper, name), []byte(text), 0o644); err != nil {

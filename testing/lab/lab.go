@@ -49,20 +49,24 @@ func New(tb TB) *Lab {
 	if os.Getenv(readyEnv) != strconv.Itoa(os.Getpid()) {
 		tb.Fatalf("lab: this program never called lab.Reexec: write func TestMain(m *testing.M) { lab.Main(m) }")
 	}
+
 	var b [3]byte
 	rand.Read(b[:]) // never fails (crypto/rand's own promise)
 	l := &Lab{tb: tb, id: hex.EncodeToString(b[:]), next: 11, nextOut: 201}
 	l.cg = hierarchies()
+
 	// Short, since unix socket paths below it may hold 107 characters.
 	l.dir = filepath.Join(os.TempDir(), "mclab-"+l.id)
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		tb.Fatalf("lab: make state folder: %v", err)
 	}
 	tb.Cleanup(l.Close)
+
 	u, err := startUnderlay(l)
 	if err != nil {
 		tb.Fatalf("lab: start underlay: %v", err)
 	}
+
 	l.underlay = u
 	return l
 }
@@ -126,11 +130,13 @@ func (l *Lab) close() {
 			h.Dump()
 		}
 	}
+
 	for _, h := range l.hosts {
 		if err := h.halt(); err != nil {
 			l.tb.Errorf("lab: halt %s: %v", h.name, err)
 		}
 	}
+
 	if l.underlay != nil {
 		if err := l.underlay.stop(); err != nil {
 			l.tb.Errorf("lab: stop underlay: %v", err)
@@ -139,6 +145,7 @@ func (l *Lab) close() {
 	if err := removeCgroups(l.cg, l.cgroupName()); err != nil {
 		l.tb.Errorf("lab: %v", err)
 	}
+
 	// Mounts below the folder existed in the hosts' mount namespaces only; with the last process they are gone, but the
 	// kernel lets go of them a moment later.
 	err := poll(patience, func() error { return os.RemoveAll(l.dir) })
@@ -161,8 +168,10 @@ func (l *Lab) Eventually(d time.Duration, fn func() error) {
 func poll(d time.Duration, fn func() error) error {
 	deadline := time.NewTimer(d)
 	defer deadline.Stop()
+
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		err := fn()
 		if err == nil {

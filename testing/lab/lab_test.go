@@ -39,8 +39,10 @@ func fakeDaemon() int {
 		fmt.Fprintln(os.Stdout, "daemon: flag not understood")
 		return 9
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+
 	os.Remove(Socket)
 	os.MkdirAll(filepath.Dir(Socket), 0o755)
 	ln, err := net.Listen("unix", Socket)
@@ -48,12 +50,14 @@ func fakeDaemon() int {
 		fmt.Fprintln(os.Stdout, err)
 		return 1
 	}
+
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "OK") })}
 	go func() { <-ctx.Done(); srv.Close() }()
 	fmt.Fprintln(os.Stdout, "daemon: up")
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return 1
 	}
+
 	fmt.Fprintln(os.Stdout, "daemon: bye")
 	return 0
 }
@@ -84,6 +88,7 @@ func TestCrashedProgramLeavesNoProcess(t *testing.T) {
 	if _, serr := fmt.Sscan(string(out), &id, &pid); serr != nil {
 		t.Fatalf("%s: %v, %v", out, serr, err)
 	}
+
 	l := &Lab{tb: t, id: id, dir: filepath.Join(os.TempDir(), "mclab-"+id)}
 	l.Eventually(time.Minute, func() error {
 		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
@@ -91,6 +96,7 @@ func TestCrashedProgramLeavesNoProcess(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := errors.Join(removeCgroups(hierarchies(), l.cgroupName()), os.RemoveAll(l.dir)); err != nil {
 		t.Error(err)
 	}
@@ -131,6 +137,7 @@ func TestHostsAreMachinesOfTheirOwn(t *testing.T) {
 	if !reached(h1, h2.Addr()) || !reached(h2, h1.Addr()) {
 		t.Error("hosts do not reach each other")
 	}
+
 	for _, c := range []struct{ cmd, want string }{
 		{"hostname", "host1\n"},
 		{"cat /etc/hostname", "host1\n"},
@@ -148,6 +155,7 @@ func TestHostsAreMachinesOfTheirOwn(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.cmd, got, c.want)
 		}
 	}
+
 	if out, _, _ := h2.Run(context.Background(), "ls", "/etc/mine", "/run/mine", "/var/lib/minictl/mine"); out != "" {
 		t.Errorf("host2 sees host1's files: %s", out)
 	}
@@ -172,8 +180,10 @@ func TestRunTellsHowAProgramEnded(t *testing.T) {
 			t.Errorf("%v: %q, %q, %d", c.args, out, errs, code)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
+
 	if _, _, code := h.Run(ctx, "sleep", "60"); code != 137 {
 		t.Errorf("stopped by its context: code %d, want 137", code)
 	}
@@ -188,6 +198,7 @@ func TestFaults(t *testing.T) {
 	if c.Addr().String() != "192.168.66.201" {
 		t.Errorf("client's address %v", c.Addr())
 	}
+
 	expect := func(when string, ab, ac bool) {
 		t.Helper()
 		for _, way := range []struct {
@@ -203,6 +214,7 @@ func TestFaults(t *testing.T) {
 			}
 		}
 	}
+
 	expect("at first", true, true)
 	l.Partition(b, a)
 	expect("a|b", false, true)
@@ -216,6 +228,7 @@ func TestFaults(t *testing.T) {
 	if ping(a, b.Addr()) {
 		t.Error("all is lost, but a reaches b")
 	}
+
 	l.HealAll()
 	l.Loss(a, 1) // accepted by nft
 	l.HealAll()
@@ -223,6 +236,7 @@ func TestFaults(t *testing.T) {
 	if ping(a, b.Addr()) {
 		t.Error("a is unplugged and reaches b")
 	}
+
 	l.Plug(a)
 	l.Eventually(time.Minute, func() error {
 		if !ping(a, b.Addr()) {
@@ -230,6 +244,7 @@ func TestFaults(t *testing.T) {
 		}
 		return nil
 	})
+
 	l.Drop(b, "udp", 53)
 	if !reached(a, b.Addr()) {
 		t.Error("drop of one port drops everything")
@@ -251,6 +266,7 @@ func TestDropOfAPort(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	l.Drop(b, "tcp", 81)
 	dial := func(port string, within time.Duration) error {
 		return a.Do(func() error {
@@ -261,6 +277,7 @@ func TestDropOfAPort(t *testing.T) {
 			return err
 		})
 	}
+
 	if err := dial("81", 300*time.Millisecond); err == nil {
 		t.Error("port 81 is open in spite of Drop")
 	}
@@ -280,10 +297,12 @@ func TestDNSAnswersAtOnce(t *testing.T) {
 		out, errs, _ := h.Run(context.Background(), "busybox", "nslookup", name)
 		return out + errs
 	}
+
 	start := time.Now()
 	if got := lookup("registry.test"); !strings.Contains(got, "192.168.66.200") {
 		t.Errorf("known name: %s", got)
 	}
+
 	if got := lookup("unknown.test"); !strings.Contains(got, "NXDOMAIN") {
 		t.Errorf("unknown name: %s", got)
 	}
@@ -297,12 +316,14 @@ func TestDaemonsLife(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv(binEnv, self)
 	h := New(t).Host("host1")
 	p := h.Daemon("--flag")
 	if !strings.Contains(p.Output(), "daemon: up") {
 		t.Errorf("log: %s", p.Output())
 	}
+
 	if got := h.MustRun("sh", "-c", "cat /proc/"+h.insidePid(t, p)+"/cgroup | sort -u -t: -k3 | cut -d: -f3 | sort -u"); got != "/\n/init\n" && got != "/init\n" {
 		t.Errorf("daemon's cgroups, seen from the host: %q, want its root", got)
 	}
@@ -312,15 +333,18 @@ func TestDaemonsLife(t *testing.T) {
 	if out, errs, _ := h.Docker("version", "--format", "{{.Client.Os}}"); !strings.HasPrefix(out, "linux") {
 		t.Errorf("docker version: %q %q", out, errs)
 	}
+
 	other := h.Start("sleep", "600")
 	h.KillDaemon()
 	if code, err := p.Wait(0); code != 137 || err != nil {
 		t.Errorf("killed daemon: %d, %v", code, err)
 	}
+
 	p = h.RestartDaemon()
 	if !slices.Contains(p.cmd.Args, "--flag") {
 		t.Errorf("restarted as %v", p.cmd.Args)
 	}
+
 	h.StopDaemon()
 	if code, _ := p.Wait(0); code != 0 || !strings.Contains(p.Output(), "daemon: bye") {
 		t.Errorf("stopped daemon: %d: %s", code, p.Output())
@@ -352,6 +376,7 @@ func TestPowerCutKeepsTheDiskAlone(t *testing.T) {
 	if code, err := p.Wait(0); err != nil || code != 137 {
 		t.Errorf("process after the power cut: %d, %v", code, err)
 	}
+
 	h.Boot()
 	if got := h.MustRun("sh", "-c", "ls /run/lost /var/lib/minictl 2>/dev/null; ls -d /sys/fs/cgroup/*/minictl 2>/dev/null; true"); got != "/var/lib/minictl:\nkept\n" {
 		t.Errorf("after the reboot: %q", got)

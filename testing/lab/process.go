@@ -76,6 +76,7 @@ func (h *Host) RunInput(ctx context.Context, input string, args ...string) (stdo
 	if err != nil {
 		return "", fmt.Sprintf("start %s: %v", strings.Join(args, " "), err), 127
 	}
+
 	if err := cmd.Wait(); err != nil && cmd.ProcessState == nil {
 		return out.String(), errs.String() + err.Error(), 127
 	}
@@ -143,21 +144,25 @@ func (h *Host) start(logName string, args []string) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	logPath := filepath.Join(h.dir, logName+".log")
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	defer logFile.Close()
+
 	cmd.Stdout, cmd.Stderr = logFile, logFile
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	p := &Process{cmd: cmd, log: logPath, done: make(chan struct{})}
 	if err := h.launch(cmd); err != nil {
 		return nil, err
 	}
+
 	h.mu.Lock()
 	h.procs = append(h.procs, p)
 	h.mu.Unlock()
+
 	go func() {
 		_ = cmd.Wait() // the state is in cmd
 		close(p.done)
@@ -172,6 +177,7 @@ func (h *Host) launch(cmd *exec.Cmd) error {
 	if pid == 0 {
 		return errors.New("the host is down")
 	}
+
 	for _, g := range h.lab.cg {
 		if !g.V2 {
 			continue
@@ -183,6 +189,7 @@ func (h *Host) launch(cmd *exec.Cmd) error {
 		defer f.Close()
 		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(f.Fd())
 	}
+
 	done := make(chan error, 1)
 	go onSpareThread(func() error {
 		if err := joinCgroups(h.lab.cg, h.cgroup(), "tasks", unix.Gettid()); err != nil {

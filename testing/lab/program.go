@@ -32,6 +32,7 @@ func (p *Program) Run(fn func() error) error {
 	}):
 	case <-p.Interrupt:
 	}
+
 	for {
 		p.mu.Lock()
 		rest := p.cleanups
@@ -44,6 +45,7 @@ func (p *Program) Run(fn func() error) error {
 			<-background(c)
 		}
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.failure

@@ -26,11 +26,13 @@ func TestProgramStopsAtAFaultAndCleansUp(t *testing.T) {
 		t.Error("Fatalf returned")
 		return nil
 	})
+
 	for _, want := range []string{"goes on", "stops here", "clean-up 2"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in: %v", want, err)
 		}
 	}
+
 	if want := []string{"second", "first", "late"}; !slices.Equal(done, want) {
 		t.Errorf("clean-ups: %q, want %q", done, want)
 	}

@@ -74,28 +74,34 @@ func startHolder(role string, conf any, logPath string, flags uintptr) (*holder,
 	if err != nil {
 		return nil, err
 	}
+
 	js, err := json.Marshal(conf)
 	if err != nil {
 		return nil, err
 	}
+
 	logFile, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
+
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, logFile.Close())
 	}
 	defer w.Close()
+
 	cmd := &exec.Cmd{Path: self, Args: []string{"minictl-lab-" + role}, Stdout: logFile, Stderr: logFile}
 	cmd.Env = append(os.Environ(), roleEnv+"="+role, confEnv+"="+string(js))
 	cmd.ExtraFiles = []*os.File{w}
+
 	// A session of its own, so that Ctrl-C in the terminal reaches the program alone and it can clean up in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: flags, Setsid: true}
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
+
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, r.Close(), logFile.Close())
 	}

@@ -71,10 +71,12 @@ func (h *Host) Snapshot() Snapshot {
 func (h *Host) list(l listing, prefix []string) Section {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+
 	out, errs, code := h.Run(ctx, append(slices.Clone(prefix), l.args...)...)
 	if code != 0 {
 		out += fmt.Sprintf("exit %d: %s", code, errs)
 	}
+
 	var lines []string
 	for line := range strings.SplitSeq(passing.ReplaceAllString(out, ""), "\n") {
 		if l.keep {
@@ -86,6 +88,7 @@ func (h *Host) list(l listing, prefix []string) Section {
 			lines = append(lines, line)
 		}
 	}
+
 	if !l.keep {
 		slices.Sort(lines)
 	}
@@ -113,6 +116,7 @@ func (h *Host) mounts() []string {
 		return []string{err.Error()}
 	}
 	defer f.Close()
+
 	var out []string
 	sc := bufio.NewScanner(f)
 	for sc.Scan() {
@@ -122,6 +126,7 @@ func (h *Host) mounts() []string {
 			out = append(out, at[4]+" "+kind[0])
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }
@@ -202,17 +207,20 @@ func compare(a, b []string) (onlyA, onlyB []string) {
 	for _, l := range b {
 		count[l]++
 	}
+
 	for _, l := range a {
 		if count[l]--; count[l] < 0 {
 			onlyA = append(onlyA, l)
 		}
 	}
+
 	for _, l := range slices.Backward(b) {
 		if count[l] > 0 {
 			count[l]--
 			onlyB = append(onlyB, l)
 		}
 	}
+
 	slices.Reverse(onlyB)
 	return onlyA, onlyB
 }
@@ -225,6 +233,7 @@ func (h *Host) Dump() {
 		h.lab.tb.Logf("host %s is down", h.name)
 		return
 	}
+
 	s := h.Snapshot()
 	for _, ns := range h.netns() {
 		for _, l := range netListings {
@@ -232,6 +241,7 @@ func (h *Host) Dump() {
 			s = append(s, Section{ns + " " + sec.Title, sec.Lines})
 		}
 	}
+
 	s = append(s, h.list(listing{title: "conntrack", args: []string{"conntrack", "-L"}}, nil))
 	logs, _ := filepath.Glob(filepath.Join(h.dir, "*.log"))
 	for _, f := range logs {

@@ -14,6 +14,7 @@ func TestSnapshotSeesWhatADaemonLeaves(t *testing.T) {
 	if d := Diff(before, h.Snapshot()); d != "" {
 		t.Errorf("an idle host differs from itself:\n%s", d)
 	}
+
 	for _, c := range []struct{ title, make, undo string }{
 		{"links", "ip link add br-x type bridge", "ip link del br-x"},
 		{"addresses", "ip addr add 10.9.9.9/32 dev lo", "ip addr del 10.9.9.9/32 dev lo"},
@@ -82,9 +83,11 @@ func (r *recorder) leftovers(l *Lab) (out string) {
 	if m, _ := filepath.Glob("/sys/fs/cgroup/*/" + l.cgroupName()); len(m) > 0 {
 		out += fmt.Sprint(m)
 	}
+
 	if _, err := os.Stat(l.dir); err == nil {
 		out += l.dir
 	}
+
 	// Every process of the lab inherited or was given the lab's folder somewhere in its environment or arguments.
 	for _, kind := range []string{"environ", "cmdline", "mountinfo"} {
 		files, _ := filepath.Glob("/proc/[0-9]*/" + kind)
@@ -106,11 +109,13 @@ func TestCloseLeavesNothingAndExplains(t *testing.T) {
 	if r.leftovers(l) == "[]" {
 		t.Error("the check for leftovers sees nothing of a living lab")
 	}
+
 	l.Close()
 	l.Close()
 	if got := r.leftovers(l); got != "[]" {
 		t.Errorf("left behind: %s", got)
 	}
+
 	for _, want := range []string{"== links", "hello from the log", "/run/netns/1-abc links", "in0"} {
 		if !strings.Contains(r.text.String(), want) {
 			t.Errorf("dump has no %q:\n%s", want, r.text.String())

@@ -45,14 +45,17 @@ func (h *Host) startTTY(args []string) (*TTY, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ptm, pts, err := pty.Open()
 	if err != nil {
 		return nil, err
 	}
 	defer pts.Close()
+
 	if err := pty.Setsize(ptm, &pty.Winsize{Rows: 24, Cols: 80}); err != nil {
 		return nil, err
 	}
+
 	cmd.Env = append(cmd.Env, "TERM=xterm")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = pts, pts, pts
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
@@ -60,16 +63,19 @@ func (h *Host) startTTY(args []string) (*TTY, error) {
 		ptm.Close()
 		return nil, err
 	}
+
 	p := &Process{cmd: cmd, done: make(chan struct{})}
 	h.mu.Lock()
 	h.procs = append(h.procs, p)
 	h.mu.Unlock()
+
 	t := &TTY{lab: h.lab, proc: p, ptm: ptm}
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
 		t.collect()
 	}()
+
 	go func() {
 		_ = cmd.Wait() // the state is in cmd
 		<-read

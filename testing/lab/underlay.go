@@ -32,6 +32,7 @@ func startUnderlay(l *Lab) (*underlay, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	u := &underlay{holder: h, parted: map[[2]string]bool{}}
 	// mcast_snooping off: a switch without a querier would swallow IPv6's neighbour discovery. An address of its own: a bridge
 	// without one takes that of a port, and another when a host boots, to which no host sends until it has asked anew.
@@ -82,10 +83,12 @@ func running(link string) error {
 		return err
 	}
 	defer unix.Close(fd)
+
 	req, err := unix.NewIfreq(link)
 	if err != nil {
 		return err
 	}
+
 	if err := unix.IoctlIfreq(fd, unix.SIOCGIFFLAGS, req); err != nil {
 		return fmt.Errorf("flags of %s: %w", link, err)
 	}
@@ -200,16 +203,19 @@ func faultTable(parted map[[2]string]bool, faults []string) string {
 			fmt.Sprintf("iifname %q oifname %q drop", p[0], p[1]),
 			fmt.Sprintf("iifname %q oifname %q drop", p[1], p[0]))
 	}
+
 	slices.Sort(rules) // a map's order is no order
 	var b strings.Builder
 	b.WriteString("table bridge lab\ndelete table bridge lab\n")
 	if len(rules) == 0 {
 		return b.String()
 	}
+
 	b.WriteString("table bridge lab {\n\tchain forward {\n\t\ttype filter hook forward priority 0;\n")
 	for _, r := range rules {
 		b.WriteString("\t\t" + r + "\n")
 	}
+
 	b.WriteString("\t}\n}\n")
 	return b.String()
 }

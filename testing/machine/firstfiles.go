@@ -46,6 +46,7 @@ func firstFiles(modules, script string, programs []string) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	err = filepath.WalkDir(modules, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() && needed.MatchString(path) {
 			paths = append(paths, path)
@@ -55,6 +56,7 @@ func firstFiles(modules, script string, programs []string) ([]file, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, p := range paths {
 		body, err := os.ReadFile(p)
 		if err != nil {
@@ -125,6 +127,7 @@ func withFolders(files []file) []file {
 			out = append(out, file{path: dir, mode: fs.ModeDir | 0o755})
 		}
 	}
+
 	for _, f := range files {
 		add(path.Dir(f.path))
 		out = append(out, f)

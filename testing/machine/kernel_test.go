@@ -68,6 +68,7 @@ func on(t *testing.T, kernel string, works []work) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var passed []string
 	err = m.Run(t.Context(), func(line string) {
 		t.Log(line)
@@ -78,6 +79,7 @@ func on(t *testing.T, kernel string, works []work) {
 	if err != nil {
 		t.Error(err)
 	}
+
 	for _, name := range wanted {
 		if !slices.Contains(passed, name) {
 			t.Errorf("%s has not passed on this kernel", name)
@@ -95,16 +97,19 @@ func need(t *testing.T, root string, files ...string) {
 	if os.Geteuid() != 0 {
 		missing = append(missing, "root's rights")
 	}
+
 	for _, program := range append([]string{"qemu-system-x86_64"}, tools...) {
 		if _, err := exec.LookPath(program); err != nil {
 			missing = append(missing, program)
 		}
 	}
+
 	for _, f := range files {
 		if _, err := os.Stat(filepath.Join(root, f)); err != nil {
 			missing = append(missing, f)
 		}
 	}
+
 	if len(missing) == 0 {
 		return
 	}

@@ -56,11 +56,13 @@ func On(kernel, dir, root, script string, programs []string) (Machine, error) {
 func (m Machine) Run(ctx context.Context, heard func(line string)) error {
 	ctx, hang := context.WithCancelCause(ctx)
 	defer hang(nil)
+
 	args := []string{"-M", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2", "-m", "3G", "-nodefaults", "-display", "none", "-no-reboot",
 		"-serial", "stdio", "-kernel", m.Kernel, "-initrd", m.Initrd,
 		// What the kernel says goes to its own log; its last words before a panic come here all the same.
 		"-append", "console=ttyS0 loglevel=1 panic=-1 mitigations=off net.ifnames=0 " + m.Append}
 	q := exec.CommandContext(ctx, "qemu-system-x86_64", append(args, m.Args...)...)
+
 	// A test that takes too long ends without a word. And the processors are shared among sessions, not processes: among many
 	// tests of one the machine would hardly get on.
 	q.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
@@ -70,12 +72,14 @@ func (m Machine) Run(ctx context.Context, heard func(line string)) error {
 	if err != nil {
 		return err
 	}
+
 	if err := q.Start(); err != nil {
 		return fmt.Errorf("start the emulator: %w", err)
 	}
 
 	quiet := time.AfterFunc(silence, func() { hang(fmt.Errorf("the machine has said nothing for %v", silence)) })
 	defer quiet.Stop()
+
 	lines := bufio.NewReader(console)
 	for {
 		line, err := lines.ReadString('\n')
@@ -87,6 +91,7 @@ func (m Machine) Run(ctx context.Context, heard func(line string)) error {
 			break // the emulator has ended, or is ended
 		}
 	}
+
 	if err := q.Wait(); err != nil {
 		return fmt.Errorf("emulator: %w: %s", errors.Join(context.Cause(ctx), err), bytes.TrimSpace(complaints.Bytes()))
 	}

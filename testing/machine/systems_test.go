@@ -102,12 +102,14 @@ func (w *walk) boot(host, boot int, shared, here, there string) error {
 	if host == 2 && boot == 2 {
 		more = w.last
 	}
+
 	m := Machine{Kernel: filepath.Join(system, "vmlinuz"), Initrd: filepath.Join(system, "initrd"),
 		Append: fmt.Sprintf("root=/dev/vda rw systemd.show_status=false systemd.mask=serial-getty@ttyS0.service story=%s host=%d turn=%d %s", w.story, host, boot, more),
 		Args: []string{"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk,
 			"-virtfs", "local,path=" + shared + ",mount_tag=x,security_model=none",
 			"-netdev", "socket,id=cable,udp=" + there + ",localaddr=" + here,
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,mac=52:54:00:00:00:%02x", host)}}
+
 	var down time.Time
 	err := m.Run(w.t.Context(), func(line string) {
 		w.heard(host, line)

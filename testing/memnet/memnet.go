@@ -79,6 +79,7 @@ func (w Wire) Dial(ctx context.Context, _ netip.Addr, to string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
+
 	for {
 		there, news := w.net.state(w.addr, addr.Addr())
 		back, _ := w.net.state(addr.Addr(), w.addr)
@@ -91,12 +92,14 @@ func (w Wire) Dial(ctx context.Context, _ netip.Addr, to string) (net.Conn, erro
 			return nil, ctx.Err()
 		}
 	}
+
 	w.net.mu.Lock()
 	l := w.net.listeners[addr]
 	w.net.mu.Unlock()
 	if l == nil {
 		return nil, fmt.Errorf("dial %v: %w", addr, syscall.ECONNREFUSED)
 	}
+
 	a, b := newHalf(w.net, w.addr, addr.Addr()), newHalf(w.net, addr.Addr(), w.addr)
 	here, there := &conn{in: b, out: a}, &conn{in: a, out: b}
 	select {
@@ -253,6 +256,7 @@ func (h *half) read(b []byte) (int, error) {
 			return n, err
 		}
 		h.mu.Unlock()
+
 		switch {
 		case broken:
 			return 0, net.ErrClosed
@@ -261,6 +265,7 @@ func (h *half) read(b []byte) (int, error) {
 		case !deadline.IsZero() && !time.Now().Before(deadline):
 			return 0, os.ErrDeadlineExceeded
 		}
+
 		if !cut {
 			silence = nil
 		} else if silence == nil {
@@ -268,12 +273,14 @@ func (h *half) read(b []byte) (int, error) {
 			defer t.Stop()
 			silence = t.C
 		}
+
 		var late <-chan time.Time
 		if !deadline.IsZero() {
 			t := time.NewTimer(time.Until(deadline))
 			defer t.Stop()
 			late = t.C
 		}
+
 		select {
 		case <-news:
 		case <-healed:

@@ -17,16 +17,19 @@ func (c Control) ask(ctx context.Context, what string, in, out any) error {
 	if err != nil {
 		return err
 	}
+
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "unix", c.Socket)
 		},
 	}}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://plugin/Test."+what, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
+
 	resp, err := client.Do(req)
 	if err != nil {
 		return err

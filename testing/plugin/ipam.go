@@ -33,6 +33,7 @@ func (p *Plugin) requestPool(r request) (id string, prefix netip.Prefix, err err
 	if r.AddressSpace != "here" && r.AddressSpace != "everywhere" {
 		return "", prefix, fmt.Errorf("address space %q is unknown", r.AddressSpace)
 	}
+
 	for i := 0; r.Pool == ""; i++ {
 		next := fmt.Sprintf("10.77.%d.0/24", i)
 		if r.V6 {
@@ -42,19 +43,23 @@ func (p *Plugin) requestPool(r request) (id string, prefix netip.Prefix, err err
 			r.Pool = next
 		}
 	}
+
 	if prefix, err = netip.ParsePrefix(r.Pool); err != nil {
 		return "", prefix, err
 	}
+
 	pl := &pool{prefix: prefix, sub: prefix, given: map[netip.Addr]bool{}}
 	if r.SubPool != "" {
 		if pl.sub, err = netip.ParsePrefix(r.SubPool); err != nil {
 			return "", prefix, err
 		}
 	}
+
 	id = r.AddressSpace + "/" + r.Pool
 	if p.pools[id] != nil {
 		return "", prefix, fmt.Errorf("pool %s is taken", r.Pool)
 	}
+
 	p.pools[id] = pl
 	return id, prefix, nil
 }
@@ -76,9 +81,11 @@ func (p *Plugin) requestAddress(r request) (netip.Prefix, error) {
 	if pl == nil {
 		return netip.Prefix{}, fmt.Errorf("pool %q is unknown", r.PoolID)
 	}
+
 	if p.opts.WantMAC && r.Options["com.docker.network.endpoint.name"] != nil && r.Options["com.docker.network.endpoint.macaddress"] == nil {
 		return netip.Prefix{}, errors.New("no MAC address is said")
 	}
+
 	if r.Address != "" {
 		a, err := netip.ParseAddr(r.Address)
 		if err != nil || !pl.prefix.Contains(a) {
@@ -90,6 +97,7 @@ func (p *Plugin) requestAddress(r request) (netip.Prefix, error) {
 		pl.given[a] = true
 		return netip.PrefixFrom(a, pl.prefix.Bits()), nil
 	}
+
 	for a := pl.sub.Masked().Addr().Next(); pl.sub.Contains(a); a = a.Next() {
 		if !pl.given[a] {
 			pl.given[a] = true

@@ -119,13 +119,16 @@ func Serve(ctx context.Context, socket string, p *Plugin) error {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
+
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		return err
 	}
+
 	srv := &http.Server{Handler: p}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
+
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
@@ -143,14 +146,17 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+
 	if name, ok := strings.CutPrefix(method, "Test."); ok {
 		p.test(w, name, body)
 		return
 	}
+
 	p.mu.Lock()
 	p.calls = append(p.calls, method+" "+p.short(body))
 	o := p.opts
 	p.mu.Unlock()
+
 	if slices.Contains(o.Hang, method) {
 		<-r.Context().Done()
 		return
@@ -159,15 +165,18 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/vnd.docker.plugins.v1.2+json")
 	if raw, ok := o.Answer[method]; ok {
 		_, _ = w.Write(raw)
 		return
 	}
+
 	complaint := "Err"
 	if strings.HasPrefix(method, "IpamDriver.") {
 		complaint = "Error"
 	}
+
 	var answer any
 	if sentence, ok := o.Fail[method]; ok {
 		err = errors.New(sentence)
@@ -183,6 +192,7 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		answer = map[string]string{complaint: err.Error()}
 	}
+
 	if err := json.NewEncoder(w).Encode(answer); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
@@ -194,6 +204,7 @@ var errUnknown = errors.New("no such method")
 func (p *Plugin) test(w http.ResponseWriter, name string, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	var answer any = struct{}{}
 	switch name {
 	case "Calls": // and forgets them
@@ -225,11 +236,13 @@ func (p *Plugin) books() Books {
 			b.External = append(b.External, id)
 		}
 	}
+
 	for _, id := range b.Pools {
 		for a := range p.pools[id].given {
 			b.Addresses = append(b.Addresses, a.String())
 		}
 	}
+
 	slices.Sort(b.Addresses)
 	return b
 }
@@ -276,9 +289,11 @@ func (p *Plugin) answer(method string, body []byte) (any, error) {
 			return nil, err
 		}
 	}
+
 	if answer, err := p.knownAnswer(method, r); !errors.Is(err, errUnknown) {
 		return answer, err
 	}
+
 	ok := struct{}{}
 	switch method {
 	case "Plugin.Activate":
@@ -335,6 +350,7 @@ func (p *Plugin) createNetwork(r request) error {
 	if _, ok := p.networks[r.NetworkID]; ok {
 		return fmt.Errorf("network %s exists", r.NetworkID)
 	}
+
 	n := network{bridge: "pn" + r.NetworkID[:8]}
 	if err := p.ip("link", "add", n.bridge, "type", "bridge"); err != nil {
 		return err
@@ -342,6 +358,7 @@ func (p *Plugin) createNetwork(r request) error {
 	if len(r.IPv4Data) > 0 {
 		n.gateway = r.IPv4Data[0].Gateway
 	}
+
 	if p.opts.Gateway && n.gateway != "" {
 		if err := p.ip("addr", "add", n.gateway, "dev", n.bridge); err != nil {
 			return err
@@ -350,17 +367,20 @@ func (p *Plugin) createNetwork(r request) error {
 	if err := p.ip("link", "set", n.bridge, "up"); err != nil {
 		return err
 	}
+
 	// A bridge that never had a port says that it carries frames, one whose last port has gone does not: the latter, always.
 	port, inside := ends(r.NetworkID)
 	if err := errors.Join(p.ip("link", "add", port, "type", "veth", "peer", "name", inside), p.ip("link", "set", port, "master", n.bridge),
 		p.ip("link", "set", port, "up"), p.ip("link", "del", port)); err != nil {
 		return err
 	}
+
 	if p.opts.Reach == "global" {
 		if err := p.tunnel(&n, r.NetworkID); err != nil {
 			return err
 		}
 	}
+
 	p.networks[r.NetworkID] = n
 	return nil
 }
@@ -407,11 +427,13 @@ func (p *Plugin) deleteNetwork(r request) error {
 	if !ok {
 		return fmt.Errorf("network %s is unknown", r.NetworkID)
 	}
+
 	for _, e := range p.endpoints {
 		if e.network == r.NetworkID {
 			return fmt.Errorf("network %s has endpoints", r.NetworkID)
 		}
 	}
+
 	delete(p.networks, r.NetworkID)
 	if n.tunnel != "" {
 		if err := p.ip("link", "del", n.tunnel); err != nil {
@@ -476,11 +498,13 @@ func (p *Plugin) join(r request) (any, error) {
 	if err := p.change(r, func(e *endpoint) bool { was := e.joined; e.joined = true; return !was }); err != nil {
 		return nil, err
 	}
+
 	_, inside := ends(r.EndpointID)
 	prefix := p.opts.Prefix
 	if prefix == "" {
 		prefix = "eth"
 	}
+
 	answer := map[string]any{"InterfaceName": map[string]string{"SrcName": inside, "DstPrefix": prefix}, "StaticRoutes": p.opts.Routes}
 	if n := p.networks[r.NetworkID]; p.opts.Gateway && n.gateway != "" {
 		answer["Gateway"], _, _ = strings.Cut(n.gateway, "/")

@@ -146,16 +146,20 @@ func (g *Gate) Asked(digest string) []Request {
 func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	_, digest, blob := strings.Cut(req.URL.Path, "/blobs/")
 	blob = blob && req.Method == http.MethodGet
+
 	g.mu.Lock()
 	g.asked = append(g.asked, Request{req.Method, req.URL.Path, req.Header.Get("Range")})
 	limit, cut := g.cut[digest]
 	held := g.held[digest]
+
 	if blob {
 		g.now++
 		g.most = max(g.most, g.now)
 	}
+
 	g.tell()
 	g.mu.Unlock()
+
 	if !blob && g.refuses(w, req) {
 		return
 	}
@@ -169,6 +173,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		g.tell()
 		g.mu.Unlock()
 	}()
+
 	if held != nil {
 		select {
 		case <-held:
@@ -176,6 +181,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			return
 		}
 	}
+
 	if cut {
 		if limit == 0 {
 			panic(http.ErrAbortHandler)

@@ -68,11 +68,13 @@ func Prepare(ctx context.Context, dir string, o Options) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if o.Listen == "" {
 		if o.Listen, err = freePort(); err != nil {
 			return nil, err
 		}
 	}
+
 	r := &Registry{Addr: o.Listen, opts: o, bin: bin, config: filepath.Join(dir, "config.yml")}
 	transport := &http.Transport{DialContext: o.Dial}
 	r.client = &http.Client{Transport: transport}
@@ -86,6 +88,7 @@ func Prepare(ctx context.Context, dir string, o Options) (*Registry, error) {
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool}
 		text += fmt.Sprintf("  tls: {certificate: %q, key: %q}\n", filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	}
+
 	if o.User != "" {
 		hash, err := bcrypt.GenerateFromPassword([]byte(o.Password), bcrypt.MinCost)
 		if err != nil {
@@ -109,6 +112,7 @@ func Start(tb TB, dir string, o Options) *Registry {
 	if err != nil {
 		tb.Fatalf("registry: %v", err)
 	}
+
 	var log bytes.Buffer
 	args := r.Args()
 	cmd := exec.Command(args[0], args[1:]...)
@@ -117,12 +121,14 @@ func Start(tb TB, dir string, o Options) *Registry {
 	if err := cmd.Start(); err != nil {
 		tb.Fatalf("registry: start: %v", err)
 	}
+
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
 	tb.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-done
 	})
+
 	if err := r.Await(done); err != nil {
 		_ = cmd.Process.Kill()
 		err = errors.Join(err, <-done)
@@ -136,8 +142,10 @@ func Start(tb TB, dir string, o Options) *Registry {
 func (r *Registry) Await(ended chan error) error {
 	deadline := time.NewTimer(10 * time.Second)
 	defer deadline.Stop()
+
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	for {
 		resp, err := r.client.Get(r.url("/v2/"))
 		if err == nil {
@@ -168,14 +176,17 @@ func (r *Registry) Push(ctx context.Context, repository, tag string, b bake.Blob
 		if manifestType(blob) != "" {
 			continue
 		}
+
 		resp, err := r.do(ctx, http.MethodPost, r.url("/v2/"+repository+"/blobs/uploads/"), "", nil, http.StatusAccepted)
 		if err != nil {
 			return err
 		}
+
 		to, err := resp.Location()
 		if err != nil {
 			return err
 		}
+
 		q := to.Query()
 		q.Set("digest", d.String())
 		to.RawQuery = q.Encode()
@@ -183,6 +194,7 @@ func (r *Registry) Push(ctx context.Context, repository, tag string, b bake.Blob
 			return err
 		}
 	}
+
 	// Manifests after the blobs they name, the index after the manifests.
 	for _, kind := range []string{"manifest", "index"} {
 		for d, blob := range b.ByDigest {
@@ -230,11 +242,13 @@ func (r *Registry) do(ctx context.Context, method, to, mediaType string, body []
 	if r.opts.User != "" {
 		req.SetBasicAuth(r.opts.User, r.opts.Password)
 	}
+
 	resp, err := r.client.Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 	if err != nil {
 		return nil, err
@@ -251,10 +265,12 @@ func (r *Registry) certify(dir string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
+
 	t := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "lab registry"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
@@ -266,14 +282,17 @@ func (r *Registry) certify(dir string) (*x509.CertPool, error) {
 	} else {
 		t.DNSNames = []string{host}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
 	if err != nil {
 		return nil, err
 	}
+
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}
+
 	r.CA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(r.CA)
@@ -287,24 +306,29 @@ func binary(ctx context.Context) (string, error) {
 	if p, err := exec.LookPath("docker-registry"); err == nil {
 		return p, nil
 	}
+
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find docker-registry: %w", err)
 	}
+
 	dir := filepath.Join(cache, "minictl-testing", "docker-registry")
 	bin := filepath.Join(dir, "usr", "bin", "docker-registry")
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
+
 	// Unpacked beside its place and renamed, since several tests may come here at once.
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", err
 	}
+
 	fresh, err := os.MkdirTemp(filepath.Dir(dir), "new-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(fresh)
+
 	if err := bake.FetchDebian(ctx, fresh, "docker-registry"); err != nil {
 		return "", err
 	}

@@ -41,6 +41,7 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Value exceeds 524288 byte limit", http.StatusRequestEntityTooLarge)
 		return
 	}
+
 	key, isKey := strings.CutPrefix(r.URL.Path, "/v1/kv/")
 	switch {
 	case r.URL.Path == "/v1/txn" && r.Method == http.MethodPut:
@@ -87,8 +88,10 @@ func (a *agent) get(w http.ResponseWriter, r *http.Request, key string) {
 	if err != nil {
 		wait = 5 * time.Minute
 	}
+
 	end := time.NewTimer(wait)
 	defer end.Stop()
+
 	for {
 		a.mu.Lock()
 		p, ok := a.keys[key]
@@ -96,15 +99,19 @@ func (a *agent) get(w http.ResponseWriter, r *http.Request, key string) {
 		if !ok {
 			index = max(a.index, 1) // of the surroundings
 		}
+
 		if a.moved == nil {
 			a.moved = make(chan struct{})
 		}
+
 		moved := a.moved
 		a.mu.Unlock()
+
 		if index > known {
 			answer(w, index, p, ok)
 			return
 		}
+
 		select {
 		case <-moved:
 		case <-end.C:
@@ -159,8 +166,10 @@ func (a *agent) txn(w http.ResponseWriter, body []byte) {
 		http.Error(w, fmt.Sprintf("Transaction contains too many operations (%d > %d)", len(ops), maxOps), http.StatusRequestEntityTooLarge)
 		return
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for i, op := range ops {
 		if have := a.keys[op.KV.Key].ModifyIndex; op.KV.Verb == "cas" && have != op.KV.Index {
 			w.WriteHeader(http.StatusConflict)
@@ -168,6 +177,7 @@ func (a *agent) txn(w http.ResponseWriter, body []byte) {
 			return
 		}
 	}
+
 	a.index++
 	results := []map[string]pair{}
 	for _, op := range ops {
@@ -180,6 +190,7 @@ func (a *agent) txn(w http.ResponseWriter, body []byte) {
 		p.Value = nil
 		results = append(results, map[string]pair{"KV": p})
 	}
+
 	a.tell()
 	_ = json.NewEncoder(w).Encode(map[string]any{"Results": results, "Errors": nil})
 }

@@ -37,9 +37,11 @@ func New(a journal.Address) (*Remote, error) {
 		if a.User != "" {
 			conf.HttpAuth = &api.HttpBasicAuth{Username: a.User, Password: a.Password}
 		}
+
 		if a.Token != "" {
 			conf.Token, conf.TokenFile = a.Token, ""
 		}
+
 		conf.HttpClient = &http.Client{Transport: conf.Transport}
 		c, err := api.NewClient(conf)
 		if err != nil {
@@ -83,6 +85,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 	if entry.Key != "" {
 		ops = append(ops, &api.KVTxnOp{Verb: api.KVSet, Key: r.prefix + entry.Key, Value: entry.Value})
 	}
+
 	err = r.ask(func(c *api.Client) error {
 		ok, resp, _, err := c.KV().Txn(ops, (&api.QueryOptions{}).WithContext(ctx))
 		switch {
@@ -148,6 +151,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	if left, ok := ctx.Deadline(); ok {
 		q.WaitTime = max(time.Until(left), time.Millisecond)
 	}
+
 	return r.ask(func(c *api.Client) error {
 		if version == 0 { // an absent key has the index of its surroundings
 			p, meta, err := c.KV().Get(r.prefix+key, (&api.QueryOptions{}).WithContext(ctx))

@@ -27,13 +27,16 @@ func TestConformanceAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	extstore.Start(t, addr, args...)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	r, err := New(journal.Address{Hosts: []string{addr}, Prefix: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for { // it answers before it has elected itself
 		_, _, err := r.Get(t.Context(), "head")
 		if err == nil {

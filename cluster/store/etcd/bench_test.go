@@ -23,6 +23,7 @@ func BenchmarkTxn(b *testing.B) {
 				b.Cleanup(func() { _, _ = s.Close(), r.Close() })
 				stores = append(stores, s)
 			}
+
 			work := make(chan int)
 			var wg sync.WaitGroup
 			done := make([]int, hosts)
@@ -36,9 +37,11 @@ func BenchmarkTxn(b *testing.B) {
 					}
 				})
 			}
+
 			for i := 0; b.Loop(); i++ {
 				work <- i
 			}
+
 			close(work)
 			wg.Wait()
 			b.Logf("each: %v", done)

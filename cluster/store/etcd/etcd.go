@@ -117,10 +117,12 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 	if err != nil {
 		return 0, err
 	}
+
 	puts := []clientv3.Op{clientv3.OpPut(r.prefix+head.Key, string(head.Value))}
 	if entry.Key != "" {
 		puts = append(puts, clientv3.OpPut(r.prefix+entry.Key, string(entry.Value)))
 	}
+
 	resp, err := c.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(r.prefix+head.Key), "=", int64(version))).Then(puts...).Commit()
 	if err != nil {
 		return 0, err
@@ -178,8 +180,10 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel() // ends the watch
+
 	from := int64(version) + 1
 	if version == 0 { // a watch from revision 1 may tell of what was there long ago
 		resp, err := c.Get(ctx, r.prefix+key)
@@ -188,6 +192,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 		}
 		from = resp.Header.Revision + 1
 	}
+
 	for resp := range c.Watch(ctx, r.prefix+key, clientv3.WithRev(from)) {
 		switch err := resp.Err(); {
 		case errors.Is(err, rpctypes.ErrCompacted): // so it has changed, long ago

@@ -41,18 +41,21 @@ func TestCutOffMember(t *testing.T) {
 			"--heartbeat-interval", "50", "--election-timeout", "500")...)
 	}
 	member(t, 0, alone)
+
 	t.Run("while both are there", func(t *testing.T) {
 		member(t, 1, extstore.FreeAddr(t))
 		r := New(journal.Address{Hosts: []string{alone}, Prefix: "p"})
 		defer r.Close()
 		awaitGet(t, r, func(err error) bool { return err == nil })
 	})
+
 	cut := New(journal.Address{Hosts: []string{alone}, Prefix: "p"})
 	defer cut.Close()
 	awaitGet(t, cut, func(err error) bool { return errors.Is(err, rpctypes.ErrNoLeader) })
 
 	r := New(journal.Address{Hosts: []string{alone, led}, Prefix: "p"})
 	defer r.Close()
+
 	version := uint64(0)
 	for i := range 6 {
 		head, entry := journal.KV{Key: "head", Value: []byte{1}}, journal.KV{Key: fmt.Sprint("log/", i), Value: []byte{1}}

@@ -28,6 +28,7 @@ func certificate(t *testing.T) (cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -36,10 +37,12 @@ func certificate(t *testing.T) (cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keyDER, err := x509.MarshalPKCS8PrivateKey(k)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)
@@ -62,6 +65,7 @@ func TestTLS(t *testing.T) {
 			args[i] = "https://" + addr
 		}
 	}
+
 	extstore.Start(t, addr, slices.Concat(args, []string{"--cert-file", cert, "--key-file", key, "--trusted-ca-file", cert, "--client-cert-auth"})...)
 	for name, c := range map[string]struct {
 		options map[string]string
@@ -77,18 +81,22 @@ func TestTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r, err := s.Dial()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		if c.ok { // as long as a busy machine needs
 			cancel()
 			ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		}
+
 		if err := r.Put(ctx, journal.KV{Key: "head", Value: []byte(name)}); (err == nil) != c.ok || err != nil && (errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.why)) {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		cancel()
 		_ = r.Close()
 	}

@@ -55,6 +55,7 @@ func Parse(address string, options map[string]string) (Spec, error) {
 	if !ok || port == "" {
 		return Spec{}, invalid("%q: want etcd://HOST:PORT[/PATH], consul:// or zk://", redact(address))
 	}
+
 	s := Spec{Scheme: scheme}
 	authority, path, _ := strings.Cut(rest, "/")
 	if i := strings.LastIndex(authority, "@"); i >= 0 {
@@ -64,6 +65,7 @@ func Parse(address string, options map[string]string) (Spec, error) {
 		}
 		authority = authority[i+1:]
 	}
+
 	for host := range strings.SplitSeq(authority, ",") {
 		host, err := hostPort(host, port)
 		if err != nil {
@@ -71,6 +73,7 @@ func Parse(address string, options map[string]string) (Spec, error) {
 		}
 		s.Hosts = append(s.Hosts, host)
 	}
+
 	if err := s.setPrefix(path, options["kv.path"]); err != nil {
 		return Spec{}, err
 	}
@@ -154,9 +157,11 @@ func (s *Spec) setTLS(options map[string]string) error {
 	if (cert == "") != (key == "") {
 		return invalid("options kv.certfile and kv.keyfile go together")
 	}
+
 	if ca == "" && cert == "" {
 		return nil
 	}
+
 	s.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca != "" {
 		s.TLS.RootCAs = x509.NewCertPool()
@@ -164,6 +169,7 @@ func (s *Spec) setTLS(options map[string]string) error {
 			return fmt.Errorf("cluster store option kv.cacertfile: %w", err)
 		}
 	}
+
 	if cert != "" {
 		pair, err := textfile.KeyPair(cert, key)
 		if err != nil {

@@ -17,6 +17,7 @@ func TestParse(t *testing.T) {
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		address string
 		options map[string]string
@@ -87,10 +88,12 @@ func TestToken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r, err := s.Dial()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, _, _ = r.Get(t.Context(), "head")
 		got := <-asked
 		if user, _, _ := got.BasicAuth(); got.Header.Get("X-Consul-Token") != c.token || user != c.passes {
@@ -104,6 +107,7 @@ func FuzzParse(f *testing.F) {
 	for _, seed := range []string{"consul://192.168.1.20:8500", "etcd://u:p@h1,[::1]:1/a/b", "zk://%/.."} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, address string) {
 		s, err := Parse(address, nil)
 		if err != nil {

@@ -48,14 +48,17 @@ func (s *Store) look() error {
 func (s *Store) await() {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.Heartbeat)
 	defer cancel()
+
 	s.mu.Lock()
 	s.wake = cancel
 	s.mu.Unlock()
+
 	select {
 	case <-s.turn:
 	case <-s.ctx.Done():
 		return
 	}
+
 	version := s.version
 	s.end()
 	if err := s.cfg.Remote.Wait(ctx, keyHead, version); err != nil && ctx.Err() == nil {
@@ -95,14 +98,17 @@ func (s *Store) readOn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.follows(h, version); err != nil {
 		return err
 	}
+
 	if s.AppliedIndex() < h.oldest() {
 		if err := s.readSnapshot(ctx, h); err != nil {
 			return err
 		}
 	}
+
 	for index := s.AppliedIndex() + 1; index <= h.Index; index++ {
 		e, err := s.readEntry(ctx, index)
 		if err != nil {
@@ -115,6 +121,7 @@ func (s *Store) readOn(ctx context.Context) error {
 			return err
 		}
 	}
+
 	s.head, s.version, s.read = h, version, true
 	return nil
 }
@@ -161,13 +168,16 @@ func (s *Store) readEntry(ctx context.Context, index uint64) (entry, error) {
 	if version == 0 {
 		return entry{}, errMoved
 	}
+
 	e, err := decodeEntry(b)
 	if err != nil || e.Txn != nil {
 		return e, err
 	}
+
 	if b, err = s.readParts(ctx, prefixLog, index, e.Name, e.Parts); err != nil {
 		return entry{}, err
 	}
+
 	t, err := decodeTxn(b)
 	e.Txn = &t
 	return e, err
@@ -221,20 +231,24 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	if wait := time.Until(s.yield); wait > 0 {
 		s.pause(wait)
 	}
+
 	next := s.head
 	if next.Index == 0 {
 		next = head{Format: format, Journal: store.NewID()}
 	}
+
 	next.Index++
 	value, err := s.encodeEntry(ctx, next.Index, t)
 	if err != nil {
 		return 0, err
 	}
+
 	began := time.Now()
 	version, err := s.swap(ctx, next, KV{entryKey(next.Index), value})
 	if err != nil {
 		return 0, err
 	}
+
 	s.head, s.version = next, version
 	if now := time.Now(); now.Sub(s.rival) < rivalry {
 		s.yield = now.Add(min(maxYield, time.Duration((1+2*rand.Float64())*float64(now.Sub(began)))))
@@ -302,19 +316,24 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 	default: // of the cause only the text: its class is nobody's business
 		err = fmt.Errorf("the cluster store %s does not answer: %s: %w", s.cfg.Name, err.Error(), errdefs.ErrUnavailable)
 	}
+
 	if ctx.Err() != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	first := s.away == nil
 	if s.away = err; first {
 		s.since = time.Now()
 	}
+
 	wake := s.wake
 	s.mu.Unlock()
+
 	if first {
 		s.log.Warn("the cluster store cannot be used; containers go on, decisions wait", "store", s.cfg.Name, "err", err)
 	}
+
 	wake() // the follower finds out when it is back
 	return err
 }

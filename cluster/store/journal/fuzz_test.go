@@ -13,6 +13,7 @@ func FuzzDecode(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if h, err := decodeHead(b); err == nil && (h.Index == 0 || h.Journal == "" || h.oldest() > h.Index) {
 			t.Errorf("head %+v was accepted", h)

@@ -116,9 +116,11 @@ func Open(cfg Config) *Store {
 	if cfg.CallTimeout == 0 {
 		cfg.CallTimeout = 3 * time.Second
 	}
+
 	if cfg.Heartbeat == 0 {
 		cfg.Heartbeat = 3 * time.Second
 	}
+
 	s := &Store{
 		cfg: cfg, log: cfg.Log, mem: memstore.New(),
 		due: make(chan struct{}, 1), save: make(chan struct{}, 1),
@@ -179,6 +181,7 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 		return 0, err
 	}
 	defer s.end()
+
 	// An answer without a write is about the present only if the journal was
 	// read since the question came. A write needs no such proof: it happens
 	// only where its writer stands.
@@ -204,6 +207,7 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 		} else if fresh {
 			return rev, err
 		}
+
 		if err := s.catchUp(ctx); err != nil {
 			return 0, err
 		}
@@ -216,12 +220,14 @@ func (s *Store) begin(ctx context.Context) error {
 	if err := s.Usable(); err != nil {
 		return err
 	}
+
 	select {
 	case <-s.turn:
 	case <-ctx.Done():
 		return fmt.Errorf("the cluster store %s did not answer in time: %s: %w", s.cfg.Name, context.Cause(ctx).Error(), errdefs.ErrUnavailable)
 	case <-s.ctx.Done():
 	}
+
 	if err := s.Usable(); err != nil { // it may have gone while others had their turn
 		if s.ctx.Err() == nil {
 			s.end()

@@ -86,6 +86,7 @@ func TestAnswerLost(t *testing.T) {
 	if err != nil {
 		t.Fatalf("the condition was refused by its own success: %v", err)
 	}
+
 	if p, _, _ := store.Get(t.Context(), other, "mine", true); p.Rev != rev {
 		t.Errorf("it was answered %d and stands at %d", rev, p.Rev)
 	}
@@ -108,12 +109,14 @@ func TestAway(t *testing.T) {
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "connection refused") {
 			t.Errorf("txn: %v", err)
 		}
+
 		if _, _, err := s.Range(t.Context(), "", true); !errdefs.IsUnavailable(err) {
 			t.Errorf("fresh range: %v", err)
 		}
 		if d := time.Since(began); d != 0 {
 			t.Errorf("refused after %v", d)
 		}
+
 		want(t, s, false, "k", "1")
 		r.Down(false)
 		time.Sleep(time.Second) //nolint:forbidigo // of the bubble
@@ -134,11 +137,14 @@ func TestHangs(t *testing.T) {
 		if errdefs.Resolve(err) != errdefs.ErrUnavailable || !strings.Contains(err.Error(), "nothing came within 3s") { //nolint:errorlint // Resolve gives the class itself
 			t.Errorf("txn: %v", err)
 		}
+
 		if d := time.Since(began); d > 3*time.Second {
 			t.Errorf("took %v", d)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+
 		if err := s.Sync(ctx); !errdefs.IsUnavailable(err) {
 			t.Errorf("sync: %v", err)
 		}
@@ -193,10 +199,12 @@ func TestSnapshot(t *testing.T) {
 	if err := sleeper.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	big := strings.Repeat("x", store.MaxTxn-64)
 	for i := range 23 {
 		put(t, s, fmt.Sprint("k", i), "v")
 	}
+
 	put(t, s, "big", big)
 	deadline := time.Now().Add(20 * time.Second)
 	for len(r.All()) > 2*5+12 {
@@ -205,6 +213,7 @@ func TestSnapshot(t *testing.T) {
 		}
 		put(t, s, "again", "v")
 	}
+
 	late := open(t, r, "c", often)
 	want(t, late, true, "first", "1")
 	want(t, late, true, "k22", "v")
@@ -219,10 +228,12 @@ func TestStalePosition(t *testing.T) {
 	put(t, s, "k", "0")
 	old := journal.Open(journal.Config{Remote: asleep, Name: name, By: "b", Heartbeat: time.Hour})
 	defer old.Close()
+
 	want(t, old, true, "k", "0")
 	for i := range 30 {
 		put(t, s, "k", fmt.Sprint(i))
 	}
+
 	p, _, _ := store.Get(t.Context(), old, "k", false)
 	_, err := old.Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "k", Rev: p.Rev}}, Then: []store.Op{{Key: "k", Value: []byte("stale")}}})
 	if !errdefs.IsConflict(err) {
@@ -250,12 +261,14 @@ func TestCopy(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.Down(true)
 	s = open(t, r, "a", kept)
 	want(t, s, false, "k", "1")
 	if s.AppliedIndex() != uint64(rev) {
 		t.Errorf("is at %d, was at %d", s.AppliedIndex(), rev)
 	}
+
 	r.Down(false)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -263,6 +276,7 @@ func TestCopy(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`{"v":1`), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s = open(t, r, "a", kept)
 	want(t, s, true, "k", "1")
 }
@@ -294,12 +308,14 @@ func TestNotOurs(t *testing.T) {
 			put(t, s, "k", "3")
 			r.Set(c.change(before, foreign.All()))
 			now := r.All()
+
 			for range 2 {
 				_, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "k", Value: []byte("4")}}})
 				if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), c.want) {
 					t.Fatalf("txn: %v, want %q", err, c.want)
 				}
 			}
+
 			if !maps.EqualFunc(now, r.All(), func(a, b []byte) bool { return string(a) == string(b) }) {
 				t.Error("it was written to")
 			}

@@ -73,19 +73,23 @@ func (s *Store) snapshot(ctx context.Context) error {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
+
 	i, oldest := s.image(), s.head.oldest()
 	s.end()
 	if i.Index-oldest < uint64(s.cfg.SnapshotEvery) {
 		return nil // another host was faster
 	}
+
 	body, err := json.Marshal(i)
 	if err != nil {
 		return err
 	}
+
 	ref := snapshotRef{Index: i.Index, Name: store.NewID()}
 	if ref.Parts, err = s.writeParts(ctx, prefixSnapshot, ref.Index, ref.Name, body); err != nil {
 		return err
 	}
+
 	if err := s.pointTo(ctx, ref); err != nil {
 		return err
 	}
@@ -99,6 +103,7 @@ func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 		return err
 	}
 	defer s.end()
+
 	for {
 		switch {
 		case s.head.Snapshot != nil && s.head.Snapshot.Name == ref.Name:
@@ -106,6 +111,7 @@ func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 		case s.head.oldest() >= ref.Index:
 			return errMoved
 		}
+
 		next := s.head
 		next.Snapshot = &ref
 		version, err := s.swap(ctx, next, KV{})
@@ -116,6 +122,7 @@ func (s *Store) pointTo(ctx context.Context, ref snapshotRef) error {
 		if !errdefs.IsConflict(err) {
 			return err
 		}
+
 		if err := s.catchUp(ctx); err != nil {
 			return err
 		}
@@ -132,6 +139,7 @@ func (s *Store) tidy(ctx context.Context, ref snapshotRef) error {
 		if err != nil {
 			return err
 		}
+
 		var old []string
 		for _, key := range keys {
 			n, ok := numberOf(key)
@@ -140,6 +148,7 @@ func (s *Store) tidy(ctx context.Context, ref snapshotRef) error {
 				old = append(old, key)
 			}
 		}
+
 		for batch := range slices.Chunk(old, 64) {
 			call, cancel := context.WithTimeout(ctx, s.cfg.CallTimeout)
 			err := s.cfg.Remote.Delete(call, batch...)
@@ -199,10 +208,12 @@ func (s *Store) loadCopy() {
 	if s.cfg.File == "" {
 		return
 	}
+
 	b, err := os.ReadFile(s.cfg.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
+
 	var i image
 	if err == nil {
 		if i, err = decodeImage(b); err == nil {

@@ -109,6 +109,7 @@ func (s *Store) check(t store.Txn) (rev store.Revision, done bool, err error) {
 func (s *Store) Grows(t store.Txn) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+
 	growth := 0
 	for _, op := range t.Then {
 		from, to := s.span(op.Key)
@@ -128,16 +129,19 @@ func (s *Store) apply(rev store.Revision, t store.Txn) (store.Revision, error) {
 	if first, done, err := s.check(t); done || err != nil {
 		return first, err
 	}
+
 	before := map[string]*store.Pair{} // nil: was absent
 	for _, op := range t.Then {
 		s.do(op, rev, before)
 	}
+
 	if events := s.changes(before, rev); len(events) > 0 {
 		s.rev = rev
 		for w := range s.watchers {
 			w.add(events)
 		}
 	}
+
 	s.remember(Applied{t.ID, s.rev})
 	return s.rev, nil
 }
@@ -152,13 +156,16 @@ func (s *Store) do(op store.Op, rev store.Revision, before map[string]*store.Pai
 			to++
 		}
 	}
+
 	for _, p := range s.pairs[from:to] {
 		note(before, p.Key, &p)
 	}
+
 	if op.Delete || op.Prefix {
 		s.pairs = slices.Delete(s.pairs, from, to)
 		return
 	}
+
 	note(before, op.Key, nil)
 	s.pairs = slices.Replace(s.pairs, from, to, store.Pair{Key: op.Key, Value: bytes.Clone(op.Value), Rev: rev})
 }
@@ -213,13 +220,16 @@ func (s *Store) Restore(st State) error {
 			return fmt.Errorf("restore state: key %q follows %q: %w", st.Pairs[i].Key, st.Pairs[i-1].Key, errdefs.ErrDataLoss)
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.rev, s.pairs, s.ids = st.Rev, slices.Clone(st.Pairs), nil
 	clear(s.idRev)
 	for _, a := range st.IDs {
 		s.remember(a)
 	}
+
 	for w := range s.watchers {
 		w.resync()
 	}

@@ -37,9 +37,11 @@ func TestIDsAreBounded(t *testing.T) {
 	for i := range maxIDs {
 		put(t, s, fmt.Sprint("id", i), "k", "x")
 	}
+
 	if err := copied.Restore(s.Snapshot()); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, s := range map[string]*Store{"original": s, "restored": copied} {
 		last := s.Snapshot().Rev
 		if rev := put(t, s, "id0", "k", "again"); rev != 1 {
@@ -64,25 +66,30 @@ func TestRestoreUnderWatch(t *testing.T) {
 	if err := other.Restore(s.Snapshot()); err != nil {
 		t.Fatal(err)
 	}
+
 	ch, err := s.Watch(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if first := <-ch; len(first) != 3 {
 		t.Fatalf("first batch: %+v", first)
 	}
 	if _, err := other.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "gone", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, other, "", "changed", "2")
 	put(t, other, "", "new", "1")
 	if err := s.Restore(other.Snapshot()); err != nil {
 		t.Fatal(err)
 	}
+
 	got := ""
 	for _, e := range <-ch {
 		got += fmt.Sprintf("%s=%s,%v,%d ", e.Pair.Key, e.Pair.Value, e.Deleted, e.Rev)
 	}
+
 	if want := "gone=,true,6 changed=2,false,5 new=1,false,6 "; got != want {
 		t.Errorf("the watcher got %q, want %q", got, want)
 	}
@@ -129,9 +136,11 @@ func TestClosed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for range idle { // ends although its context does not
 	}
 	if _, err := s.Watch(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
@@ -140,6 +149,7 @@ func TestClosed(t *testing.T) {
 	if _, err := s.Txn(t.Context(), store.Txn{}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("txn: %v", err)
 	}
+
 	if pairs, _, err := s.Range(t.Context(), "", false); err != nil || len(pairs) != 1 {
 		t.Errorf("range: %v %v", pairs, err)
 	}
@@ -162,6 +172,7 @@ func TestGrows(t *testing.T) {
 	if _, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{put("a/1", "1234"), put("a/2", "12"), put("a/1/x", "1")}}); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct {
 		then []store.Op
 		want bool

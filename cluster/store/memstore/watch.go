@@ -32,12 +32,15 @@ type watcher struct {
 func (s *Store) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
 	ctx, stop := context.WithCancel(ctx)
 	w := &watcher{prefix: prefix, wake: make(chan struct{}, 1), stop: stop, seen: map[string]store.Revision{}}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.closed {
 		stop()
 		return nil, fmt.Errorf("watch %q: %w", prefix, store.ErrClosed)
 	}
+
 	s.watchers[w] = struct{}{}
 	// Taking the first batch under the same lock that registers the watcher is
 	// what leaves no gap.
@@ -102,6 +105,7 @@ func (s *Store) compare(w *watcher) []store.Event {
 			events = append(events, store.Event{Pair: store.Pair{Key: key}, Deleted: true, Rev: s.rev})
 		}
 	}
+
 	slices.SortFunc(events, func(a, b store.Event) int { return strings.Compare(a.Pair.Key, b.Pair.Key) })
 	gone := len(events)
 	for _, p := range s.pairs[from:to] {
@@ -109,6 +113,7 @@ func (s *Store) compare(w *watcher) []store.Event {
 			events = append(events, store.Event{Pair: p, Rev: p.Rev})
 		}
 	}
+
 	slices.SortStableFunc(events[gone:], func(a, b store.Event) int { return int(int64(a.Rev) - int64(b.Rev)) })
 	return events
 }
@@ -118,11 +123,13 @@ func (w *watcher) add(events []store.Event) {
 	if w.stale {
 		return
 	}
+
 	for _, e := range events {
 		if strings.HasPrefix(e.Pair.Key, w.prefix) {
 			w.pending = append(w.pending, e)
 		}
 	}
+
 	if len(w.pending) > maxPending {
 		w.resync()
 		return

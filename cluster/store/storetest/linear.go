@@ -47,6 +47,7 @@ func checkAllocation(t *testing.T, h *hosts) {
 	if err != nil || len(pairs) != allocators*each {
 		t.Fatalf("%d addresses are taken, want %d: %v", len(pairs), allocators*each, err)
 	}
+
 	next := netip.MustParseAddr("10.0.0.2")
 	for range pairs {
 		if holder[next.String()] == "" {
@@ -63,14 +64,17 @@ func allocate(h *hosts, s store.Store, owner string) (string, error) {
 		if err != nil {
 			return "", err
 		}
+
 		taken := map[string]bool{}
 		for _, p := range pairs {
 			taken[p.Key] = true
 		}
+
 		addr := netip.MustParseAddr("10.0.0.2")
 		for taken["address/"+addr.String()] {
 			addr = addr.Next()
 		}
+
 		key := "address/" + addr.String()
 		_, err = s.Txn(h.ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: puts(key + "=" + owner)})
 		if !errdefs.IsConflict(err) {
@@ -114,6 +118,7 @@ func checkLinearizable(t *testing.T, h *hosts) {
 		})
 	}
 	wg.Wait()
+
 	if !t.Failed() {
 		if err := explain(calls); err != nil {
 			t.Fatal(err)
@@ -133,6 +138,7 @@ func randomCall(h *hosts, s store.Store, rng *rand.Rand, known map[string]store.
 		}
 		known[key] = seen.Rev
 	}
+
 	c.start = time.Now()
 	switch n := rng.IntN(10); {
 	case n < 3:
@@ -144,6 +150,7 @@ func randomCall(h *hosts, s store.Store, rng *rand.Rand, known map[string]store.
 		c.txn = store.Txn{If: []store.Cond{{Key: key, Rev: known[key]}}, Then: puts(fmt.Sprintf("%s=%d", key, rng.Uint64()))}
 		c.rev, err = s.Txn(h.ctx, c.txn)
 	}
+
 	c.end = time.Now()
 	if errors.As(err, &c.conflict) {
 		err = nil
@@ -157,6 +164,7 @@ func explain(calls []call) error {
 	if err != nil {
 		return err
 	}
+
 	for _, c := range calls {
 		// All that ended before c began is before it, all that began after c
 		// ended is after it. (Refusals have no revision of their own.)
@@ -169,6 +177,7 @@ func explain(calls []call) error {
 				high = min(high, o.rev)
 			}
 		}
+
 		if low > high {
 			return fmt.Errorf("call %+v: what ended before it is at revision %d, what began after it at %d", c, low, high)
 		}
@@ -195,23 +204,28 @@ func replay(calls []call) ([]state, error) {
 		if c.conflict != nil || len(c.txn.Then) == 0 {
 			continue
 		}
+
 		op := c.txn.Then[0]
 		_, had := last.pairs[op.Key]
 		if op.Delete && (!had || c.rev == last.rev) {
 			continue // it found nothing, and reports the state it saw; see fits
 		}
+
 		if c.rev <= last.rev {
 			return nil, fmt.Errorf("two writes have revision %d", c.rev)
 		}
+
 		for _, cond := range c.txn.If {
 			if have := last.pairs[cond.Key].Rev; have != cond.Rev {
 				return nil, fmt.Errorf("revision %d was written over %q at %d, on condition that it be at %d", c.rev, cond.Key, have, cond.Rev)
 			}
 		}
+
 		next := state{rev: c.rev, pairs: map[string]store.Pair{}}
 		for k, p := range last.pairs {
 			next.pairs[k] = p
 		}
+
 		if op.Delete {
 			delete(next.pairs, op.Key)
 		} else {
@@ -228,6 +242,7 @@ func (c call) fits(states []state, low, high store.Revision) error {
 		if s.rev < low || s.rev > high {
 			continue
 		}
+
 		switch {
 		case c.conflict != nil:
 			if s.pairs[c.conflict.Key].Rev == c.conflict.Have && c.conflict.Have != c.conflict.Want {

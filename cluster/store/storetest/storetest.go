@@ -160,13 +160,16 @@ func checkPutAndRange(t *testing.T, h *hosts) {
 	if !(0 < r1 && r1 < r2 && r2 < r3) {
 		t.Fatalf("revisions do not grow: %d %d %d", r1, r2, r3)
 	}
+
 	pairs, rev, err := h.next().Range(h.ctx, "", true)
 	if err != nil || rev != r3 {
 		t.Fatalf("range: revision %d, want %d; %v", rev, r3, err)
 	}
+
 	if got := text(pairs); got != "a=2 b=4 c=3" {
 		t.Fatalf("range is %q", got)
 	}
+
 	for i, want := range []store.Revision{r1, r3, r2} {
 		if pairs[i].Rev != want {
 			t.Errorf("%s has revision %d, want %d", pairs[i].Key, pairs[i].Rev, want)
@@ -202,8 +205,10 @@ func checkConditions(t *testing.T, h *hosts) {
 	h.conflict(absent, "k", r1)
 	r2 := h.must(store.Txn{If: []store.Cond{{Key: "k", Rev: r1}}, Then: puts("k=2")})
 	h.conflict(store.Txn{If: []store.Cond{{Key: "k", Rev: r1}}, Then: puts("k=3")}, "k", r2)
+
 	// Of several conditions, the first that does not hold is named.
 	h.conflict(store.Txn{If: []store.Cond{{Key: "k", Rev: r2}, {Key: "other", Rev: r1}}, Then: puts("k=3")}, "other", 0)
+
 	// Conditions look at the state before the transaction's own changes.
 	r3 := h.must(store.Txn{If: []store.Cond{{Key: "k", Rev: r2}}, Then: []store.Op{{Key: "k", Delete: true}}})
 	h.conflict(store.Txn{If: []store.Cond{{Key: "k", Rev: r2}}, Then: puts("k=4")}, "k", 0)
@@ -211,6 +216,7 @@ func checkConditions(t *testing.T, h *hosts) {
 	if r4 <= r3 {
 		t.Fatalf("a key made again has revision %d, its deletion %d", r4, r3)
 	}
+
 	// Questions only.
 	if rev := h.must(store.Txn{If: []store.Cond{{Key: "k", Rev: r4}, {Key: "other"}}}); rev != r4 {
 		t.Fatalf("a question answers revision %d, want %d", rev, r4)
@@ -309,6 +315,7 @@ func checkInvalid(t *testing.T, h *hosts) {
 			t.Errorf("%s: %v, want invalid argument", name, err)
 		}
 	}
+
 	h.want("", "")
 	h.put(big[:store.MaxKey]+"=1", "v="+big[:store.MaxTxn-store.MaxKey-2])
 }
@@ -335,12 +342,14 @@ func checkFresh(t *testing.T, h *hosts) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for n, s := range h.stores {
 			p, _, err := store.Get(h.ctx, s, "k", true)
 			if err != nil || string(p.Value) != want || p.Rev != rev {
 				t.Fatalf("host %d reads %q at %d after %q was written at %d: %v", n, p.Value, p.Rev, want, rev, err)
 			}
 		}
+
 		if p, _, err := store.Get(h.ctx, writer, "k", false); err != nil || string(p.Value) != want {
 			t.Fatalf("the writer's own replica has %q, want %q: %v", p.Value, want, err)
 		}

@@ -57,6 +57,7 @@ func (v *view) take(e store.Event) {
 	case e.Rev <= old.Rev:
 		v.t.Fatalf("event %+v after revision %d of the key", e, old.Rev)
 	}
+
 	if e.Deleted {
 		delete(v.pairs, e.Pair.Key)
 	} else {
@@ -132,6 +133,7 @@ func checkWatchWhole(t *testing.T, h *hosts) {
 		n := fmt.Sprint(i)
 		h.must(store.Txn{Then: append(puts("x=no", "x="+n, "y="+n, "z=no"), store.Op{Key: "z", Delete: true})})
 	}
+
 	for string(v.pairs["y"].Value) != "49" {
 		v.batch()
 		if x, y := v.pairs["x"], v.pairs["y"]; x.Rev != y.Rev || string(x.Value) != string(y.Value) {
@@ -155,12 +157,14 @@ func checkWatchNoGap(t *testing.T, h *hosts) {
 			}
 		}
 	}()
+
 	var views []*view
 	for i := range 20 {
 		v := h.watch(h.stores[i%len(h.stores)], "k")
 		v.batch()
 		views = append(views, v)
 	}
+
 	for _, v := range views {
 		for len(v.pairs) < writes {
 			before := len(v.pairs)
@@ -179,6 +183,7 @@ func checkWatchSlow(t *testing.T, h *hosts) {
 	s := h.stores[len(h.stores)-1]
 	h.put("keep=0", "drop=0", "late=0")
 	v := h.watch(s, "")
+
 	// What a full buffer would lose first is what nothing later repeats.
 	h.must(store.Txn{Then: append(puts("keep=1"), store.Op{Key: "drop", Delete: true})})
 	const rounds, keys = 30, 253 // more events than any reasonable buffer
@@ -192,6 +197,7 @@ func checkWatchSlow(t *testing.T, h *hosts) {
 		}
 		h.must(store.Txn{Then: ops})
 	}
+
 	h.must(store.Txn{Then: []store.Op{{Key: "churn/", Prefix: true}}})
 	// What came and went while nobody looked leaves no difference, and no
 	// batch, behind; only the next change must show.
@@ -213,6 +219,7 @@ func checkWatchEnds(t *testing.T, h *hosts) {
 		if reading {
 			<-ch
 		}
+
 		h.put("k=1") // a batch may wait when the end comes
 		cancel()
 		deadline := time.After(patience)

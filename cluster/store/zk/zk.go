@@ -72,6 +72,7 @@ func (r *Remote) session(ctx context.Context) (*zk.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if conn.State() == zk.StateHasSession {
 			r.trouble.Store(nil)
 			if known || r.address.User == "" {
@@ -79,6 +80,7 @@ func (r *Remote) session(ctx context.Context) (*zk.Conn, error) {
 			}
 			return conn, r.introduce(ctx, conn)
 		}
+
 		select {
 		case <-news:
 		case <-ctx.Done():
@@ -139,6 +141,7 @@ func (r *Remote) dial(network, server string, timeout time.Duration) (net.Conn, 
 		}
 		return &greeted{Conn: conn}, nil
 	}
+
 	conf := r.address.TLS.Clone()
 	conf.ServerName = cmp.Or(conf.ServerName, host)
 	conn, err := tls.DialWithDialer(d, network, addr, conf)
@@ -225,11 +228,13 @@ func await[T any](ctx context.Context, call func() (T, error)) (T, error) {
 		v   T
 		err error
 	}
+
 	done := make(chan answer, 1)
 	go func() {
 		v, err := call()
 		done <- answer{v, err}
 	}()
+
 	select {
 	case a := <-done:
 		return a.v, a.err
@@ -255,6 +260,7 @@ func (r *Remote) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
+
 	n, err := await(ctx, func() (node, error) {
 		if _, err := conn.Multi(&zk.CheckVersionRequest{Path: "/", Version: -1}); err != nil {
 			return node{}, err
@@ -279,6 +285,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 	if err != nil {
 		return 0, err
 	}
+
 	var ops []any
 	if version == 0 {
 		ops = append(ops, &zk.CreateRequest{Path: r.path(head.Key), Data: head.Value, Acl: r.acl})
@@ -288,6 +295,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 	if entry.Key != "" {
 		ops = append(ops, &zk.CreateRequest{Path: r.path(entry.Key), Data: entry.Value, Acl: r.acl})
 	}
+
 	return await(ctx, func() (uint64, error) {
 		if version == 0 {
 			if err := r.makeParents(conn); err != nil {
@@ -309,6 +317,7 @@ func swapped(version uint64, answers []zk.MultiResponse, err error) (uint64, err
 			err = a.Error
 		}
 	}
+
 	switch {
 	case errors.Is(err, zk.ErrBadVersion), errors.Is(err, zk.ErrNodeExists), errors.Is(err, zk.ErrNoNode):
 		return 0, fmt.Errorf("%w (%w)", err, errdefs.ErrConflict)
@@ -356,6 +365,7 @@ func (r *Remote) Put(ctx context.Context, kv journal.KV) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = await(ctx, func() (struct{}, error) {
 		_, err := conn.Create(r.path(kv.Key), kv.Value, 0, r.acl)
 		if errors.Is(err, zk.ErrNoNode) {
@@ -377,6 +387,7 @@ func (r *Remote) Keys(ctx context.Context, prefix string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return await(ctx, func() ([]string, error) {
 		names, _, err := conn.Children(r.path(prefix))
 		if errors.Is(err, zk.ErrNoNode) {
@@ -422,14 +433,17 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	if err != nil {
 		return err
 	}
+
 	r.mu.Lock()
 	w := r.pending
 	r.mu.Unlock()
+
 	if w.fired == nil || w.key != key || w.version != version {
 		if w, err = r.watch(ctx, conn, key); err != nil || w.version != version {
 			return err
 		}
 	}
+
 	select {
 	case e := <-w.fired:
 		r.mu.Lock()

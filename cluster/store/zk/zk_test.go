@@ -30,6 +30,7 @@ func TestConformance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	extstore.Start(t, addr, args...)
 	t.Run("WatchIsReused", func(t *testing.T) { checkWatchIsReused(t, addr) })
 	t.Run("Password", func(t *testing.T) { checkPassword(t, addr) })
@@ -50,18 +51,21 @@ func TestConformance(t *testing.T) {
 func checkWatchIsReused(t *testing.T, addr string) {
 	r := New(journal.Address{Hosts: []string{addr}, Prefix: "reused"})
 	defer r.Close()
+
 	var first <-chan zk.Event
 	for range 3 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if _, err := r.session(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		short, stop := context.WithCancel(ctx)
 		done := make(chan error)
 		go func() { done <- r.Wait(short, "head", 0) }()
 		for r.set() == nil && ctx.Err() == nil {
 			runtime.Gosched()
 		}
+
 		stop()
 		<-done
 		cancel()
@@ -85,15 +89,18 @@ func (r *Remote) set() <-chan zk.Event {
 func checkPassword(t *testing.T, addr string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	a := journal.Address{Hosts: []string{addr}, Prefix: "private", User: "me", Password: "secret"}
 	mine := New(a)
 	defer mine.Close()
+
 	if _, err := mine.Swap(ctx, 0, journal.KV{Key: "head", Value: []byte("1")}, journal.KV{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, version, err := mine.Get(ctx, "head"); err != nil || version == 0 {
 		t.Errorf("the writer reads version %d: %v", version, err)
 	}
+
 	a.Password = "wrong"
 	for name, other := range map[string]journal.Address{"nobody": {Hosts: a.Hosts, Prefix: a.Prefix}, "another password": a} {
 		r := New(other)
@@ -111,15 +118,18 @@ func checkNames(t *testing.T, addr string) {
 	if err := errors.Join(certs.WriteNamed(dir, "zk.example"), certs.WriteNamed(other, "zk.example")); err != nil {
 		t.Fatal(err)
 	}
+
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	front, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer front.Close()
+
 	go passOn(front, addr)
 	_, port, _ := net.SplitHostPort(front.Addr().String())
 
@@ -142,8 +152,10 @@ func checkNames(t *testing.T, addr string) {
 		}
 		return []string{"127.0.0.1"}, nil
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+
 	if _, _, err := moves.Get(ctx, "head"); err != nil {
 		t.Error(err)
 	}
@@ -154,6 +166,7 @@ func checkNames(t *testing.T, addr string) {
 	lost.lookup = func(_ context.Context, host string) ([]string, error) {
 		return nil, &net.DNSError{Err: "no such host", Name: host}
 	}
+
 	for r, want := range map[*Remote]string{stranger: "certificate", lost: "no such host"} {
 		_, _, _, _ = r.connect()
 		for r.trouble.Load() == nil && ctx.Err() == nil {

@@ -30,12 +30,14 @@ func localAddress(s, flag string) (netip.AddrPort, error) {
 	if ap, err := netip.ParseAddrPort(s); err == nil {
 		s, port = ap.Addr().String(), ap.Port()
 	}
+
 	if a, err := netip.ParseAddr(s); err == nil {
 		if _, err := interfaceOf(a.Unmap()); err != nil {
 			return none, err
 		}
 		return netip.AddrPortFrom(a.Unmap(), port), nil
 	}
+
 	if name, p, err := net.SplitHostPort(s); err == nil { // eth0:7946
 		n, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || n == 0 {
@@ -120,6 +122,7 @@ func interfaceOf(a netip.Addr) (net.Interface, error) {
 	if err != nil {
 		return net.Interface{}, fmt.Errorf("list interfaces: %w", err)
 	}
+
 	for _, i := range all {
 		addrs, err := i.Addrs()
 		if err != nil {

@@ -32,15 +32,18 @@ func TestAttachEchoWithHalfClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	if kind, _ := conn.MediaType(); kind != "application/vnd.docker.multiplexed-stream" {
 		t.Errorf("media type %q", kind)
 	}
+
 	go p.echo()
 	want := strings.Repeat("hello", 50_000) // more than any socket buffer
 	go func() {
 		_, _ = io.WriteString(conn.Conn, want)
 		_ = conn.CloseWrite()
 	}()
+
 	var stdout, stderr bytes.Buffer
 	if _, err := stdcopy.StdCopy(&stdout, &stderr, conn.Reader); err != nil {
 		t.Fatal(err)
@@ -59,9 +62,11 @@ func rawConn(t *testing.T, socket, request string) (net.Conn, *bufio.Reader, *ht
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
+
 	if _, err := io.WriteString(conn, request); err != nil {
 		t.Fatal(err)
 	}
+
 	r := bufio.NewReader(conn)
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
@@ -86,28 +91,33 @@ func TestAttachForms(t *testing.T) {
 		"with a body": {"/v1.51/containers/web/attach?stream=1&stdin=1&stdout=1", "Content-Type: application/json\r\nContent-Length: 15\r\n" + upgrade,
 			false, "101 UPGRADED", "multiplexed"},
 	}
+
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			p := newProcess()
 			f := attachable(p)
 			f.c.tty = func(string) (bool, error) { return tt.tty, nil }
 			socket := serve(t, f)
+
 			// The first input travels with the request, as scripts send it.
 			body := ""
 			if strings.Contains(tt.headers, "json") {
 				body = `{"stream":true}`
 			}
+
 			conn, r, resp := rawConn(t, socket, "POST "+tt.path+" HTTP/1.1\r\nHost: d\r\n"+tt.headers+"\r\n"+body+"early ")
 			kind := resp.Header.Get("Content-Type")
 			if resp.Status != tt.status || kind != "application/vnd.docker."+tt.kind+"-stream" {
 				t.Errorf("%s, %s", resp.Status, kind)
 			}
+
 			if up := resp.Header.Get("Upgrade"); (up == "tcp") != strings.HasSuffix(tt.headers, upgrade) {
 				t.Errorf("Upgrade: %q", up)
 			}
 			if resp.Header.Get("Api-Version") != DefaultVersion {
 				t.Error("no Api-Version")
 			}
+
 			go p.echo()
 			_, _ = io.WriteString(conn, "late")
 			_ = conn.(*net.UnixConn).CloseWrite()
@@ -138,6 +148,7 @@ func TestHalfCloseBeforeTheAnswerKeepsOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	_, _ = io.WriteString(conn, "POST /containers/web/attach?stream=1&stdout=1 HTTP/1.1\r\nHost: d\r\n\r\n")
 	_ = conn.(*net.UnixConn).CloseWrite()
 	within(t, asked, "attach")
@@ -148,6 +159,7 @@ func TestHalfCloseBeforeTheAnswerKeepsOutput(t *testing.T) {
 	if err != nil || !strings.HasSuffix(string(all), "\r\n\r\noutput") {
 		t.Errorf("%q, %v", all, err)
 	}
+
 	if ctxErr != nil {
 		t.Errorf("attach's context: %v", ctxErr)
 	}
@@ -200,11 +212,13 @@ func TestServerEnd(t *testing.T) {
 		<-goOn
 		return ctx.Err()
 	}
+
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cfg, done := f.config(t), make(chan error, 1)
 	go func() { done <- Serve(ctx, cfg.Log, l, New(cfg)) }()
@@ -220,11 +234,13 @@ func TestServerEnd(t *testing.T) {
 		_ = resp.Body.Close()
 		status <- resp.StatusCode
 	}()
+
 	within(t, starting, "start")
 	cancel()
 	if _, err := r.ReadByte(); err == nil {
 		t.Error("attach goes on")
 	}
+
 	within(t, p.closed, "closed stream")
 	close(goOn)
 	if code := within(t, status, "answer to start"); code != 204 {
@@ -257,17 +273,20 @@ func TestGoneClientDoesNotCancelAChange(t *testing.T) {
 		ended <- ctx.Err()
 		return nil
 	}
+
 	waited := make(chan struct{})
 	f.c.wait = func(ctx context.Context, _ string, _ container.WaitCondition) (<-chan container.WaitResponse, error) {
 		context.AfterFunc(ctx, func() { close(waited) })
 		return make(chan container.WaitResponse), nil
 	}
+
 	socket := serve(t, f)
 	// Both leave in one go: when the server has seen the second leave, it has had the time to see the first.
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = io.WriteString(conn, "POST /containers/web/start HTTP/1.1\r\nHost: d\r\n\r\n")
 	within(t, starting, "start")
 	other, _, _ := rawConn(t, socket, "POST /containers/web/wait HTTP/1.1\r\nHost: d\r\n\r\n")

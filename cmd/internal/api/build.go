@@ -34,12 +34,14 @@ func (s *server) build(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	p := newProgress(w, s.message)
 	var lines Progress = p
 	quiet := c.flag("q")
 	if quiet {
 		lines = noProgress{}
 	}
+
 	id, err := s.Build.ImageBuild(c.Context(), o, c.Body, lines)
 	switch {
 	case err != nil:
@@ -77,6 +79,7 @@ func refuseBuild(c *call) error {
 			return notImplemented("building with %s is not supported", r.what)
 		}
 	}
+
 	if c.text("version") == "2" || c.text("session") != "" {
 		return notImplemented("%s", noSession)
 	}
@@ -92,6 +95,7 @@ func buildOptions(c *call) (image.Build, error) {
 	if err := refuseBuild(c); err != nil {
 		return o, err
 	}
+
 	switch n := c.text("networkmode"); n {
 	case "", "default", "bridge":
 	case "none", "host":
@@ -99,6 +103,7 @@ func buildOptions(c *call) (image.Build, error) {
 	default:
 		return o, notImplemented("building on network %s is not supported; there are default, host and none", shown(n))
 	}
+
 	for _, name := range c.query["t"] {
 		if name == "" {
 			continue
@@ -112,6 +117,7 @@ func buildOptions(c *call) (image.Build, error) {
 		}
 		o.Tags = append(o.Tags, reference.TagNameOnly(n).String())
 	}
+
 	if s := c.text("shmsize"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 0 {
@@ -134,30 +140,36 @@ func buildMaps(c *call, o *image.Build) error {
 		}
 		return nil
 	}
+
 	var (
 		args    map[string]*string
 		ulimits []container.Ulimit
 		err     error
 	)
+
 	for key, v := range map[string]any{"buildargs": &args, "labels": &o.Labels, "cachefrom": &o.CacheFrom, "ulimits": &ulimits} {
 		if err := read(key, v); err != nil {
 			return err
 		}
 	}
+
 	o.Args = map[string]string{}
 	for k, v := range args {
 		if v != nil { // without a value it is the client's environment's, and not set there
 			o.Args[k] = *v
 		}
 	}
+
 	for _, u := range ulimits {
 		o.Ulimits = append(o.Ulimits, fmt.Sprintf("%s=%d:%d", u.Name, u.Soft, u.Hard))
 	}
+
 	for _, h := range o.ExtraHosts {
 		if name, addr, ok := strings.Cut(h, ":"); !ok || name == "" || addr == "" || strings.Contains(h, ",") {
 			return invalid("invalid extra host %s: want name:address", shown(h))
 		}
 	}
+
 	o.Auth, err = image.ParseAuths(c.Header.Get("X-Registry-Config"))
 	return err
 }

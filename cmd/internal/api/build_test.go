@@ -42,12 +42,14 @@ func TestBuildReadsEverything(t *testing.T) {
 		"extrahosts": {"a:1.2.3.4"}, "shmsize": {"64"}, "buildargs": {`{"A":"1","B":null}`}, "labels": {`{"l":"v"}`}, "cachefrom": {`["c"]`},
 		"ulimits": {`[{"Name":"nofile","Soft":1,"Hard":2}]`}, "rm": {"1"}, "version": {"1"}, "memory": {"0"}, "cpusetcpus": {""},
 	}
+
 	auth := base64.URLEncoding.EncodeToString([]byte(`{"h:5000":{"username":"joe","password":"p"}}`))
 	want := image.Build{
 		Tags: []string{"docker.io/library/a:latest", "h:5000/b:2"}, Dockerfile: "d/F", Target: "t", NoCache: true, Pull: true, Platform: "linux/arm64", Network: "host",
 		ExtraHosts: []string{"a:1.2.3.4"}, ShmSize: 64, Args: map[string]string{"A": "1"}, Labels: map[string]string{"l": "v"}, CacheFrom: []string{"c"},
 		Ulimits: []string{"nofile=1:2"}, Auth: map[string]image.Auth{"h:5000": {Username: "joe", Password: "p"}},
 	}
+
 	build := func(o image.Build, tar string, p Progress) (string, error) {
 		if !reflect.DeepEqual(o, want) || tar != "tar" {
 			t.Errorf("%q\n got %+v\nwant %+v", tar, o, want)
@@ -56,6 +58,7 @@ func TestBuildReadsEverything(t *testing.T) {
 		return "sha256:0123456789abcdef", nil
 	}
 	w := post(t, q.Encode(), http.Header{"X-Registry-Config": {auth}}, build)
+
 	lines := `{"stream":"a step\n"}
 {"aux":{"ID":"sha256:0123456789abcdef"}}
 {"stream":"Successfully built 0123456789ab\n"}
@@ -65,6 +68,7 @@ func TestBuildReadsEverything(t *testing.T) {
 	if w.Code != http.StatusOK || w.Body.String() != lines {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+
 	q.Set("q", "1")
 	if w := post(t, q.Encode(), http.Header{"X-Registry-Config": {auth}}, build); w.Body.String() != `{"stream":"sha256:0123456789abcdef\n"}`+"\n" {
 		t.Errorf("quiet: %s", w.Body)

@@ -21,6 +21,7 @@ func TestClientSwarm(t *testing.T) {
 		note("init %+v", r)
 		return ClusterInitResponse{NodeID: "node1"}, nil
 	}
+
 	f.cl.join = func(r ClusterJoinRequest) (ClusterJoinResponse, error) {
 		note("join %+v", r)
 		switch r.Remote {
@@ -31,11 +32,13 @@ func TestClientSwarm(t *testing.T) {
 		}
 		return ClusterJoinResponse{}, nil
 	}
+
 	f.cl.leave = func(force bool) error { note("leave %v", force); return nil }
 	f.cl.token = func(rotate bool) (ClusterToken, error) {
 		note("token %v", rotate)
 		return ClusterToken{Token: "T"}, nil
 	}
+
 	f.cl.nodes = []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateReady}}}
 	socket := serve(t, f)
 	c, ctx := dial(t, socket), t.Context()
@@ -43,11 +46,13 @@ func TestClientSwarm(t *testing.T) {
 	if _, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "This node is not a swarm manager.") {
 		t.Error(err)
 	}
+
 	res, err := c.SwarmInit(ctx, client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: "eth0:2377", DataPathAddr: "10.1.1.1", DataPathPort: 4790,
 		DefaultAddrPool: []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16")}, SubnetSize: 26})
 	if err != nil || res.NodeID != "node1" {
 		t.Error(res, err)
 	}
+
 	f.s.state = "active/manager"
 	f.s.info.Swarm.Cluster = &swarm.ClusterInfo{ID: "cl"}
 	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || s.Swarm.JoinTokens.Worker != "T" || s.Swarm.JoinTokens.Manager != "T" || s.Swarm.ID != "cl" ||
@@ -57,9 +62,11 @@ func TestClientSwarm(t *testing.T) {
 	if _, err := c.SwarmUpdate(ctx, client.SwarmUpdateOptions{Spec: swarm.Spec{CAConfig: swarm.CAConfig{ForceRotate: 1}}}); err != nil {
 		t.Error(err)
 	}
+
 	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || !s.Swarm.RootRotationInProgress {
 		t.Error(s, err)
 	}
+
 	for _, spec := range []swarm.Spec{
 		{CAConfig: swarm.CAConfig{ForceRotate: 1, SigningCACert: "x"}}, {CAConfig: swarm.CAConfig{ExternalCAs: []*swarm.ExternalCA{{}}}},
 		{CAConfig: swarm.CAConfig{NodeCertExpiry: 1}}, {EncryptionConfig: swarm.EncryptionConfig{AutoLockManagers: true}}, {},
@@ -68,6 +75,7 @@ func TestClientSwarm(t *testing.T) {
 			t.Errorf("%+v: %v", spec, err)
 		}
 	}
+
 	if nodes, err := c.NodeList(ctx, client.NodeListOptions{}); err != nil || len(nodes.Items) != 1 {
 		t.Error(nodes, err)
 	}
@@ -77,12 +85,14 @@ func TestClientSwarm(t *testing.T) {
 	if _, err := c.NodeInspect(ctx, "node9", client.NodeInspectOptions{}); !errdefs.IsNotFound(err) {
 		t.Error(err)
 	}
+
 	join := func(remotes ...string) error {
 		return second(c.SwarmJoin(ctx, client.SwarmJoinOptions{JoinToken: "T", RemoteAddrs: remotes}))
 	}
 	if err := join("dead:2377", "10.0.0.1:2377"); err != nil {
 		t.Error(err)
 	}
+
 	if err := join("twice:1", "never"); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "in a cluster already") {
 		t.Error(err)
 	}
@@ -92,12 +102,14 @@ func TestClientSwarm(t *testing.T) {
 	if _, err := c.SwarmUpdate(ctx, client.SwarmUpdateOptions{RotateWorkerToken: true}); err != nil {
 		t.Error(err)
 	}
+
 	if _, err := c.SwarmInit(ctx, client.SwarmInitOptions{AutoLockManagers: true}); !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "--autolock") {
 		t.Error(err)
 	}
 	if _, err := c.SwarmInit(ctx, client.SwarmInitOptions{Availability: "away"}); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), `invalid Availability: "away"`) {
 		t.Error(err)
 	}
+
 	f.cl.recover = func(dryRun bool) (ClusterRecoverResponse, error) {
 		note("recover %v", dryRun)
 		if len(calls) > 9 {
@@ -105,12 +117,14 @@ func TestClientSwarm(t *testing.T) {
 		}
 		return ClusterRecoverResponse{NodeID: "node1"}, nil
 	}
+
 	if res, err := c.SwarmInit(ctx, client.SwarmInitOptions{ForceNewCluster: true}); err != nil || res.NodeID != "node1" {
 		t.Error(res, err)
 	}
 	if _, err := c.SwarmInit(ctx, client.SwarmInitOptions{ForceNewCluster: true}); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "host1 decides") {
 		t.Error(err)
 	}
+
 	want := []string{
 		"init {AdvertiseAddr:eth0 DataPathAddr:10.1.1.1 DataPathPort:4790 AddrPools:[10.20.0.0/16] AddrPoolBits:26}", "token false", "token false",
 		"join {Token:T Remote:dead AdvertiseAddr: DataPathAddr:}", "join {Token:T Remote:10.0.0.1 AdvertiseAddr: DataPathAddr:}",
@@ -129,23 +143,27 @@ func TestClusterRoutes(t *testing.T) {
 	f.cl.join = func(r ClusterJoinRequest) (ClusterJoinResponse, error) {
 		return ClusterJoinResponse{NodeName: r.Remote, Nodes: 2}, nil
 	}
+
 	f.cl.leave = func(force bool) error {
 		if !force {
 			return errdefs.ErrFailedPrecondition.WithMessage("last host")
 		}
 		return nil
 	}
+
 	f.cl.token = func(rotate bool) (ClusterToken, error) { return ClusterToken{Token: fmt.Sprint(rotate)}, nil }
 	f.cl.status = ClusterStatus{State: "cluster"}
 	f.cl.recover = func(dryRun bool) (ClusterRecoverResponse, error) {
 		return ClusterRecoverResponse{Epoch: fmt.Sprint(dryRun)}, nil
 	}
+
 	f.cl.rejoin = func(remote string) error {
 		if remote == "" {
 			return errdefs.ErrFailedPrecondition.WithMessage("no host is met on another side")
 		}
 		return nil
 	}
+
 	h := New(f.config(t))
 	tests := []struct {
 		method, path, body string
@@ -167,6 +185,7 @@ func TestClusterRoutes(t *testing.T) {
 		{"POST", "/cluster/rejoin", `{"Remote":"host1"}`, 200, ""},
 		{"GET", "/cluster/status", "", 200, `"Nodes":[],"Summary":[]`},
 	}
+
 	for _, tt := range tests {
 		r := newRequest(tt.method, tt.path, tt.body)
 		w := record(h, r)

@@ -39,18 +39,22 @@ func (s *server) containerList(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	limit, err := c.number("limit")
 	if err != nil {
 		return err
 	}
+
 	opts := ListOptions{All: c.flag("all"), Size: c.flag("size"), Filters: f}
 	if limit != nil && *limit > 0 {
 		opts.Limit = *limit
 	}
+
 	list, err := s.Container.ContainerList(c.Context(), opts)
 	if err != nil {
 		return err
 	}
+
 	if !c.since(46) {
 		for i := range list {
 			list[i].HostConfig.Annotations = nil
@@ -77,6 +81,7 @@ func (b *createBody) request() (container.CreateRequest, error) {
 	if req.NetworkingConfig == nil {
 		req.NetworkingConfig = &network.NetworkingConfig{}
 	}
+
 	if req.NetworkingConfig.EndpointsConfig == nil {
 		req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{}
 	}
@@ -109,30 +114,37 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 			return err
 		}
 	}
+
 	if err := c.checkJSON(); err != nil {
 		return err
 	}
 	if c.ContentLength == 0 {
 		return invalid("invalid JSON: got EOF while reading request body")
 	}
+
 	var body createBody
 	if err := c.body(w, &body); err != nil {
 		return err
 	}
+
 	req, err := body.request()
 	if err != nil {
 		return err
 	}
+
 	o := CreateOptions{Platform: c.text("platform"), NetworkOrder: networkOrder(c.Header)}
 	if err := c.downgrade(req, &o); err != nil {
 		return err
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	res, err := s.Container.ContainerCreate(ctx, name, o, req)
 	if err != nil {
 		return err
 	}
+
 	res.Warnings = orEmpty(res.Warnings)
 	return writeJSON(w, http.StatusCreated, res)
 }
@@ -159,11 +171,14 @@ func (s *server) containerStart(w http.ResponseWriter, c *call) error {
 	if c.text("checkpoint") != "" {
 		return notImplemented("starting from a checkpoint is not supported; start the container without --checkpoint")
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	if _, err := s.Container.ContainerStart(ctx, c.name); err != nil {
 		return err
 	}
+
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

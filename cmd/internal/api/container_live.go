@@ -27,12 +27,15 @@ func (s *server) containerUpdate(w http.ResponseWriter, c *call) error {
 	if u.PidsLimit != nil && *u.PidsLimit == 0 && !c.since(40) {
 		u.PidsLimit = nil // clients of before API 1.40 had no way not to send it
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	resp, err := s.Container.ContainerUpdate(ctx, c.name, u)
 	if err != nil {
 		return err
 	}
+
 	resp.Warnings = orEmpty(resp.Warnings)
 	return writeJSON(w, http.StatusOK, resp)
 }
@@ -54,6 +57,7 @@ func (s *server) containerStats(w http.ResponseWriter, c *call) error {
 	if stream && oneShot {
 		return invalid("cannot have stream=true and one-shot=true")
 	}
+
 	out := &flushWriter{w: w}
 	enc := json.NewEncoder(out)
 	begun := false

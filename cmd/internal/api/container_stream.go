@@ -21,20 +21,24 @@ func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	if text := c.text("condition"); text != "" {
 		condition = container.WaitCondition(text)
 	}
+
 	switch condition {
 	case container.WaitConditionNotRunning, container.WaitConditionNextExit, container.WaitConditionRemoved:
 	default:
 		return invalid("invalid condition: %s", shown(string(condition)))
 	}
+
 	answers, err := s.Container.ContainerWait(c.Context(), c.name, condition)
 	if err != nil {
 		return err
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	if c.since(30) { // older clients take the header for the exit
 		w.WriteHeader(http.StatusOK)
 		flush(w)
 	}
+
 	select {
 	case answer, ok := <-answers:
 		if !ok {
@@ -52,18 +56,22 @@ func (s *server) containerAttach(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := c.streaming()
 	defer cancel()
+
 	stream, tty, err := s.attach(ctx, c.name, opts)
 	if err != nil {
 		return err
 	}
+
 	c.dropBody()
 	conn, err := hijack(w, c, c.streamType(tty))
 	if err != nil {
 		_ = stream.Close()
 		return err
 	}
+
 	conn.pump(ctx, stream, opts.Stdin)
 	return nil
 }
@@ -122,11 +130,13 @@ func (c *call) logsOptions() (LogsOptions, error) {
 	if !opts.Stdout && !opts.Stderr {
 		return opts, invalid("Bad parameters: you must choose at least one stream")
 	}
+
 	for key, text := range map[string]string{"since": opts.Since, "until": opts.Until} {
 		if err := checkTime(key, text); err != nil {
 			return opts, err
 		}
 	}
+
 	if _, err := strconv.Atoi(opts.Tail); err != nil {
 		opts.Tail = "all" // docker too takes whatever is not a number for all
 	}
@@ -140,14 +150,17 @@ func (c *call) sendLogs(w http.ResponseWriter, opts LogsOptions, tty bool, write
 	if opts.Follow {
 		out.begin() // a follower of a silent container must know that it is connected
 	}
+
 	err := write(out)
 	if err == nil || c.Context().Err() != nil {
 		out.begin()
 		return nil
 	}
+
 	if !out.begun {
 		return err
 	}
+
 	// The status is out; as docker does, the stream itself carries the reason.
 	_, _ = out.Write(frame(tty, stderrFrame, "Error grabbing logs: "+message(err)+"\n"))
 	return nil

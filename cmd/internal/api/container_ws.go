@@ -18,6 +18,7 @@ func (s *server) containerAttachWS(w http.ResponseWriter, c *call) error {
 	if err := checkOrigin(c.Request); err != nil {
 		return err
 	}
+
 	opts, err := c.attachOptions()
 	if err != nil {
 		return err
@@ -25,8 +26,10 @@ func (s *server) containerAttachWS(w http.ResponseWriter, c *call) error {
 	if !c.since(42) { // the parameters had no effect
 		opts.Stdin, opts.Stdout, opts.Stderr = true, true, true
 	}
+
 	ctx, cancel := c.streaming()
 	defer cancel()
+
 	stream, tty, err := s.attach(ctx, c.name, opts)
 	if err != nil {
 		return err

@@ -39,6 +39,7 @@ func TestAttachByWebsocket(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if stdin {
 			go p.echo()
 			if _, err := io.WriteString(conn, "hello"); err != nil {

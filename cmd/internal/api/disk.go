@@ -41,10 +41,12 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 			return invalid("unknown object type: %s", clip(k))
 		}
 	}
+
 	du, err := s.measure(c.Context(), func(kind string) bool { return len(kinds) == 0 || kinds[kind] })
 	if err != nil {
 		return err
 	}
+
 	out := struct {
 		diskUsage
 		Images []legacySummary
@@ -65,6 +67,7 @@ func (s *server) measure(ctx context.Context, wanted func(kind string) bool) (du
 			return du, err
 		}
 	}
+
 	if wanted("container") {
 		if du.Containers, err = s.Container.ContainerList(ctx, ListOptions{All: true, Size: true}); err != nil {
 			return du, err

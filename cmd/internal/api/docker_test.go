@@ -63,11 +63,13 @@ func newToy() *toy {
 		e.config = req
 		return container.CreateResponse{ID: strings.Repeat("c", 64)}, nil
 	}
+
 	e.c.attach = func(_ context.Context, _ string, o AttachOptions) (Stream, error) {
 		e.note("attach %v", o.Stdin)
 		e.proc = newProcess()
 		return e.proc, nil
 	}
+
 	e.c.wait = func(ctx context.Context, _ string, c container.WaitCondition) (<-chan container.WaitResponse, error) {
 		e.note("wait %s", c)
 		ch := make(chan container.WaitResponse, 1)
@@ -80,6 +82,7 @@ func newToy() *toy {
 		}()
 		return ch, nil
 	}
+
 	e.c.start = func(_ context.Context, ref string) error {
 		e.note("start")
 		if e.config.Image == "bad" {
@@ -88,6 +91,7 @@ func newToy() *toy {
 		go e.run()
 		return nil
 	}
+
 	e.c.remove = func(string, bool, bool) error { e.note("remove"); return nil }
 	e.c.list = func(o ListOptions) ([]container.Summary, error) {
 		return []container.Summary{{
@@ -96,31 +100,37 @@ func newToy() *toy {
 			Ports: []container.PortSummary{{IP: netip.IPv4Unspecified(), PrivatePort: 80, PublicPort: 8080, Type: "tcp"}},
 		}}, nil
 	}
+
 	e.c.inspect = func(ref string) (container.InspectResponse, error) {
 		return container.InspectResponse{ID: strings.Repeat("c", 64), Name: "/web", State: &container.State{Running: true},
 			Config: &container.Config{}, HostConfig: &container.HostConfig{}, NetworkSettings: &container.NetworkSettings{
 				Networks: map[string]*network.EndpointSettings{"bridge": {IPAddress: netip.MustParseAddr("172.17.0.2")}},
 			}}, nil
 	}
+
 	e.c.logs = func(_ context.Context, o LogsOptions, w io.Writer) error {
 		_, _ = w.Write(frame(false, stdoutFrame, "out\n"))
 		_, _ = w.Write(frame(false, stderrFrame, "err\n"))
 		return nil
 	}
+
 	e.addExec()
 	e.addNetworks()
 	e.addImages()
 	e.v.addVolumes()
 	e.s.info = system.Info{Name: "host1", OSType: "linux", ServerVersion: "0.1", Driver: "overlayfs",
 		Swarm: swarm.Info{LocalNodeState: "active", NodeID: "node1", ControlAvailable: true}}
+
 	e.cl.nodes = []swarm.Node{{
 		ID: "node1", Description: swarm.NodeDescription{Hostname: "host1"}, Status: swarm.NodeStatus{State: "ready"},
 		Spec: swarm.NodeSpec{Availability: "active"}, ManagerStatus: &swarm.ManagerStatus{Leader: true, Addr: "192.168.66.11:7946", Reachability: "reachable"},
 	}}
+
 	e.cl.init = func(ClusterInitRequest) (ClusterInitResponse, error) {
 		e.s.state = "active/manager"
 		return ClusterInitResponse{NodeID: "node1"}, nil
 	}
+
 	e.cl.token = func(bool) (ClusterToken, error) { return ClusterToken{Token: "TOKEN"}, nil }
 	return e
 }
@@ -149,6 +159,7 @@ func (e *toy) addNetworks() {
 		}
 		return list, nil
 	}
+
 	e.n.inspect = func(ref string) (network.Inspect, error) {
 		for _, n := range nets {
 			if ref == n.Name || ref == n.ID {
@@ -157,10 +168,12 @@ func (e *toy) addNetworks() {
 		}
 		return network.Inspect{}, notFound("network %s not found", ref)
 	}
+
 	e.n.create = func(req network.CreateRequest) (network.CreateResponse, error) {
 		nets = append(nets, network.Network{Name: req.Name, ID: strings.Repeat("b", 64), Driver: req.Driver, Scope: "local"})
 		return network.CreateResponse{ID: strings.Repeat("b", 64)}, nil
 	}
+
 	e.n.remove = func(ref string) error {
 		if _, err := e.n.inspect(ref); err != nil {
 			return err
@@ -197,6 +210,7 @@ func docker(t *testing.T, socket, stdin string, args ...string) (stdout, stderr 
 		}
 		t.Skip("no docker client here")
 	}
+
 	// What is said and in which order calls are made changed over the years; these tests hold the present client's. The
 	// end-to-end tests walk with whichever client there is.
 	var major int
@@ -204,8 +218,10 @@ func docker(t *testing.T, socket, stdin string, args ...string) (stdout, stderr 
 	if _, serr := fmt.Sscanf(string(version), "Docker version %d.", &major); err != nil || serr != nil || major < 25 {
 		t.Skipf("the docker client here is too old: %s", version)
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, bin, append([]string{"-H", "unix://" + socket}, args...)...)
 	cmd.Env = []string{"HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH"), "DOCKER_CLI_HINTS=false"}
 	var out, errs bytes.Buffer
@@ -259,6 +275,7 @@ func TestDockerCommands(t *testing.T) {
 		{"plugin ls", "", 0, []string{"ID        NAME"}, ""},
 		{"plugin inspect some", "", 1, nil, "managed plugins are not supported"},
 	}
+
 	e := newToy()
 	socket := serve(t, &e.fakes)
 	for _, tt := range tests {
@@ -293,6 +310,7 @@ func TestDockerRun(t *testing.T) {
 		"not found": {"run --name web bad", "", 127, "", "executable file not found", []string{
 			"create web", "pull docker.io/library/bad:latest", "create web", "attach false", "wait next-exit", "start"}},
 	}
+
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			e := newToy()

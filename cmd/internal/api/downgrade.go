@@ -48,6 +48,7 @@ func (c *call) downgrade(req container.CreateRequest, o *CreateOptions) error {
 	if !c.since(43) {
 		h.Annotations = nil
 	}
+
 	if !c.since(44) {
 		if req.Healthcheck != nil {
 			req.Healthcheck.StartInterval = 0
@@ -57,6 +58,7 @@ func (c *call) downgrade(req container.CreateRequest, o *CreateOptions) error {
 		}
 		o.FlatReadOnly = true
 	}
+
 	for i := range h.Mounts {
 		if err := c.downgradeMount(&h.Mounts[i]); err != nil {
 			return err
@@ -77,10 +79,12 @@ func (c *call) downgradeMount(m *mount.Mount) error {
 			m.TmpfsOptions = nil
 		}
 	}
+
 	o := m.BindOptions
 	if o == nil {
 		return nil
 	}
+
 	o.NonRecursive = o.NonRecursive && c.since(40)
 	o.CreateMountpoint = o.CreateMountpoint && c.since(42)
 	o.ReadOnlyNonRecursive = o.ReadOnlyNonRecursive && c.since(44)
@@ -102,6 +106,7 @@ func (c *call) downgradeService(s *swarm.ServiceSpec) {
 	if t.Placement != nil && !c.since(40) {
 		t.Placement.MaxReplicas = 0
 	}
+
 	if !c.since(41) {
 		s.Mode.ReplicatedJob, s.Mode.GlobalJob = nil, nil
 	}
@@ -119,6 +124,7 @@ func (c *call) downgradeTask(s *swarm.ContainerSpec) {
 			}
 		}
 	}
+
 	if !c.since(44) {
 		if p := s.Privileges; p != nil {
 			p.Seccomp, p.AppArmor, p.NoNewPrivileges = nil, nil, false
@@ -127,9 +133,11 @@ func (c *call) downgradeTask(s *swarm.ContainerSpec) {
 			s.Healthcheck.StartInterval = 0
 		}
 	}
+
 	if !c.since(41) {
 		s.CapabilityAdd, s.CapabilityDrop, s.Ulimits = nil, nil, nil
 	}
+
 	if !c.since(40) {
 		s.Sysctls = nil
 		if s.Privileges != nil && s.Privileges.CredentialSpec != nil {

@@ -27,6 +27,7 @@ func TestDowngrade(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
+
 	const body = `{"Image":"box","Healthcheck":{"StartInterval":7},"HostConfig":{"ConsoleSize":[5,6],"Annotations":{"a":"b"},"Mounts":[
 		{"Type":"bind","BindOptions":{"NonRecursive":true,"CreateMountpoint":true,"ReadOnlyNonRecursive":true},"VolumeOptions":{}},{"Type":"volume","BindOptions":{},"TmpfsOptions":{}}]}}`
 	for _, c := range []struct {
@@ -51,6 +52,7 @@ func TestDowngrade(t *testing.T) {
 			t.Errorf("1.%d: %s, want %s; %+v", c.minor, text, c.want, f.c.options)
 		}
 	}
+
 	for body, want := range map[string]string{
 		`{"Image":"box","HostConfig":{"Mounts":[{"Type":"bind","BindOptions":{"ReadOnlyForceRecursive":true}}]}}`: "ReadOnlyForceRecursive needs API v1.44 or newer",
 		`{"Image":"box","NetworkingConfig":{"EndpointsConfig":{"b":{},"a":null}}}`:                                "Container cannot be connected to network endpoints: a, b",

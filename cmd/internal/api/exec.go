@@ -43,23 +43,29 @@ func (s *server) execStart(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
+
 	info, err := s.Exec.ExecInspect(c.Context(), c.name)
 	if err != nil {
 		return err
 	}
+
 	tty := info.ProcessConfig != nil && info.ProcessConfig.Tty
 	if !req.Tty || !c.since(42) {
 		req.ConsoleSize = nil
 	}
+
 	if req.Detach {
 		return s.execDetached(w, c, req)
 	}
+
 	ctx, cancel := c.streaming()
 	defer cancel()
+
 	conn, err := hijack(w, c, c.streamType(req.Tty))
 	if err != nil {
 		return err
 	}
+
 	stream, err := s.Exec.ExecStart(ctx, c.name, req)
 	if err != nil {
 		s.Log.Debug("exec did not start", "exec", clip(c.name), "err", err)
@@ -67,6 +73,7 @@ func (s *server) execStart(w http.ResponseWriter, c *call) error {
 		_ = conn.Close()
 		return nil
 	}
+
 	conn.pump(ctx, reframed(stream, tty, req.Tty), true)
 	return nil
 }

@@ -309,6 +309,7 @@ func serve(t *testing.T, f *fakes) (socket string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cfg := f.config(t)
 	done := make(chan error, 1)

@@ -100,6 +100,7 @@ func (s *server) commit(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &config); err != nil {
 		return err
 	}
+
 	opts := CommitOptions{
 		Comment: c.text("comment"), Author: c.text("author"), Changes: c.query["changes"], Config: config,
 		Pause: !c.query.Has("pause") || c.flag("pause"),
@@ -111,11 +112,14 @@ func (s *server) commit(w http.ResponseWriter, c *call) error {
 		}
 		opts.Ref = ref
 	}
+
 	if c.text("container") == "" {
 		return invalid("missing parameter: container")
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	id, err := s.Files.ContainerCommit(ctx, c.text("container"), opts)
 	if err != nil {
 		return err

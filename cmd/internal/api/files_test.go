@@ -57,6 +57,7 @@ func TestFileRoutes(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
+
 	for _, method := range []string{"HEAD", "GET"} {
 		w := do(method, "/containers/web/archive?path=/a/.", "")
 		js, err := base64.StdEncoding.DecodeString(w.Header().Get("X-Docker-Container-Path-Stat"))
@@ -67,17 +68,21 @@ func TestFileRoutes(t *testing.T) {
 			t.Errorf("the archive: %s, %v", w.Body, w.Header())
 		}
 	}
+
 	if w := do("PUT", "/containers/web/archive?path=/a&noOverwriteDirNonDir=true&copyUIDGID=1", "tape"); w.Code != 200 || f.body != "tape" || f.opts != (ExtractOptions{true, true}) {
 		t.Errorf("PUT: %d, %q, %+v", w.Code, f.body, f.opts)
 	}
+
 	w := do("POST", "/commit?container=web&repo=site&tag=1&comment=c&author=a&changes=ENV+A%3D1&changes=USER+u", `{"Cmd":["x"]}`)
 	c := f.commit
 	if w.Code != 201 || strings.TrimSpace(w.Body.String()) != `{"Id":"sha256:1"}` || f.asked != "web" || c.Ref != "site:1" || !c.Pause || len(c.Changes) != 2 || c.Config.Cmd[0] != "x" {
 		t.Errorf("commit: %d %s, %+v", w.Code, w.Body, c)
 	}
+
 	if do("POST", "/commit?container=web&pause=0", "null"); f.commit.Pause || f.commit.Config != nil || f.commit.Ref != "" {
 		t.Errorf("commit of nothing: %+v", f.commit)
 	}
+
 	for _, bad := range []string{"GET /containers/web/archive", "PUT /containers/web/archive", "POST /commit", "POST /commit?container=x&repo=A%20B", "GET /images/get", "GET /system/df?type=nope", "POST /images/prune?filters=x"} {
 		method, path, _ := strings.Cut(bad, " ")
 		if w := do(method, path, ""); w.Code != 400 {

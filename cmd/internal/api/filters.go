@@ -8,10 +8,12 @@ func parseFilters(s string) (Filters, error) {
 	if s == "" {
 		return nil, nil
 	}
+
 	var terms map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(s), &terms); err != nil {
 		return nil, invalid("invalid filter: %s", clip(err.Error()))
 	}
+
 	f := make(Filters, len(terms))
 	for term, raw := range terms {
 		values := map[string]bool{}
@@ -25,6 +27,7 @@ func parseFilters(s string) (Filters, error) {
 				values[v] = true
 			}
 		}
+
 		f[term] = make(map[string]bool, len(values))
 		for v := range values {
 			f[term][v] = true

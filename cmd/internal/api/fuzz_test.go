@@ -39,6 +39,7 @@ func FuzzRequest(f *testing.F) {
 	for _, r := range engineRoutes {
 		f.Add(r.method, r.path, "t=1&h=1&w=1&filters={}&version=1&name=ab&fromImage=a&stdout=1&path=/", "application/json", []byte(`{"Image":"x","Cmd":["y"]}`))
 	}
+
 	f.Add("POST", "/v1.24/containers/create", "name=/x", "application/json; charset=utf-8", []byte(`{"MacAddress":"02:42:0a:00:00:09","HostConfig":null}`))
 	f.Add("GET", "/v9.9//images/a@b:c/%2e/json", "filters=%7b%22a%22:[1]%7d", "", []byte(nil))
 	f.Add("POST", "/nodes/x/update", "version=-1", "application/json", []byte(`{"Role":"manager","Availability":"drain"}`))
@@ -47,8 +48,10 @@ func FuzzRequest(f *testing.F) {
 			Method: method, URL: &url.URL{Path: path, RawQuery: query}, Header: http.Header{"Content-Type": {contentType}},
 			Body: io.NopCloser(strings.NewReader(string(body))), ContentLength: int64(len(body)), Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
+
 		h, fakes := unmanned(t)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r.WithContext(ctx))

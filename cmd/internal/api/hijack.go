@@ -54,9 +54,11 @@ func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, erro
 	if err != nil {
 		return nil, fmt.Errorf("take over connection: %w", err)
 	}
+
 	if rec, ok := w.(*recorder); ok {
 		rec.begun = true // net/http has no answer to give any more
 	}
+
 	_ = conn.SetDeadline(time.Time{})
 	status := "HTTP/1.1 200 OK\r\n"
 	if upgrade {
@@ -66,10 +68,12 @@ func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, erro
 	} else {
 		contentType = types.MediaTypeRawStream
 	}
+
 	header.Set("Content-Type", contentType)
 	_, _ = buf.WriteString(status)
 	_ = header.Write(buf)
 	_, _ = buf.WriteString("\r\n")
+
 	if err := buf.Flush(); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("answer upgrade: %w", err)
@@ -90,6 +94,7 @@ func (h *hijacked) pump(ctx context.Context, s Stream, stdin bool) {
 	closeStream := sync.OnceFunc(func() { _ = s.Close() })
 	stop := context.AfterFunc(ctx, func() { closeStream(); _ = h.Close() })
 	defer stop()
+
 	done := make(chan struct{})
 	var helpers sync.WaitGroup
 	helpers.Go(func() { h.watchHangup(done, closeStream) })
@@ -102,6 +107,7 @@ func (h *hijacked) pump(ctx context.Context, s Stream, stdin bool) {
 			_ = s.CloseWrite()
 		}
 	})
+
 	_, _ = io.Copy(h.Conn, s)
 	close(done)
 	closeStream()
@@ -144,10 +150,12 @@ func hungUp(conn net.Conn) bool {
 	if !ok {
 		return false
 	}
+
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return true
 	}
+
 	gone := false
 	err = raw.Control(func(fd uintptr) {
 		fds := []unix.PollFd{{Fd: int32(fd)}}

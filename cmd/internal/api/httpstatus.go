@@ -18,6 +18,7 @@ func httpStatus(err error) int {
 	if errors.As(err, &tooLarge) {
 		return http.StatusRequestEntityTooLarge
 	}
+
 	switch errdefs.Resolve(err) {
 	case errdefs.ErrNotModified: //nolint:errorlint // Resolve gives the class itself, never a wrapped one
 		return http.StatusNotModified

@@ -49,6 +49,7 @@ func TestHTTPStatus(t *testing.T) {
 		"message keeps class":  {errdefs.ErrConflict.WithMessage("in use"), 409},
 		"docker's own classes": {dockerForbidden{}, 403},
 	}
+
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			if got := httpStatus(tt.err); got != tt.want {
@@ -82,6 +83,7 @@ func TestMessage(t *testing.T) {
 		{fmt.Errorf("open x: %w", syscall.EACCES), "open x: permission denied"},
 		{fmt.Errorf("wait: %w: %w", context.DeadlineExceeded, errdefs.ErrUnavailable), "wait: context deadline exceeded"},
 	}
+
 	for _, tt := range tests {
 		if got := message(tt.err); got != tt.want {
 			t.Errorf("message(%v) = %q, want %q", tt.err, got, tt.want)

@@ -36,10 +36,12 @@ func (s *server) imageCreate(w http.ResponseWriter, c *call) error {
 		p := newProgress(w, s.message)
 		return p.finish(s.Image.ImagePull(c.Context(), ref, c.text("platform"), c.Header.Get("X-Registry-Auth"), p))
 	}
+
 	src := c.text("fromSrc")
 	if src == "" {
 		return invalid("missing parameter: fromImage (to pull) or fromSrc (to import)")
 	}
+
 	ref := ""
 	if repo := c.text("repo"); repo != "" {
 		var err error
@@ -47,6 +49,7 @@ func (s *server) imageCreate(w http.ResponseWriter, c *call) error {
 			return err
 		}
 	}
+
 	p := newProgress(w, s.message)
 	var in io.Reader = c.Body
 	if src != "-" {
@@ -116,9 +119,11 @@ func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 	if all && c.text("platform") != "" {
 		return invalid("conflicting options: manifests and platform options cannot both be set")
 	}
+
 	if err := s.ofPlatform(c, "platform", c.name); err != nil {
 		return err
 	}
+
 	info, err := s.Image.ImageInspect(c.Context(), c.name)
 	if err != nil {
 		return err
@@ -126,6 +131,7 @@ func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 	if !all {
 		info.Manifests = nil
 	}
+
 	info.RepoTags, info.RepoDigests = orEmpty(info.RepoTags), orEmpty(info.RepoDigests)
 	out, err := withLegacyFields(c, info)
 	if err != nil {
@@ -193,14 +199,17 @@ func (s *server) ofPlatform(c *call, key, ref string) error {
 	if err != nil || text == "" {
 		return err
 	}
+
 	want, err := platforms.Parse(text)
 	if err != nil {
 		return invalid("invalid platform %s: %v", shown(text), err)
 	}
+
 	info, err := s.Image.ImageInspect(c.Context(), ref)
 	if err != nil {
 		return err
 	}
+
 	has := ocispec.Platform{OS: info.Os, Architecture: info.Architecture, Variant: info.Variant, OSVersion: info.OsVersion}
 	if !platforms.Only(want).Match(has) {
 		return errdefs.ErrNotFound.WithMessage("image with reference " + ref + " was found but does not provide the specified platform (" + platforms.Format(want) + ")")

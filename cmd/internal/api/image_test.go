@@ -38,14 +38,17 @@ func TestImagePlatform(t *testing.T) {
 			if c.want == http.StatusOK && path != "/images/box/json" {
 				continue // those answer from back ends that are not made here
 			}
+
 			u, err := url.Parse(path)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			q := u.Query()
 			if c.platform != "" {
 				q.Set("platform", c.platform)
 			}
+
 			u.RawQuery = q.Encode()
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, u.String(), nil))
@@ -54,6 +57,7 @@ func TestImagePlatform(t *testing.T) {
 			}
 		}
 	}
+
 	for query, want := range map[string]int{
 		`platforms={}`: http.StatusBadRequest, `platforms={"os":"linux","architecture":"s390x"}`: http.StatusNotFound,
 		`platforms={"os":"linux","architecture":"s390x"}&platforms={"os":"linux","architecture":"arm64"}`: http.StatusNotImplemented,
@@ -64,6 +68,7 @@ func TestImagePlatform(t *testing.T) {
 			t.Errorf("removing %s: %d %s", query, w.Code, w.Body)
 		}
 	}
+
 	for path, want := range map[string]bool{
 		"/v1.46/images/json?manifests=1": false, "/v1.47/images/json?manifests=1": true, "/images/json": false,
 		"/v1.47/images/box/json?manifests=1": false, "/v1.48/images/box/json?manifests=1": true, "/images/box/json": false,
@@ -74,6 +79,7 @@ func TestImagePlatform(t *testing.T) {
 			t.Errorf("%s: %d, manifests %v: %s", path, w.Code, got, w.Body)
 		}
 	}
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/images/box/json?manifests=1&platform=%7B%22os%22:%22linux%22,%22architecture%22:%22arm64%22%7D", nil))
 	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "manifests and platform options cannot both be set") {
@@ -100,6 +106,7 @@ func TestImagesOfOlderVersions(t *testing.T) {
 			}
 		}
 	}
+
 	for path, want := range map[string]string{
 		"/images/json?shared-size=1": `"SharedSize":5`, "/images/json": `"SharedSize":-1`, "/v1.41/images/json?shared-size=1": `"SharedSize":-1`,
 	} {
@@ -109,12 +116,14 @@ func TestImagesOfOlderVersions(t *testing.T) {
 			t.Errorf("%s: no %s in %s", path, want, w.Body)
 		}
 	}
+
 	// docker-compose 1 and scripts in Python take a missing key for an error.
 	f.i.inspect = func(string) (image.InspectResponse, error) {
 		config := &dockerspec.DockerOCIImageConfig{}
 		config.Volumes, config.User = map[string]struct{}{"/data": {}}, "me"
 		return image.InspectResponse{ID: "sha256:00", Config: config}, nil
 	}
+
 	const config = `"Cmd":null,"Entrypoint":null,"Env":null,"Labels":null,"OnBuild":null,"User":"me","Volumes":{"/data":{}},"WorkingDir":""}`
 	const container = `{"AttachStderr":false,"AttachStdin":false,"AttachStdout":false,"Cmd":null,"Domainname":"","Entrypoint":null,"Env":null,` +
 		`"Hostname":"","Image":"","Labels":null,"OnBuild":null,"OpenStdin":false,"StdinOnce":false,"Tty":false,"User":"me","Volumes":{"/data":{}},"WorkingDir":""}`
@@ -128,6 +137,7 @@ func TestImagesOfOlderVersions(t *testing.T) {
 			t.Errorf("%s: no %s in %s", version, want, w.Body)
 		}
 	}
+
 	for agent, want := range map[string]bool{"docker-compose/1.29.2 docker-py/5.0.3 Linux/6.1": true, "docker-compose/2.40": false, "docker-sdk-python/7": false} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1.51/images/box/json", nil)
 		r.Header.Set("User-Agent", agent)
@@ -136,6 +146,7 @@ func TestImagesOfOlderVersions(t *testing.T) {
 			t.Errorf("%s: %s", agent, w.Body)
 		}
 	}
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/images/box/json", nil))
 	for _, field := range []string{`"Parent":""`, `"Comment":""`, `"DockerVersion":""`, `"Author":""`, `"GraphDriver":{"Data":null,"Name":"overlayfs"}`} {

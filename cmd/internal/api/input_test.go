@@ -125,6 +125,7 @@ func TestBadInput(t *testing.T) {
 		"cluster init":    {"POST", "/cluster/init", js, `{"DataPathPort":-1}`, 400, "invalid JSON"},
 		"rotate by GET":   {"GET", "/cluster/token?rotate=1", "", "", 400, "rotate cluster token: use POST"},
 	}
+
 	h := deaf(t)
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -174,6 +175,7 @@ func TestCreateBody(t *testing.T) {
 			`"NetworkingConfig":{"EndpointsConfig":{"net":null}}}`, "net", mac},
 		"unknown fields": {`{"Image":"x","Nonsense":1,"MacAddress":"` + mac + `"}`, "default", mac},
 	}
+
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			f := &fakes{}
@@ -206,6 +208,7 @@ func TestFilters(t *testing.T) {
 		{`{"a":null}`, Filters{"a": {}}},
 		{`null`, Filters{}},
 	}
+
 	for _, tt := range tests {
 		got, err := parseFilters(tt.in)
 		if err != nil || !reflect.DeepEqual(got, tt.want) && len(got)+len(tt.want) > 0 {
@@ -232,6 +235,7 @@ func TestPanicBecomes500(t *testing.T) {
 	if code != 500 || !strings.Contains(msg, "internal error") || strings.Contains(msg, "boom") {
 		t.Error(code, msg)
 	}
+
 	if log := f.log.String(); !strings.Contains(log, "boom") || !strings.Contains(log, "input_test.go") {
 		t.Errorf("log lacks panic or stack: %s", log)
 	}
@@ -254,6 +258,7 @@ func TestErrorsAreLoggedOnceAndOnlyOurs(t *testing.T) {
 	if f.log.Len() != 0 {
 		t.Errorf("a client's error was logged: %s", f.log.String())
 	}
+
 	if code, msg := do(h, "GET", "/networks/mine", "", ""); code != 500 || msg != "disk broke" {
 		t.Error(code, msg)
 	}
@@ -276,6 +281,7 @@ func FuzzFilters(f *testing.F) {
 	for _, s := range []string{"", "{}", `{"a":["b"]}`, `{"a":{"b":true}}`, "null", "[", `{"a":null}`} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		got, err := parseFilters(s)
 		if err != nil {
@@ -303,6 +309,7 @@ func FuzzBodies(f *testing.F) {
 	} {
 		f.Add([]byte(s))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, v := range bodies() {
 			err := decodeJSON(io.LimitReader(strings.NewReader(string(b)), maxJSONBody), v)

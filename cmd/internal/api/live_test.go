@@ -44,13 +44,16 @@ func (f *fakeLive) ContainerStats(_ context.Context, ref string, stream, oneShot
 	if f.err != nil {
 		return f.err
 	}
+
 	n := 1
 	if stream {
 		n = 2
 	}
+
 	if oneShot {
 		f.asked += " once"
 	}
+
 	for range n {
 		if err := send(container.StatsResponse{ID: ref}); err != nil {
 			return err
@@ -83,11 +86,13 @@ func TestLiveContainer(t *testing.T) {
 		if c.body != "" {
 			r.Header.Set("Content-Type", "application/json")
 		}
+
 		w := httptest.NewRecorder()
 		New(cfg).ServeHTTP(w, r)
 		if w.Code != c.code || f.asked != c.asked || (c.code < 500 && !strings.Contains(w.Body.String(), c.answer)) {
 			t.Errorf("%s %s: %d %s, asked %q", c.method, c.path, w.Code, w.Body, f.asked)
 		}
+
 		if n := strings.Count(w.Body.String(), `"id":"x"`); strings.HasSuffix(c.path, "/stats") && n != 2 {
 			t.Errorf("%s: %d samples, want a stream", c.path, n)
 		}

@@ -104,6 +104,7 @@ func negotiate(s string) (apiVersion, error) {
 	if s == "" {
 		return newest, nil
 	}
+
 	v, err := parseVersion(s)
 	if err != nil {
 		return apiVersion{}, err
@@ -112,6 +113,7 @@ func negotiate(s string) (apiVersion, error) {
 		return v, invalid("client version %s is too old. Minimum supported API version is %s, "+
 			"please upgrade your client to a newer version", s, MinVersion)
 	}
+
 	if newest.less(v) {
 		return v, invalid("client version %s is too new. Maximum supported API version is %s", s, DefaultVersion)
 	}

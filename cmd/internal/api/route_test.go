@@ -102,6 +102,7 @@ func TestVersions(t *testing.T) {
 		{"/v1..2/version", 400, `invalid API version "1..2": must be formatted <major>.<minor>`},
 		{"/v99999999999999999999.1/version", 400, `invalid API version "99999999999999999999.1": must be formatted <major>.<minor>`},
 	}
+
 	for _, tt := range tests {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", tt.path, nil))
@@ -132,6 +133,7 @@ func TestPing(t *testing.T) {
 				t.Errorf("%s: %s = %q, want %q", method, k, got, v)
 			}
 		}
+
 		body := map[string]string{"GET": "OK", "HEAD": ""}[method]
 		if w.Code != 200 || w.Body.String() != body {
 			t.Errorf("%s: %d %q", method, w.Code, w.Body)
@@ -156,6 +158,7 @@ func TestMatch(t *testing.T) {
 		{"/", "/", "", true},
 		{"/", "/x", "", false},
 	}
+
 	for _, tt := range tests {
 		_, segs := splitPath(tt.path)
 		if name, ok := match(tt.pattern, segs); ok != tt.ok || ok && name != tt.name {

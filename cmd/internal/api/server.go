@@ -80,19 +80,23 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	version = meant(version, r.UserAgent())
 	row, name := find(s.routes, r.Method, segs)
 	if row == nil {
 		writeError(w, http.StatusNotFound, "page not found")
 		return nil
 	}
+
 	if s.Witness != nil && !slices.Contains([]string{"_ping", "version", "info", "events", "cluster", "swarm", "nodes"}, segs[0]) {
 		return fmt.Errorf("%s: %w", s.Witness(), errdefs.ErrNotImplemented)
 	}
+
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return invalid("invalid query: %s", clip(err.Error()))
 	}
+
 	for key, values := range query {
 		if holdsNUL(key) || slices.ContainsFunc(values, func(v string) bool { return holdsNUL(v) }) {
 			return invalid("invalid query: parameter %s holds a NUL character", shown(key))
@@ -177,8 +181,10 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 
 	soft, stop := context.WithCancel(ctx)
 	defer stop()
+
 	hard, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
+
 	var calls sync.WaitGroup
 	srv := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -193,6 +199,7 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		ReadHeaderTimeout: 30 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(l) }()
 	var err error
@@ -206,6 +213,7 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		done()
 		<-failed
 	}
+
 	cut()
 	_ = srv.Close()
 	calls.Wait()

@@ -63,12 +63,14 @@ func (s *server) serviceList(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	var status bool
 	if c.since(41) {
 		if status, err = c.truth("status"); err != nil {
 			return err
 		}
 	}
+
 	list, err := s.Service.ServiceList(c.Context(), f, status)
 	if err != nil {
 		return err
@@ -123,12 +125,15 @@ func (s *server) serviceUpdate(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	version, err := c.objectVersion("service")
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	res, err := s.Service.ServiceUpdate(ctx, c.name, version, spec, ServiceOptions{
 		RegistryAuth: c.Header.Get(registry.AuthHeader), RegistryAuthFrom: c.text("registryAuthFrom"), Rollback: c.text("rollback"),
 	})

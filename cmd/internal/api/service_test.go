@@ -52,6 +52,7 @@ func TestServiceSpecOfOlderClients(t *testing.T) {
 	cfg := f.config(t)
 	cfg.Service = services
 	h := New(cfg)
+
 	has := map[string]func(s *swarm.ServiceSpec) bool{
 		"1.52 swap": func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.Resources.SwapBytes != nil },
 		"1.46 oom":  func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.ContainerSpec.OomScoreAdj != 0 },
@@ -68,6 +69,7 @@ func TestServiceSpecOfOlderClients(t *testing.T) {
 		"1.40 sysctls":      func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.ContainerSpec.Sysctls != nil },
 		"1.40 replicas":     func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.Placement.MaxReplicas != 0 },
 	}
+
 	for _, version := range []string{"1.24", "1.39", "1.40", "1.41", "1.43", "1.44", "1.46", "1.51"} {
 		r := httptest.NewRequest(http.MethodPost, "/v"+version+"/services/create", strings.NewReader(newFields))
 		r.Header.Set("Content-Type", "application/json")
@@ -77,11 +79,13 @@ func TestServiceSpecOfOlderClients(t *testing.T) {
 		if w.Code != 201 || strings.TrimSpace(w.Body.String()) != `{"ID":"s1","Warnings":null}` && strings.TrimSpace(w.Body.String()) != `{"ID":"s1"}` || services.options.RegistryAuth != "auth" {
 			t.Fatalf("%s: %d %s, %+v", version, w.Code, w.Body, services.options)
 		}
+
 		for name, there := range has {
 			if since, _, _ := strings.Cut(name, " "); there(&services.spec) != (version >= since) {
 				t.Errorf("%s in %s: %v", name, version, there(&services.spec))
 			}
 		}
+
 		if got := services.spec.TaskTemplate.Networks; len(got) != 1 || got[0].Target != "old" {
 			t.Errorf("networks at the top in %s: %v", version, got)
 		}
@@ -118,6 +122,7 @@ func TestServiceQueries(t *testing.T) {
 			t.Errorf("%s %s: %d %s, want %d %s", tt.method, tt.path, w.Code, w.Body, tt.code, tt.want)
 		}
 	}
+
 	if want := (ServiceOptions{Rollback: "previous", RegistryAuthFrom: "previous-spec"}); services.options != want || services.version != 7 || !services.status {
 		t.Errorf("%+v", services)
 	}

@@ -16,6 +16,7 @@ func TestSites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := &fakes{}
 	f.n.prune = func(Filters) (network.PruneReport, error) { return network.PruneReport{}, nil }
 	cfg := f.config(t)
@@ -46,15 +47,18 @@ func TestSites(t *testing.T) {
 		if c.method == "GET" {
 			path = "/_ping"
 		}
+
 		req, err := http.NewRequestWithContext(t.Context(), c.method, "http://"+l.Addr().String()+path, strings.NewReader(""))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header, req.Host = c.header.Clone(), c.host
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_ = resp.Body.Close()
 		if resp.StatusCode != c.want {
 			t.Errorf("%s: %d, want %d", c.what, resp.StatusCode, c.want)

@@ -30,6 +30,7 @@ func TestWaitFlushesItsHeaderBeforeTheExit(t *testing.T) {
 		return exit, nil
 	}
 	c := dial(t, serve(t, f))
+
 	// ContainerWait returns once the header is there; the exit has not come yet.
 	res := c.ContainerWait(t.Context(), "web", client.ContainerWaitOptions{Condition: container.WaitConditionRemoved})
 	select {
@@ -39,10 +40,12 @@ func TestWaitFlushesItsHeaderBeforeTheExit(t *testing.T) {
 		t.Fatal(err)
 	default:
 	}
+
 	exit <- container.WaitResponse{StatusCode: 7, Error: &container.WaitExitError{Message: "oops"}}
 	if got := within(t, res.Result, "exit"); got.StatusCode != 7 || got.Error.Message != "oops" {
 		t.Errorf("%+v", got)
 	}
+
 	res = c.ContainerWait(t.Context(), "gone", client.ContainerWaitOptions{Condition: container.WaitConditionRemoved})
 	if err := within(t, res.Error, "error"); err == nil || !strings.Contains(err.Error(), "No such container: gone") {
 		t.Error(err)
@@ -85,6 +88,7 @@ func TestLogsFollowFlushesAndEndsWithTheClient(t *testing.T) {
 		close(left)
 		return ctx.Err()
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	rc, err := dial(t, serve(t, f)).ContainerLogs(ctx, "web", client.ContainerLogsOptions{
 		ShowStdout: true, Follow: true, Tail: "5", Timestamps: true, Since: "10m",
@@ -93,6 +97,7 @@ func TestLogsFollowFlushesAndEndsWithTheClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer rc.Close()
+
 	cancel()
 	within(t, left, "end of the logs")
 }
@@ -113,6 +118,7 @@ func TestLogs(t *testing.T) {
 		"late error": {false, notFound("lost"), "hi\n", 200,
 			string(frame(false, 1, "hi\n")) + string(frame(false, 2, "Error grabbing logs: lost\n")), "multiplexed"},
 	}
+
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			f := &fakes{}
@@ -131,10 +137,12 @@ func TestLogs(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer resp.Body.Close()
+
 			body, _ := io.ReadAll(resp.Body)
 			if resp.StatusCode != tt.code || string(body) != tt.body {
 				t.Errorf("%d %q", resp.StatusCode, body)
 			}
+
 			if tt.kind != "" && resp.Header.Get("Content-Type") != "application/vnd.docker."+tt.kind+"-stream" {
 				t.Error(resp.Header)
 			}
@@ -152,15 +160,18 @@ func TestEvents(t *testing.T) {
 		context.AfterFunc(ctx, func() { close(left) })
 		return ch, nil
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	// Events returns when the header is there, before any event.
 	res := dial(t, serve(t, f)).Events(ctx, client.EventsListOptions{
 		Since: "1h", Filters: make(client.Filters).Add("type", "container"),
 	})
+
 	ch <- events.Message{Type: "container", Action: "start", Actor: events.Actor{ID: "c1", Attributes: map[string]string{"image": "<busybox>"}}}
 	if m := within(t, res.Messages, "event"); m.Action != "start" || m.Actor.ID != "c1" {
 		t.Errorf("%+v", m)
 	}
+
 	cancel()
 	within(t, left, "end of the events")
 }
@@ -180,6 +191,7 @@ func TestEventsOldNamesAndEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	body, _ := io.ReadAll(resp.Body)
 	want := `{"status":"die","id":"c1","from":"bb","Type":"container","Action":"die","Actor":{"ID":"c1","Attributes":{"image":"bb"}},"time":5}
 {"status":"pull","id":"bb","Type":"image","Action":"pull","Actor":{"ID":"bb","Attributes":null}}
@@ -198,6 +210,7 @@ func TestExec(t *testing.T) {
 		}
 		return "e1", nil
 	}
+
 	f.e.inspect = func(id string) (container.ExecInspectResponse, error) {
 		if id == "none" {
 			return container.ExecInspectResponse{}, notFound("No such exec instance: none")
@@ -205,6 +218,7 @@ func TestExec(t *testing.T) {
 		code := 3
 		return container.ExecInspectResponse{ID: id, ExitCode: &code}, nil
 	}
+
 	f.e.start = func(id string, req container.ExecStartRequest) (Stream, error) {
 		switch {
 		case id == "bad":
@@ -215,6 +229,7 @@ func TestExec(t *testing.T) {
 		go p.echo()
 		return p, nil
 	}
+
 	socket := serve(t, f)
 	c, ctx := dial(t, socket), t.Context()
 
@@ -222,17 +237,20 @@ func TestExec(t *testing.T) {
 	if err != nil || id.ID != "e1" {
 		t.Fatal(id, err)
 	}
+
 	conn, err := c.ExecAttach(ctx, "e1", client.ExecAttachOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+
 	_, _ = io.WriteString(conn.Conn, "ping")
 	_ = conn.CloseWrite()
 	var stdout, stderr bytes.Buffer
 	if _, err := stdcopy.StdCopy(&stdout, &stderr, conn.Reader); err != nil || stdout.String() != "ping" || stderr.String() != "bye" {
 		t.Errorf("%q %q %v", &stdout, &stderr, err)
 	}
+
 	if info, err := c.ExecInspect(ctx, "e1", client.ExecInspectOptions{}); err != nil || info.ExitCode != 3 || info.Running {
 		t.Error(info, err)
 	}
@@ -242,12 +260,14 @@ func TestExec(t *testing.T) {
 	if _, err := c.ExecStart(ctx, "none", client.ExecStartOptions{Detach: true}); err == nil || !strings.Contains(err.Error(), "No such exec instance") {
 		t.Error(err)
 	}
+
 	// A start that fails is told in the stream: the client wants its 101 in any case.
 	bad, err := c.ExecAttach(ctx, "bad", client.ExecAttachOptions{TTY: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer bad.Close()
+
 	if text, _ := io.ReadAll(bad.Reader); !strings.HasPrefix(string(text), `exec: "nosuch": executable file not found`) {
 		t.Errorf("%q", text)
 	}
@@ -277,6 +297,7 @@ func TestExecTTYMismatch(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := io.ReadAll(conn.Reader)
 		conn.Close()
 		if kind, _ := conn.MediaType(); string(got) != c.want || err != nil || strings.HasSuffix(kind, ".raw-stream") != c.client {
@@ -290,6 +311,7 @@ func TestOldExecForm(t *testing.T) {
 	f.e.inspect = func(id string) (container.ExecInspectResponse, error) {
 		return container.ExecInspectResponse{ID: id}, nil
 	}
+
 	p := newProcess()
 	f.e.start = func(string, container.ExecStartRequest) (Stream, error) { go p.echo(); return p, nil }
 	body := `{"Tty":false,"Detach":false}`
@@ -298,6 +320,7 @@ func TestOldExecForm(t *testing.T) {
 	if resp.Status != "200 OK" || resp.Header.Get("Content-Type") != "application/vnd.docker.raw-stream" {
 		t.Error(resp.Status, resp.Header)
 	}
+
 	_ = conn.(*net.UnixConn).CloseWrite()
 	var stdout, stderr bytes.Buffer
 	if _, err := stdcopy.StdCopy(&stdout, &stderr, r); err != nil || stdout.String() != "input" {
@@ -322,6 +345,7 @@ func TestPullProgress(t *testing.T) {
 		p.Status("Status: Downloaded newer image for busybox:latest", "", 0, 0)
 		return nil
 	}
+
 	hc := httpVia(t, serve(t, f))
 	get := func(name string) (int, string) {
 		req, _ := http.NewRequest("POST", "http://d/v1.51/images/create?fromImage=docker.io/library/"+name+"&tag=latest&platform=linux/arm64", nil)
@@ -334,6 +358,7 @@ func TestPullProgress(t *testing.T) {
 		body, _ := io.ReadAll(resp.Body)
 		return resp.StatusCode, string(body)
 	}
+
 	lines := `{"status":"Pulling from library/busybox","progressDetail":{},"id":"latest"}
 {"status":"Downloading","progressDetail":{"current":5,"total":10},"id":"4abcf2066143"}
 `
@@ -345,11 +370,13 @@ func TestPullProgress(t *testing.T) {
 		"half":    {200, lines + `{"errorDetail":{"code":404,"message":"layer lost"},"error":"layer lost"}` + "\n"},
 		"none":    {404, `{"message":"pull access denied for none"}` + "\n"},
 	}
+
 	for name, tt := range tests {
 		if code, body := get(name); code != tt.code || body != tt.body {
 			t.Errorf("%s: %d\n%s", name, code, body)
 		}
 	}
+
 	for i, line := range strings.Split(strings.TrimSpace(tests["half"].body), "\n") {
 		if !json.Valid([]byte(line)) {
 			t.Errorf("line %d: %s", i, line)

@@ -45,6 +45,7 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
+
 	switch {
 	case req.ForceNewCluster:
 		return s.swarmRecover(w, c)
@@ -53,11 +54,14 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	case req.DataPathPort > math.MaxUint16:
 		return invalid("invalid data path port %d: must be below 65536", req.DataPathPort)
 	}
+
 	if err := checkAvailability(req.Availability); err != nil {
 		return err
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	res, err := s.Cluster.ClusterInit(ctx, ClusterInitRequest{
 		AdvertiseAddr: hostOf(req.AdvertiseAddr), DataPathAddr: hostOf(req.DataPathAddr), DataPathPort: uint16(req.DataPathPort),
 		AddrPools: req.DefaultAddrPool, AddrPoolBits: int(req.SubnetSize),
@@ -104,14 +108,17 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
+
 	if err := checkAvailability(req.Availability); err != nil {
 		return err
 	}
 	if len(req.RemoteAddrs) == 0 {
 		return invalid("at least 1 RemoteAddr is required to join")
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	err := s.joinAny(ctx, req)
 	if err == nil {
 		err = s.available(ctx, req.Availability)
@@ -119,6 +126,7 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return swarmError(err)
 	}
+
 	w.WriteHeader(http.StatusOK)
 	return nil
 }
@@ -154,6 +162,7 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &spec); err != nil {
 		return err
 	}
+
 	ca := spec.CAConfig
 	switch {
 	case ca.SigningCACert != "" || ca.SigningCAKey != "" || len(ca.ExternalCAs) > 0:
@@ -167,11 +176,14 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	case !c.flag("rotateWorkerToken") && !c.flag("rotateManagerToken"):
 		return notImplemented("updating the swarm's settings is not supported; a cluster has none")
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	if _, err := s.Cluster.ClusterToken(ctx, true); err != nil {
 		return swarmError(err)
 	}
+
 	w.WriteHeader(http.StatusOK)
 	return nil
 }
@@ -188,18 +200,22 @@ func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
 	if s.System.SwarmState(c.Context()) == string(swarm.LocalNodeStateInactive) {
 		return errNoManager()
 	}
+
 	info, err := s.System.Info(c.Context())
 	if err != nil {
 		return err
 	}
+
 	token, err := s.Cluster.ClusterToken(c.Context(), false)
 	if err != nil {
 		return swarmError(err)
 	}
+
 	out := swarm.Swarm{JoinTokens: swarm.JoinTokens{Worker: token.Token, Manager: token.Token}}
 	if info.Swarm.Cluster != nil {
 		out.ClusterInfo = *info.Swarm.Cluster
 	}
+
 	// What services are run by is docker's defaults, and cannot be changed.
 	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(5))
 	out.Spec.Dispatcher.HeartbeatPeriod = 5 * time.Second
@@ -207,6 +223,7 @@ func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return swarmError(err)
 	}
+
 	out.RootRotationInProgress = r.UnderWay
 	return writeJSON(w, http.StatusOK, out)
 }
@@ -250,10 +267,12 @@ func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &spec); err != nil {
 		return err
 	}
+
 	version, err := strconv.ParseUint(c.text("version"), 10, 64)
 	if err != nil {
 		return invalid("invalid node version %s: %v", shown(c.text("version")), errors.Unwrap(err))
 	}
+
 	if spec.Role != swarm.NodeRoleManager && spec.Role != swarm.NodeRoleWorker {
 		return invalid("invalid Role: %s", shown(string(spec.Role)))
 	}
@@ -263,11 +282,14 @@ func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 	if err := checkAvailability(spec.Availability); err != nil {
 		return err
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	if err := s.Cluster.NodeUpdate(ctx, c.name, version, spec); err != nil {
 		return swarmError(err)
 	}
+
 	w.WriteHeader(http.StatusOK)
 	return nil
 }

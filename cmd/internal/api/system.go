@@ -85,22 +85,27 @@ func (s *server) events(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	since, until := c.text("since"), c.text("until")
 	if err := checkTime("since", since); err != nil {
 		return err
 	}
+
 	if err := checkTime("until", until); err != nil {
 		return err
 	}
+
 	ch, err := s.System.Events(c.Context(), since, until, f)
 	if err != nil {
 		return err
 	}
+
 	out := &flushWriter{w: w}
 	w.Header().Set("Content-Type", "application/json")
 	out.begin()
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)
+
 	for {
 		select {
 		case <-c.Context().Done():

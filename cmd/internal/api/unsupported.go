@@ -22,6 +22,7 @@ func unsupported() []route {
 		{"POST", "/swarm/unlock", noLock},
 		{anyMethod, "/plugins/{name...}", noPlugin},
 	}
+
 	table := make([]route, 0, len(rows))
 	for _, row := range rows {
 		table = append(table, route{row.method, row.pattern, func(http.ResponseWriter, *call) error {

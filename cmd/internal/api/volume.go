@@ -66,18 +66,22 @@ func (s *server) volumePrune(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	if !c.since(42) {
 		if f == nil {
 			f = Filters{}
 		}
 		f["all"] = map[string]bool{"true": true}
 	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	report, err := s.Volume.VolumePrune(ctx, f)
 	if err != nil {
 		return err
 	}
+
 	report.VolumesDeleted = orEmpty(report.VolumesDeleted)
 	return writeJSON(w, http.StatusOK, report)
 }

@@ -47,18 +47,21 @@ func (f *fakeVolume) addVolumes() {
 		}
 		return []volume.Volume{data}, nil
 	}
+
 	f.inspect = func(name string) (volume.Volume, error) {
 		if name != data.Name {
 			return volume.Volume{}, notFound("get %s: no such volume", name)
 		}
 		return data, nil
 	}
+
 	f.create = func(req volume.CreateRequest) (volume.Volume, error) {
 		if req.Name == "a/b" {
 			return volume.Volume{}, fmt.Errorf("create a/b: invalid: %w", errdefs.ErrInvalidArgument)
 		}
 		return data, nil
 	}
+
 	f.remove = func(name string, force bool) error {
 		if name == data.Name {
 			return errdefs.ErrConflict.WithMessage("remove data: volume is in use - [c1]")
@@ -68,6 +71,7 @@ func (f *fakeVolume) addVolumes() {
 		}
 		return nil
 	}
+
 	f.prune = func(fl Filters) (volume.PruneReport, error) {
 		if fl["all"]["true"] || fl["all"]["1"] {
 			return volume.PruneReport{VolumesDeleted: []string{"data"}, SpaceReclaimed: 7}, nil
@@ -84,13 +88,16 @@ func TestClientVolumes(t *testing.T) {
 	if err != nil || made.Volume.Name != "data" {
 		t.Error(made, err)
 	}
+
 	if _, err := c.VolumeCreate(ctx, client.VolumeCreateOptions{Name: "a/b"}); !errdefs.IsInvalidArgument(err) {
 		t.Error(err)
 	}
+
 	list, err := c.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil || len(list.Items) != 1 || list.Items[0].Mountpoint != "/v/data/_data" {
 		t.Error(list, err)
 	}
+
 	if v, err := c.VolumeInspect(ctx, "data", client.VolumeInspectOptions{}); err != nil || v.Volume.Scope != "local" {
 		t.Error(v, err)
 	}
@@ -100,6 +107,7 @@ func TestClientVolumes(t *testing.T) {
 	if _, err := c.VolumeRemove(ctx, "data", client.VolumeRemoveOptions{}); !errdefs.IsConflict(err) {
 		t.Error(err)
 	}
+
 	if _, err := c.VolumeRemove(ctx, "nope", client.VolumeRemoveOptions{}); !errdefs.IsNotFound(err) {
 		t.Error(err)
 	}
@@ -135,10 +143,12 @@ func TestVolumeAnswers(t *testing.T) {
 		if tt.body != "" {
 			req.Header.Set("Content-Type", "application/json")
 		}
+
 		resp, err := h.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		b, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
 		if resp.StatusCode != tt.code || !strings.Contains(string(b), tt.want) {

@@ -13,11 +13,13 @@ func TestPick(t *testing.T) {
 			t.Errorf("%s: %v, %v", ref, n, err)
 		}
 	}
+
 	for _, ref := range []string{"nope", ""} {
 		if _, err := Pick(all, ref); !errdefs.IsNotFound(err) {
 			t.Errorf("%q: %v", ref, err)
 		}
 	}
+
 	for _, ref := range []string{"same", "ab", "eee"} {
 		if _, err := Pick(all, ref); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q is ambiguous: %v", ref, err)

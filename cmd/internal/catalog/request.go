@@ -26,6 +26,7 @@ func (n *Network) SetIPAM(req network.CreateRequest) error {
 	if n.CNI() {
 		return n.checkCNI(req)
 	}
+
 	n.DisableIPv4 = req.EnableIPv4 != nil && !*req.EnableIPv4
 	n.EnableIPv6 = req.EnableIPv6 != nil && *req.EnableIPv6
 	if i := req.IPAM; i != nil {
@@ -106,13 +107,16 @@ func (n *Network) addSubnet(c network.IPAMConfig, chosen6 bool) error {
 		n.Subnets = append(n.Subnets, s)
 		return nil
 	}
+
 	s, err := ipam.Validate(s)
 	if err != nil {
 		return err
 	}
+
 	if c.Gateway.IsValid() {
 		n.gateways = append(n.gateways, c.Gateway)
 	}
+
 	n.Subnets = append(n.Subnets, s)
 	return nil
 }

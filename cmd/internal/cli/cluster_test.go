@@ -22,6 +22,7 @@ func TestClusterInit(t *testing.T) {
 		`,"JoinCommand":"minictl cluster join --token MCTL1-abc 192.168.66.11"}`))
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Nodes":[{"ID":"n1","Addr":"192.168.66.11:7946"}]}`))
 	r := clitest.Run(t, d, "cluster", "init", "--advertise-addr", "eth0", "--data-path-port", "4790")
+
 	want := `Cluster initialized: node host1 (n1) advertises 192.168.66.11:7946.
 
 To add a host, run this there within 24 hours:
@@ -31,6 +32,7 @@ To add a host, run this there within 24 hours:
 	if r.Code != 0 || r.Out != want {
 		t.Errorf("code %d, err %q, got\n%s", r.Code, r.Err, r.Out)
 	}
+
 	if b := d.Find(t, "POST", "/cluster/init").Body; b != `{"AdvertiseAddr":"eth0","DataPathPort":4790}` {
 		t.Errorf("body %s", b)
 	}
@@ -57,6 +59,7 @@ func TestNodeUpdate(t *testing.T) {
 	if want := `{"Labels":{"c":"d","rack":"7"},"Role":"worker","Availability":"active"}`; r.Code != 0 || r.Out != "host2\n" || strings.TrimSpace(call.Body) != want || call.Query.Get("version") != "7" {
 		t.Errorf("%+v, body %s, query %v", r, call.Body, call.Query)
 	}
+
 	for want, args := range map[string][]string{
 		"key x doesn't exist in node's labels": {"--label-rm", "x", "host2"},
 		"nothing to change":                    {"host2"},
@@ -98,10 +101,12 @@ func TestClusterTokenAndLeave(t *testing.T) {
 	if r := clitest.Run(t, d, "cluster", "token", "-q"); r.Out != "MCTL1-abc\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	r := clitest.Run(t, d, "cluster", "token", "--rotate")
 	if !strings.Contains(r.Out, "refused from now on") || !strings.Contains(r.Out, "\n    minictl cluster join --token MCTL1-abc 192.168.66.11\n") {
 		t.Errorf("got %+v", r)
 	}
+
 	if q := d.Find(t, "POST", "/cluster/token").Query; q.Get("rotate") != "1" {
 		t.Errorf("query %v", q)
 	}
@@ -109,6 +114,7 @@ func TestClusterTokenAndLeave(t *testing.T) {
 		r.Out != "This host left the cluster.\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	const rm = `if they still list it, run "minictl node rm h1" on one of them`
 	for _, c := range []struct {
 		others string
@@ -132,6 +138,7 @@ func TestClusterTokenAndLeave(t *testing.T) {
 			t.Errorf("%+v: %+v", c, r)
 		}
 	}
+
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Store":"zk://h:2181/minictl"}`))
 	if r := clitest.Run(t, d, "cluster", "leave"); !strings.Contains(r.Out, "\nA daemon started with --cluster-store zk://h:2181/minictl comes into it again.\n") {
 		t.Errorf("with an external store: %+v", r)
@@ -165,11 +172,13 @@ func TestClusterRecover(t *testing.T) {
 			}
 			io.WriteString(w, `{"NodeID":"n2","Epoch":"2.b","Summary":[]}`)
 		})
+
 		r := clitest.RunInput(t, d, c.in, append([]string{"cluster", "recover"}, c.args...)...)
 		if r.Code != c.code || r.Out != c.out || r.Err != c.err || fmt.Sprint(asked) != fmt.Sprint(c.asks) {
 			t.Errorf("%q %v: %+v, asked %v", c.in, c.args, r, asked)
 		}
 	}
+
 	d := clitest.Start(t)
 	d.Handle("POST /cluster/recover", clitest.Fail(409, "recover cluster: host1 decides for the cluster and answers"))
 	if r := clitest.RunInput(t, d, "y\n", "cluster", "recover"); r.Code != 1 || r.Out != "" || !strings.Contains(r.Err, "host1 decides") {

@@ -65,6 +65,7 @@ func TestContexts(t *testing.T) {
 	a, b := hello(t, "on-a"), hello(t, "on-b")
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
 	ps := []string{"ps", "--format", "{{.Names}}"}
+
 	steps := []struct {
 		args string
 		want string // of standard output, or of the error
@@ -110,6 +111,7 @@ func TestContexts(t *testing.T) {
 		{"context show", "default\n", 0},
 		{"context ls -q", "bb\ndefault\n", 0},
 	}
+
 	for _, s := range steps {
 		r := plain(t, dir, strings.Fields(s.args)...)
 		got := r.Out
@@ -120,10 +122,12 @@ func TestContexts(t *testing.T) {
 			t.Fatalf("%s: %+v, want code %d, %q", s.args, r, s.code, s.want)
 		}
 	}
+
 	t.Setenv("MINICTL_CONTEXT", "bb")
 	if r := plain(t, dir, ps...); r.Out != "on-b\n" {
 		t.Errorf("MINICTL_CONTEXT: %+v", r)
 	}
+
 	t.Setenv("MINICTL_HOST", a.Host)
 	if r := plain(t, dir, ps...); r.Out != "on-a\n" {
 		t.Errorf("MINICTL_HOST goes first: %+v", r)
@@ -140,6 +144,7 @@ func TestContextsAreDockers(t *testing.T) {
 		}
 		t.Skip("no docker client")
 	}
+
 	noWhere(t)
 	dir, d := t.TempDir(), hello(t, "x")
 	stockRun := func(args ...string) string {
@@ -156,9 +161,11 @@ func TestContextsAreDockers(t *testing.T) {
 	if r := plain(t, dir, "--context", "theirs", "ps", "--format", "{{.Names}}"); r.Out != "x\n" {
 		t.Errorf("%+v", r)
 	}
+
 	if r := plain(t, dir, "context", "ls", "--format", "{{.Name}} {{.Current}} {{.Description}}"); !strings.Contains(r.Out, "theirs false made by docker\n") {
 		t.Errorf("%+v", r)
 	}
+
 	plain(t, dir, "context", "create", "ours", "--docker", "host="+d.Host)
 	plain(t, dir, "context", "use", "ours")
 	if got := stockRun("--context", "ours", "ps", "-q"); got != id[:12]+"\n" {
@@ -194,16 +201,19 @@ func TestSSH(t *testing.T) {
 	d.Handle("POST /containers/far/exec", clitest.JSON(201, `{"Id":"e1"}`))
 	d.Handle("GET /containers/far/json", clitest.JSON(200, `{"Id":"far","Config":{}}`))
 	d.Handle("GET /exec/e1/json", clitest.JSON(200, `{"ExitCode":0}`))
+
 	d.Handle("POST /exec/e1/start", clitest.Hijack(func(conn net.Conn, in io.Reader) {
 		b, _ := io.ReadAll(in)                     // up to the client's half-close
 		_, input, _ := strings.Cut(string(b), "}") // the request's body comes first
 		io.WriteString(conn, clitest.Frame(1, strings.ToUpper(strings.TrimSpace(input))))
 	}))
+
 	bin := programs(t)
 	// An ssh that is its own other host; it writes down how it was called.
 	log := filepath.Join(bin, "log")
 	script(t, bin, "ssh", `echo "$*" > '`+log+`'; for last; do :; done; MINICTL_HOST=`+d.Host+` exec sh -c "$last"`)
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+
 	calledWith := func(want string) {
 		t.Helper()
 		got, _ := os.ReadFile(log)
@@ -211,13 +221,16 @@ func TestSSH(t *testing.T) {
 			t.Errorf("ssh %s\nwant %s", got, want)
 		}
 	}
+
 	if r := plain(t, t.TempDir(), "-H", "ssh://me@host1:2222", "ps", "--format", "{{.Names}}"); r.Out != "far\n" {
 		t.Errorf("%+v", r)
 	}
+
 	calledWith("-l me -p 2222 -o ConnectTimeout=30 -T -- host1 minictl system dial-stdio")
 	if r := plain(t, t.TempDir(), "-H", "ssh://host1"+strings.TrimPrefix(d.Host, "unix://"), "ps", "-q"); r.Out != id[:12]+"\n" {
 		t.Errorf("%+v", r)
 	}
+
 	calledWith("-o ConnectTimeout=30 -T -- host1 minictl '--host=" + d.Host + "' system dial-stdio")
 	// A hijacked stream: both directions, and the end of the input.
 	config.SetDir(t.TempDir())
@@ -227,15 +240,18 @@ func TestSSH(t *testing.T) {
 	if code != 0 || out.String() != "THROUGH THE STREAM" {
 		t.Errorf("code %d, out %q, err %q", code, out.String(), errs.String())
 	}
+
 	script(t, bin, "minictl", "echo 'sh: 1: minictl: not found' >&2; exit 127\n")
 	r := plain(t, t.TempDir(), "-H", "ssh://host1", "ps")
 	if r.Code != 1 || !strings.HasPrefix(r.Err, "minictl: cannot reach the minictl daemon at ssh://host1: sh: 1: minictl: not found: minictl has to be installed there\n") {
 		t.Errorf("%+v", r)
 	}
+
 	script(t, bin, "minictl", "echo 'minictl: no' >&2; echo 'try again' >&2; echo 'try again' >&2; exit 1\n")
 	if r := plain(t, t.TempDir(), "-H", "ssh://host1", "ps"); r.Code != 1 || r.Err != "minictl: cannot reach the minictl daemon at ssh://host1: no; try again\n" {
 		t.Errorf("%+v", r)
 	}
+
 	for _, bad := range []string{"ssh://host1?x=y", "ssh://me:secret@host1", "ssh://"} {
 		if r := plain(t, t.TempDir(), "-H", bad, "ps"); r.Code != 1 || !strings.Contains(r.Err, "want unix:///PATH") {
 			t.Errorf("%s: %+v", bad, r)
@@ -259,10 +275,12 @@ func TestTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	caPEM, err := os.ReadFile(filepath.Join(mine, "ca.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(caPEM)
 	d := hello(t, "secured")
@@ -271,11 +289,13 @@ func TestTLS(t *testing.T) {
 	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 	srv.StartTLS()
 	t.Cleanup(srv.Close)
+
 	host := "tcp://" + srv.Listener.Addr().String()
 	file := func(name string) string { return filepath.Join(mine, name) }
 	files := []string{"--tlscacert", file("ca.pem"), "--tlscert", file("cert.pem"), "--tlskey", file("key.pem")}
 	other := t.TempDir()
 	tlsFiles(t, other)
+
 	for _, c := range []struct {
 		name string
 		dir  string
@@ -298,10 +318,12 @@ func TestTLS(t *testing.T) {
 			for k, v := range c.env {
 				t.Setenv(k, v)
 			}
+
 			dir := c.dir
 			if dir == "" {
 				dir = t.TempDir()
 			}
+
 			r := plain(t, dir, append(append([]string{"-H", host}, c.args...), "ps", "--format", "{{.Names}}")...)
 			got := r.Out
 			if c.code != 0 {
@@ -312,13 +334,16 @@ func TestTLS(t *testing.T) {
 			}
 		})
 	}
+
 	dir := t.TempDir()
 	if r := plain(t, dir, "context", "create", "far", "--docker", "host="+host+",ca="+file("ca.pem")+",cert="+file("cert.pem")+",key="+file("key.pem")); r.Code != 0 {
 		t.Fatalf("%+v", r)
 	}
+
 	if r := plain(t, dir, "-c", "far", "ps", "--format", "{{.Names}}"); r.Out != "secured\n" {
 		t.Errorf("%+v", r)
 	}
+
 	// The environment's wish for TLS is not for this machine's socket; the user's own word is refused there.
 	t.Setenv("DOCKER_TLS_VERIFY", "1")
 	if r := plain(t, dir, "-H", d.Host, "ps", "-q"); r.Out != id[:12]+"\n" {
@@ -337,6 +362,7 @@ func forward(t *testing.T, d *clitest.Daemon) http.Handler {
 		return new(net.Dialer).DialContext(ctx, "unix", path)
 	}}}
 	t.Cleanup(client.CloseIdleConnections)
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := r.Clone(r.Context())
 		out.RequestURI, out.URL = "", &url.URL{Scheme: "http", Host: "d", Path: r.URL.Path, RawQuery: r.URL.RawQuery}

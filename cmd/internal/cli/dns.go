@@ -37,6 +37,7 @@ those of other hosts by their address on the overlay, into which a host has no w
 			return askHost(cmd.Context(), c, server, args[0])
 		},
 	}
+
 	cmd.Flags().StringVar(&server, "server", hostResolver, "`address` that the daemon's --host-dns names")
 	return cmd
 }
@@ -60,8 +61,10 @@ func askHost(ctx context.Context, c *console.Console, server, name string) error
 	if _, _, err := net.SplitHostPort(server); err != nil {
 		at = net.JoinHostPort(server, "53")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	r := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, at)
 	}}
@@ -69,6 +72,7 @@ func askHost(ctx context.Context, c *console.Console, server, name string) error
 	if err != nil {
 		return fmt.Errorf("find %s at %s: %w: is the daemon started with --host-dns?", name, server, err)
 	}
+
 	for _, a := range addrs {
 		fmt.Fprintln(c.Out, a)
 	}

@@ -47,6 +47,7 @@ func TestDoctorArguments(t *testing.T) {
 	if r := clitest.Run(t, d, "doctor", "bbox2", "bbox1:5432"); r.Code != 0 || r.Out != "Nothing is wrong.\n" {
 		t.Errorf("%+v", r)
 	}
+
 	if b := d.Find(t, "POST", "/cluster/doctor").Body; b != `{"From":"bbox2","To":"bbox1:5432"}` {
 		t.Errorf("body %s", b)
 	}
@@ -56,6 +57,7 @@ func TestDoctorArguments(t *testing.T) {
 	if r := clitest.Run(t, d, "doctor", "--host", "192.168.66.12"); r.Code != 0 || !strings.Contains(r.Out, "Nothing is in the way from here to 192.168.66.12") {
 		t.Errorf("%+v", r)
 	}
+
 	if b := d.Log()[len(d.Log())-1].Body; b != `{"Host":"192.168.66.12"}` {
 		t.Errorf("body %s", b)
 	}

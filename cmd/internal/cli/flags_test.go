@@ -78,14 +78,17 @@ func TestFlagsAreStockDockers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	text, err := os.ReadFile(flagsGolden)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	home, err := os.UserHomeDir()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("DOCKER_CERT_PATH", "")
 	t.Setenv("DOCKER_DEFAULT_PLATFORM", "")
 	config.SetDir(filepath.Join(home, ".docker"))
@@ -106,14 +109,17 @@ func TestFlagsAreStockDockers(t *testing.T) {
 			compareFlag(t, cmd, home, name, line, used)
 		}
 	}
+
 	if commands < 90 {
 		t.Errorf("compared only %d commands", commands)
 	}
+
 	for what := range otherFlags {
 		if !used[what] {
 			t.Errorf("the exception %q is of no use any more", what)
 		}
 	}
+
 	for what := range absentCommands {
 		if c, rest, err := root.Find(strings.Fields(what)); err == nil && len(rest) == 0 && c != root {
 			t.Errorf("%q is there: take it off the list of those that are not", what)
@@ -143,12 +149,14 @@ func compareFlag(t *testing.T, cmd *cobra.Command, home, name, line string, used
 	if _, err := fmt.Sscanf(strings.TrimSpace(line), "--%s %q %q %q", &want.name, &want.short, &want.kind, &want.def); err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
+
 	for _, e := range []string{name + " --" + want.name, "--" + want.name} {
 		if otherFlags[e] != "" {
 			used[e] = true
 			return
 		}
 	}
+
 	f := cmd.Flags().Lookup(want.name)
 	if f == nil {
 		f = cmd.InheritedFlags().Lookup(want.name)
@@ -157,6 +165,7 @@ func compareFlag(t *testing.T, cmd *cobra.Command, home, name, line string, used
 		t.Errorf("%s: no --%s (%s)", name, want.name, cmd.Name())
 		return
 	}
+
 	if got := ours(f, home); got.short != want.short || (got.kind == "") != (want.kind == "") || got.def != want.def {
 		t.Errorf("%s:\n got %v\nwant %v", name, got, want)
 	}
@@ -181,6 +190,7 @@ func walkStock(t *testing.T, b *strings.Builder, path []string) {
 	if err != nil {
 		t.Fatalf("docker %v: %v", path, err)
 	}
+
 	_, flags, _ := strings.Cut(string(out), "Options:\n")
 	fmt.Fprintln(b, strings.Join(path, " "))
 	for _, f := range parseFlags(flags) {
@@ -188,6 +198,7 @@ func walkStock(t *testing.T, b *strings.Builder, path []string) {
 			fmt.Fprintln(b, f)
 		}
 	}
+
 	inList := false
 	for line := range strings.Lines(string(out)) {
 		switch fields := strings.Fields(line); {
@@ -225,6 +236,7 @@ func parseFlags(text string) []flagLine {
 			entries[len(entries)-1] += " " + strings.TrimSpace(line)
 		}
 	}
+
 done:
 	var out []flagLine
 	for _, e := range entries {

@@ -19,20 +19,24 @@ func listings(t *testing.T) *clitest.Daemon {
 		"Command":"sh","Created":%d,"State":"running","Status":"Up 3 hours","Labels":{"a":"b"},
 		"Ports":[{"IP":"0.0.0.0","PrivatePort":80,"PublicPort":8080,"Type":"tcp"}],
 		"NetworkSettings":{"Networks":{"ov_net1":{}}}}]`, created)))
+
 	d.Handle("GET /networks", clitest.JSON(200, `[
 		{"Id":"4c21b88438fb0000","Name":"ov_net1","Driver":"overlay","Scope":"global","EnableIPv4":true,"Created":"2026-01-02T03:04:05Z"},
 		{"Id":"a72ce58f3bd20000","Name":"bridge","Driver":"bridge","Scope":"local","EnableIPv4":true},
 		{"Id":"bc794f4afe7a0000","Name":"host","Driver":"host","Scope":"local"},
 		{"Id":"3e0372add56d0000","Name":"none","Driver":"null","Scope":"local"}]`))
+
 	d.Handle("GET /images/json", clitest.JSON(200, fmt.Sprintf(`[{"Id":"sha256:0123456789abcdef0123","RepoTags":["busybox:latest"],
 		"RepoDigests":[],"Created":%d,"Size":4261550,"Containers":-1}]`, created)))
 	d.Handle("GET /volumes", clitest.JSON(200, `{"Volumes":[
 		{"Name":"data10","Driver":"local","Mountpoint":"/v/data10/_data","Scope":"local","Labels":{"b":"2","a":"1"}},
 		{"Name":"data2","Driver":"local","Mountpoint":"/v/data2/_data","Scope":"local"}],"Warnings":[]}`))
+
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"ClusterID":"c1","Epoch":"1.x","State":"cluster","Self":"n1","Leader":"n1",
 		"Summary":["2 hosts; host1 alone decides.","If host1 dies now, no network can be made until it is back."],
 		"Nodes":[{"ID":"n2","Name":"host2","Addr":"192.168.66.12:7946","DataPathAddr":"192.168.66.12","Role":"learner","Status":"Down","Endpoints":0},
 		{"ID":"n1","Name":"host1","Addr":"192.168.66.11:7946","DataPathAddr":"192.168.66.11","Role":"voter","Status":"Ready","Leader":true,"Endpoints":2,"Version":"0.1"}]}`))
+
 	d.Handle("GET /nodes", clitest.JSON(200, `[{"ID":"n1","Spec":{"Availability":"active"}},{"ID":"n2","Spec":{"Availability":"drain"}}]`))
 	return d
 }
@@ -91,10 +95,12 @@ host1 *   n1        Ready     voter (leader)   192.168.66.11:7946   192.168.66.1
 			t.Errorf("%s: code %d, err %q, got\n%s\nwant\n%s", c.args, r.Code, r.Err, r.Out, c.want)
 		}
 	}
+
 	r := clitest.Run(t, d, "network", "ls", "--format", `table {{.Name}}\t{{.Internal}}`)
 	if want := "NAME      INTERNAL\nbridge    false\n"; !strings.HasPrefix(r.Out, want) {
 		t.Errorf("own table: %q", r.Out)
 	}
+
 	for _, args := range []string{"ps", "network ls", "images", "node ls"} {
 		r := clitest.Run(t, d, append(strings.Fields(args), "--format", "json")...)
 		if r.Code != 0 || !strings.HasPrefix(r.Out, `{"`) || !strings.HasSuffix(r.Out, "}\n") {
@@ -111,6 +117,7 @@ func TestListQueries(t *testing.T) {
 		q.Get("filters") != `{"label":{"a=b":true},"name":{"x":true}}` {
 		t.Errorf("ps: %v", q)
 	}
+
 	clitest.Run(t, d, "ps", "-l", "--format", "{{.Size}}")
 	if q := d.Find(t, "GET", "/containers/json").Query; q.Get("limit") != "1" || q.Get("size") != "1" {
 		t.Errorf("ps -l: %v", q)
@@ -118,6 +125,7 @@ func TestListQueries(t *testing.T) {
 	if r := clitest.Run(t, d, "ps", "--format", "{{.Nope}}"); r.Code != 1 || !strings.Contains(r.Err, "template") {
 		t.Errorf("bad template: %+v", r)
 	}
+
 	for filter, want := range map[string]string{
 		"role=boss": "Invalid role filter: 'boss': want voter, learner or witness", "status=foo": "Invalid status filter: 'foo': want ready or down",
 	} {
@@ -125,6 +133,7 @@ func TestListQueries(t *testing.T) {
 			t.Errorf("%s: %+v", filter, r)
 		}
 	}
+
 	if r := clitest.Run(t, d, "node", "ls", "--filter", "label=x"); r.Code != 1 || !strings.Contains(r.Err, "want id, name, role or status") {
 		t.Errorf("bad filter: %+v", r)
 	}
@@ -139,6 +148,7 @@ func TestNetworkCommands(t *testing.T) {
 	if r.Code != 0 || r.Out != "4c21\n" || r.Err != "WARNING: option x is unknown\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	want := `{"Name":"ov_net3","Driver":"overlay","Scope":"","IPAM":{"Driver":"default","Options":{},"Config":[` +
 		`{"Subnet":"10.22.1.0/24","IPRange":"10.22.1.128/25","Gateway":"10.22.1.1","AuxiliaryAddresses":{"r":"10.22.1.5"}}]},` +
 		`"Internal":true,"Attachable":true,"Ingress":false,"ConfigOnly":false,"ConfigFrom":null,` +
@@ -146,6 +156,7 @@ func TestNetworkCommands(t *testing.T) {
 	if got := strings.TrimSpace(d.Find(t, "POST", "/networks/create").Body); got != want {
 		t.Errorf("body\n got %s\nwant %s", got, want)
 	}
+
 	for _, c := range []struct{ args, want string }{
 		{"--gateway 10.0.0.1", "every ip-range or gateway must have a corresponding subnet"},
 		{"--subnet 10.0.0.0/24 --gateway 10.0.1.1", "no matching subnet for gateway 10.0.1.1"},
@@ -176,15 +187,18 @@ func TestNetworkCommands(t *testing.T) {
 	if r := clitest.Run(t, d, "network", "connect", "--alias", "db", "--ip", "10.0.0.9", "ov_net1", "bbox1"); r.Code != 0 {
 		t.Errorf("connect: %+v", r)
 	}
+
 	body := d.Find(t, "POST", "/networks/ov_net1/connect").Body
 	for _, part := range []string{`"Container":"bbox1"`, `"IPv4Address":"10.0.0.9"`, `"Aliases":["db"]`} {
 		if !strings.Contains(body, part) {
 			t.Errorf("connect: %s is not in %s", part, body)
 		}
 	}
+
 	if r := clitest.Run(t, d, "network", "disconnect", "-f", "ov_net1", "bbox1"); r.Code != 0 {
 		t.Errorf("disconnect: %+v", r)
 	}
+
 	d.Handle("DELETE /networks/ov_net1", clitest.Empty(204))
 	if r := clitest.Run(t, d, "network", "rm", "-f", "ov_net1", "nosuch"); r.Code != 0 || r.Out != "ov_net1\n" || r.Err != "" {
 		t.Errorf("rm -f: %+v", r)
@@ -192,6 +206,7 @@ func TestNetworkCommands(t *testing.T) {
 	if r := clitest.Run(t, d, "network", "rm", "nosuch"); r.Code != 1 {
 		t.Errorf("rm: %+v", r)
 	}
+
 	d.Handle("POST /networks/prune", clitest.JSON(200, `{"NetworksDeleted":["a"]}`))
 	if r := clitest.RunInput(t, d, "n\n", "network", "prune"); r.Code != 0 || strings.Contains(r.Out, "Deleted") {
 		t.Errorf("prune, refused: %+v", r)
@@ -208,6 +223,7 @@ func TestInspect(t *testing.T) {
 	d.Handle("GET /networks/ov_net1", clitest.JSON(200, `{"Id":"n1","Name":"ov_net1","Scope":"global"}`))
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"node1"}`))
 	d.Handle("GET /nodes/node1", clitest.JSON(200, `{"ID":"node1"}`))
+
 	for _, c := range []struct {
 		args, out string
 		code      int
@@ -231,6 +247,7 @@ func TestInspect(t *testing.T) {
 			t.Errorf("%s: got %+v, want code %d and\n%s", c.args, r, c.code, c.out)
 		}
 	}
+
 	if r := clitest.Run(t, d, "inspect", "nosuch"); r.Err != "minictl: error: no such object: nosuch\n" {
 		t.Errorf("error %q", r.Err)
 	}
@@ -242,10 +259,12 @@ func TestLogs(t *testing.T) {
 	d.Handle("GET /containers/{id}/logs", func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, clitest.Frame(1, "a\n")+clitest.Frame(2, "b\n"))
 	})
+
 	r := clitest.Run(t, d, "logs", "-f", "-t", "--tail", "5", "--since", "2026-01-02T03:04:05Z", "--details", "web")
 	if r.Code != 0 || r.Out != "a\n" || r.Err != "b\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	q := d.Find(t, "GET", "/containers/"+id+"/logs").Query
 	for k, v := range map[string]string{"follow": "1", "timestamps": "1", "tail": "5", "since": "1767323045.000000000",
 		"details": "1", "stdout": "1", "stderr": "1"} {
@@ -291,6 +310,7 @@ func TestLifecycleQueries(t *testing.T) {
 			t.Errorf("%s: %+v, query %q, want %q", c.args, r, got.Query.Encode(), c.query)
 		}
 	}
+
 	if r := clitest.Run(t, d, "rm", "-f", "nosuch"); r.Code != 0 || r.Err != "" {
 		t.Errorf("rm -f of nothing: %+v", r)
 	}

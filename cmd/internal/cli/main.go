@@ -44,14 +44,17 @@ func exitCode(ctx context.Context, c *console.Console, explain func(error) strin
 	if err == nil {
 		return 0
 	}
+
 	var exit *console.ExitError
 	if errors.As(err, &exit) && exit.Err == nil {
 		return exit.Code
 	}
+
 	var sig signalled
 	if errors.Is(err, context.Canceled) && errors.As(context.Cause(ctx), &sig) {
 		return 128 + int(sig.Signal)
 	}
+
 	fmt.Fprintln(c.Err, "minictl: "+explain(err))
 	if exit != nil {
 		return exit.Code
@@ -68,6 +71,7 @@ func withSignals(parent context.Context) (context.Context, func()) {
 			signal.Notify(caught, s)
 		}
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -80,6 +84,7 @@ func withSignals(parent context.Context) (context.Context, func()) {
 		case <-ctx.Done():
 		}
 	}()
+
 	return ctx, func() {
 		signal.Stop(caught)
 		cancel(nil)

@@ -68,6 +68,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 		TraverseChildren:  true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
+
 	root.SetIn(c.In)
 	root.SetOut(c.Out)
 	root.SetErr(c.Err)
@@ -78,9 +79,11 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	root.SetHelpCommandGroupID(groupRest)
 	c.Daemon.AddFlags(root.Flags())
 	root.Flags().BoolVarP(&c.Debug, "debug", "D", os.Getenv("MINICTL_DEBUG") != "", "Print the requests to the daemon")
+
 	root.AddGroup(&cobra.Group{ID: groupMain, Title: "Common Commands:"},
 		&cobra.Group{ID: groupNouns, Title: "Management Commands:"},
 		&cobra.Group{ID: groupRest, Title: "Commands:"})
+
 	addGroup(root, groupNouns, cluster.NewCommand(c), node.NewCommand(c), network.NewCommand(c),
 		volume.NewCommand(c), container.NewCommand(c), image.NewCommand(c), system.NewCommand(c), contexts.NewCommand(c))
 	_ = root.RegisterFlagCompletionFunc("context", contexts.Complete())
@@ -88,11 +91,13 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	for _, cmd := range append(top, system.Commands(c, c.Version)...) {
 		addGroup(root, groupOf(cmd.Name()), cmd)
 	}
+
 	addGroup(root, groupMain, doctor.NewCommand(c))
 	addGroup(root, groupRest, newCompletionCommand(c), newDNSCommand(c))
 	if services != nil {
 		addServices(root, services(c))
 	}
+
 	anywhere(root)
 	addGroup(root, groupMain, daemon...)
 	refuseUnknown(root)

@@ -110,18 +110,22 @@ func TestNoDaemon(t *testing.T) {
 			t.Errorf("%s: %+v", args, r)
 		}
 	}
+
 	// A socket nobody listens on any more is the same to a user.
 	stale := filepath.Join(t.TempDir(), "s")
 	if err := os.WriteFile(stale, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if r := clitest.Run(t, &clitest.Daemon{Host: "unix://" + stale}, "ps"); !strings.Contains(r.Err, "is it running?") {
 		t.Errorf("stale: %+v", r)
 	}
+
 	r := clitest.Run(t, d, "version")
 	if r.Code != 1 || !strings.Contains(r.Out, "Client:\n Version:") || r.Err != want {
 		t.Errorf("version: %+v", r)
 	}
+
 	if r := clitest.Run(t, &clitest.Daemon{Host: "nonsense"}, "ps"); r.Code != 1 || !strings.Contains(r.Err, "want unix:///PATH, tcp://HOST:PORT or ssh://USER@HOST") {
 		t.Errorf("bad host: %+v", r)
 	}
@@ -181,6 +185,7 @@ func TestCompletion(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.args, r.Out, c.want)
 		}
 	}
+
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		r := clitest.Run(t, d, "completion", shell)
 		if r.Code != 0 || len(r.Out) < 1000 {
@@ -195,6 +200,7 @@ func TestCompletion(t *testing.T) {
 			}
 		}
 	}
+
 	if r := clitest.Run(t, d, "completion", "csh"); r.Code != 1 || r.Err != "minictl: there is no completion for \"csh\": want bash, zsh or fish\n" {
 		t.Errorf("%+v", r)
 	}
@@ -206,12 +212,14 @@ func TestBashCompletes(t *testing.T) {
 	bin := programs(t)
 	t.Setenv("MINICTL_HOST", d.Host)
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+
 	// This bash has not loaded the package bash-completion.
 	const press = `source <(minictl completion bash)
 complete -p minictl >/dev/null || exit 1
 COMP_LINE="$*" COMP_POINT=${#COMP_LINE} COMP_WORDS=("$@") COMP_CWORD=$(($#-1)) COMP_TYPE=9
 __start_minictl
 printf '%s\n' "${COMPREPLY[@]%% *}"`
+
 	for _, c := range []struct {
 		line string
 		want []string

@@ -27,6 +27,7 @@ type box struct {
 func newBox(t *testing.T, code, output string) *box {
 	b := &box{d: clitest.Start(t), started: make(chan struct{}), over: make(chan struct{})}
 	t.Cleanup(func() { close(b.over) })
+
 	b.d.Handle("POST /containers/create", clitest.JSON(201, `{"Id":"`+id+`","Warnings":["no swap limit"]}`))
 	b.d.Handle("POST /containers/{id}/attach", clitest.Hijack(func(c net.Conn, _ io.Reader) {
 		select {
@@ -35,6 +36,7 @@ func newBox(t *testing.T, code, output string) *box {
 		case <-b.over:
 		}
 	}))
+
 	b.d.Handle("POST /containers/{id}/wait", func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(200)
 		w.(http.Flusher).Flush()
@@ -61,11 +63,13 @@ func TestRunAttached(t *testing.T) {
 	if r.Code != 7 || r.Out != "to out\n" || r.Err != "WARNING: no swap limit\nto err\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	want := []string{"POST /containers/create", "POST /containers/" + id + "/attach",
 		"POST /containers/" + id + "/wait", "POST /containers/" + id + "/start"}
 	if got := b.d.Requests(); !slices.Equal(got, want) {
 		t.Errorf("order of requests:\n got %q\nwant %q", got, want)
 	}
+
 	if q := b.d.Find(t, "POST", "/containers/create").Query; q.Get("name") != "web" {
 		t.Errorf("name: %v", q)
 	}
@@ -92,9 +96,11 @@ func TestRunDetached(t *testing.T) {
 	if r.Code != 0 || r.Out != id+"\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	if got := b.d.Requests(); len(got) != 2 {
 		t.Errorf("requests %q, want create and start", got)
 	}
+
 	var body struct{ Tty, OpenStdin, AttachStdin, StdinOnce bool }
 	if err := json.Unmarshal([]byte(b.d.Find(t, "POST", "/containers/create").Body), &body); err != nil {
 		t.Fatal(err)
@@ -155,6 +161,7 @@ func TestRunPullsMissingImage(t *testing.T) {
 			`{"status":"Downloading","id":"abc","progressDetail":{"current":1,"total":2}}`+"\n"+
 			`{"status":"Status: Downloaded newer image for busybox:latest"}`+"\n")
 	})
+
 	d.Handle("POST /containers/create", func(w http.ResponseWriter, r *http.Request) {
 		if !pulled {
 			clitest.Fail(404, "No such image: busybox:latest")(w, r)
@@ -162,6 +169,7 @@ func TestRunPullsMissingImage(t *testing.T) {
 		}
 		clitest.JSON(201, `{"Id":"`+id+`"}`)(w, r)
 	})
+
 	d.Handle("POST /containers/{id}/start", clitest.Empty(204))
 	r := clitest.Run(t, d, "run", "-d", "busybox")
 	want := "Unable to find image 'busybox:latest' locally\nlatest: Pulling from library/busybox\n" +
@@ -169,10 +177,12 @@ func TestRunPullsMissingImage(t *testing.T) {
 	if r.Code != 0 || r.Out != id+"\n" || r.Err != want {
 		t.Errorf("got %+v", r)
 	}
+
 	q := d.Find(t, "POST", "/images/create").Query
 	if q.Get("fromImage") != "docker.io/library/busybox" || q.Get("tag") != "latest" {
 		t.Errorf("pull %v", q)
 	}
+
 	pulled = false
 	if r := clitest.Run(t, d, "run", "-d", "--pull", "never", "busybox"); r.Code != 125 || pulled {
 		t.Errorf("--pull never: %+v, pulled %v", r, pulled)
@@ -212,24 +222,28 @@ func TestSignalsReachTheContainer(t *testing.T) {
 	d.Handle("POST /containers/create", clitest.JSON(201, `{"Id":"`+id+`"}`))
 	d.Handle("POST /containers/{id}/start", clitest.Empty(204))
 	d.Handle("POST /containers/{id}/attach", clitest.Hijack(func(net.Conn, io.Reader) { <-alive }))
+
 	d.Handle("POST /containers/{id}/wait", func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(200)
 		w.(http.Flusher).Flush()
 		<-alive
 		io.WriteString(w, `{"StatusCode":129}`)
 	})
+
 	d.Handle("POST /containers/{id}/kill", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("signal") == "HUP" {
 			close(alive)
 		}
 		w.WriteHeader(204)
 	})
+
 	done := make(chan clitest.Result, 1)
 	go func() { done <- clitest.Run(t, d, "run", "busybox") }()
 	d.Find(t, "POST", "/containers/"+id+"/start")
 	if err := syscall.Kill(syscall.Getpid(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
+
 	if r := <-done; r.Code != 129 {
 		t.Errorf("got %+v", r)
 	}
@@ -242,6 +256,7 @@ func TestStart(t *testing.T) {
 	if r := clitest.Run(t, b.d, "start", "-a", "web"); r.Code != 3 || r.Out != "hello\n" {
 		t.Errorf("got %+v", r)
 	}
+
 	d := clitest.Start(t)
 	d.Handle("POST /containers/a/start", clitest.Empty(204))
 	d.Handle("POST /containers/b/start", clitest.Fail(404, "No such container: b"))
@@ -263,16 +278,19 @@ func TestExec(t *testing.T) {
 		got = string(b)
 		io.WriteString(c, clitest.Frame(1, "out")+clitest.Frame(2, "err"))
 	}))
+
 	d.Handle("GET /exec/e1/json", clitest.JSON(200, `{"ID":"e1","ExitCode":42,"Running":false}`))
 	r := clitest.RunInput(t, d, "typed", "exec", "-i", "-e", "A=b", "-u", "root", "-w", "/tmp", "web", "cat", "-n")
 	if r.Code != 42 || r.Out != "out" || r.Err != "err" || !strings.HasSuffix(got, "typed") {
 		t.Errorf("got %+v, stdin %q", r, got)
 	}
+
 	var body struct {
 		User, WorkingDir                        string
 		Env, Cmd                                []string
 		AttachStdin, AttachStdout, AttachStderr bool
 	}
+
 	if err := json.Unmarshal([]byte(d.Find(t, "POST", "/containers/web/exec").Body), &body); err != nil {
 		t.Fatal(err)
 	}
@@ -300,13 +318,16 @@ func TestAttach(t *testing.T) {
 	d.Handle("GET /containers/{id}/json", clitest.JSON(200, `{"Id":"`+id+`","Config":{"OpenStdin":true},"State":{"Running":true}}`))
 	d.Handle("GET /containers/dead/json", clitest.JSON(200, `{"Id":"`+id+`","Config":{},"State":{"Running":false}}`))
 	d.Handle("POST /containers/{id}/wait", clitest.JSON(200, `{"StatusCode":4}`))
+
 	d.Handle("POST /containers/{id}/attach", clitest.Hijack(func(c net.Conn, in io.Reader) {
 		b, _ := io.ReadAll(in)
 		io.WriteString(c, clitest.Frame(1, "got "+string(b)))
 	}))
+
 	if r := clitest.RunInput(t, d, "typed", "attach", "web"); r.Code != 4 || r.Out != "got typed" {
 		t.Errorf("got %+v", r)
 	}
+
 	// A container that ended between the look and the wait must not be waited for.
 	if q := d.Find(t, "POST", "/containers/"+id+"/wait").Query; q.Get("condition") != "not-running" {
 		t.Errorf("wait: %v", q)
@@ -317,6 +338,7 @@ func TestAttach(t *testing.T) {
 	if r := clitest.RunInput(t, d, "typed", "attach", "--no-stdin", "web"); r.Code != 4 || r.Out != "got " {
 		t.Errorf("--no-stdin: %+v", r)
 	}
+
 	if r := clitest.Run(t, d, "attach", "dead"); r.Code != 1 || !strings.Contains(r.Err, "stopped container") {
 		t.Errorf("dead: %+v", r)
 	}
@@ -329,18 +351,21 @@ func TestCIDFile(t *testing.T) {
 	if r := clitest.Run(t, b.d, "run", "-d", "--cidfile", file, "busybox"); r.Code != 0 {
 		t.Errorf("got %+v", r)
 	}
+
 	if got, err := os.ReadFile(file); err != nil || string(got) != id {
 		t.Errorf("file %q, %v", got, err)
 	}
 	if r := clitest.Run(t, b.d, "run", "-d", "--cidfile", file, "busybox"); r.Code != 125 || !strings.Contains(r.Err, "delete "+file) {
 		t.Errorf("file in the way: %+v", r)
 	}
+
 	d := clitest.Start(t)
 	d.Handle("POST /containers/create", clitest.Fail(400, "no"))
 	other := file + "2"
 	if r := clitest.Run(t, d, "run", "-d", "--cidfile", other, "busybox"); r.Code != 125 {
 		t.Errorf("got %+v", r)
 	}
+
 	if _, err := os.Stat(other); err == nil {
 		t.Error("a refused container left its ID file")
 	}

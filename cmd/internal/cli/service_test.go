@@ -56,6 +56,7 @@ func TestServicesMistakes(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", args, r, want)
 		}
 	}
+
 	if r := clitest.Run(t, &clitest.Daemon{Host: "nonsense"}, "service", "ls"); r.Code != 1 || !strings.Contains(r.Err, "want unix:///PATH") {
 		t.Errorf("bad host: %+v", r)
 	}
@@ -73,10 +74,12 @@ func TestServiceUpdateFails(t *testing.T) {
 		}
 		clitest.JSON(200, service+state)(w, r)
 	})
+
 	d.Handle("POST /services/s1/update", func(w http.ResponseWriter, r *http.Request) {
 		updated.Store(true)
 		clitest.JSON(200, `{}`)(w, r)
 	})
+
 	d.Handle("GET /tasks", func(w http.ResponseWriter, r *http.Request) {
 		tasks := `[{"ID":"t1","NodeID":"n1","Status":{"State":"failed","Err":"long ago"}}`
 		if updated.Load() {
@@ -84,6 +87,7 @@ func TestServiceUpdateFails(t *testing.T) {
 		}
 		clitest.JSON(200, tasks+"]")(w, r)
 	})
+
 	d.Handle("GET /nodes/n1", clitest.JSON(200, `{"ID":"n1","Description":{"Hostname":"host1"}}`))
 	d.Handle("GET /tasks/t2/logs", func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, "\x02\x00\x00\x00\x00\x00\x00\x08no file\n")

@@ -28,10 +28,12 @@ func TestRequestsAreStockDockers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	for name, content := range map[string]string{
 		"env": "FROMFILE=1\nTERM\n#c\n", "labels": "l1=x\nl2\n", "seccomp.json": "{ \"defaultAction\": \"SCMP_ACT_ALLOW\" }\n",
@@ -42,6 +44,7 @@ func TestRequestsAreStockDockers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	t.Chdir(dir)
 	t.Setenv("TERM", "vt100")
 	var fresh strings.Builder
@@ -58,12 +61,14 @@ func TestRequestsAreStockDockers(t *testing.T) {
 			}, dir)
 			fresh.WriteString(line + "\n" + want + "\n\n")
 		}
+
 		var result clitest.Result
 		got := requests(t, func(host string) { result = clitest.Run(t, &clitest.Daemon{Host: host}, args...) }, dir)
 		if got != want {
 			t.Errorf("%s: %+v\n got %s\nwant %s", line, result, got, want)
 		}
 	}
+
 	if *stock != "" {
 		if err := os.WriteFile(path, []byte(fresh.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -105,10 +110,12 @@ func requests(t *testing.T, run func(host string), dir string) string {
 				delete(r.Query, k) // as good as absent
 			}
 		}
+
 		// docker looks at some objects twice; what it looks at is no promise, except for the listings' queries.
 		if r.Method == "GET" && len(r.Query) == 0 {
 			continue
 		}
+
 		line := strings.TrimSuffix(r.Method+" "+r.Path+"?"+r.Query.Encode(), "?")
 		switch {
 		case strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") && r.Body != "":
@@ -155,6 +162,7 @@ func listenServices(d *clitest.Daemon) {
 		manager = `{"ID":"n1","Version":{"Index":8},"Spec":{"Role":"manager","Availability":"active"},"Description":{"Hostname":"host1"}}`
 		worker  = `{"ID":"n2","Version":{"Index":9},"Spec":{"Role":"worker","Availability":"active"},"Description":{"Hostname":"host2"}}`
 	)
+
 	for pattern, h := range map[string]http.HandlerFunc{
 		"GET /info":                  clitest.JSON(200, `{"Swarm":{"NodeID":"n1","LocalNodeState":"active","ControlAvailable":true}}`),
 		"POST /services/create":      clitest.JSON(201, `{"ID":"s1"}`),
@@ -196,6 +204,7 @@ func dropZeros(v any) any {
 	if !ok {
 		return v
 	}
+
 	for k, e := range m {
 		switch k {
 		case "Volumes", "ExposedPorts", "Labels", "PortBindings", "EndpointsConfig":
@@ -203,6 +212,7 @@ func dropZeros(v any) any {
 		default:
 			m[k] = dropZeros(e)
 		}
+
 		switch e := m[k].(type) {
 		case map[string]any:
 			if len(e) == 0 {

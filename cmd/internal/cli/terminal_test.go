@@ -38,9 +38,11 @@ func newTerminal(t *testing.T) *terminal {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { master.Close(); tty.Close() })
+
 	if err := pty.Setsize(master, &pty.Winsize{Rows: 33, Cols: 101}); err != nil {
 		t.Fatal(err)
 	}
+
 	u := &terminal{t: t, master: master, tty: tty, changed: make(chan struct{}, 1)}
 	u.before = u.state()
 	go func() {
@@ -144,6 +146,7 @@ func shell(t *testing.T) *clitest.Daemon {
 	d.Handle("POST /exec/{id}/resize", clitest.Empty(200))
 	d.Handle("POST /containers/{id}/exec", clitest.JSON(201, `{"Id":"e1"}`))
 	d.Handle("GET /exec/{id}/json", clitest.JSON(200, `{"ExitCode":9}`))
+
 	talk := clitest.Hijack(func(c net.Conn, in io.Reader) {
 		io.WriteString(c, "prompt# ")
 		var line []byte
@@ -164,11 +167,13 @@ func shell(t *testing.T) *clitest.Daemon {
 			line = nil
 		}
 	})
+
 	d.Handle("POST /containers/{id}/attach", talk)
 	d.Handle("POST /exec/{id}/start", func(w http.ResponseWriter, r *http.Request) {
 		r.Body.Close() // its JSON is not typed text
 		talk(w, r)
 	})
+
 	d.Handle("POST /containers/{id}/wait", func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(200)
 		w.(http.Flusher).Flush()
@@ -190,12 +195,14 @@ func TestRunInteractive(t *testing.T) {
 	if size.Get("h") != "33" || size.Get("w") != "101" {
 		t.Errorf("size %v", size)
 	}
+
 	if err := pty.Setsize(u.master, &pty.Winsize{Rows: 40, Cols: 120}); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Kill(syscall.Getpid(), syscall.SIGWINCH); err != nil {
 		t.Fatal(err)
 	}
+
 	d.FindWhere(t, "resize to 40x120", func(r clitest.Request) bool { return r.Query.Get("h") == "40" && r.Query.Get("w") == "120" })
 	u.typeKeys("hello\r")
 	u.waitFor("you typed hello")
@@ -236,20 +243,24 @@ func TestTerminalIsRestoredWhenStartFails(t *testing.T) {
 	u, d := newTerminal(t), clitest.Start(t)
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
+
 	d.Handle("POST /containers/create", clitest.JSON(201, `{"Id":"`+id+`"}`))
 	d.Handle("POST /containers/{id}/attach", clitest.Hijack(func(net.Conn, io.Reader) { <-over }))
 	d.Handle("POST /containers/{id}/wait", func(w http.ResponseWriter, r *http.Request) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})
+
 	d.Handle("DELETE /containers/{id}", func(w http.ResponseWriter, _ *http.Request) {
 		u.mustBeRestored() // before anything else is done, or printed
 		w.WriteHeader(204)
 	})
+
 	d.Handle("POST /containers/{id}/start", func(w http.ResponseWriter, r *http.Request) {
 		u.waitRaw()
 		clitest.Fail(400, "executable file not found in $PATH")(w, r)
 	})
+
 	if code := <-u.run(d, "run", "-it", "busybox", "nosuch"); code != 127 {
 		t.Errorf("exit code %d, want 127", code)
 	}
@@ -297,6 +308,7 @@ func TestQuestionsEndWithASignal(t *testing.T) {
 			if err := syscall.Kill(os.Getpid(), syscall.SIGINT); err != nil {
 				t.Fatal(err)
 			}
+
 			select {
 			case code := <-done:
 				if code != 130 {
@@ -307,6 +319,7 @@ func TestQuestionsEndWithASignal(t *testing.T) {
 				u.typeKeys("\n\n")
 				<-done
 			}
+
 			u.mustBeRestored()
 			for _, r := range d.Requests() {
 				if r != "GET /cluster/backup" {
@@ -342,12 +355,15 @@ func TestHiddenAnswers(t *testing.T) {
 	if code := <-done; code != 0 {
 		t.Errorf("login: exit code %d", code)
 	}
+
 	u.mustBeRestored()
 	if got := d.Find(t, "POST", "/auth").Body; !strings.Contains(got, `"username":"joe"`) || !strings.Contains(got, `"password":"hidden2"`) {
 		t.Errorf("logged in with %s", got)
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
+
 	if s := u.screen.String(); strings.Contains(s, "hidden") || !strings.Contains(s, "joe") {
 		t.Errorf("the screen shows %q", s)
 	}
@@ -360,6 +376,7 @@ func TestLooks(t *testing.T) {
 		"Summary":["One sentence that is a good deal longer than the hundred and one columns of this terminal, which is why it has to be broken somewhere."],
 		"Nodes":[{"ID":"aaaaaaaaaaaaaaaaaaaaaaaaa","Name":"host1","Status":"Ready","Role":"voter","Leader":true,"Addr":"192.168.66.11:7946","DataPathAddr":"192.168.66.11","Version":"1.0"},
 		{"ID":"bbbbbbbbbbbbbbbbbbbbbbbbb","Name":"host2","Status":"Down","Role":"voter","Addr":"192.168.66.12:7946","DataPathAddr":"192.168.66.12"}]}`))
+
 	d.Handle("GET /cluster/containers", clitest.JSON(200, `[{"Host":"host1","Name":"web","Image":"nginx","State":"running","Ports":["8080→80"],"Networks":["front"]},
 		{"Host":"host2","HostDown":true,"Name":"db","Image":"postgres","State":"running"},{"Host":"host1","Name":"job","Image":"job","State":"exited","ExitCode":3}]`))
 	look := func(args ...string) string {
@@ -383,6 +400,7 @@ func TestLooks(t *testing.T) {
 	if !strings.HasPrefix(screen, want) {
 		t.Errorf("status:\n%q\nwant\n%q", screen, want)
 	}
+
 	t.Setenv("NO_COLOR", "1")
 	if screen := look("cluster", "status"); strings.Contains(screen, "\x1b") || !strings.HasPrefix(screen, "1 of 2 hosts down\n") {
 		t.Errorf("colors all the same: %q", screen)
@@ -397,6 +415,7 @@ func TestLooks(t *testing.T) {
 	if !strings.HasPrefix(r.Out, "1 of 2 hosts down\n\n- Host host2 is down.\n") || !strings.Contains(r.Out, "aaaaaaaaaaaaaaaaaaaaaaaaa") || strings.Contains(r.Out, "\x1b") {
 		t.Errorf("through a pipe: %+v", r)
 	}
+
 	r = clitest.Run(t, d, "cluster", "ps", "-a")
 	if want := `NAME      HOST      STATUS            IMAGE      PORTS     NETWORKS
 web       host1     Up                nginx      8080→80   front
@@ -405,6 +424,7 @@ job       host1     Exited (3)        job
 `; r.Out != want {
 		t.Errorf("cluster ps:\n%s", r.Out)
 	}
+
 	if r := clitest.Run(t, d, "cluster", "ps", "--format", "json"); strings.Count(r.Out, "\n") != 2 || !strings.HasPrefix(r.Out, `{"Host":"host1",`) {
 		t.Errorf("cluster ps --format json: %+v", r)
 	}

@@ -23,6 +23,7 @@ func refuseUnknown(cmd *cobra.Command) {
 	if !cmd.HasSubCommands() {
 		return
 	}
+
 	cmd.Args, cmd.DisableFlagsInUseLine = cobra.ArbitraryArgs, true
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -30,9 +31,11 @@ func refuseUnknown(cmd *cobra.Command) {
 		}
 		return unknownCommand(cmd, args[0])
 	}
+
 	if cmd.SuggestionsMinimumDistance == 0 {
 		cmd.SuggestionsMinimumDistance = 2
 	}
+
 	for _, sub := range cmd.Commands() {
 		refuseUnknown(sub)
 	}

@@ -15,6 +15,7 @@ func TestVolumeCommands(t *testing.T) {
 	d.Handle("GET /volumes/nope", clitest.Fail(404, "get nope: no such volume"))
 	d.Handle("DELETE /volumes/data", clitest.Empty(204))
 	d.Handle("DELETE /volumes/used", clitest.Fail(409, "remove used: volume is in use - [c1]"))
+
 	d.Handle("POST /volumes/prune", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("filters") == "" {
 			clitest.JSON(200, `{"VolumesDeleted":null,"SpaceReclaimed":0}`)(w, r)
@@ -22,6 +23,7 @@ func TestVolumeCommands(t *testing.T) {
 		}
 		clitest.JSON(200, `{"VolumesDeleted":["a","b"],"SpaceReclaimed":1500}`)(w, r)
 	})
+
 	for _, c := range []struct {
 		in   string
 		args []string

@@ -129,6 +129,7 @@ func (c *Config) complete() error {
 		}
 		c.HostDNS = at
 	}
+
 	if c.NodeName == "" {
 		name, err := os.Hostname()
 		if err != nil {
@@ -136,6 +137,7 @@ func (c *Config) complete() error {
 		}
 		c.NodeName, _, _ = strings.Cut(name, ".")
 	}
+
 	switch {
 	case len(c.Hosts) > 0:
 	case os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()): // a socket unit started us
@@ -143,11 +145,13 @@ func (c *Config) complete() error {
 	default:
 		c.Hosts = []string{"unix://" + filepath.Join(c.ExecRoot, "minictl.sock")}
 	}
+
 	for _, dir := range []struct{ flag, path string }{{"--data-root", c.DataRoot}, {"--exec-root", c.ExecRoot}} {
 		if !filepath.IsAbs(dir.path) {
 			return fmt.Errorf("%s %q is not an absolute path", dir.flag, dir.path)
 		}
 	}
+
 	if err := c.BuildKit.Check(); err != nil {
 		return err
 	}
@@ -157,6 +161,7 @@ func (c *Config) complete() error {
 	if c.Web != "" && c.Web != "off" && !listenable(c.Web) {
 		return fmt.Errorf("--web %q: want HOST:PORT, such as 127.0.0.1:7947, or off", c.Web)
 	}
+
 	if _, err := c.Level(); err != nil {
 		return err
 	}
@@ -166,6 +171,7 @@ func (c *Config) complete() error {
 	if err := container.CheckLog(c.Log); err != nil {
 		return fmt.Errorf("--log-driver and --log-opt: %w", err)
 	}
+
 	if err := c.Networks.complete(); err != nil {
 		return err
 	}
@@ -175,6 +181,7 @@ func (c *Config) complete() error {
 	if err := c.completeStore(); err != nil {
 		return err
 	}
+
 	c.Notes = append(c.Notes, c.Registries.DropSchemes()...)
 	if err := c.Registries.Check(); err != nil {
 		return err
@@ -182,6 +189,7 @@ func (c *Config) complete() error {
 	if n := len(c.GatewayBridge); n == 0 || n > maxLinkName || strings.ContainsAny(c.GatewayBridge, "/ \t\n") {
 		return fmt.Errorf("--gateway-bridge %q: a network interface's name has 1 to %d characters, no slash, no space", c.GatewayBridge, maxLinkName)
 	}
+
 	values := map[string]string{}
 	for _, l := range c.Labels {
 		key, value, ok := strings.Cut(l, "=")
@@ -239,6 +247,7 @@ func (c Config) Fixed(next Config) []string {
 			out = append(out, name)
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }

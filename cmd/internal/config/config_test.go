@@ -21,6 +21,7 @@ func load(t *testing.T, file string, args ...string) (Config, error) {
 		}
 		args = append([]string{"--config-file", path}, args...)
 	}
+
 	c := Config{Version: "1"}
 	fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 	c.Flags(fs)
@@ -41,11 +42,13 @@ func TestFileAndFlags(t *testing.T) {
 		strings.Join(c.Hosts, " ") != "unix:///a.sock unix:///b.sock" {
 		t.Errorf("%+v, %v", c, err)
 	}
+
 	for _, empty := range []string{"{}", " ", ""} {
 		if c, err := load(t, empty); err != nil || strings.Join(c.Hosts, " ") != "unix:///run/minictl/minictl.sock" || c.NodeName == "" {
 			t.Errorf("%q: %+v, %v", empty, c, err)
 		}
 	}
+
 	for _, c := range []struct{ file, args string }{
 		{`{"log-driver": "local", "log-opts": {"max-size": "1m", "max-file": "3"}}`, ""},
 		{"{}", "--log-driver local --log-opt max-size=1m --log-opt max-file=3"},
@@ -55,6 +58,7 @@ func TestFileAndFlags(t *testing.T) {
 			t.Errorf("logs: %+v, %v", c.Log, err)
 		}
 	}
+
 	for _, c := range []struct{ file, args string }{
 		{`{"default-address-pools": [{"base": "10.10.0.9/16", "size": 24}, {"base": "fd00:9::/48", "size": 64}]}`, ""},
 		{"{}", "--default-address-pool base=10.10.0.0/16,size=24 --default-address-pool base=fd00:9::/48,size=64"},
@@ -64,6 +68,7 @@ func TestFileAndFlags(t *testing.T) {
 			t.Errorf("pools: %s, %v", got, err)
 		}
 	}
+
 	for bad, want := range map[string]string{
 		`[{"base": "10.10.0.0/16", "size": 15}]`: "must be from 16 to 29", `[{"base": "10.10.0.0", "size": 24}]`: "want base=10.10.0.0/16,size=24",
 		`[{"base": "10.10.0.0/16", "size": 24}, {"base": "10.10.9.0/24", "size": 25}]`: "overlap", `"10.10.0.0/16"`: "want a list of objects",
@@ -73,15 +78,18 @@ func TestFileAndFlags(t *testing.T) {
 			t.Errorf("%s: %v, want %q", bad, err, want)
 		}
 	}
+
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
 	if c, err := load(t, "{}"); err != nil || strings.Join(c.Hosts, " ") != "fd://" {
 		t.Errorf("started by a socket unit: %v, %v", c.Hosts, err)
 	}
+
 	c, fs := Config{}, pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 	c.Flags(fs)
 	if err := fs.Parse([]string{"--config-file", "/nonexistent/x.json"}); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := c.Load(fs); err == nil || !strings.Contains(err.Error(), "/nonexistent/x.json") {
 		t.Errorf("a file that was asked for is not there: %v", err)
 	}
@@ -197,6 +205,7 @@ func FuzzFile(f *testing.F) {
 	for _, s := range []string{`{"hosts":["unix:///a"],"debug":true}`, `{"tls":false}`, `{"a":{"b":[1]}}`, "[]", "null", `{"debug":1}`} {
 		f.Add([]byte(s))
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var c Config
 		fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
@@ -204,14 +213,17 @@ func FuzzFile(f *testing.F) {
 		if _, err := apply(text, fs); err != nil {
 			return
 		}
+
 		c.TLS.given(fs)
 		if c.complete() != nil {
 			return
 		}
+
 		hosts, err := c.Listeners()
 		if err != nil || len(hosts) == 0 {
 			t.Fatalf("accepted, but serves on %v, %v", hosts, err)
 		}
+
 		for _, h := range hosts {
 			if h.Proto == "tcp" && c.TLS.Protects(h.Addr) != nil {
 				t.Fatalf("accepted: %s", h)
@@ -226,6 +238,7 @@ func TestFixedNamesWhatCannotChange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct{ file, want string }{
 		{`{"debug": true, "labels": ["a=b"]}`, ""},
 		{`{"hosts": ["unix:///a"]}`, "hosts"},

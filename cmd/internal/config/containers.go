@@ -84,6 +84,7 @@ func (c *Containers) complete() error {
 		}
 		d.Seccomp = string(text)
 	}
+
 	if err := oci.ValidateSeccomp(container.Security{Seccomp: d.Seccomp}); err != nil {
 		return fmt.Errorf("--seccomp-profile %s: %w", c.seccomp, err)
 	}
@@ -133,9 +134,11 @@ func (u ulimits) setJSON(value json.RawMessage) error {
 		Soft int64
 		Hard int64
 	}
+
 	if err := strict(value, &all, `an object such as {"nofile": {"Name": "nofile", "Soft": 1024, "Hard": 65536}}`); err != nil {
 		return err
 	}
+
 	for name, l := range all {
 		if l == nil {
 			return fmt.Errorf("%s: want an object of Name, Soft and Hard, not null", name)

@@ -24,6 +24,7 @@ func dockerd() map[string]foreign {
 		cgroups = "containers' cgroups are made below minictl/ without systemd"
 		spaces  = "everything is in containerd's namespace minictl"
 	)
+
 	return map[string]foreign{
 		"allow-direct-routing":             {is: false},
 		"allow-nondistributable-artifacts": {is: []string{}, so: always},

@@ -95,6 +95,7 @@ func TestDocumentedKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	documented := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		cells := strings.Split(line, "|")
@@ -119,10 +120,12 @@ func TestDocumentedKeys(t *testing.T) {
 			flag := flagOf(key, f)
 			kind, def = flag.Value.Type(), flag.DefValue
 		}
+
 		kind = map[string]string{
 			"bool": "bool", "int": "number", "stringArray": "list", "pools": "list", "[]string": "list",
 			"map": "object", "networkOptions": "object", "ulimits": "object", "map[string]interface {}": "object", "string": "string", "bytes": "string",
 		}[kind]
+
 		if slices.Contains([]string{"[]", "map[]", "0"}, def) {
 			def = ""
 		}
@@ -134,6 +137,7 @@ func TestDocumentedKeys(t *testing.T) {
 		}
 		delete(documented, key)
 	}
+
 	for key := range documented {
 		t.Errorf("docs/configuration.md has a line for %s, which is no key", key)
 	}

@@ -83,6 +83,7 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 	case len(refused) > 0:
 		return nil, errors.New(strings.Join(refused, "; "))
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(flags)) {
 		if err := set(flags[key], keys[key]); err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
@@ -212,6 +213,7 @@ func setPlain(flag *pflag.Flag, value json.RawMessage) error {
 		}
 		return errors.Join(errs...)
 	}
+
 	var s string
 	if err := strict(value, &s, "a string"); err != nil {
 		return err

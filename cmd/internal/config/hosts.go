@@ -106,10 +106,12 @@ func parseHost(text string, secured bool) (Host, error) {
 		if strings.ContainsAny(host, "/?#@") || host == "" && addr == "" {
 			return h, errors.New("want tcp://ADDRESS:PORT, for example tcp://0.0.0.0:2376")
 		}
+
 		standard := plainPort
 		if secured {
 			standard = tlsPort
 		}
+
 		h.Addr = net.JoinHostPort(host, cmp.Or(port, standard))
 		if !listenable(h.Addr) {
 			return h, fmt.Errorf("port %q: want a number up to 65535", port)

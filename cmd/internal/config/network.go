@@ -64,6 +64,7 @@ func (n *Networks) complete() error {
 			return fmt.Errorf("%s=false: minictl's networks cannot be without; it keeps to a table and to bridges of its own", flag)
 		}
 	}
+
 	for _, s := range n.DNS {
 		a, err := netip.ParseAddr(s)
 		if err != nil {
@@ -71,10 +72,12 @@ func (n *Networks) complete() error {
 		}
 		n.Servers = append(n.Servers, a)
 	}
+
 	four, err := subnet("bip", n.BIP, "fixed-cidr", n.FixedCIDR, false)
 	if err != nil {
 		return err
 	}
+
 	six, err := subnet("bip6", n.BIP6, "fixed-cidr-v6", n.FixedCIDR6, true)
 	if err != nil {
 		return err
@@ -82,6 +85,7 @@ func (n *Networks) complete() error {
 	if six.Subnet.IsValid() && !n.IPv6 {
 		return errors.New("--bip6 and --fixed-cidr-v6 go with --ipv6")
 	}
+
 	n.Bridge = network.CreateRequest{}
 	for _, c := range []network.IPAMConfig{four, six} {
 		if c.Subnet.IsValid() && n.Bridge.IPAM == nil {
@@ -91,6 +95,7 @@ func (n *Networks) complete() error {
 			n.Bridge.IPAM.Config = append(n.Bridge.IPAM.Config, c)
 		}
 	}
+
 	if n.IPv6 {
 		n.Bridge.EnableIPv6 = &n.IPv6
 	}
@@ -109,6 +114,7 @@ func (n *Networks) bridgeOptions() error {
 	if !n.Masquerade {
 		set[bridge.OptionMasquerade] = "false"
 	}
+
 	if n.HostIP != "" {
 		if _, err := netip.ParseAddr(n.HostIP); err != nil {
 			return fmt.Errorf("--ip %q: want an IP address", n.HostIP)
@@ -130,6 +136,7 @@ func subnet(bip, address, cidr, fixed string, v6 bool) (c network.IPAMConfig, er
 		}
 		return p, nil
 	}
+
 	if address != "" {
 		p, err := read(bip, address)
 		if err != nil {
@@ -140,9 +147,11 @@ func subnet(bip, address, cidr, fixed string, v6 bool) (c network.IPAMConfig, er
 		}
 		c.Subnet, c.Gateway = p.Masked(), p.Addr()
 	}
+
 	if fixed == "" {
 		return c, nil
 	}
+
 	p, err := read(cidr, fixed)
 	switch {
 	case err != nil:

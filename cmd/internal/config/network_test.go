@@ -29,6 +29,7 @@ func TestDefaultBridge(t *testing.T) {
 			}
 		}
 	}
+
 	for file, args := range map[string]string{
 		`{"dns": ["192.0.2.1", "2001:db8::1"], "dns-search": ["example"], "dns-opts": ["timeout:3"], "userland-proxy": false, "default-network-opts": {"bridge": {"k": "v=w"}}}`: "",
 		"{}": "--dns 192.0.2.1 --dns 2001:db8::1 --dns-search example --dns-opt timeout:3 --userland-proxy=false --default-network-opt bridge=k=v=w",
@@ -69,6 +70,7 @@ func prune(v any) any {
 		}
 		return v
 	}
+
 	for k, x := range m {
 		if x = prune(x); x == nil || x == "" || x == false {
 			delete(m, k)

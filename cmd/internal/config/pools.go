@@ -50,15 +50,18 @@ func (p pools) Set(text string) error {
 			return fmt.Errorf("invalid pool %q: want base=10.10.0.0/16,size=24: %w", text, err)
 		}
 	}
+
 	if err := b.Check(); err != nil {
 		return err
 	}
+
 	b.Base = b.Base.Masked()
 	for _, o := range *p.to {
 		if o.Base.Overlaps(b.Base) {
 			return fmt.Errorf("base pools %s and %s overlap", o.Base, b.Base)
 		}
 	}
+
 	*p.to = append(*p.to, b)
 	return nil
 }

@@ -28,6 +28,7 @@ func notRun() []specs.Arch {
 	if runtime.GOARCH != "amd64" {
 		return nil
 	}
+
 	var out []specs.Arch
 	for _, f := range []foreign{
 		// xor edi, edi; mov eax, X32_SYSCALL_BIT+60 (exit); syscall
@@ -54,6 +55,7 @@ func (f foreign) program() []byte {
 	p := elf.Prog32{
 		Type: uint32(elf.PT_LOAD), Vaddr: base, Paddr: base, Filesz: size, Memsz: size, Flags: uint32(elf.PF_R | elf.PF_X), Align: 0x1000,
 	}
+
 	var out bytes.Buffer
 	for _, part := range []any{h, p, f.exit} {
 		_ = binary.Write(&out, binary.LittleEndian, part) // a Buffer takes all, and the types have fixed sizes

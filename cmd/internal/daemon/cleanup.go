@@ -44,6 +44,7 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 	if c.purge {
 		folders = append(folders, cfg.DataRoot)
 	}
+
 	folders = slices.DeleteFunc(folders, func(dir string) bool {
 		_, err := os.Stat(dir)
 		return errors.Is(err, fs.ErrNotExist)
@@ -52,6 +53,7 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 		fmt.Fprintf(out, "Nothing to remove: there is no %s\n", cfg.ExecRoot)
 		return nil
 	}
+
 	lock, err := acquire(cfg) // a daemon that runs owns all this
 	if owned := (*ownedError)(nil); errors.As(err, &owned) {
 		return fmt.Errorf("another minictl daemon, pid %d, owns %s: stop it first", owned.pid, owned.dir)
@@ -59,22 +61,26 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.release() }()        // on files that may be gone
+	defer func() { _ = lock.release() }() // on files that may be gone
+
 	if !slices.Contains(folders, cfg.ExecRoot) { // the lock has made it
 		defer func() { err = errors.Join(err, os.RemoveAll(cfg.ExecRoot)) }()
 	}
+
 	// Without an exec root there was no daemon of these folders since boot: what is in the kernel is another's.
 	if slices.Contains(folders, cfg.ExecRoot) {
 		if err := c.cleanKernel(ctx, cfg, log, out); err != nil {
 			return err
 		}
 	}
+
 	for _, dir := range folders {
 		if err := removeFolder(dir); err != nil {
 			return err
 		}
 		fmt.Fprintln(out, "Removed:", dir)
 	}
+
 	forgetHost(ctx, cfg.ExecRoot)
 	return nil
 }
@@ -86,6 +92,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 	if len(running) > 0 && !c.force {
 		return fmt.Errorf("%s: stop them first, or end them with --force", stillRun(running))
 	}
+
 	if err := errors.Join(
 		ctrd.CleanUp(ctx, rt),
 		removeNetwork(ctx, cfg, log),
@@ -93,16 +100,19 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 	); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
+
 	others, err := bridges()
 	if err != nil {
 		return err
 	}
+
 	if err := restoreSysctls(cfg.ExecRoot, len(others) == 0); err != nil {
 		return err
 	}
 	if len(running) > 0 {
 		fmt.Fprintf(out, "Ended containers: %s\n", short(running))
 	}
+
 	fmt.Fprintln(out, "Removed: links, firewall rules, namespaces, mounts, cgroups, sysctls")
 	if len(others) > 0 {
 		fmt.Fprintf(out, "Kept: forwarding between links as it is, for others may need it: %s\n", strings.Join(others, ", "))
@@ -119,6 +129,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 	for _, n := range names {
 		errs = append(errs, sandbox.Remove(filepath.Join(dir, n)))
 	}
+
 	fw := firewall.New(log)
 	errs = append(errs,
 		overlay.New(overlay.Config{Log: log, NetnsDir: netnsDir}).Prune(ctx, nil),
@@ -186,6 +197,7 @@ func removeFolder(dir string) error {
 	if len(mounts) > 0 {
 		return fmt.Errorf("remove %s: still mounted: %s: unmount it and try again", dir, strings.Join(mounts, ", "))
 	}
+
 	on, err := mountinfo.Mounted(dir)
 	if err != nil {
 		return err
@@ -193,10 +205,12 @@ func removeFolder(dir string) error {
 	if !on {
 		return os.RemoveAll(dir)
 	}
+
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, e := range entries {
 		errs = append(errs, os.RemoveAll(filepath.Join(dir, e.Name())))

@@ -57,9 +57,11 @@ func Command(version string) *cobra.Command {
 			if clean.wanted && halts {
 				return errors.New("--halt and --cleanup are two commands: --halt first")
 			}
+
 			if err := cfg.Load(cmd.Flags()); err != nil {
 				return err
 			}
+
 			if validate {
 				if _, err := cfg.TLS.Server(); err != nil {
 					return err
@@ -70,21 +72,27 @@ func Command(version string) *cobra.Command {
 				_, err := fmt.Fprintln(cmd.ErrOrStderr(), "configuration OK")
 				return err
 			}
+
 			if os.Geteuid() != 0 {
 				return errNotRoot
 			}
+
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
+
 			// The daemon's own end is not an error of the command line: signals are taken here.
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
+
 			if clean.wanted {
 				return clean.run(ctx, cfg, logger(cfg, level), cmd.OutOrStdout())
 			}
+
 			log := logger(cfg, level)
 			if halts {
 				return halt(ctx, cfg, log)
 			}
+
 			warn(log, cfg.Notes)
 			if err := cfg.Proxies.Use(); err != nil {
 				return err
@@ -92,6 +100,7 @@ func Command(version string) *cobra.Command {
 			return Run(ctx, cfg, log, reloader(cfg, log, level, cmd.Flags()))
 		},
 	}
+
 	cfg.Flags(cmd.Flags())
 	cmd.Flags().BoolVar(&validate, "validate", false, "check the configuration and exit")
 	cmd.Flags().BoolVar(&halts, "halt", false, "end the running daemon and all containers, as before the host goes down")
@@ -139,12 +148,14 @@ func reloader(cfg config.Config, log *slog.Logger, level *slog.LevelVar, given *
 		if err := repeat(given, flags); err != nil {
 			return live(now), err
 		}
+
 		if err := next.Load(flags); err != nil {
 			return live(now), err
 		}
 		if fixed := now.Fixed(next); len(fixed) > 0 {
 			return live(now), fmt.Errorf("%v cannot change while the daemon runs: restart it (containers go on): nothing was changed", fixed)
 		}
+
 		now = next
 		warn(log, now.Notes)
 		setLevel(level, now)
@@ -165,12 +176,14 @@ func repeat(from, to *pflag.FlagSet) error {
 		if same == nil {
 			return // not the configuration's
 		}
+
 		if all, ok := f.Value.(*opts.MapOpts); ok {
 			for k, v := range all.GetAll() {
 				errs = append(errs, to.Set(f.Name, k+"="+v))
 			}
 			return
 		}
+
 		if list, ok := f.Value.(interface{ GetSlice() []string }); ok {
 			for _, v := range list.GetSlice() {
 				errs = append(errs, to.Set(f.Name, v))

@@ -65,24 +65,30 @@ const netnsDir = "/run/netns"
 func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func() (engine.Live, error)) (err error) {
 	ctx, done := untilHalt(ctx)
 	defer done()
+
 	lock, err := acquire(cfg)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
+
 	if err := rememberSysctls(cfg.ExecRoot); err != nil {
 		return err
 	}
+
 	// From here on, so that one that comes too early waits rather than ends us.
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
+
 	d := &daemon{cfg: cfg, log: log, reload: reload, hangup: hangup, members: newWakeup(), seen: newWakeup()}
 	d.live.Store(new(live(cfg)))
 	defer func() { err = errors.Join(err, d.close()) }()
+
 	if err := d.build(ctx); err != nil {
 		return err
 	}
+
 	go endWithHost(ctx, cfg, log)
 	if err := d.serve(ctx); err != nil || !halting(ctx) {
 		return err
@@ -189,6 +195,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err != nil {
 		d.log.Error("containers will start with --security-opt apparmor=unconfined only", "err", err)
 	}
+
 	ports := portmap.New()
 	balancer := balance.New(d.log)
 	d.onClose(func() error { balancer.Close(); return nil })
@@ -198,10 +205,12 @@ func (d *daemon) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	d.onClose(local.Close)
 	d.volumes = volumes.New(volumes.Config{
 		Log: d.log.With("component", "volumes"), Events: happened, State: local, Dir: filepath.Join(cfg.DataRoot, "volumes"), RootFS: rt.RootFS,
 	})
+
 	e, err := engine.New(engine.Config{
 		Root:          cfg.DataRoot,
 		ExecRoot:      cfg.ExecRoot,
@@ -252,6 +261,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	d.onClose(e.Close)
 	if err := e.Restore(ctx); err != nil {
 		return err
@@ -259,11 +269,13 @@ func (d *daemon) build(ctx context.Context) error {
 	if err := serveHost(cfg.HostDNS, resolver, e.HostView); err != nil {
 		return err
 	}
+
 	d.images = images.New(images.Config{
 		Log: d.log.With("component", "images"), Events: happened, Dir: cfg.DataRoot,
 		Store: rt, Archives: rt, Registries: rt, Exchange: rt, Builder: buildkit.New(cfg.BuildKit, rt), Members: cl,
 		Users: e.ImageUsers, Hosts: e.BuildHosts,
 	})
+
 	ready.Store(&parts{engine: e, images: d.images})
 	e.MembersChanged() // what came in meanwhile
 	caughtUp.Store(true)
@@ -318,14 +330,17 @@ func (d *daemon) serve(ctx context.Context) error {
 		Image: d.images, Registry: d.images, Build: d.images, Volume: d.volumes,
 		Service: d.services, Secret: d.services, Configs: d.services, Logs: taskLogs(d.cluster), Doctor: d.survey,
 	})
+
 	listeners, err := listen(d.cfg, d.log)
 	if err != nil {
 		return err
 	}
+
 	web := d.serveWeb(people)
 	if web != nil {
 		defer web.Close()
 	}
+
 	counts := metrics.NewCounts()
 	figures, err := d.serveMetrics(o, counts)
 	if err != nil {
@@ -334,34 +349,42 @@ func (d *daemon) serve(ctx context.Context) error {
 	if figures != nil {
 		defer figures.Close()
 	}
+
 	if err := writePidfile(d.cfg.Pidfile); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
+
 	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
 	g, gctx := errgroup.WithContext(ctx)
 	d.services.Events(gctx, e.Say)
 	for _, l := range listeners {
 		g.Go(func() error { return api.Serve(gctx, d.log.With("component", "api"), l, handler) })
 	}
+
 	g.Go(func() error {
 		reloadOnHangup(gctx, d.log, d.hangup, d.reload, func(l engine.Live) { d.live.Store(&l) })
 		return nil
 	})
+
 	if figures != nil {
 		g.Go(func() error { return counts.Run(gctx, e) })
 	}
+
 	g.Go(func() error {
 		o.Run(gctx)
 		return nil
 	})
+
 	if err := lead(gctx, g, d.cluster, e, d.members, d.log); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
+
 	runTasks(gctx, g, d.cluster, e, d.images, d.volumes, taskFiles(d.cluster, d.cfg.ExecRoot), d.log)
 	g.Go(func() error {
 		d.survey.Run(gctx)
 		return nil
 	})
+
 	g.Go(func() error { return keeper.Run(gctx) })
 	notify(d.log, sd.SdNotifyReady)
 	context.AfterFunc(gctx, func() {
@@ -371,6 +394,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		}
 		notify(d.log, sd.SdNotifyStopping)
 	})
+
 	err = g.Wait()
 	if halting(ctx) {
 		d.log.Info("ending all containers; they come back as their restart policies say")
@@ -400,14 +424,17 @@ func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*ht
 	if d.cfg.Metrics == "" {
 		return nil, nil
 	}
+
 	l, err := net.Listen("tcp", d.cfg.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("serve --metrics-addr: %w", err)
 	}
+
 	version, err := d.engine.Version(context.Background())
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
+
 	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: metrics.Handler(metrics.Config{
 		Version: d.cfg.Version, Commit: version.GitCommit, Engine: d.engine, Look: o.Look, Term: d.cluster.Term, DNS: d.resolver.Outcomes, Dropped: forged(), Counts: counts,
 	})}

@@ -43,12 +43,15 @@ func hostFacts() (oci.Host, error) {
 			h.Rlimits[name] = specs.POSIXRlimit{Type: name, Hard: r.Max, Soft: r.Cur}
 		}
 	}
+
 	var st unix.Statfs_t
 	if unix.Statfs(cgroupRoot, &st) == nil {
 		h.CgroupV2 = st.Type == unix.CGROUP2_SUPER_MAGIC
 	}
+
 	h.Missing = missingLimits(cgroupRoot, h.CgroupV2)
 	h.NotRun = notRun()
+
 	// An impossible descriptor: all that is asked is whether the call is there, and allowed.
 	h.RecursiveReadOnly = errors.Is(unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}), unix.EBADF)
 	var err error
@@ -81,6 +84,7 @@ func limitFiles(v2 bool) map[string]evidence {
 			oci.FlagOomKillDisable:    {},
 		}
 	}
+
 	const bfq = "blkio/blkio.bfq.io_serviced"
 	out := map[string]evidence{}
 	for flag, files := range map[string][]string{
@@ -105,6 +109,7 @@ func missingLimits(root string, v2 bool) []string {
 		found, _ := filepath.Glob(filepath.Join(root, pattern)) // errs only on a bad pattern
 		return len(found) > 0
 	}
+
 	list, _ := os.ReadFile(filepath.Join(root, "cgroup.controllers")) // v2's alone
 	controllers := strings.Fields(string(list))
 	var out []string
@@ -114,6 +119,7 @@ func missingLimits(root string, v2 bool) []string {
 			out = append(out, flag)
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }
@@ -230,6 +236,7 @@ func (sandboxes) OpenResolver(ctx context.Context, path string) (*engine.Resolve
 	if err != nil {
 		return nil, fmt.Errorf("listen in %s: %w", path, err)
 	}
+
 	udp, tcp := portOf(r.UDP.LocalAddr()), portOf(r.TCP.Addr())
 	if err := firewall.RedirectDNS(ctx, path, udp, tcp); err != nil {
 		r.Close()

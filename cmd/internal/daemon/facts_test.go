@@ -31,6 +31,7 @@ func TestNotRun(t *testing.T) {
 			t.Errorf("refused: %q", refused)
 		}
 	}
+
 	// A program for the other class of processors ends by itself where it may run.
 	if runtime.GOARCH == "amd64" && !slices.Contains(refused, specs.ArchX86) {
 		if err := runOnce(foreign{specs.ArchX86, elf.EM_386, []byte{0x31, 0xdb, 0xb8, 1, 0, 0, 0, 0xcd, 0x80}}.program()); err != nil {
@@ -40,6 +41,7 @@ func TestNotRun(t *testing.T) {
 	if err := runOnce([]byte("no program")); !errors.Is(err, unix.ENOEXEC) {
 		t.Errorf("what is no program: %v", err)
 	}
+
 	if err := runOnce(foreign{kind: elf.EM_S390}.program()); runtime.GOARCH == "amd64" && !errors.Is(err, unix.ENOEXEC) {
 		t.Errorf("of another machine: %v", err)
 	}

@@ -46,6 +46,7 @@ func TestHaltUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, want := range []string{
 		`--unit=minictl-containers-run-my\x2dminictl.service`,
 		`--property=RequiresMountsFor=/srv/my`,
@@ -55,6 +56,7 @@ func TestHaltUnit(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, got)
 		}
 	}
+
 	if got := haltUnit(defaultExecRoot); got != "minictl-containers.service" {
 		t.Errorf("by default: %s", got)
 	}

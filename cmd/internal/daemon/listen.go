@@ -23,10 +23,12 @@ func listen(cfg config.Config, log *slog.Logger) ([]net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	secured, err := cfg.TLS.Server()
 	if err != nil {
 		return nil, err
 	}
+
 	o := opener{cfg: cfg, tls: secured, log: log}
 	var out []net.Listener
 	for _, h := range hosts {
@@ -84,6 +86,7 @@ func (o opener) inherited(name string) ([]net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []net.Listener
 	for n, list := range byName {
 		for _, l := range list {
@@ -101,6 +104,7 @@ func (o opener) inherited(name string) ([]net.Listener, error) {
 			}
 		}
 	}
+
 	if len(out) == 0 {
 		return nil, errors.New("systemd passed no such socket: start the daemon through its socket unit, or serve on unix:///PATH")
 	}
@@ -120,16 +124,19 @@ func listenUnix(path, group string, log *slog.Logger) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		return nil, err
 	}
+
 	gid := 0
 	if g, err := user.LookupGroup(group); err == nil {
 		gid, _ = strconv.Atoi(g.Gid)
 	} else {
 		log.Debug("only root may use the socket: there is no group", "group", group)
 	}
+
 	if err := errors.Join(os.Chown(path, 0, gid), os.Chmod(path, 0o660)); err != nil {
 		return nil, errors.Join(fmt.Errorf("protect %s: %w", path, err), l.Close())
 	}

@@ -46,6 +46,7 @@ func TestSocketActivation(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	files := map[string]*os.File{}
 	for name, addr := range map[string]net.Addr{"a": &net.UnixAddr{Name: a, Net: "unix"}, "b": &net.UnixAddr{Name: b, Net: "unix"},
@@ -62,6 +63,7 @@ func TestSocketActivation(t *testing.T) {
 		t.Cleanup(func() { f.Close() })
 		files[name] = f
 	}
+
 	for _, c := range []struct {
 		host  string
 		names []string

@@ -27,6 +27,7 @@ func reloadOnHangup(ctx context.Context, log *slog.Logger, hangup <-chan os.Sign
 			return
 		case <-hangup:
 		}
+
 		var now unix.Timespec
 		_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // cannot fail for this clock
 		notify(log, fmt.Sprintf("%s\nMONOTONIC_USEC=%d", sd.SdNotifyReloading, now.Nano()/1000))

@@ -30,6 +30,7 @@ func streams(ready *atomic.Pointer[parts], told *overview.Teller, more map[strin
 			return nil, cluster.ErrStarting
 		}
 	}
+
 	out := map[string]cluster.StreamFunc{
 		images.StreamImage: late((*images.Images).ServeImage),
 		images.StreamBlob:  late((*images.Images).ServeBlob),

@@ -25,6 +25,7 @@ func rememberSysctls(execRoot string) error {
 	if _, err := os.Stat(path); err == nil {
 		return nil
 	}
+
 	values := map[string]string{}
 	for _, key := range slices.Concat(bridge.Sysctls(), overlay.Sysctls()) {
 		v, err := nl.Sysctl(key)
@@ -36,10 +37,12 @@ func rememberSysctls(execRoot string) error {
 		}
 		values[key] = v
 	}
+
 	b, err := json.Marshal(values)
 	if err != nil {
 		return err
 	}
+
 	tmp := path + ".new"
 	if err := os.WriteFile(tmp, b, 0o600); err != nil {
 		return fmt.Errorf("remember the host's settings: %w", err)
@@ -56,15 +59,18 @@ func restoreSysctls(execRoot string, forwarding bool) error {
 	if err != nil {
 		return err
 	}
+
 	var values map[string]string
 	if err := json.Unmarshal(b, &values); err != nil {
 		return fmt.Errorf("read %s: %w", sysctlFile, err)
 	}
+
 	var errs []error
 	keys := overlay.Sysctls()
 	if forwarding {
 		keys = append(keys, bridge.Sysctls()...)
 	}
+
 	for _, key := range keys {
 		if v, ok := values[key]; ok {
 			errs = append(errs, nl.SetSysctl(key, v))

@@ -57,9 +57,11 @@ func WitnessCommand(version string) *cobra.Command {
 			if cfg.ClusterStore != "" {
 				return errors.New("with --cluster-store that store decides: a witness has no vote there")
 			}
+
 			if (join.Remote == "") != (join.Token == "") {
 				return errors.New("--join and --token go together: minictl cluster token, on a member, prints both")
 			}
+
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
@@ -67,10 +69,12 @@ func WitnessCommand(version string) *cobra.Command {
 			return runWitness(ctx, cfg, join, logger(cfg, level))
 		},
 	}
+
 	cfg.Flags(all)
 	for _, name := range witnessFlags() {
 		cmd.Flags().AddFlag(all.Lookup(name))
 	}
+
 	cmd.Flags().StringVar(&join.Remote, "join", "", "HOST[:PORT] of any member of the cluster")
 	cmd.Flags().StringVar(&join.Token, "token", "", "its join token: minictl cluster token, on a member, prints it")
 	cmd.Flags().StringVar(&join.AdvertiseAddr, "advertise-addr", "", "address or interface that the others reach this machine by")
@@ -84,9 +88,11 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
+
 	members := newWakeup()
 	fw := firewall.New(log) // reads others' rules, and has none of its own
 	defer fw.Close()
+
 	look := survey.New(log.With("component", "doctor"), fw)
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
@@ -96,22 +102,26 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		return err
 	}
 	defer func() { err = errors.Join(err, cl.Close()) }()
+
 	own, err := state.Open(filepath.Join(cfg.DataRoot, "state.db"))
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, own.Close()) }()
+
 	e, err := engine.New(engine.Config{Root: cfg.DataRoot, ExecRoot: cfg.ExecRoot, NodeName: cfg.NodeName, Version: cfg.Version, Log: log, Events: feed.New(), State: own, Cluster: cl, Witness: true})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
+
 	if join.Remote == "" && !cl.Clustered() {
 		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a member, prints both")
 	}
 	if err := e.WitnessJoin(ctx, join); err != nil {
 		return err
 	}
+
 	look.Use(cl, nil)
 	return serveWitness(ctx, cfg, cl, e, look, members, log)
 }
@@ -122,25 +132,31 @@ func serveWitness(ctx context.Context, cfg config.Config, cl *cluster.Cluster, e
 		Log: web, Container: e, Exec: e, Network: e, Files: e, System: e, Cluster: e,
 		Doctor: look, Witness: e.WitnessWords, Explain: e.Explain,
 	})
+
 	listeners, err := listen(cfg, log)
 	if err != nil {
 		return err
 	}
+
 	if err := writePidfile(cfg.Pidfile); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
+
 	log.Info("ready", "hosts", fmt.Sprint(cfg.Hosts), "node", cfg.NodeName, "version", cfg.Version, "witness", true)
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range listeners {
 		g.Go(func() error { return api.Serve(gctx, web, l, handler) })
 	}
+
 	if err := lead(gctx, g, cl, e, members, log); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
+
 	g.Go(func() error {
 		look.Run(gctx)
 		return nil
 	})
+
 	notify(log, sd.SdNotifyReady)
 	context.AfterFunc(gctx, func() { notify(log, sd.SdNotifyStopping) })
 	return errors.Join(g.Wait(), removePidfile(cfg.Pidfile))

@@ -14,12 +14,14 @@ func open(refusals []Refusal) (cure, undo string) {
 	slices.SortStableFunc(refusals, func(a, b Refusal) int {
 		return cmp.Or(strings.Compare(a.Firewall, b.Firewall), strings.Compare(a.Chain, b.Chain), cmp.Compare(a.Port.Number, b.Port.Number), strings.Compare(a.Port.Proto, b.Port.Proto))
 	})
+
 	var do, back []string
 	add := func(cure, undo string) {
 		if !slices.Contains(do, cure) { // the rules of both families say the same
 			do, back = append(do, cure), append(back, undo)
 		}
 	}
+
 	var permanent []string // firewalld's ports
 	for _, r := range refusals {
 		dport := fmt.Sprintf("-p %s --dport %d -j ACCEPT", r.Port.Proto, r.Port.Number)
@@ -48,6 +50,7 @@ func open(refusals []Refusal) (cure, undo string) {
 			add(fmt.Sprintf("%s -I %s %s", tables, r.Chain, dport), fmt.Sprintf("%s -D %s %s", tables, r.Chain, dport))
 		}
 	}
+
 	if len(permanent) > 0 {
 		const end = " && firewall-cmd --reload"
 		add("firewall-cmd --permanent --add"+strings.Join(permanent, " --add")+end, "firewall-cmd --permanent --remove"+strings.Join(permanent, " --remove")+end)

@@ -50,17 +50,20 @@ func Diagnose(f Facts) []api.Finding {
 	for _, h := range f.Hosts {
 		hosts[h.Name] = h
 	}
+
 	faults := merge(f.Ways, hosts)
 	var out []api.Finding
 	for _, x := range faults {
 		out = append(out, x.finding(hosts))
 	}
+
 	cut := slices.ContainsFunc(faults, func(x fault) bool {
 		return slices.Contains([]string{KindStopped, KindDown, KindCut, KindControl}, x.kind)
 	})
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		out = append(out, hosts[name].findings(!cut)...)
 	}
+
 	out = append(out, clocks(f.Hosts)...)
 	slices.SortStableFunc(out, func(a, b api.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	return out
@@ -84,6 +87,7 @@ func merge(ways []Way, hosts map[string]Host) []fault {
 		}
 		out[i].from, out[i].to = append(out[i].from, w.From), append(out[i].to, w.To)
 	}
+
 	for i := range out {
 		x := &out[i]
 		if x.kind == KindPathMTU {
@@ -138,9 +142,11 @@ func judge(w Way, hosts map[string]Host, all []Way) (x fault, bad bool) {
 	default:
 		return x, false
 	}
+
 	if x.held {
 		x.at = w.From
 	}
+
 	arrived := x.kind == KindTunnel && w.Tunnel.Arrived
 	if p, is := x.port(hosts); is && !x.held && !arrived && !hosts[x.at].Refuses(p, false) {
 		x.between, x.at = true, ""
@@ -283,13 +289,16 @@ func (h Host) findings(explain bool) []api.Finding {
 		add(KindForwarding, api.SeverityError, fmt.Sprintf("%s forwards no packets: its containers do not reach the outside, and nobody their published ports.", h.Name),
 			"sysctl -w "+key+"=1", "sysctl -w "+key+"=0")
 	}
+
 	for _, o := range h.Obstacles {
 		add(KindFirewall, api.SeverityError, sentence(o.Cause), o.Cure, undo(o.Cure))
 	}
+
 	for _, o := range h.Overlaps {
 		add(KindOverlap, api.SeverityWarning, fmt.Sprintf("Network %s has the addresses %s, and %s has a way to %s elsewhere: containers on that network do not reach what is there.", o.Network, o.Subnet, h.Name, o.Route), "", "")
 		out[len(out)-1].Advice = fmt.Sprintf("Make the network anew with other addresses: minictl network create --subnet … %s", o.Network)
 	}
+
 	if h.Undecided && explain {
 		add(KindUndecided, api.SeverityError, fmt.Sprintf("%s hears nobody who decides: containers go on, networks and services cannot be changed.", h.Name), "minictl cluster status", "")
 	}
@@ -302,6 +311,7 @@ func clocks(hosts []Host) []api.Finding {
 	if len(hosts) < 2 {
 		return nil
 	}
+
 	slices.SortFunc(hosts, func(a, b Host) int { return cmp.Compare(a.Ahead, b.Ahead) })
 	middle := hosts[len(hosts)/2]
 	var out []api.Finding

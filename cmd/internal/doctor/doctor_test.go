@@ -21,6 +21,7 @@ func whole(n int) Facts {
 			Addr: netip.AddrPortFrom(addr, 7946), DataPath: netip.AddrPortFrom(addr, 4789),
 		})
 	}
+
 	for _, a := range f.Hosts {
 		for _, b := range f.Hosts {
 			if a.Name != b.Name {
@@ -117,9 +118,11 @@ func TestDiagnose(t *testing.T) {
 					got[i] = c.want[i]
 				}
 			}
+
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%q, want %q", got, c.want)
 			}
+
 			ok := !slices.ContainsFunc(Steps(f), func(s api.DoctorStep) bool { return s.Result != api.StepOK })
 			if len(f.Ways) > 0 && c.want == nil && !ok {
 				t.Errorf("healthy hosts: %+v", Steps(f))

@@ -86,6 +86,7 @@ func (j Journey) Sets() []api.Finding {
 			}}
 		}
 	}
+
 	if _, ok := j.Meeting(); ok {
 		return nil
 	}
@@ -95,6 +96,7 @@ func (j Journey) Sets() []api.Finding {
 		Cause: fmt.Sprintf("%s and %s are on no common network where containers have names: %s is on %s, %s on %s.",
 			j.From.Name, j.To.Name, j.From.Name, networks(j.From), j.To.Name, networks(j.To)),
 	}
+
 	same := j.From.Host == j.To.Host
 	for _, way := range [][2]Box{{j.To, j.From}, {j.From, j.To}} {
 		there, comes := way[0], way[1]
@@ -104,6 +106,7 @@ func (j Journey) Sets() []api.Finding {
 			return []api.Finding{f}
 		}
 	}
+
 	f.Advice = fmt.Sprintf("Make one and connect both to it: minictl network create -d overlay NETWORK; then minictl network connect NETWORK %s on %s, and minictl network connect NETWORK %s on %s.",
 		j.From.Name, j.From.Host, j.To.Name, j.To.Host)
 	return []api.Finding{f}
@@ -150,6 +153,7 @@ func (j Journey) Arrives() []api.Finding {
 		f.Cause = fmt.Sprintf("Packets from %s do not come to %s (%s on %s), though their hosts reach each other.", j.From.Name, j.To.Name, plug.Addr, plug.Network)
 		f.Cure = "minictl restart " + j.To.Name
 	}
+
 	if f.Cure == "" {
 		f.On = ""
 	}

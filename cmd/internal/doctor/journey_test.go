@@ -48,6 +48,7 @@ func TestJourney(t *testing.T) {
 			if len(findings) == 0 {
 				findings = j.Arrives()
 			}
+
 			got := ""
 			for _, f := range findings {
 				got += f.Kind + " " + f.On + ": " + f.Cure + f.Advice

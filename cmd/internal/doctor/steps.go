@@ -44,6 +44,7 @@ func pair(a, b string, ways []Way, hosts map[string]Host) api.DoctorStep {
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot look out for containers' packets: " + w.Blind}
 		}
 	}
+
 	if tried > 0 {
 		step.Result, step.Detail = api.StepOK, ""
 	}

@@ -160,10 +160,12 @@ func (e *Engine) ContainerAttach(ctx context.Context, ref string, opts api.Attac
 	if b.statusCopy().State == "paused" {
 		return nil, apierror.Conflict("container %s is paused, unpause the container before attach", ref)
 	}
+
 	keys, err := escapeKeys(opts.DetachKeys)
 	if err != nil {
 		return nil, err
 	}
+
 	o := ctrd.AttachOptions{Stdin: opts.Stdin && b.specCopy().Config.OpenStdin, Stdout: opts.Stdout, Stderr: opts.Stderr}
 	e.event(b, events.ActionAttach)
 	var live api.Stream
@@ -175,6 +177,7 @@ func (e *Engine) ContainerAttach(ctx context.Context, ref string, opts api.Attac
 			return nil, err
 		}
 	}
+
 	live = escapable(live, b.specCopy().Config.Tty && opts.Stdin, keys, func() { e.event(b, events.ActionDetach) })
 	if opts.Logs {
 		return e.withLogs(ctx, b, opts, live), nil

@@ -41,6 +41,7 @@ func TestClientsThatAttachedBeforeTheStart(t *testing.T) {
 	if err := gone.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	here, fails, after := newLateStream(ctrd.AttachOptions{Stdout: true}), newLateStream(ctrd.AttachOptions{Stderr: true}), newLateStream(ctrd.AttachOptions{})
 	var streams []*countedStream
 	refused := errors.New("refused")
@@ -54,9 +55,11 @@ func TestClientsThatAttachedBeforeTheStart(t *testing.T) {
 	if !errors.Is(err, refused) {
 		t.Errorf("err = %v", err)
 	}
+
 	if len(streams) != 1 || streams[0].closed != 0 {
 		t.Errorf("streams of one who has gone and one who is here: %+v", streams)
 	}
+
 	for name, l := range map[string]*lateStream{"the one that failed": fails, "the one after it": after} {
 		select {
 		case <-l.ready:
@@ -64,6 +67,7 @@ func TestClientsThatAttachedBeforeTheStart(t *testing.T) {
 			t.Errorf("%s waits for ever", name)
 		}
 	}
+
 	// One who goes in the moment of the start.
 	going, s := newLateStream(ctrd.AttachOptions{}), &countedStream{}
 	close(going.closed)
@@ -98,12 +102,14 @@ func TestAttachAfterTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w.Write(logs.Stdout, []byte("of the run before\n"), b.began.Add(-time.Second))
 	w.Write(logs.Stdout, []byte("out\n"), b.began.Add(time.Second))
 	w.Write(logs.Stderr, []byte("err\n"), b.began.Add(time.Second))
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		opts api.AttachOptions
 		want string

@@ -31,13 +31,16 @@ func (e *Engine) ClusterRestore(ctx context.Context, req api.ClusterRestoreReque
 	if err != nil {
 		return r, err
 	}
+
 	o, err := restoreOptions(req, b.Self)
 	if err != nil {
 		return r, err
 	}
+
 	if err := e.cl.Restore(ctx, b, o); err != nil {
 		return r, err
 	}
+
 	e.leases.Wake()
 	e.publishAll()
 	self := e.cl.Self()

@@ -41,15 +41,18 @@ func (e *Engine) leadAll(ctx context.Context, networks []string) error {
 func (e *Engine) lead(ctx context.Context, boxes []*box) error {
 	e.leading.mu.Lock()
 	defer e.leading.mu.Unlock()
+
 	on := map[string]balance.Wish{} // by network ID
 	errs := make([]error, len(boxes))
 	var g errgroup.Group
 	g.SetLimit(leadsAtOnce)
+
 	for i, b := range boxes {
 		st := b.statusCopy()
 		if st.SandboxPath == "" || b.specCopy().HostConfig.NetworkMode.IsContainer() {
 			continue
 		}
+
 		wish := balance.Wish{}
 		for _, ep := range st.Endpoints {
 			if ep.Key == "" || !ep.OnCluster() {
@@ -62,11 +65,13 @@ func (e *Engine) lead(ctx context.Context, boxes []*box) error {
 				wish[a] = backends
 			}
 		}
+
 		g.Go(func() error {
 			errs[i] = e.cfg.Balancer.Set(ctx, st.SandboxPath, wish)
 			return nil
 		})
 	}
+
 	_ = g.Wait() // the first error is not all
 	return errors.Join(errs...)
 }
@@ -80,6 +85,7 @@ func (e *Engine) servicesOn(networkID string) balance.Wish {
 			w[vip] = append(w[vip], backend)
 		}
 	}
+
 	self := e.cl.Self().ID
 	for _, r := range e.cl.Records(networkID) {
 		if s := r.Service; s != nil && r.Alive && r.Owner != self {
@@ -87,6 +93,7 @@ func (e *Engine) servicesOn(networkID string) balance.Wish {
 			add(s.VIP6, r.Address6)
 		}
 	}
+
 	for _, b := range e.all() {
 		st := b.statusCopy()
 		s, ok := st.Serves.On(networkID)
@@ -97,6 +104,7 @@ func (e *Engine) servicesOn(networkID string) balance.Wish {
 			}
 		}
 	}
+
 	for _, backends := range w {
 		slices.SortFunc(backends, netip.Addr.Compare)
 	}

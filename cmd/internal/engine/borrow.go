@@ -25,9 +25,11 @@ func (e *Engine) borrow(s *container.Spec, w *oci.Wish) (err error) {
 	if w.Devices, err = hostDevices(h); err != nil {
 		return err
 	}
+
 	if w.BlockDevices, err = blockDevices(&h.Resources); err != nil {
 		return err
 	}
+
 	if h.PidMode.IsContainer() {
 		st, _, err := e.donor("PID", h.PidMode.Container())
 		if err != nil {
@@ -35,6 +37,7 @@ func (e *Engine) borrow(s *container.Spec, w *oci.Wish) (err error) {
 		}
 		w.PIDNS = fmt.Sprintf("/proc/%d/ns/pid", st.Pid)
 	}
+
 	switch {
 	case h.IpcMode.IsShareable():
 		if w.ShmDir, err = e.makeShm(s); err != nil {
@@ -50,6 +53,7 @@ func (e *Engine) borrow(s *container.Spec, w *oci.Wish) (err error) {
 		}
 		w.IPCNS, w.ShmDir = fmt.Sprintf("/proc/%d/ns/ipc", st.Pid), e.shmDir(donor.ID)
 	}
+
 	// Only a pid 1 inherits orphans.
 	if h.Init != nil && *h.Init && (h.PidMode == "" || h.PidMode.IsPrivate()) {
 		if w.Init, err = e.cfg.Init(filepath.Join(e.cfg.Root, "init")); err != nil {
@@ -132,6 +136,7 @@ func hostDevices(h *mobycontainer.HostConfig) ([]oci.Device, error) {
 		}
 		out = all
 	}
+
 	for _, m := range h.Devices {
 		inside, access := m.PathInContainer, m.CgroupPermissions
 		if inside == "" {
@@ -140,6 +145,7 @@ func hostDevices(h *mobycontainer.HostConfig) ([]oci.Device, error) {
 		if access == "" {
 			access = "rwm"
 		}
+
 		devices, err := devicesBelow(m.PathOnHost, inside, access)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, apierror.Invalid("error gathering device information while adding custom device %q: no such file or directory", m.PathOnHost)
@@ -150,6 +156,7 @@ func hostDevices(h *mobycontainer.HostConfig) ([]oci.Device, error) {
 		if err != nil {
 			return nil, fmt.Errorf("look at device %s: %w", m.PathOnHost, err)
 		}
+
 		for _, d := range devices {
 			if !slices.ContainsFunc(out, func(o oci.Device) bool { return o.Node.Path == d.Node.Path }) {
 				out = append(out, d)
@@ -165,10 +172,12 @@ func devicesBelow(host, inside, access string) ([]oci.Device, error) {
 	if !filepath.IsAbs(host) { // the empty one would be the daemon's own folder
 		return nil, fs.ErrNotExist
 	}
+
 	root, err := filepath.EvalSymlinks(host)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []oci.Device
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -177,6 +186,7 @@ func devicesBelow(host, inside, access string) ([]oci.Device, error) {
 			}
 			return err
 		}
+
 		if entry.IsDir() {
 			if slices.Contains([]string{"/dev/pts", "/dev/shm", "/dev/fd", "/dev/mqueue", "/dev/.udev"}, path) {
 				return fs.SkipDir
@@ -186,6 +196,7 @@ func devicesBelow(host, inside, access string) ([]oci.Device, error) {
 		if path == "/dev/console" || path == "/dev/ptmx" {
 			return nil
 		}
+
 		d, ok := device(path)
 		if ok {
 			d.Path = filepath.Join(inside, path[len(root):])
@@ -202,6 +213,7 @@ func device(path string) (d specs.LinuxDevice, ok bool) {
 	if unix.Lstat(path, &st) != nil {
 		return d, false
 	}
+
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFCHR:
 		d.Type = "c"
@@ -210,6 +222,7 @@ func device(path string) (d specs.LinuxDevice, ok bool) {
 	default:
 		return d, false
 	}
+
 	mode := os.FileMode(st.Mode & 0o777)
 	d.Major, d.Minor = int64(unix.Major(uint64(st.Rdev))), int64(unix.Minor(uint64(st.Rdev)))
 	d.FileMode, d.UID, d.GID = &mode, &st.Uid, &st.Gid

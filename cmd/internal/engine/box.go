@@ -94,12 +94,14 @@ func (e *Engine) find(ref string) (*box, error) {
 	name := strings.TrimPrefix(ref, "/")
 	e.mu.RLock()
 	defer e.mu.RUnlock()
+
 	if b, ok := e.boxes[name]; ok {
 		return b, nil
 	}
 	if id, ok := e.names[name]; ok {
 		return e.boxes[id], nil
 	}
+
 	var found *box
 	if name != "" {
 		for id, b := range e.boxes {
@@ -111,6 +113,7 @@ func (e *Engine) find(ref string) (*box, error) {
 			}
 		}
 	}
+
 	if found == nil {
 		return nil, apierror.NotFound("No such container: %s", ref)
 	}

@@ -53,16 +53,20 @@ func TestStatusOnDiskIsTheLast(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() { e.update(b, func(s *state.Status) { s.RestartCount = 1 }) })
 	eventually(t, "the first is about to write", func() bool { return b.statusCopy().RestartCount == 1 })
+
 	b.mu.Lock()
 	b.status.RestartCount = 2
 	b.mu.Unlock()
+
 	if err := other.Rollback(); err != nil {
 		t.Fatal(err)
 	}
 	wg.Wait()
+
 	err = e.state.View(func(tx *bolt.Tx) error {
 		var r state.Container
 		if err := json.Unmarshal(tx.Bucket([]byte("containers")).Get([]byte(b.id)), &r); err != nil {
@@ -86,11 +90,14 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 		stays := b.wait(t.Context(), mobycontainer.WaitConditionNextExit)
 		cancel()
 		synctest.Wait()
+
 		b.mu.Lock()
 		defer b.mu.Unlock()
+
 		if len(b.waits) != 1 {
 			t.Fatalf("%d waits", len(b.waits))
 		}
+
 		b.answerWaits(false)
 		if len(stays) != 1 {
 			t.Error("the other one has no answer")

@@ -26,6 +26,7 @@ func (e *Engine) ClusterInit(ctx context.Context, req api.ClusterInitRequest) (r
 	if e.cfg.Witness {
 		return r, apierror.New(errdefs.ErrFailedPrecondition, "a witness joins a cluster and cannot be the first of one: run minictl cluster init on a host that runs containers")
 	}
+
 	o, err := advertise.Options(req.AdvertiseAddr, req.DataPathAddr, req.DataPathPort)
 	if err != nil {
 		return r, err
@@ -33,10 +34,12 @@ func (e *Engine) ClusterInit(ctx context.Context, req api.ClusterInitRequest) (r
 	if e.cl.Clustered() { // Init refuses it; the cluster's pools stay as they are
 		return r, e.cl.Init(ctx, o)
 	}
+
 	forget, err := e.choosePools(ctx, req.AddrPools, req.AddrPoolBits)
 	if err != nil {
 		return r, err
 	}
+
 	if err := e.cl.Init(ctx, o); err != nil {
 		forget()
 		return r, err
@@ -45,10 +48,12 @@ func (e *Engine) ClusterInit(ctx context.Context, req api.ClusterInitRequest) (r
 		forget()
 		return r, err
 	}
+
 	token, err := e.ClusterToken(ctx, false)
 	if err != nil {
 		return r, err
 	}
+
 	self := e.cl.Self()
 	return api.ClusterInitResponse{NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand}, nil
 }
@@ -61,14 +66,17 @@ func (e *Engine) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) (r
 	if req.Remote == "" {
 		return r, apierror.Invalid("no member's address given: minictl cluster token, on a member, prints the whole command")
 	}
+
 	address := req.AdvertiseAddr
 	if address == "" {
 		address = advertise.AddressTo(req.Remote)
 	}
+
 	o, err := advertise.Options(address, req.DataPathAddr, 0)
 	if err != nil {
 		return r, err
 	}
+
 	if err := advertise.CheckReached(o.Advertise.Addr(), "--advertise-addr"); err != nil {
 		return r, err
 	}
@@ -78,6 +86,7 @@ func (e *Engine) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) (r
 	if err := e.cl.Join(ctx, cluster.JoinOptions{Token: req.Token, Remote: req.Remote, InitOptions: o}); err != nil {
 		return r, err
 	}
+
 	if err := e.enterCluster(ctx); err != nil {
 		return r, err
 	}
@@ -136,10 +145,12 @@ func (e *Engine) applyMembers(ctx context.Context) error {
 			}
 		}
 	}
+
 	err := e.cfg.Firewall.SetMembers(ctx, port, members)
 	if err != nil {
 		err = fmt.Errorf("let members' packets in: %w", err)
 	}
+
 	e.netMu.Lock()
 	var ids []string
 	for id := range e.attached {
@@ -188,11 +199,13 @@ func (e *Engine) ClusterLeave(ctx context.Context, force bool) error {
 	if !e.cl.Clustered() {
 		return apierror.New(errdefs.ErrFailedPrecondition, "this host is in no cluster: there is nothing to leave")
 	}
+
 	if !force {
 		if err := e.keepsNetworks(ctx); err != nil {
 			return err
 		}
 	}
+
 	var running []*box
 	var names []string
 	for _, b := range e.all() {
@@ -201,18 +214,21 @@ func (e *Engine) ClusterLeave(ctx context.Context, force bool) error {
 			names = append(names, b.specCopy().Name)
 		}
 	}
+
 	if len(running) > 0 && !force {
 		return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 	}
 	if err := e.haltAll(ctx, running); err != nil {
 		return err
 	}
+
 	e.ingress.mu.Lock()
 	err := e.leaveIngress(ctx)
 	e.ingress.mu.Unlock()
 	if err != nil {
 		return err
 	}
+
 	if err := e.cl.Leave(ctx, force); err != nil {
 		return err
 	}
@@ -225,15 +241,18 @@ func (e *Engine) keepsNetworks(ctx context.Context) error {
 	if len(e.cl.Members()) > 1 || e.cl.ExternalStore() != "" {
 		return nil
 	}
+
 	networks, _, err := e.networks.Global(ctx, false)
 	networks = slices.DeleteFunc(networks, func(n *catalog.Network) bool { return n.Ingress }) // made again when it is needed
 	if err != nil || len(networks) == 0 {
 		return err
 	}
+
 	var names []string
 	for _, n := range networks {
 		names = append(names, n.Name)
 	}
+
 	slices.Sort(names)
 	list := strings.Join(names, " ")
 	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, whose global networks (%s) would be lost: run `minictl network rm %s` first, or leave with --force, which removes them and stops the containers on them", list, list)
@@ -263,6 +282,7 @@ func (e *Engine) ClusterToken(ctx context.Context, rotate bool) (t api.ClusterTo
 	if !e.cl.Clustered() {
 		return t, apierror.New(errdefs.ErrFailedPrecondition, "this host is a cluster of its own that no other can join yet: minictl cluster init opens it")
 	}
+
 	t.Token, t.Expires, err = e.cl.Token(ctx, rotate)
 	if errdefs.IsUnavailable(err) {
 		return t, e.undecided("get join token", err)
@@ -270,11 +290,13 @@ func (e *Engine) ClusterToken(ctx context.Context, rotate bool) (t api.ClusterTo
 	if err != nil {
 		return t, err
 	}
+
 	addr := e.cl.Self().Addr
 	remote := addr.Addr().String()
 	if addr.Port() != cluster.ControlPort {
 		remote = addr.String()
 	}
+
 	t.JoinCommand = "minictl cluster join --token " + t.Token + " " + remote
 	return t, nil
 }
@@ -289,6 +311,7 @@ func pickMember(all []cluster.Member, ref string) (cluster.Member, error) {
 			found = append(found, m)
 		}
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil

@@ -104,16 +104,19 @@ func TestClusterOnLoopback(t *testing.T) {
 	c := &lone{fakeCluster: e.cl.(*fakeCluster)}
 	c.self.DataPath = netip.MustParseAddr("127.0.0.1")
 	e.cl, e.cfg.Overlay = c, noTunnel{}
+
 	for _, addr := range []string{"lo", "127.0.0.1", "127.0.0.1:7000"} {
 		_, err := e.ClusterJoin(t.Context(), api.ClusterJoinRequest{Token: "t", Remote: "192.0.2.1", AdvertiseAddr: addr})
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "127.0.0.1 is a loopback address") || !strings.Contains(err.Error(), "--advertise-addr") {
 			t.Errorf("join at %s: %v", addr, err)
 		}
 	}
+
 	_, err := e.ClusterJoin(t.Context(), api.ClusterJoinRequest{Token: "t", Remote: "192.0.2.1", AdvertiseAddr: outside(t).String(), DataPathAddr: "lo"})
 	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "give --data-path-addr") {
 		t.Errorf("data path: %v", err)
 	}
+
 	if _, err := advertise.Options("lo", "", 0); err != nil { // as docker swarm init --advertise-addr 127.0.0.1
 		t.Errorf("the first of a cluster: %v", err)
 	}
@@ -156,19 +159,23 @@ func TestLastOneLeaves(t *testing.T) {
 	if err := e.ClusterLeave(t.Context(), false); !errors.Is(err, errFirm{}) {
 		t.Errorf("without networks: %v", err)
 	}
+
 	for _, name := range []string{"ov2", "ov1"} {
 		if err := e.createGlobal(t.Context(), &catalog.Network{ID: state.NewID(), Name: name, Driver: "overlay", Scope: catalog.ScopeGlobal, Created: time.Now()}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	c.asked = 0
 	err := e.ClusterLeave(t.Context(), false)
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm ov1 ov2") || !strings.Contains(err.Error(), "--force") || c.asked != 0 {
 		t.Errorf("with networks: %v, asked %d times", err, c.asked)
 	}
+
 	if err := e.ClusterLeave(t.Context(), true); !errors.Is(err, errFirm{}) {
 		t.Errorf("with force: %v", err)
 	}
+
 	c.members = append(c.members, cluster.Member{Node: cluster.Node{ID: "b"}})
 	if err := e.ClusterLeave(t.Context(), false); !errors.Is(err, errFirm{}) {
 		t.Errorf("with another host: %v", err)
@@ -189,12 +196,14 @@ func TestLeaveStopsAtOnce(t *testing.T) {
 		b.spec.Config.StopTimeout = &hour
 		boxes = append(boxes, b)
 	}
+
 	boxes[0].spec.Config.StopSignal = "NOPE"
 	left := make(chan error)
 	go func() { left <- e.ClusterLeave(t.Context(), true) }()
 	eventually(t, "both are asked to end", func() bool {
 		return boxes[1].statusCopy().ManuallyStopped && boxes[2].statusCopy().ManuallyStopped
 	})
+
 	close(boxes[1].gone)
 	close(boxes[2].gone)
 	if err := <-left; !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "NOPE") || c.asked != 0 {

@@ -25,10 +25,12 @@ func (e *Engine) ContainerChanges(ctx context.Context, ref string) ([]mobycontai
 	if err != nil {
 		return nil, err
 	}
+
 	changes, err := e.rt.Changes(ctx, b.id, madeForMounts)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []mobycontainer.FilesystemChange{}
 	for _, c := range changes {
 		kind := mobycontainer.ChangeModify
@@ -55,16 +57,20 @@ func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOp
 	if err != nil {
 		return "", err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	spec, st := b.specCopy(), b.statusCopy()
 	if b.removed {
 		return "", apierror.NotFound("No such container: %s", ref)
 	}
+
 	config, err := commitConfig(spec.Config, o.Config, o.Changes)
 	if err != nil {
 		return "", err
 	}
+
 	if o.Pause && st.State == mobycontainer.StateRunning {
 		resume, err := b.freeze(ctx)
 		if err != nil {
@@ -72,12 +78,14 @@ func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOp
 		}
 		defer resume()
 	}
+
 	id, err := e.rt.Commit(ctx, b.id, spec.ImageID, ctrd.CommitOptions{
 		Name: o.Ref, Author: o.Author, Comment: o.Comment, CreatedBy: strings.Join(spec.Config.Cmd, " "), Config: config,
 	})
 	if err != nil {
 		return "", err
 	}
+
 	e.event(b, events.ActionCommit, "comment", o.Comment, "imageID", id, "imageRef", o.Ref)
 	return id, nil
 }
@@ -113,6 +121,7 @@ func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspe
 		}
 		base = filled
 	}
+
 	if err := image.Change(&base.ImageConfig, changes); err != nil {
 		return base, err
 	}

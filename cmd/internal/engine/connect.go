@@ -29,37 +29,46 @@ func (e *Engine) NetworkConnect(ctx context.Context, ref string, req network.Con
 	if err != nil {
 		return err
 	}
+
 	b, err := e.find(req.Container)
 	if err != nil {
 		return err
 	}
+
 	set := req.EndpointConfig
 	if set == nil {
 		set = &network.EndpointSettings{}
 	}
+
 	if err := checkEndpointSettings(n.Name, set); err != nil {
 		return err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if err := mayChange(b, req.Container); err != nil {
 		return err
 	}
+
 	old := b.specCopy()
 	if err := checkConnect(&old, n); err != nil {
 		return err
 	}
+
 	key, connected := e.keyOf(ctx, &old, n)
 	running := b.statusCopy().Running()
 	if connected && running {
 		return apierror.Forbidden("endpoint with name %s already exists in network %s", old.Name, n.Name)
 	}
+
 	next := old
 	key = cmp.Or(key, n.Name)
 	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
 	if next.Networks == nil {
 		next.Networks = map[string]*network.EndpointSettings{}
 	}
+
 	next.Networks[key] = set
 	if !connected {
 		next.NetworkOrder = append(next.NetworkOrder, key)
@@ -118,18 +127,22 @@ func (e *Engine) changeNetworks(ctx context.Context, b *box, old, next *containe
 			u.Run(ctx)
 		}
 	}()
+
 	if err := prepare(&u); err != nil {
 		return err
 	}
 	u.Add(func(context.Context) { _ = e.keepNetworks(b, old) })
+
 	if err := errors.Join(e.keepNetworks(b, next), failpoint.Step("rewish")); err != nil {
 		return err
 	}
+
 	if running {
 		if err := e.reshape(ctx, b); err != nil {
 			return err
 		}
 	}
+
 	for key, set := range old.Networks { // a static address that is not asked for any more
 		for _, a := range container.StaticAddresses(set) {
 			if slices.Contains(container.StaticAddresses(next.Networks[key]), a) {
@@ -160,6 +173,7 @@ func (e *Engine) NetworkDisconnect(ctx context.Context, ref string, req network.
 	if nerr != nil && (!req.Force || !errdefs.IsNotFound(nerr)) {
 		return nerr
 	}
+
 	b, err := e.find(req.Container)
 	if errdefs.IsNotFound(err) && req.Force && nerr == nil {
 		return e.disconnectGone(ctx, n, req.Container)
@@ -167,11 +181,14 @@ func (e *Engine) NetworkDisconnect(ctx context.Context, ref string, req network.
 	if err != nil {
 		return err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if err := mayChange(b, req.Container); err != nil {
 		return err
 	}
+
 	old := b.specCopy()
 	key, ok := ref, old.Networks[ref] != nil
 	if nerr == nil {
@@ -183,9 +200,11 @@ func (e *Engine) NetworkDisconnect(ctx context.Context, ref string, req network.
 	if !ok && nerr != nil {
 		return nerr
 	}
+
 	if !ok {
 		return apierror.Conflict("container %s is not connected to the network %s", b.id, n.Name)
 	}
+
 	next := old
 	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
 	delete(next.Networks, key)
@@ -206,14 +225,17 @@ func (e *Engine) disconnectGone(ctx context.Context, n *catalog.Network, ref str
 	fits := func(id, name string) bool {
 		return name == strings.TrimPrefix(ref, "/") || id == ref || len(ref) >= 12 && strings.HasPrefix(id, ref)
 	}
+
 	missing := apierror.NotFound("No such container: %s", ref)
 	if !n.Global() {
 		return missing // a local network's endpoints are derived from the containers
 	}
+
 	found, err := e.leases.FreeGone(ctx, n, ref, fits)
 	if err != nil {
 		return err
 	}
+
 	var stale []string
 	for _, r := range e.cl.OwnRecords() {
 		if r.Network == n.ID && fits(r.Container, r.Name) {
@@ -223,6 +245,7 @@ func (e *Engine) disconnectGone(ctx context.Context, n *catalog.Network, ref str
 	if !found && len(stale) == 0 {
 		return missing
 	}
+
 	e.publish(ctx, nil, stale)
 	e.networkEvent(n, events.ActionDisconnect, "container", ref)
 	return nil

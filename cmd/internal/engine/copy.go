@@ -58,6 +58,7 @@ func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin f
 	if err != nil {
 		return err
 	}
+
 	clean := tree.Clean(path)
 	err = e.files(ctx, b, func(root *tree.Root) error {
 		st, err := statPath(root, ref, path)
@@ -78,12 +79,14 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 	if err != nil {
 		return err
 	}
+
 	unpack := tree.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
 	if o.CopyUIDGID {
 		if unpack.Owner, err = e.owner(ctx, b); err != nil {
 			return err
 		}
 	}
+
 	err = e.files(ctx, b, func(root *tree.Root) error {
 		// A link as last part is followed, hence the slash: what is filled is the folder it leads to.
 		if _, err := root.Stat(tree.Clean(path + "/")); err != nil {
@@ -133,8 +136,10 @@ func (e *Engine) files(ctx context.Context, b *box, fn func(*tree.Root) error) e
 			return errors.Join(err, werr)
 		}
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	spec, st := b.specCopy(), b.statusCopy()
 	switch {
 	case b.removed:
@@ -142,6 +147,7 @@ func (e *Engine) files(ctx context.Context, b *box, fn func(*tree.Root) error) e
 	case st.Running():
 		return e.rt.ProcessFiles(b.id, st.Pid, fn)
 	}
+
 	binds, err := e.bindsOf(&spec)
 	if err != nil {
 		return err

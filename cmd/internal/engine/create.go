@@ -30,29 +30,36 @@ func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateO
 	if req.Config == nil {
 		return resp, apierror.Invalid("config cannot be empty in order to create a container")
 	}
+
 	img, err := e.rt.Image(ctx, req.Config.Image)
 	if err != nil {
 		return resp, err
 	}
+
 	if err := image.CheckPlatform(img, req.Config.Image, o.Platform); err != nil {
 		return resp, err
 	}
+
 	spec, warnings, err := e.newSpec(name, o, req, img)
 	if err != nil {
 		return resp, err
 	}
+
 	if err := pickOCI(spec.HostConfig, e.rt.OCIRuntimes(ctx)); err != nil {
 		return resp, err
 	}
 	if o.FlatReadOnly {
 		container.FlattenReadOnly(spec.Mounts)
 	}
+
 	b := &box{id: spec.ID, spec: *spec, status: state.Status{Status: container.Status{State: mobycontainer.StateCreated}}}
 	b.op.Lock() // who finds it by its name waits until all of it is there
 	defer b.op.Unlock()
+
 	if err := e.claim(b); err != nil {
 		return resp, err
 	}
+
 	var u undo.Steps
 	u.Add(func(context.Context) { e.discardBox(b) })
 	defer func() {
@@ -60,22 +67,27 @@ func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateO
 			u.Run(ctx)
 		}
 	}()
+
 	if err := e.cfg.Volumes.Take(&b.spec, &u); err != nil {
 		return resp, err
 	}
+
 	for _, key := range b.spec.NetworkOrder {
 		if err := e.leases.Request(ctx, &b.spec, key, &u); err != nil {
 			return resp, err
 		}
 	}
+
 	if err := failpoint.Step("create-claim"); err != nil {
 		return resp, err
 	}
 	u.Add(func(context.Context) { _ = os.RemoveAll(e.dir(b.id)) })
+
 	if err := os.MkdirAll(e.dir(b.id), 0o710); err != nil {
 		return resp, fmt.Errorf("make container's folder: %w", err)
 	}
 	u.Add(func(ctx context.Context) { _ = e.rt.Remove(ctx, b.id) })
+
 	if err := errors.Join(failpoint.Step("create-snapshot"), e.rt.Create(ctx, b.id, img.ID, map[string]string{"minictl/name": spec.Name})); err != nil {
 		return resp, err
 	}
@@ -83,9 +95,11 @@ func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateO
 		return resp, err
 	}
 	u.Add(func(context.Context) { _ = e.state.Delete(state.Containers, b.id) })
+
 	if err := errors.Join(e.state.Add(state.Containers, b.id, state.Container{Spec: b.spec, Status: b.status}), failpoint.Step("create-state")); err != nil {
 		return resp, fmt.Errorf("keep container: %w", err)
 	}
+
 	e.event(b, events.ActionCreate)
 	warnings = append(warnings, oci.Warnings(b.spec.HostConfig)...)
 	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {
@@ -100,14 +114,17 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 	if h == nil {
 		h = &mobycontainer.HostConfig{}
 	}
+
 	if err := container.ValidateShared(c, h); err != nil { // before what the image says joins in
 		return nil, nil, err
 	}
+
 	container.Merge(c, img.Config.Config)
 	container.MergeHealth(c, img.Docker.Healthcheck)
 	if c.Shell == nil {
 		c.Shell = img.Docker.Shell
 	}
+
 	container.DefaultLog(&h.LogConfig, e.cfg.DefaultLog)
 	e.live().Containers.Fill(c, h)
 	if err := container.Validate(c, h); err != nil {
@@ -116,6 +133,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 	if err := checkCPUs(&h.Resources); err != nil {
 		return nil, nil, err
 	}
+
 	if err := errors.Join(oci.ValidateDevices(h), oci.ValidateHost(h, e.cfg.Host)); err != nil {
 		return nil, nil, err
 	}
@@ -124,6 +142,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 	if len(c.Entrypoint)+len(c.Cmd) == 0 {
 		return nil, nil, apierror.Invalid("no command specified")
 	}
+
 	s := &container.Spec{
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,
@@ -135,6 +154,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		}
 		c.Hostname, c.Domainname = owner.Config.Hostname, owner.Config.Domainname
 	}
+
 	for _, ref := range []string{h.PidMode.Container(), h.IpcMode.Container()} {
 		if ref == "" {
 			continue
@@ -143,6 +163,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 			return nil, nil, apierror.Invalid("%v", err) // as above
 		}
 	}
+
 	if c.Hostname == "" {
 		c.Hostname = s.Short()
 		if h.NetworkMode.IsHost() || h.UTSMode.IsHost() {
@@ -152,12 +173,14 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 	if c.NetworkDisabled {
 		h.NetworkMode = network.NetworkNone
 	}
+
 	if h.NetworkMode == "" || h.NetworkMode == "default" {
 		h.NetworkMode = network.NetworkBridge
 	}
 	if err := e.keepLinks(s); err != nil {
 		return nil, nil, err
 	}
+
 	container.FillResources(&h.Resources)
 	oci.Fill(h, e.cfg.Host)
 	if _, err := container.NewLog(s); err != nil {
@@ -166,6 +189,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 	if _, err := portRequests(s); err != nil {
 		return nil, nil, err
 	}
+
 	if err := e.resolveMounts(s); err != nil {
 		return nil, nil, err
 	}
@@ -189,6 +213,7 @@ func askedNetworks(s *container.Spec, nc *network.NetworkingConfig, order []stri
 		}
 		return nil
 	}
+
 	s.Networks = map[string]*network.EndpointSettings{}
 	if nc != nil {
 		for key, set := range nc.EndpointsConfig {
@@ -201,10 +226,12 @@ func askedNetworks(s *container.Spec, nc *network.NetworkingConfig, order []stri
 			s.Networks[key] = set
 		}
 	}
+
 	first := string(mode)
 	if _, ok := s.Networks[first]; !ok {
 		s.Networks[first] = &network.EndpointSettings{}
 	}
+
 	for key, set := range s.Networks {
 		if err := checkEndpointSettings(key, set); err != nil {
 			return err
@@ -213,6 +240,7 @@ func askedNetworks(s *container.Spec, nc *network.NetworkingConfig, order []stri
 			s.NetworkOrder = append(s.NetworkOrder, key)
 		}
 	}
+
 	place := func(key string) int {
 		if i := slices.Index(order, key); i >= 0 {
 			return i
@@ -242,12 +270,14 @@ func checkEndpointSettings(key string, s *network.EndpointSettings) error {
 			}
 		}
 	}
+
 	if predefined && len(s.Aliases) > 0 {
 		return apierror.Invalid("network-scoped aliases are only supported for user-defined networks")
 	}
 	if predefined && len(s.Links) > 0 {
 		return apierror.Invalid("links are only supported for user-defined networks")
 	}
+
 	for _, l := range s.Links {
 		if _, _, err := parseLink(l); err != nil {
 			return err
@@ -300,36 +330,44 @@ func (e *Engine) ContainerRename(ctx context.Context, ref, name string) error {
 	if err != nil {
 		return err
 	}
+
 	name = strings.TrimPrefix(name, "/")
 	if !container.ValidName(name) {
 		return apierror.Invalid("Invalid container name (%s), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if b.removed {
 		return apierror.NotFound("No such container: %s", ref)
 	}
 	if name == b.specCopy().Name {
 		return apierror.Invalid("Renaming a container with the same name as its current name")
 	}
+
 	e.mu.Lock()
 	if id, ok := e.names[name]; ok {
 		e.mu.Unlock()
 		return apierror.Conflict("Error when allocating new name: Conflict. The container name \"/%s\" is already in use by container %q. You have to remove (or rename) that container to be able to reuse that name.", name, id)
 	}
+
 	old := b.specCopy().Name
 	delete(e.names, old)
 	e.names[name] = b.id
+
 	b.mu.Lock()
 	b.spec.Name = name
 	b.mu.Unlock()
 	e.mu.Unlock()
+
 	e.cfg.Ports.Rename(old, name)
 	e.update(b, func(s *state.Status) {
 		for i := range s.Endpoints {
 			s.Endpoints[i].Names = endpointNames(&b.spec, b.spec.Networks[s.Endpoints[i].Key])
 		}
 	})
+
 	e.event(b, events.ActionRename, "oldName", "/"+old)
 	return e.republish(ctx, b)
 }

@@ -47,6 +47,7 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 		_, err := e.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}})
 		made <- err
 	}()
+
 	<-rt.making
 	b, err := e.find("web")
 	if err != nil {
@@ -56,10 +57,12 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 		t.Error("a step may begin on half a container")
 		b.op.Unlock()
 	}
+
 	removed, err := e.ContainerWait(t.Context(), "web", mobycontainer.WaitConditionRemoved)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	close(rt.fail)
 	if err := <-made; err == nil {
 		t.Fatal("made without room")
@@ -70,8 +73,10 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 	if _, err := e.ContainerStart(t.Context(), "web"); !errdefs.IsNotFound(err) {
 		t.Errorf("start: %v", err)
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if !b.removed {
 		t.Error("who had found it before does not know that it is no more")
 	}
@@ -84,6 +89,7 @@ func TestRefusedAtCreate(t *testing.T) {
 	bind := func(source string) []mount.Mount {
 		return []mount.Mount{{Type: mount.TypeBind, Source: source, Target: "/b"}}
 	}
+
 	for want, h := range map[string]*mobycontainer.HostConfig{
 		"bind source path does not exist: /nosuch":                       {Mounts: bind("/nosuch")},
 		"/dev/null/x: not a directory":                                   {Mounts: bind("/dev/null/x")},
@@ -103,6 +109,7 @@ func TestRefusedAtCreate(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+
 	if left := e.all(); len(left) > 0 {
 		t.Errorf("%d containers left", len(left))
 	}

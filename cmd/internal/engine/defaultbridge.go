@@ -38,6 +38,7 @@ func (e *Engine) updateBridge() error {
 	if err != nil {
 		return err
 	}
+
 	var others []*catalog.Network
 	for _, n := range e.networks.Local() {
 		switch {
@@ -49,6 +50,7 @@ func (e *Engine) updateBridge() error {
 			want.ID, want.Created = n.ID, n.Created
 		}
 	}
+
 	if users := e.localUses(want.ID); len(users) > 0 {
 		names := make([]string, len(users))
 		for i, u := range users {
@@ -58,6 +60,7 @@ func (e *Engine) updateBridge() error {
 		e.log.Warn("the default bridge keeps its settings while containers are on it: stop them and start the daemon again", "containers", strings.Join(names, ","))
 		return nil
 	}
+
 	if err := e.choosePool(want, others, e.bridgeBlocks(), e.localULA()); err != nil {
 		return err
 	}

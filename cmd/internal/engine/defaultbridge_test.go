@@ -21,6 +21,7 @@ func TestBridgeBesideDocker(t *testing.T) {
 			return map[string][]netip.Prefix{link: {netip.PrefixFrom(subnet.Addr().Next(), subnet.Bits())}}, nil
 		}
 	}
+
 	var id string
 	settled := func(what, want string) {
 		t.Helper()

@@ -90,6 +90,7 @@ func portRequests(s *container.Spec) ([]portmap.Request, error) {
 			out = append(out, portmap.Request{Proto: string(p.Proto()), ContainerPort: p.Num()})
 		}
 	}
+
 	if s.HostConfig.PublishAllPorts {
 		for p := range s.Config.ExposedPorts {
 			if _, given := s.HostConfig.PortBindings[p]; !given {
@@ -97,6 +98,7 @@ func portRequests(s *container.Spec) ([]portmap.Request, error) {
 			}
 		}
 	}
+
 	slices.SortStableFunc(out, func(a, b portmap.Request) int {
 		return cmp.Or(cmp.Compare(a.ContainerPort, b.ContainerPort), strings.Compare(a.Proto, b.Proto), cmp.Compare(a.First, b.First))
 	})
@@ -108,6 +110,7 @@ func portRequests(s *container.Spec) ([]portmap.Request, error) {
 func (e *Engine) gatewayNetwork(ctx context.Context, all []*catalog.Network, v6 bool) (*catalog.Network, error) {
 	e.netMu.Lock()
 	defer e.netMu.Unlock()
+
 	var n *catalog.Network
 	for _, o := range e.networks.Local() {
 		if o.Name == e.cfg.GatewayBridge {
@@ -117,6 +120,7 @@ func (e *Engine) gatewayNetwork(ctx context.Context, all []*catalog.Network, v6 
 	if n != nil && (!v6 || n.Has(true)) {
 		return n, nil
 	}
+
 	if n != nil {
 		wider := *n // who reads the old one goes on with it
 		wider.Subnets, wider.EnableIPv6 = slices.Clone(n.Subnets), true
@@ -125,17 +129,20 @@ func (e *Engine) gatewayNetwork(ctx context.Context, all []*catalog.Network, v6 
 		}
 		return &wider, e.networks.Keep(&wider)
 	}
+
 	n = e.newGateway()
 	n.EnableIPv6 = v6
 	if err := catalog.CheckName(all, n.Name); err != nil {
 		return nil, err
 	}
+
 	if err := e.choosePool(n, all, e.localBlocks(), e.localULA()); err != nil {
 		return nil, err
 	}
 	if err := e.networks.Keep(n); err != nil {
 		return nil, err
 	}
+
 	e.networkEvent(n, events.ActionCreate)
 	return n, nil
 }
@@ -172,6 +179,7 @@ func (e *Engine) allot(ctx context.Context, spec *container.Spec, j endpointPlan
 	if j.key != "" {
 		ep.Names = endpointNames(spec, j.set)
 	}
+
 	if j.set != nil {
 		ep.Sysctls = j.set.DriverOpts[optionSysctls]
 		if j.decider {
@@ -181,27 +189,33 @@ func (e *Engine) allot(ctx context.Context, spec *container.Spec, j endpointPlan
 			ep.LinkLocal = slices.Clone(ip.LinkLocalIPs)
 		}
 	}
+
 	if err := failpoint.Step("address"); err != nil {
 		return ep, err
 	}
+
 	if n.CNI() {
 		requestCNI(&ep, spec, container.StaticAddresses(j.set))
 	} else if err := n.CheckAddresses(container.StaticAddresses(j.set)); err != nil {
 		return ep, err
 	}
+
 	if j.set != nil && len(j.set.MacAddress) > 0 {
 		ep.MAC = net.HardwareAddr(j.set.MacAddress).String()
 	} else if err := e.managersMAC(ctx, n, &ep); err != nil {
 		return ep, err
 	}
+
 	for _, pool := range ipam.Pools(n.Subnets) {
 		if err := e.allotAddress(ctx, spec, &j, pool, &ep, u); err != nil {
 			return ep, err
 		}
 	}
+
 	if all := ep.Addresses(); ep.MAC == "" && len(all) > 0 && !j.decider && !n.CNI() {
 		ep.MAC = ipam.MAC(all[0].Addr()).String()
 	}
+
 	failpoint.Reach("address-taken")
 	return ep, e.fixMAC(n, &ep, j.set)
 }
@@ -212,6 +226,7 @@ func (e *Engine) fixMAC(n *catalog.Network, ep *state.Endpoint, set *network.End
 	if !ok {
 		return nil
 	}
+
 	mac, err := f.FixedMAC(n.ForDriver())
 	switch {
 	case err != nil:
@@ -221,6 +236,7 @@ func (e *Engine) fixMAC(n *catalog.Network, ep *state.Endpoint, set *network.End
 	case set != nil && len(set.MacAddress) > 0:
 		return apierror.Invalid("join network %s: its endpoint has the MAC of the interface below, %s: leave out --mac-address", n.Name, mac)
 	}
+
 	ep.MAC = mac.String()
 	return nil
 }
@@ -234,12 +250,15 @@ func (e *Engine) allotAddress(ctx context.Context, spec *container.Spec, j *endp
 	if err != nil {
 		return aside{err}
 	}
+
 	id := ep.ID
 	u.Add(func(ctx context.Context) { e.releaseAddress(ctx, n, addr.Addr(), id) })
+
 	var gateway netip.Addr
 	if s, ok := pool.Holding(addr.Addr()); ok && j.leadsOutside() {
 		gateway = s.Gateway
 	}
+
 	if pool.Is6() {
 		ep.Address6, ep.Gateway6 = addr, gateway
 	} else {
@@ -294,6 +313,7 @@ func (e *Engine) records(spec *container.Spec, endpoints []state.Endpoint, serve
 		if known == "" || len(ep.Addresses()) == 0 { // plugins may give none
 			continue
 		}
+
 		r := cluster.Record{ID: ep.ID, Network: known, Container: spec.ID, Name: spec.Name, Names: ep.Names, MAC: ep.MAC}
 		if ep.Address.IsValid() {
 			r.Address, r.PrefixLen = ep.Address.Addr(), ep.Address.Bits()
@@ -315,13 +335,16 @@ func (e *Engine) publish(ctx context.Context, put []cluster.Record, del []string
 	if len(put)+len(del) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
+
 	var warnings []string
 	if missing := e.announce(ctx, put, del); len(missing) > 0 {
 		e.log.Warn("some hosts do not have the endpoint's record yet", "nodes", strings.Join(missing, ","))
 		warnings = append(warnings, fmt.Sprintf("%s did not confirm the container's address within %s; names may resolve there a moment later", strings.Join(missing, ", "), publishTimeout))
 	}
+
 	if names := e.unattended(put); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("minictl's daemon is not running on %s: the containers there may not reach this one until it is", strings.Join(names, ", ")))
 	}

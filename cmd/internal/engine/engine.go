@@ -180,12 +180,15 @@ func New(cfg Config) (*Engine, error) {
 	e.networks = catalog.New(catalog.Config{State: cfg.State, Cluster: cfg.Cluster, Undecided: e.undecided})
 	e.ingress.wake = make(chan struct{}, 1)
 	e.halting.Store(cfg.Halting)
+
 	for _, d := range cfg.Drivers {
 		e.drivers[d.Type()] = d
 	}
+
 	if !cfg.Witness {
 		e.drivers[cfg.Overlay.Type()] = cfg.Overlay
 	}
+
 	var err error
 	if e.id, err = cfg.State.Identity(); err == nil {
 		e.leases, err = leases.New(leases.Config{

@@ -19,12 +19,14 @@ func TestEscape(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := escapable(to, true, keys, func() { left++ })
 	for _, typed := range []string{"ls\x01", "x\x01", "d", "\x01d"} {
 		if _, err := s.Write([]byte(typed)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if to.got != "ls\x01x" || !to.closed || left != 1 {
 		t.Errorf("typed %q, closed %v, left %d times", to.got, to.closed, left)
 	}

@@ -52,24 +52,29 @@ func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.Exe
 	if err != nil {
 		return "", err
 	}
+
 	if len(req.Cmd) == 0 {
 		return "", apierror.Invalid("no exec command specified")
 	}
+
 	keys, err := escapeKeys(req.DetachKeys)
 	if err != nil {
 		return "", err
 	}
+
 	switch st := b.statusCopy(); {
 	case st.State == mobycontainer.StatePaused:
 		return "", apierror.Conflict("container %s is paused, unpause the container before exec", ref)
 	case !st.Running():
 		return "", apierror.Conflict("container %s is not running", b.id)
 	}
+
 	x := &execution{id: state.NewID(), containerID: b.id, req: req, keys: keys}
 	e.mu.Lock()
 	maps.DeleteFunc(e.execs, func(_ string, old *execution) bool { return old.endedBefore(time.Now().Add(-execKept)) })
 	e.execs[x.id] = x
 	e.mu.Unlock()
+
 	e.event(b, events.Action("exec_create: "+strings.Join(req.Cmd, " ")), "execID", x.id)
 	return x.id, nil
 }
@@ -105,40 +110,49 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 	if err != nil {
 		return nil, err
 	}
+
 	b, err := e.find(x.containerID)
 	if err != nil {
 		return nil, err
 	}
+
 	x.mu.Lock()
 	if x.started {
 		x.mu.Unlock()
 		return nil, apierror.Conflict("exec command %s is already running", id)
 	}
+
 	x.started = true
 	x.mu.Unlock()
+
 	b.mu.Lock()
 	task := b.task
 	b.mu.Unlock()
+
 	if task == nil {
 		x.end(execFailed)
 		return nil, apierror.Conflict("container %s is not running", b.id)
 	}
+
 	p, err := e.process(b, x, req)
 	if err != nil {
 		x.end(execFailed)
 		return nil, err
 	}
+
 	// The command outlives the request that started it.
 	ctx = context.WithoutCancel(ctx)
 	opts := ctrd.ExecOptions{TTY: x.req.Tty}
 	if !req.Detach {
 		opts.Stdin, opts.Stdout, opts.Stderr = x.req.AttachStdin, x.req.AttachStdout, x.req.AttachStderr
 	}
+
 	proc, err := task.Exec(ctx, id, p, opts)
 	if err != nil {
 		x.end(startExitCode(err))
 		return nil, execError(err)
 	}
+
 	exit := proc.Wait()
 	if err := proc.Start(ctx); err != nil {
 		x.end(startExitCode(err))
@@ -148,15 +162,18 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 		}
 		return nil, errors.Join(execError(err), derr)
 	}
+
 	x.mu.Lock()
 	x.proc, x.running, x.pid = proc, true, proc.Pid()
 	x.mu.Unlock()
+
 	e.event(b, events.Action("exec_start: "+strings.Join(x.req.Cmd, " ")), "execID", id)
 	ended := make(chan struct{})
 	e.spawn(func() { e.watchExec(ctx, b, x, exit, ended) })
 	if req.Detach {
 		return nil, nil
 	}
+
 	left := func() { e.event(b, events.ActionExecDetach, "execID", id) }
 	return escapable(&execStream{Stream: proc.Stream(), ended: ended, closed: make(chan struct{})}, x.req.Tty, x.keys, left), nil
 }
@@ -231,6 +248,7 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 	if asked == "" {
 		asked = spec.Config.User
 	}
+
 	if oci.NeedsFiles(asked, spec.HostConfig.GroupAdd) || asked == "" {
 		var err error
 		if files, err = readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root")); errors.Is(err, fs.ErrNotExist) {
@@ -239,14 +257,17 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 			return nil, fmt.Errorf("look up user: %w", err)
 		}
 	}
+
 	user, home, err := oci.User(asked, files.passwd, files.group, spec.HostConfig.GroupAdd)
 	if err != nil {
 		return nil, err
 	}
+
 	linked, err := e.linked(&spec)
 	if err != nil {
 		linked = &spec // the other one has ended since
 	}
+
 	p, err := oci.Exec(linked, oci.ExecWish{
 		Args: x.req.Cmd, Env: x.req.Env, Cwd: x.req.WorkingDir, TTY: x.req.Tty, User: user, Home: home, Host: e.cfg.Host,
 		Privileged: x.req.Privileged,
@@ -254,6 +275,7 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 	if err != nil {
 		return nil, err
 	}
+
 	size := req.ConsoleSize
 	if size == nil {
 		size = x.req.ConsoleSize

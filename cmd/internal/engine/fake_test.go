@@ -169,6 +169,7 @@ func newHost(t *testing.T, decided store.Store, name string) *Engine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = st.Close() })
+
 	e, err := New(Config{
 		Root: dir, State: st, NodeName: name, GatewayBridge: "mini_gwbridge", Log: slog.New(slog.DiscardHandler), Events: feed.New(), Overlay: fakeOverlay{}, Firewall: rules, Balancer: &fakeBalancer{},
 		Cluster: &fakeCluster{st: decided, self: cluster.Node{ID: cluster.NodeID(name), Name: name}},
@@ -211,6 +212,7 @@ func newCluster(t *testing.T, n int) (hosts []*member, network string) {
 		name := fmt.Sprint("host", i+1)
 		members = append(members, cluster.Member{Node: cluster.Node{ID: cluster.NodeID(name), Name: name}, Alive: true})
 	}
+
 	for _, m := range members {
 		l := &lagging{Store: st}
 		e := newHost(t, l, m.Name)
@@ -218,6 +220,7 @@ func newCluster(t *testing.T, n int) (hosts []*member, network string) {
 		f.members = members
 		hosts = append(hosts, &member{e, l, f})
 	}
+
 	ov := &catalog.Network{ID: state.NewID(), Name: "ov", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal, Subnets: lan(t, "10.0.0.0/26")}
 	if err := hosts[0].createGlobal(t.Context(), ov); err != nil {
 		t.Fatal(err)

@@ -22,6 +22,7 @@ func TestEveryField(t *testing.T) {
 		fact = "it says what is, and is no wish, to docker neither"
 		told = "it is kept and shown, and changes nothing, as with docker"
 	)
+
 	w := fields.New(t, map[string]string{
 		"CreateRequest.Name":       "e2e:TestNames",
 		"CreateRequest.Driver":     "e2e:\"-d\", \"overlay\"",
@@ -70,6 +71,7 @@ func TestEveryField(t *testing.T) {
 		"ExecCreateRequest.WorkingDir":   "e2e:\"exec\", \"-w\"",
 		"ExecCreateRequest.Cmd":          "e2e:TestManyExecs",
 	}, map[string]string{"e2e": "../../../testing/e2e", "engine": "."})
+
 	e := newHost(t, memstore.New(), "host1")
 	v := volumes.New(volumes.Config{Events: feed.New(), State: e.state, Dir: t.TempDir()})
 	wanted := func(req network.CreateRequest) error {
@@ -79,17 +81,21 @@ func TestEveryField(t *testing.T) {
 	}
 	w.Each(network.CreateRequest{}, func(r any) error { return wanted(*r.(*network.CreateRequest)) }, "IPAM")
 	w.Each(network.IPAM{}, func(i any) error { return wanted(network.CreateRequest{IPAM: i.(*network.IPAM)}) }, "Config")
+
 	w.Each(network.IPAMConfig{}, func(c any) error {
 		return wanted(network.CreateRequest{IPAM: &network.IPAM{Config: []network.IPAMConfig{*c.(*network.IPAMConfig)}}})
 	})
+
 	w.Each(network.EndpointSettings{}, func(s any) error { return checkEndpointSettings("n", s.(*network.EndpointSettings)) })
 	w.Each(network.EndpointIPAMConfig{}, func(c any) error {
 		return checkEndpointSettings("n", &network.EndpointSettings{IPAMConfig: c.(*network.EndpointIPAMConfig)})
 	})
+
 	w.Each(mobyvolume.CreateRequest{}, func(r any) error {
 		_, err := v.VolumeCreate(t.Context(), *r.(*mobyvolume.CreateRequest))
 		return err
 	}, "Name", "Driver", "Labels") // as networks have them
+
 	w.Each(mobycontainer.ExecCreateRequest{}, func(any) error { return nil })
 	w.Done()
 	for name, req := range map[string]network.CreateRequest{

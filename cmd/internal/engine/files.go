@@ -62,15 +62,18 @@ func (e *Engine) writeEtc(spec *container.Spec, endpoints []state.Endpoint) erro
 	if err != nil {
 		return err
 	}
+
 	resolv, err := e.resolvFile(spec, endpoints)
 	if err != nil {
 		return err
 	}
+
 	for name, content := range map[string][]byte{"hostname": []byte(spec.Hostname() + "\n"), "hosts": hosts} {
 		if err := writeFile(filepath.Join(dir, name), content); err != nil {
 			return fmt.Errorf("write container's %s: %w", name, err)
 		}
 	}
+
 	if old, err := os.ReadFile(filepath.Join(dir, resolvName)); err == nil && edited(dir, old) {
 		return nil
 	}
@@ -110,15 +113,18 @@ func (e *Engine) hostsFile(spec *container.Spec, endpoints []state.Endpoint) ([]
 			return b, nil
 		}
 	}
+
 	w.WriteString("127.0.0.1\tlocalhost\n")
 	if !withoutIPv6(spec) {
 		w.WriteString("::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
 	}
+
 	for _, h := range spec.HostConfig.ExtraHosts {
 		name, ip, ok := strings.Cut(h, ":")
 		if !ok {
 			return nil, apierror.Invalid("bad format for add-host: %q", h)
 		}
+
 		if ip == hostGatewayName {
 			gw, err := e.hostGateway(endpoints)
 			if err != nil {
@@ -131,11 +137,13 @@ func (e *Engine) hostsFile(spec *container.Spec, endpoints []state.Endpoint) ([]
 		}
 		fmt.Fprintf(&w, "%s\t%s\n", ip, name)
 	}
+
 	for _, l := range e.bridgeLinks(spec) {
 		for _, line := range l.hostsLines() {
 			w.WriteString(line)
 		}
 	}
+
 	for _, ep := range endpoints {
 		w.WriteString(hostsLines(spec, ep))
 	}

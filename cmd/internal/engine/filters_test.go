@@ -21,6 +21,7 @@ func TestNamesAreFilteredByPatterns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for pattern, want := range map[string][]string{
 		"^web": {"web1", "web2"}, "^/web": {"web1", "web2"}, "web": {"myweb", "web1", "web2"}, "^/?web[2-9]$": {"web2"}, "2": {"web2"}, "(": nil, "^web$": nil,
 	} {
@@ -29,24 +30,29 @@ func TestNamesAreFilteredByPatterns(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var got []string
 		for _, c := range list {
 			got = append(got, c.Names[0][1:])
 		}
+
 		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("containers named %q: %q, want %q", pattern, got, want)
 		}
 		if pattern == "^/web" {
 			continue // networks have no slash
 		}
+
 		nets, err := e.NetworkList(t.Context(), f)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got = nil
 		for _, n := range nets {
 			got = append(got, n.Name)
 		}
+
 		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("networks named %q: %q, want %q", pattern, got, want)
 		}

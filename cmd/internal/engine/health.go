@@ -64,6 +64,7 @@ func (e *Engine) monitorHealth(b *box, task *ctrd.Task, fresh bool) {
 	if check == nil {
 		return
 	}
+
 	if fresh || b.statusCopy().Health == nil {
 		e.update(b, func(s *state.Status) {
 			h := mobycontainer.Health{Status: mobycontainer.Starting}
@@ -73,6 +74,7 @@ func (e *Engine) monitorHealth(b *box, task *ctrd.Task, fresh bool) {
 			s.Health = &h
 		})
 	}
+
 	ctx := b.monitor.start(e.ctx)
 	e.spawn(func() {
 		watchHealth(ctx, check, b.statusCopy, func(ctx context.Context) mobycontainer.HealthcheckResult {
@@ -109,6 +111,7 @@ func watchHealth(ctx context.Context, check *container.Check, status func() stat
 	}
 	timer := time.NewTimer(next())
 	defer timer.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -131,6 +134,7 @@ func (e *Engine) probed(ctx context.Context, b *box, check *container.Check, r m
 		b.mu.Unlock()
 		return
 	}
+
 	before = *b.status.Health
 	after = check.Apply(before, r, b.status.StartedAt)
 	b.status.Health = &after
@@ -138,6 +142,7 @@ func (e *Engine) probed(ctx context.Context, b *box, check *container.Check, r m
 	if before.Status == after.Status && before.FailingStreak == after.FailingStreak {
 		return
 	}
+
 	e.update(b, func(*state.Status) {})
 	if before.Status != after.Status {
 		e.event(b, events.Action(fmt.Sprintf("%s: %s", events.ActionHealthStatus, after.Status)))
@@ -164,6 +169,7 @@ func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *c
 	if err != nil {
 		return 0, err
 	}
+
 	command := strings.Join(check.Args, " ")
 	e.event(b, events.Action("exec_create: "+command), "execID", x.id)
 	proc, err := task.Exec(ctx, x.id, p, ctrd.ExecOptions{Stdout: true, Stderr: true})
@@ -175,22 +181,27 @@ func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *c
 			e.log.Debug("delete health probe", "container", b.id, "err", err)
 		}
 	}()
+
 	exit := proc.Wait()
 	stream := proc.Stream()
 	defer stream.Close()
+
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
 		_, _ = stdcopy.StdCopy(out, out, stream)
 	}()
+
 	if err := proc.Start(ctx); err != nil {
 		_ = stream.Close()
 		<-read
 		return 0, execError(err)
 	}
+
 	e.event(b, events.Action("exec_start: "+command), "execID", x.id)
 	timer := time.NewTimer(check.Timeout)
 	defer timer.Stop()
+
 	select {
 	case st := <-exit:
 		select { // what the command left behind may hold on to its output
@@ -205,6 +216,7 @@ func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *c
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
+
 	e.endProbe(proc, exit)
 	return 0, err
 }

@@ -55,6 +55,7 @@ func (e *Engine) seenFromHost(n *catalog.Network) []dnsd.Host {
 			hosts = append(append(hosts, dnsd.Host{Names: ep.Names, Addrs: addrs}), direct(recordOf(st.Serves, n.ID), addrs)...)
 		}
 	}
+
 	if known := e.recordedAs(n); known != "" {
 		for _, r := range e.cl.Records(known) {
 			if r.Alive && !slices.Contains(local, r.ID) {

@@ -86,6 +86,7 @@ func (e *Engine) makeIngress(ctx context.Context) (*catalog.Network, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	e.networkEvent(n, events.ActionCreate)
 	return e.findIngress(ctx, true)
 }
@@ -112,6 +113,7 @@ func (e *Engine) enterIngress(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if have := e.ingress.endpoint.Load(); have != nil {
 		if have.NetworkID == n.ID {
 			return nil
@@ -123,12 +125,14 @@ func (e *Engine) enterIngress(ctx context.Context) (err error) {
 
 	e.ingress.joining.Store(true)
 	defer e.ingress.joining.Store(false)
+
 	var u undo.Steps
 	defer func() {
 		if err != nil {
 			u.Run(ctx)
 		}
 	}()
+
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: n.ID, NetworkName: n.Name, Driver: n.Driver, Interface: ingressLink, Global: true}
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, err := e.leases.Take(ctx, n, pool, netip.Addr{}, leases.User{Container: e.ingressHolder(), Name: ingressEndpoint, Endpoint: ep.ID})
@@ -142,6 +146,7 @@ func (e *Engine) enterIngress(ctx context.Context) (err error) {
 			ep.Address6 = a
 		}
 	}
+
 	ep.MAC = ipam.MAC(ep.Addresses()[0].Addr()).String()
 	if err := e.plugIngress(ctx, n, &ep, &u); err != nil {
 		return err
@@ -149,6 +154,7 @@ func (e *Engine) enterIngress(ctx context.Context) (err error) {
 	if err := e.state.Add(state.Ingress, string(state.Ingress), ep); err != nil {
 		return err
 	}
+
 	e.ingress.endpoint.Store(&ep)
 	return nil
 }
@@ -170,11 +176,14 @@ func (e *Engine) leaveIngress(ctx context.Context) error {
 	if ep == nil {
 		return nil
 	}
+
 	e.ingress.joining.Store(true)
 	defer e.ingress.joining.Store(false)
+
 	if err := e.cfg.Mesh.Clear(ctx); err != nil {
 		return err
 	}
+
 	e.publish(ctx, nil, []string{ep.ID})
 	n := e.networkOf(ctx, *ep)
 	e.driverLeave(ctx, n, *ep)
@@ -193,9 +202,11 @@ func (e *Engine) restoreIngress(ctx context.Context) error {
 	if err = errors.Join(append(errs, err)...); err != nil || e.ingress.endpoint.Load() == nil {
 		return err
 	}
+
 	if _, err := e.findIngress(ctx, false); errdefs.IsNotFound(err) {
 		_ = e.networks.Refresh(ctx) // as for containers' networks
 	}
+
 	wanted, err := e.servicePorts(ctx)
 	if err != nil {
 		return err

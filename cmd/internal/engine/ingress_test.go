@@ -52,6 +52,7 @@ func publishService(t *testing.T, st store.Store, name string, ports ...uint32) 
 	for _, p := range ports {
 		s.Endpoint.Ports = append(s.Endpoint.Ports, swarm.PortConfig{PublishedPort: p, TargetPort: 8080, Protocol: network.TCP, PublishMode: swarm.PortConfigPublishModeIngress})
 	}
+
 	op, err := object.Put(object.KeyService+name, s)
 	if len(ports) == 0 {
 		op = store.Op{Key: op.Key, Delete: true}
@@ -77,6 +78,7 @@ func TestJoinIngress(t *testing.T) {
 	st := memstore.New()
 	var engines []*Engine
 	addresses := map[netip.Addr]bool{}
+
 	for _, name := range []string{"a", "b"} {
 		e, _ := meshHost(t, st, name)
 		if err := e.followPorts(t.Context()); err != nil || e.ingress.endpoint.Load() != nil {
@@ -84,24 +86,29 @@ func TestJoinIngress(t *testing.T) {
 		}
 		engines = append(engines, e)
 	}
+
 	publishService(t, st, "web", 80)
 	for _, e := range engines {
 		if err := e.followPorts(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		ep := e.ingress.endpoint.Load()
 		for _, p := range ep.Addresses() {
 			addresses[p.Addr()] = true
 		}
+
 		if err := e.leases.Reconcile(t.Context()); err != nil {
 			t.Error(err)
 		}
+
 		_, users, err := e.leases.Clear(t.Context(), e.networkOf(t.Context(), *ep))
 		mine := slices.DeleteFunc(users, func(u leases.Holder) bool { return u.Endpoint != ep.ID })
 		if err != nil || len(mine) != len(ep.Addresses()) {
 			t.Errorf("%s after a look at all addresses: %+v, %v", e.cfg.NodeName, mine, err)
 		}
 	}
+
 	if all, _, err := engines[0].networks.Global(t.Context(), true); len(all) != 1 || len(addresses) != 4 || err != nil {
 		t.Errorf("%d networks, addresses %v, %v", len(all), addresses, err)
 	}
@@ -120,6 +127,7 @@ func TestSpreadPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	st := memstore.New()
 	e, m := meshHost(t, st, "a")
 	publishService(t, st, "web", 80, 81)
@@ -132,6 +140,7 @@ func TestSpreadPorts(t *testing.T) {
 	if err := e.followPorts(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := m.port(t, 80); got.Taken || len(got.Here) != 1 || got.Here[0] != netip.MustParseAddrPort("172.18.0.2:8080") {
 		t.Errorf("port 80: %+v", got)
 	}
@@ -141,6 +150,7 @@ func TestSpreadPorts(t *testing.T) {
 	if words := strings.Join(e.takenPorts(), "\n"); !strings.Contains(words, "port 81/tcp of service web is not open on this host") {
 		t.Errorf("what info says: %q", words)
 	}
+
 	r := e.ingressRecord()
 	if want := []cluster.Port{{Proto: "tcp", Port: 80, Four: 1}}; len(r) != 1 || !reflect.DeepEqual(r[0].Ports, want) {
 		t.Errorf("what others hear: %+v", r)

@@ -31,6 +31,7 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 	if err != nil {
 		return mobycontainer.InspectResponse{}, err
 	}
+
 	s, st := b.specCopy(), b.statusCopy()
 	args := s.Args()
 	r := mobycontainer.InspectResponse{
@@ -48,6 +49,7 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 			SandboxKey: st.SandboxPath, Ports: e.portMap(&s, &st), Networks: endpointSettings(&s, &st),
 		},
 	}
+
 	if st.SandboxPath != "" {
 		r.NetworkSettings.SandboxID = s.ID
 	}
@@ -55,6 +57,7 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 		h := *s.HostConfig
 		h.Links, r.HostConfig = links, &h
 	}
+
 	if size {
 		own, whole := e.containerSizes(ctx, &s)
 		r.SizeRw, r.SizeRootFs = &own, &whole
@@ -122,6 +125,7 @@ func (e *Engine) portMap(s *container.Spec, st *state.Status) network.PortMap {
 	for p := range s.Config.ExposedPorts {
 		out[p] = nil
 	}
+
 	for _, ep := range st.Endpoints {
 		for _, m := range ep.Ports {
 			p, _ := network.PortFrom(m.ContainerPort, network.IPProtocol(m.Proto))
@@ -147,15 +151,18 @@ func endpointSettings(s *container.Spec, st *state.Status) map[string]*network.E
 		}
 		out[key] = c
 	}
+
 	mode := s.HostConfig.NetworkMode
 	if mode.IsHost() || mode.IsNone() {
 		out[string(mode)] = &network.EndpointSettings{}
 	}
+
 	for _, ep := range st.Endpoints {
 		c, ok := out[ep.Key]
 		if !ok {
 			continue
 		}
+
 		c.NetworkID, c.EndpointID = ep.NetworkID, ep.ID
 		if ep.Address.IsValid() {
 			c.IPAddress, c.IPPrefixLen = ep.Address.Addr(), ep.Address.Bits()
@@ -163,6 +170,7 @@ func endpointSettings(s *container.Spec, st *state.Status) map[string]*network.E
 		if ep.Address6.IsValid() {
 			c.GlobalIPv6Address, c.GlobalIPv6PrefixLen = ep.Address6.Addr(), ep.Address6.Bits()
 		}
+
 		c.IPv6Gateway = ep.Gateway6
 		c.MacAddress = network.HardwareAddr(ep.HardwareAddr())
 		c.Gateway = ep.Gateway
@@ -180,20 +188,24 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 	if err := f.Only("id", "name", "label", "status", "exited", "ancestor", "network", "before", "since", "publish", "expose", "volume", "health", "is-task"); err != nil {
 		return nil, err
 	}
+
 	for s := range f["status"] {
 		if err := mobycontainer.ValidateContainerState(mobycontainer.ContainerState(s)); err != nil {
 			return nil, apierror.Invalid("invalid filter 'status=%s': %v", s, err)
 		}
 	}
+
 	for s := range f["health"] {
 		if err := mobycontainer.ValidateHealthStatus(mobycontainer.HealthStatus(s)); err != nil {
 			return nil, apierror.Invalid("invalid filter 'health=%s': %v", s, err)
 		}
 	}
+
 	bounds, err := e.listBounds(f)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []mobycontainer.Summary{}
 	for _, b := range e.all() {
 		s, st := b.specCopy(), b.statusCopy()
@@ -221,6 +233,7 @@ func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
 		}
 		s.Before = b.specCopy().Created
 	}
+
 	for ref := range f["since"] {
 		b, err := e.find(ref)
 		if err != nil {
@@ -236,10 +249,12 @@ func (e *Engine) matches(_ context.Context, f api.Filters, s *container.Spec, st
 		p, err := network.ParsePort(want)
 		return err == nil && have[p]
 	}
+
 	published, exposed := map[network.Port]bool{}, map[network.Port]bool{}
 	for p := range s.Config.ExposedPorts {
 		exposed[p] = true
 	}
+
 	for p, bindings := range e.portMap(s, st) {
 		if len(bindings) > 0 {
 			published[p], exposed[p] = true, true
@@ -251,6 +266,7 @@ func (e *Engine) matches(_ context.Context, f api.Filters, s *container.Spec, st
 			}
 		}
 	}
+
 	return f.Labels("label", s.Config.Labels) &&
 		f.Named("id", s.ID) &&
 		f.Named("name", "/"+s.Name, s.Name) &&
@@ -284,6 +300,7 @@ func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summ
 	if !st.Running() {
 		return r
 	}
+
 	for p, bindings := range e.portMap(s, st) {
 		if len(bindings) == 0 {
 			r.Ports = append(r.Ports, mobycontainer.PortSummary{PrivatePort: p.Num(), Type: string(p.Proto())})
@@ -293,6 +310,7 @@ func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summ
 			r.Ports = append(r.Ports, mobycontainer.PortSummary{IP: b.HostIP, PrivatePort: p.Num(), PublicPort: uint16(n), Type: string(p.Proto())})
 		}
 	}
+
 	slices.SortFunc(r.Ports, func(a, b mobycontainer.PortSummary) int {
 		return cmp.Or(cmp.Compare(a.PrivatePort, b.PrivatePort), cmp.Compare(a.PublicPort, b.PublicPort), a.IP.Compare(b.IP))
 	})

@@ -123,10 +123,12 @@ func (e *Engine) setSysctls(ep state.Endpoint, sb netdriver.Sandbox) error {
 	if ep.Sysctls == "" {
 		return nil
 	}
+
 	keys, values, err := endpointSysctls(ep.Sysctls)
 	if err != nil {
 		return err
 	}
+
 	for i, key := range keys {
 		path := strings.ReplaceAll(key, ".", "/")
 		path = strings.Replace(path, "/IFNAME/", "/"+ep.Interface+"/", 1)

@@ -35,6 +35,7 @@ func (h leaseHost) AtRest() (holders []state.Container, busy map[string]bool) {
 			Spec: container.Spec{ID: h.ingressHolder(), Name: ingressEndpoint}, Status: state.Status{Endpoints: []state.Endpoint{*ep}},
 		})
 	}
+
 	for _, b := range h.all() {
 		if !b.op.TryLock() {
 			busy[b.id] = true

@@ -30,6 +30,7 @@ func TestComeback(t *testing.T) {
 			}
 			waits = append(waits, time.Since(began))
 		}
+
 		want := []time.Duration{100 * time.Millisecond, 200 * time.Millisecond, 400 * time.Millisecond, 100 * time.Millisecond, 200 * time.Millisecond}
 		if !reflect.DeepEqual(waits, want) {
 			t.Errorf("waits %v, want %v", waits, want)
@@ -86,6 +87,7 @@ func TestWatchHealth(t *testing.T) {
 				},
 				func(r mobycontainer.HealthcheckResult) { h = k.Apply(h, r, began) })
 		}()
+
 		<-time.After(2 * time.Minute)
 		cancel()
 		<-done
@@ -93,6 +95,7 @@ func TestWatchHealth(t *testing.T) {
 		if !reflect.DeepEqual(at, want) {
 			t.Errorf("probes at %v, want %v", at, want)
 		}
+
 		if h.Status != mobycontainer.Unhealthy || h.FailingStreak != 3 {
 			t.Errorf("health %+v", h)
 		}
@@ -136,6 +139,7 @@ func TestSampled(t *testing.T) {
 				if err != nil && !errors.Is(err, gone) {
 					t.Error(err)
 				}
+
 				if len(got) != c.samples || time.Since(began) != c.took {
 					t.Fatalf("%d samples in %v", len(got), time.Since(began))
 				}

@@ -33,6 +33,7 @@ func (e *Engine) linkZone(ep state.Endpoint, links []string) *dnsd.Zone {
 	if len(links) == 0 {
 		return nil
 	}
+
 	hosts := e.hostsOf(ep)
 	var out []dnsd.Host
 	for _, l := range links {
@@ -57,10 +58,12 @@ func (e *Engine) keepLinks(spec *container.Spec) error {
 	if len(h.Links) == 0 || h.NetworkMode.IsUserDefined() {
 		return nil
 	}
+
 	const sense = "This would result in undefined behavior"
 	if h.NetworkMode != network.NetworkBridge {
 		return apierror.Invalid("conflicting options: %s type networking can't be used with links. %s", h.NetworkMode, sense)
 	}
+
 	links := slices.Clone(h.Links)
 	for i, l := range links {
 		target, alias, err := parseLink(l)
@@ -76,6 +79,7 @@ func (e *Engine) keepLinks(spec *container.Spec) error {
 		}
 		links[i] = b.id + ":" + alias
 	}
+
 	h.Links = links
 	return nil
 }
@@ -146,6 +150,7 @@ func (e *Engine) linked(spec *container.Spec) (*container.Spec, error) {
 		}
 		env = append(env, link.Environment()...)
 	}
+
 	if len(env) == 0 {
 		return spec, nil
 	}

@@ -58,20 +58,25 @@ func (e *Engine) writeLogs(ctx context.Context, b *box, o api.LogsOptions, f fra
 	if !o.Stdout && !o.Stderr {
 		return apierror.Invalid("Bad parameters: you must choose at least one stream")
 	}
+
 	if log, err := container.NewLog(&spec); err == nil && log.None {
 		return apierror.Unsupported("configured logging driver does not support reading")
 	}
+
 	opts, err := logOptions(o)
 	if err != nil {
 		return err
 	}
+
 	b.mu.Lock()
 	opts.Done = b.gone
 	b.mu.Unlock()
+
 	opts.Follow = o.Follow && opts.Done != nil
 	// Every write to the client is a system call here and one there, so lines go together as long as there are more.
 	out := bufio.NewWriterSize(w, logBuffer)
 	opts.Idle = func() { _ = out.Flush() } // the next write has the error too
+
 	for entry, err := range logs.Read(ctx, e.logDir(b.id), opts) {
 		if err != nil {
 			_ = out.Flush() // what was read is the client's, and then the reason why there is no more
@@ -97,6 +102,7 @@ func logOptions(o api.LogsOptions) (opts logs.Options, err error) {
 	if opts.Until, err = filters.Time(o.Until); err != nil {
 		return opts, err
 	}
+
 	opts.Tail = -1
 	if o.Tail != "" && o.Tail != "all" {
 		n, err := strconv.Atoi(o.Tail)
@@ -124,6 +130,7 @@ func (f *framer) write(w *bufio.Writer, entry logs.Entry) error {
 	if !f.goesOn[entry.Stream] {
 		line = append(f.head(entry), line...)
 	}
+
 	if f.task == nil {
 		f.goesOn[entry.Stream] = entry.Partial()
 	}
@@ -134,10 +141,12 @@ func (f *framer) write(w *bufio.Writer, entry logs.Entry) error {
 	if len(line) > math.MaxInt32 {
 		return fmt.Errorf("frame log line: %d bytes at %s are too many", len(line), entry.Time.Format(time.RFC3339))
 	}
+
 	header := [8]byte{1}
 	if entry.Stream == logs.Stderr {
 		header[0] = 2
 	}
+
 	binary.BigEndian.PutUint32(header[4:], uint32(len(line)))
 	_, _ = w.Write(header[:]) // the next write has the error too
 	_, err := w.Write(line)
@@ -152,6 +161,7 @@ func (f *framer) head(entry logs.Entry) []byte {
 	if !f.details {
 		return out
 	}
+
 	attrs := entry.Attrs
 	if f.task != nil {
 		attrs = maps.Clone(f.task)
@@ -161,6 +171,7 @@ func (f *framer) head(entry logs.Entry) []byte {
 			}
 		}
 	}
+
 	for i, k := range slices.Sorted(maps.Keys(attrs)) {
 		if i > 0 {
 			out = append(out, ',')

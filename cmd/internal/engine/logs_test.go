@@ -20,6 +20,7 @@ func TestEachPieceOfATasksLineSaysWhose(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	w.Flush()
 	const head = "\x01\x00\x00\x00\x00\x00\x00\x24" + task + "=t1,x=y+z "
 	if got, want := out.String(), head+"a "+head+"b\n"; got != want {

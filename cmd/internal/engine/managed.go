@@ -37,6 +37,7 @@ func (e *Engine) findManager(ctx context.Context, n *catalog.Network) error {
 	if n.IPAM == "" {
 		return nil
 	}
+
 	a, err := e.manager(n)
 	forgets := false
 	if err == nil {
@@ -45,6 +46,7 @@ func (e *Engine) findManager(ctx context.Context, n *catalog.Network) error {
 	if err != nil {
 		return fmt.Errorf("create network %s: IPAM driver: %w", n.Name, err)
 	}
+
 	if forgets {
 		return apierror.Unsupported("minictl does not support IPAM drivers that want their requests again after each start (RequiresRequestReplay), as %s does: it has to keep its own books", n.IPAM)
 	}
@@ -57,17 +59,20 @@ func (e *Engine) requestPools(ctx context.Context, n *catalog.Network, skip4, sk
 	if err != nil {
 		return err
 	}
+
 	for _, v6 := range []bool{false, true} {
 		if n.Wants(v6) && !n.Has(v6) {
 			n.Subnets = append(n.Subnets, netdriver.Subnet{Prefix: catalog.AnySize(v6)})
 		}
 	}
+
 	n.SortSubnets()
 	n.DropGateways(true, true)
 	space, err := a.Space(ctx, n.Global())
 	if err != nil {
 		return err
 	}
+
 	var got []netdriver.Subnet
 	for _, s := range n.Subnets {
 		skip := skip4
@@ -79,6 +84,7 @@ func (e *Engine) requestPools(ctx context.Context, n *catalog.Network, skip4, sk
 		}
 		got = append(got, s)
 	}
+
 	n.Subnets = got
 	return nil
 }
@@ -94,12 +100,15 @@ func (e *Engine) requestPool(ctx context.Context, a *remote.Allocator, n *catalo
 			return s, err
 		}
 	}
+
 	p, err := e.freePool(ctx, a, n, wish, routes)
 	if err != nil {
 		return s, err
 	}
+
 	s.Prefix, s.Pool, s.Space = p.Prefix, p.ID, space
 	u.Add(func(ctx context.Context) { e.returnPool(ctx, n, p.ID) })
+
 	if !s.Gateway.IsValid() && p.Gateway.IsValid() {
 		s.Gateway = p.Gateway
 	} else if s.Gateway.IsValid() || !skip {
@@ -110,6 +119,7 @@ func (e *Engine) requestPool(ctx context.Context, a *remote.Allocator, n *catalo
 		s.Gateway = gw.Addr()
 		u.Add(func(ctx context.Context) { e.returnTo(ctx, n, p.ID, gw.Addr()) })
 	}
+
 	for name, aux := range s.Aux {
 		if _, err := a.RequestAddress(ctx, p.ID, aux, nil); err != nil {
 			return s, fmt.Errorf("auxiliary address %s: %w", name, err)
@@ -143,6 +153,7 @@ func (e *Engine) freePool(ctx context.Context, a *remote.Allocator, n *catalog.N
 		if !slices.ContainsFunc(routes, func(r hostRoute) bool { return r.Overlaps(p.Prefix) }) {
 			return p, nil
 		}
+
 		single := slices.ContainsFunc(held, func(h remote.Pool) bool { return h.ID == p.ID })
 		held = append(held, p)
 		if single {
@@ -254,6 +265,7 @@ func (e *Engine) requestAddress(ctx context.Context, n *catalog.Network, pool ip
 		if asked.IsValid() && !s.Prefix.Contains(asked) {
 			continue
 		}
+
 		got, err := a.RequestAddress(ctx, s.Pool, asked, options)
 		if err != nil {
 			errs = append(errs, err)
@@ -263,6 +275,7 @@ func (e *Engine) requestAddress(ctx context.Context, n *catalog.Network, pool ip
 			e.returnTo(ctx, n, s.Pool, got.Addr())
 			return got, fmt.Errorf("plugin %s gave %s, which is not of its pool %s", n.IPAM, got, s.Prefix)
 		}
+
 		if err := e.leases.Note(ctx, n, pool, got.Addr(), user); err != nil {
 			e.returnTo(ctx, n, s.Pool, got.Addr())
 			return got, err
@@ -277,14 +290,17 @@ func (e *Engine) managersMAC(ctx context.Context, n *catalog.Network, ep *state.
 	if n.IPAM == "" {
 		return nil
 	}
+
 	a, err := e.manager(n)
 	if err != nil {
 		return err
 	}
+
 	needed, err := a.NeedsMAC(ctx)
 	if err != nil || !needed {
 		return err
 	}
+
 	mac := net.HardwareAddr{0x02, 0x42, 0, 0, 0, 0} // locally administered
 	rand.Read(mac[2:])                              // never fails (crypto/rand)
 	ep.MAC = mac.String()

@@ -10,6 +10,7 @@ func (e *Engine) Metrics() []api.Metric {
 	for _, kind := range driftKinds() {
 		repaired = append(repaired, api.Sample{Label: "kind", Of: kind, Value: uint64(counts[kind])})
 	}
+
 	alive, down, known := 0, 0, 0
 	for _, m := range e.cl.Members() {
 		if m.Alive {
@@ -18,13 +19,16 @@ func (e *Engine) Metrics() []api.Metric {
 			down++
 		}
 	}
+
 	if _, ok := e.cl.Leader(); ok {
 		known = 1
 	}
+
 	endpoints := 0
 	for _, b := range e.all() {
 		endpoints += len(b.statusCopy().Endpoints)
 	}
+
 	queries, failures := e.cfg.Resolver.Counts()
 	return []api.Metric{
 		{Name: "minictl_drift_repaired_total", Help: "What others changed in the kernel and was repaired.", Counter: true, Samples: repaired},

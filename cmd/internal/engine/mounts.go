@@ -23,6 +23,7 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 	if err != nil {
 		return err
 	}
+
 	for _, m := range wished {
 		if m.Type == mount.TypeBind && !m.Create {
 			if err := missingSource(m); err != nil {
@@ -30,6 +31,7 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 			}
 		}
 	}
+
 	var inherited []container.Mount
 	for _, v := range s.HostConfig.VolumesFrom {
 		ref, readOnly, err := container.VolumesFrom(v)
@@ -42,11 +44,13 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 		}
 		inherited = container.Overlay(inherited, container.Inherit(other.specCopy().Mounts, readOnly))
 	}
+
 	mounts := container.Overlay(inherited, wished)
 	anonymous, err := container.Anonymous(s.Config, s.HostConfig, mounts)
 	if err != nil {
 		return err
 	}
+
 	s.Mounts = append(mounts, anonymous...)
 	for i := range s.Mounts {
 		m := &s.Mounts[i]
@@ -70,6 +74,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range s.Mounts {
 		source := m.Source
 		if m.Type == mount.TypeVolume {
@@ -85,6 +90,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 		// A bind of the user's own over one of the three files wins.
 		etc = slices.DeleteFunc(etc, func(f specs.Mount) bool { return f.Destination == m.Target })
 	}
+
 	oci.SortMounts(mounts)
 	return append(mounts, etc...), nil // inside whatever the user has mounted at /etc
 }
@@ -101,6 +107,7 @@ func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 		}
 		out = append(out, p)
 	}
+
 	for _, m := range s.HostConfig.Mounts {
 		if m.Type == mount.TypeTmpfs {
 			out = append(out, mobycontainer.MountPoint{Type: m.Type, Destination: filepath.Clean(m.Target), RW: !m.ReadOnly})

@@ -45,11 +45,13 @@ func (e *Engine) NetworkCreate(ctx context.Context, req network.CreateRequest) (
 	if err != nil {
 		return network.CreateResponse{}, err
 	}
+
 	if r, ok := e.driver(n).(resolver); ok {
 		if n.Options, err = r.Resolve(ctx, n.Name, n.Options); err != nil {
 			return network.CreateResponse{}, err
 		}
 	}
+
 	switch {
 	case n.Global():
 		err = e.createGlobal(ctx, n)
@@ -84,6 +86,7 @@ func (e *Engine) newNetwork(ctx context.Context, req network.CreateRequest) (*ca
 	if n.Driver == "" || n.Driver == "default" {
 		n.Driver = netdriver.TypeBridge
 	}
+
 	switch {
 	case n.Predefined() || n.Name == network.NetworkDefault:
 		return nil, apierror.Forbidden("operation is not permitted on predefined %s network", n.Name)
@@ -94,14 +97,17 @@ func (e *Engine) newNetwork(ctx context.Context, req network.CreateRequest) (*ca
 	case req.Ingress:
 		return nil, apierror.Unsupported("minictl does not support --ingress: it makes the network %s itself, with the first service that has a port", ingressName)
 	}
+
 	e.defaultOptions(n)
 	if n.OnWire() && n.Options[wire.OptionParent] == "" {
 		n.Internal = true // it stands on a dummy, which leads nowhere
 	}
+
 	err := familyOptions(n.Options, &req)
 	if err != nil {
 		return nil, err
 	}
+
 	if n.Scope, err = e.findDriver(ctx, n); err != nil {
 		return nil, err
 	}
@@ -111,6 +117,7 @@ func (e *Engine) newNetwork(ctx context.Context, req network.CreateRequest) (*ca
 	if err := n.CheckScope(req.Scope); err != nil {
 		return nil, err
 	}
+
 	if err := n.SetIPAM(req); err != nil {
 		return nil, err
 	}
@@ -160,24 +167,29 @@ func familyOptions(options map[string]string, req *network.CreateRequest) error 
 func (e *Engine) createLocal(ctx context.Context, n *catalog.Network) error {
 	e.netMu.Lock()
 	defer e.netMu.Unlock()
+
 	all, err := e.networks.All(ctx)
 	if err != nil {
 		return err
 	}
+
 	all = e.withMaking(all)
 	if err := catalog.CheckName(all, n.Name); err != nil {
 		return err
 	}
+
 	if err := e.choosePool(n, all, e.localBlocks(), e.localULA()); err != nil {
 		return err
 	}
 	if err := e.sparesHost(n); err != nil {
 		return err
 	}
+
 	d := e.driver(n)
 	if err := d.Check(n.ForDriver()); err != nil {
 		return err
 	}
+
 	if b, ok := d.(besideChecker); ok {
 		if err := b.CheckBeside(n.ForDriver(), networksOf(all, n.Driver)); err != nil {
 			return err
@@ -186,6 +198,7 @@ func (e *Engine) createLocal(ctx context.Context, n *catalog.Network) error {
 	if err := errors.Join(failpoint.Step("network-ensure"), d.Ensure(ctx, n.ForDriver())); err != nil {
 		return errors.Join(fmt.Errorf("create network %s: %w", n.Name, err), d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
 	}
+
 	if err := errors.Join(failpoint.Step("network-keep"), e.networks.Keep(n)); err != nil {
 		return errors.Join(err, d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
 	}
@@ -201,6 +214,7 @@ func (e *Engine) createGlobal(ctx context.Context, n *catalog.Network) (err erro
 			u.Run(ctx)
 		}
 	}()
+
 	if n.IPAM != "" {
 		skip4, skip6, err := e.skipGateway(ctx, n)
 		if err == nil {
@@ -210,32 +224,39 @@ func (e *Engine) createGlobal(ctx context.Context, n *catalog.Network) (err erro
 			return fmt.Errorf("create network %s: %w", n.Name, err)
 		}
 	}
+
 	asked := slices.Clone(n.Subnets)
 	ctx, cancel := e.cl.Deciding(ctx, cluster.Patient)
 	defer cancel()
+
 	for range casAttempts {
 		n.Subnets = slices.Clone(asked)
 		cond, err := e.networks.Generation(ctx)
 		if err != nil {
 			return e.undecided("create network "+n.Name, err)
 		}
+
 		others, _, err := e.networks.Global(ctx, true)
 		if err != nil {
 			return e.undecided("create network "+n.Name, err)
 		}
+
 		if err := e.fillGlobal(ctx, n, others); err != nil {
 			return err
 		}
 		if err := e.allocateGlobal(ctx, n, &attempt); err != nil {
 			return err
 		}
+
 		ops, err := e.foundation(n)
 		if err != nil {
 			return err
 		}
+
 		if err := failpoint.Step("network-decide"); err != nil {
 			return err
 		}
+
 		_, err = e.cl.Store().Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
 		failpoint.Reach("network-decided")
 		if errdefs.IsConflict(err) { // somebody else made or removed one meanwhile: choose again
@@ -266,6 +287,7 @@ func (e *Engine) fillGlobal(ctx context.Context, n *catalog.Network, others []*c
 	if err := catalog.CheckName(append(local, others...), n.Name); err != nil {
 		return err
 	}
+
 	side := e.leases.Part() // another one may have made networks that nobody here knows
 	blocks, ula, err := e.overlayBlocks(ctx)
 	if err != nil {
@@ -274,11 +296,13 @@ func (e *Engine) fillGlobal(ctx context.Context, n *catalog.Network, others []*c
 	if side != "" {
 		blocks, ula = ipam.BlocksApart(blocks, side), ipam.BlocksApart(ula, side)
 	}
+
 	if n.Driver == netdriver.TypeOverlay {
 		if n.VNI, err = e.chooseVNI(n, others, side); err != nil {
 			return err
 		}
 	}
+
 	if n.IPAM == "" {
 		if err := e.choosePool(n, append(others, local...), blocks, ula); err != nil {
 			return err
@@ -293,6 +317,7 @@ func (e *Engine) chooseVNI(n *catalog.Network, others []*catalog.Network, side s
 	if err != nil {
 		return 0, err
 	}
+
 	used := map[uint32]bool{}
 	for _, o := range others {
 		if o.VNI == asked && asked != 0 {
@@ -300,9 +325,11 @@ func (e *Engine) chooseVNI(n *catalog.Network, others []*catalog.Network, side s
 		}
 		used[o.VNI] = true
 	}
+
 	if asked != 0 {
 		return asked, nil
 	}
+
 	vni := freeVNI(used, side)
 	if vni == 0 {
 		return 0, errdefs.ErrResourceExhausted.WithMessage("create network: every VXLAN identifier is in use")
@@ -323,6 +350,7 @@ func freeVNI(used map[uint32]bool, side string) uint32 {
 			}
 		}
 	}
+
 	for vni := uint32(firstVNI); vni <= lastVNI; vni++ {
 		if !used[vni] {
 			return vni
@@ -353,6 +381,7 @@ func (e *Engine) NetworkRemove(ctx context.Context, ref string) error {
 	if n.Predefined() {
 		return apierror.Forbidden("%s is a pre-defined network and cannot be removed", n.Name)
 	}
+
 	switch {
 	case n.Global():
 		err = e.removeGlobal(ctx, n)
@@ -364,6 +393,7 @@ func (e *Engine) NetworkRemove(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+
 	e.networkEvent(n, events.ActionDestroy)
 	return nil
 }
@@ -409,11 +439,13 @@ func (e *Engine) unused(n *catalog.Network) error {
 func (e *Engine) removeGlobal(ctx context.Context, n *catalog.Network) error {
 	ctx, cancel := e.cl.Deciding(ctx, cluster.Patient)
 	defer cancel()
+
 	for range casAttempts {
 		services, err := e.leftByServices(ctx, n)
 		if err != nil {
 			return err
 		}
+
 		record, there, err := store.Get(ctx, e.cl.Store(), catalog.KeyNetwork+n.ID, true)
 		if err != nil {
 			return e.undecided("remove network "+n.Name, err)
@@ -421,10 +453,12 @@ func (e *Engine) removeGlobal(ctx context.Context, n *catalog.Network) error {
 		if !there { // this host had not heard of that yet
 			return apierror.NotFound("network %s not found", n.Name)
 		}
+
 		txn, users, err := e.leases.Clear(ctx, n)
 		if err != nil {
 			return e.undecided("remove network "+n.Name, err)
 		}
+
 		if len(users) > 0 {
 			var holders []string
 			for _, u := range users {
@@ -433,9 +467,11 @@ func (e *Engine) removeGlobal(ctx context.Context, n *catalog.Network) error {
 			slices.Sort(holders)
 			return activeEndpoints(n, holders)
 		}
+
 		if err := failpoint.Step("network-remove"); err != nil {
 			return err
 		}
+
 		txn.If = append(txn.If, store.Cond{Key: catalog.KeyNetwork + n.ID, Rev: record.Rev}, services)
 		txn.Then = append(txn.Then, store.Op{Key: catalog.KeyNetwork + n.ID, Delete: true}, store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
 		_, err = e.cl.Store().Txn(ctx, txn)
@@ -446,6 +482,7 @@ func (e *Engine) removeGlobal(ctx context.Context, n *catalog.Network) error {
 		if err != nil {
 			return e.undecided("remove network "+n.Name, err)
 		}
+
 		e.freeGlobal(ctx, n)
 		return e.synced(ctx)
 	}

@@ -44,12 +44,14 @@ func TestCreateGlobal(t *testing.T) {
 	if err != nil || len(all) != hosts*each {
 		t.Fatalf("%d networks, %v", len(all), err)
 	}
+
 	var vnis []uint32
 	var subnets []netip.Prefix
 	for _, n := range all {
 		vnis = append(vnis, n.VNI)
 		subnets = append(subnets, n.Subnets[0].Prefix)
 	}
+
 	slices.Sort(vnis)
 	slices.SortFunc(subnets, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	next := netip.MustParseAddr("10.0.0.0").As4()
@@ -65,9 +67,11 @@ func TestCreateGlobal(t *testing.T) {
 		}
 		next[2]++
 	}
+
 	if _, err := e.NetworkCreate(t.Context(), network.CreateRequest{Name: "n0-0", Driver: "overlay"}); !errdefs.IsConflict(err) {
 		t.Errorf("a name twice: %v", err)
 	}
+
 	overlap := network.CreateRequest{Name: "o", Driver: "overlay", IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.0.0.128/25")}}}}
 	if _, err := e.NetworkCreate(t.Context(), overlap); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("an overlapping subnet: %v", err)
@@ -85,6 +89,7 @@ func TestAskedVNI(t *testing.T) {
 		_, err := e.NetworkCreate(t.Context(), req)
 		return err
 	}
+
 	for _, c := range []struct {
 		name, asked string
 		want        uint32
@@ -97,6 +102,7 @@ func TestAskedVNI(t *testing.T) {
 			t.Errorf("%s has VNI %d (%v), want %d", c.name, n.VNI, err, c.want)
 		}
 	}
+
 	if err := create("twice", "7"); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "network low has the VXLAN identifier 7") {
 		t.Errorf("an identifier twice: %v", err)
 	}
@@ -172,14 +178,17 @@ func TestPruneGoesOn(t *testing.T) {
 		}
 		ids[name] = n.ID
 	}
+
 	var err error
 	if l.knew, _, err = st.Range(t.Context(), "", true); err != nil {
 		t.Fatal(err)
 	}
+
 	l.refuse = catalog.KeyNetwork + ids["c"]
 	if err := h1.NetworkRemove(t.Context(), "a"); err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := h2.NetworkPrune(t.Context(), api.Filters{})
 	slices.Sort(r.NetworksDeleted)
 	if !slices.Equal(r.NetworksDeleted, []string{"b", "d"}) {
@@ -198,12 +207,14 @@ func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	if err := e.createGlobal(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
+
 	l.refuse = catalog.KeyNetwork + n.ID
 	b := newBox(t, e, "web")
 	b.status.Endpoints = []state.Endpoint{{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Key: "k"}}
 	if r, err := e.NetworkPrune(t.Context(), api.Filters{}); err != nil || len(r.NetworksDeleted) > 0 {
 		t.Errorf("removed %v, %v", r.NetworksDeleted, err)
 	}
+
 	b.status.Endpoints = nil
 	if _, err := e.NetworkPrune(t.Context(), api.Filters{}); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("when nobody uses it: %v", err)

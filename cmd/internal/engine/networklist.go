@@ -21,19 +21,23 @@ func (e *Engine) NetworkList(ctx context.Context, f api.Filters) ([]network.Summ
 	if err := f.Only("id", "name", "driver", "scope", "type", "label", "dangling"); err != nil {
 		return nil, err
 	}
+
 	for t := range f["type"] {
 		if t != "builtin" && t != "custom" {
 			return nil, apierror.Invalid("invalid filter: 'type'='%s'", t)
 		}
 	}
+
 	dangling, err := f.Bool("dangling")
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := e.networks.All(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []network.Summary{}
 	for _, n := range all {
 		if matchNetwork(f, n) && (dangling == nil || !n.Predefined() && *dangling == e.isEmpty(n)) {
@@ -73,6 +77,7 @@ func (e *Engine) NetworkInspect(ctx context.Context, ref, scope string, verbose 
 	if err != nil {
 		return api.NetworkInspect{}, err
 	}
+
 	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
 	r.VNI = n.VNI
 	if s, ok := e.driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
@@ -80,6 +85,7 @@ func (e *Engine) NetworkInspect(ctx context.Context, ref, scope string, verbose 
 			return r, err
 		}
 	}
+
 	if n.Global() {
 		e.globalEndpoints(n, &r.Inspect)
 	} else {
@@ -90,9 +96,11 @@ func (e *Engine) NetworkInspect(ctx context.Context, ref, scope string, verbose 
 			}
 		}
 	}
+
 	if verbose {
 		r.Services = map[string]network.ServiceInfo{"": {Tasks: e.tasks(ctx, n, &r.Inspect)}}
 	}
+
 	if len(n.Subnets) > 0 {
 		var shown []netip.Addr
 		for _, c := range r.Containers {
@@ -134,10 +142,12 @@ func (e *Engine) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 		if !rec.Alive {
 			continue
 		}
+
 		mac, err := net.ParseMAC(rec.MAC)
 		if err != nil {
 			continue
 		}
+
 		c := network.EndpointResource{Name: rec.Name, EndpointID: rec.ID, MacAddress: network.HardwareAddr(mac)}
 		for _, p := range rec.Addresses() {
 			if p.Addr().Is4() {
@@ -146,11 +156,13 @@ func (e *Engine) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 				c.IPv6Address = p
 			}
 		}
+
 		r.Containers[rec.Container] = c
 		if rec.VTEP.IsValid() {
 			peers[rec.VTEP] = e.nodeName(string(rec.Owner))
 		}
 	}
+
 	for ip, name := range peers {
 		r.Peers = append(r.Peers, network.PeerInfo{Name: name, IP: ip})
 	}
@@ -163,6 +175,7 @@ func (e *Engine) tasks(ctx context.Context, n *catalog.Network, r *network.Inspe
 	for _, rec := range e.cl.Records(n.ID) {
 		hosts[rec.ID] = rec.VTEP
 	}
+
 	local := e.pluginInfo(ctx, n)
 	var out []network.Task
 	for _, c := range r.Containers {
@@ -177,6 +190,7 @@ func (e *Engine) tasks(ctx context.Context, n *catalog.Network, r *network.Inspe
 		}
 		out = append(out, t)
 	}
+
 	slices.SortFunc(out, func(a, b network.Task) int { return a.EndpointIP.Compare(b.EndpointIP) })
 	return out
 }

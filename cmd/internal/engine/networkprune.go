@@ -20,10 +20,12 @@ func (e *Engine) NetworkPrune(ctx context.Context, f api.Filters) (network.Prune
 	if err != nil {
 		return network.PruneReport{}, err
 	}
+
 	all, err := e.networks.All(ctx)
 	if err != nil {
 		return network.PruneReport{}, err
 	}
+
 	var failed []error
 	report := network.PruneReport{NetworksDeleted: []string{}}
 	for _, n := range all {
@@ -41,6 +43,7 @@ func (e *Engine) NetworkPrune(ctx context.Context, f api.Filters) (network.Prune
 			failed = append(failed, err)
 		}
 	}
+
 	err = errors.Join(failed...)
 	if err != nil && len(report.NetworksDeleted) > 0 {
 		err = fmt.Errorf("removed %s, and not all others: %w", strings.Join(report.NetworksDeleted, ", "), err)

@@ -20,10 +20,12 @@ func (e *Engine) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, err
 	if err := checkNodeFilters(f); err != nil {
 		return nil, err
 	}
+
 	specs, err := cluster.NodeSpecs(ctx, e.cl.Store())
 	if err != nil {
 		return nil, e.undecided("list nodes", err)
 	}
+
 	tls := e.tlsInfo(ctx)
 	out := []swarm.Node{}
 	for _, m := range e.cl.Members() {
@@ -80,16 +82,19 @@ func (e *Engine) NodeUpdate(ctx context.Context, ref string, version uint64, spe
 	if !e.cl.Clustered() {
 		return errdefs.ErrFailedPrecondition.WithMessage("this host is a cluster of its own, and has no labels: minictl cluster init opens it")
 	}
+
 	now, err := e.NodeInspect(ctx, ref)
 	if err != nil {
 		return err
 	}
+
 	if err := checkNodeSpec(now, spec); err != nil {
 		return err
 	}
 	if m, err := e.member(ref); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
 		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", m.Name, now.Spec.Availability)
 	}
+
 	err = cluster.PutNodeSpec(ctx, e.cl.Store(), cluster.NodeID(now.ID), cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})
@@ -134,6 +139,7 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 		},
 		Status: swarm.NodeStatus{State: swarm.NodeStateDown},
 	}
+
 	maps.Copy(n.Spec.Labels, spec.Labels)
 	if spec.Availability != "" {
 		n.Spec.Availability = swarm.NodeAvailability(spec.Availability)
@@ -144,9 +150,11 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 	if m.Addr.IsValid() {
 		n.Status.Addr = m.Addr.Addr().String()
 	}
+
 	if m.Alive {
 		n.Status.State = swarm.NodeStateReady
 	}
+
 	if m.Voter {
 		n.ManagerStatus = &swarm.ManagerStatus{Leader: m.Leader, Reachability: swarm.ReachabilityReachable}
 		if m.Addr.IsValid() {

@@ -17,6 +17,7 @@ func (e *Engine) nodeLoop() {
 	if err != nil {
 		return // the cluster is closed
 	}
+
 	var before map[string]swarm.Node
 	for {
 		select {
@@ -28,10 +29,12 @@ func (e *Engine) nodeLoop() {
 		case <-e.ctx.Done():
 			return
 		}
+
 		now, err := e.nodesByID()
 		if err != nil {
 			continue
 		}
+
 		if before != nil {
 			for _, m := range nodeEvents(before, now) {
 				e.events.Publish(m)
@@ -63,6 +66,7 @@ func nodeEvents(before, now map[string]swarm.Node) []events.Message {
 	if len(now) == 0 { // this host has left
 		return nil
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(before)) {
 		if n, stays := now[id]; !stays {
 			out = append(out, nodeEvent(before[id], events.ActionRemove, nil))
@@ -70,6 +74,7 @@ func nodeEvents(before, now map[string]swarm.Node) []events.Message {
 			out = append(out, nodeEvent(n, events.ActionUpdate, changes))
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		if _, known := before[id]; !known {
 			out = append(out, nodeEvent(now[id], events.ActionCreate, nil))

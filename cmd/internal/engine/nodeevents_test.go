@@ -17,6 +17,7 @@ func TestNodeEvents(t *testing.T) {
 		n.Spec.Role, n.Version.Index = swarm.NodeRole(f[2]), uint64(len(f[3]))
 		return n
 	}
+
 	nodes := func(texts string) map[string]swarm.Node {
 		out := map[string]swarm.Node{}
 		for text := range strings.SplitSeq(texts, ",") {
@@ -27,6 +28,7 @@ func TestNodeEvents(t *testing.T) {
 		}
 		return out
 	}
+
 	for _, c := range []struct{ before, now, want string }{
 		{"", "", ""},
 		{"", "a ready manager v", "create host-a"},
@@ -50,6 +52,7 @@ func TestNodeEvents(t *testing.T) {
 			}
 			got = append(got, text)
 		}
+
 		if got := strings.Join(got, "; "); got != c.want {
 			t.Errorf("%s -> %s: %s, want %s", c.before, c.now, got, c.want)
 		}

@@ -62,15 +62,18 @@ func (e *Engine) portLoop() {
 	if err != nil {
 		return // the cluster is closed
 	}
+
 	for {
 		var again <-chan time.Time
 		if err := e.followPorts(e.ctx); err != nil && e.ctx.Err() == nil {
 			e.log.Warn("services' ports are not open on this host yet, trying on", "err", err)
 			again = time.After(portsAgain)
 		}
+
 		if records := e.ingressRecord(); records != nil {
 			e.publish(e.ctx, records, nil)
 		}
+
 		select {
 		case _, open := <-services:
 			if !open {
@@ -89,10 +92,12 @@ func (e *Engine) followPorts(ctx context.Context) error {
 	if e.cfg.Mesh == nil {
 		return nil
 	}
+
 	wanted, err := e.servicePorts(ctx)
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case !e.cl.Clustered():
 		e.ingress.mu.Lock()
@@ -101,6 +106,7 @@ func (e *Engine) followPorts(ctx context.Context) error {
 	case len(wanted) == 0 && e.ingress.endpoint.Load() == nil:
 		return nil
 	}
+
 	if err := e.joinIngress(ctx); err != nil {
 		return err
 	}
@@ -170,24 +176,29 @@ func (e *Engine) spread(ctx context.Context, wanted map[openPort]string) error {
 	if ep == nil {
 		return nil
 	}
+
 	n, err := e.findIngress(ctx, false)
 	if err != nil {
 		return err
 	}
+
 	w := mesh.Wish{Interface: ep.Interface, Self: mesh.Host{Addresses: addrsOf(ep.Addresses()), MAC: ep.HardwareAddr()}}
 	for _, s := range n.Subnets {
 		w.Subnets = append(w.Subnets, s.Prefix)
 	}
+
 	if s, ok := e.driver(n).(netdriver.Sizer); ok {
 		if w.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return err
 		}
 	}
+
 	here := e.portTargets(true)
 	ports := map[openPort]*mesh.Port{}
 	for p := range wanted {
 		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: e.ingress.ports[p].taken != ""}
 	}
+
 	for _, r := range e.cl.Records(n.ID) {
 		mac, err := net.ParseMAC(r.MAC)
 		if r.Owner == e.cl.Self().ID || err != nil {
@@ -201,6 +212,7 @@ func (e *Engine) spread(ctx context.Context, wanted map[openPort]string) error {
 			}
 		}
 	}
+
 	for _, p := range sortedPorts(ports) {
 		w.Ports = append(w.Ports, *ports[p])
 	}
@@ -227,6 +239,7 @@ func (e *Engine) holdPorts(ctx context.Context, wanted map[openPort]string) {
 	if e.ingress.ports == nil {
 		e.ingress.ports = map[openPort]heldPort{}
 	}
+
 	held := e.ingress.ports
 	for p, h := range held {
 		if wanted[p] != h.service {
@@ -234,6 +247,7 @@ func (e *Engine) holdPorts(ctx context.Context, wanted map[openPort]string) {
 			delete(held, p)
 		}
 	}
+
 	for _, p := range sortedPorts(wanted) {
 		was, known := held[p]
 		if known && was.taken == "" {
@@ -309,6 +323,7 @@ func (e *Engine) portTargets(parting bool) map[openPort][]netip.AddrPort {
 			}
 		}
 	}
+
 	for _, list := range out {
 		slices.SortFunc(list, netip.AddrPort.Compare)
 	}

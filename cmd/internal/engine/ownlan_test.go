@@ -20,6 +20,7 @@ func TestHostsOwnNetwork(t *testing.T) {
 	e.cfg.Routes = func() ([]netip.Prefix, error) {
 		return []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16"), netip.MustParsePrefix("10.20.0.1/32")}, nil
 	}
+
 	for _, c := range []struct {
 		what, subnet string
 		n            catalog.Network
@@ -58,14 +59,17 @@ func TestRoutesAreNoReason(t *testing.T) {
 	e.cl.(*fakeCluster).members = []cluster.Member{{
 		Node: cluster.Node{ID: "host2", Name: "host2", Addr: netip.MustParseAddrPort("10.0.0.12:7946"), Routes: vpn}, Alive: true,
 	}}
+
 	on := true
 	if _, err := e.NetworkCreate(t.Context(), request("ov", nil, &on)); err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := e.networks.Find(t.Context(), "ov")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got := n.Subnets[0].Prefix.String(); got != "10.0.1.0/24" { // a member is in the first one
 		t.Errorf("ov has %s", got)
 	}

@@ -18,20 +18,25 @@ func (e *Engine) ContainerPause(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	task, err := b.live(ref)
 	if err != nil {
 		return err
 	}
+
 	if b.statusCopy().State == mobycontainer.StatePaused {
 		return apierror.Conflict("container %s is already paused", ref)
 	}
+
 	e.stopMonitor(b) // a probe would freeze, too
 	if err := task.Pause(ctx); err != nil {
 		e.monitorHealth(b, task, false)
 		return fmt.Errorf("cannot pause container %s: %w", ref, err)
 	}
+
 	e.update(b, func(s *state.Status) { s.State = mobycontainer.StatePaused })
 	e.event(b, events.ActionPause)
 	return nil
@@ -43,18 +48,22 @@ func (e *Engine) ContainerUnpause(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	task, err := b.live(ref)
 	if err != nil {
 		return err
 	}
+
 	if b.statusCopy().State != mobycontainer.StatePaused {
 		return apierror.Conflict("container %s is not paused", ref)
 	}
 	if err := task.Resume(ctx); err != nil {
 		return fmt.Errorf("cannot unpause container %s: %w", ref, err)
 	}
+
 	e.unpaused(b, task)
 	return nil
 }
@@ -74,6 +83,7 @@ func (e *Engine) thaw(ctx context.Context, b *box, task *ctrd.Task) {
 	if err := task.Resume(ctx); err != nil {
 		e.log.Debug("unpause a container that is being stopped", "container", b.id, "err", err)
 	}
+
 	b.mu.Lock()
 	paused := b.status.State == mobycontainer.StatePaused
 	if paused {

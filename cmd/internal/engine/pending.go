@@ -94,6 +94,7 @@ func (e *Engine) adoptPlugins(ctx context.Context) error {
 	if e.cfg.Plugins == nil {
 		return nil
 	}
+
 	adopt := func(n *catalog.Network, endpoints ...string) {
 		if d := e.plugin(n); d != nil {
 			var ids []netdriver.EndpointID
@@ -106,11 +107,13 @@ func (e *Engine) adoptPlugins(ctx context.Context) error {
 	for _, n := range e.networks.Local() {
 		adopt(n)
 	}
+
 	for _, b := range e.boxes {
 		for _, ep := range b.statusCopy().Endpoints {
 			adopt(&catalog.Network{ID: ep.NetworkID, Driver: ep.Driver}, ep.ID)
 		}
 	}
+
 	return state.Each(e.state, state.Debts, func(d pendingDelete) {
 		if e.pending.list == nil {
 			e.pending.list = map[string]pendingDelete{}
@@ -131,8 +134,10 @@ func (e *Engine) pluginLoop() {
 	if e.cfg.Plugins == nil {
 		return
 	}
+
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
+
 	for {
 		e.retryDeletes(e.ctx, func(pendingDelete) bool { return true })
 		e.tellNodes(e.ctx)
@@ -152,15 +157,18 @@ func (e *Engine) retryDeletes(ctx context.Context, which func(pendingDelete) boo
 		if !which(d) || missing[d.Plugin] != nil {
 			continue
 		}
+
 		if err := e.retryDelete(ctx, d); err != nil {
 			missing[d.Plugin] = fmt.Errorf("plugin %s still has %s: %w", d.Plugin, d.words(), err)
 			e.log.Debug("a plugin can still not be told of an end", "plugin", d.Plugin, "has", d.words(), "err", err)
 			continue
 		}
+
 		e.log.Info("a plugin has been told of an end at last", "plugin", d.Plugin, "had", d.words())
 		e.pending.mu.Lock()
 		delete(e.pending.list, d.ID)
 		e.pending.mu.Unlock()
+
 		if err := e.state.Delete(state.Debts, d.ID); err != nil {
 			e.log.Error("forget what a plugin had to be told", "plugin", d.Plugin, "err", err)
 		}
@@ -172,6 +180,7 @@ func (e *Engine) retryDelete(ctx context.Context, d pendingDelete) error {
 	if err := e.cfg.Plugins.Present(d.Plugin); err != nil {
 		return err
 	}
+
 	if d.Pool != "" {
 		a := e.cfg.Plugins.Allocator(d.Plugin)
 		if d.Address.IsValid() {
@@ -179,6 +188,7 @@ func (e *Engine) retryDelete(ctx context.Context, d pendingDelete) error {
 		}
 		return a.ReleasePool(ctx, d.Pool)
 	}
+
 	n, dr := d.network(), e.cfg.Plugins.Driver(d.Plugin)
 	if d.Endpoint != "" {
 		if err := dr.Leave(ctx, n.ForDriver(), netdriver.Endpoint{ID: netdriver.EndpointID(d.Endpoint)}); err != nil {
@@ -200,6 +210,7 @@ func (e *Engine) tellNodes(ctx context.Context) {
 	if !e.cl.Clustered() {
 		return
 	}
+
 	self := e.cl.Self().ID
 	var nodes []remote.Node
 	for _, m := range cluster.Hosts(e.cl.Members()) {
@@ -207,6 +218,7 @@ func (e *Engine) tellNodes(ctx context.Context) {
 			nodes = append(nodes, remote.Node{Addr: m.Addr.Addr(), Self: m.ID == self})
 		}
 	}
+
 	for _, d := range e.cfg.Plugins.Drivers() {
 		if e.cfg.Plugins.Present(d.Type()) != nil {
 			continue
@@ -222,11 +234,13 @@ func (e *Engine) pluginWarnings(ctx context.Context) []string {
 	if e.cfg.Plugins == nil {
 		return nil
 	}
+
 	var out []string
 	all, err := e.networks.All(ctx)
 	if err != nil {
 		return nil
 	}
+
 	for _, n := range all {
 		for _, plugin := range e.pluginsOf(n) {
 			if err := e.cfg.Plugins.Present(plugin); err != nil {
@@ -234,6 +248,7 @@ func (e *Engine) pluginWarnings(ctx context.Context) []string {
 			}
 		}
 	}
+
 	for _, d := range e.pending.all() {
 		out = append(out, fmt.Sprintf("WARNING: plugin %s could not be told that this has ended, and is told when it answers: %s", d.Plugin, d.words()))
 	}

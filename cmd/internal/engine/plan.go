@@ -50,6 +50,7 @@ func (e *Engine) plan(ctx context.Context, spec *container.Spec, have []state.En
 	if err != nil {
 		return nil, err
 	}
+
 	var out []endpointPlan
 	for _, key := range spec.NetworkOrder {
 		n, err := catalog.Pick(all, key)
@@ -62,6 +63,7 @@ func (e *Engine) plan(ctx context.Context, spec *container.Spec, have []state.En
 		if n.Driver == netdriver.TypeHost || n.Driver == netdriver.TypeNull {
 			return nil, apierror.Invalid("container cannot be connected to %s network together with others", n.Name)
 		}
+
 		j := endpointPlan{network: n, key: key, set: spec.Networks[key], decider: e.plugin(n) != nil}
 		for i := range have {
 			if have[i].NetworkID == n.ID && have[i].Key != "" {
@@ -70,6 +72,7 @@ func (e *Engine) plan(ctx context.Context, spec *container.Spec, have []state.En
 		}
 		out = append(out, j)
 	}
+
 	if needsGatewayBridge(out) {
 		gw, err := e.gatewayNetwork(ctx, all, slices.ContainsFunc(out, func(j endpointPlan) bool { return !j.network.Internal && j.network.Has(true) }))
 		if err != nil {
@@ -77,10 +80,12 @@ func (e *Engine) plan(ctx context.Context, spec *container.Spec, have []state.En
 		}
 		out = append(out, endpointPlan{network: gw})
 	}
+
 	ports, err := portRequests(spec)
 	if err != nil {
 		return nil, err
 	}
+
 	lead, lead6 := gatewayOf(out, false), gatewayOf(out, true)
 	if at := slices.IndexFunc(out, func(j endpointPlan) bool { return j.holdsPorts() }); at >= 0 {
 		lead, lead6 = at, at
@@ -91,6 +96,7 @@ func (e *Engine) plan(ctx context.Context, spec *container.Spec, have []state.En
 	if lead6 >= 0 {
 		out[lead6].gateway6 = true
 	}
+
 	if i := cmp.Or(lead+1, lead6+1) - 1; i >= 0 {
 		out[i].publishes, out[i].ports = true, ports
 	}
@@ -185,6 +191,7 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 	for _, ep := range have {   // also of endpoints that are about to go: they go last
 		used[ep.Interface] = ep.NetworkName
 	}
+
 	for i := range plans {
 		j := &plans[i]
 		for _, ep := range have {
@@ -201,6 +208,7 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 		}
 		used[j.iface] = j.network.Name
 	}
+
 	for i := range plans {
 		j := &plans[i]
 		prefix := cmp.Or(j.network.Options[optionPrefix], "eth")

@@ -69,10 +69,12 @@ func TestInterfaceNames(t *testing.T) {
 	have := []state.Endpoint{
 		{NetworkID: "b", Key: "b", Interface: "eth3"}, {NetworkID: "gone", Key: "gone", Interface: "eth0", NetworkName: "gone"},
 	}
+
 	twice := plans("bridge a", "bridge b")
 	for i := range twice {
 		twice[i].set.DriverOpts = map[string]string{optionIfname: "wan0"}
 	}
+
 	for _, v := range []struct {
 		what  string
 		plans []endpointPlan
@@ -106,6 +108,7 @@ func TestEndpointOptions(t *testing.T) {
 			t.Errorf("ifname %q: %v", name, err)
 		}
 	}
+
 	for s, ok := range map[string]bool{
 		"net.ipv4.conf.IFNAME.log_martians=1": true, "net.ipv4.conf.ifname.log_martians=1,net.ipv6.conf.IFNAME.accept_ra=2": true,
 		"": false, "net.ipv4.conf.eth0.log_martians=1": false, "net.ipv4.ip_forward=1": false, "kernel.a.b.IFNAME.c=1": false,
@@ -115,6 +118,7 @@ func TestEndpointOptions(t *testing.T) {
 			t.Errorf("sysctls %q: %v", s, err)
 		}
 	}
+
 	if err := checkDriverOpts(map[string]string{"of.another.driver": "x"}); err != nil {
 		t.Error(err)
 	}

@@ -46,6 +46,7 @@ func (e *Engine) findDriver(ctx context.Context, n *catalog.Network) (scope stri
 		}
 		return catalog.ScopeLocal, nil
 	}
+
 	missing := fmt.Errorf("plugin %q not found: %w", n.Driver, errdefs.ErrNotFound)
 	if d := e.plugin(n); d != nil {
 		caps, err := d.Capabilities(ctx)
@@ -102,17 +103,21 @@ func (e *Engine) createPlugged(ctx context.Context, n *catalog.Network) (err err
 			err = fmt.Errorf("create network %s: %w", n.Name, err)
 		}
 	}()
+
 	if err := e.claimName(ctx, n); err != nil {
 		return err
 	}
 	defer e.unclaimName(n)
+
 	if err := e.choosePlugged(ctx, n, &u); err != nil {
 		return err
 	}
+
 	d := e.driver(n)
 	if err := d.Check(n.ForDriver()); err != nil {
 		return err
 	}
+
 	if e.plugin(n) == nil {
 		e.netMu.Lock()
 		defer e.netMu.Unlock()
@@ -122,6 +127,7 @@ func (e *Engine) createPlugged(ctx context.Context, n *catalog.Network) (err err
 			e.log.Error("a network that was not made stays behind", "network", n.ID, "err", err)
 		}
 	})
+
 	if err := errors.Join(failpoint.Step("network-ensure"), d.Ensure(ctx, n.ForDriver())); err != nil {
 		return err
 	}
@@ -158,15 +164,19 @@ func (e *Engine) choosePlugged(ctx context.Context, n *catalog.Network, u *undo.
 	if n.IPAM != "" {
 		return e.requestPools(ctx, n, skip4, skip6, u)
 	}
+
 	e.netMu.Lock()
 	defer e.netMu.Unlock()
+
 	all, err := e.networks.All(ctx)
 	if err != nil {
 		return err
 	}
+
 	if err := e.choosePool(n, e.withMaking(all), e.localBlocks(), e.localULA()); err != nil {
 		return err
 	}
+
 	n.DropGateways(skip4, skip6)
 	e.making[n.ID].Subnets = slices.Clone(n.Subnets)
 	return nil
@@ -223,6 +233,7 @@ func (e *Engine) removePlugged(ctx context.Context, n *catalog.Network) error {
 	if err == nil && pl == nil {
 		err = e.driver(n).Remove(ctx, n.ForDriver())
 	}
+
 	e.leaving[n.ID] = err == nil
 	e.netMu.Unlock()
 	defer func() {
@@ -241,12 +252,14 @@ func (e *Engine) removePlugged(ctx context.Context, n *catalog.Network) error {
 	if err != nil {
 		return err
 	}
+
 	e.returnPools(ctx, n)
 	if pl != nil {
 		if err := pl.Remove(ctx, n.ForDriver()); err != nil {
 			e.deleteLater(pendingDelete{Plugin: n.Driver, Network: n.ID, NetworkName: n.Name}, err)
 		}
 	}
+
 	failpoint.Reach("network-unmade")
 	e.netMu.Lock()
 	defer e.netMu.Unlock()
@@ -259,6 +272,7 @@ func (e *Engine) allocateGlobal(ctx context.Context, n *catalog.Network, u *undo
 	if d == nil {
 		return nil
 	}
+
 	if n.IPAM == "" {
 		skip4, skip6, err := e.skipGateway(ctx, n)
 		if err != nil {
@@ -266,11 +280,13 @@ func (e *Engine) allocateGlobal(ctx context.Context, n *catalog.Network, u *undo
 		}
 		n.DropGateways(skip4, skip6)
 	}
+
 	n.State = nil
 	state, err := d.Allocate(ctx, n.ForDriver())
 	if err != nil {
 		return fmt.Errorf("create network %s: %w", n.Name, err)
 	}
+
 	n.State = state
 	u.Add(func(ctx context.Context) { e.freePlugin(ctx, n) })
 	return nil

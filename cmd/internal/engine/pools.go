@@ -38,10 +38,12 @@ func (e *Engine) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err er
 	if err != nil {
 		return nil, nil, err
 	}
+
 	chosen, err := ipam.Blocks(p.Bases, p.Bits)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, b := range chosen {
 		if b.Base.Addr().Is4() {
 			v4 = append(v4, b)
@@ -49,6 +51,7 @@ func (e *Engine) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err er
 			v6 = append(v6, b)
 		}
 	}
+
 	if len(v4) == 0 {
 		v4 = ipam.DefaultOverlay()
 	}
@@ -70,13 +73,16 @@ func (e *Engine) choosePools(ctx context.Context, bases []netip.Prefix, bits int
 	if _, err := ipam.Blocks(bases, bits); err != nil {
 		return nil, err
 	}
+
 	value, err := json.Marshal(pools{bases, bits})
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := e.cl.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
 		return nil, e.undecided("choose address pools", err)
 	}
+
 	return func() {
 		ctx, cancel := undo.Detach(ctx)
 		defer cancel()

@@ -19,6 +19,7 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 	if err != nil {
 		return report, err
 	}
+
 	for _, b := range e.all() {
 		spec, st := b.specCopy(), b.statusCopy()
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
@@ -34,6 +35,7 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 			report.SpaceReclaimed += uint64(max(size, 0))
 		}
 	}
+
 	e.events.Pruned(events.ContainerEventType, report.SpaceReclaimed)
 	return report, nil
 }

@@ -29,6 +29,7 @@ func (e *Engine) unknownOptions(n *catalog.Network) string {
 	if !ok {
 		return ""
 	}
+
 	known := append(d.Options(), optionIPv4, optionIPv6)
 	var unknown []string
 	for key := range n.Options {
@@ -39,6 +40,7 @@ func (e *Engine) unknownOptions(n *catalog.Network) string {
 	if len(unknown) == 0 {
 		return ""
 	}
+
 	slices.Sort(unknown)
 	return "driver " + n.Driver + " does not know, and keeps without effect: " + strings.Join(unknown, ", ")
 }
@@ -56,17 +58,20 @@ func (e *Engine) publishedOn(ep state.Endpoint, reqs []portmap.Request) (held []
 	if n != nil && n.CNI() { // which addresses it will have is not known yet
 		return reqs, nil
 	}
+
 	// As with docker, an address of IPv4 leads to no container that has none.
 	reqs = slices.DeleteFunc(slices.Clone(reqs), func(r portmap.Request) bool { return r.HostIP.Unmap().Is4() && !ep.Address.IsValid() })
 	if n == nil {
 		return reqs, nil
 	}
+
 	if e.plugin(n) != nil { // what the host does for a port is the plugin's
 		for _, r := range reqs {
 			direct = append(direct, netdriver.PortMapping{Proto: r.Proto, HostIP: r.HostIP, HostPort: r.First, ContainerPort: r.ContainerPort})
 		}
 		return nil, direct
 	}
+
 	// On the wire a container has ports of its own.
 	routed := n.OnWire() || !slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool {
 		mode := n.Options[optionMode4]
@@ -75,6 +80,7 @@ func (e *Engine) publishedOn(ep state.Endpoint, reqs []portmap.Request) (held []
 		}
 		return mode != modeRouted
 	})
+
 	binding, _ := netip.ParseAddr(n.Options[optionHostBinding]) // invalid: every address
 	for _, r := range reqs {
 		if routed {

@@ -104,6 +104,7 @@ func (e *Engine) repairLoop() {
 	e.spawn(func() { e.follow("links", e.cfg.WatchLinks, tell) })
 	tick := time.NewTicker(repairEvery)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:
@@ -122,6 +123,7 @@ func (e *Engine) repair(ctx context.Context) {
 		e.drift.add("nft", 1, wrong)
 		e.log.Warn("repaired the packet rules: another program has changed them", "found", wrong)
 	}
+
 	e.repairFailed("packet rules", err)
 	if r, ok := e.cfg.Overlay.(repairer); ok && e.unplugging.TryLock() { // else the next look sees it
 		found, err := r.Repair(ctx)
@@ -134,6 +136,7 @@ func (e *Engine) repair(ctx context.Context) {
 		}
 		e.repairFailed("overlays", err)
 	}
+
 	e.repairBridges(ctx)
 	e.repairServices(ctx)
 	e.repairPorts(ctx)
@@ -200,6 +203,7 @@ func (e *Engine) repairBridge(ctx context.Context, n *catalog.Network, m misser)
 		endpoint state.Endpoint
 		sandbox  netdriver.Sandbox
 	}
+
 	var here []plugged
 	var ids []netdriver.EndpointID
 	for _, b := range e.all() {
@@ -215,13 +219,16 @@ func (e *Engine) repairBridge(ctx context.Context, n *catalog.Network, m misser)
 			}
 		}
 	}
+
 	if len(here) == 0 {
 		return nil // a bridge without containers is made again with the first
 	}
+
 	missing, err := m.Missing(ctx, n.ForDriver(), ids)
 	if err != nil || missing == 0 {
 		return err
 	}
+
 	e.drift.add("link", missing, fmt.Sprintf("%d links of network %s were missing", missing, n.Name))
 	e.log.Warn("repaired a bridge: another program has removed links of it", "network", n.Name, "count", missing)
 	for _, p := range here {

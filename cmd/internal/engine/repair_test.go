@@ -47,6 +47,7 @@ func TestRepairTick(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		news := make(chan struct{})
 		o := &driftingOverlay{}
+
 		// This firewall has written nothing, so there is nothing of it to compare.
 		e := &Engine{ctx: ctx, log: slog.New(slog.DiscardHandler), networks: catalog.New(catalog.Config{}), cfg: Config{
 			Overlay: o, Firewall: firewall.New(slog.New(slog.DiscardHandler)), Balancer: &fakeBalancer{},
@@ -62,6 +63,7 @@ func TestRepairTick(t *testing.T) {
 			},
 			WatchLinks: func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
 		}}
+
 		e.spawn(e.repairLoop)
 		pass := func(d time.Duration) {
 			time.Sleep(d) //nolint:forbidigo // of the bubble
@@ -73,31 +75,38 @@ func TestRepairTick(t *testing.T) {
 		if n := o.took(); n != 1 {
 			t.Errorf("%d looks at the first tick", n)
 		}
+
 		pass(10 * repairEvery)
 		if n := o.took(); n != 10 {
 			t.Errorf("%d looks in ten ticks", n)
 		}
+
 		news <- struct{}{}
 		pass(0)
 		if n := o.took(); n != 1 {
 			t.Errorf("%d looks at news", n)
 		}
+
 		o.find = map[string]int{"fdb": 2, "link": 1}
 		pass(repairEvery)
 		if words, want := e.drift.words(), "link 1, fdb 2; last at "+time.Now().Add(-time.Second).Format("2006-01-02T15:04"); !strings.Contains(words, want) {
 			t.Errorf("%q, want %q in it", words, want)
 		}
+
 		o.took()
 		e.unplugging.RLock() // a container ends, and its links have gone before its overlay was told
 		pass(repairEvery)
 		e.unplugging.RUnlock()
+
 		if n := o.took(); n != 0 {
 			t.Errorf("%d looks while a container's links go", n)
 		}
+
 		pass(repairEvery)
 		if n := o.took(); n != 1 {
 			t.Errorf("%d looks after that", n)
 		}
+
 		stop()
 		e.wg.Wait()
 		if err := e.cfg.Firewall.Close(); err != nil {

@@ -46,19 +46,23 @@ func (e *Engine) reshape(ctx context.Context, b *box) (err error) {
 			r.undo.Run(ctx)
 		}
 	}()
+
 	plans, err := e.plan(ctx, &r.spec, r.before)
 	if err != nil {
 		return err
 	}
+
 	undecided := slices.ContainsFunc(plans, func(j endpointPlan) bool { return j.undecided() })
 	r.undo.Add(func(context.Context) {
 		r.now = r.before
 		r.keep()
 		r.e.zones.drop(r.fresh)
 	})
+
 	if err := r.make(ctx, plans); err != nil {
 		return err
 	}
+
 	if undecided {
 		if plans, err = e.plan(ctx, &r.spec, r.now); err != nil {
 			return err
@@ -67,12 +71,14 @@ func (e *Engine) reshape(ctx context.Context, b *box) (err error) {
 			return err
 		}
 	}
+
 	if err := r.lead(ctx, plans); err != nil {
 		return err
 	}
 	if err := errors.Join(r.tellContainer(ctx), failpoint.Step("tell")); err != nil {
 		return err
 	}
+
 	r.finish(ctx)
 	return nil
 }
@@ -102,10 +108,12 @@ func (r *reshaping) make(ctx context.Context, plans []endpointPlan) error {
 			r.gone = slices.DeleteFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == id })
 			continue
 		}
+
 		ep, err := r.e.allot(ctx, &r.spec, *j, &r.undo)
 		if err != nil {
 			return err
 		}
+
 		ep.Default, ep.Default6 = false, false
 		r.now = append(r.now, ep)
 		r.fresh = append(r.fresh, ep)
@@ -114,6 +122,7 @@ func (r *reshaping) make(ctx context.Context, plans []endpointPlan) error {
 		if err := r.e.plug(ctx, j.network, &ep, r.sb, &r.undo); err != nil {
 			return err
 		}
+
 		if j.decider || j.network.CNI() { // what it is has been decided now
 			r.now[len(r.now)-1], r.fresh[len(r.fresh)-1] = ep, ep
 			r.keep()
@@ -134,6 +143,7 @@ func (r *reshaping) lead(ctx context.Context, plans []endpointPlan) error {
 		}
 		ep.Default, ep.Default6, ep.Ports = false, false, nil
 	}
+
 	for i := range plans {
 		j := &plans[i]
 		ep := &r.now[r.index(j)]
@@ -150,6 +160,7 @@ func (r *reshaping) lead(ctx context.Context, plans []endpointPlan) error {
 		}
 		ep.Ports = ports
 	}
+
 	var changed []int
 	for _, loses := range []bool{true, false} { // first: a port of the host leads to one container only
 		for i := range r.now {
@@ -161,9 +172,11 @@ func (r *reshaping) lead(ctx context.Context, plans []endpointPlan) error {
 			}
 		}
 	}
+
 	if len(changed) == 0 {
 		return nil
 	}
+
 	r.keep()
 	for _, i := range changed {
 		n := r.e.networkOf(ctx, was[i])
@@ -184,6 +197,7 @@ func (r *reshaping) tellContainer(ctx context.Context) error {
 	if err := r.editHosts(); err != nil {
 		return err
 	}
+
 	after := slices.DeleteFunc(slices.Clone(r.now), r.isGone)
 	was, err := r.e.rewriteResolv(&r.spec, after)
 	if was != nil {
@@ -192,6 +206,7 @@ func (r *reshaping) tellContainer(ctx context.Context) error {
 	if err != nil || !r.e.usesResolver(&r.spec, after) || r.e.cfg.Resolver.Serves(r.b.id) {
 		return err // a resolver that is not needed any more goes with the endpoints
 	}
+
 	if err := r.e.openResolver(ctx, r.b, r.sb.Path); err != nil {
 		return err
 	}
@@ -211,15 +226,18 @@ func (r *reshaping) editHosts() error {
 			drop[line] = true
 		}
 	}
+
 	var add []string
 	was, err := r.e.hostGateway(r.before)
 	if err != nil {
 		return err
 	}
+
 	now, err := r.e.hostGateway(slices.DeleteFunc(slices.Clone(r.now), r.isGone))
 	if err != nil {
 		return err
 	}
+
 	if was != now {
 		for _, h := range r.spec.HostConfig.ExtraHosts {
 			if name, ip, _ := strings.Cut(h, ":"); ip == hostGatewayName {
@@ -228,6 +246,7 @@ func (r *reshaping) editHosts() error {
 			}
 		}
 	}
+
 	for _, ep := range r.fresh {
 		add = append(add, hostsLines(&r.spec, ep))
 	}
@@ -259,28 +278,35 @@ func (r *reshaping) finish(ctx context.Context) {
 	after := slices.DeleteFunc(slices.Clone(r.now), r.isGone)
 	e.publish(ctx, e.records(&r.spec, after, b.statusCopy().Serves), recordIDs(e.records(&r.spec, r.gone, nil)))
 	failpoint.Reach("reshape-told")
+
 	for _, ep := range r.fresh {
 		e.networkEvent(e.networkOf(ctx, ep), events.ActionConnect, "container", b.id)
 	}
+
 	if !e.usesResolver(&r.spec, after) {
 		e.cfg.Resolver.Remove(b.id)
 	}
+
 	for _, ep := range r.gone {
 		e.driverLeave(ctx, e.networkOf(ctx, ep), ep)
 	}
+
 	failpoint.Reach("reshape-left")
 	r.now = after
 	r.keep()
 	failpoint.Reach("reshape-kept")
+
 	if networks := servedNetworks(b.statusCopy().Serves); len(networks) > 0 {
 		if err := e.leadAll(ctx, networks); err != nil {
 			e.log.Error("lead containers to services", "err", err)
 		}
 	}
+
 	e.zones.drop(r.gone)
 	if !slices.ContainsFunc(after, func(ep state.Endpoint) bool { return ep.LeadsOutside() }) {
 		e.cfg.Ports.Release(r.spec.Name)
 	}
+
 	for _, ep := range r.gone {
 		n := e.networkOf(ctx, ep)
 		e.releaseAddresses(ctx, n, &ep)

@@ -118,6 +118,7 @@ func (e *Engine) openResolver(ctx context.Context, b *box, sandbox string) error
 	if err != nil {
 		return fmt.Errorf("open the container's resolver: %w", err)
 	}
+
 	files, err := sockets.Files()
 	if err == nil {
 		err = task.StoreFDs(ctx, resolverFDs, files)

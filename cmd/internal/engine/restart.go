@@ -116,6 +116,7 @@ func (e *Engine) startAgain(ctx context.Context, b *box) {
 	if err == nil {
 		return
 	}
+
 	e.log.Error("start a container again", "container", b.id, "err", err)
 	e.startFailed(b, err)
 	now := time.Now().UTC()
@@ -125,6 +126,7 @@ func (e *Engine) startAgain(ctx context.Context, b *box) {
 		e.update(b, func(s *state.Status) { s.State = mobycontainer.StateExited })
 		return
 	}
+
 	e.update(b, func(s *state.Status) { s.RestartCount++ })
 	e.restartLater(b)
 }

@@ -60,13 +60,16 @@ func socketsOf(files []*os.File) (*ResolverSockets, error) {
 			_ = f.Close()
 		}
 	}()
+
 	if len(files) != 2 {
 		return nil, fmt.Errorf("the shim kept %d resolver sockets, not 2", len(files))
 	}
+
 	udp, err := net.FilePacketConn(files[0])
 	if err != nil {
 		return nil, err
 	}
+
 	tcp, err := net.FileListener(files[1])
 	if err != nil {
 		return nil, errors.Join(err, udp.Close())
@@ -80,12 +83,14 @@ func (e *Engine) Restore(ctx context.Context) error {
 	if err := e.restoreNetworks(); err != nil {
 		return err
 	}
+
 	e.cfg.Resolver.Hold() // until AnswerNames
 	// The rules of before go on serving until every port is stated again.
 	e.cfg.Firewall.Hold()
 	if err := e.adoptDataPath(ctx); err != nil {
 		return err
 	}
+
 	var records []state.Container
 	if err := state.Each(e.state, state.Containers, func(r state.Container) {
 		records = append(records, r)
@@ -94,6 +99,7 @@ func (e *Engine) Restore(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
+
 	if err := e.updateBridge(); err != nil {
 		return fmt.Errorf("set up the default bridge: %w", err)
 	}
@@ -103,17 +109,21 @@ func (e *Engine) Restore(ctx context.Context) error {
 	if err := e.adoptPlugins(ctx); err != nil {
 		return err
 	}
+
 	e.awaitNetworks(ctx)
 	for _, b := range e.all() {
 		e.restoreBox(ctx, b)
 	}
+
 	if err := e.restoreIngress(ctx); err != nil {
 		e.log.Error("take up services' ports", "err", err)
 	}
+
 	e.sweep(ctx)
 	if err := e.cfg.Firewall.Sync(ctx); err != nil {
 		return fmt.Errorf("write the firewall's rules: %w", err)
 	}
+
 	e.cfg.Volumes.Sweep(e.exists)
 	e.withdrawRecords(ctx)
 	e.spawn(func() { e.leases.Run(e.ctx) })
@@ -154,6 +164,7 @@ func (e *Engine) restoreNetworks() error {
 	if err := e.networks.Restore(); err != nil {
 		return err
 	}
+
 	have := map[string]bool{}
 	for _, n := range e.networks.Local() {
 		have[n.Name] = true
@@ -161,6 +172,7 @@ func (e *Engine) restoreNetworks() error {
 			n.Options[defaultOption] = "true" // older records do not have it
 		}
 	}
+
 	for name, driver := range map[string]string{network.NetworkHost: netdriver.TypeHost, network.NetworkNone: netdriver.TypeNull} {
 		if have[name] {
 			continue
@@ -224,24 +236,29 @@ func (e *Engine) restoreRunning(ctx context.Context, b *box) error {
 		e.spawn(func() { e.restoreLater(b) })
 		return e.rejoin(ctx, b, nil)
 	}
+
 	if err := e.rejoin(ctx, b, task); err != nil {
 		e.log.Error("repair a container's network", "container", b.id, "err", err)
 	}
+
 	gone := make(chan struct{})
 	b.mu.Lock()
 	b.task, b.gone = task, gone
 	b.mu.Unlock()
+
 	if err := e.finishReshape(ctx, b); err != nil {
 		e.log.Error("finish a change of a container's networks", "container", b.id, "err", err)
 	}
 	if b.statusCopy().State == mobycontainer.StateRunning {
 		e.monitorHealth(b, task, false)
 	}
+
 	exit := task.Wait()
 	if st, err := task.Status(ctx); err == nil && st == "stopped" {
 		e.watch(b, task, exit, gone) // it ended while nobody watched: a fact before the first question is answered
 		return nil
 	}
+
 	e.spawn(func() { e.watch(b, task, exit, gone) })
 	return nil
 }
@@ -257,6 +274,7 @@ func (e *Engine) loadTask(ctx context.Context, b *box) (*ctrd.Task, error) {
 func (e *Engine) restoreLater(b *box) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-tick.C:
@@ -280,6 +298,7 @@ func (e *Engine) rejoin(ctx context.Context, b *box, task *ctrd.Task) error {
 	if spec.HostConfig.NetworkMode.IsContainer() {
 		return nil
 	}
+
 	sb := netdriver.Sandbox{ID: spec.Short(), Path: st.SandboxPath}
 	var errs []error
 	now, decided := slices.Clone(st.Endpoints), false
@@ -295,6 +314,7 @@ func (e *Engine) rejoin(ctx context.Context, b *box, task *ctrd.Task) error {
 		}
 		errs = append(errs, e.driverJoin(ctx, n, ep, sb, nil))
 	}
+
 	if decided {
 		e.update(b, func(s *state.Status) { s.Endpoints = now })
 	}
@@ -304,6 +324,7 @@ func (e *Engine) rejoin(ctx context.Context, b *box, task *ctrd.Task) error {
 	if e.usesResolver(&spec, now) && task != nil {
 		errs = append(errs, e.resumeDNS(ctx, b, task, st.SandboxPath))
 	}
+
 	e.publish(ctx, e.records(&spec, now, st.Serves), nil)
 	return errors.Join(errs...)
 }
@@ -332,6 +353,7 @@ func (e *Engine) sweep(ctx context.Context) {
 	if err != nil {
 		e.log.Error("list containers", "err", err)
 	}
+
 	for _, id := range ids {
 		if !e.knows(id) {
 			e.log.Info("remove a container that nobody knows", "container", id)
@@ -340,16 +362,19 @@ func (e *Engine) sweep(ctx context.Context) {
 			}
 		}
 	}
+
 	e.sweepFolders()
 	used := map[string]bool{}
 	for _, b := range e.all() {
 		used[b.statusCopy().SandboxPath] = true
 	}
+
 	dir := filepath.Join(e.cfg.ExecRoot, "netns")
 	names, err := e.cfg.Sandboxes.List(dir)
 	if err != nil {
 		e.log.Error("list network namespaces", "err", err)
 	}
+
 	for _, name := range names {
 		if path := filepath.Join(dir, filepath.Base(name)); !used[path] {
 			if err := e.removeSandbox(path); err != nil {
@@ -370,10 +395,12 @@ func (e *Engine) sweepFolders() {
 			e.log.Error("remove the folder of a container that nobody knows", "container", id, "err", err)
 		}
 	}
+
 	running := map[string]bool{}
 	for _, b := range e.all() {
 		running[e.shmDir(b.id)] = b.statusCopy().Running()
 	}
+
 	shm := filepath.Join(e.cfg.ExecRoot, "shm")
 	for _, id := range e.foldersIn(shm) {
 		if !running[filepath.Join(shm, id)] {
@@ -416,12 +443,15 @@ func (e *Engine) sweepNetworks(ctx context.Context) {
 		e.log.Error("list networks", "err", err)
 		return
 	}
+
 	e.netMu.Lock()
 	defer e.netMu.Unlock()
+
 	var keep []netdriver.NetworkID
 	for id := range e.attached {
 		keep = append(keep, netdriver.NetworkID(id))
 	}
+
 	for _, n := range all {
 		if e.lazy(n) {
 			continue
@@ -431,6 +461,7 @@ func (e *Engine) sweepNetworks(ctx context.Context) {
 			e.log.Error("repair network", "network", n.Name, "err", err)
 		}
 	}
+
 	for _, d := range e.drivers {
 		if p, ok := d.(pruner); ok {
 			if err := p.Prune(ctx, keep); err != nil {

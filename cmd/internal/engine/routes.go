@@ -36,6 +36,7 @@ func (e *Engine) clusterRoutes() ([]hostRoute, error) {
 		}
 	}
 	add(e.cfg.NodeName, own)
+
 	if e.cfg.Addresses != nil {
 		links, err := e.cfg.Addresses()
 		if err != nil {
@@ -47,6 +48,7 @@ func (e *Engine) clusterRoutes() ([]hostRoute, error) {
 			}
 		}
 	}
+
 	for _, m := range e.cl.Members() {
 		add(m.Name, m.Routes)
 		if a := m.Addr.Addr(); a.IsValid() {
@@ -66,6 +68,7 @@ func routeWords(blocks []ipam.Block, routes []hostRoute) string {
 			}
 		}
 	}
+
 	if len(out) == 0 {
 		return ""
 	}
@@ -143,11 +146,13 @@ func (e *Engine) withdrawRecords(ctx context.Context) {
 	if ep := e.ingress.endpoint.Load(); ep != nil {
 		live[ep.ID] = true
 	}
+
 	for _, b := range e.all() {
 		for _, ep := range b.statusCopy().Endpoints {
 			live[ep.ID] = true
 		}
 	}
+
 	var gone []string
 	for _, r := range e.cl.OwnRecords() {
 		if !live[r.ID] {

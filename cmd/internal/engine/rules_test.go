@@ -99,14 +99,17 @@ func TestWishNetworks(t *testing.T) {
 	if err := askedNetworks(s, nc, nil); err != nil || !slices.Equal(s.NetworkOrder, []string{"b", "a", "c"}) {
 		t.Errorf("%v, %v", s.NetworkOrder, err)
 	}
+
 	s, nc.EndpointsConfig["d"] = spec("b"), nil
 	if err := askedNetworks(s, nc, []string{"b", "d", "nosuch", "c"}); err != nil || !slices.Equal(s.NetworkOrder, []string{"b", "d", "c", "a"}) {
 		t.Errorf("as the client said: %v, %v", s.NetworkOrder, err)
 	}
+
 	s = spec("none")
 	if err := askedNetworks(s, nc, nil); err == nil {
 		t.Error("none together with others")
 	}
+
 	s = spec("bridge")
 	alias := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"default": {Aliases: []string{"x"}}}}
 	if err := askedNetworks(s, alias, nil); err == nil || !strings.Contains(err.Error(), "only supported for user-defined networks") {
@@ -125,26 +128,32 @@ func TestEtcFiles(t *testing.T) {
 	if err := os.MkdirAll(e.dir(s.ID), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	ep := state.Endpoint{Key: "ov", Address: lan(t, "10.0.0.0/24")[0].Prefix}
 	if err := e.writeEtc(s, []state.Endpoint{ep, {Address: ep.Address}}); err != nil {
 		t.Fatal(err)
 	}
+
 	hosts, err := os.ReadFile(filepath.Join(e.dir(s.ID), "hosts"))
 	if err != nil || !strings.Contains(string(hosts), "10.1.1.1\tdb\n10.0.0.0\tweb.lan web\n") || strings.Count(string(hosts), "web.lan") != 1 {
 		t.Errorf("hosts: %v\n%s", err, hosts)
 	}
+
 	resolv, err := os.ReadFile(filepath.Join(e.dir(s.ID), "resolv.conf"))
 	if err != nil || !strings.Contains(string(resolv), "nameserver 127.0.0.11\n") {
 		t.Errorf("resolv.conf: %v\n%s", err, resolv)
 	}
+
 	s.HostConfig.ExtraHosts = []string{"bad"}
 	if _, err := e.hostsFile(s, nil); err == nil {
 		t.Error("a bad --add-host was taken")
 	}
+
 	root := t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(root, "etc"), 0o755), os.Symlink("/etc/passwd", filepath.Join(root, "etc/passwd"))); err != nil {
 		t.Fatal(err)
 	}
+
 	if u, err := readUserFiles(root); err == nil && len(u.passwd) > 0 {
 		t.Errorf("a container's link led to the host's passwd: %s", u.passwd)
 	}

@@ -121,9 +121,11 @@ func virtualIPs(all []swarm.EndpointVirtualIP, networkID string) (v4, v6 netip.A
 func (e *Engine) tellServes(ctx context.Context, b *box, networks []string) (missing []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
+
 	if err := e.leadAll(ctx, networks); err != nil {
 		return nil, err
 	}
+
 	spec, st := b.specCopy(), b.statusCopy()
 	records := append(e.records(&spec, st.Endpoints, st.Serves), e.ingressRecord()...)
 	for {

@@ -57,6 +57,7 @@ func TestServeAndWithdraw(t *testing.T) {
 		}
 		return fmt.Sprint(*own[0].Service)
 	}
+
 	serve := func(task *object.Task, want string) {
 		t.Helper()
 		if missing, err := e.Serve(t.Context(), b.id, task); err != nil || len(missing) > 0 {
@@ -66,6 +67,7 @@ func TestServeAndWithdraw(t *testing.T) {
 			t.Errorf("others hear %s, not %s", got, want)
 		}
 	}
+
 	client := newBox(t, e, "client")
 	runs(e, client, "10.0.0.6")
 	led := func(want string) {
@@ -74,6 +76,7 @@ func TestServeAndWithdraw(t *testing.T) {
 			t.Errorf("a neighbour is led %s, not %s", got, want)
 		}
 	}
+
 	serve(webTask(), "{s1 [web www] 10.0.0.9 fd00::9}")
 	led("map[10.0.0.9:[10.0.0.5]]")
 
@@ -86,6 +89,7 @@ func TestServeAndWithdraw(t *testing.T) {
 	if err := e.Applied(t.Context(), []string{"n1"}); err != nil {
 		t.Fatal(err)
 	}
+
 	led("map[10.0.0.9:[10.0.0.3 10.0.0.5]]")
 	rr := webTask()
 	rr.Endpoint.Spec.Mode = swarm.ResolutionModeDNSRR
@@ -128,6 +132,7 @@ func TestServiceNames(t *testing.T) {
 	if got, want := words(webTask()), "[[web www] [10.0.0.9 fd00::9] true [tasks.web tasks.www] [10.0.0.5] true]"; got != want {
 		t.Errorf("%s, not %s", got, want)
 	}
+
 	rr := webTask()
 	rr.Endpoint.Spec.Mode = swarm.ResolutionModeDNSRR
 	if got, want := words(rr), "[[web www] [10.0.0.5] true [tasks.web tasks.www] [10.0.0.5] true]"; got != want {

@@ -38,14 +38,17 @@ func (e *Engine) leftByServices(ctx context.Context, n *catalog.Network) (store.
 func leave(ctx context.Context, s store.Store, network string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	ending, err := usersOf(ctx, s, network, true)
 	if ending == nil || err != nil {
 		return err
 	}
+
 	changes, err := s.Watch(ctx, object.PrefixTasks)
 	if err != nil {
 		return err
 	}
+
 	limit := time.After(ending.Grace() + lateEnd)
 	for {
 		select {
@@ -69,10 +72,12 @@ func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (en
 	on := func(t *swarm.TaskSpec) bool {
 		return slices.ContainsFunc(t.Networks, func(a swarm.NetworkAttachmentConfig) bool { return a.Target == network })
 	}
+
 	services, err := object.Services(ctx, s, fresh)
 	if err != nil {
 		return nil, err
 	}
+
 	there := map[string]bool{}
 	for _, v := range services {
 		there[v.ID] = true
@@ -80,10 +85,12 @@ func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (en
 			return nil, keptBy(network, "service", v.ID)
 		}
 	}
+
 	tasks, err := object.Tasks(ctx, s, fresh)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, t := range tasks {
 		switch {
 		case !on(&t.Spec) || t.Ended():

@@ -26,11 +26,13 @@ func TestNetworkOfServices(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		remove := func(key string) {
 			if _, err := st.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Delete: true}}}); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		spec := swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: "net1"}}}
 		task := object.Task{ID: "task1", Service: "web", Node: "a", Spec: spec, Desired: swarm.TaskStateRunning}
 		put(object.KeyService+"web", object.Service{ID: "web", Spec: swarm.ServiceSpec{TaskTemplate: spec}})
@@ -50,6 +52,7 @@ func TestNetworkOfServices(t *testing.T) {
 		if err := left(); !errdefs.IsInvalidArgument(err) || err.Error() != refused+"task task1" {
 			t.Errorf("a task that does not end: %v", err)
 		}
+
 		done := make(chan error, 1)
 		go func() { done <- left() }()
 		synctest.Wait()
@@ -58,6 +61,7 @@ func TestNetworkOfServices(t *testing.T) {
 			t.Errorf("before the task has ended: %v", err)
 		default:
 		}
+
 		put(object.KeyStatus+"task1", object.Status{Node: "a", State: swarm.TaskStateShutdown})
 		if err := <-done; err != nil {
 			t.Error(err)

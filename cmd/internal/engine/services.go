@@ -39,6 +39,7 @@ func forServices(n *catalog.Network) control.Network {
 	for _, s := range n.Subnets {
 		v.Spec.IPAMOptions.Configs = append(v.Spec.IPAMOptions.Configs, swarm.IPAMConfig{Subnet: s.Prefix, Range: s.Range, Gateway: s.Gateway})
 	}
+
 	v.IPAMOptions = v.Spec.IPAMOptions
 	if n.Global() {
 		v.Spec.Scope = catalog.ScopeSwarm

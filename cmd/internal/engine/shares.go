@@ -49,6 +49,7 @@ func (e *Engine) whose(addrs []netip.Addr) []string {
 			}
 		}
 	}
+
 	var out []string
 	for _, a := range addrs {
 		if name, ok := names[a]; ok {
@@ -57,6 +58,7 @@ func (e *Engine) whose(addrs []netip.Addr) []string {
 			out = append(out, a.String())
 		}
 	}
+
 	slices.Sort(out)
 	return slices.Compact(out)
 }

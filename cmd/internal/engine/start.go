@@ -37,8 +37,10 @@ func (e *Engine) ContainerStart(ctx context.Context, ref string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	switch {
 	case b.removed:
 		return nil, apierror.NotFound("No such container: %s", ref)
@@ -47,10 +49,12 @@ func (e *Engine) ContainerStart(ctx context.Context, ref string) ([]string, erro
 	case b.statusCopy().Active():
 		return nil, apierror.New(errdefs.ErrNotModified, "Container already started")
 	}
+
 	b.backoff.reset()
 	if b.statusCopy().RestartCount > 0 {
 		e.update(b, func(s *state.Status) { s.RestartCount = 0 })
 	}
+
 	warnings, err := e.start(ctx, b)
 	if err != nil {
 		e.startFailed(b, err)
@@ -139,10 +143,12 @@ func (e *Engine) start(ctx context.Context, b *box) (_ []string, err error) {
 			r.undo.Run(ctx)
 		}
 	}()
+
 	plans, err := e.plan(ctx, &r.spec, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := r.makeSandbox(ctx); err != nil {
 		return nil, err
 	}
@@ -150,9 +156,11 @@ func (e *Engine) start(ctx context.Context, b *box) (_ []string, err error) {
 		return nil, err
 	}
 	r.undo.Add(func(context.Context) { e.cfg.Volumes.Unmount(&r.spec) })
+
 	if err := errors.Join(e.cfg.Volumes.Mount(&r.spec), failpoint.Step("mount")); err != nil {
 		return nil, err
 	}
+
 	// runc's preparations and the network's take about as long as each other: side by side.
 	var g errgroup.Group
 	var netUndo undo.Steps
@@ -163,6 +171,7 @@ func (e *Engine) start(ctx context.Context, b *box) (_ []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := e.writeEtc(&r.spec, r.endpoints); err != nil {
 		return nil, err
 	}
@@ -197,15 +206,18 @@ func (r *run) makeSandbox(ctx context.Context) error {
 		r.sandbox = netdriver.Sandbox{ID: other.id[:12], Path: st.SandboxPath}
 		return nil
 	}
+
 	path := filepath.Join(r.e.cfg.ExecRoot, "netns", r.spec.Short())
 	if err := failpoint.Step("sandbox"); err != nil {
 		return err
 	}
 	r.undo.Add(func(context.Context) { _ = r.e.removeSandbox(path) })
+
 	sb, err := r.e.cfg.Sandboxes.Create(ctx, path)
 	if err != nil {
 		return fmt.Errorf("make network namespace: %w", err)
 	}
+
 	failpoint.Reach("sandbox-made")
 	r.sandbox, r.owned = sb, true
 	return nil
@@ -215,21 +227,25 @@ func (r *run) makeTask(ctx context.Context) error {
 	if r.spec.HostConfig.IpcMode.IsShareable() {
 		r.undo.Add(func(context.Context) { r.e.removeShm(r.b.id) })
 	}
+
 	spec, warnings, err := r.e.ociSpec(ctx, &r.spec, r.sandbox.Path)
 	if err != nil {
 		return err
 	}
+
 	r.warnings = append(r.warnings, warnings...)
 	program, warning := startOCI(r.spec.HostConfig.Runtime, r.e.rt.OCIRuntimes(ctx))
 	if warning != "" {
 		r.warnings = append(r.warnings, warning)
 	}
+
 	c := r.spec.Config
 	o := ctrd.TaskOptions{Spec: spec, OCI: program, TTY: c.Tty, OpenStdin: c.OpenStdin, StdinOnce: c.StdinOnce, Netns: r.sandbox.Path}
 	log, err := container.NewLog(&r.spec)
 	if err != nil {
 		return err
 	}
+
 	o.LogForward = log.Forward
 	if !log.None {
 		o.LogDir, o.LogMaxSize, o.LogMaxFiles = r.e.logDir(r.b.id), log.MaxSize, log.MaxFiles
@@ -238,10 +254,12 @@ func (r *run) makeTask(ctx context.Context) error {
 	if err := failpoint.Step("task"); err != nil {
 		return err
 	}
+
 	task, err := r.e.rt.NewTask(ctx, r.b.id, o)
 	if err != nil {
 		return startError(err)
 	}
+
 	failpoint.Reach("task-made")
 	r.task = task
 	r.undo.Add(func(ctx context.Context) {
@@ -266,6 +284,7 @@ func (r *run) makeEndpoints(ctx context.Context, plans []endpointPlan, u *undo.S
 	if plans, err = r.askDeciders(ctx, plans, u); err != nil {
 		return err
 	}
+
 	for _, j := range plans {
 		var ep state.Endpoint
 		if j.have != nil {
@@ -278,12 +297,14 @@ func (r *run) makeEndpoints(ctx context.Context, plans []endpointPlan, u *undo.S
 		}
 		r.endpoints = append(r.endpoints, ep)
 	}
+
 	if !r.e.usesResolver(&r.spec, r.endpoints) {
 		return nil
 	}
 	if err := failpoint.Step("resolver"); err != nil {
 		return err
 	}
+
 	r.resolver, err = r.e.cfg.Sandboxes.OpenResolver(ctx, r.sandbox.Path)
 	if err != nil {
 		return fmt.Errorf("open the container's resolver: %w", err)
@@ -305,6 +326,7 @@ func (r *run) askDeciders(ctx context.Context, plans []endpointPlan, u *undo.Ste
 		}
 		have = append(have, ep)
 	}
+
 	if len(have) == 0 {
 		return plans, nil
 	}
@@ -317,6 +339,7 @@ func (r *run) serveNames(ctx context.Context) error {
 	if r.resolver == nil {
 		return nil
 	}
+
 	files, err := r.resolver.Files()
 	if err != nil {
 		return fmt.Errorf("share the resolver's sockets: %w", err)
@@ -326,12 +349,15 @@ func (r *run) serveNames(ctx context.Context) error {
 			_ = f.Close()
 		}
 	}()
+
 	if err := r.task.StoreFDs(ctx, resolverFDs, files); err != nil {
 		return fmt.Errorf("give the shim the resolver's sockets: %w", err)
 	}
+
 	failpoint.Reach("resolver-kept")
 	b := r.b
 	r.undo.Add(func(context.Context) { r.e.cfg.Resolver.Remove(b.id) })
+
 	r.e.cfg.Resolver.Add(b.id, r.resolver.UDP, r.resolver.TCP, r.e.viewer(b))
 	return nil
 }
@@ -342,8 +368,10 @@ func (r *run) begin(ctx context.Context) error {
 	e.update(b, func(s *state.Status) {
 		s.SandboxPath, s.Endpoints, s.Serves, s.Error = r.sandbox.Path, r.endpoints, nil, ""
 	})
+
 	e.zones.drop(r.endpoints)
 	r.undo.Add(func(context.Context) { e.zones.drop(r.endpoints) })
+
 	if err := e.lead(ctx, []*box{b}); err != nil {
 		e.log.Error("lead a container to services", "container", b.id, "err", err)
 		r.warnings = append(r.warnings, "the container does not reach services by their addresses: "+err.Error())
@@ -351,8 +379,10 @@ func (r *run) begin(ctx context.Context) error {
 	if err := errors.Join(r.connectLate(ctx), failpoint.Step("begin")); err != nil {
 		return err
 	}
+
 	records := e.records(&r.spec, r.endpoints, nil)
 	r.undo.Add(func(ctx context.Context) { e.publish(ctx, nil, recordIDs(records)) })
+
 	var g errgroup.Group
 	var late []string
 	g.Go(func() error {
@@ -362,6 +392,7 @@ func (r *run) begin(ctx context.Context) error {
 		late = e.publish(ctx, records, nil)
 		return nil
 	})
+
 	exit := r.task.Wait()
 	g.Go(func() error {
 		if err := failpoint.Step("start"); err != nil {
@@ -372,9 +403,11 @@ func (r *run) begin(ctx context.Context) error {
 		}
 		return nil
 	})
+
 	if err := g.Wait(); err != nil {
 		return err
 	}
+
 	r.warnings = append(r.warnings, late...)
 	failpoint.Reach("began")
 	e.started(b, r.task, exit)
@@ -413,14 +446,17 @@ func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns string) (
 	if err != nil {
 		return nil, nil, err
 	}
+
 	user, home, err := e.user(ctx, s)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	linked, err := e.linked(s)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	w := oci.Wish{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Host: e.cfg.Host}
 	if err := e.borrow(s, &w); err != nil {
 		return nil, nil, err
@@ -471,20 +507,24 @@ func checkPropagation(b container.Mount) error {
 	if !shared && !slave {
 		return nil
 	}
+
 	source, err := filepath.EvalSymlinks(b.Source)
 	if err != nil {
 		return fmt.Errorf("bind %s: %w", b.Source, err)
 	}
+
 	all, err := mountinfo.GetMounts(mountinfo.ParentsFilter(source))
 	if err != nil {
 		return fmt.Errorf("bind %s: %w", b.Source, err)
 	}
+
 	var on *mountinfo.Info // the innermost
 	for _, m := range all {
 		if on == nil || len(m.Mountpoint) >= len(on.Mountpoint) {
 			on = m
 		}
 	}
+
 	switch {
 	case on == nil || strings.Contains(on.Optional, "shared:"):
 	case shared:

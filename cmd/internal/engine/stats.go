@@ -36,13 +36,16 @@ func sampled(ctx context.Context, stream, oneShot bool, take func() (mobycontain
 	if oneShot || !ok || (!stream && s.Read.IsZero()) {
 		return send(s)
 	}
+
 	if stream {
 		if err := send(s); err != nil {
 			return err
 		}
 	}
+
 	tick := time.NewTicker(statsInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -71,13 +74,16 @@ func (e *Engine) sample(b *box) (mobycontainer.StatsResponse, bool) {
 	if removed {
 		return s, false
 	}
+
 	if task == nil || pid == 0 {
 		return s, true
 	}
+
 	used, err := task.Stats()
 	if err != nil { // it has just ended
 		return s, true
 	}
+
 	s.Read = time.Now().UTC()
 	fillStats(&s, used, memoryTotal())
 	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
@@ -92,15 +98,19 @@ func fillStats(s *mobycontainer.StatsResponse, used cgroup.Stats, memory int64) 
 	s.CPUStats.CPUUsage = mobycontainer.CPUUsage{
 		TotalUsage: used.CPU.Total, PercpuUsage: used.CPU.PerCPU, UsageInKernelmode: used.CPU.Kernel, UsageInUsermode: used.CPU.User,
 	}
+
 	s.CPUStats.ThrottlingData = mobycontainer.ThrottlingData{
 		Periods: used.CPU.Periods, ThrottledPeriods: used.CPU.Throttled, ThrottledTime: used.CPU.Withheld,
 	}
+
 	s.MemoryStats = mobycontainer.MemoryStats{
 		Usage: used.Memory.Usage, Failcnt: used.Memory.Failures, Stats: used.Memory.Detail, Limit: min(used.Memory.Limit, uint64(memory)),
 	}
+
 	if !used.V2 {
 		s.MemoryStats.MaxUsage = used.Memory.Peak
 	}
+
 	s.PidsStats = mobycontainer.PidsStats{Current: used.Pids.Current, Limit: used.Pids.Limit}
 	s.BlkioStats = mobycontainer.BlkioStats{IoServiceBytesRecursive: blkio(used.IOBytes)}
 	if !used.V2 {

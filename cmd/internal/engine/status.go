@@ -18,15 +18,18 @@ func (e *Engine) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	if v.Clustered {
 		s.State, s.LastContact = "cluster", v.Standing.Heard
 	}
+
 	if id, ok := e.cl.Leader(); ok {
 		s.Leader = string(id)
 	}
 	if v.Clustered && !v.Standing.Decides {
 		v.Reserves = e.leases.Left(ctx)
 	}
+
 	for _, m := range v.Members {
 		s.Nodes = append(s.Nodes, nodeStatus(m, v.Lags))
 	}
+
 	s.Summary = v.Summary()
 	e.showStore(&s)
 	s.Summary = append(s.Summary, e.leases.Conflicts(ctx)...)
@@ -46,9 +49,11 @@ func nodeStatus(m cluster.Member, lags map[cluster.NodeID]uint64) api.ClusterNod
 	if m.DataPath.IsValid() {
 		n.DataPathAddr = m.DataPath.String()
 	}
+
 	if m.Voter {
 		n.Role = "voter"
 	}
+
 	if m.Witness {
 		n.Role = "witness"
 		if !m.Voter {
@@ -58,6 +63,7 @@ func nodeStatus(m cluster.Member, lags map[cluster.NodeID]uint64) api.ClusterNod
 	if m.Alive {
 		n.Status = "Ready"
 	}
+
 	if behind, known := lags[m.ID]; known {
 		n.Behind = &behind
 	}

@@ -42,10 +42,13 @@ func (e *Engine) watch(b *box, task *ctrd.Task, exit <-chan ctrd.ExitStatus, gon
 	case <-e.ctx.Done():
 		return // the daemon ends; the next one watches on
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	ctx, cancel := undo.Detach(e.ctx)
 	defer cancel()
+
 	// The process has ended, so its network can go while runc and the shim clear up: each takes about as long.
 	left := make(chan []state.Endpoint, 1)
 	go func() { left <- e.leaveAll(ctx, b) }()
@@ -56,10 +59,12 @@ func (e *Engine) watch(b *box, task *ctrd.Task, exit <-chan ctrd.ExitStatus, gon
 	} else if st.Err != nil {
 		st = d
 	}
+
 	endpoints := <-left
 	failpoint.Reach("left")
 	e.finished(ctx, b, st, endpoints)
 	close(gone)
+
 	if b.specCopy().HostConfig.AutoRemove && !b.restarting() {
 		if err := e.remove(ctx, b); err != nil {
 			e.log.Error("remove container after its exit", "container", b.id, "err", err)
@@ -78,22 +83,27 @@ func (e *Engine) finished(ctx context.Context, b *box, st ctrd.ExitStatus, left 
 	if at.IsZero() {
 		at = time.Now()
 	}
+
 	end := b.statusCopy()
 	end.ExitCode, end.FinishedAt = int(st.Code), at.UTC()
 	again := e.again(b, &end)
+
 	b.mu.Lock()
 	stopped := b.stopping
 	b.stopping = false
 	b.mu.Unlock()
+
 	e.releaseLeft(ctx, b, left) // who sees the end may want an address, or the network gone
 	var said []events.Message
 	if st.OOM {
 		said = append(said, containerEvent(&spec, events.ActionOOM))
 	}
+
 	said = append(said, containerEvent(&spec, events.ActionDie, append(exitAttr(int(st.Code)), "execDuration", ranFor(end.StartedAt, at))...))
 	if stopped {
 		said = append(said, containerEvent(&spec, events.ActionStop))
 	}
+
 	e.update(b, func(s *state.Status) {
 		s.State, s.Pid, s.ExitCode, s.OOMKilled, s.FinishedAt = mobycontainer.StateExited, 0, int(st.Code), st.OOM, at.UTC()
 		s.SandboxPath, s.Endpoints, s.Serves = "", nil, nil
@@ -104,11 +114,13 @@ func (e *Engine) finished(ctx context.Context, b *box, st ctrd.ExitStatus, left 
 			e.events.Publish(m)
 		}
 	})
+
 	failpoint.Reach("finished")
 	b.mu.Lock()
 	b.task, b.gone = nil, nil
 	b.answerWaits(false)
 	b.mu.Unlock()
+
 	if again {
 		e.restartLater(b)
 	}
@@ -132,6 +144,7 @@ func (e *Engine) leaveAll(ctx context.Context, b *box) (left []state.Endpoint) {
 			e.log.Error("unplug container", "container", b.id, "err", err)
 		}
 	}
+
 	for _, ep := range status.Endpoints {
 		n := e.networkOf(ctx, ep)
 		e.driverLeave(ctx, n, ep)
@@ -143,6 +156,7 @@ func (e *Engine) leaveAll(ctx context.Context, b *box) (left []state.Endpoint) {
 		}
 		e.networkEvent(n, events.ActionDisconnect, "container", b.id)
 	}
+
 	e.cfg.Ports.Release(spec.Name)
 	if status.SandboxPath != "" && !spec.HostConfig.NetworkMode.IsContainer() {
 		if err := e.removeSandbox(status.SandboxPath); err != nil {
@@ -152,10 +166,12 @@ func (e *Engine) leaveAll(ctx context.Context, b *box) (left []state.Endpoint) {
 	if spec.HostConfig.IpcMode.IsShareable() {
 		e.removeShm(b.id)
 	}
+
 	// In memory only: what follows keeps it. Leaving twice after a crash does no harm, but for what is left.
 	b.mu.Lock()
 	b.status.Endpoints, b.status.Serves = nil, nil
 	b.mu.Unlock()
+
 	e.zones.drop(status.Endpoints)
 	return left
 }
@@ -206,6 +222,7 @@ func (e *Engine) halt(ctx context.Context, b *box, sig string, timeout *int) err
 	if sig == "" {
 		sig = spec.Config.StopSignal
 	}
+
 	s := syscall.SIGTERM
 	if sig != "" {
 		var err error
@@ -213,6 +230,7 @@ func (e *Engine) halt(ctx context.Context, b *box, sig string, timeout *int) err
 			return err
 		}
 	}
+
 	wait := stopTimeout
 	if spec.Config.StopTimeout != nil {
 		wait = time.Duration(*spec.Config.StopTimeout) * time.Second
@@ -220,19 +238,23 @@ func (e *Engine) halt(ctx context.Context, b *box, sig string, timeout *int) err
 	if timeout != nil {
 		wait = time.Duration(*timeout) * time.Second
 	}
+
 	b.mu.Lock()
 	b.stopping = b.task != nil
 	b.mu.Unlock()
+
 	e.stoppedByUser(b)
 	if err := errors.Join(failpoint.Step("stop"), e.signal(ctx, b, s)); err != nil {
 		return err
 	}
 	// It may have ended by itself just before, and be about to start again.
 	defer e.callOff(b)
+
 	var limit <-chan time.Time
 	if wait >= 0 { // negative: for ever
 		limit = time.After(wait)
 	}
+
 	if ended, err := b.waitGone(ctx, limit); ended || err != nil {
 		return err
 	}
@@ -246,13 +268,16 @@ func (e *Engine) kill(ctx context.Context, b *box) error {
 		return err
 	}
 	defer e.callOff(b) // see halt
+
 	b.mu.Lock()
 	task := b.task
 	b.mu.Unlock()
+
 	ended, err := b.waitGone(ctx, time.After(killTimeout))
 	if ended || err != nil {
 		return err
 	}
+
 	if task == nil || !task.Exited() {
 		return fmt.Errorf("container %s did not end within %s of SIGKILL: its process hangs in the kernel", b.id[:12], killTimeout)
 	}
@@ -312,12 +337,14 @@ func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
 	if err != nil {
 		return err
 	}
+
 	s := syscall.SIGKILL
 	if sig != "" {
 		if s, err = container.ParseSignal(sig); err != nil {
 			return err
 		}
 	}
+
 	if e.callOff(b) {
 		return nil
 	}
@@ -327,6 +354,7 @@ func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
 	if s == syscall.SIGKILL {
 		return e.kill(ctx, b)
 	}
+
 	// Docker takes every signal for a stop; but a policy that a HUP switches off restarts nothing after a reload.
 	if s == stopSignal(b.specCopy().Config) {
 		e.stoppedByUser(b)
@@ -380,6 +408,7 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 	if err != nil {
 		return err
 	}
+
 	if st := b.statusCopy(); st.Active() {
 		if !force {
 			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove", "/"+b.specCopy().Name, st.State)
@@ -390,14 +419,17 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 			}
 		}
 	}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if b.removed {
 		return nil // --rm was faster
 	}
 	if b.statusCopy().Active() {
 		return apierror.Conflict("cannot remove container %q: it has been started meanwhile", "/"+b.specCopy().Name)
 	}
+
 	b.mu.Lock()
 	b.status.RemoveVolumes = volumes
 	b.mu.Unlock()
@@ -414,19 +446,23 @@ func (e *Engine) remove(ctx context.Context, b *box) error {
 	if err := failpoint.Step("remove"); err != nil {
 		return fmt.Errorf("remove container %s: %w", b.id[:12], err)
 	}
+
 	// A restart finishes what has begun here; of one that --rm removes it knows without being told.
 	if spec, st := b.specCopy(), b.statusCopy(); !spent(&spec, &st) {
 		e.update(b, func(s *state.Status) { s.State = mobycontainer.StateRemoving })
 	}
+
 	failpoint.Reach("remove-marked")
 	if err := e.rt.Remove(ctx, b.id); err != nil {
 		e.update(b, func(s *state.Status) { s.State = mobycontainer.StateDead })
 		return fmt.Errorf("remove container %s: %w", b.id[:12], err)
 	}
+
 	failpoint.Reach("remove-snapshot")
 	if err := os.RemoveAll(e.dir(b.id)); err != nil {
 		return fmt.Errorf("remove container %s: %w", b.id[:12], err)
 	}
+
 	failpoint.Reach("remove-folder")
 	spec := b.specCopy()
 	e.cfg.Volumes.Drop(&spec, spec.HostConfig.AutoRemove || b.statusCopy().RemoveVolumes)
@@ -434,12 +470,15 @@ func (e *Engine) remove(ctx context.Context, b *box) error {
 	if err := e.state.Delete(state.Containers, b.id); err != nil {
 		return fmt.Errorf("remove container %s: %w", b.id[:12], err)
 	}
+
 	failpoint.Reach("remove-state")
 	e.leases.DropRequests(ctx, &spec)
 	e.forget(b)
 	e.event(b, events.ActionDestroy)
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.drop()
 	return nil
 }

@@ -31,23 +31,28 @@ func (e *Engine) choosePool(n *catalog.Network, others []*catalog.Network, block
 			taken = append(taken, s.Prefix)
 		}
 	}
+
 	for _, v6 := range []bool{false, true} {
 		if n.Wants(v6) && !n.Has(v6) {
 			n.Subnets = append(n.Subnets, netdriver.Subnet{Prefix: catalog.AnySize(v6)})
 		}
 	}
+
 	if !slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return catalog.OnlySize(s.Prefix) || s.Prefix.Bits() == 0 }) {
 		return nil
 	}
+
 	for _, s := range n.Subnets {
 		if !catalog.OnlySize(s.Prefix) && s.Prefix.Bits() > 0 {
 			taken = append(taken, s.Prefix)
 		}
 	}
+
 	routes, err := e.clusterRoutes()
 	if err != nil {
 		return err
 	}
+
 	for i, s := range n.Subnets {
 		if !catalog.OnlySize(s.Prefix) && s.Prefix.Bits() > 0 {
 			continue
@@ -61,6 +66,7 @@ func (e *Engine) choosePool(n *catalog.Network, others []*catalog.Network, block
 		}
 		taken = append(taken, n.Subnets[i].Prefix)
 	}
+
 	n.SortSubnets()
 	return nil
 }

@@ -42,6 +42,7 @@ func TestSubnetsChosen(t *testing.T) {
 		a[7] = n
 		return netip.PrefixFrom(netip.AddrFrom16(a), 64).String()
 	}
+
 	for _, c := range []struct {
 		what string
 		req  network.CreateRequest
@@ -71,10 +72,12 @@ func TestSubnetsChosen(t *testing.T) {
 				}
 				return
 			}
+
 			n, err := e.networks.Find(t.Context(), resp.ID)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var got []string
 			for _, s := range n.Subnets {
 				got = append(got, s.Prefix.String())
@@ -82,6 +85,7 @@ func TestSubnetsChosen(t *testing.T) {
 					t.Errorf("gateway %s of %s", s.Gateway, s.Prefix)
 				}
 			}
+
 			if s := strings.Join(got, " "); s != c.want {
 				t.Errorf("%s, want %s", s, c.want)
 			}
@@ -108,16 +112,19 @@ func TestChosenPools(t *testing.T) {
 		for _, b := range strings.Fields(c.bases) {
 			bases = append(bases, netip.MustParsePrefix(b))
 		}
+
 		if _, err := e.choosePools(t.Context(), bases, c.bits); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := e.NetworkCreate(t.Context(), request("n", nil, &on)); err != nil {
 			t.Fatal(err)
 		}
+
 		n, err := e.networks.Find(t.Context(), "n")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if got := n.Subnets[0].Prefix.String() + " " + n.Subnets[1].Prefix.String(); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s by %d: %s, want %s", c.bases, c.bits, got, c.want)
 		}

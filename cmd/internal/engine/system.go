@@ -44,9 +44,11 @@ func (e *Engine) Version(ctx context.Context) (system.VersionResponse, error) {
 			}},
 		},
 	}
+
 	if e.cfg.Witness {
 		return v, nil
 	}
+
 	v.Components = append(v.Components, system.ComponentVersion{Name: "containerd", Version: e.rt.Version()})
 	if o := e.defaultOCI(e.rt.OCIRuntimes(ctx)); o.Version != "" {
 		v.Components = append(v.Components, system.ComponentVersion{Name: o.Name, Version: o.Version})
@@ -97,10 +99,12 @@ func (e *Engine) Info(ctx context.Context) (system.Info, error) {
 	if e.cfg.Witness {
 		return e.witnessInfo(ctx), nil
 	}
+
 	images, err := e.rt.Images(ctx)
 	if err != nil {
 		return system.Info{}, err
 	}
+
 	live := e.live()
 	i := system.Info{
 		ID: e.id, Name: e.cfg.NodeName, ServerVersion: e.cfg.Version, Images: len(images), Driver: e.rt.Snapshotter(),
@@ -118,6 +122,7 @@ func (e *Engine) Info(ctx context.Context) (system.Info, error) {
 		DriverStatus: [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}}, CDISpecDirs: []string{},
 		Swarm: e.swarmInfo(ctx), Warnings: slices.Concat(e.drift.warnings(), e.shareWarnings(), e.takenPorts(), e.pluginWarnings(ctx)), Isolation: mobycontainer.IsolationEmpty,
 	}
+
 	have := e.rt.OCIRuntimes(ctx)
 	usual := e.defaultOCI(have)
 	i.DefaultRuntime, i.RuncCommit.ID = usual.Name, usual.Version // whichever it is, docker's client shows it as runc's
@@ -127,9 +132,11 @@ func (e *Engine) Info(ctx context.Context) (system.Info, error) {
 			i.Warnings = append(i.Warnings, "WARNING: "+w)
 		}
 	}
+
 	if e.cfg.Host.CgroupV2 {
 		i.CgroupVersion = "2"
 	}
+
 	i.OomKillDisable = !slices.Contains(e.cfg.Host.Missing, oci.FlagOomKillDisable)
 	for _, b := range e.all() {
 		i.Containers++
@@ -158,6 +165,7 @@ func (e *Engine) swarmInfo(ctx context.Context) swarm.Info {
 	if !e.cl.Clustered() {
 		return swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive, RemoteManagers: []swarm.Peer{}}
 	}
+
 	self := e.cl.Self()
 	s := swarm.Info{
 		NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true,
@@ -170,6 +178,7 @@ func (e *Engine) swarmInfo(ctx context.Context) swarm.Info {
 			s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = append(s.Cluster.DefaultAddrPool, b.Base), uint32(b.Size)
 		}
 	}
+
 	s.Cluster.DataPathPort = uint32(self.DataPathPort)
 	for _, m := range e.cl.Members() {
 		s.Nodes++

@@ -22,6 +22,7 @@ func (e *Engine) ClusterRecover(ctx context.Context, dryRun bool) (r api.Cluster
 	if err != nil {
 		return r, err
 	}
+
 	r.Summary = standing.Recovery(e.cl.Self(), plan, e.cl.Members(), e.cl.Standing().Since, time.Now())
 	if dryRun {
 		r.Epoch = e.cl.Epoch()
@@ -30,6 +31,7 @@ func (e *Engine) ClusterRecover(ctx context.Context, dryRun bool) (r api.Cluster
 	if err := e.cl.Recover(ctx); err != nil {
 		return r, err
 	}
+
 	r.Epoch, r.NodeID = e.cl.Epoch(), string(e.cl.Self().ID)
 	e.leases.Wake()
 	return r, e.adoptDataPath(ctx)
@@ -66,6 +68,7 @@ func (e *Engine) keepOwnNetworks(ctx context.Context) error {
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
+
 	for _, p := range pairs {
 		n := &catalog.Network{}
 		if err := json.Unmarshal(p.Value, n); err != nil {
@@ -92,6 +95,7 @@ func (e *Engine) keepOwnNetwork(ctx context.Context, n *catalog.Network) error {
 		if err != nil {
 			return err
 		}
+
 		others, _, err := e.networks.Global(ctx, true)
 		if err != nil {
 			return err
@@ -99,13 +103,16 @@ func (e *Engine) keepOwnNetwork(ctx context.Context, n *catalog.Network) error {
 		if slices.ContainsFunc(others, func(o *catalog.Network) bool { return o.ID == n.ID }) {
 			return nil
 		}
+
 		if err := fits(n, others); err != nil {
 			return err
 		}
+
 		ops, err := e.foundation(n)
 		if err != nil {
 			return err
 		}
+
 		_, err = e.cl.Store().Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
 		if !errdefs.IsConflict(err) {
 			return err
@@ -119,6 +126,7 @@ func fits(n *catalog.Network, others []*catalog.Network) error {
 	if err := catalog.CheckName(others, n.Name); err != nil {
 		return err
 	}
+
 	for _, o := range others {
 		if o.VNI == n.VNI {
 			return apierror.Conflict("network %s has its VXLAN identifier, %d", o.Name, n.VNI)

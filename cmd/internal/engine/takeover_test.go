@@ -55,16 +55,19 @@ func TestUnheard(t *testing.T) {
 	if err := look(); !errdefs.IsNotFound(err) || err.Error() != "network new not found" {
 		t.Errorf("when the other is asked: %v", err)
 	}
+
 	h2.link.sever(t)
 	h2.fake.missing = true
 	h2.fake.members = []cluster.Member{{Node: cluster.Node{ID: "host1", Name: "host1", Addr: netip.MustParseAddrPort("192.0.2.1:7946")}, Voter: true}}
 	if err := h1.createGlobal(ctx, &catalog.Network{ID: state.NewID(), Name: "new", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}); err != nil {
 		t.Fatal(err)
 	}
+
 	want := "network new not found on this host, which may not have heard of it: host1 (192.0.2.1), which decides for this cluster, has not been heard"
 	if err := look(); !errdefs.IsNotFound(err) || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("cut off: %v", err)
 	}
+
 	if err := h2.NetworkRemove(ctx, "new"); !errdefs.IsUnavailable(err) || errdefs.IsNotFound(err) || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("removing it: %v", err)
 	}
@@ -89,14 +92,17 @@ func TestKeepOwnNetworks(t *testing.T) {
 		}
 		h.fake.before = append(h.fake.before, cluster.BeforePair{Pair: store.Pair{Key: catalog.KeyNetwork + n.ID, Value: b}})
 	}
+
 	if err := h.leases.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	all, _, err := hosts[1].networks.Global(ctx, true)
 	var got []string
 	for _, n := range all {
 		got = append(got, n.Name)
 	}
+
 	slices.Sort(got)
 	if err != nil || strings.Join(got, " ") != "ov solo" || h.fake.before != nil {
 		t.Errorf("%v, %v, left %v", got, err, h.fake.before)

@@ -26,29 +26,35 @@ func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontai
 	if err != nil {
 		return mobycontainer.TopResponse{}, err
 	}
+
 	if args == "" {
 		args = "-ef"
 	}
 	if m := renamedPID.FindString(args); m != "" {
 		return mobycontainer.TopResponse{}, apierror.Invalid("specifying %q is not allowed", m)
 	}
+
 	b.mu.Lock()
 	task, restarting := b.task, b.status.State == mobycontainer.StateRestarting
 	b.mu.Unlock()
+
 	switch {
 	case restarting:
 		return mobycontainer.TopResponse{}, apierror.Conflict("Container %s is restarting, wait until the container is running", ref)
 	case task == nil:
 		return mobycontainer.TopResponse{}, apierror.Conflict("container %s is not running", b.id)
 	}
+
 	pids, err := task.Pids(ctx)
 	if err != nil {
 		return mobycontainer.TopResponse{}, fmt.Errorf("list processes of %s: %w", b.id[:12], err)
 	}
+
 	out, err := runPS(ctx, strings.Fields(args), pids)
 	if err != nil {
 		return mobycontainer.TopResponse{}, err
 	}
+
 	top, err := parsePS(out, pids)
 	if err == nil {
 		e.event(b, events.ActionTop)
@@ -62,9 +68,11 @@ func runPS(ctx context.Context, args []string, pids []int) ([]byte, error) {
 	for i, p := range pids {
 		list[i] = strconv.Itoa(p)
 	}
+
 	if out, err := exec.CommandContext(ctx, "ps", append(slices.Clone(args), "-q"+strings.Join(list, ","))...).Output(); err == nil {
 		return out, nil
 	}
+
 	out, err := exec.CommandContext(ctx, "ps", args...).Output()
 	var failed *exec.ExitError
 	switch {
@@ -88,6 +96,7 @@ func parsePS(out []byte, pids []int) (mobycontainer.TopResponse, error) {
 	if at < 0 {
 		return top, apierror.Invalid("Couldn't find PID field in ps output")
 	}
+
 	top.Processes = [][]string{}
 	ours := false
 	for _, line := range lines[1:] {

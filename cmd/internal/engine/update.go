@@ -33,31 +33,38 @@ func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontaine
 
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	if b.removed {
 		return resp, apierror.NotFound("No such container: %s", ref)
 	}
+
 	// A copy: readers of the old one must not see it change.
 	h := *b.specCopy().HostConfig
 	if h.Resources, err = container.UpdateResources(h.Resources, u.Resources); err != nil {
 		return resp, err
 	}
+
 	if err := checkCPUs(&h.Resources); err != nil {
 		return resp, err
 	}
+
 	if u.RestartPolicy.Name != "" {
 		if h.AutoRemove && !u.RestartPolicy.IsNone() {
 			return resp, apierror.Conflict("Restart policy cannot be updated because AutoRemove is enabled for the container")
 		}
 		h.RestartPolicy = u.RestartPolicy
 	}
+
 	if task, err := b.live(ref); err == nil {
 		if err := e.applyLimits(ctx, b, task, &h); err != nil {
 			return resp, err
 		}
 	}
+
 	b.mu.Lock()
 	b.spec.HostConfig = &h
 	b.mu.Unlock()
+
 	e.update(b, func(*state.Status) {})
 	e.event(b, events.ActionUpdate)
 	return resp, nil
@@ -98,16 +105,19 @@ func checkCPUs(r *mobycontainer.Resources) error {
 	if r.NanoCPUs < 0 || r.NanoCPUs > int64(n)*1e9 {
 		return apierror.Invalid("range of CPUs is from 0.01 to %d.00, as there are only %d CPUs available", n, n)
 	}
+
 	have := onlineCPUs()
 	want, err := parseCPUList(r.CpusetCpus)
 	if err != nil {
 		return apierror.Invalid("Invalid value %s for cpuset cpus", r.CpusetCpus)
 	}
+
 	for _, c := range want {
 		if have != nil && !slices.Contains(have, c) {
 			return apierror.Invalid("Requested CPUs are not available - requested %s, available: %s", r.CpusetCpus, showCPUs(have))
 		}
 	}
+
 	if _, err := parseCPUList(r.CpusetMems); err != nil {
 		return apierror.Invalid("Invalid value %s for cpuset mems", r.CpusetMems)
 	}
@@ -144,12 +154,14 @@ func parseCPUList(text string) ([]int, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil, nil
 	}
+
 	for part := range strings.SplitSeq(text, ",") {
 		a, b, ranged := strings.Cut(part, "-")
 		first, err := strconv.Atoi(a)
 		if err != nil {
 			return nil, err
 		}
+
 		last := first
 		if ranged {
 			if last, err = strconv.Atoi(b); err != nil {
@@ -159,6 +171,7 @@ func parseCPUList(text string) ([]int, error) {
 		if first < 0 || last < first || last > maxCPU {
 			return nil, fmt.Errorf("%q is no range of CPUs", part)
 		}
+
 		for c := first; c <= last; c++ {
 			out = append(out, c)
 		}

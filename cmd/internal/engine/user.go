@@ -36,6 +36,7 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 	e.users.mu.Lock()
 	files, ok := e.users.files[s.ImageID]
 	e.users.mu.Unlock()
+
 	if !ok || oci.NeedsFiles(asked, extra) {
 		err := e.rt.RootFS(ctx, s.ID, func(root string) (err error) {
 			files, err = readUserFiles(root)
@@ -44,6 +45,7 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 		if err != nil {
 			return specs.User{}, "", fmt.Errorf("look up user: %w", err)
 		}
+
 		e.users.mu.Lock()
 		if e.users.files == nil {
 			e.users.files = map[string]userFiles{}
@@ -63,6 +65,7 @@ func readUserFiles(dir string) (userFiles, error) {
 		return userFiles{}, err
 	}
 	defer root.Close()
+
 	read := func(name string) ([]byte, error) {
 		f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would wait for somebody who writes
 		if errors.Is(err, fs.ErrNotExist) {
@@ -77,10 +80,12 @@ func readUserFiles(dir string) (userFiles, error) {
 		}
 		return io.ReadAll(io.LimitReader(f, maxUserFile))
 	}
+
 	var u userFiles
 	if u.passwd, err = read("etc/passwd"); err != nil {
 		return u, err
 	}
+
 	u.group, err = read("etc/group")
 	return u, err
 }

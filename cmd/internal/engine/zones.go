@@ -82,10 +82,12 @@ func (e *Engine) hostsOf(ep state.Endpoint) []dnsd.Host {
 			hosts = append(hosts, dnsd.Host{Names: u.endpoint.Names, Addrs: addrsOf(u.endpoint.Addresses())})
 		}
 	}
+
 	known := e.endpointRecordedAs(ep)
 	if known == "" {
 		return hosts
 	}
+
 	for _, r := range e.cl.Records(known) {
 		if r.Alive && (ep.OnCluster() || r.Owner != e.cl.Self().ID) {
 			own := addrsOf(r.Addresses())
@@ -117,17 +119,21 @@ func (z *zoneCache) read(path string) []byte {
 	if err != nil {
 		return nil
 	}
+
 	f := z.files[path]
 	if fi.ModTime().Equal(f.modified) {
 		return f.content
 	}
+
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return f.content
 	}
+
 	if z.files == nil {
 		z.files = map[string]hostFile{}
 	}
+
 	z.files[path] = hostFile{content, fi.ModTime()}
 	return content
 }
@@ -146,6 +152,7 @@ func (e *Engine) view(b *box) dnsd.View {
 			v.Zones = append(v.Zones, e.linkZone(ep, set.Links))
 		}
 	}
+
 	for _, shared := range []bool{true, false} { // docker's order: the cluster's networks first
 		for _, ep := range status.Endpoints {
 			if ep.Key != "" && named && shared == (ep.Global || ep.Driver == netdriver.TypeOverlay) {
@@ -153,15 +160,18 @@ func (e *Engine) view(b *box) dnsd.View {
 			}
 		}
 	}
+
 	for _, ep := range status.Endpoints {
 		// Whoever has a way out may ask the world; a container on internal networks alone may not.
 		v.Internal = v.Internal && !ep.LeadsOutside()
 	}
+
 	if len(e.resolverOf(&spec, status.Endpoints).Servers) > 0 {
 		v.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return e.cfg.Sandboxes.Dial(ctx, status.SandboxPath, network, address)
 		}
 	}
+
 	v.Beyond = func() ([]netip.AddrPort, int) {
 		set := e.zones.hostConf(e.resolverOf(&spec, status.Endpoints))
 		set.Embedded = true

@@ -23,6 +23,7 @@ func Hit(name string) error {
 	if err != nil {
 		return nil
 	}
+
 	armed, how, _ := strings.Cut(strings.TrimSpace(string(b)), " ")
 	switch {
 	case armed == "list":

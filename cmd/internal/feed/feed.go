@@ -38,11 +38,14 @@ func (f *Feed) Publish(m events.Message) {
 	if m.Scope == "" {
 		m.Scope = "local"
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if len(f.past) == kept {
 		f.past = f.past[1:]
 	}
+
 	f.past = append(f.past, m)
 	for l := range f.listeners {
 		select {
@@ -84,9 +87,11 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 	if err != nil {
 		return nil, err
 	}
+
 	if err := known(want); err != nil {
 		return nil, err
 	}
+
 	past, live := f.subscribe(from, wholeSecond(to))
 	return func(ctx context.Context, out chan<- events.Message) {
 		defer f.unsubscribe(live)
@@ -95,10 +100,12 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 				return
 			}
 		}
+
 		var end <-chan time.Time
 		if !to.IsZero() {
 			end = time.After(time.Until(to))
 		}
+
 		for {
 			select {
 			case m, ok := <-live:

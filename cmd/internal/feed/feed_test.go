@@ -16,6 +16,7 @@ func TestMatch(t *testing.T) {
 	about := func(kind events.Type, action events.Action, id string, attrs map[string]string) events.Message {
 		return events.Message{Type: kind, Action: action, Scope: "local", Actor: events.Actor{ID: id, Attributes: attrs}}
 	}
+
 	web := map[string]string{"name": "web-1", "image": "reg.example:5000/a/b:1", "tier": "front"}
 	start := about("container", "start", "abcdef0123456789", web)
 	execd := about("container", "exec_start: sh -c x", "abcdef0123456789", web)
@@ -59,6 +60,7 @@ func TestMatch(t *testing.T) {
 		{filters.Set{"label": {"tier=back": true}}, start, false},
 		{filters.Set{"scope": {"swarm": true}}, start, false},
 	}
+
 	for _, tt := range tests {
 		if got := match(tt.filters, tt.of); got != tt.want {
 			t.Errorf("%v of %s %s: %v", tt.filters, tt.of.Type, tt.of.Action, got)
@@ -72,6 +74,7 @@ func TestPastEvents(t *testing.T) {
 	for i := range 4 {
 		b.past = append(b.past, events.Message{Action: events.Action(fmt.Sprint(i)), TimeNano: time.Unix(int64(i), 0).UnixNano()})
 	}
+
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	for _, tt := range []struct {
 		since, until time.Time
@@ -102,27 +105,33 @@ func TestListenersThatSleep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	awake, err := f.Listen("", "", filters.Set{"event": {"last": true}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := make(chan events.Message)
 	ended := make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	go func() {
 		defer close(ended)
 		awake(ctx, got)
 	}()
+
 	for range patience + 1 {
 		f.Publish(events.Message{Action: "last"})
 		<-got
 	}
+
 	all := make(chan events.Message, 2*patience)
 	asleep(ctx, all) // returns, though ctx has not ended
 	if len(all) != patience {
 		t.Errorf("handed %d events to one that slept, want %d", len(all), patience)
 	}
+
 	cancel()
 	<-ended
 	if len(f.listeners) != 0 {

@@ -14,6 +14,7 @@ func TestWhatFits(t *testing.T) {
 		}
 		return Set{"key": m}
 	}
+
 	labels := map[string]string{"tier": "front", "empty": ""}
 	for what, fits := range map[string][2]bool{
 		"nothing asked":       {Set{}.Is("key", "a") && of().Is("key", "a") && of().Named("key") && of().Labels("key", nil), true},
@@ -46,14 +47,17 @@ func TestBool(t *testing.T) {
 			t.Errorf("%s: %v, %v", v, got, err)
 		}
 	}
+
 	if got, err := (Set{}).Truth("key", true); err != nil || !got {
 		t.Errorf("not asked for: %v, %v", got, err)
 	}
+
 	for _, f := range []Set{{"key": {"yes": true}}, {"key": {"1": true, "0": true}}} {
 		if _, err := f.Bool("key"); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%v: %v", f, err)
 		}
 	}
+
 	if err := (Set{"key": nil}).Only("a", "b"); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an unknown key: %v", err)
 	}

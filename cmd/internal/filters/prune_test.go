@@ -27,6 +27,7 @@ func TestPrune(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
+
 	for _, f := range []Set{{"nope": {"x": true}}, {"until": {"soon": true}}, {"until": {"1h": true, "2h": true}}, {"dangling": {"1": true}}} {
 		if _, err := NewPrune(f); err == nil {
 			t.Errorf("%v: taken", f)

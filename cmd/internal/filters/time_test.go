@@ -16,6 +16,7 @@ func TestTime(t *testing.T) {
 			t.Errorf("%s: %v, %v", s, got, err)
 		}
 	}
+
 	for _, s := range []string{"x", "1.x", "99999999999999999999", "1700000000.-1"} {
 		if got, err := Time(s); err == nil {
 			t.Errorf("%s: %v", s, got)

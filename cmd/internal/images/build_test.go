@@ -39,17 +39,21 @@ func TestBuildOfTooMuch(t *testing.T) {
 		}
 		return st.Bavail * uint64(st.Bsize)
 	}
+
 	const left = 6 << 20 // 1 MiB more than has to stay
 	f, err := os.Create(filepath.Join(images.cfg.Dir, "much"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, int64(free()-left)), f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	before := free()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	sent := &endless{tick: tick.C}
 	if _, err := images.ImageBuild(t.Context(), image.Build{}, sent, nil); !errors.Is(err, room.ErrFull) {
 		t.Errorf("build: %v", err)
@@ -57,6 +61,7 @@ func TestBuildOfTooMuch(t *testing.T) {
 	if sent.given > left/2 {
 		t.Errorf("%d bytes were taken where %d were free", sent.given, left)
 	}
+
 	if after := free(); after < before {
 		t.Errorf("%d bytes are free, %d were before", after, before)
 	}

@@ -19,6 +19,7 @@ func (i *Images) ImageShares(ctx context.Context) (map[string]int64, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	users, sizes := map[string][]string{}, map[string]int64{} // by layer
 	for _, img := range all {
 		layers, err := i.cfg.Store.Layers(ctx, img)
@@ -70,14 +71,17 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 	if err != nil {
 		return report, err
 	}
+
 	unnamed, err := f.Truth("dangling", true)
 	if err != nil {
 		return report, err
 	}
+
 	before, err := i.cfg.Store.LayersSize(ctx)
 	if err != nil {
 		return report, err
 	}
+
 	all, err := i.cfg.Store.Images(ctx)
 	if err != nil {
 		return report, err

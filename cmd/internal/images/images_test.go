@@ -17,6 +17,7 @@ func TestReferred(t *testing.T) {
 		RepoTags:    []string{"box:1", "box:2", "reg.example:5000/team/box:1"},
 		RepoDigests: []string{"box" + someDigest, "reg.example:5000/team/box" + someDigest},
 	}
+
 	for pattern, want := range map[string]string{
 		"box":                     "[box:1 box:2] [box" + someDigest + "]",
 		"box:1":                   "[box:1] [box" + someDigest + "]",
@@ -56,16 +57,19 @@ func TestImageFetch(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
+
 	var images Images
 	var p said
 	in, err := images.ImageFetch(t.Context(), srv.URL+"/root.tar", &p)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	in.Close()
 	if want := "[Downloading from " + srv.URL + "/root.tar]"; fmt.Sprint(p) != want {
 		t.Errorf("%v, want %s", p, want)
 	}
+
 	for _, bad := range []string{srv.URL + "/none", "file:///etc/passwd", "http://", "ftp://h/x", "://"} {
 		if _, err := images.ImageFetch(t.Context(), bad, &p); err == nil {
 			t.Errorf("%s: fetched", bad)

@@ -27,9 +27,11 @@ func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.Inspec
 	if !img.Created.IsZero() {
 		r.Created = img.Created.Format(time.RFC3339Nano)
 	}
+
 	if n := len(img.Config.History); n > 0 {
 		r.Comment = img.Config.History[n-1].Comment
 	}
+
 	for _, d := range img.Config.RootFS.DiffIDs {
 		r.RootFS.Layers = append(r.RootFS.Layers, d.String())
 	}
@@ -62,6 +64,7 @@ func history(img image.Image, layers []image.Layer) []mobyimage.HistoryResponseI
 		}
 		out = append(out, item)
 	}
+
 	for _, l := range layers { // an image may have layers that its history does not mention
 		out = append(out, mobyimage.HistoryResponseItem{ID: "<missing>", Size: l.Size})
 	}

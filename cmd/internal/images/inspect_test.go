@@ -15,10 +15,12 @@ func TestHistory(t *testing.T) {
 		{CreatedBy: "ADD x", Created: &at}, {CreatedBy: "ENV y", EmptyLayer: true}, {CreatedBy: "RUN z", Comment: "c"},
 	}}}
 	got := history(img, []image.Layer{{Size: 10}, {Size: 20}, {Size: 5}})
+
 	type row struct {
 		id, by string
 		size   int64
 	}
+
 	want := []row{{"sha256:aa", "", 5}, {"<missing>", "RUN z", 20}, {"<missing>", "ENV y", 0}, {"<missing>", "ADD x", 10}}
 	for i, w := range want {
 		if g := got[i]; g.ID != w.id || g.CreatedBy != w.by || g.Size != w.size {
@@ -28,6 +30,7 @@ func TestHistory(t *testing.T) {
 	if len(got) != len(want) || got[0].Tags[0] != "a:1" || got[3].Created != at.Unix() {
 		t.Errorf("got %+v", got)
 	}
+
 	if h := history(image.Image{}, nil); h == nil || len(h) != 0 {
 		t.Errorf("no history: %v", h)
 	}

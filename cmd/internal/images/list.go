@@ -17,14 +17,17 @@ func (i *Images) ImageList(ctx context.Context, _ bool, f filters.Set) ([]mobyim
 	if err := f.Only("reference", "label", "dangling", "before", "since", "until"); err != nil {
 		return nil, err
 	}
+
 	all, err := i.cfg.Store.Images(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	span, err := i.span(ctx, f)
 	if err != nil {
 		return nil, err
 	}
+
 	dangling, err := f.Bool("dangling")
 	if err != nil {
 		return nil, err

@@ -61,6 +61,7 @@ func TestTagOfSeveralImages(t *testing.T) {
 		"b": {Root: ocispec.Descriptor{Digest: newer}, Tagged: time.Unix(2, 0)},
 		"c": {Root: ocispec.Descriptor{Digest: newer}, Tagged: time.Unix(1, 0)},
 	}
+
 	asked := &members{stream: func(node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
 		o, ok := offers[node]
 		if !ok || name != StreamImage || request != "shop:1" {
@@ -72,6 +73,7 @@ func TestTagOfSeveralImages(t *testing.T) {
 	for _, id := range []cluster.NodeID{"a", "b", "c", "d", "down"} {
 		asked.list = append(asked.list, cluster.Member{Node: cluster.Node{ID: id, Name: string(id)}, Alive: id != "down"})
 	}
+
 	rt := &taker{gives: map[string]bool{"c": true}}
 	images := New(Config{Log: slog.New(slog.DiscardHandler), Store: rt, Registries: rt, Exchange: rt, Members: asked})
 
@@ -84,6 +86,7 @@ func TestTagOfSeveralImages(t *testing.T) {
 	if _, err := images.DistributionInspect(t.Context(), "shop:2", ""); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("of nobody: %v, want the registry's word", err)
 	}
+
 	if got, err := images.ResolveDigest(t.Context(), "shop@"+older.String()); err != nil || got != "shop@"+older.String() {
 		t.Errorf("resolved already: %q, %v", got, err)
 	}
@@ -93,6 +96,7 @@ func TestTagOfSeveralImages(t *testing.T) {
 	if found, err := images.PullFromMembers(t.Context(), "shop:1", nil); err != nil || !found || strings.Contains(strings.Join(rt.taken, " "), "a ") {
 		t.Errorf("%v, %v, tried %q", found, err, rt.taken)
 	}
+
 	rt.gives = nil
 	if found, err := images.PullFromMembers(t.Context(), "shop:1", nil); found || !errdefs.IsUnavailable(err) {
 		t.Errorf("nobody gives it: %v, %v", found, err)

@@ -50,6 +50,7 @@ func command(use, short string, become func() error) *cobra.Command {
 			return nil, cobra.ShellCompDirectiveError
 		},
 	}
+
 	cmd.SetHelpFunc(func(*cobra.Command, []string) {
 		if err := become(); err != nil {
 			cmd.PrintErrln("minictl:", err)

@@ -42,6 +42,7 @@ func Exec(dir string, args, env []string) error {
 	if err != nil {
 		return err
 	}
+
 	if dir != "" {
 		path, err := p.keep(dir)
 		if err == nil {
@@ -51,6 +52,7 @@ func Exec(dir string, args, env []string) error {
 			return fmt.Errorf("start the daemon's program: %w", err)
 		}
 	}
+
 	if err := p.execInMemory(args, env); err != nil {
 		return fmt.Errorf("start the daemon's program: %w", err)
 	}
@@ -94,6 +96,7 @@ func load(from fs.FS) (program, error) {
 	if err != nil {
 		return p, err
 	}
+
 	if _, err := fmt.Sscanf(string(facts), "%s %d\n", &p.sum, &p.size); err != nil || len(p.sum) != 2*sha256.Size {
 		return p, fmt.Errorf("daemon.facts: %q: want a checksum and a size: %w", facts, err)
 	}
@@ -106,15 +109,18 @@ func (p program) keep(dir string) (string, error) {
 	if ok {
 		return path, nil
 	}
+
 	home := filepath.Dir(path)
 	if err := os.MkdirAll(home, 0o700); err != nil {
 		return "", err
 	}
+
 	f, err := os.CreateTemp(home, ".new-")
 	if err != nil {
 		return "", err
 	}
 	defer os.Remove(f.Name()) // gone already when all went well
+
 	// Closed before the rename makes it visible: a file open for writing cannot be run.
 	if err := errors.Join(p.unpack(f), f.Chmod(0o700), f.Close()); err != nil {
 		return "", err
@@ -122,6 +128,7 @@ func (p program) keep(dir string) (string, error) {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return "", err
 	}
+
 	p.tidy(dir)
 	return path, nil
 }

@@ -34,13 +34,16 @@ func TestKeep(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(old), 0o700), os.WriteFile(old, nil, 0o700)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, ok := p.kept(dir); ok {
 		t.Error("kept before it was")
 	}
+
 	path, err := p.keep(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := os.ReadFile(path); string(got) != content {
 		t.Errorf("unpacked %q, %v", got, err)
 	}
@@ -50,9 +53,11 @@ func TestKeep(t *testing.T) {
 	if want := filepath.Join(dir, sum[:16], "minictl"); path != want {
 		t.Errorf("path %q, want %q", path, want)
 	}
+
 	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the older program: %v", err)
 	}
+
 	left, err := filepath.Glob(filepath.Join(dir, "*", ".*"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("left behind: %q, %v", left, err)
@@ -67,6 +72,7 @@ func TestKeep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := p.keep(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -76,6 +82,7 @@ func TestKeep(t *testing.T) {
 	if err := os.Truncate(path, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := p.keep(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -119,11 +126,13 @@ func TestLoad(t *testing.T) {
 	if err != nil || string(p.compressed) != "packed" || p.sum != sum || p.size != 17 {
 		t.Errorf("got %+v, %v", p, err)
 	}
+
 	for _, from := range []fstest.MapFS{{}, {"daemon.facts": file(sum + " 17\n")}} {
 		if _, err := load(from); !errors.Is(err, ErrMissing) {
 			t.Errorf("%v: %v", from, err)
 		}
 	}
+
 	for _, facts := range []string{"", "17\n", "abc 17\n", sum + "\n", sum + " x\n"} {
 		_, err := load(fstest.MapFS{"daemon.zst": file("packed"), "daemon.facts": file(facts)})
 		if err == nil || !strings.Contains(err.Error(), "want a checksum and a size") {

@@ -88,6 +88,7 @@ func (l *Leases) Conflicts(ctx context.Context) []string {
 				c.mine.Name, c.addr, c.network, l.holderName(c.networkID, c.other), l.nodeName(c.other.Node), c.mine.Name))
 		}
 	}
+
 	slices.Sort(out)
 	return out
 }

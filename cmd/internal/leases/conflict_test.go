@@ -22,36 +22,44 @@ func TestConflict(t *testing.T) {
 	if _, err := h1.run(ctx, ov, "web"); err != nil {
 		t.Fatal(err)
 	}
+
 	// The part that went on knows nothing of it.
 	a := netip.MustParseAddr("10.0.0.2")
 	if _, err := h1.fake.link.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: addressKey(ov, a), Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := h2.run(ctx, ov, "db"); err != nil || got != a {
 		t.Fatal(got, err)
 	}
+
 	endpoint := h1.box("web").Status.Endpoints[0].ID
 	if err := h1.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	words := strings.Join(h1.Conflicts(ctx), "\n")
 	if !strings.Contains(words, "web has the address 10.0.0.2 on ov, which belongs to db on host2: minictl restart web") || !h1.InConflict(endpoint) {
 		t.Errorf("%q", words)
 	}
+
 	b := h1.box("web")
 	b.op.Lock() // it is being restarted, and has told the others of its end
 	if err := h1.Reconcile(ctx); !errors.Is(err, errBusy) {
 		t.Error(err)
 	}
 	b.op.Unlock()
+
 	if len(h1.shown) > 0 || !h1.InConflict(endpoint) {
 		t.Errorf("in the middle of a step it is published again: %v", h1.shown)
 	}
+
 	h1.end(ctx, ov, "web", false)
 	held, err := h2.decided(ctx, ov)
 	if err != nil || held[a].Name != "db" {
 		t.Errorf("the other's lease is %+v, %v", held[a], err)
 	}
+
 	if got, err := h1.run(ctx, ov, "web"); err != nil || got == a {
 		t.Errorf("restarted with %s, %v", got, err)
 	}
@@ -70,17 +78,20 @@ func TestConflictEnds(t *testing.T) {
 		if _, err := h1.run(ctx, ov, "web"); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := h1.fake.link.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: addressKey(ov, netip.MustParseAddr("10.0.0.2")), Delete: true}}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := h2.run(ctx, ov, "db"); err != nil {
 			t.Fatal(err)
 		}
+
 		go h1.Run(t.Context())
 		synctest.Wait()
 		if len(h1.conflicts.all()) != 1 {
 			t.Errorf("%v", h1.Conflicts(ctx))
 		}
+
 		h2.end(ctx, ov, "db", false)
 		<-time.After(2 * soon) // of the bubble
 		synctest.Wait()
@@ -100,17 +111,21 @@ func TestNetworkGone(t *testing.T) {
 	if _, err := h1.run(ctx, ov, "web"); err != nil {
 		t.Fatal(err)
 	}
+
 	n, err := h2.network(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := h2.remove(ctx, n); err != nil {
 		t.Fatal(err)
 	}
+
 	h1.fake.cut, h1.fake.leader = false, true
 	if err := h1.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	says := func(ep state.Endpoint, want string) {
 		t.Helper()
 		b := h1.box("web")
@@ -129,6 +144,7 @@ func TestNetworkGone(t *testing.T) {
 	if err := h2.remove(ctx, again); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, known := h1.reserve.list("host1", ov); known {
 		t.Error("the reserve of a removed network is kept")
 	}

@@ -31,9 +31,11 @@ func TestReserveOfBothFamilies(t *testing.T) {
 		}
 		return strings.Join(got, " ")
 	}
+
 	if got := take(hosts[0], "a"); got != "10.6.0.2/24 fd00:6::2/64" {
 		t.Errorf("while somebody decides: %s", got)
 	}
+
 	hosts[1].fake.sever(t)
 	hosts[1].fake.leader = false
 	if got := take(hosts[1], "b"); got != "10.6.0.239/24 fd00:6::ffff:ffff:ffff:fff0/64" {
@@ -42,10 +44,12 @@ func TestReserveOfBothFamilies(t *testing.T) {
 	if got := take(hosts[1], "c"); got != "10.6.0.240/24 fd00:6::ffff:ffff:ffff:fff1/64" {
 		t.Errorf("the next: %s", got)
 	}
+
 	held, err := hosts[0].decided(ctx, dual.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, a := range []string{"10.6.0.239", "fd00:6::ffff:ffff:ffff:fff0"} {
 		if l := held[netip.MustParseAddr(a)]; l.Node != hosts[1].cfg.NodeName {
 			t.Errorf("%s is %+v in the store", a, l)
@@ -70,6 +74,7 @@ func TestPlanOfBothFamilies(t *testing.T) {
 		}
 		got = append(got, word+s.addr.String())
 	}
+
 	want := "put 10.6.0.13; put fd00:6::ffff:ffff:ffff:ffff; put fd00:6::ffff:ffff:ffff:fffe; delete 10.99.0.1"
 	if s := strings.Join(got, "; "); s != want || len(conflicts) > 0 {
 		t.Errorf("steps %q, want %q; conflicts %v", s, want, conflicts)

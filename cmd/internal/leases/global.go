@@ -106,6 +106,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	if err != nil {
 		return err
 	}
+
 	txn := store.Txn{
 		If: []store.Cond{n.There(), {Key: addressKey(n.ID, a), Rev: present}},
 		Then: []store.Op{
@@ -225,10 +226,12 @@ func (l *Leases) tryChange(ctx context.Context, networkID string, a netip.Addr, 
 	if err != nil || !there {
 		return err
 	}
+
 	old, err := readLease(p)
 	if err != nil {
 		return err
 	}
+
 	next, concerned := fn(old)
 	if !concerned {
 		return nil

@@ -75,10 +75,12 @@ func (l *link) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	if l.cut {
 		return 0, errdefs.ErrUnavailable
 	}
+
 	what := arrives
 	if l.fate != nil {
 		what = l.fate()
 	}
+
 	switch what {
 	case lost:
 		return 0, errdefs.ErrUnavailable
@@ -86,6 +88,7 @@ func (l *link) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 		l.late = append(l.late, t)
 		return 0, errdefs.ErrUnavailable
 	}
+
 	rev, err := l.Store.Txn(context.WithoutCancel(ctx), t)
 	if what == unanswered {
 		return 0, errdefs.ErrUnavailable
@@ -246,6 +249,7 @@ func newHosts(t *testing.T, n int) (hosts []*host, network string) {
 		name := fmt.Sprint("host", i+1)
 		members = append(members, cluster.Member{Node: cluster.Node{ID: cluster.NodeID(name), Name: name}, Alive: true})
 	}
+
 	for _, m := range members {
 		h := newHost(t, &link{Store: st}, m.Name)
 		h.fake.members = members
@@ -269,14 +273,17 @@ func (h *host) create(t *testing.T, name string, subnets ...string) *catalog.Net
 	for _, s := range subnets {
 		n.Subnets = append(n.Subnets, subnet(t, s))
 	}
+
 	value, err := json.Marshal(n)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reserves, err := h.SetAside(n)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ops := append(reserves, store.Op{Key: catalog.KeyNetwork + n.ID, Value: value}, store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
 	if n.Rev, err = h.fake.Store().Txn(t.Context(), store.Txn{Then: ops}); err != nil {
 		t.Fatal(err)
@@ -321,9 +328,11 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 	if err != nil {
 		return netip.Addr{}, err
 	}
+
 	b := &box{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: name}}}
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	h.put(b)
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: network, Driver: netdriver.TypeOverlay}
 	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Container: b.id(), Name: name, Endpoint: ep.ID})
@@ -331,6 +340,7 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 		h.forget(b)
 		return p.Addr(), err
 	}
+
 	ep.Address = p
 	b.Status = state.Status{Status: container.Status{State: mobycontainer.StateRunning}, Endpoints: []state.Endpoint{ep}}
 	return p.Addr(), nil
@@ -373,14 +383,18 @@ func (h *host) connect(ctx context.Context, networkID, name string, asked netip.
 	if len(b.Spec.Networks) > 0 {
 		return nil
 	}
+
 	next := b.Spec
 	next.Networks = map[string]*network.EndpointSettings{networkID: {IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: asked}}}
+
 	b.op.Lock()
 	defer b.op.Unlock()
+
 	var u undo.Steps
 	if err := h.Request(ctx, &next, networkID, &u); err != nil {
 		return err
 	}
+
 	b.Spec = next
 	h.put(b)
 	h.startLocked(ctx, networkID, b)
@@ -408,15 +422,18 @@ func (h *host) startLocked(ctx context.Context, networkID string, b *box) {
 	if set == nil || len(b.Status.Endpoints) > 0 {
 		return
 	}
+
 	n, err := h.network(ctx, networkID)
 	if err != nil {
 		return
 	}
+
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: networkID, Driver: netdriver.TypeOverlay}
 	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], container.StaticAddress(set, false), User{b.id(), b.Spec.Name, ep.ID, true})
 	if err != nil {
 		return
 	}
+
 	ep.Address = p
 	b.Status = state.Status{Status: container.Status{State: mobycontainer.StateRunning}, Endpoints: []state.Endpoint{ep}}
 }

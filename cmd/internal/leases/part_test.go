@@ -34,25 +34,30 @@ func TestCautious(t *testing.T) {
 			}
 			mine[a] = true
 		}
+
 		third := cluster.Member{Node: cluster.Node{ID: "host3", Name: "host3"}, Alive: true}
 		h.fake.members = append(slices.Clone(h.fake.members), third)
 		h.fake.self = third.Node
 		if err := h.Reconcile(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		list, _ := h.reserve.list("host3", ov)
 		if len(list) == 0 {
 			t.Error("no reserve for who has joined")
 		}
+
 		for a := range list {
 			mine[a] = true
 		}
+
 		for a := range mine {
 			if other, twice := addrs[a]; twice {
 				t.Errorf("%s: %s in %s, too", a, part.epoch, other)
 			}
 			addrs[a] = part.epoch
 		}
+
 		h.fake.cautious = false
 		if a, err := h.run(ctx, ov, "last"); err != nil || a.Compare(netip.MustParseAddr("10.9.0.5")) > 0 {
 			t.Errorf("nobody is missing: %s, %v", a, err)
@@ -71,19 +76,23 @@ func TestCautiousReserves(t *testing.T) {
 	if len(first) != 16 {
 		t.Fatal(first)
 	}
+
 	addrs := slices.SortedFunc(maps.Keys(first), netip.Addr.Compare)
 	own, others := addrs[0], addrs[1]
 	h.put(&box{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: "own"}, Status: state.Status{Endpoints: []state.Endpoint{
 		{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Address: netip.PrefixFrom(own, 24)},
 	}}}})
+
 	h.fake.records = []cluster.Owned{{Record: cluster.Record{ID: state.NewID(), Network: n.ID, Address: others, PrefixLen: 24}}}
 	held := h.setAside(n)
 	if _, taken := held[own]; len(held) != 16 || taken {
 		t.Fatal(held)
 	}
+
 	if l, taken := held[others]; taken {
 		t.Errorf("%s is a container's on another host of that part, and set aside: %+v", others, l)
 	}
+
 	for a := range held {
 		if last := a.As4()[3]; last < 64 || last > 191 {
 			t.Errorf("%s is set aside", a)

@@ -118,6 +118,7 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 			free = append(free, a)
 		}
 	}
+
 	size := v.size(pool)
 	extra := max(len(free)-size, 0)
 	for i, a := range free {
@@ -137,6 +138,7 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 		_, listed := v.reserve[a]
 		return held || used || listed
 	}
+
 	chosen := map[netip.Addr]bool{}
 	for range max(size-len(free), 0) {
 		a, err := nextReserved(pool, v.part, func(a netip.Addr) bool { return taken(a) || chosen[a] })

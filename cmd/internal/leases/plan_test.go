@@ -66,14 +66,17 @@ func TestPlan(t *testing.T) {
 					(*into)[netip.MustParseAddr("10.0.0."+last)] = l
 				}
 			}
+
 			steps, conflicts := plan(f)
 			if got := describeSteps(steps); got != c.steps {
 				t.Errorf("steps %q, want %q", got, c.steps)
 			}
+
 			var words []string
 			for _, x := range conflicts {
 				words = append(words, fmt.Sprintf("%d %s %s", x.addr.As4()[3], x.mine.Container, x.other.Container))
 			}
+
 			if got := strings.Join(words, "; "); got != c.conflicts {
 				t.Errorf("conflicts %q, want %q", got, c.conflicts)
 			}
@@ -94,11 +97,13 @@ func describeSteps(steps []step) string {
 		case s.put != nil:
 			words = []string{fmt.Sprintf("put %d %s", last, s.put.Container)}
 		}
+
 		for word, is := range map[string]bool{"strike": s.strike, "list": s.list, "unlist": s.unlist} {
 			if is {
 				words = append(words, word)
 			}
 		}
+
 		slices.Sort(words[1:])
 		out = append(out, strings.Join(words, " "))
 	}

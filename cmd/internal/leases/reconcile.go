@@ -140,6 +140,7 @@ func (l *Leases) Reconcile(ctx context.Context) error {
 	err = l.reserve.forget(func(owner, id string) bool {
 		return owner == node && slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.ID == id })
 	})
+
 	switch {
 	case err != nil:
 		return err
@@ -199,14 +200,17 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 			found = append(found, clash{networkID: id, conflict: conflict{addr: a, mine: h}})
 		}
 	}
+
 	for _, c := range l.conflicts.all() {
 		if changing[c.mine.Container] { // nothing is known of it at this moment
 			found = append(found, c)
 		}
 	}
+
 	slices.SortFunc(found, func(a, b clash) int { // so that the same conflicts are the same list the next time
 		return cmp.Or(strings.Compare(a.networkID, b.networkID), a.addr.Compare(b.addr))
 	})
+
 	l.setConflicts(ctx, found)
 	return full, len(changing) > 0, nil
 }
@@ -260,6 +264,7 @@ func (l *Leases) apply(ctx context.Context, n *catalog.Network, s step, v view) 
 			}
 			ops = []store.Op{{Key: key, Value: value}, {Key: keyUse + n.ID, Value: []byte(s.put.Endpoint)}}
 		}
+
 		_, err := l.cfg.Cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{n.There(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
 		if errdefs.IsConflict(err) {
 			l.Wake()
@@ -333,6 +338,7 @@ func (l *Leases) usesOf(c state.Container, all []*catalog.Network) map[string]ma
 			}
 		}
 	}
+
 	for _, ep := range c.Status.Endpoints {
 		for _, p := range ep.Addresses() {
 			if ep.OnCluster() {

@@ -91,6 +91,7 @@ func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, m
 	if err != nil {
 		return false, l.cfg.Undecided("disconnect "+ref, err)
 	}
+
 	for a, h := range held {
 		if h.service() || !matches(h.Container, h.Name) {
 			continue

@@ -27,12 +27,14 @@ func TestStaticLease(t *testing.T) {
 			}
 			return h.box(name)
 		}
+
 		holds := func(what string, b *box, want bool) {
 			t.Helper()
 			if got := len(b.has()) > 0; got != want {
 				t.Errorf("hosts 1 and %d, %s: %s has it: %v", there+1, what, b.Spec.Name, got)
 			}
 		}
+
 		dynamic := func(what, want string) {
 			t.Helper()
 			name := "for " + what
@@ -91,6 +93,7 @@ func TestReserveIsLet(t *testing.T) {
 	if held, err := hosts[0].decided(ctx, ov); err != nil || held[asked].Node != "host2" || !held[asked].reserved() {
 		t.Fatalf("%s is %+v, %v", asked, held[asked], err)
 	}
+
 	if err := hosts[0].connect(ctx, ov, "s1", asked); err != nil {
 		t.Fatal(err)
 	}
@@ -100,6 +103,7 @@ func TestReserveIsLet(t *testing.T) {
 	if err := hosts[1].Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	if list, _ := hosts[1].reserve.list("host2", ov); len(list) != 7 {
 		t.Errorf("host2's reserve: %v", list)
 	}

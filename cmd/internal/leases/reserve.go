@@ -186,15 +186,18 @@ func (r *reserve) yield(node, networkID string, a netip.Addr) bool {
 func (r *reserve) giveBack(node, networkID string, a netip.Addr, undecided bool, end func(lease) (lease, bool)) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	n := r.of(node, networkID)
 	if n == nil || n.Addrs[a].reserved() {
 		return false
 	}
+
 	now := n.Addrs[a]
 	next, concerned := end(now)
 	if !concerned {
 		return false
 	}
+
 	free := !next.Static && next.Endpoint == ""
 	if free {
 		next = lease{}
@@ -397,6 +400,7 @@ func (l *Leases) Left(ctx context.Context) string {
 		}
 		out = append(out, fmt.Sprintf("%s (%d)", n.Name, free))
 	}
+
 	slices.Sort(out)
 	return strings.Join(out, ", ")
 }

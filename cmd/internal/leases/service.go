@@ -30,20 +30,25 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 	if serviceID == "" {
 		return nil, take, apierror.Invalid("an address for no service")
 	}
+
 	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
 	defer cancel()
+
 	all, _, err := l.cfg.Networks.Global(ctx, true)
 	if err != nil {
 		return nil, take, l.cfg.Undecided("take an address for service "+name, err)
 	}
+
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.ID == networkID })
 	if i < 0 {
 		return nil, take, apierror.NotFound("network %s not found", networkID)
 	}
+
 	n := all[i]
 	if n.IPAM != "" {
 		return nil, take, apierror.New(errdefs.ErrNotImplemented, "network %s has its addresses from plugin %s, which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
 	}
+
 	held, err := l.decided(ctx, n.ID)
 	if err != nil {
 		return nil, take, l.cfg.Undecided("take an address for service "+name, err)
@@ -84,10 +89,12 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
 	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
 	defer cancel()
+
 	pairs, _, err := l.cfg.Cluster.Store().Range(ctx, keyAddress, false)
 	if err != nil {
 		return err
 	}
+
 	for _, p := range pairs {
 		h, err := readLease(p)
 		if err != nil {

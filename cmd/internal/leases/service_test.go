@@ -44,6 +44,7 @@ func TestServiceAddresses(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	for _, g := range got {
 		if g != "[10.0.1.2/24 fd00:1::2/64] <nil>" {
 			t.Errorf("given %s", g)
@@ -53,27 +54,33 @@ func TestServiceAddresses(t *testing.T) {
 	if _, err := a.serviceTakes(ctx, "nothing", "s1", "web"); !errdefs.IsNotFound(err) {
 		t.Errorf("no network: %v", err)
 	}
+
 	vip, err := a.serviceTakes(ctx, ov, "s2", "db")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// A container is refused it by name of the service, on whatever host.
 	n, err := b.network(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool, err := n.Pool(vip[0].Addr())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = b.Take(ctx, n, pool, vip[0].Addr(), User{"c1", "c1", "e1", true})
 	if want := "Address already in use: 10.0.0.2 on network ov is held by service db"; err == nil || err.Error() != want {
 		t.Errorf("%v, not %s", err, want)
 	}
+
 	// What a user says of a container that is gone is not meant for the service of that name.
 	if found, err := b.FreeGone(ctx, n, "db", func(_, name string) bool { return name == "db" }); found || err != nil {
 		t.Errorf("disconnect: %v, %v", found, err)
 	}
+
 	// Its service is written again while its address is about to be freed, as one is that comes back to a network.
 	err = b.FreeServiceAddresses(ctx, func(_, id string) bool {
 		if id == "s2" {
@@ -83,14 +90,17 @@ func TestServiceAddresses(t *testing.T) {
 		}
 		return id != "s2"
 	})
+
 	if held, herr := a.decided(ctx, ov); err != nil || herr != nil || held[vip[0].Addr()].Endpoint != "s2" {
 		t.Errorf("its address is free: %v, %v", err, herr)
 	}
+
 	for range 2 {
 		if err := b.FreeServiceAddresses(ctx, serviceGone("s2")); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if other, err := a.serviceTakes(ctx, ov, "gone", "gone"); err != nil || other[0] != vip[0] {
 		t.Fatalf("another service is given %v, %v; %v is free", other, err, vip[0])
 	}
@@ -100,6 +110,7 @@ func TestServiceAddresses(t *testing.T) {
 	if err := b.FreeServiceAddresses(ctx, serviceGone("s2")); err != nil {
 		t.Errorf("after the network: %v", err)
 	}
+
 	b.fake.sever(t)
 	if _, err := b.serviceTakes(ctx, both.ID, "s3", "web"); !errdefs.IsUnavailable(err) {
 		t.Errorf("cut off: %v", err)

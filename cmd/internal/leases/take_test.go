@@ -31,6 +31,7 @@ func TestTakeGlobal(t *testing.T) {
 				t.Error(err)
 				return
 			}
+
 			for k := range each {
 				l := User{Endpoint: fmt.Sprintf("%d-%d", i, k), Name: "c"}
 				p, err := h.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.Addr{}, l)
@@ -55,22 +56,27 @@ func TestTakeGlobal(t *testing.T) {
 		}
 		a = a.Next()
 	}
+
 	n, err := first.network(t.Context(), "ov")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := first.remove(t.Context(), n); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("removed while in use: %v", err)
 	}
+
 	free := netip.MustParseAddr("10.0.0.9")
 	first.Release(t.Context(), n, free, "somebody else")
 	if p, err := first.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], free, User{}); err == nil {
 		t.Errorf("%s was given back by a stranger", p)
 	}
+
 	first.Release(t.Context(), n, free, taken[free])
 	if p, err := first.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Endpoint: "e", Container: "gone"}); err != nil || p.Addr() != free {
 		t.Errorf("took %s, %v; want %s", p, err, free)
 	}
+
 	// A lease of this host that no container stands behind is a crash's: it is found and given back.
 	if err := first.Reconcile(t.Context()); err != nil {
 		t.Fatal(err)
@@ -86,12 +92,14 @@ func TestExhausted(t *testing.T) {
 	if p, err := h.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Endpoint: "a"}); err != nil || p.String() != "10.9.0.2/30" {
 		t.Fatalf("%s, %v", p, err)
 	}
+
 	if _, err := h.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Endpoint: "b"}); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("a full network: %v", err)
 	}
 	if _, err := h.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.MustParseAddr("10.9.0.2"), User{Endpoint: "b"}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("a taken address: %v", err)
 	}
+
 	h.Release(t.Context(), n, netip.MustParseAddr("10.9.0.2"), "a")
 	if _, err := h.Take(t.Context(), n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Endpoint: "b"}); err != nil {
 		t.Error(err)

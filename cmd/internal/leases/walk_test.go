@@ -37,6 +37,7 @@ func TestReserveWalk(t *testing.T) {
 		for _, h := range hosts {
 			h.fake.fate = func() fate { return fates.Draw(rt, "fate") }
 		}
+
 		names := func(h *host) []string {
 			var out []string
 			for _, n := range h.used() {
@@ -45,6 +46,7 @@ func TestReserveWalk(t *testing.T) {
 			slices.Sort(out)
 			return out
 		}
+
 		serial := 0
 		services := map[string]netip.Addr{} // by ID, while they have one
 		deliver := func() {
@@ -55,6 +57,7 @@ func TestReserveWalk(t *testing.T) {
 				h.fake.late = nil
 			}
 		}
+
 		steps := map[string]func(h *host){
 			"run": func(h *host) {
 				serial++
@@ -122,11 +125,13 @@ func TestReserveWalk(t *testing.T) {
 				}
 			},
 		}
+
 		choice := rapid.SampledFrom([]string{
 			"run", "run", "run", "run", "end", "end", "end", "end", "cut", "cut", "heal", "heal", "heal",
 			"reconcile", "reconcile", "reconcile", "reconcile", "silent", "deliver", "restart",
 			"connect", "connect", "disconnect", "stop", "start", "service", "service", "service", "service ends",
 		})
+
 		for range 150 {
 			steps[choice.Draw(rt, "step")](hosts[rapid.IntRange(0, len(hosts)-1).Draw(rt, "host")])
 			all := map[netip.Addr]string{}
@@ -136,6 +141,7 @@ func TestReserveWalk(t *testing.T) {
 				}
 				all[a] = id
 			}
+
 			for _, h := range hosts {
 				for _, b := range h.all() {
 					for _, a := range b.has() {
@@ -147,6 +153,7 @@ func TestReserveWalk(t *testing.T) {
 				}
 			}
 		}
+
 		deliver()
 		for range 2 {
 			for _, h := range hosts {
@@ -156,15 +163,18 @@ func TestReserveWalk(t *testing.T) {
 				}
 			}
 		}
+
 		held, err := hosts[0].decided(ctx, ov)
 		if err != nil {
 			rt.Fatal(err)
 		}
+
 		for id, a := range services {
 			if !held[a].service() || held[a].Endpoint != id {
 				rt.Errorf("%s is %s's, the cluster says %+v", a, id, held[a])
 			}
 		}
+
 		for _, h := range hosts {
 			used := h.used()
 			for a, name := range used {
@@ -172,16 +182,19 @@ func TestReserveWalk(t *testing.T) {
 					rt.Errorf("%s is %s's on %s, the cluster says %+v", a, name, h.cfg.NodeName, held[a])
 				}
 			}
+
 			n, err := h.network(ctx, ov)
 			if err != nil {
 				rt.Fatal(err)
 			}
+
 			requested := h.requested(n)
 			for a := range requested {
 				if _, ok := held[a]; !ok {
 					rt.Errorf("%s: %s is requested and anybody's", h.cfg.NodeName, a)
 				}
 			}
+
 			list, _ := h.reserve.list(h.cfg.NodeName, ov)
 			for a, l := range held {
 				_, listed := list[a]
@@ -189,6 +202,7 @@ func TestReserveWalk(t *testing.T) {
 					rt.Errorf("%s: %s is %+v, listed %v as %+v", h.cfg.NodeName, a, l, listed, list[a])
 				}
 			}
+
 			if len(h.conflicts.all()) > 0 {
 				rt.Errorf("%s: conflicts %v", h.cfg.NodeName, h.conflicts.all())
 			}

@@ -109,21 +109,26 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+
 	v := c.Look(ctx)
 	n := map[string]int{}
 	for _, f := range v.Findings {
 		n[f.Severity]++
 	}
+
 	for _, s := range severities() {
 		gauge(findings, float64(n[s]), s)
 	}
+
 	for _, s := range v.Services {
 		gauge(wanted, float64(s.Wanted), s.Name)
 		gauge(running, float64(s.Running+s.Completed), s.Name)
 	}
+
 	if t := v.Status.LastContact; !t.IsZero() {
 		gauge(leaderHeard, stamp(t))
 	}
+
 	for _, h := range v.Hosts {
 		up := 0.
 		if h.Up() {

@@ -77,16 +77,19 @@ func scrape(t *testing.T) string {
 		Services: []overview.Service{{Name: "web", Wanted: 3, Running: 2}},
 		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
 	}
+
 	h := Handler(Config{
 		Version: "1.0", Commit: "abc", Engine: d, Look: func(context.Context) overview.View { return v }, Term: func() uint64 { return 7 }, Dropped: func() uint64 { return 8 },
 		DNS: func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Silent: 2} }, Counts: counts,
 	})
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	b, err := io.ReadAll(w.Body)
 	if err != nil || w.Code != 200 {
 		t.Fatal(w.Code, err)
 	}
+
 	other := httptest.NewRecorder()
 	if h.ServeHTTP(other, httptest.NewRequest("GET", "/containers/json", nil)); other.Code != 404 {
 		t.Error("more than figures is served:", other.Code)
@@ -112,6 +115,7 @@ func TestFigures(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
+
 	if !strings.Contains(got, "\ngo_goroutines ") || !strings.Contains(got, "\nprocess_open_fds ") {
 		t.Error("nothing of the process itself")
 	}
@@ -126,6 +130,7 @@ func TestPackaged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		n := 0
 		for line := range strings.Lines(string(b)) {
 			_, expression, found := strings.Cut(line, "expr")
@@ -139,6 +144,7 @@ func TestPackaged(t *testing.T) {
 				}
 			}
 		}
+
 		if n < 5 {
 			t.Errorf("%s: %d expressions", file, n)
 		}
@@ -154,12 +160,14 @@ func TestPromtool(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := os.Stat(tool); err != nil {
 		if os.Getenv("CI") != "" {
 			t.Fatal("no promtool: run 'make test-deps'")
 		}
 		t.Skip("no promtool: run 'make test-deps'")
 	}
+
 	for _, tt := range []struct {
 		in   string
 		args []string

@@ -81,15 +81,18 @@ func (t *Teller) facts(ctx context.Context) (Facts, error) {
 	if err != nil {
 		return Facts{}, err
 	}
+
 	info, err := e.Info(ctx)
 	if err != nil {
 		return Facts{}, err
 	}
+
 	f := Facts{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings}
 	list, err := e.ContainerList(ctx, api.ListOptions{All: true})
 	if err != nil {
 		return Facts{}, err
 	}
+
 	for _, s := range list {
 		c, err := e.ContainerInspect(ctx, s.ID, false)
 		if err != nil { // removed meanwhile
@@ -118,11 +121,13 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 			}
 		}
 	}
+
 	for _, p := range s.Ports {
 		if text := port(p); text != "" && !slices.Contains(out.Ports, text) { // one for IPv4, one for IPv6
 			out.Ports = append(out.Ports, text)
 		}
 	}
+
 	if s.NetworkSettings != nil {
 		for name, e := range s.NetworkSettings.Networks {
 			if e == nil || e.NetworkID == "" {
@@ -135,6 +140,7 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 			out.Networks = append(out.Networks, at)
 		}
 	}
+
 	slices.SortFunc(out.Networks, func(a, b Endpoint) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }

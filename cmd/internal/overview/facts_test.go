@@ -47,6 +47,7 @@ func TestFacts(t *testing.T) {
 	check := func(at time.Duration, code int, output string) *container.HealthcheckResult {
 		return &container.HealthcheckResult{Start: start.Add(at), ExitCode: code, Output: output}
 	}
+
 	e := engine{
 		list: []container.Summary{
 			{ID: "1", Image: "nginx", State: "running", Ports: []container.PortSummary{
@@ -64,11 +65,13 @@ func TestFacts(t *testing.T) {
 			"2": {Name: "/job", State: &container.State{ExitCode: 137, OOMKilled: true, StartedAt: start.Format(time.RFC3339Nano), FinishedAt: start.Add(time.Hour).Format(time.RFC3339Nano)}},
 		},
 	}
+
 	teller := &Teller{Root: t.TempDir(), Engine: func() (Engine, error) { return e, nil }}
 	r, err := teller.Serve(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := Read(r)
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +79,7 @@ func TestFacts(t *testing.T) {
 	if got.Disk.Size == 0 || got.Disk.Free > got.Disk.Size || got.Memory.Size == 0 || got.Memory.Free > got.Memory.Size {
 		t.Errorf("room: %+v %+v", got.Disk, got.Memory)
 	}
+
 	want := []Container{
 		{
 			ID: "1", Name: "web", Image: "nginx", State: "running", Health: "unhealthy", Since: start.Add(3), Restarts: 2,

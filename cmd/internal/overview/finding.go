@@ -82,11 +82,13 @@ func findFaults(v View) []fault {
 			add(hostDown, h.ID, api.Finding{Severity: api.SeverityError, Since: h.Heard, Hosts: []string{h.Name}, Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h))})
 		}
 	}
+
 	for _, s := range v.Services {
 		if !s.Whole {
 			add(lacking, s.ID, api.Finding{Severity: api.SeverityError, Cause: s.lack(), Cure: "minictl service ps --no-trunc " + s.Name})
 		}
 	}
+
 	if len(versions) > 1 {
 		var words []string
 		for version, hosts := range versions {
@@ -95,6 +97,7 @@ func findFaults(v View) []fault {
 		slices.Sort(words)
 		add(mixture, "", api.Finding{Severity: api.SeverityNote, Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."})
 	}
+
 	findWarnings(v.Hosts, add)
 	findTwins(v.Hosts, add)
 	return out
@@ -115,6 +118,7 @@ func findTwins(hosts []Host, add func(kind, string, api.Finding)) {
 			}
 		}
 	}
+
 	byName := func(a, b place) int {
 		return cmp.Or(strings.Compare(a.name, b.name), strings.Compare(a.network, b.network))
 	}
@@ -151,6 +155,7 @@ func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
 	if h.Facts == nil {
 		return
 	}
+
 	on := []string{h.Name}
 	for _, c := range h.Facts.Containers {
 		f := api.Finding{Severity: api.SeverityError, Hosts: on, On: h.Name, Since: c.Since, Cure: "minictl logs " + c.Name}
@@ -164,6 +169,7 @@ func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
 			add(restarting, c.ID, f)
 		}
 	}
+
 	if d := h.Facts.Disk; d.Size > 0 && d.Free < littleDisk && d.Free < d.Size/littleShare {
 		f := api.Finding{Severity: api.SeverityWarning, Hosts: on, Cause: fmt.Sprintf("The disk of %s is nearly full: %s of %s are free.", h.Name, bytes(d.Free), bytes(d.Size)), On: h.Name, Cure: "minictl system df"}
 		if d.Free < noDisk {
@@ -195,6 +201,7 @@ func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 			by[w] = append(by[w], h.Name)
 		}
 	}
+
 	for _, w := range texts {
 		add(warned, w, api.Finding{Severity: api.SeverityWarning, Hosts: by[w], Cause: fmt.Sprintf("On %s: %s", strings.Join(by[w], ", "), ended(w))})
 	}
@@ -248,15 +255,18 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 			more++
 		}
 	}
+
 	switch {
 	case more > 0 && len(words) > 0:
 		words = append(words, count(more, "other problem", "other problems"))
 	case more > 0:
 		words = append(words, count(more, "problem", "problems"))
 	}
+
 	if len(words) > 0 {
 		return sentenceCase(strings.Join(words, ", "))
 	}
+
 	containers := count(running, "container runs", "containers run")
 	if running == 0 {
 		containers = "no container runs"

@@ -245,6 +245,7 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(api.Sentence(err))})
 		}
 	}
+
 	var err error
 	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
 	failed(err)
@@ -271,9 +272,11 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Host {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+
 	if len(nodes) == 0 { // the status could not be told: what is known of the hosts stays
 		return nil
 	}
+
 	out := make([]Host, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
@@ -283,10 +286,12 @@ func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Hos
 		if !h.Up() {
 			continue
 		}
+
 		out[i].Heard = time.Now()
 		if h.Witness() {
 			continue
 		}
+
 		wg.Go(func() {
 			f, err := o.cfg.Ask(ctx, n.ID)
 			if err != nil {

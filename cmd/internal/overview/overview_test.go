@@ -149,6 +149,7 @@ func TestSince(t *testing.T) {
 				t.Errorf("%+v, want %q since %s", f, want, since)
 			}
 		}
+
 		if b := v.Hosts[1]; b.Up() || len(b.Facts.Containers) != 1 {
 			t.Errorf("%+v", b)
 		}
@@ -171,6 +172,7 @@ func TestServices(t *testing.T) {
 	}
 	c := &cluster{status: hosts("a", "b"), services: []swarm.Service{service("web", 1, 4), service("agent", 1, 1)}}
 	c.services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused"}
+
 	for _, v := range []struct {
 		service              string
 		slot                 int
@@ -186,11 +188,13 @@ func TestServices(t *testing.T) {
 		task.CreatedAt = time.Unix(int64(len(c.tasks)), 0)
 		c.tasks = append(c.tasks, task)
 	}
+
 	v := c.overview().Look(t.Context())
 	var got []string
 	for _, s := range v.Services {
 		got = append(got, fmt.Sprintf("%s %s %s %s%s %s", s.Name, s.Image, s.Ports, s.Update, s.Places(), s.Replicas))
 	}
+
 	want := []string{
 		"agent shop:1 [8080→80 53→53/udp] [b] [{agent.b b running }]",
 		"web shop:1 [8080→80 53→53/udp] update paused[a] [{web.1 a running } {web.2 b ready exit 3} {web.3  pending no suitable node} {web.4 b rejected no such image}]",
@@ -198,6 +202,7 @@ func TestServices(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%q\nwant %q", got, want)
 	}
+
 	if f := v.Findings[0]; f.Cause != "Service web has 1 of 4 replicas: exit 3." || v.Verdict != "1 service lacks replicas" {
 		t.Errorf("%q %+v", v.Verdict, f)
 	}

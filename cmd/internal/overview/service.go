@@ -88,15 +88,18 @@ func describeService(s swarm.Service) Service {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image, _, _ = strings.Cut(c.Image, "@")
 	}
+
 	for _, p := range s.Endpoint.Ports {
 		row.Ports = append(row.Ports, port(container.PortSummary{PublicPort: uint16(p.PublishedPort), PrivatePort: uint16(p.TargetPort), Type: string(p.Protocol)}))
 	}
+
 	if u := s.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
 		row.Update = u.Message
 	}
 	if st := s.ServiceStatus; st != nil {
 		row.Running, row.Wanted, row.Completed = st.RunningTasks, st.DesiredTasks, st.CompletedTasks
 	}
+
 	row.Whole = row.Running+row.Completed >= row.Wanted
 	return row
 }
@@ -136,6 +139,7 @@ func atPlace(place string, tasks []swarm.Task, hosts map[string]string) []Replic
 			why = t.Status.Err
 		}
 	}
+
 	var rows []Replica
 	for i, t := range tasks {
 		if !toRun(t) && (i > 0 || !broken(t)) {

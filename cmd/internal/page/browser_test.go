@@ -40,6 +40,7 @@ func TestBrowser(t *testing.T) {
 	phone, wide := browser.Screen{Width: 360, Height: 740, Scale: 2}, browser.Screen{Width: 1280, Height: 900}
 	dark, plain := wide, phone
 	dark.Dark, plain.NoScript = true, true
+
 	for _, tt := range []struct {
 		name   string
 		made   func(time.Time) *cluster
@@ -60,6 +61,7 @@ func TestBrowser(t *testing.T) {
 		if seen := tt.screen.Dark || tt.screen.NoScript || tt.name == "crowded-phone"; seen && *folder == "" {
 			continue
 		}
+
 		t.Run(tt.name, func(t *testing.T) {
 			v := look(t, tt.made, 12*time.Minute, tt.later)
 			var view atomic.Pointer[overview.View]
@@ -71,6 +73,7 @@ func TestBrowser(t *testing.T) {
 			if *docs != "" && tt.name == "down" {
 				write(t, *docs, p.Picture(true))
 			}
+
 			if tt.screen.NoScript {
 				return
 			}
@@ -78,11 +81,13 @@ func TestBrowser(t *testing.T) {
 				p.Eval(`document.getElementById("networks").scrollIntoView()`, nil)
 				write(t, filepath.Join(*folder, tt.name+"-networks.png"), p.Picture(false))
 			}
+
 			var width int
 			p.Eval("document.documentElement.scrollWidth", &width)
 			if width > tt.screen.Width {
 				t.Errorf("the page is %d wide, the screen %d", width, tt.screen.Width)
 			}
+
 			var title string
 			p.Eval("document.title", &title)
 			if title == "owned" || tt.title != "" && title != tt.title {
@@ -100,10 +105,12 @@ func TestLive(t *testing.T) {
 	p := browser.Start(t).Open(t, serve(t, &view), browser.Screen{Width: 1280, Height: 900})
 	p.Eval(`window.mark = true; document.getElementById("built-in").open = true`, nil)
 	view.Store(&after)
+
 	var seen struct {
 		Verdict, Live string
 		Mark, Open    bool
 	}
+
 	p.Eval(`new Promise(done => {
 		const look = () => document.title.includes("hosts down") && done({
 			verdict: document.querySelector("h1").textContent, live: document.getElementById("live").textContent,
@@ -111,6 +118,7 @@ func TestLive(t *testing.T) {
 		new MutationObserver(look).observe(document, {subtree: true, childList: true, characterData: true});
 		look();
 	})`, &seen)
+
 	if seen.Verdict != after.Verdict || !seen.Mark || !seen.Open {
 		t.Errorf("%+v", seen)
 	}

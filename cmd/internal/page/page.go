@@ -69,6 +69,7 @@ func New(cfg Config) http.Handler {
 			w.WriteHeader(http.StatusNotModified)
 			return
 		}
+
 		if _, err := w.Write(b.Bytes()); err != nil {
 			cfg.Log.Debug("web page not sent", "err", err)
 		}
@@ -121,6 +122,7 @@ func show(cfg Config, v overview.View) content {
 			}
 		}
 	}
+
 	slices.SortStableFunc(c.Containers, func(a, b row) int { // what needs a look comes first
 		if a.Bad != b.Bad {
 			return map[bool]int{true: -1, false: 1}[a.Bad]
@@ -138,6 +140,7 @@ func show(cfg Config, v overview.View) content {
 			c.Idle = append(c.Idle, n)
 		}
 	}
+
 	for _, h := range v.Hosts { // those that other hosts have by themselves have no ID that is known here
 		for _, x := range h.Containers() {
 			for _, e := range x.Networks {
@@ -147,6 +150,7 @@ func show(cfg Config, v overview.View) content {
 			}
 		}
 	}
+
 	c.Pictures = draw(v, skip)
 	return c
 }

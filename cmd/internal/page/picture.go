@@ -93,13 +93,16 @@ func draw(v overview.View, skip map[string]bool) []picture {
 				}
 				m.nets = append(m.nets, e.Network)
 			}
+
 			if len(m.nets) > 0 {
 				g.members = append(g.members, m)
 			}
 		}
+
 		slices.SortFunc(g.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
 		groups = append(groups, g)
 	}
+
 	for _, n := range v.Networks {
 		if _, used := parent[n.ID]; !used {
 			continue
@@ -139,6 +142,7 @@ func drawOne(ids []string, names, notes map[string]string, groups []group) pictu
 		p.Rows = append(p.Rows, s)
 		y += height
 	}
+
 	for i, id := range ids {
 		x[id] = i
 		p.Lines = append(p.Lines, line{Color: i % palette, X: laneX(i), From: y - 4, To: y - 4})
@@ -154,21 +158,25 @@ func drawOne(ids []string, names, notes map[string]string, groups []group) pictu
 			}
 		}
 	}
+
 	for _, g := range groups {
 		here := slices.DeleteFunc(slices.Clone(g.members), func(m member) bool { return !mine(m) })
 		if len(here) == 0 {
 			continue
 		}
+
 		y += height / 3
 		head := stop{Kind: "host", Text: g.host.Name, Title: g.host.Name}
 		if !g.host.Up() {
 			head.Class, head.Note = "bad", "down"
 		}
+
 		add(head)
 		stops := each(here)
 		if total > crowd {
 			stops = counted(here)
 		}
+
 		for _, s := range stops {
 			var lanes []int
 			for _, id := range s.nets {
@@ -186,6 +194,7 @@ func drawOne(ids []string, names, notes map[string]string, groups []group) pictu
 			add(s.stop)
 		}
 	}
+
 	p.Height = y - height/3
 	return p
 }
@@ -210,12 +219,14 @@ func each(members []member) []stopOn {
 				s.Note = e.Address.String()
 			}
 		}
+
 		if len(m.nets) > 1 { // which of them it would be is not to be seen
 			s.Note = ""
 		}
 		if m.Health == "unhealthy" || m.State == "restarting" {
 			s.Class = "bad"
 		}
+
 		s.Title = strings.Join(title, "\n")
 		out = append(out, s)
 	}
@@ -232,6 +243,7 @@ func counted(members []member) []stopOn {
 			out = append(out, stopOn{stop{Kind: "box", Text: key}, m.nets})
 		}
 	}
+
 	for i := range out {
 		if k := n[out[i].Text]; k == 1 {
 			out[i].Text = "1 container"

@@ -66,6 +66,7 @@ func (c *cluster) service(name, image string, port uint32, replicas ...[2]string
 	if port != 0 {
 		s.Endpoint.Ports = []swarm.PortConfig{{Protocol: "tcp", TargetPort: 80, PublishedPort: port}}
 	}
+
 	for i, r := range replicas {
 		t := swarm.Task{ServiceID: s.ID, Slot: i + 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
 		if r[0] != "" {
@@ -168,10 +169,12 @@ func nasty(now time.Time) *cluster {
 	c.network("网络网络网络网络网络网络网络网络网络网络", "10.0.4.0/24")
 	bad := running(evil, evil, now, at(evil, "10.0.1.2"), at(long, "10.0.2.2"))
 	bad.Health, bad.Why = "unhealthy", evil
+
 	c.host(strings.Repeat("h", 63), overview.Facts{Warnings: []string{evil}, Containers: []overview.Container{
 		bad, running(long, "registry.example.org/"+long+"/"+long+":latest", now, at(long, "fd00::1234:5678:9abc:def0")),
 		running("容器容器容器容器容器容器容器容器容器容器容器", "x", now, at("网络网络网络网络网络网络网络网络网络网络", "10.0.4.2")),
 	}})
+
 	c.service(evil, evil, 80, [2]string{"", evil + long})
 	c.found = []api.Finding{{Severity: api.SeverityError, Cause: evil, Cure: "iptables -I " + long}}
 	return c

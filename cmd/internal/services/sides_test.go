@@ -23,13 +23,16 @@ func TestSideGivenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, rng: rand.New(rand.NewPCG(1, 0)), net: memnet.New(), wishes: map[string]int{}, did: map[string]int{}, over: map[string][]string{}}
 		defer s.close()
+
 		for i := range 2 {
 			s.hosts = append(s.hosts, newHost(s, i, dir))
 			s.hosts[i].boot()
 		}
+
 		s.begin()
 		scale := func(h *host, name string, replicas int) {
 			t.Helper()
@@ -46,6 +49,7 @@ func TestSideGivenUp(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		for _, name := range []string{"both", "here", "there", "gone"} {
 			scale(s.hosts[0], name, 1)
 		}
@@ -57,6 +61,7 @@ func TestSideGivenUp(t *testing.T) {
 		if strings.HasPrefix(loser.cluster.Epoch(), "2.") {
 			winner, loser = loser, winner
 		}
+
 		scale(winner, "both", 2)
 		scale(loser, "both", 3)
 		scale(winner, "there", 2)
@@ -73,17 +78,20 @@ func TestSideGivenUp(t *testing.T) {
 		if err := s.eventually(s.healed); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 		s.wishes = map[string]int{"both": 2, "here": 1, "there": 2, "made": 2, "twice": 1, "gone": 0}
 		if err := s.eventually(s.settled); err != nil {
 			t.Errorf("%v\n%s", err, s)
 		}
+
 		lost := strings.Join(loser.keeper.Lost(), "\n")
 		for name, want := range map[string]bool{"both": true, "here": true, "there": false, "made": false, "twice": true, "gone": false} {
 			if strings.Contains(lost, "service "+name+":") != want {
 				t.Errorf("%s is said to be lost: %v, want %v\n%s", name, !want, want, lost)
 			}
 		}
+
 		if more := winner.keeper.Lost(); len(more) > 0 {
 			t.Errorf("the other side has lost %q", more)
 		}

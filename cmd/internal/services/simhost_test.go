@@ -71,6 +71,7 @@ func (h *host) boot() {
 	if h.up() {
 		return
 	}
+
 	members := make(chan struct{}, 1)
 	wake := func() {
 		select {
@@ -83,6 +84,7 @@ func (h *host) boot() {
 	if err != nil {
 		h.sim.t.Fatal(err)
 	}
+
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false
 	h.control = control.New(control.Config{Store: c.Store(), Cluster: h, Addresses: h, Sealer: c, Images: h, Log: h.cfg.Log})
@@ -99,15 +101,18 @@ func (h *host) boot() {
 			}
 		})
 	}
+
 	self := func() string { return string(c.Self().ID) }
 	run(leader.New(leader.Config{
 		Log: h.cfg.Log, Store: c.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h,
 		Leads: func() bool { id, led := c.Leader(); return led && id == c.Self().ID },
 	}).Run)
+
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
 		Led: func() bool { return c.Standing().Decides },
 	}).Run)
+
 	run(h.keeper.Run)
 	run(func(ctx context.Context) error {
 		h.forgetEnded(ctx)
@@ -119,6 +124,7 @@ func (h *host) boot() {
 		h.met = true
 		return nil
 	})
+
 	run(func(ctx context.Context) error {
 		specs, err := cluster.WatchNodes(ctx, c.Store())
 		for range specs {
@@ -365,6 +371,7 @@ func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	shown := h.cluster.Standing().Shown
 	var out []swarm.Node
 	for _, m := range h.cluster.Members() {
@@ -374,6 +381,7 @@ func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
 		if n.Spec.Availability == "" {
 			n.Spec.Availability = swarm.NodeAvailabilityActive
 		}
+
 		switch {
 		case m.Alive:
 			n.Status.State = swarm.NodeStateReady
@@ -427,6 +435,7 @@ func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out 
 	if err != nil {
 		return nil, take, err
 	}
+
 	value := fmt.Sprintf(leased, service)
 	taken := map[string]store.Pair{}
 	a := netip.MustParseAddr("10.0.0.2")
@@ -436,9 +445,11 @@ func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out 
 			a = netip.MustParseAddr(p.Key[len(keyAddresses):])
 		}
 	}
+
 	for p, ok := taken[keyAddresses+a.String()]; ok && string(p.Value) != value; p, ok = taken[keyAddresses+a.String()] {
 		a = a.Next()
 	}
+
 	key := keyAddresses + a.String()
 	take = store.Txn{If: []store.Cond{{Key: key, Rev: taken[key].Rev}}, Then: []store.Op{{Key: key, Value: []byte(value)}}}
 	return []netip.Prefix{netip.PrefixFrom(a, 24)}, take, nil
@@ -449,6 +460,7 @@ func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, serv
 	if err != nil {
 		return err
 	}
+
 	for _, p := range held {
 		var service string
 		if _, err := fmt.Sscanf(string(p.Value), leased, &service); err != nil {

@@ -93,6 +93,7 @@ func simulate(t *testing.T, dir string, seed uint64, hosts, rounds int) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	for _, h := range s.hosts {
 		go func() {
 			for sleep(ctx, 200*time.Millisecond) {
@@ -100,6 +101,7 @@ func simulate(t *testing.T, dir string, seed uint64, hosts, rounds int) {
 			}
 		}()
 	}
+
 	for range rounds {
 		s.round()
 		if t.Failed() {
@@ -119,11 +121,13 @@ func (s *simulation) begin() {
 		}
 	}
 	must(first.cluster.Init(ctx, cluster.InitOptions{Advertise: first.addr, MTU: 1500}))
+
 	for _, h := range s.hosts[1:] {
 		token, _, err := first.cluster.Token(ctx, false)
 		must(err)
 		must(h.cluster.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
 	}
+
 	_, err := first.cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
 	must(err)
 	s.secret, err = first.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}, Data: []byte("s3cret")})
@@ -160,10 +164,12 @@ func (s *simulation) round() {
 	for _, h := range s.hosts {
 		h.boot()
 	}
+
 	if err := s.eventually(s.healed); err != nil {
 		s.t.Errorf("%s is healed: %v", hurt, err)
 		return
 	}
+
 	began := time.Now()
 	if err := s.eventually(s.settled); err != nil {
 		s.t.Errorf("%s is healed: %v", hurt, err)
@@ -215,6 +221,7 @@ func (s *simulation) harm() string {
 		what = "a cut"
 		s.part()
 	}
+
 	s.note(what, h)
 	return what
 }
@@ -283,12 +290,14 @@ func (s *simulation) drain(ctx context.Context, h *host) {
 	if err != nil {
 		s.t.Error(err)
 	}
+
 	id := h.cluster.Self().ID
 	for other, spec := range specs {
 		if spec.Availability == drained {
 			id = other
 		}
 	}
+
 	spec := specs[id]
 	if spec.Availability == drained {
 		spec.Availability = ""
@@ -333,6 +342,7 @@ func (s *simulation) change(ctx context.Context, h *host, name string, replicas,
 		what = "scaled"
 		spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(replicas))}
 	}
+
 	_, err = h.control.ServiceUpdate(ctx, name, now.Version.Index, spec, api.ServiceOptions{})
 	return what, int(*spec.Mode.Replicated.Replicas), err
 }
@@ -358,12 +368,14 @@ func (s *simulation) ask(h *host) {
 		over[ref] = slices.Contains(known, h.cfg.Name)
 	}
 	s.mu.Unlock()
+
 	h.mu.Lock()
 	c, met := h.cluster, h.met
 	h.mu.Unlock()
 	if c == nil || !met {
 		return
 	}
+
 	for _, r := range c.Records(shop) {
 		if r.Alive && r.Service != nil && over[r.Container] {
 			s.t.Errorf("%s leads a request to %s, which was told to stop", h.cfg.Name, r.Container)
@@ -396,6 +408,7 @@ func (s *simulation) sidesWhole() error {
 		if i < 0 {
 			continue
 		}
+
 		// A host without a daemon runs its replicas on, and is believed to for a while.
 		err := s.replicas(side[i], side)
 		if err != nil && s.replicas(side[i], slices.DeleteFunc(slices.Clone(side), func(h *host) bool { return !h.up() })) != nil {
@@ -412,15 +425,18 @@ func (s *simulation) replicas(view *host, on []*host) error {
 	if err != nil {
 		return err
 	}
+
 	nodes, err := view.nodes(s.t.Context())
 	if err != nil {
 		return err
 	}
+
 	takes := func(h *host) bool {
 		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
 			return n.Description.Hostname == h.cfg.Name && n.Spec.Availability != swarm.NodeAvailabilityDrain
 		})
 	}
+
 	slots := map[string][]string{}
 	for _, h := range on {
 		if n := len(h.running()); n > 0 && !takes(h) {
@@ -431,6 +447,7 @@ func (s *simulation) replicas(view *host, on []*host) error {
 			slots[id] = append(slots[id], strings.Split(c.Config.Labels[object.LabelTaskName], ".")[1])
 		}
 	}
+
 	var errs []error
 	for _, v := range services {
 		have := slots[v.ID]
@@ -444,6 +461,7 @@ func (s *simulation) replicas(view *host, on []*host) error {
 			errs = append(errs, fmt.Errorf("%s: slots %v run, want %d", v.Spec.Name, have, want))
 		}
 	}
+
 	if len(slots) > 0 {
 		errs = append(errs, fmt.Errorf("tasks run whose services have gone: %v", slots))
 	}
@@ -490,6 +508,7 @@ func (s *simulation) settled() error {
 	if err != nil {
 		return err
 	}
+
 	have, addresses := map[string]int{}, map[string]netip.Addr{}
 	for _, v := range services {
 		have[v.Spec.Name] = int(*v.Spec.Mode.Replicated.Replicas)
@@ -498,6 +517,7 @@ func (s *simulation) settled() error {
 			errs = append(errs, fmt.Errorf("%s is being updated", v.Spec.Name))
 		}
 	}
+
 	for name, want := range s.wishes {
 		if want >= 0 && have[name] != want {
 			errs = append(errs, fmt.Errorf("%s is to have %d replicas, a user was told %d", name, have[name], want))
@@ -508,15 +528,18 @@ func (s *simulation) settled() error {
 	if err != nil {
 		return err
 	}
+
 	for _, p := range held {
 		if a := addresses[string(p.Value)]; keyAddresses+a.String() != p.Key {
 			errs = append(errs, fmt.Errorf("%s is held: %s, which has %s", p.Key, p.Value, a))
 		}
 		delete(addresses, string(p.Value))
 	}
+
 	if len(addresses) > 0 {
 		errs = append(errs, fmt.Errorf("services have addresses that are free: %v", addresses))
 	}
+
 	for _, h := range s.hosts {
 		errs = append(errs, h.told(), h.secrets())
 		left, err := h.cluster.ServicesBefore(ctx)
@@ -576,6 +599,7 @@ func (s *simulation) String() string {
 		}
 		h.mu.Unlock()
 	}
+
 	tasks, _ := object.Tasks(context.Background(), s.hosts[0].cluster.Store(), false)
 	slices.SortFunc(tasks, object.Older)
 	for _, t := range tasks {

@@ -130,6 +130,7 @@ func (v View) howMany() string {
 			witnesses = append(witnesses, m)
 		}
 	}
+
 	hosts := len(cluster.Hosts(v.Members))
 	s := fmt.Sprintf("%d hosts", hosts)
 	if hosts == 1 {

@@ -106,6 +106,7 @@ func TestSummary(t *testing.T) {
 				v.Self = m.Node
 			}
 		}
+
 		got := strings.Join(v.Summary(), "\n")
 		for _, want := range c.want {
 			if !strings.Contains(got, want) {
@@ -116,10 +117,12 @@ func TestSummary(t *testing.T) {
 			t.Errorf("%s on %s: %q is in\n%s", c.hosts, c.self, c.not, got)
 		}
 	}
+
 	alone := View{Self: cluster.Node{Name: "a"}}
 	if got := strings.Join(alone.Summary(), "\n"); !strings.Contains(got, "minictl cluster init opens it") {
 		t.Error(got)
 	}
+
 	alone.Self.Witness = true
 	if got := strings.Join(alone.Summary(), "\n"); got != "a is a witness of no cluster: minictl cluster token, on a host of one, prints what to type here." {
 		t.Error(got)
@@ -177,6 +180,7 @@ func TestUndecided(t *testing.T) {
 	if want := `create network n: a (10.0.0.1), which decides for this cluster, has not been heard for 1s; bring it back, or, if it is gone for good, run "minictl cluster recover" here`; !errdefs.IsUnavailable(err) || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}
+
 	for hosts, want := range map[string]string{
 		"A b":    "create network n: a (10.0.0.1), which decides for this cluster, has not been heard for 1s; try again in a few seconds",
 		"A- B C": "create network n: nobody has been heard to lead for 1s; those that are up choose who does: try again in a few seconds",
@@ -186,11 +190,13 @@ func TestUndecided(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
+
 	v.Refused = "this host is not a member of this cluster: run `minictl cluster leave --force` here and join it again"
 	want := "create network n: the others do not let this host take part: this host is not a member of this cluster: run `minictl cluster leave --force` here and join it again"
 	if err := v.Undecided("create network n", errdefs.ErrUnavailable); !errdefs.IsUnavailable(err) || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}
+
 	if err := v.Undecided("create network n", errdefs.ErrConflict); !errdefs.IsConflict(err) {
 		t.Error(err)
 	}

@@ -23,22 +23,27 @@ func TestDamagedState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range containers {
 		id := NewID()
 		if err := st.Put(Containers, id, Container{Spec: container.Spec{ID: id, Name: strings.Repeat("n", 200)}}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := st.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.MkdirAll(filepath.Join(dir, "containers", "one"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	refused := 0
 	check := func(what string, b []byte, least int) {
 		t.Helper()
@@ -47,9 +52,11 @@ func TestDamagedState(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(filepath.Dir(path), "containers", "one"), 0o700); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		st, err := Open(path)
 		if err != nil {
 			refused++
@@ -58,14 +65,17 @@ func TestDamagedState(t *testing.T) {
 			}
 			return
 		}
+
 		n := 0
 		if err := Each(st, Containers, func(Container) { n++ }); err != nil || n < least {
 			t.Errorf("%s: opened with %d of %d containers, %v", what, n, containers, err)
 		}
+
 		if err := st.Close(); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	for at := 0; at < len(whole); at += page {
 		zeroed, torn, noise := slices.Clone(whole), slices.Clone(whole), slices.Clone(whole)
 		clear(zeroed[at : at+page])
@@ -73,16 +83,19 @@ func TestDamagedState(t *testing.T) {
 		for i := at; i < at+page; i++ {
 			noise[i] ^= 0x5a
 		}
+
 		least := containers
 		if at < 2*page { // the two roots: with one of them all but the last change is there
 			least--
 		}
+
 		n := strconv.Itoa(at / page)
 		check("zeroed page "+n, zeroed, least)
 		check("torn page "+n, torn, least)
 		check("garbled page "+n, noise, least)
 		check("cut before page "+n, whole[:at], containers)
 	}
+
 	if refused == 0 {
 		t.Error("nothing was refused")
 	}
@@ -92,6 +105,7 @@ func TestDamagedState(t *testing.T) {
 	if _, err := Open(path); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), "it is missing") {
 		t.Errorf("missing: %v", err)
 	}
+
 	if err := os.RemoveAll(filepath.Join(dir, "containers")); err != nil {
 		t.Fatal(err)
 	}

@@ -102,6 +102,7 @@ func oldMounts(h *mobycontainer.HostConfig) ([]container.Mount, error) {
 			return nil, err
 		}
 	}
+
 	for _, m := range h.Mounts {
 		if err := add(&mobycontainer.HostConfig{Mounts: []mount.Mount{m}}); err != nil {
 			return nil, err

@@ -18,10 +18,12 @@ func TestMigration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	old := map[string]string{
 		"c1": `{"spec":{"id":"c1","name":"web","config":{"Volumes":{"/image":{}}},"hostConfig":{"Binds":["/a:/b:ro","/a:/t:nocopy"],"Tmpfs":{"/t":""},"Mounts":[{"Type":"bind","Source":"/c","Target":"/d"},{"Type":"tmpfs","Target":"/e"}]}},"status":{"state":"running","pid":7}}`,
 		"c2": `{"spec":{"id":"c2","name":"bare","hostConfig":{}},"status":{"state":"exited","exitCode":3}}`,
 	}
+
 	err = db.Update(func(tx *bolt.Tx) error {
 		meta, err1 := tx.CreateBucket([]byte("meta"))
 		c, err2 := tx.CreateBucket([]byte("containers"))
@@ -36,22 +38,27 @@ func TestMigration(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	for range 2 { // the second time there is nothing to do
 		st, err := Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := map[string]Container{}
 		if err := Each(st, Containers, func(r Container) { got[r.Spec.ID] = r }); err != nil {
 			t.Fatal(err)
 		}
+
 		var targets []string
 		for _, m := range got["c1"].Spec.Mounts {
 			targets = append(targets, fmt.Sprintf("%s%s %v %v", m.Source, m.Target, m.ReadOnly, m.Create))
 		}
+
 		if want := []string{"/a/b true true", "/a/t false true", "/c/d false false"}; !slices.Equal(targets, want) {
 			t.Errorf("mounts %v, want %v", targets, want)
 		}
@@ -61,15 +68,18 @@ func TestMigration(t *testing.T) {
 		if id, err := st.Identity(); id != "me" || err != nil {
 			t.Error(id, err)
 		}
+
 		var nets int
 		if err := errors.Join(Each(st, Networks, func(struct{}) { nets++ }), st.Close()); err != nil || nets != 1 {
 			t.Error(nets, err)
 		}
 	}
+
 	setVersion(t, path, "99")
 	if _, err := Open(path); err == nil || !strings.Contains(err.Error(), "schema version 99 is newer than this minictl's "+version) {
 		t.Error(err)
 	}
+
 	setVersion(t, path, "x")
 	if _, err := Open(path); err == nil || !strings.Contains(err.Error(), `schema version "x" is none of minictl's`) {
 		t.Error(err)

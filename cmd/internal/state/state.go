@@ -97,6 +97,7 @@ func Open(path string) (*DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
+
 	if err := boltfile.Unbroken(broken, func() error { return prepare(db) }); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), boltfile.Unbroken(broken, db.Close))
 	}
@@ -132,6 +133,7 @@ func prepare(db *bolt.DB) error {
 	if err != nil {
 		return err
 	}
+
 	return db.View(func(tx *bolt.Tx) error {
 		return tx.ForEach(func(_ []byte, b *bolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {

@@ -22,21 +22,26 @@ func TestState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	id, err := s.Identity()
 	if err != nil || len(id) != 64 {
 		t.Errorf("identity %q, %v", id, err)
 	}
+
 	want := Container{Spec: container.Spec{ID: "c", Name: "n", Config: &mobycontainer.Config{}}, Status: Status{Status: container.Status{State: "exited", ExitCode: 3}}}
 	if err := errors.Join(s.Put(Containers, "c", want), s.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	if s, err = Open(path); err != nil {
 		t.Fatal(err)
 	}
+
 	var got []Container
 	if err := Each(s, Containers, func(r Container) { got = append(got, r) }); err != nil || len(got) != 1 || got[0].Spec.Name != "n" || got[0].Status.ExitCode != 3 {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	if again, err := s.Identity(); err != nil || again != id {
 		t.Errorf("identity %q, %v; was %q", again, err, id)
 	}
@@ -60,6 +65,7 @@ func TestStoredForm(t *testing.T) {
 		}},
 		Serves: &Service{ID: "s", Name: "api", Ports: []ServicePort{{Proto: "tcp", Published: 80, Target: 8080}}},
 	})
+
 	want := `{"state":"running","pid":7,"exitCode":0,"startedAt":"1970-01-01T00:00:01Z","sandboxPath":"/run/s","endpoints":[` +
 		`{"id":"e","networkID":"n","networkName":"web","driver":"bridge","key":"web","interface":"eth0","address":"10.0.0.2/24","mac":"02:00:00:00:00:01",` +
 		`"gateway":"10.0.0.1","default":true,"names":["a"],"ports":[{"proto":"tcp","hostPort":80,"containerPort":8080}],` +

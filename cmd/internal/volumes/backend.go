@@ -150,18 +150,22 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		if !all && !e.Anonymous() || !f.Prunes(e.Labels) || len(v.usersOf(e)) > 0 {
 			continue
 		}
+
 		size, err := v.local.Usage(&e.Volume)
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
 		}
+
 		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) {
 			continue // a container has come to use it
 		} else if err != nil {
 			return r, err
 		}
+
 		r.VolumesDeleted = append(r.VolumesDeleted, e.Name)
 		r.SpaceReclaimed += uint64(max(size, 0))
 	}
+
 	v.cfg.Events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
 	return r, nil
 }

@@ -66,17 +66,20 @@ func TestUse(t *testing.T) {
 	if err := errors.Join(v.Take(user("c1", false, "both", "one"), &undone), v.Take(user("c2", true, "both", "anon"), &undo.Steps{})); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := names(t, v, nil); got != "anon both one" {
 		t.Error(got)
 	}
 	if err := v.VolumeRemove(t.Context(), "both", true); !errdefs.IsConflict(err) || err.Error() != "remove both: volume is in use - [c1, c2]" {
 		t.Error(err)
 	}
+
 	// A failed create takes back what it made and nobody else uses.
 	undone.Run(t.Context())
 	if got := names(t, v, nil); got != "anon both" {
 		t.Errorf("after the undo: %s", got)
 	}
+
 	v.Drop(user("c2", true, "both", "anon"), true)
 	if got := names(t, v, nil); got != "" {
 		t.Errorf("after rm -v: %s", got)
@@ -87,6 +90,7 @@ func TestUse(t *testing.T) {
 	if err := v.VolumeRemove(t.Context(), "both", false); !errdefs.IsNotFound(err) || err.Error() != "get both: no such volume" {
 		t.Error(err)
 	}
+
 	if err := v.VolumeRemove(t.Context(), "both", true); err != nil {
 		t.Error(err)
 	}
@@ -99,13 +103,16 @@ func TestPrune(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	anonymous, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{})
 	if err != nil || len(anonymous.Name) != 64 {
 		t.Fatal(anonymous, err)
 	}
+
 	if err := v.Take(user("c1", false, "used"), &undo.Steps{}); err != nil {
 		t.Fatal(err)
 	}
+
 	set := func(values ...string) map[string]bool {
 		m := map[string]bool{}
 		for _, s := range values {
@@ -130,6 +137,7 @@ func TestPrune(t *testing.T) {
 			t.Errorf("%v: %q, %v, want %q", tt.f, got, err, tt.want)
 		}
 	}
+
 	for _, bad := range []filters.Set{{"colour": all}, {"all": set("maybe")}, {"all": set("0", "1")}} {
 		if _, err := v.VolumePrune(t.Context(), bad); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%v: %v", bad, err)
@@ -164,6 +172,7 @@ func TestRaces(t *testing.T) {
 	if err := v.VolumeRemove(t.Context(), "data", true); err != nil {
 		t.Error(err)
 	}
+
 	if got := names(t, v, nil); got != "" {
 		t.Error(got)
 	}
@@ -181,17 +190,20 @@ func TestSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, f := range []string{"whole/_data/f", "going/_data/f", "whole/_fill"} {
 		if err := os.WriteFile(filepath.Join(dir, "volumes", f), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.RemoveAll(filepath.Join(dir, "volumes/lost")); err != nil {
 		t.Fatal(err)
 	}
 	if err := v.Restore([]state.Container{{Spec: *user("c1", false, "whole")}}); err != nil {
 		t.Fatal(err)
 	}
+
 	v.Sweep(func(container string) bool { return container == "c1" })
 	if got := names(t, v, nil); got != "lost whole" {
 		t.Error(got)
@@ -199,14 +211,17 @@ func TestSweep(t *testing.T) {
 	if got := names(t, v, filters.Set{"dangling": {"true": true}}); got != "lost" {
 		t.Errorf("unused: %s", got)
 	}
+
 	files, _ := filepath.Glob(filepath.Join(dir, "volumes/*/*"))
 	if !slices.Equal(files, []string{filepath.Join(dir, "volumes/lost/_data"), filepath.Join(dir, "volumes/whole/_data")}) {
 		t.Errorf("on the disk: %v", files)
 	}
+
 	send, err := v.cfg.Events.Listen("1", fmt.Sprint(time.Now().Unix()), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	past := make(chan events.Message, 2)
 	send(t.Context(), past)
 	if m := <-past; len(past) != 0 || m.Action != events.ActionDestroy || m.Actor.ID != "going" {
@@ -222,23 +237,28 @@ func TestRemoveFails(t *testing.T) {
 		}
 		t.Skip("needs root")
 	}
+
 	dir := t.TempDir()
 	v := open(t, dir)
 	if _, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"}); err != nil {
 		t.Fatal(err)
 	}
+
 	at := filepath.Join(dir, "volumes/data/_data")
 	if err := unix.Mount("none", at, "tmpfs", 0, ""); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH) })
+
 	if err := v.VolumeRemove(t.Context(), "data", false); !errdefs.IsConflict(err) {
 		t.Error(err)
 	}
+
 	var kept []volume.Volume
 	if err := state.Each(v.cfg.State, state.Volumes, func(v volume.Volume) { kept = append(kept, v) }); err != nil || len(kept) != 1 || kept[0].Removing {
 		t.Error(kept, err)
 	}
+
 	if err := errors.Join(unix.Unmount(at, unix.MNT_DETACH), v.Take(user("c1", false, "data"), &undo.Steps{})); err != nil {
 		t.Error(err)
 	}

@@ -34,15 +34,18 @@ func attrs(o image.Build) map[string]string {
 	if o.ShmSize > 0 {
 		a["shm-size"] = strconv.FormatInt(o.ShmSize, 10)
 	}
+
 	if o.NoCache {
 		a["no-cache"] = ""
 	}
 	if o.Pull {
 		a["image-resolve-mode"] = "pull"
 	}
+
 	for k, v := range o.Args {
 		a["build-arg:"+k] = v
 	}
+
 	for k, v := range o.Labels {
 		a["label:"+k] = v
 	}

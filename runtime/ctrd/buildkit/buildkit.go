@@ -56,6 +56,7 @@ func (b *Builder) Build(ctx context.Context, o image.Build, tar io.Reader, p ima
 		return "", err
 	}
 	defer c.Close()
+
 	attrs := attrs(o)
 	opt := client.SolveOpt{Frontend: "dockerfile.v0", FrontendAttrs: attrs, Session: []session.Attachable{credentials{by: o.Auth}}}
 	if o.Remote == "" {
@@ -66,6 +67,7 @@ func (b *Builder) Build(ctx context.Context, o image.Build, tar io.Reader, p ima
 	if o.Network == "host" {
 		opt.AllowedEntitlements = []string{"network.host"}
 	}
+
 	if !o.Pull {
 		here, err := b.images.Images(ctx)
 		if err != nil {
@@ -88,6 +90,7 @@ func (b *Builder) dial(ctx context.Context) (*client.Client, error) {
 			return nil, None(addr)
 		}
 	}
+
 	var opts []client.ClientOpt
 	if b.where.CA != "" {
 		opts = append(opts, client.WithServerConfig(b.where.ServerName, b.where.CA))
@@ -95,12 +98,15 @@ func (b *Builder) dial(ctx context.Context) (*client.Client, error) {
 	if b.where.Cert != "" {
 		opts = append(opts, client.WithCredentials(b.where.Cert, b.where.Key))
 	}
+
 	c, err := client.New(ctx, addr, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("build: BuildKit at %s: %w: %w", addr, err, errdefs.ErrUnavailable)
 	}
+
 	ask, cancel := context.WithTimeout(ctx, answersIn)
 	defer cancel()
+
 	if _, err := c.ListWorkers(ask); err != nil {
 		return nil, errors.Join(fmt.Errorf("build: BuildKit at %s does not answer: %s: start buildkitd, or name another with minictl daemon --buildkit: %w", addr, reason(err), errdefs.ErrUnavailable), c.Close())
 	}
@@ -125,10 +131,12 @@ func (b *Builder) solve(ctx context.Context, c *client.Client, opt client.SolveO
 		Type: client.ExporterDocker, Attrs: map[string]string{"name": names},
 		Output: func(map[string]string) (io.WriteCloser, error) { return pw, nil },
 	}}
+
 	display, err := progressui.NewDisplay(streamWriter{p}, progressui.PlainMode)
 	if err != nil {
 		return "", fmt.Errorf("build: %w", err)
 	}
+
 	var g errgroup.Group
 	var refused error // why the image was not taken in
 	g.Go(func() error {
@@ -136,18 +144,21 @@ func (b *Builder) solve(ctx context.Context, c *client.Client, opt client.SolveO
 		pr.CloseWithError(refused)
 		return nil
 	})
+
 	lines := make(chan *client.SolveStatus)
 	g.Go(func() error {
 		// Until the channel closes, whatever becomes of ctx: Solve sends to it to the end.
 		_, _ = display.UpdateFrom(context.WithoutCancel(ctx), lines)
 		return nil
 	})
+
 	res, err := c.Solve(ctx, nil, opt, lines)
 	if err != nil {
 		pw.CloseWithError(err)
 	} else {
 		pw.Close()
 	}
+
 	_ = g.Wait()
 	switch {
 	case err != nil && refused != nil && !errors.Is(refused, err) && strings.Contains(err.Error(), refused.Error()):

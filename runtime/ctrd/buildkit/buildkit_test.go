@@ -105,27 +105,33 @@ func TestTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	pair, err := tls.LoadX509KeyPair(filepath.Join(mine, "cert.pem"), filepath.Join(mine, "key.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pem, err := os.ReadFile(filepath.Join(mine, "ca.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pem)
 	m, err := session.NewManager()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	serveOn(t, l, m, func(ctx context.Context, _ *control.SolveRequest, c session.Caller) (map[string]string, error) {
 		return map[string]string{exptypes.ExporterImageConfigDigestKey: "sha256:abc"}, export(ctx, c, "archive")
 	}, grpc.Creds(grpccreds.NewTLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, NextProtos: []string{"h2"}})))
+
 	addr := "tcp://" + l.Addr().String()
 	file := func(dir, name string) string { return filepath.Join(dir, name+".pem") }
 	for _, c := range []struct {
@@ -187,10 +193,12 @@ func TestBuild(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := ocispec.Descriptor{Digest: digest.FromString("blob"), Size: 4}
 	if err := content.WriteBlob(t.Context(), blobs, "x", strings.NewReader("blob"), d); err != nil {
 		t.Fatal(err)
 	}
+
 	var sent bytes.Buffer
 	var asked *control.SolveRequest
 	addr := serve(t, func(ctx context.Context, req *control.SolveRequest, c session.Caller) (map[string]string, error) {
@@ -199,22 +207,27 @@ func TestBuild(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
+
 		up, err := upload.New(ctx, c, u)
 		if err != nil {
 			return nil, err
 		}
+
 		if _, err := up.WriteTo(&sent); err != nil {
 			return nil, err
 		}
+
 		cred, err := auth.NewAuthClient(c.Conn()).Credentials(ctx, &auth.CredentialsRequest{Host: "reg.lab:5000"})
 		if err != nil || cred.Username != "joe" || cred.Secret != "secret" {
 			return nil, errors.Join(errors.New("credentials: "+cred.GetUsername()), err)
 		}
+
 		if b, err := content.ReadBlob(ctx, sessioncontent.NewCallerStore(c, "oci:"+store), d); string(b) != "blob" {
 			return nil, errors.Join(errors.New("a local image's blob cannot be read"), err)
 		}
 		return map[string]string{exptypes.ExporterImageConfigDigestKey: "sha256:abc"}, export(ctx, c, "archive")
 	})
+
 	im := &fakeImages{blobs: blobs, here: []image.Image{{RepoTags: []string{"base:latest"}, Target: ocispec.Descriptor{Digest: "sha256:t"}, Config: ocispec.Image{Platform: ocispec.Platform{OS: "linux", Architecture: "amd64"}}}}}
 	out := new(text)
 	id, err := New(image.BuildKit{Addr: addr}, im).Build(t.Context(), image.Build{
@@ -223,6 +236,7 @@ func TestBuild(t *testing.T) {
 	if err != nil || id != "sha256:abc" {
 		t.Fatalf("%q, %v", id, err)
 	}
+
 	if sent.String() != "context" || im.loaded.String() != "archive" {
 		t.Errorf("sent %q, loaded %q", sent.String(), im.loaded.String())
 	}
@@ -232,6 +246,7 @@ func TestBuild(t *testing.T) {
 	if e := asked.Exporters; len(e) != 1 || e[0].Type != "docker" || e[0].Attrs["name"] != "docker.io/library/a:1,docker.io/library/a:2" {
 		t.Errorf("export: %v", e)
 	}
+
 	if got := asked.FrontendAttrs["context:base::linux/amd64"]; got != "oci-layout://minictl@sha256:t" {
 		t.Errorf("the local image: %v", asked.FrontendAttrs)
 	}
@@ -242,9 +257,11 @@ func TestBuildFails(t *testing.T) {
 	failing := serve(t, func(context.Context, *control.SolveRequest, session.Caller) (map[string]string, error) {
 		return nil, errors.New(`process "/bin/sh -c exit 7" did not complete successfully: exit code: 7`)
 	})
+
 	good := serve(t, func(ctx context.Context, _ *control.SolveRequest, c session.Caller) (map[string]string, error) {
 		return nil, export(ctx, c, strings.Repeat("archive", 1<<16))
 	})
+
 	for what, c := range map[string]struct {
 		addr, want string
 		refuse     error
@@ -282,6 +299,7 @@ func TestAttrs(t *testing.T) {
 		ExtraHosts: []string{"a:1.2.3.4", "b:fd00::1"}, ShmSize: 5, Ulimits: []string{"nofile=1:2"}, CacheFrom: []string{"c:1", "d:2"},
 		Args: map[string]string{"A": "1"}, Labels: map[string]string{"l": "v"},
 	})
+
 	want := map[string]string{
 		"filename": "d/Dockerfile", "target": "t", "context": "https://r/x.git", "no-cache": "", "image-resolve-mode": "pull", "platform": "linux/arm64",
 		"force-network-mode": "none", "add-hosts": "a=1.2.3.4,b=fd00::1", "shm-size": "5", "ulimit": "nofile=1:2", "cache-from": "c:1,d:2",
@@ -290,9 +308,11 @@ func TestAttrs(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
+
 	if got := attrs(image.Build{}); len(got) != 0 {
 		t.Errorf("nothing asked for: %v", got)
 	}
+
 	local := localImages([]image.Image{{
 		RepoTags: []string{"h:5000/a:1", "b:latest"}, RepoDigests: []string{"b@sha256:d"}, Target: ocispec.Descriptor{Digest: "sha256:t"},
 		Config: ocispec.Image{Platform: ocispec.Platform{OS: "linux", Architecture: "arm64", Variant: "v8"}},

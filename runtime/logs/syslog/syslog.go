@@ -78,6 +78,7 @@ func Parse(o map[string]string) (c Config, err error) {
 	if err != nil {
 		return c, fmt.Errorf("%s: %w", optAddress, err)
 	}
+
 	c.network, c.address = u.Scheme, u.Host
 	switch u.Scheme {
 	case "unix", "unixgram":
@@ -135,6 +136,7 @@ func trust(o map[string]string) (*tls.Config, error) {
 			return nil, fmt.Errorf("%s: %w", optCA, err)
 		}
 	}
+
 	if o[optCert] != "" || o[optKey] != "" {
 		own, err := textfile.KeyPair(o[optCert], o[optKey])
 		if err != nil {
@@ -193,6 +195,7 @@ func (w *Writer) Send(at time.Time, fromStderr, _ bool, line []byte) error {
 		_ = w.conn.Close()
 		w.conn = nil
 	}
+
 	w.again = at.Add(pause)
 	return w.away
 }

@@ -22,14 +22,17 @@ func TestMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	if err := certs.Write(dir, net.IPv4(127, 0, 0, 1)); err != nil {
 		t.Fatal(err)
 	}
+
 	at := func(name string) string { return filepath.Join(dir, name) }
 	pair, err := tls.LoadX509KeyPair(at("cert.pem"), at("key.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	host, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
@@ -57,15 +60,18 @@ func TestMessages(t *testing.T) {
 				k, v, _ := strings.Cut(option, "=")
 				o[k] = v
 			}
+
 			config, err := Parse(o)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			w, err := Dial(config, "web")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer w.Close()
+
 			if err := w.Send(when, false, false, []byte("hello\n")); err != nil {
 				t.Fatal(err)
 			}
@@ -103,9 +109,11 @@ func listen(t *testing.T, network, address string, secured *tls.Config, got chan
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
+
 	if strings.HasSuffix(network, "+tls") {
 		l = tls.NewListener(l, secured)
 	}
+
 	go func() {
 		c, err := l.Accept()
 		if err != nil {
@@ -126,15 +134,18 @@ func TestAway(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := Parse(map[string]string{"syslog-address": "unixgram://" + path})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	w, err := Dial(c, "web")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer w.Close()
+
 	if err := errors.Join(first.Close(), os.Remove(path)); err != nil {
 		t.Fatal(err)
 	}

@@ -84,19 +84,23 @@ func place(identity []byte, program io.Reader, dir, name string, mode os.FileMod
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
+
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}
+
 	f, err := os.CreateTemp(dir, ".new-")
 	if err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}
 	defer os.Remove(f.Name()) // gone already when all went well
+
 	_, err = io.Copy(f, program)
 	// Closed before the rename makes it visible: a file open for writing cannot be run.
 	if err = errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}
+
 	if err := os.Rename(f.Name(), path); err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}

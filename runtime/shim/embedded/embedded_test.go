@@ -24,6 +24,7 @@ func TestUnpack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if b, _ := os.ReadFile(path); string(b) != "#!/bin/sh\n" {
 		t.Errorf("content %q", b)
 	}
@@ -33,6 +34,7 @@ func TestUnpack(t *testing.T) {
 	if again, err := unpack(gz.Bytes(), dir, "shim", 0o700); again != path || err != nil {
 		t.Errorf("again: %s, %v", again, err)
 	}
+
 	if left, _ := os.ReadDir(dir); len(left) != 1 {
 		t.Errorf("files %v", left)
 	}

@@ -32,10 +32,12 @@ func Attach(ctx context.Context, socket string, stdin, stdout, stderr bool) (*Co
 	if err != nil {
 		return nil, err
 	}
+
 	if err := Send(c, Request{Op: OpAttach, Stdin: stdin, Stdout: stdout, Stderr: stderr}, nil); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("attach: %w", err)
 	}
+
 	br := bufio.NewReaderSize(c, 32<<10)
 	line, err := br.ReadSlice('\n')
 	if err == nil {
@@ -56,9 +58,11 @@ func Put(ctx context.Context, socket, name string, files []*os.File) error {
 		return err
 	}
 	defer c.Close()
+
 	if err := Send(c, Request{Op: OpPut, Name: name, FDs: len(files)}, files); err != nil {
 		return fmt.Errorf("store descriptors %s: %w", name, err)
 	}
+
 	line, extra, err := readLine(c)
 	closeAll(extra)
 	if err == nil {
@@ -78,13 +82,16 @@ func Get(ctx context.Context, socket, name string) ([]*os.File, error) {
 		return nil, err
 	}
 	defer c.Close()
+
 	if err := Send(c, Request{Op: OpGet, Name: name}, nil); err != nil {
 		return nil, fmt.Errorf("fetch descriptors %s: %w", name, err)
 	}
+
 	line, files, err := readLine(c)
 	if err != nil {
 		return nil, fmt.Errorf("fetch descriptors %s: %w", name, err)
 	}
+
 	r, err := parseReply(line)
 	if err == nil && r.FDs != len(files) {
 		err = fmt.Errorf("%d announced, %d came", r.FDs, len(files))

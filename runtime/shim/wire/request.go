@@ -87,6 +87,7 @@ func Send(c *net.UnixConn, msg any, files []*os.File) error {
 	if err != nil {
 		return err
 	}
+
 	fds := make([]int, 0, len(files))
 	for _, f := range files {
 		// Not f.Fd: that makes the descriptor blocking, for its other owners too.
@@ -98,10 +99,12 @@ func Send(c *net.UnixConn, msg any, files []*os.File) error {
 			return err
 		}
 	}
+
 	var oob []byte
 	if len(fds) > 0 {
 		oob = syscall.UnixRights(fds...)
 	}
+
 	_, _, err = c.WriteMsgUnix(append(b, '\n'), oob, nil)
 	runtime.KeepAlive(files)
 	return err
@@ -117,6 +120,7 @@ func readLine(c *net.UnixConn) ([]byte, []*os.File, error) {
 		buf   = make([]byte, maxLine)
 		oob   = make([]byte, syscall.CmsgSpace(4*maxFDs))
 	)
+
 	for !bytes.HasSuffix(line, []byte{'\n'}) {
 		n, on, flags, _, err := c.ReadMsgUnix(buf, oob)
 		more, perr := parseRights(oob[:on])
@@ -146,10 +150,12 @@ func parseRights(oob []byte) ([]*os.File, error) {
 	if len(oob) == 0 {
 		return nil, nil
 	}
+
 	msgs, err := syscall.ParseSocketControlMessage(oob)
 	if err != nil {
 		return nil, err
 	}
+
 	var files []*os.File
 	for _, m := range msgs {
 		fds, err := syscall.ParseUnixRights(&m)

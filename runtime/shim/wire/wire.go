@@ -54,17 +54,20 @@ func (s Stdio) URI() string {
 	if s.Buffer > 0 {
 		q.Set("buffer", strconv.Itoa(s.Buffer))
 	}
+
 	for name, values := range map[string]map[string]string{"attrs": s.Attrs, "forward": s.Forward} {
 		if len(values) > 0 {
 			b, _ := json.Marshal(values) // a map of strings cannot fail
 			q.Set(name, string(b))
 		}
 	}
+
 	for name, on := range map[string]bool{"compress": s.Compress, "tty": s.TTY, "stdin": s.Stdin, "stdin-once": s.StdinOnce} {
 		if on {
 			q.Set(name, "1")
 		}
 	}
+
 	u := url.URL{Scheme: Scheme, Path: s.LogDir, RawQuery: q.Encode()}
 	return u.String()
 }
@@ -75,6 +78,7 @@ func ParseURI(uri string) (s Stdio, ok bool, err error) {
 	if err != nil || u.Scheme != Scheme {
 		return Stdio{}, false, nil //nolint:nilerr // any other URI is somebody else's
 	}
+
 	q := u.Query()
 	s = Stdio{
 		Socket: q.Get("socket"), LogDir: u.Path,
@@ -83,24 +87,29 @@ func ParseURI(uri string) (s Stdio, ok bool, err error) {
 	if !filepath.IsAbs(s.Socket) || len(s.Socket) > MaxSocket {
 		return Stdio{}, true, fmt.Errorf("stdio socket %q: need an absolute path of at most %d characters", s.Socket, MaxSocket)
 	}
+
 	if s.LogDir != "" && !filepath.IsAbs(s.LogDir) {
 		return Stdio{}, true, fmt.Errorf("log directory %q: not absolute", s.LogDir)
 	}
+
 	if v := q.Get("max-size"); v != "" {
 		if s.MaxSize, err = strconv.ParseInt(v, 10, 64); err != nil || s.MaxSize < 0 {
 			return Stdio{}, true, fmt.Errorf("max-size %q: not a size in bytes", v)
 		}
 	}
+
 	if v := q.Get("max-files"); v != "" {
 		if s.MaxFiles, err = strconv.Atoi(v); err != nil || s.MaxFiles < 0 {
 			return Stdio{}, true, fmt.Errorf("max-files %q: not a number", v)
 		}
 	}
+
 	if v := q.Get("buffer"); v != "" {
 		if s.Buffer, err = strconv.Atoi(v); err != nil || s.Buffer < 0 {
 			return Stdio{}, true, fmt.Errorf("buffer %q: not a size in bytes", v)
 		}
 	}
+
 	for name, into := range map[string]*map[string]string{"attrs": &s.Attrs, "forward": &s.Forward} {
 		if v := q.Get(name); v != "" {
 			if err := json.Unmarshal([]byte(v), into); err != nil {

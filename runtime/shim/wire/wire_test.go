@@ -20,11 +20,13 @@ func TestURI(t *testing.T) {
 			t.Errorf("%+v became %s and %+v, %v, %v", s, s.URI(), got, ok, err)
 		}
 	}
+
 	for _, uri := range []string{"", "/run/fifo", "binary:///bin/logger?a=b", "file:///log"} {
 		if _, ok, err := ParseURI(uri); ok || err != nil {
 			t.Errorf("%q: %v, %v", uri, ok, err)
 		}
 	}
+
 	for _, uri := range []string{"minictl:///log", "minictl:///log?socket=x", "minictl:///log?socket=/x&max-size=-1", "minictl:///log?socket=/x&max-files=many", "minictl:///log?socket=/x&buffer=-1", "minictl:///log?socket=/x&attrs=1"} {
 		if _, ok, err := ParseURI(uri); !ok || err == nil {
 			t.Errorf("%q: %v, %v", uri, ok, err)
@@ -81,13 +83,16 @@ func TestRequestWithFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
+
 		files := make([]*os.File, n)
 		for i := range files {
 			files[i] = f
 		}
+
 		if err := Send(a, Request{Op: OpPut, Name: "x", FDs: n}, files); err != nil {
 			t.Fatal(err)
 		}
+
 		r, got, err := ReadRequest(b)
 		if err != nil || r.Name != "x" || len(got) != n {
 			t.Errorf("%d files: %+v, %d, %v", n, r, len(got), err)

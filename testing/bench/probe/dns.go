@@ -40,17 +40,20 @@ func ask(name string, until time.Time) (took []float64, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(fd)
+
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Sec: 2}); err != nil {
 		return nil, err
 	}
 	if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 11}, Port: 53}); err != nil {
 		return nil, err
 	}
+
 	in := make([]byte, dns.MinMsgSize)
 	for id := uint16(1); time.Now().Before(until); id++ {
 		t := time.Now()
@@ -58,6 +61,7 @@ func ask(name string, until time.Time) (took []float64, err error) {
 		if _, err := unix.Write(fd, q); err != nil {
 			return took, err
 		}
+
 		n, err := unix.Read(fd, in)
 		for errors.Is(err, unix.EINTR) { // of a read with a time-out, even where signals restart calls (signal(7))
 			n, err = unix.Read(fd, in)
@@ -65,6 +69,7 @@ func ask(name string, until time.Time) (took []float64, err error) {
 		if err != nil {
 			return took, err
 		}
+
 		// RFC 1035 section 4.1.1: the ID, the response code, the number of answers.
 		if n < 12 || binary.BigEndian.Uint16(in) != id || in[3]&0xf != 0 || binary.BigEndian.Uint16(in[6:]) == 0 {
 			return took, fmt.Errorf("no answer in %x", in[:n])

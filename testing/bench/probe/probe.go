@@ -64,13 +64,16 @@ func Main(args []string) error {
 	case len(args) > 3 && args[0] == "visit":
 		return visit(args[1], args[2], args[3:])
 	}
+
 	if len(args) != 3 {
 		return fmt.Errorf("probe: want serve, or KIND TARGET SECONDS, not %q", args)
 	}
+
 	secs, err := strconv.ParseFloat(args[2], 64)
 	if err != nil {
 		return err
 	}
+
 	work, ok := map[string]func(string, time.Duration) ([]float64, error){
 		"tcp1": streams(1, false), "tcp4": streams(4, false), "tcp1back": streams(1, true), "tcp4back": streams(4, true),
 		"udp": one(datagrams), "rr": one(roundTrips), "conns": one(connections),
@@ -79,13 +82,16 @@ func Main(args []string) error {
 	if !ok {
 		return fmt.Errorf("probe: unknown kind %q", args[0])
 	}
+
 	if err := pinProcess(clientCPU()); err != nil && !strings.HasPrefix(args[0], "dns") {
 		return err
 	}
+
 	v, err := work(args[1], time.Duration(secs*float64(time.Second)))
 	if err != nil {
 		return err
 	}
+
 	_, err = fmt.Println(strings.Trim(fmt.Sprint(v), "[]"))
 	return err
 }
@@ -108,11 +114,13 @@ func serve() error {
 	if err := pinProcess(serverCPU()); err != nil {
 		return err
 	}
+
 	var got atomic.Uint64
 	pc, err := net.ListenPacket("udp", ":"+portCount)
 	if err != nil {
 		return err
 	}
+
 	failed := make(chan error, 8)
 	go func() {
 		b := make([]byte, 2048)
@@ -124,6 +132,7 @@ func serve() error {
 			got.Add(1)
 		}
 	}()
+
 	for port, handle := range map[string]func(net.Conn){
 		portSink: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
 		portSource: func(c net.Conn) {
@@ -150,10 +159,12 @@ func serve() error {
 			}
 		}()
 	}
+
 	ln, err := net.Listen("tcp", ":"+portClose)
 	if err != nil {
 		return err
 	}
+
 	go func() { failed <- blocking(ln, acceptAndClose) }()
 	if _, err := fmt.Println("serving"); err != nil {
 		return err
@@ -170,6 +181,7 @@ func streams(n int, back bool) func(host string, d time.Duration) ([]float64, er
 	if back {
 		port, move = portSource, net.Conn.Read
 	}
+
 	return func(host string, d time.Duration) ([]float64, error) {
 		var conns []net.Conn
 		for range n {
@@ -180,10 +192,12 @@ func streams(n int, back bool) func(host string, d time.Duration) ([]float64, er
 			defer c.Close()
 			conns = append(conns, c)
 		}
+
 		before, err := tallied(host)
 		if err != nil {
 			return nil, err
 		}
+
 		used, begin := ownCPU(), time.Now()
 		var moved atomic.Int64
 		var g errgroup.Group
@@ -200,9 +214,11 @@ func streams(n int, back bool) func(host string, d time.Duration) ([]float64, er
 				return nil
 			})
 		}
+
 		if err := g.Wait(); err != nil {
 			return nil, err
 		}
+
 		took, used := time.Since(begin).Seconds(), ownCPU()-used
 		after, err := tallied(host)
 		gigabytes := float64(moved.Load()) / 1e9
@@ -216,11 +232,13 @@ func datagrams(host string, d time.Duration) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	c, err := net.Dial("udp", at(host, portCount))
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
+
 	b := make([]byte, 64)
 	begin := time.Now()
 	for time.Since(begin) < d {
@@ -228,6 +246,7 @@ func datagrams(host string, d time.Duration) (float64, error) {
 			_, _ = c.Write(b) // a full queue is part of what is measured
 		}
 	}
+
 	took := time.Since(begin).Seconds()
 	after, err := tallied(host)
 	return float64(after.Datagrams-before.Datagrams) / took, err
@@ -250,6 +269,7 @@ func roundTrips(host string, d time.Duration) (float64, error) {
 		return 0, err
 	}
 	defer c.Close()
+
 	var took []float64
 	err = blocking(c, func(fd int) error {
 		b := make([]byte, 1)
@@ -291,6 +311,7 @@ func connections(host string, d time.Duration) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var took []float64
 	err = pinned(func() error {
 		for begin := time.Now(); time.Since(begin) < d; {

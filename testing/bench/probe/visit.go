@@ -34,10 +34,12 @@ func desk() error {
 	if err != nil {
 		return err
 	}
+
 	ln, err := net.Listen("tcp", ":80")
 	if err != nil {
 		return err
 	}
+
 	for {
 		c, err := ln.Accept()
 		if err != nil {
@@ -56,18 +58,22 @@ func desk() error {
 func Ask(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), addr string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+
 	c, err := dial(ctx, "tcp", addr)
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
+
 	end, _ := ctx.Deadline()
 	if err := c.SetDeadline(end); err != nil {
 		return "", err
 	}
+
 	if _, err := io.WriteString(c, "?"); err != nil {
 		return "", err
 	}
+
 	who, err := io.ReadAll(c)
 	if err == nil && len(who) == 0 {
 		err = fmt.Errorf("%s: connection closed without an answer", addr)
@@ -81,10 +87,12 @@ func visit(perSecond, seconds string, names []string) error {
 	if err != nil {
 		return err
 	}
+
 	secs, err := strconv.ParseFloat(seconds, 64)
 	if err != nil {
 		return err
 	}
+
 	var addrs []string
 	for _, name := range names { // looked up once: it is connections that are counted
 		addr, err := net.ResolveTCPAddr("tcp", name)
@@ -93,8 +101,10 @@ func visit(perSecond, seconds string, names []string) error {
 		}
 		addrs = append(addrs, addr.String())
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
+
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(secs*float64(time.Second)))
 	defer cancel()
 
@@ -111,8 +121,10 @@ func visit(perSecond, seconds string, names []string) error {
 			}
 		}
 	}
+
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
+
 	for begin := time.Now(); ctx.Err() == nil; {
 		for due := int(time.Since(begin).Seconds() * rate); v.Asked < due; v.Asked++ {
 			addr := addrs[v.Asked%len(addrs)]

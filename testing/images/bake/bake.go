@@ -57,6 +57,7 @@ func Layer(files []File) ([]byte, error) {
 			return nil, fmt.Errorf("pack %s: %w", f.Path, err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
@@ -88,6 +89,7 @@ func Save(w io.Writer, images ...Image) error {
 		RepoTags []string
 		Layers   []string
 	}
+
 	var manifest []entry
 	var files []File
 	add := func(f File) {
@@ -96,6 +98,7 @@ func Save(w io.Writer, images ...Image) error {
 			files = append(files, f)
 		}
 	}
+
 	for _, i := range images {
 		c, err := i.config()
 		if err != nil {
@@ -111,15 +114,18 @@ func Save(w io.Writer, images ...Image) error {
 		add(File{Path: e.Config, Mode: 0o644, Body: c})
 		manifest = append(manifest, e)
 	}
+
 	m, err := json.Marshal(manifest)
 	if err != nil {
 		return err
 	}
+
 	add(File{Path: "manifest.json", Mode: 0o644, Body: m})
 	b, err := Layer(files)
 	if err != nil {
 		return err
 	}
+
 	_, err = w.Write(b)
 	return err
 }
@@ -151,10 +157,12 @@ func (i Image) Blobs() (Blobs, error) {
 		out.ByDigest[d] = b
 		return ocispec.Descriptor{MediaType: mediaType, Digest: d, Size: int64(len(b))}
 	}
+
 	c, err := i.config()
 	if err != nil {
 		return out, err
 	}
+
 	m := ocispec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest}
 	m.Config = put(ocispec.MediaTypeImageConfig, c)
 	for _, l := range i.Layers {
@@ -168,10 +176,12 @@ func (i Image) Blobs() (Blobs, error) {
 		}
 		m.Layers = append(m.Layers, put(ocispec.MediaTypeImageLayerGzip, z.Bytes()))
 	}
+
 	b, err := json.Marshal(m)
 	if err != nil {
 		return out, err
 	}
+
 	out.Manifest = put(ocispec.MediaTypeImageManifest, b)
 	out.Manifest.Platform = &ocispec.Platform{OS: "linux", Architecture: i.Arch}
 	return out, nil
@@ -191,10 +201,12 @@ func Index(images ...Image) (Blobs, error) {
 		}
 		idx.Manifests = append(idx.Manifests, b.Manifest)
 	}
+
 	js, err := json.Marshal(idx)
 	if err != nil {
 		return out, err
 	}
+
 	d := digest.FromBytes(js)
 	out.ByDigest[d] = js
 	out.Manifest = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageIndex, Digest: d, Size: int64(len(js))}
@@ -207,27 +219,33 @@ func Layout(w io.Writer, name string, b Blobs) error {
 	if name != "" {
 		top.Annotations = map[string]string{"io.containerd.image.name": name, ocispec.AnnotationRefName: path.Base(name)}
 	}
+
 	idx, err := json.Marshal(ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, Manifests: []ocispec.Descriptor{top}})
 	if err != nil {
 		return err
 	}
+
 	files := []File{
 		{Path: "oci-layout", Mode: 0o644, Body: []byte(`{"imageLayoutVersion":"1.0.0"}`)},
 		{Path: "index.json", Mode: 0o644, Body: idx},
 		{Path: "blobs/", Mode: 0o755}, {Path: "blobs/sha256/", Mode: 0o755},
 	}
+
 	var digests []digest.Digest
 	for d := range b.ByDigest {
 		digests = append(digests, d)
 	}
+
 	slices.Sort(digests) // a map's order is no order
 	for _, d := range digests {
 		files = append(files, File{Path: "blobs/sha256/" + d.Encoded(), Mode: 0o644, Body: b.ByDigest[d]})
 	}
+
 	out, err := Layer(files)
 	if err != nil {
 		return err
 	}
+
 	_, err = w.Write(out)
 	return err
 }

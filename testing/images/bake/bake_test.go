@@ -13,6 +13,7 @@ func TestBusyboxIsWholeAndReproducible(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	bake := func() (Image, []byte) {
 		t.Helper()
 		img, err := Busybox(t.Context(), bin)
@@ -29,10 +30,12 @@ func TestBusyboxIsWholeAndReproducible(t *testing.T) {
 		}
 		return httpd, b.Bytes()
 	}
+
 	httpd, first := bake()
 	if _, second := bake(); !bytes.Equal(first, second) {
 		t.Error("the same inputs gave other bytes")
 	}
+
 	want := map[string]tar.Header{
 		"bin/busybox":        {Mode: 0o755},
 		"bin/sh":             {Mode: 0o755, Linkname: "bin/busybox"},
@@ -43,6 +46,7 @@ func TestBusyboxIsWholeAndReproducible(t *testing.T) {
 		"etc/passwd":         {Mode: 0o644},
 		"var/www/index.html": {Mode: 0o644},
 	}
+
 	for _, l := range httpd.Layers {
 		r := tar.NewReader(bytes.NewReader(l))
 		for {
@@ -58,6 +62,7 @@ func TestBusyboxIsWholeAndReproducible(t *testing.T) {
 			}
 		}
 	}
+
 	if len(want) > 0 {
 		t.Errorf("missing or different: %v", want)
 	}

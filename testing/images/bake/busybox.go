@@ -49,19 +49,23 @@ func FetchDebian(ctx context.Context, dir, pkg string) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
+
 	// apt-get's own user must be able to write here, else it warns.
 	if err := os.Chmod(tmp, 0o777); err != nil {
 		return err
 	}
+
 	get := exec.CommandContext(ctx, "apt-get", "download", pkg)
 	get.Dir = tmp
 	if out, err := get.CombinedOutput(); err != nil {
 		return fmt.Errorf("download Debian package %s (try apt-get update): %w: %s", pkg, err, out)
 	}
+
 	debs, _ := filepath.Glob(filepath.Join(tmp, "*.deb"))
 	if len(debs) != 1 {
 		return fmt.Errorf("download Debian package %s: got %d files", pkg, len(debs))
 	}
+
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -77,14 +81,17 @@ func Busybox(ctx context.Context, binary string) (Image, error) {
 	if err != nil {
 		return Image{}, fmt.Errorf("bake busybox: %w", err)
 	}
+
 	list, err := exec.CommandContext(ctx, binary, "--list-full").Output()
 	if err != nil {
 		return Image{}, fmt.Errorf("bake busybox: list applets: %w", err)
 	}
+
 	layer, err := Layer(busyboxFiles(bin, strings.Fields(string(list))))
 	if err != nil {
 		return Image{}, fmt.Errorf("bake busybox: %w", err)
 	}
+
 	return Image{
 		Names:  []string{"busybox:latest"},
 		Arch:   runtime.GOARCH,
@@ -122,6 +129,7 @@ func busyboxFiles(bin []byte, applets []string) []File {
 	for _, d := range []string{"bin", "dev", "etc", "home", "proc", "run", "sbin", "sys", "usr", "usr/bin", "usr/sbin", "var", "var/spool", "var/www"} {
 		files = append(files, File{Path: d + "/", Mode: 0o755})
 	}
+
 	files = append(files,
 		File{Path: "root/", Mode: 0o700},
 		File{Path: "tmp/", Mode: 0o1777},
@@ -131,6 +139,7 @@ func busyboxFiles(bin []byte, applets []string) []File {
 		File{Path: "etc/shells", Mode: 0o644, Body: []byte("/bin/sh\n/bin/ash\n")},
 		File{Path: "bin/busybox", Mode: 0o755, Body: bin},
 	)
+
 	slices.Sort(applets)
 	made := map[string]bool{"bin/busybox": true}
 	for _, a := range applets {

@@ -173,6 +173,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	if err != nil || moved == nil {
 		return err
 	}
+
 	select {
 	case <-moved:
 		return nil

@@ -41,13 +41,16 @@ func Run(t *testing.T, factory func(t *testing.T) func() journal.Remote) {
 func checkRemote(t *testing.T, dial func() journal.Remote) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
+
 	a, b := dial(), dial()
 	if v, version, err := a.Get(ctx, "head"); err != nil || version != 0 || len(v) != 0 {
 		t.Fatalf("an absent key is %q at %d: %v", v, version, err)
 	}
+
 	if keys, err := a.Keys(ctx, "log/"); err != nil || len(keys) != 0 {
 		t.Fatalf("keys of nothing: %v, %v", keys, err)
 	}
+
 	version := uint64(0)
 	for i := range 3 { // each host in turn, and the other's view of the past is refused
 		old := version
@@ -56,33 +59,41 @@ func checkRemote(t *testing.T, dial func() journal.Remote) {
 		if err != nil || now == 0 || now == old {
 			t.Fatalf("swap %d: version %d after %d: %v", i, now, old, err)
 		}
+
 		if _, err := b.Swap(ctx, old, head, journal.KV{Key: "log/stale", Value: []byte("no")}); !errdefs.IsConflict(err) {
 			t.Fatalf("stale swap: %v, want a conflict", err)
 		}
+
 		v, found, err := b.Get(ctx, "head")
 		if err != nil || found != now || string(v) != string(head.Value) {
 			t.Fatalf("the other host reads %q at %d after %d was answered: %v", v, found, now, err)
 		}
+
 		version = now
 		a, b = b, a
 	}
+
 	if _, err := a.Swap(ctx, version, journal.KV{Key: "head", Value: []byte("alone")}, journal.KV{}); err != nil {
 		t.Fatalf("swap without an entry: %v", err)
 	}
+
 	big := slices.Repeat([]byte{0, 'x', 0xff, '"'}, 64<<10) // what a part may have
 	for range 2 {
 		if err := a.Put(ctx, journal.KV{Key: "snapshot/7.N.0", Value: big}); err != nil {
 			t.Fatalf("put: %v", err)
 		}
 	}
+
 	if v, _, err := b.Get(ctx, "snapshot/7.N.0"); err != nil || !slices.Equal(v, big) {
 		t.Fatalf("%d bytes became %d: %v", len(big), len(v), err)
 	}
+
 	keys, err := b.Keys(ctx, "log/")
 	slices.Sort(keys)
 	if want := []string{"log/0", "log/1", "log/2"}; err != nil || !slices.Equal(keys, want) {
 		t.Fatalf("keys are %v, want %v: %v", keys, want, err)
 	}
+
 	if err := a.Delete(ctx, "log/1", "log/absent", "log/2"); err != nil {
 		t.Fatalf("delete: %v", err)
 	}
@@ -94,6 +105,7 @@ func checkRemote(t *testing.T, dial func() journal.Remote) {
 func checkWait(t *testing.T, dial func() journal.Remote) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
+
 	a, b := dial(), dial()
 	version := uint64(0)
 	for i := range 3 { // for a key that does not exist, and for one that does
@@ -106,6 +118,7 @@ func checkWait(t *testing.T, dial func() journal.Remote) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		select {
 		case err := <-done:
 			if err != nil {
@@ -114,6 +127,7 @@ func checkWait(t *testing.T, dial func() journal.Remote) {
 		case <-time.After(patience):
 			t.Fatalf("a change of version %d to %d woke nobody", version, now)
 		}
+
 		if err := a.Wait(ctx, "head", version); err != nil { // it is past already
 			t.Fatalf("wait for what has happened: %v", err)
 		}

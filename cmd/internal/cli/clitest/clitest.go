@@ -50,19 +50,23 @@ func Start(t testing.TB) *Daemon {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	l, err := net.Listen("unix", filepath.Join(dir, "s"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := &Daemon{Host: "unix://" + l.Addr().String(), mux: http.NewServeMux(), news: make(chan struct{})}
 	srv := &http.Server{Handler: http.HandlerFunc(d.serve)}
 	go srv.Serve(l)
 	t.Cleanup(func() { srv.Close() })
+
 	d.mux.HandleFunc("/_ping", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Api-Version", "1.51")
 		w.Header().Set("Ostype", "linux")
 		io.WriteString(w, "OK")
 	})
+
 	d.mux.HandleFunc("/", Fail(http.StatusNotFound, "page not found"))
 	return d
 }
@@ -71,6 +75,7 @@ func (d *Daemon) serve(w http.ResponseWriter, r *http.Request) {
 	if _, rest, ok := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/"); ok && strings.HasPrefix(r.URL.Path, "/v1.") {
 		r.URL.Path, r.URL.RawPath = "/"+rest, ""
 	}
+
 	if r.URL.Path != "/_ping" {
 		var body []byte
 		if r.ContentLength != 0 && r.Header.Get("Upgrade") == "" {

@@ -37,6 +37,7 @@ func newBackupCommand(c *console.Console) *cobra.Command {
 			return runBackup(ctx, cl, c, args[0], from)
 		}),
 	}
+
 	passphraseFlag(cmd, &from)
 	return cmd
 }
@@ -52,25 +53,30 @@ func runBackup(ctx context.Context, cl backupClient, c *console.Console, file, f
 		return err
 	}
 	defer plain.Close()
+
 	phrase, err := passphrase(ctx, c, from, true)
 	if err != nil {
 		return err
 	}
+
 	var sealed bytes.Buffer
 	w, err := seal(&sealed, phrase, scryptWork)
 	if err != nil {
 		return err
 	}
+
 	if _, err := io.Copy(w, plain); err != nil {
 		return fmt.Errorf("read the daemon's answer: %w", err)
 	}
 	if err := w.Close(); err != nil {
 		return err
 	}
+
 	size := units.HumanSize(float64(sealed.Len()))
 	if err := c.WriteTo(file, func() (io.ReadCloser, error) { return io.NopCloser(&sealed), nil }); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.Err, "Wrote the cluster to %s (%s). Whoever has it and its passphrase can act as the cluster.\n%s\n", file, size, notInBackup)
 	return nil
 }
@@ -96,6 +102,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 			return runRestore(ctx, cl, c, args[0], from, req)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
 		"Address or interface that other hosts reach this one by (default: the one in the backup, or the one that leads outside)")
@@ -112,18 +119,22 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file,
 		return err
 	}
 	defer f.Close()
+
 	phrase, err := passphrase(ctx, c, from, false)
 	if err != nil {
 		return err
 	}
+
 	plain, err := unseal(f, phrase)
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
+
 	res, err := cl.Restore(ctx, req, bytes.NewReader(plain))
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.Out, "This host is node %s (%s) of the cluster as it was %s, in epoch %s.\n", res.NodeName, res.NodeID,
 		res.Made.Local().Format("2006-01-02 15:04:05"), res.Epoch)
 	if len(res.Missing) > 0 {

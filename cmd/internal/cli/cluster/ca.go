@@ -43,6 +43,7 @@ func newRotateCommand(c *console.Console) *cobra.Command {
 			return runRotate(ctx, cl, c, detach, force)
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Return when it has begun")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "End a rotation that has begun without waiting for hosts that do not follow")
 	return cmd
@@ -53,8 +54,10 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 	if err := cl.RotateCA(ctx, force); err != nil {
 		return err
 	}
+
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
+
 	said := ""
 	for !detach && !force {
 		r, err := cl.Rotation(ctx)
@@ -64,20 +67,24 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 		if !r.UnderWay {
 			break
 		}
+
 		if now := strings.Join(r.Waiting, ", "); now != said && now != "" {
 			fmt.Fprintf(c.Err, "Waiting for %s; to go on without: minictl cluster ca rotate --force\n", now)
 			said = now
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+
 	if detach && !force {
 		fmt.Fprintln(c.Out, "The rotation has begun and goes on by itself.")
 		return nil
 	}
+
 	fmt.Fprintln(c.Out, "The cluster has a new certificate authority. minictl cluster token prints the line that joins hosts now.")
 	return nil
 }

@@ -68,6 +68,7 @@ func newInitCommand(c *console.Console) *cobra.Command {
 			return runInit(ctx, cl, c.Out, req)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
 		"Address or interface that other hosts reach this one by (default: the one that leads outside)")
@@ -151,6 +152,7 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 			return runJoin(ctx, cl, c.Out, req)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVar(&req.Token, "token", "", "Token for entry into the cluster")
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
@@ -195,6 +197,7 @@ func newTokenCommand(c *console.Console) *cobra.Command {
 			return runToken(ctx, cl, c.Out, rotate, quiet)
 		}),
 	}
+
 	cmd.Flags().BoolVar(&rotate, "rotate", false, "Make a new token and refuse the former one")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Print the token alone")
 	return cmd
@@ -271,6 +274,7 @@ func untold(st api.ClusterStatus) string {
 			others++
 		}
 	}
+
 	if others == 0 || heard > 0 && st.Leader != "" {
 		return ""
 	}
@@ -309,9 +313,11 @@ func runStatus(ctx context.Context, cl statusClient, c *console.Console, format 
 	if format != "" {
 		return inspect.Print(c.Out, st, format)
 	}
+
 	hosts := func() error {
 		return c.Table(func(out io.Writer) error { return table(out, st) }, "ID", "VERSION", "DATA PATH", "ENDPOINTS")
 	}
+
 	if st.Verdict == "" { // a witness's, or an older daemon's
 		words := slices.Clone(st.Summary)
 		for _, f := range st.Findings {
@@ -323,10 +329,12 @@ func runStatus(ctx context.Context, cl statusClient, c *console.Console, format 
 		}
 		return hosts()
 	}
+
 	writeVerdict(c, st, time.Now())
 	if err := hosts(); err != nil {
 		return err
 	}
+
 	fmt.Fprintln(c.Out)
 	c.Say(strings.Join(st.Summary, "\n"))
 	return nil

@@ -30,6 +30,7 @@ func passphrase(ctx context.Context, c *console.Console, file string, isNew bool
 	case c.In.IsTerminal():
 		return askPassphrase(ctx, c, isNew)
 	}
+
 	p, err := firstLine(in)
 	if err == nil && p == "" {
 		err = errors.New("the passphrase is empty: give it on standard input or with --passphrase-file")
@@ -60,6 +61,7 @@ func askPassphrase(ctx context.Context, c *console.Console, isNew bool) (string,
 	if !isNew {
 		return p, nil
 	}
+
 	again, err := c.AskSecret(ctx, c.Err, "The same again: ")
 	if err == nil && again != p {
 		err = errors.New("the two differ")

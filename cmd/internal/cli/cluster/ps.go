@@ -34,10 +34,12 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			if format != "" && format != "table" && format != "json" {
 				return fmt.Errorf("invalid --format %q: want table or json", format)
 			}
+
 			list, err := cl.Containers(ctx)
 			if err != nil {
 				return err
 			}
+
 			if !all {
 				list = slices.DeleteFunc(list, func(b api.ClusterContainer) bool {
 					return b.State != "running" && b.State != "paused" && b.State != "restarting"
@@ -49,6 +51,7 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			return c.Table(func(out io.Writer) error { return writeContainers(out, list, time.Now()) }, "NETWORKS", "IMAGE")
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all containers (default shows just running)")
 	cmd.Flags().StringVar(&format, "format", "", "Format output: 'table', or 'json' for an object a line")
 	return cmd
@@ -80,6 +83,7 @@ func state(b api.ClusterContainer, now time.Time) string {
 	if !b.Since.IsZero() {
 		since = " " + units.HumanDuration(max(0, now.Sub(b.Since)))
 	}
+
 	switch {
 	case b.HostDown:
 		return "Down with " + b.Host

@@ -35,6 +35,7 @@ func newRecoverCommand(c *console.Console) *cobra.Command {
 			return runRecover(ctx, cl, c, force)
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
 	return cmd
 }
@@ -51,10 +52,12 @@ func runRecover(ctx context.Context, cl recoverClient, c *console.Console, force
 			return cmp.Or(err, errDeclined())
 		}
 	}
+
 	res, err := cl.Recover(ctx, api.ClusterRecoverRequest{})
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.Out, "This host decides for the cluster now (epoch %s).\n", res.Epoch)
 	return nil
 }
@@ -83,6 +86,7 @@ func newRejoinCommand(c *console.Console) *cobra.Command {
 			return runRejoin(ctx, cl, c, force, strings.Join(args, ""))
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
 	return cmd
 }

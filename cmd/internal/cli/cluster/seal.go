@@ -29,6 +29,7 @@ func unseal(r io.Reader, passphrase string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	plain, err := age.Decrypt(r, id)
 	var none *age.NoIdentityMatchError
 	switch {
@@ -37,6 +38,7 @@ func unseal(r io.Reader, passphrase string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("this is not what minictl cluster backup writes, or not all of it: %w", err)
 	}
+
 	b, err := io.ReadAll(plain)
 	if err != nil {
 		return nil, fmt.Errorf("the file is damaged, or cut off: %w", err)

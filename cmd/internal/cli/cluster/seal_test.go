@@ -28,9 +28,11 @@ func TestSeal(t *testing.T) {
 	if bytes.Contains(file, []byte("decided")) {
 		t.Fatal("it can be read")
 	}
+
 	if got, err := unseal(bytes.NewReader(file), "phrase"); err != nil || string(got) != text {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
+
 	flipped := bytes.Clone(file)
 	flipped[len(flipped)/2] ^= 1
 	for name, c := range map[string]struct {

@@ -34,6 +34,7 @@ func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 			c.Say(f.Advice)
 		}
 	}
+
 	if len(st.Findings) > 0 {
 		fmt.Fprintln(c.Out)
 	}

@@ -162,11 +162,13 @@ func (c *Client) do(ctx context.Context, method, path string, query url.Values, 
 		}
 		body = bytes.NewReader(b)
 	}
+
 	answer, err := c.send(ctx, method, path, query, body)
 	if err != nil {
 		return err
 	}
 	defer answer.Close()
+
 	if out == nil {
 		return nil
 	}
@@ -190,6 +192,7 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, unwrapURL(err)

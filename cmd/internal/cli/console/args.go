@@ -72,6 +72,7 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 		}
 		fmt.Fprintln(c.Out, n)
 	}
+
 	if len(failed) == 0 {
 		return nil
 	}

@@ -30,16 +30,19 @@ func (c *Console) Ask(ctx context.Context, out io.Writer, question string) (stri
 	if c.lines == nil {
 		c.lines = bufio.NewReader(c.In) // one for all questions: it may read ahead
 	}
+
 	fmt.Fprint(out, question)
 	type answer struct {
 		line string
 		err  error
 	}
+
 	given := make(chan answer, 1)
 	go func() {
 		line, err := c.lines.ReadString('\n')
 		given <- answer{strings.TrimRight(line, "\r\n"), err}
 	}()
+
 	select {
 	case a := <-given:
 		return a.line, a.err

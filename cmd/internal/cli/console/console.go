@@ -62,10 +62,12 @@ func (c *Console) Client() (*client.Client, error) {
 	if c.client != nil {
 		return c.client, nil
 	}
+
 	t, err := c.Daemon.Resolve(c.Config())
 	if err != nil {
 		return nil, err
 	}
+
 	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithHTTPRequestHook(addHeaders))
 	if c.Debug {
 		o = append(o, client.WithHTTPRequestHook(func(r *http.Request) error {
@@ -73,10 +75,12 @@ func (c *Console) Client() (*client.Client, error) {
 			return nil
 		}))
 	}
+
 	cl, err := client.New(o...)
 	if err != nil {
 		return nil, fmt.Errorf("host %q: %w", t.Host, err)
 	}
+
 	c.client = cl
 	return cl, nil
 }
@@ -147,6 +151,7 @@ func (c *Console) Explain(err error) string {
 	if !remote && !unreachable(err) {
 		return err.Error()
 	}
+
 	host := c.Host()
 	head := "cannot reach the minictl daemon at " + host + ": "
 	if remote { // not asked again: ssh may want a password
@@ -155,6 +160,7 @@ func (c *Console) Explain(err error) string {
 		}
 		return head + said
 	}
+
 	switch cause := c.probe(); {
 	case errors.Is(cause, os.ErrPermission):
 		return head + "permission denied: use sudo, or join the group minictl"

@@ -17,6 +17,7 @@ func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) (err 
 		}
 		return copyAll(c.Out, open)
 	}
+
 	// What is there and no plain file, /dev/null or a pipe, is written to and not replaced.
 	if st, err := os.Stat(file); err == nil && st.IsDir() {
 		return fmt.Errorf("%s is a folder: name a file", file)
@@ -27,6 +28,7 @@ func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) (err 
 		}
 		return errors.Join(copyAll(f, open), f.Close())
 	}
+
 	f, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-")
 	if err != nil {
 		return fmt.Errorf("invalid output path: %w", err)
@@ -36,6 +38,7 @@ func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) (err 
 			_ = os.Remove(f.Name())
 		}
 	}()
+
 	if err := errors.Join(copyAll(f, open), f.Close()); err != nil {
 		return err
 	}

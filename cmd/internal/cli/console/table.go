@@ -75,18 +75,22 @@ func (c *Console) Table(list func(io.Writer) error, spare ...string) error {
 	if !c.Out.IsTerminal() {
 		return list(c.Out)
 	}
+
 	var b bytes.Buffer
 	if err := list(&b); err != nil {
 		return err
 	}
+
 	t, ok := parseTable(b.String())
 	if !ok {
 		_, err := c.Out.Write(b.Bytes())
 		return err
 	}
+
 	if _, width := c.Out.GetTtySize(); width > 0 {
 		t.fit(int(width), spare) //nolint:gosec // some hundred
 	}
+
 	_, err := io.WriteString(c.Out, t.render(c.Paint))
 	return err
 }
@@ -109,6 +113,7 @@ func parseTable(text string) (listing, bool) {
 	if len(places) < 2 || strings.ToUpper(lines[0]) != lines[0] {
 		return nil, false
 	}
+
 	t := make(listing, len(places))
 	for _, line := range lines {
 		at := 0 // columns of the terminal before line
@@ -153,6 +158,7 @@ func (t *listing) fit(width int, spare []string) {
 	if t.width() <= width {
 		return
 	}
+
 	for _, column := range *t {
 		for i, cell := range column[1:] {
 			switch column[0] {
@@ -165,12 +171,14 @@ func (t *listing) fit(width int, spare []string) {
 			}
 		}
 	}
+
 	for _, name := range spare {
 		if t.width() <= width {
 			return
 		}
 		*t = slices.DeleteFunc(*t, func(column []string) bool { return column[0] == name })
 	}
+
 	for t.width() > width {
 		column := slices.MaxFunc(*t, func(a, b []string) int { return widest(a) - widest(b) })
 		n := widest(column)

@@ -39,9 +39,11 @@ func TestFit(t *testing.T) {
 		l.fit(width, []string{"COMMAND", "CREATED"})
 		return l.render(plain)
 	}
+
 	if got := fit(200); got != whole {
 		t.Errorf("changed without need:\n%s", got)
 	}
+
 	want := `CONTAINER ID   IMAGE              STATUS                   PORTS          NAMES
 0d1f2e3c4b5a   nginx:1.29         Up 2 hours (unhealthy)   8080->80/tcp   web
 1d1f2e3c4b5a   容器/映像:latest   Exited (0) 1 hour ago                   job
@@ -49,6 +51,7 @@ func TestFit(t *testing.T) {
 	if got := fit(80); got != want {
 		t.Errorf("80 columns:\n%swant\n%s", got, want)
 	}
+
 	for width := 52; width < 140; width++ {
 		for line := range strings.Lines(fit(width)) {
 			if n := runewidth.StringWidth(strings.TrimSuffix(line, "\n")); n > width {

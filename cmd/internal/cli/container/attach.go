@@ -39,25 +39,31 @@ func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, 
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return err
 	}
+
 	res, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{})
 	if err != nil {
 		return err
 	}
+
 	ctr := res.Container
 	if err := attachable(ctr.State); err != nil {
 		return err
 	}
+
 	if err := checkTTY(c.In, !o.noStdin && ctr.Config.OpenStdin, ctr.Config.Tty); err != nil {
 		return err
 	}
+
 	f := follow{id: ctr.ID, tty: ctr.Config.Tty, stdin: !o.noStdin && ctr.Config.OpenStdin, stdout: true, stderr: true,
 		detachKeys: detachKeys(c, o.detachKeys)}
 	if o.sigProxy && !f.tty {
 		defer f.forward(ctx, cl)()
 		ctx = context.WithoutCancel(ctx)
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	// Not next-exit: a container that ended since the inspection would never be heard of.
 	w := cl.ContainerWait(ctx, ctr.ID, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	conn, err := cl.ContainerAttach(ctx, ctr.ID, client.ContainerAttachOptions{Stream: true, Stdin: f.stdin,
@@ -66,9 +72,11 @@ func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, 
 		return err
 	}
 	defer conn.Close()
+
 	if f.tty {
 		redraw(ctx, c, f.resizer(cl))
 	}
+
 	err = f.session(c, conn.HijackedResponse).Run(ctx)
 	switch {
 	case errors.Is(err, stream.ErrDetached):

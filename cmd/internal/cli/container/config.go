@@ -35,20 +35,24 @@ func (f *createFlags) build(fs *pflag.FlagSet, image string, args []string) (*sp
 		func() error { return f.lifetime.apply(fs, s.config, s.host) },
 		func() error { return f.network.applyPorts(s.config, s.host) },
 	}
+
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
+
 	s.host.CgroupParent = f.security.cgroupParent
 	var err error
 	if s.config.Healthcheck, err = f.health.config(); err != nil {
 		return nil, err
 	}
+
 	endpoints, err := f.network.endpoints()
 	if err != nil {
 		return nil, err
 	}
+
 	s.network = &network.NetworkingConfig{EndpointsConfig: endpoints}
 	for _, n := range f.network.networks.Value() {
 		s.order = append(s.order, url.QueryEscape(n.Target))
@@ -62,16 +66,19 @@ func (f *processFlags) apply(fs *pflag.FlagSet, c *container.Config, h *containe
 	if err != nil {
 		return fmt.Errorf("--env-file: %w", err)
 	}
+
 	labels, err := readPairs(f.labelFile.GetSlice(), f.labels.GetSlice(), nil)
 	if err != nil {
 		return fmt.Errorf("--label-file: %w", err)
 	}
+
 	c.Env, c.Labels = env, opts.ConvertKVStringsToMap(labels)
 	c.Hostname, c.Domainname, c.User, c.WorkingDir = f.hostname, f.domainname, f.user, f.workdir
 	c.Tty, c.OpenStdin = f.tty, f.interactive
 	c.AttachStdin = f.interactive || f.attach.Get("stdin")
 	c.AttachStdout = f.attach.Len() == 0 || f.attach.Get("stdout")
 	c.AttachStderr = f.attach.Len() == 0 || f.attach.Get("stderr")
+
 	// A container whose input is ours ends its input when we go.
 	c.StdinOnce = c.OpenStdin && c.AttachStdin
 	switch {
@@ -80,6 +87,7 @@ func (f *processFlags) apply(fs *pflag.FlagSet, c *container.Config, h *containe
 	case fs.Changed("entrypoint"):
 		c.Entrypoint = []string{""} // --entrypoint= : none at all, not the image's
 	}
+
 	h.GroupAdd, h.Annotations, h.Umask = f.groups.GetSlice(), f.annotations.GetAll(), f.umask.Value()
 	return nil
 }
@@ -101,6 +109,7 @@ func (f *securityFlags) apply(h *container.HostConfig) error {
 			return fmt.Errorf("--%s: invalid mode %q: want %s", m.flag, m.value, m.want)
 		}
 	}
+
 	h.IpcMode, h.Isolation, h.Runtime = container.IpcMode(f.ipc), container.Isolation(f.isolation), f.runtime
 	h.CapAdd, h.CapDrop = f.capAdd.GetSlice(), f.capDrop.GetSlice()
 	h.Privileged, h.ReadonlyRootfs, h.Sysctls = f.privileged, f.readOnly, f.sysctls.GetAll()
@@ -135,6 +144,7 @@ func (f *healthFlags) config() (*container.HealthConfig, error) {
 	case !given:
 		return nil, nil
 	}
+
 	for flag, negative := range map[string]bool{
 		"interval": f.interval < 0, "timeout": f.timeout < 0, "retries": f.retries < 0,
 		"start-period": f.startPeriod < 0, "start-interval": f.startBetween < 0,
@@ -143,6 +153,7 @@ func (f *healthFlags) config() (*container.HealthConfig, error) {
 			return nil, fmt.Errorf("--health-%s cannot be negative", flag)
 		}
 	}
+
 	h := &container.HealthConfig{Interval: f.interval, Timeout: f.timeout, Retries: f.retries,
 		StartPeriod: f.startPeriod, StartInterval: f.startBetween}
 	if f.cmd != "" {
@@ -160,6 +171,7 @@ func (f *lifetimeFlags) apply(fs *pflag.FlagSet, c *container.Config, h *contain
 	if f.remove && !policy.IsNone() {
 		return errors.New("conflicting options: cannot specify both --restart and --rm")
 	}
+
 	h.RestartPolicy, h.AutoRemove, h.ContainerIDFile = policy, f.remove, f.cidFile
 	c.StopSignal = f.stopSignal
 	if fs.Changed("stop-timeout") {

@@ -32,6 +32,7 @@ func (f *storageFlags) apply(c *container.Config, h *container.HostConfig) error
 		}
 		c.Volumes[bind] = struct{}{}
 	}
+
 	for _, t := range f.tmpfs.GetSlice() {
 		if h.Tmpfs == nil {
 			h.Tmpfs = map[string]string{}
@@ -39,6 +40,7 @@ func (f *storageFlags) apply(c *container.Config, h *container.HostConfig) error
 		target, options, _ := strings.Cut(t, ":")
 		h.Tmpfs[target] = options
 	}
+
 	for _, o := range f.storageOpt.GetSlice() {
 		k, v, ok := strings.Cut(o, "=")
 		if !ok {
@@ -49,9 +51,11 @@ func (f *storageFlags) apply(c *container.Config, h *container.HostConfig) error
 		}
 		h.StorageOpt[k] = v
 	}
+
 	if f.logDriver == "none" && f.logOpt.Len() > 0 {
 		return fmt.Errorf("invalid logging opts for driver %s", f.logDriver)
 	}
+
 	h.LogConfig = container.LogConfig{Type: f.logDriver, Config: opts.ConvertKVStringsToMap(f.logOpt.GetSlice())}
 	h.VolumesFrom, h.Mounts, h.VolumeDriver = f.volumesFrom.GetSlice(), f.mounts.Value(), f.volumeDriver
 	h.ShmSize = f.shmSize.Value()
@@ -64,6 +68,7 @@ func parseVolume(v string) (bind string, anonymous bool, err error) {
 	if v == "" {
 		return "", false, fmt.Errorf("invalid volume %q: want [SOURCE:]TARGET[:OPTIONS]", v)
 	}
+
 	source, rest, ok := strings.Cut(v, ":")
 	if !ok {
 		return v, true, nil
@@ -71,6 +76,7 @@ func parseVolume(v string) (bind string, anonymous bool, err error) {
 	if source == "" || rest == "" || strings.Count(rest, ":") > 1 {
 		return "", false, fmt.Errorf("invalid volume %q: want [SOURCE:]TARGET[:OPTIONS]", v)
 	}
+
 	if strings.HasPrefix(source, ".") {
 		abs, err := filepath.Abs(source)
 		if err != nil {
@@ -86,6 +92,7 @@ func parseSecurityOpt(opt string) (string, error) {
 	if opt == "no-new-privileges" {
 		return opt, nil
 	}
+
 	key, value, ok := strings.Cut(opt, "=")
 	if !ok {
 		key, value, ok = strings.Cut(opt, ":") // the notation before 1.11
@@ -96,16 +103,19 @@ func parseSecurityOpt(opt string) (string, error) {
 	if key != "seccomp" || value == "unconfined" || value == "builtin" {
 		return opt, nil
 	}
+
 	profile, err := textfile.Read(value)
 	if err != nil {
 		return "", fmt.Errorf("opening seccomp profile (%s) failed: %w", value, err)
 	}
+
 	if err := textfile.JSON(profile, new(map[string]any)); err != nil {
 		return "", fmt.Errorf("seccomp profile (%s): %w", value, err)
 	}
 	if twice := textfile.Twice(profile); len(twice) > 0 {
 		return "", fmt.Errorf("seccomp profile (%s): %s", value, strings.Join(twice, "; "))
 	}
+
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, profile); err != nil {
 		return "", fmt.Errorf("seccomp profile (%s): %w", value, err)
@@ -142,6 +152,7 @@ func (f *deviceFlags) apply(r *container.Resources) error {
 		}
 		r.Devices = append(r.Devices, m)
 	}
+
 	r.DeviceCgroupRules, r.DeviceRequests = f.cgroupRules.GetSlice(), f.gpus.Value()
 	if len(cdi) > 0 {
 		r.DeviceRequests = append(r.DeviceRequests, container.DeviceRequest{Driver: "cdi", DeviceIDs: cdi})
@@ -167,6 +178,7 @@ func parseDevice(d string) (container.DeviceMapping, error) {
 	if len(parts) > 2 || parts[0] == "" {
 		return m, fmt.Errorf("bad format for device: %s: want HOST[:CONTAINER][:PERMISSIONS]", d)
 	}
+
 	m.PathOnHost, m.PathInContainer = parts[0], path.Clean(parts[len(parts)-1])
 	if !path.IsAbs(m.PathInContainer) {
 		return m, fmt.Errorf("%s is not an absolute path", m.PathInContainer)

@@ -44,6 +44,7 @@ Use '-' as the destination to write the container's files to stdout as a tar arc
 			return runCp(cmd.Context(), c, args[0], args[1], o)
 		},
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.archive, "archive", "a", false, "Archive mode (copy all uid/gid information)")
 	fs.BoolVarP(&o.follow, "follow-link", "L", false, "Always follow symbol link in SRC_PATH")
@@ -76,10 +77,12 @@ func runCp(ctx context.Context, c *console.Console, from, to string, o cpOptions
 	case sourcePath == "" || targetPath == "":
 		return errors.New("source and destination can not be empty")
 	}
+
 	cl, err := c.Client()
 	if err != nil {
 		return err
 	}
+
 	cp := &copier{o, cl, c}
 	if source != "" {
 		return cp.out(ctx, source, sourcePath, targetPath)
@@ -135,11 +138,13 @@ func (cp *copier) out(ctx context.Context, id, source, dest string) error {
 			source = st.Stat.LinkTarget
 		}
 	}
+
 	res, err := cp.cl.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: source})
 	if err != nil {
 		return err
 	}
 	defer res.Content.Close()
+
 	if dest == "-" {
 		if cp.c.Out.IsTerminal() {
 			return errors.New("refusing to write an archive to a terminal: redirect it, or name a folder")
@@ -147,18 +152,22 @@ func (cp *copier) out(ctx context.Context, id, source, dest string) error {
 		_, err := io.Copy(cp.c.Out, res.Content)
 		return err
 	}
+
 	real, exists, isFolder, err := localDest(dest)
 	if err != nil {
 		return err
 	}
+
 	to, err := place(name, res.Stat.Mode.IsDir(), real, exists, isFolder)
 	if err != nil {
 		return fmt.Errorf("%s: %w", dest, err)
 	}
+
 	counted := &byteCount{r: res.Content}
 	if err := unpackLocal(ctx, counted, tree.ArchiveName(tree.Clean(source)), to); err != nil {
 		return err
 	}
+
 	cp.done(counted.n, dest)
 	return nil
 }
@@ -169,23 +178,28 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 	if err != nil {
 		return err
 	}
+
 	if source == "-" {
 		if !isFolder {
 			return fmt.Errorf("destination \"%s:%s\" must be a directory", id, dest)
 		}
 		return cp.put(ctx, id, real, cp.c.In)
 	}
+
 	src, err := openLocal(source, cp.follow)
 	if err != nil {
 		return err
 	}
 	defer src.root.Close()
+
 	to, err := place(src.name, src.isFolder, real, exists, isFolder)
 	if err != nil {
 		return fmt.Errorf("%s:%s: %w", id, dest, err)
 	}
+
 	archive, failed := src.pack(ctx, to.name)
 	defer archive.Close()
+
 	counted := &byteCount{r: archive}
 	if err := cp.put(ctx, id, to.folder, counted); err != nil {
 		if why := failed(); why != nil {
@@ -193,6 +207,7 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 		}
 		return err
 	}
+
 	cp.done(counted.n, id+":"+dest)
 	return nil
 }

@@ -27,10 +27,12 @@ func openLocal(p string, follow bool) (*localSource, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := os.Lstat(abs)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &localSource{name: tree.ArchiveName(tree.Clean(abs))}
 	if st.Mode()&fs.ModeSymlink != 0 && follow || assertsFolder(abs) {
 		if abs, err = filepath.EvalSymlinks(abs); err != nil {
@@ -43,6 +45,7 @@ func openLocal(p string, follow bool) (*localSource, error) {
 			return nil, fmt.Errorf("%s: not a directory", p)
 		}
 	}
+
 	s.isFolder, s.path = st.IsDir(), filepath.Base(abs)
 	s.root, err = tree.Open(filepath.Dir(abs))
 	return s, err
@@ -91,6 +94,7 @@ func localDest(dest string) (real string, exists, isFolder bool, err error) {
 		if err != nil {
 			return "", false, false, err
 		}
+
 		st, serr := os.Lstat(real)
 		if errors.Is(serr, fs.ErrNotExist) {
 			return real, false, false, parentExists(real)
@@ -101,6 +105,7 @@ func localDest(dest string) (real string, exists, isFolder bool, err error) {
 		if st.Mode()&fs.ModeSymlink == 0 {
 			return real, true, st.IsDir(), nil
 		}
+
 		var target string
 		if target, err = os.Readlink(real); err == nil && !filepath.IsAbs(target) {
 			target = filepath.Join(filepath.Dir(real), target)

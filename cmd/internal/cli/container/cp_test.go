@@ -56,9 +56,11 @@ func TestLocalDest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.Mkdir("folder", 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	link("folder", "toFolder")
 	link("missing", "dangling")
 	link("loop", "loop")

@@ -74,6 +74,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 			return runCreate(cmd.Context(), cl, c, cmd.Flags(), &o)
 		},
 	}
+
 	o.add(cmd.Flags())
 	completeCreateFlags(c, cmd)
 	return cmd
@@ -123,10 +124,12 @@ func (o *createOptions) spec(c *console.Console, fs *pflag.FlagSet) (*spec, erro
 		return nil, fmt.Errorf("invalid pull option: '%s': must be one of %q, %q or %q",
 			o.pull, pullAlways, pullMissing, pullNever)
 	}
+
 	s, err := o.flags.build(fs, o.image, o.args)
 	if err != nil {
 		return nil, err
 	}
+
 	s.config.Env = append(proxyEnv(c, s.config.Env), s.config.Env...)
 	if s.config.Tty {
 		h, w := c.Out.GetTtySize()
@@ -141,15 +144,18 @@ func create(ctx context.Context, cl createClient, c *console.Console, s *spec, o
 	if err != nil {
 		return "", err
 	}
+
 	platform, err := parsePlatform(o.platform)
 	if err != nil {
 		return "", err
 	}
+
 	cid, err := openCIDFile(s.host.ContainerIDFile)
 	if err != nil {
 		return "", err
 	}
 	defer cid.close()
+
 	pull := func() error {
 		return image.Pull(ctx, cl, c, named.String(), image.PullOptions{Platform: o.platform, Quiet: o.quiet, Out: c.Err})
 	}
@@ -158,9 +164,11 @@ func create(ctx context.Context, cl createClient, c *console.Console, s *spec, o
 			return "", err
 		}
 	}
+
 	if len(s.order) > 1 {
 		ctx = console.WithHeader(ctx, api.NetworkOrderHeader, strings.Join(s.order, ","))
 	}
+
 	request := client.ContainerCreateOptions{Config: s.config, HostConfig: s.host, NetworkingConfig: s.network,
 		Platform: platform, Name: o.name}
 	res, err := cl.ContainerCreate(ctx, request)
@@ -176,6 +184,7 @@ func create(ctx context.Context, cl createClient, c *console.Console, s *spec, o
 	if err != nil {
 		return "", err
 	}
+
 	c.Warn(res.Warnings)
 	return res.ID, cid.write(res.ID)
 }

@@ -38,6 +38,7 @@ func newExecCommand(c *console.Console) *cobra.Command {
 			return runExec(ctx, cl, c, &o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.SetInterspersed(false) // what follows the container is the command's
 	fs.BoolVarP(&o.interactive, "interactive", "i", false, "Keep STDIN open even if not attached")
@@ -64,6 +65,7 @@ func runExec(ctx context.Context, cl execClient, c *console.Console, o *execOpti
 	if err != nil {
 		return err
 	}
+
 	if !o.detach {
 		// "No such container" is worth more than "not a terminal", so it comes first.
 		if _, err := cl.ContainerInspect(ctx, o.container, client.ContainerInspectOptions{}); err != nil {
@@ -73,10 +75,12 @@ func runExec(ctx context.Context, cl execClient, c *console.Console, o *execOpti
 			return err
 		}
 	}
+
 	created, err := cl.ExecCreate(ctx, o.container, request)
 	if err != nil {
 		return err
 	}
+
 	if o.detach {
 		_, err := cl.ExecStart(ctx, created.ID, client.ExecStartOptions{
 			Detach: true, TTY: o.tty, ConsoleSize: request.ConsoleSize})
@@ -90,10 +94,12 @@ func (o *execOptions) request(c *console.Console) (client.ExecCreateOptions, err
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return client.ExecCreateOptions{}, err
 	}
+
 	env, err := readPairs(o.envFile.GetSlice(), o.env.GetSlice(), os.LookupEnv)
 	if err != nil {
 		return client.ExecCreateOptions{}, fmt.Errorf("--env-file: %w", err)
 	}
+
 	r := client.ExecCreateOptions{
 		User: o.user, Privileged: o.privileged, TTY: o.tty, Env: env, WorkingDir: o.workdir, Cmd: o.command,
 		DetachKeys:   detachKeys(c, o.detachKeys),
@@ -114,24 +120,29 @@ func (o *execOptions) attach(ctx context.Context, cl execClient, c *console.Cons
 		return startError(err)
 	}
 	defer conn.Close()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	if o.tty {
 		stream.FollowSize(ctx, c.Out, func(ctx context.Context, h, w uint) error {
 			_, err := cl.ExecResize(ctx, id, client.ExecResizeOptions{Height: h, Width: w})
 			return err
 		})
 	}
+
 	s := &stream.Session{Out: c.Out, Err: c.Err, Conn: conn.HijackedResponse, TTY: o.tty, DetachKeys: request.DetachKeys}
 	if o.interactive {
 		s.In = c.In
 	}
+
 	if err := s.Run(ctx); err != nil {
 		if errors.Is(err, stream.ErrDetached) {
 			return nil
 		}
 		return err
 	}
+
 	res, err := cl.ExecInspect(ctx, id, client.ExecInspectOptions{})
 	if err != nil {
 		return console.Exit(exitDaemon, err)

@@ -29,6 +29,7 @@ func newExportCommand(c *console.Console) *cobra.Command {
 			})
 		}),
 	}
+
 	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file, instead of STDOUT")
 	return cmd
 }
@@ -60,6 +61,7 @@ func newCommitCommand(c *console.Console) *cobra.Command {
 		pause   bool
 		changes = opts.NewListOpts(nil)
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "commit [OPTIONS] CONTAINER [REPOSITORY[:TAG]]",
 		Short:                 "Create a new image from a container's changes",
@@ -80,6 +82,7 @@ func newCommitCommand(c *console.Console) *cobra.Command {
 			return nil
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&pause, "pause", "p", true, "Pause container during commit")
 	fs.StringVarP(&o.Comment, "message", "m", "", "Commit message")
@@ -110,6 +113,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 			return nil
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
 	cmd.Flags().Var(&filter, "filter", `Provide filter values (e.g. "until=<timestamp>")`)
 	return cmd

@@ -77,9 +77,11 @@ func (f *limitFlags) apply(fs *pflag.FlagSet, h *container.HostConfig) error {
 	if fs.Changed("oom-kill-disable") {
 		r.OomKillDisable = &f.oomKillDisable
 	}
+
 	if fs.Changed("pids-limit") {
 		r.PidsLimit = &f.pids
 	}
+
 	r.Memory, r.MemoryReservation, r.MemorySwap = f.memory.Value(), f.memoryReservation.Value(), f.memorySwap.Value()
 	r.NanoCPUs, r.CPUShares = f.cpus.Value(), f.cpuShares
 	r.CPUPeriod, r.CPUQuota = f.cpuPeriod, f.cpuQuota

@@ -46,10 +46,12 @@ func (f *networkFlags) add(fs *pflag.FlagSet) {
 	fs.VarP(&f.publish, "publish", "p", "Publish a container's port(s) to the host")
 	fs.BoolVarP(&f.publishAll, "publish-all", "P", false, "Publish all exposed ports to random ports")
 	fs.Var(&f.expose, "expose", "Expose a port or a range of ports")
+
 	// Docker's older spellings, accepted and not shown.
 	fs.Var(&f.networks, "net", "Connect a container to a network")
 	fs.Var(&f.aliases, "net-alias", "Add network-scoped alias for the container")
 	fs.Var(&f.dnsOptions, "dns-opt", "Set DNS options")
+
 	for _, old := range []string{"net", "net-alias", "dns-opt"} {
 		_ = fs.MarkHidden(old) // errs only for a flag that does not exist
 	}
@@ -65,10 +67,12 @@ func (f *networkFlags) applyPorts(c *container.Config, h *container.HostConfig) 
 		}
 		specs = append(specs, short)
 	}
+
 	exposed, bindings, err := nat.ParsePortSpecs(specs)
 	if err != nil {
 		return err
 	}
+
 	c.ExposedPorts, h.PortBindings = network.PortSet{}, network.PortMap{}
 	for p := range exposed {
 		port, err := network.ParsePort(string(p))
@@ -80,6 +84,7 @@ func (f *networkFlags) applyPorts(c *container.Config, h *container.HostConfig) 
 			return err
 		}
 	}
+
 	for _, e := range f.expose.GetSlice() {
 		r, err := network.ParsePortRange(e)
 		if err != nil {
@@ -89,6 +94,7 @@ func (f *networkFlags) applyPorts(c *container.Config, h *container.HostConfig) 
 			c.ExposedPorts[port] = struct{}{}
 		}
 	}
+
 	h.PublishAllPorts = f.publishAll
 	h.NetworkMode = container.NetworkMode(f.networks.NetworkMode())
 	h.Links, h.ExtraHosts = f.links.GetSlice(), f.hosts.GetSlice()
@@ -136,6 +142,7 @@ func (f *networkFlags) endpoints() (map[string]*network.EndpointSettings, error)
 	if len(wanted) == 0 {
 		wanted = []opts.NetworkAttachmentOpts{{Target: "default"}}
 	}
+
 	out := make(map[string]*network.EndpointSettings, len(wanted))
 	var user, special bool
 	for i, n := range wanted {
@@ -147,17 +154,21 @@ func (f *networkFlags) endpoints() (map[string]*network.EndpointSettings, error)
 		if _, twice := out[n.Target]; twice {
 			return nil, fmt.Errorf("network %q is specified multiple times", n.Target)
 		}
+
 		ep, err := endpoint(n)
 		if err != nil {
 			return nil, err
 		}
+
 		out[n.Target] = ep
 		if len(f.networks.Value()) == 1 && reflect.ValueOf(*ep).IsZero() {
 			delete(out, n.Target) // nothing to say beyond NetworkMode, which names it: docker's wire form
 		}
+
 		defined := container.NetworkMode(n.Target).IsUserDefined()
 		user, special = user || defined, special || !defined
 	}
+
 	if user && special {
 		return nil, errors.New("conflicting options: cannot attach both user-defined and non-user-defined network-modes")
 	}
@@ -183,6 +194,7 @@ func (f *networkFlags) mergeInto(n *opts.NetworkAttachmentOpts) error {
 			return fmt.Errorf("conflicting options: cannot specify both %s and per-network %s", c.flag, c.name)
 		}
 	}
+
 	n.Aliases = append(n.Aliases, f.aliases.GetSlice()...)
 	// On the default bridge a link is HostConfig's old kind, with environment variables; elsewhere an alias.
 	if container.NetworkMode(n.Target).IsUserDefined() {
@@ -191,12 +203,14 @@ func (f *networkFlags) mergeInto(n *opts.NetworkAttachmentOpts) error {
 	if ip.IsValid() {
 		n.IPv4Address = ip.Unmap()
 	}
+
 	if ip6.IsValid() {
 		n.IPv6Address = ip6
 	}
 	if f.mac != "" {
 		n.MacAddress = f.mac
 	}
+
 	n.LinkLocalIPs = append(n.LinkLocalIPs, addrs(f.linkLocal.GetSlice())...)
 	return nil
 }
@@ -206,6 +220,7 @@ func endpoint(n opts.NetworkAttachmentOpts) (*network.EndpointSettings, error) {
 	if strings.TrimSpace(n.Target) == "" {
 		return nil, errors.New("no name set for network")
 	}
+
 	if !container.NetworkMode(n.Target).IsUserDefined() {
 		if len(n.Aliases) > 0 {
 			return nil, errors.New("network-scoped aliases are only supported for user-defined networks")
@@ -214,15 +229,18 @@ func endpoint(n opts.NetworkAttachmentOpts) (*network.EndpointSettings, error) {
 			return nil, errors.New("links are only supported for user-defined networks")
 		}
 	}
+
 	ep := &network.EndpointSettings{Links: n.Links, DriverOpts: n.DriverOpts, GwPriority: n.GwPriority}
 	if len(n.Aliases) > 0 {
 		ep.Aliases = n.Aliases // docker's parser gives an empty list where there is none
 	}
+
 	if n.IPv4Address.IsValid() || n.IPv6Address.IsValid() || len(n.LinkLocalIPs) > 0 {
 		ep.IPAMConfig = &network.EndpointIPAMConfig{
 			IPv4Address: n.IPv4Address, IPv6Address: n.IPv6Address, LinkLocalIPs: n.LinkLocalIPs,
 		}
 	}
+
 	if n.MacAddress != "" {
 		mac, err := net.ParseMAC(strings.TrimSpace(n.MacAddress))
 		if err != nil {

@@ -16,12 +16,14 @@ func FuzzCreateFlags(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, line string) {
 		for _, reads := range []string{"file", "seccomp", "mount", "gpus"} {
 			if strings.Contains(line, reads) {
 				t.Skip("reads files of this machine, or is docker's own parser")
 			}
 		}
+
 		fs := pflag.NewFlagSet("run", pflag.ContinueOnError)
 		fs.Usage = func() {}
 		var o createOptions
@@ -29,16 +31,19 @@ func FuzzCreateFlags(f *testing.F) {
 		if fs.Parse(strings.Fields(line)) != nil || fs.NArg() == 0 {
 			return
 		}
+
 		o.setArgs(fs.Args())
 		s, err := o.flags.build(fs, o.image, o.args)
 		if err != nil {
 			return
 		}
+
 		for _, d := range s.host.Devices {
 			if !path.IsAbs(d.PathInContainer) || d.CgroupPermissions == "" {
 				t.Errorf("%q: device %+v", line, d)
 			}
 		}
+
 		for _, b := range s.host.Binds {
 			if n := strings.Count(b, ":"); n < 1 || n > 2 {
 				t.Errorf("%q: bind %q", line, b)

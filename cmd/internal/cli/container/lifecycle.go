@@ -28,6 +28,7 @@ func (o *endOptions) add(cmd *cobra.Command) func() (*int, error) {
 	fs.IntVarP(&o.seconds, "timeout", "t", 0, "Seconds to wait before killing the container")
 	fs.IntVar(&o.oldSeconds, "time", 0, "Seconds to wait before killing the container")
 	_ = fs.MarkHidden("time") // docker's older spelling
+
 	return func() (*int, error) {
 		switch now, old := fs.Changed("timeout"), fs.Changed("time"); {
 		case now && old:
@@ -101,6 +102,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	fs.BoolVarP(&o.Force, "force", "f", false, "Force the removal of a running container (uses SIGKILL)")
 	fs.BoolVarP(&o.RemoveVolumes, "volumes", "v", false, "Remove anonymous volumes associated with the container")
 	fs.BoolVarP(&o.RemoveLinks, "link", "l", false, "Remove the specified link")
+
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
 		return withEach(cmd, c, refs, "remove containers", func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerRemove(ctx, ref, o)

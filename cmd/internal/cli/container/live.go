@@ -90,9 +90,11 @@ func (f *updateFlags) wish(fs *pflag.FlagSet) (client.ContainerUpdateOptions, er
 		policy container.RestartPolicy
 		err    error
 	)
+
 	if fs.NFlag() == 0 {
 		return client.ContainerUpdateOptions{}, errors.New("you must provide one or more flags when using this command")
 	}
+
 	if f.restart != "" {
 		if policy, err = opts.ParseRestartPolicy(f.restart); err != nil {
 			return client.ContainerUpdateOptions{}, fmt.Errorf("--restart %s: %w", f.restart, err)
@@ -109,6 +111,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	cmd := each("update [OPTIONS] CONTAINER [CONTAINER...]", "Update configuration of one or more containers",
 		"  minictl update --memory 64m --restart always web1", complete.Containers(c, true))
 	f.add(cmd.Flags())
+
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
 		o, err := f.wish(cmd.Flags())
 		if err != nil {

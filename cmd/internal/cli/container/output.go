@@ -61,6 +61,7 @@ func newLogsCommand(c *console.Console) *cobra.Command {
 	fs.BoolVarP(&o.Timestamps, "timestamps", "t", false, "Show timestamps")
 	fs.BoolVar(&o.Details, "details", false, "Show extra details provided to logs")
 	fs.StringVarP(&o.Tail, "tail", "n", "all", "Number of lines to show from the end of the logs")
+
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 		return runLogs(ctx, cl, c.Out, c.Err, args[0], o)
 	})
@@ -79,16 +80,19 @@ func runLogs(ctx context.Context, cl logsClient, out, errs io.Writer, ref string
 	if err != nil {
 		return err
 	}
+
 	o.ShowStdout, o.ShowStderr = true, true
 	lines, err := cl.ContainerLogs(ctx, res.Container.ID, o)
 	if err != nil {
 		return err
 	}
 	defer lines.Close()
+
 	if res.Container.Config.Tty {
 		_, err = io.Copy(out, lines)
 		return err
 	}
+
 	_, err = stdcopy.StdCopy(out, errs, lines)
 	return err
 }
@@ -147,6 +151,7 @@ func portLines(ports network.PortMap, ref, port string) ([]string, error) {
 			}
 		}
 	}
+
 	slices.SortFunc(lines, sortorder.NaturalCompare)
 	return lines, nil
 }

@@ -42,10 +42,12 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			} else if o.quiet {
 				c.Warn([]string{"Ignoring custom format, because both --format and --quiet are set."})
 			}
+
 			cl, err := c.Client()
 			if err != nil {
 				return err
 			}
+
 			found := 0
 			list := func(out io.Writer) (err error) {
 				found, err = runPs(cmd.Context(), cl, out, o)
@@ -54,9 +56,11 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			if o.format != "" || o.noTrunc {
 				return list(c.Out)
 			}
+
 			if err := c.Table(list, "COMMAND", "CREATED"); err != nil || found > 0 || len(o.filter.Value()) > 0 || !c.Out.IsTerminal() {
 				return err
 			}
+
 			// None of those that run is this host's. An older daemon does not know.
 			if all, err := clusterapi.New(cl).Containers(cmd.Context()); err == nil && slices.ContainsFunc(all, func(b api.ClusterContainer) bool { return b.State == "running" }) {
 				fmt.Fprintln(c.Err, "Other hosts run containers: minictl cluster ps")
@@ -64,6 +68,7 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			return nil
 		},
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.all, "all", "a", false, "Show all containers (default shows just running)")
 	fs.VarP(&o.filter, "filter", "f", "Filter output based on conditions provided")
@@ -87,23 +92,28 @@ func runPs(ctx context.Context, cl listClient, out io.Writer, o psOptions) (foun
 	if o.latest && o.last == -1 {
 		o.last = 1
 	}
+
 	usesSize, err := checkPsFormat(o.format)
 	if err != nil {
 		return 0, err
 	}
+
 	// Sizes are costly: asked for only when shown.
 	if usesSize && !o.quiet && !o.sizeGiven {
 		o.size = true
 	}
+
 	res, err := cl.ContainerList(ctx, client.ContainerListOptions{
 		All: o.all, Limit: o.last, Size: o.size, Filters: o.filter.Value()})
 	if err != nil {
 		return 0, err
 	}
+
 	format := o.format
 	if format == "" {
 		format = formatter.TableFormatKey
 	}
+
 	return len(res.Items), formatter.ContainerWrite(formatter.Context{
 		Output: out, Trunc: !o.noTrunc, Format: formatter.NewContainerFormat(format, o.quiet, o.size),
 	}, res.Items)

@@ -44,6 +44,7 @@ func newRunCommand(c *console.Console) *cobra.Command {
 			return runRun(cmd.Context(), cl, c, cmd.Flags(), &o)
 		},
 	}
+
 	fs := cmd.Flags()
 	o.add(fs)
 	fs.BoolVarP(&o.detach, "detach", "d", false, "Run container in background and print container ID")
@@ -67,13 +68,16 @@ func runRun(ctx context.Context, cl runClient, c *console.Console, fs *pflag.Fla
 	if err != nil {
 		return console.Exit(exitDaemon, err)
 	}
+
 	if err := o.shapeStreams(c, s); err != nil {
 		return console.Exit(exitDaemon, err)
 	}
+
 	id, err := create(ctx, cl, c, s, &o.createOptions)
 	if err != nil {
 		return startError(err)
 	}
+
 	if o.detach || !attached(s) {
 		_, err = cl.ContainerStart(ctx, id, client.ContainerStartOptions{})
 		if err != nil {
@@ -84,6 +88,7 @@ func runRun(ctx context.Context, cl runClient, c *console.Console, fs *pflag.Fla
 	} else {
 		err = o.follow(id, c, s).run(ctx, cl, c)
 	}
+
 	var unstarted errNotStarted
 	if errors.As(err, &unstarted) {
 		discard(ctx, cl, id, s)

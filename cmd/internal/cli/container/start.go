@@ -31,6 +31,7 @@ func newStartCommand(c *console.Console) *cobra.Command {
 			return runStart(ctx, cl, c, o, args)
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&o.attach, "attach", "a", false, "Attach STDOUT/STDERR and forward signals")
 	cmd.Flags().BoolVarP(&o.interactive, "interactive", "i", false, "Attach container's STDIN")
 	cmd.Flags().StringVar(&o.detachKeys, "detach-keys", "", "Override the key sequence for detaching a container")
@@ -54,21 +55,26 @@ func runStart(ctx context.Context, cl inspectFollowClient, c *console.Console, o
 	if len(refs) > 1 {
 		return errors.New("you cannot start and attach multiple containers at once")
 	}
+
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return err
 	}
+
 	res, err := cl.ContainerInspect(ctx, refs[0], client.ContainerInspectOptions{})
 	if err != nil {
 		return console.Exit(exitDaemon, err)
 	}
+
 	ctr := res.Container
 	stdin := o.interactive && ctr.Config.OpenStdin
 	if err := checkTTY(c.In, stdin, ctr.Config.Tty); err != nil {
 		return console.Exit(exitDaemon, err)
 	}
+
 	err = follow{id: ctr.ID, tty: ctr.Config.Tty, stdin: stdin, stdout: true, stderr: true,
 		detachKeys: detachKeys(c, o.detachKeys), signals: !ctr.Config.Tty,
 		removed: ctr.HostConfig != nil && ctr.HostConfig.AutoRemove}.run(ctx, cl, c)
+
 	var unstarted errNotStarted
 	if errors.As(err, &unstarted) {
 		return startError(unstarted.error)

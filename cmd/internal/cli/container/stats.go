@@ -40,6 +40,7 @@ func newStatsCommand(c *console.Console) *cobra.Command {
 	fs.BoolVar(&o.once, "no-stream", false, "Disable streaming stats and only pull the first result")
 	fs.BoolVar(&o.noTrunc, "no-trunc", false, "Do not truncate output")
 	fs.StringVar(&o.format, "format", "", console.FormatHelp)
+
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
 		if o.format == "" {
 			o.format = c.Config().StatsFormat
@@ -66,9 +67,11 @@ func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string,
 			return err
 		}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer b.followers.Wait()
 	defer cancel()
+
 	if err := b.follow(ctx, refs, o.all); err != nil {
 		return err
 	}
@@ -76,18 +79,22 @@ func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string,
 		b.followers.Wait()
 		return b.draw(out, o)
 	}
+
 	tick := time.NewTicker(statsPace)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
+
 		var frame bytes.Buffer
 		if err := b.draw(&frame, o); err != nil {
 			return err
 		}
+
 		// Home, the frame with each line's rest cleared, then everything below it: no flicker.
 		if _, err := fmt.Fprintf(out, "\x1b[H%s\x1b[J", bytes.ReplaceAll(frame.Bytes(), []byte("\n"), []byte("\x1b[K\n"))); err != nil {
 			return err
@@ -124,18 +131,22 @@ func (b *board) follow(ctx context.Context, refs []string, all bool) error {
 			want = append(want, i.ID)
 		}
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	for _, ref := range want {
 		if !slices.Contains(b.order, ref) {
 			b.followers.Go(func() { b.read(ctx, ref) })
 		}
 	}
+
 	for _, ref := range b.order {
 		if !slices.Contains(want, ref) {
 			delete(b.rows, ref)
 		}
 	}
+
 	b.order = slices.Clone(want)
 	return nil
 }
@@ -147,6 +158,7 @@ func (b *board) read(ctx context.Context, ref string) {
 		return // removed meanwhile: its row stays empty until the list leaves it out
 	}
 	defer res.Body.Close()
+
 	dec := json.NewDecoder(res.Body)
 	for {
 		var s container.StatsResponse
@@ -162,10 +174,12 @@ func (b *board) read(ctx context.Context, ref string) {
 func (b *board) draw(out io.Writer, o statsOptions) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	format := formatter.Format(o.format)
 	if o.format == formatter.TableFormatKey {
 		format = statsTable
 	}
+
 	ctx := formatter.Context{Output: out, Format: format, Trunc: !o.noTrunc}
 	return ctx.Write(statsHeader(), func(write func(formatter.SubContext) error) error {
 		for _, ref := range b.order {

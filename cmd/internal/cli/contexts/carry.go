@@ -39,8 +39,10 @@ func runExport(c *console.Console, name, file string) (err error) {
 	if _, err := s.GetMetadata(name); err != nil {
 		return err
 	}
+
 	archive := store.Export(name, s)
 	defer archive.Close()
+
 	if file == "-" {
 		if c.Out.IsTerminal() {
 			return errors.New("cowardly refusing to export to a terminal, specify a file path")
@@ -48,14 +50,17 @@ func runExport(c *console.Console, name, file string) (err error) {
 		_, err := io.Copy(c.Out, archive)
 		return err
 	}
+
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("export context %q: %w", name, err)
 	}
+
 	_, err = io.Copy(f, archive)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("export context %q: %w", name, err), os.Remove(file))
 	}
+
 	fmt.Fprintf(c.Err, "Written file %q\n", file)
 	return nil
 }
@@ -83,13 +88,16 @@ func newImportCommand(c *console.Console) *cobra.Command {
 				defer f.Close()
 				in = f
 			}
+
 			s := dial.Contexts()
 			if err := free(s, args[0]); err != nil {
 				return fmt.Errorf("import context %q: %w", args[0], err)
 			}
+
 			if err := store.Import(args[0], s, in); err != nil {
 				return fmt.Errorf("import context %q: %w", args[0], err)
 			}
+
 			fmt.Fprintln(c.Out, args[0])
 			fmt.Fprintf(c.Err, "Successfully imported context %q\n", args[0])
 			return nil
@@ -116,6 +124,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			return nil
 		},
 	}
+
 	cmd.Flags().StringVar(&o.description, "description", "", "Description of the context")
 	cmd.Flags().StringToStringVar(&o.endpoint, "docker", nil, "set the docker endpoint")
 	return cmd
@@ -127,6 +136,7 @@ func runUpdate(c *console.Console, name string, o createOptions, describe bool) 
 	if err != nil {
 		return err
 	}
+
 	if describe {
 		about, ok := meta.Metadata.(dial.Meta)
 		if !ok {
@@ -135,16 +145,20 @@ func runUpdate(c *console.Console, name string, o createOptions, describe bool) 
 		about["Description"] = o.description
 		meta.Metadata = about
 	}
+
 	if len(o.endpoint) == 0 {
 		return s.CreateOrUpdate(meta)
 	}
+
 	ep, err := o.find(c, s)
 	if err != nil {
 		return err
 	}
+
 	if err := dial.CheckEndpoint(ep); err != nil {
 		return err
 	}
+
 	meta.Endpoints = map[string]any{docker.DockerEndpoint: ep.EndpointMeta}
 	if err := s.CreateOrUpdate(meta); err != nil {
 		return err

@@ -53,6 +53,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 		format string
 		quiet  bool
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "ls [OPTIONS]",
 		Aliases:               []string{"list"},
@@ -73,6 +74,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 				formatter.Context{Output: c.Out, Format: formatter.NewClientContextFormat(format, quiet)}, rows)
 		},
 	}
+
 	cmd.Flags().StringVar(&format, "format", "", console.FormatHelp)
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Only show context names")
 	return cmd
@@ -84,6 +86,7 @@ func list(c *console.Console) ([]*formatter.ClientContext, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	rows := []*formatter.ClientContext{{Name: dial.DefaultContext,
 		Description: "The flags, " + dial.HostEnv + ", or this machine's daemon", DockerEndpoint: c.Daemon.DefaultHost()}}
 	for _, m := range metas {
@@ -98,6 +101,7 @@ func list(c *console.Console) ([]*formatter.ClientContext, error) {
 		row.DockerEndpoint = ep.Host
 		rows = append(rows, row)
 	}
+
 	current := c.Daemon.ContextName(c.Config())
 	found := false
 	for _, r := range rows {
@@ -107,6 +111,7 @@ func list(c *console.Console) ([]*formatter.ClientContext, error) {
 	if !found {
 		rows = append(rows, &formatter.ClientContext{Name: current, Current: true, Error: "there is no such context"})
 	}
+
 	slices.SortFunc(rows, func(a, b *formatter.ClientContext) int { return sortorder.NaturalCompare(a.Name, b.Name) })
 	return rows, nil
 }
@@ -143,6 +148,7 @@ func newUseCommand(c *console.Console) *cobra.Command {
 			if err := dial.UseContext(c.Config(), args[0]); err != nil {
 				return err
 			}
+
 			fmt.Fprintln(c.Out, args[0])
 			fmt.Fprintf(c.Err, "Current context is now %q\n", args[0])
 			for _, env := range []string{dial.HostEnv, dial.ContextEnv} {
@@ -169,6 +175,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 			return c.EachError(refs, "remove contexts", func(name string) error { return remove(c, name, force) })
 		},
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Force the removal of a context in use")
 	return cmd
 }
@@ -178,6 +185,7 @@ func remove(c *console.Console, name string, force bool) error {
 	if name == dial.DefaultContext {
 		return errors.New(`context "default" cannot be removed`)
 	}
+
 	s := dial.Contexts()
 	if _, err := s.GetMetadata(name); err != nil {
 		if force {
@@ -185,6 +193,7 @@ func remove(c *console.Console, name string, force bool) error {
 		}
 		return err
 	}
+
 	if name == c.Daemon.ContextName(c.Config()) {
 		if !force {
 			return fmt.Errorf("context %q is in use, set -f flag to force remove", name)

@@ -43,6 +43,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 			return nil
 		},
 	}
+
 	fs := cmd.Flags()
 	fs.StringVar(&o.description, "description", "", "Description of the context")
 	fs.StringToStringVar(&o.endpoint, "docker", nil, "set the docker endpoint")
@@ -56,20 +57,25 @@ func runCreate(c *console.Console, name string, o createOptions) error {
 	if err := free(s, name); err != nil {
 		return err
 	}
+
 	if o.from != "" && len(o.endpoint) > 0 {
 		return errors.New("cannot use --docker flag when --from is set")
 	}
+
 	ep, err := o.find(c, s)
 	if err != nil {
 		return err
 	}
+
 	if err := dial.CheckEndpoint(ep); err != nil {
 		return err
 	}
+
 	meta := dial.Meta{}
 	if o.description != "" {
 		meta["Description"] = o.description
 	}
+
 	if err := s.CreateOrUpdate(store.Metadata{Name: name, Metadata: meta,
 		Endpoints: map[string]any{docker.DockerEndpoint: ep.EndpointMeta}}); err != nil {
 		return err
@@ -98,19 +104,23 @@ func (o *createOptions) find(c *console.Console, s *store.ContextStore) (docker.
 	if from == "" && len(o.endpoint) == 0 {
 		from = c.Daemon.ContextName(c.Config())
 	}
+
 	if f, ok := o.endpoint["from"]; ok {
 		from = f
 	}
+
 	switch from {
 	case "":
 		return parseEndpoint(o.endpoint)
 	case dial.DefaultContext:
 		return docker.Endpoint{EndpointMeta: docker.EndpointMeta{Host: c.Daemon.DefaultHost()}}, nil
 	}
+
 	meta, err := s.GetMetadata(from)
 	if err != nil {
 		return docker.Endpoint{}, err
 	}
+
 	em, err := docker.EndpointFromContext(meta)
 	if err != nil {
 		return docker.Endpoint{}, err
@@ -135,9 +145,11 @@ func parseEndpoint(kv map[string]string) (docker.Endpoint, error) {
 			return ep, fmt.Errorf("unrecognized config key: %s", k)
 		}
 	}
+
 	if ep.Host == "" {
 		return ep, errors.New("--docker names no host: for example --docker host=ssh://root@host1")
 	}
+
 	var err error
 	ep.TLSData, err = dial.TLSFiles(kv["ca"], kv["cert"], kv["key"])
 	return ep, err
@@ -165,6 +177,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			return inspect.Write(c.Out, refs, format, get(c))
 		},
 	}
+
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Name}}"))
 	return cmd
 }
@@ -187,6 +200,7 @@ func get(c *console.Console) inspect.Getter {
 			}
 			d.Storage = s.GetStorageInfo(ref)
 		}
+
 		raw, err := json.Marshal(d)
 		return d, raw, err
 	}

@@ -63,14 +63,17 @@ func fromContext(name string) (Target, error) {
 	if err != nil {
 		return Target{}, fmt.Errorf("%w: see 'minictl context ls'", err)
 	}
+
 	em, err := docker.EndpointFromContext(meta)
 	if err != nil {
 		return Target{}, fmt.Errorf("context %q: %w", name, err)
 	}
+
 	ep, err := docker.WithTLSData(s, name, em)
 	if err != nil {
 		return Target{}, fmt.Errorf("context %q: %w", name, err)
 	}
+
 	ep.Host = cmp.Or(ep.Host, DefaultHost)
 	t, err := to(ep)
 	if err != nil {

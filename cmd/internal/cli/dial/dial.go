@@ -128,6 +128,7 @@ func TLSFiles(ca, cert, key string) (*clicontext.TLSData, error) {
 		}
 		*into = text
 	}
+
 	if data.CA == nil && data.Cert == nil && data.Key == nil {
 		return nil, nil
 	}
@@ -141,6 +142,7 @@ func to(ep docker.Endpoint) (Target, error) {
 	if err != nil {
 		return t, badHost(ep.Host, err)
 	}
+
 	if u.Scheme == "ssh" {
 		dialer, err := sshDialer(u)
 		if err != nil {
@@ -152,6 +154,7 @@ func to(ep docker.Endpoint) (Target, error) {
 		}
 		return t, nil
 	}
+
 	if t.Opts, err = ep.ClientOpts(); err != nil {
 		return t, badHost(ep.Host, err)
 	}

@@ -20,14 +20,17 @@ func sshDialer(u *url.URL) (func(ctx context.Context, network, addr string) (net
 	if err != nil {
 		return nil, err
 	}
+
 	remote := []string{"minictl", "system", "dial-stdio"}
 	if strings.Trim(spec.Path, "/") != "" {
 		remote = []string{"minictl", "--host=unix://" + spec.Path, "system", "dial-stdio"}
 	}
+
 	args, err := spec.Command([]string{"-o", "ConnectTimeout=30", "-T"}, remote...)
 	if err != nil {
 		return nil, err
 	}
+
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		c, err := commandconn.New(ctx, "ssh", args...)
 		if err != nil {

@@ -46,6 +46,7 @@ func pack(ctx context.Context, cl *client.Client, d *clusterapi.Client, report a
 			return nil, err
 		}
 	}
+
 	if err := errors.Join(archive.Close(), zip.Close()); err != nil {
 		return nil, err
 	}

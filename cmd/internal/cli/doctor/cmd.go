@@ -55,11 +55,13 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 			case len(args) == 2:
 				req.From, req.To = args[0], args[1]
 			}
+
 			d := clusterapi.New(cl)
 			report, err := d.Doctor(ctx, req)
 			if err != nil {
 				return console.Exit(exitError, err)
 			}
+
 			if bundle != "" {
 				if err := c.WriteTo(bundle, func() (io.ReadCloser, error) { return pack(ctx, cl, d, report) }); err != nil {
 					return console.Exit(exitError, err)
@@ -68,6 +70,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 			if asJSON {
 				return print(c.Out, report)
 			}
+
 			write(c.Out, report, req)
 			if fix {
 				return repair(ctx, c, report)
@@ -75,6 +78,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 			return exitCode(report)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVar(&asJSON, "json", false, "Print all that was found as JSON")
 	fs.BoolVar(&fix, "fix", false, "Run the cures of this host that can be undone, after a question for each")
@@ -88,10 +92,12 @@ func repair(ctx context.Context, c *console.Console, report api.DoctorReport) er
 	if !strings.HasPrefix(c.Host(), "unix://") {
 		return console.Exit(exitError, fmt.Errorf("--fix works on the daemon's own host, and %s is another", c.Host()))
 	}
+
 	for _, f := range report.Findings {
 		if f.Cure == "" || f.Undo == "" || f.On != report.Self {
 			continue
 		}
+
 		yes, err := c.Confirm(ctx, false, fmt.Sprintf("\nThis will be typed here:\n\n    %s\n\nIt is taken back by:\n\n    %s\n", f.Cure, f.Undo))
 		if err != nil {
 			return console.Exit(exitError, err)
@@ -99,6 +105,7 @@ func repair(ctx context.Context, c *console.Console, report api.DoctorReport) er
 		if !yes {
 			continue
 		}
+
 		sh := exec.CommandContext(ctx, "sh", "-c", f.Cure)
 		sh.Stdout, sh.Stderr = c.Out, c.Err
 		if err := sh.Run(); err != nil {
@@ -140,6 +147,7 @@ func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
 	for _, s := range report.Steps {
 		longest = max(longest, len(s.What))
 	}
+
 	for _, s := range report.Steps {
 		line := fmt.Sprintf("%-*s  %s", longest, s.What, s.Result)
 		if s.Detail != "" {
@@ -147,12 +155,14 @@ func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
 		}
 		fmt.Fprintln(out, line)
 	}
+
 	if len(report.Steps) > 0 {
 		fmt.Fprintln(out)
 	}
 	if len(report.Findings) == 0 {
 		fmt.Fprintln(out, wrap(well(report, req), width))
 	}
+
 	for i, f := range report.Findings {
 		if i > 0 {
 			fmt.Fprintln(out)
@@ -194,6 +204,7 @@ func wrap(s string, width int) string {
 	if width == 0 {
 		return s
 	}
+
 	var lines []string
 	line := ""
 	for _, word := range strings.Fields(s) {

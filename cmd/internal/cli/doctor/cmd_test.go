@@ -47,6 +47,7 @@ func TestWrite(t *testing.T) {
 			}
 		})
 	}
+
 	if got, want := wrap("one two three", 7), "one two\nthree"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -46,6 +46,7 @@ func newBuildCommand(c *console.Console) *cobra.Command {
 		tags: opts.NewListOpts(validTag), labels: opts.NewListOpts(opts.ValidateLabel), args: opts.NewListOpts(opts.ValidateEnv),
 		hosts: opts.NewListOpts(opts.ValidateExtraHost), ulimits: opts.NewUlimitOpt(&map[string]*container.Ulimit{}),
 	}
+
 	cmd := &cobra.Command{
 		Use:                   "build [OPTIONS] PATH | URL | -",
 		Short:                 "Build an image from a Dockerfile",
@@ -60,6 +61,7 @@ func newBuildCommand(c *console.Console) *cobra.Command {
 			return runBuild(ctx, cl, c, args[0], o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.VarP(&o.tags, "tag", "t", `Name and optionally a tag in the "name:tag" format`)
 	fs.StringVarP(&o.file, "file", "f", "", `Name of the Dockerfile (Default is "PATH/Dockerfile")`)
@@ -97,22 +99,26 @@ func runBuild(ctx context.Context, cl buildClient, c *console.Console, where str
 	if err != nil {
 		return err
 	}
+
 	if o.idFile != "" { // a stale one would be taken for this build's
 		if err := os.Remove(o.idFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
+
 	in, dockerfile, done, err := buildContext(c, where, o)
 	defer done()
 	if err != nil {
 		return err
 	}
+
 	req.Dockerfile = dockerfile
 	res, err := cl.ImageBuild(ctx, in, req)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
+
 	id, err := showBuild(res.Body, c.Out, o.quiet)
 	if err != nil || o.idFile == "" {
 		return err
@@ -133,6 +139,7 @@ func showBuild(in io.Reader, out io.Writer, quiet bool) (id string, err error) {
 		_, err := io.WriteString(out, text.String())
 		return strings.TrimSpace(text.String()), err
 	}
+
 	fd, terminal := terminalOf(out)
 	err = jsonmessage.DisplayJSONMessagesStream(in, out, fd, terminal, func(m jsonstream.Message) {
 		var r build.Result
@@ -153,6 +160,7 @@ func (o buildOptions) request(c *console.Console) (client.ImageBuildOptions, err
 		SuppressOutput: o.quiet, NoCache: o.noCache, PullParent: o.pull, Remove: o.keep, ForceRemove: o.forced,
 		AuthConfigs: map[string]registry.AuthConfig{},
 	}
+
 	if o.platform != "" {
 		p, err := platforms.Parse(o.platform)
 		if err != nil {
@@ -160,6 +168,7 @@ func (o buildOptions) request(c *console.Console) (client.ImageBuildOptions, err
 		}
 		req.Platforms = []ocispec.Platform{p}
 	}
+
 	for host, a := range c.AllCredentials() {
 		req.AuthConfigs[host] = registry.AuthConfig{
 			Username: a.Username, Password: a.Password, Auth: a.Auth, ServerAddress: a.ServerAddress, IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken,
@@ -179,6 +188,7 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 	if o.file == "-" && kind == dockerbuild.ContextTypeStdin {
 		return nil, "", done, errors.New("invalid argument: can't use stdin for both build context and dockerfile")
 	}
+
 	dir := where
 	switch kind {
 	case dockerbuild.ContextTypeStdin:
@@ -195,6 +205,7 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 	if err != nil {
 		return nil, "", done, fmt.Errorf("unable to prepare context: %w", err)
 	}
+
 	var apart io.ReadCloser // a Dockerfile that is not in the context
 	switch {
 	case o.file == "-":
@@ -204,11 +215,13 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 			return nil, "", done, err
 		}
 	}
+
 	if in == nil {
 		if in, err = pack(dir, filepath.ToSlash(dockerfile), o.file == "-"); err != nil {
 			return nil, "", done, err
 		}
 	}
+
 	if apart != nil {
 		if in, dockerfile, err = dockerbuild.AddDockerfileToBuildContext(apart, in); err != nil {
 			return nil, "", done, err

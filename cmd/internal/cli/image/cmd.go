@@ -53,6 +53,7 @@ func newLoadCommand(c *console.Console) *cobra.Command {
 		input, platform string
 		quiet           bool
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "load [OPTIONS]",
 		Short:                 "Load an image from a tar archive or STDIN",
@@ -68,6 +69,7 @@ func newLoadCommand(c *console.Console) *cobra.Command {
 			return runLoad(ctx, cl, c, input, quiet, p)
 		}),
 	}
+
 	cmd.Flags().StringVarP(&input, "input", "i", "", "Read from tar archive file, instead of STDIN")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Suppress the load output")
 	cmd.Flags().StringVar(&platform, "platform", "", "Load only the given platform variant (os[/arch[/variant]])")
@@ -92,11 +94,13 @@ func runLoad(ctx context.Context, cl loadClient, c *console.Console, input strin
 	} else if c.In.IsTerminal() {
 		return errors.New("requested load from stdin, but stdin is a terminal: name the archive with -i FILE")
 	}
+
 	// Progress makes sense on a terminal only; what was loaded is said either way.
 	o := []client.ImageLoadOption{client.ImageLoadWithQuiet(quiet || !c.Out.IsTerminal())}
 	if platform != nil {
 		o = append(o, client.ImageLoadWithPlatforms(*platform))
 	}
+
 	res, err := cl.ImageLoad(ctx, in, o...)
 	if err != nil {
 		return err
@@ -110,6 +114,7 @@ func newImportCommand(c *console.Console) *cobra.Command {
 		changes           = opts.NewListOpts(nil)
 		message, platform string
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "import [OPTIONS] FILE|URL|- [REPOSITORY[:TAG]]",
 		Short:                 "Import the contents from a tarball to create a filesystem image",
@@ -128,6 +133,7 @@ func newImportCommand(c *console.Console) *cobra.Command {
 			return runImport(ctx, cl, c, args[0], strings.Join(args[1:], ""), o)
 		}),
 	}
+
 	cmd.Flags().VarP(&changes, "change", "c", "Apply Dockerfile instruction to the created image")
 	cmd.Flags().StringVarP(&message, "message", "m", "", "Set commit message for imported image")
 	cmd.Flags().StringVar(&platform, "platform", os.Getenv("DOCKER_DEFAULT_PLATFORM"),
@@ -155,9 +161,11 @@ func runImport(ctx context.Context, cl importClient, c *console.Console, from, r
 		defer f.Close()
 		source.Source = f
 	}
+
 	if source.Source != nil {
 		source.Source = c.Watched(source.Source)
 	}
+
 	res, err := cl.ImageImport(ctx, source, ref, o)
 	if err != nil {
 		return err
@@ -198,6 +206,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			return inspect.Write(c.Out, refs, format, Getter(ctx, cl, p))
 		}),
 	}
+
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Id}}"))
 	cmd.Flags().StringVar(&platform, "platform", "", "Inspect a specific platform of the multi-platform image")
 	return cmd
@@ -248,6 +257,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 			return runRemove(ctx, cl, c, refs, o)
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Force removal of the image")
 	cmd.Flags().BoolVar(&noPrune, "no-prune", false, "Do not delete untagged parents")
 	cmd.Flags().StringSliceVar(&variants, "platform", nil, "Remove only the given platform variant (os[/arch[/variant]])")
@@ -267,6 +277,7 @@ func runRemove(ctx context.Context, cl removeClient, c *console.Console, refs []
 			errs = append(errs, err)
 			continue
 		}
+
 		for _, d := range res.Items {
 			if d.Deleted != "" {
 				fmt.Fprintln(c.Out, "Deleted:", d.Deleted)

@@ -42,6 +42,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 			return c.Table(list, "CREATED")
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.all, "all", "a", false, "Show all images (default hides intermediate images)")
 	fs.BoolVar(&o.digests, "digests", false, "Show digests")
@@ -62,14 +63,17 @@ func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) e
 	if o.reference != "" {
 		filters.Add("reference", o.reference)
 	}
+
 	res, err := cl.ImageList(ctx, client.ImageListOptions{All: o.all, Filters: filters})
 	if err != nil {
 		return err
 	}
+
 	format := o.format
 	if format == "" {
 		format = formatter.TableFormatKey
 	}
+
 	return formatter.ImageWrite(formatter.ImageContext{
 		Context: formatter.Context{Output: out, Trunc: !o.noTrunc,
 			Format: formatter.NewImageFormat(format, o.quiet, o.digests)},

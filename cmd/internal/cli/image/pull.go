@@ -47,6 +47,7 @@ func newPullCommand(c *console.Console) *cobra.Command {
 			return runPull(ctx, cl, c, args[0], o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.All, "all-tags", "a", false, "Download all tagged images in the repository")
 	fs.BoolVarP(&o.Quiet, "quiet", "q", false, "Suppress verbose output")
@@ -97,15 +98,18 @@ func Pull(ctx context.Context, cl Puller, c *console.Console, ref string, o Pull
 		}
 		want = append(want, p)
 	}
+
 	auth, err := credentials(c, ref)
 	if err != nil {
 		return err
 	}
+
 	resp, err := cl.ImagePull(ctx, ref, client.ImagePullOptions{RegistryAuth: auth, All: o.All, Platforms: want})
 	if err != nil {
 		return err
 	}
 	defer resp.Close()
+
 	out := o.Out
 	if o.Quiet {
 		out = io.Discard
@@ -137,14 +141,17 @@ func credentials(c *console.Console, ref string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("image %q: %w", ref, err)
 	}
+
 	host := reference.Domain(named)
 	if host == "docker.io" {
 		host = "https://index.docker.io/v1/" // the key docker login has always written
 	}
+
 	a, err := c.Credentials(host)
 	if err != nil {
 		return "", fmt.Errorf("credentials for %s: %w", host, err)
 	}
+
 	return authconfig.Encode(registry.AuthConfig{
 		Username: a.Username, Password: a.Password, Auth: a.Auth, ServerAddress: a.ServerAddress,
 		IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken,

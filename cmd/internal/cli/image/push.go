@@ -31,6 +31,7 @@ func newPushCommand(c *console.Console) *cobra.Command {
 			return runPush(ctx, cl, c, args[0], o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.all, "all-tags", "a", false, "Push all tags of an image to the repository")
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Suppress verbose output")
@@ -48,6 +49,7 @@ func runPush(ctx context.Context, cl pushClient, c *console.Console, name string
 	if err != nil {
 		return err
 	}
+
 	po := client.ImagePushOptions{All: o.all}
 	if o.platform != "" {
 		p, err := platforms.Parse(o.platform)
@@ -56,20 +58,24 @@ func runPush(ctx context.Context, cl pushClient, c *console.Console, name string
 		}
 		po.Platform = &p
 	}
+
 	if po.RegistryAuth, err = credentials(c, ref.String()); err != nil {
 		return err
 	}
+
 	resp, err := cl.ImagePush(ctx, ref.String(), po)
 	if err != nil {
 		return err
 	}
 	defer resp.Close()
+
 	if !o.quiet {
 		return show(resp, c.Out)
 	}
 	if err := show(resp, io.Discard); err != nil {
 		return err
 	}
+
 	fmt.Fprintln(c.Out, ref.String())
 	return nil
 }

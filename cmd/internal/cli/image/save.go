@@ -41,6 +41,7 @@ func newSaveCommand(c *console.Console) *cobra.Command {
 			return c.WriteTo(output, func() (io.ReadCloser, error) { return cl.ImageSave(ctx, refs, o...) })
 		}),
 	}
+
 	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file, instead of STDOUT")
 	cmd.Flags().StringVar(&platform, "platform", "", "Save only the given platform variant (os[/arch[/variant]])")
 	return cmd
@@ -87,6 +88,7 @@ func newHistoryCommand(c *console.Console) *cobra.Command {
 			return writeHistory(c.Out, res.Items, o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.human, "human", "H", true, "Print sizes and dates in human readable format")
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only show image IDs")
@@ -108,11 +110,13 @@ func writeHistory(out io.Writer, items []mobyimage.HistoryResponseItem, o histor
 	default:
 		format = "table {{.ID}}\t{{.CreatedAt}}\t{{.CreatedBy}}\t{{.Size}}\t{{.Comment}}"
 	}
+
 	head := &step{}
 	head.Header = formatter.SubHeaderContext{
 		"ID": "IMAGE", "CreatedSince": formatter.CreatedSinceHeader, "CreatedAt": formatter.CreatedAtHeader, "CreatedBy": "CREATED BY",
 		"Size": formatter.SizeHeader, "Comment": "COMMENT",
 	}
+
 	fc := formatter.Context{Output: out, Format: format, Trunc: !o.noTrunc}
 	return fc.Write(head, func(row func(formatter.SubContext) error) error {
 		for _, h := range items {
@@ -203,6 +207,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 			return nil
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&all, "all", "a", false, "Remove all unused images, not just dangling ones")
 	fs.BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
@@ -223,6 +228,7 @@ func Prune(ctx context.Context, cl pruneClient, out io.Writer, f client.Filters,
 	if err != nil {
 		return 0, err
 	}
+
 	if len(res.Report.ImagesDeleted) > 0 {
 		fmt.Fprintln(out, "Deleted Images:")
 		for _, d := range res.Report.ImagesDeleted {

@@ -61,11 +61,13 @@ func Write(out io.Writer, refs []string, format string, get Getter) error {
 		}
 		tmpl = t
 	}
+
 	var (
 		errs []error
 		raws []json.RawMessage
 		text bytes.Buffer
 	)
+
 	for _, ref := range refs {
 		value, raw, err := get(ref)
 		if err == nil && tmpl != nil {
@@ -77,6 +79,7 @@ func Write(out io.Writer, refs []string, format string, get Getter) error {
 		}
 		raws = append(raws, raw)
 	}
+
 	if err := flush(out, tmpl != nil, format == "json", text.Bytes(), raws); err != nil {
 		return err
 	}
@@ -103,6 +106,7 @@ func execute(out *bytes.Buffer, tmpl *template.Template, value any, raw []byte) 
 	if err != nil {
 		return fmt.Errorf("template parsing error: %w", err)
 	}
+
 	line.WriteByte('\n')
 	out.Write(line.Bytes())
 	return nil
@@ -116,6 +120,7 @@ func flush(out io.Writer, templated, compact bool, text []byte, raws []json.RawM
 		_, err := out.Write(text)
 		return err
 	}
+
 	var all, shaped bytes.Buffer
 	all.WriteByte('[')
 	for i, r := range raws {
@@ -124,14 +129,17 @@ func flush(out io.Writer, templated, compact bool, text []byte, raws []json.RawM
 		}
 		all.Write(bytes.TrimSpace(r))
 	}
+
 	all.WriteByte(']')
 	shape := func() error { return json.Indent(&shaped, all.Bytes(), "", "    ") }
 	if compact {
 		shape = func() error { return json.Compact(&shaped, all.Bytes()) }
 	}
+
 	if err := shape(); err != nil {
 		return fmt.Errorf("read the daemon's answer: %w", err)
 	}
+
 	shaped.WriteByte('\n')
 	_, err := out.Write(shaped.Bytes())
 	return err

@@ -30,6 +30,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		format  string
 		verbose bool
 	)
+
 	cmd := &cobra.Command{
 		Use:   "inspect [OPTIONS] NETWORK [NETWORK...]",
 		Short: "Display detailed information on one or more networks",
@@ -42,6 +43,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			return inspect.Write(c.Out, refs, format, Getter(ctx, cl, verbose))
 		}),
 	}
+
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Id}}"))
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "Verbose output for diagnostics")
 	return cmd
@@ -80,6 +82,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 			})
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not error if the network does not exist")
 	return cmd
 }
@@ -99,6 +102,7 @@ func newDisconnectCommand(c *console.Console) *cobra.Command {
 			return err
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Force the container to disconnect from a network")
 	return cmd
 }
@@ -120,6 +124,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 			return runPrune(ctx, cl, c.Out, filter.Value())
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")
 	cmd.Flags().Var(&filter, "filter", `Provide filter values (e.g. "until=<timestamp>")`)
 	return cmd

@@ -45,6 +45,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 			return runCreate(cmd.Context(), cl, c, args[0], request)
 		},
 	}
+
 	o.add(cmd)
 	return cmd
 }
@@ -73,11 +74,13 @@ func (o *createOptions) request(cmd *cobra.Command) (client.NetworkCreateOptions
 	if err != nil {
 		return client.NetworkCreateOptions{}, err
 	}
+
 	r := client.NetworkCreateOptions{
 		Driver: o.driver, Scope: o.scope, IPAM: ipam, Internal: o.internal, Attachable: o.attachable,
 		Ingress: o.ingress, ConfigOnly: o.configOnly, ConfigFrom: o.configFrom,
 		Options: o.driverOpts.GetAll(), Labels: opts.ConvertKVStringsToMap(o.labels.GetSlice()),
 	}
+
 	// Unsaid is the daemon's default, which is not the same as saying the flag's.
 	if cmd.Flags().Changed("ipv4") {
 		r.EnableIPv4 = &o.ipv4
@@ -133,6 +136,7 @@ func newConnectCommand(c *console.Console) *cobra.Command {
 			return err
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.Var(&o.ip, "ip", `IPv4 address (e.g., "172.30.100.104")`)
 	fs.Var(&o.ip6, "ip6", `IPv6 address (e.g., "2001:db8::33")`)

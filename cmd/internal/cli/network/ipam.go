@@ -34,10 +34,12 @@ func (o *ipamOptions) config() (*network.IPAM, error) {
 	if len(o.subnets) < len(o.ranges) || len(o.subnets) < len(o.gateways) {
 		return nil, errors.New("every ip-range or gateway must have a corresponding subnet")
 	}
+
 	pools, err := parseSubnets(o.subnets)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := o.placeRanges(pools); err != nil {
 		return nil, err
 	}
@@ -116,10 +118,12 @@ func (o *ipamOptions) placeAux(pools []network.IPAMConfig) error {
 		if value == "" {
 			continue
 		}
+
 		a, err := netip.ParseAddr(value)
 		if err != nil {
 			return fmt.Errorf("invalid aux-address %s=%s: want an IP address", name, value)
 		}
+
 		c := holding(pools, a)
 		if c == nil {
 			return fmt.Errorf("no matching subnet for aux-address %s", value)

@@ -49,6 +49,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 			return c.Table(list)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only display network IDs")
 	fs.BoolVar(&o.noTrunc, "no-trunc", false, "Do not truncate the output")
@@ -68,12 +69,14 @@ func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) e
 	if err != nil {
 		return err
 	}
+
 	slices.SortStableFunc(res.Items, func(a, b network.Summary) int {
 		if a.Name == b.Name {
 			return cmp.Compare(a.ID, b.ID)
 		}
 		return sortorder.NaturalCompare(a.Name, b.Name)
 	})
+
 	ctxt := formatter.Context{Output: out, Trunc: !o.noTrunc, Format: listFormat(o.format, o.quiet)}
 	return ctxt.Write(header(), func(write func(formatter.SubContext) error) error {
 		for _, n := range res.Items {

@@ -71,6 +71,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 			return err
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Remove a host that is alive, too")
 	return cmd
 }
@@ -127,6 +128,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 			return c.Table(list, "VERSION", "ID")
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only display IDs")
 	fs.StringVar(&o.format, "format", "", console.FormatHelp)
@@ -146,17 +148,21 @@ func runList(ctx context.Context, st statusClient, specs specClient, out io.Writ
 	if err := want.Only("id", "name", "role", "status"); err != nil {
 		return fmt.Errorf("%w: want id, name, role or status", err)
 	}
+
 	s, err := st.Status(ctx)
 	if err != nil {
 		return err
 	}
+
 	if err := checkFilters(want, s.Nodes); err != nil {
 		return err
 	}
+
 	docker, err := specs.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return err
 	}
+
 	availability := map[string]swarm.NodeAvailability{}
 	for _, n := range docker.Items {
 		availability[n.ID] = n.Spec.Availability
@@ -182,6 +188,7 @@ func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
 	for _, n := range nodes {
 		roles, states = append(roles, n.Role), append(states, n.Status)
 	}
+
 	for _, f := range []struct {
 		name string
 		can  []string

@@ -38,6 +38,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			return runUpdate(ctx, cl, clusterapi.New(cl), c.Out, refs[0], o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.Var(&o.add, "label-add", "Add or change a label (key=value)")
 	fs.StringSliceVar(&o.remove, "label-rm", nil, "Remove a label by its key")
@@ -58,6 +59,7 @@ func runUpdate(ctx context.Context, cl updateClient, st statusClient, out io.Wri
 	if o.add.Len()+len(o.remove) == 0 && o.availability == "" && o.role == "" {
 		return errors.New("nothing to change: give --availability, --label-add, --label-rm or --role")
 	}
+
 	id := ref
 	if ref == "self" {
 		s, err := st.Status(ctx)
@@ -66,15 +68,18 @@ func runUpdate(ctx context.Context, cl updateClient, st statusClient, out io.Wri
 		}
 		id = s.Self
 	}
+
 	res, err := cl.NodeInspect(ctx, id, client.NodeInspectOptions{})
 	if err != nil {
 		return err
 	}
+
 	spec := res.Node.Spec
 	labels := maps.Clone(spec.Labels)
 	if labels == nil {
 		labels = map[string]string{}
 	}
+
 	maps.Copy(labels, opts.ConvertKVStringsToMap(o.add.GetSlice()))
 	for _, key := range o.remove {
 		if _, ok := labels[key]; !ok {
@@ -82,12 +87,14 @@ func runUpdate(ctx context.Context, cl updateClient, st statusClient, out io.Wri
 		}
 		delete(labels, key)
 	}
+
 	spec.Labels = labels
 	spec.Availability = cmp.Or(swarm.NodeAvailability(o.availability), spec.Availability)
 	spec.Role = cmp.Or(swarm.NodeRole(o.role), spec.Role)
 	if _, err := cl.NodeUpdate(ctx, res.Node.ID, client.NodeUpdateOptions{Version: res.Node.Version, Spec: spec}); err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintln(out, ref)
 	return err
 }

@@ -52,6 +52,7 @@ func newLoginCommand(c *console.Console) *cobra.Command {
 			return runLogin(ctx, cl, c, server(args), o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVarP(&o.user, "username", "u", "", "Username")
 	fs.StringVarP(&o.password, "password", "p", "", "Password or Personal Access Token (PAT)")
@@ -75,14 +76,17 @@ func runLogin(ctx context.Context, cl loginClient, c *console.Console, addr stri
 	if err := o.complete(ctx, c); err != nil {
 		return err
 	}
+
 	res, err := cl.RegistryLogin(ctx, client.RegistryLoginOptions{Username: o.user, Password: o.password, ServerAddress: addr})
 	if err != nil {
 		return err
 	}
+
 	keep := types.AuthConfig{Username: o.user, Password: o.password, ServerAddress: addr}
 	if t := res.Auth.IdentityToken; t != "" {
 		keep.Password, keep.IdentityToken = "", t
 	}
+
 	store, err := c.Store(addr)
 	if err == nil {
 		err = store.Store(keep)
@@ -90,6 +94,7 @@ func runLogin(ctx context.Context, cl loginClient, c *console.Console, addr stri
 	if err != nil {
 		return fmt.Errorf("keep credentials: %w", err)
 	}
+
 	fmt.Fprintln(c.Out, res.Auth.Status)
 	return nil
 }
@@ -115,6 +120,7 @@ func (o *loginOptions) complete(ctx context.Context, c *console.Console) error {
 			return err
 		}
 	}
+
 	if o.user == "" {
 		return errors.New("username is empty")
 	}
@@ -160,6 +166,7 @@ func runLogout(c *console.Console, addr string) error {
 		host = credentials.ConvertToHostname(addr)
 		keys = append(keys, host, "http://"+host, "https://"+host)
 	}
+
 	fmt.Fprintln(c.Out, "Removing login credentials for", host)
 	var errs []error
 	for _, k := range keys {

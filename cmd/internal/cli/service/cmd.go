@@ -40,6 +40,7 @@ func Commands(c *console.Console) []*cobra.Command {
 		default:
 			continue
 		}
+
 		docker.RemoveCommand(cmd)
 		cmd.Use = cmd.Name() + " COMMAND"
 		cmd.Short = strings.Replace(cmd.Short, "Swarm ", "", 1)
@@ -69,6 +70,7 @@ func (s *surroundings) adapt(cmd *cobra.Command, path string) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error { return plain(check(cmd, args)) }
 	}
+
 	if run := cmd.RunE; run != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if _, err := s.c.Client(); err != nil {

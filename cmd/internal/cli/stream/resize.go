@@ -22,6 +22,7 @@ func FollowSize(ctx context.Context, out *streams.Out, set func(ctx context.Cont
 	if !out.IsTerminal() {
 		return
 	}
+
 	changed := make(chan os.Signal, 1)
 	signal.Notify(changed, syscall.SIGWINCH)
 	go func() {

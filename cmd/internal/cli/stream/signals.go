@@ -17,6 +17,7 @@ func ForwardSignals(ctx context.Context, send func(ctx context.Context, signal s
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		ignored[s] = signal.Ignored(s) // nohup's wish holds for the container too
 	}
+
 	signal.Notify(caught)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
@@ -33,6 +34,7 @@ func ForwardSignals(ctx context.Context, send func(ctx context.Context, signal s
 			}
 		}
 	}()
+
 	return func() {
 		signal.Stop(caught)
 		cancel()

@@ -84,14 +84,17 @@ func (s *Session) prepareInput() (io.Reader, func(), error) {
 	if !s.TTY {
 		return s.In, nothing, nil
 	}
+
 	keys := s.DetachKeys
 	if keys == "" {
 		keys = DefaultDetachKeys
 	}
+
 	sequence, err := term.ToBytes(keys)
 	if err != nil {
 		return nil, nothing, fmt.Errorf("detach keys %q: %w", keys, err)
 	}
+
 	if err := s.In.SetRawTerminal(); err != nil {
 		return nil, nothing, fmt.Errorf("set the terminal raw: %w", err)
 	}

@@ -45,10 +45,12 @@ func proxy(ctx context.Context, conn net.Conn, in io.Reader, out io.Writer) erro
 		}
 		up <- err
 	}()
+
 	go func() {
 		_, err := io.Copy(out, conn)
 		down <- err
 	}()
+
 	var err error
 	select {
 	case err = <-down:

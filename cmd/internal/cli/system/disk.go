@@ -24,6 +24,7 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		verbose bool
 		format  string
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "df [OPTIONS]",
 		Short:                 "Show disk usage",
@@ -53,9 +54,11 @@ func runDf(ctx context.Context, cl dfClient, out io.Writer, format string, verbo
 	if du.Images.ActiveCount == 0 { // the client counts only what no two images share, though all of it can go
 		du.Images.Reclaimable = du.Images.TotalSize
 	}
+
 	if format == "" {
 		format = formatter.TableFormatKey
 	}
+
 	dc := formatter.DiskUsageContext{
 		Context: formatter.Context{Output: out, Format: formatter.NewDiskUsageFormat(format, verbose)}, Verbose: verbose,
 		ImageDiskUsage: du.Images, ContainerDiskUsage: du.Containers, VolumeDiskUsage: du.Volumes, BuildCacheDiskUsage: du.BuildCache,
@@ -84,6 +87,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 			return runPrune(ctx, cl, c.Out, o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.force, "force", "f", false, "Do not prompt for confirmation")
 	fs.BoolVarP(&o.all, "all", "a", false, "Remove all unused images not just dangling ones")

@@ -29,6 +29,7 @@ func newEventsCommand(c *console.Console) *cobra.Command {
 		format string
 		filter = opts.NewFilterOpt()
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "events [OPTIONS]",
 		Short:                 "Get real time events from the server",
@@ -41,6 +42,7 @@ func newEventsCommand(c *console.Console) *cobra.Command {
 			return runEvents(ctx, cl, c.Out, o, format)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVar(&o.Since, "since", "", "Show all events created since timestamp")
 	fs.StringVar(&o.Until, "until", "", "Stream events until this timestamp")
@@ -60,8 +62,10 @@ func runEvents(ctx context.Context, cl eventsClient, out io.Writer, o client.Eve
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	stream := cl.Events(ctx, o)
 	for {
 		select {
@@ -97,6 +101,7 @@ func writeEvent(out io.Writer, m events.Message) error {
 	case m.Time != 0:
 		b.WriteString(time.Unix(m.Time, 0).Format(stamp) + " ")
 	}
+
 	fmt.Fprintf(&b, "%s %s %s", m.Type, m.Action, m.Actor.ID)
 	var attrs []string
 	for _, k := range slices.Sorted(maps.Keys(m.Actor.Attributes)) {
@@ -105,6 +110,7 @@ func writeEvent(out io.Writer, m events.Message) error {
 	if len(attrs) > 0 {
 		b.WriteString(" (" + strings.Join(attrs, ", ") + ")")
 	}
+
 	_, err := fmt.Fprintln(out, b.String())
 	return err
 }

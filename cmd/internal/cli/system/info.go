@@ -57,11 +57,13 @@ func runInfo(ctx context.Context, cl infoClient, st storeClient, c *console.Cons
 	if format != "" {
 		return inspect.Print(c.Out, res.Info, format)
 	}
+
 	fmt.Fprintf(c.Out, "Client:\n Version:    %s\n Context:    %s\n Debug Mode: %t\n\n", c.Version, c.Daemon.ContextName(c.Config()), c.Debug)
 	var cluster api.ClusterStatus
 	if res.Info.Swarm.LocalNodeState == swarm.LocalNodeStateActive {
 		cluster, _ = st.Status(ctx) // a line less is better than no answer
 	}
+
 	writeInfo(c.Out, res.Info, cluster.Store)
 	for _, w := range res.Info.Warnings {
 		c.Warn([]string{strings.TrimPrefix(w, "WARNING: ")})
@@ -76,13 +78,16 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 			fmt.Fprintf(out, "%s%s: %s\n", strings.Repeat(" ", indent), name, s)
 		}
 	}
+
 	fmt.Fprintf(out, "Server:\n Containers: %d\n  Running: %d\n  Paused: %d\n  Stopped: %d\n Images: %d\n",
 		i.Containers, i.ContainersRunning, i.ContainersPaused, i.ContainersStopped, i.Images)
 	line(1, "Server Version", i.ServerVersion)
 	line(1, "Storage Driver", i.Driver)
+
 	for _, kv := range i.DriverStatus {
 		line(2, kv[0], kv[1])
 	}
+
 	line(1, "Logging Driver", i.LoggingDriver)
 	line(1, "Cgroup Driver", i.CgroupDriver)
 	line(1, "Cgroup Version", i.CgroupVersion)
@@ -92,6 +97,7 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 		line(2, "Network", strings.Join(i.Plugins.Network, " "))
 		line(2, "Log", strings.Join(i.Plugins.Log, " "))
 	}
+
 	fmt.Fprintf(out, " Cluster: %s\n", i.Swarm.LocalNodeState)
 	line(2, "NodeID", i.Swarm.NodeID)
 	line(2, "Node Address", i.Swarm.NodeAddr)
@@ -100,6 +106,7 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 	if store != "" {
 		line(1, "Cluster Advertise", i.Swarm.NodeAddr)
 	}
+
 	line(1, "Runtimes", strings.Join(slices.Sorted(maps.Keys(i.Runtimes)), " "))
 	line(1, "Default Runtime", i.DefaultRuntime)
 	line(1, "Init Binary", i.InitBinary)
@@ -114,6 +121,7 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 	if i.MemTotal > 0 {
 		line(1, "Total Memory", units.BytesSize(float64(i.MemTotal)))
 	}
+
 	line(1, "Name", i.Name)
 	line(1, "ID", i.ID)
 	line(1, "Docker Root Dir", i.DockerRootDir)

@@ -32,6 +32,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		format, only string
 		size         bool
 	)
+
 	cmd := &cobra.Command{
 		Use:                   "inspect [OPTIONS] NAME|ID [NAME|ID...]",
 		Short:                 "Return low-level information on containers, images, networks, volumes and nodes",
@@ -51,6 +52,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			return inspect.Write(c.Out, refs, format, first(kinds, only != ""))
 		},
 	}
+
 	fs := cmd.Flags()
 	fs.StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Id}}"))
 	fs.StringVar(&only, "type", "", "Only inspect objects of the given type")

@@ -69,6 +69,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 			})
 		}),
 	}
+
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Force the removal of one or more volumes")
 	return cmd
 }

@@ -36,6 +36,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 			return runCreate(ctx, cl, c.Out, o)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.StringVarP(&o.Driver, "driver", "d", "local", "Specify volume driver name")
 	fs.StringVar(&o.Name, "name", "", "Specify volume name")

@@ -44,6 +44,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 			return c.Table(list)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only display volume names")
 	fs.StringVar(&o.format, "format", "", console.FormatHelp)

@@ -40,6 +40,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 			return runPrune(ctx, cl, c.Out, f)
 		}),
 	}
+
 	fs := cmd.Flags()
 	fs.BoolVarP(&all, "all", "a", false, "Remove all unused volumes, not just anonymous ones")
 	fs.BoolVarP(&force, "force", "f", false, "Do not prompt for confirmation")

@@ -51,6 +51,7 @@ func (s *Survey) covers(ctx context.Context, p doctor.Plug) bool {
 func attempt(ctx context.Context, sandbox string, req attemptRequest) (a doctor.Attempt) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
+
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (c net.Conn, err error) {
 		err = nl.Enter(sandbox, func() (err error) {
 			c, err = new(net.Dialer).DialContext(ctx, network, resolver+":53")
@@ -58,10 +59,12 @@ func attempt(ctx context.Context, sandbox string, req attemptRequest) (a doctor.
 		})
 		return c, err
 	}}
+
 	family := "ip4"
 	if req.At.Addr.Is6() {
 		family = "ip6"
 	}
+
 	a.Found, _ = r.LookupNetIP(ctx, family, req.To+".") // none says it all
 	for i := range a.Found {
 		a.Found[i] = a.Found[i].Unmap()
@@ -93,22 +96,27 @@ func wrongRow(req attemptRequest) string {
 		return ""
 	}
 	defer c.Close()
+
 	l, err := c.Link(tunnel)
 	if err != nil {
 		return "the network's tunnel is gone"
 	}
+
 	neighbours, err := c.Neighbours(l.Index)
 	if err != nil {
 		return ""
 	}
+
 	i := slices.IndexFunc(neighbours, func(r nl.Row) bool { return r.Address == req.At.Addr && r.Permanent })
 	if i < 0 {
 		return fmt.Sprintf("the neighbour row of %s is gone", req.At.Addr)
 	}
+
 	forwarding, err := c.FDB(l.Index)
 	if err != nil {
 		return ""
 	}
+
 	j := slices.IndexFunc(forwarding, func(r nl.Row) bool { return r.MAC == neighbours[i].MAC })
 	switch {
 	case j < 0:

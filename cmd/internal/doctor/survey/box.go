@@ -51,10 +51,12 @@ func (s *Survey) box(ctx context.Context, name string) (doctor.Box, string, erro
 	if boxes == nil {
 		return doctor.Box{}, "", fmt.Errorf("no container %s: this host has none: %w", name, errdefs.ErrNotFound)
 	}
+
 	c, err := boxes.ContainerInspect(ctx, name, false)
 	if err != nil {
 		return doctor.Box{}, "", err
 	}
+
 	b := doctor.Box{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster().Self().Name, Running: c.State.Running}
 	for key, ep := range c.NetworkSettings.Networks {
 		p := doctor.Plug{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress}
@@ -66,6 +68,7 @@ func (s *Survey) box(ctx context.Context, name string) (doctor.Box, string, erro
 		}
 		b.Plugs = append(b.Plugs, p)
 	}
+
 	slices.SortFunc(b.Plugs, func(a, b doctor.Plug) int { return strings.Compare(a.Network, b.Network) })
 	if c.State.Pid > 0 {
 		b.Listens = listeners(c.State.Pid)
@@ -120,6 +123,7 @@ func (s *Survey) find(ctx context.Context, name string) (found doctor.Box, deaf 
 		if m.Witness {
 			continue
 		}
+
 		wg.Go(func() {
 			b, err := call[doctor.Box](ctx, s, m.ID, streamBox, boxRequest{name})
 			mu.Lock()

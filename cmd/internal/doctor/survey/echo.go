@@ -18,15 +18,18 @@ func echoes(ctx context.Context, from, to netip.Addr, sizes []int) (answered []i
 	if to.Is6() {
 		network, request, reply, header = "ip6:ipv6-icmp", 128, 129, 40
 	}
+
 	var d net.Dialer
 	if from.IsValid() {
 		d.LocalAddr = &net.IPAddr{IP: from.AsSlice()}
 	}
+
 	conn, err := d.DialContext(ctx, network, to.String())
 	if err != nil {
 		return nil
 	}
 	defer conn.Close()
+
 	c := conn.(*net.IPConn)
 	if err := probe.Unfragmented(c, to.Is6()); err != nil {
 		return nil

@@ -25,6 +25,7 @@ func (s *Survey) follow(ctx context.Context, req api.DoctorRequest) (api.DoctorR
 	if to == "" {
 		return report, fmt.Errorf("from %s to where? name a second container: %w", req.From, errdefs.ErrInvalidArgument)
 	}
+
 	j := doctor.Journey{Port: port}
 	j.From, j.Deaf = s.find(ctx, req.From)
 	j.To, _ = s.find(ctx, to)

@@ -75,11 +75,13 @@ func TestFollow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = c.AddVeth(nl.Veth{Name: name, MTU: 1500, PeerName: "eth0", PeerNS: sandbox.Path})
 		c.Close()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		netdrivertest.MustRun(t, wire.Path, "ip link set "+name+" master wire up")
 		netdrivertest.MustRun(t, sandbox.Path, fmt.Sprintf("ip addr add %s/24 dev eth0", addr))
 		netdrivertest.MustRun(t, sandbox.Path, "ip link set eth0 up")
@@ -90,6 +92,7 @@ func TestFollow(t *testing.T) {
 			}},
 		}
 	}
+
 	all["bbox1"].State.Pid = run(t, all["bbox1"].NetworkSettings.SandboxKey, "busybox", "httpd", "-f", "-p", "80")
 	run(t, all["bbox1"].NetworkSettings.SandboxKey, "busybox", "httpd", "-f", "-p", "127.0.0.1:5432")
 	resolve(t, all["bbox2"].NetworkSettings.SandboxKey, dnsd.Host{Names: []string{"bbox1"}, Addrs: []netip.Addr{netip.MustParseAddr("10.9.0.2")}})
@@ -120,6 +123,7 @@ func TestFollow(t *testing.T) {
 				}
 
 			}
+
 			if got != c.want {
 				t.Errorf("%q, want %q: %s", got, c.want, text(r))
 			}

@@ -25,6 +25,7 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
 		h.MTU = self.MTU
 	}
+
 	if refusals, err := s.rules.Refusals(ctx, others, wanted(self)); err != nil {
 		s.log.Debug("read the packet rules", "err", err)
 	} else {
@@ -59,10 +60,12 @@ func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.O
 	if boxes == nil {
 		return nil
 	}
+
 	networks, err := boxes.NetworkList(ctx, nil)
 	if err != nil {
 		return nil // nobody has told it of them yet
 	}
+
 	var out []doctor.Overlap
 	for _, n := range networks {
 		for _, c := range n.IPAM.Config {

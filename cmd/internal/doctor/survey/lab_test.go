@@ -53,6 +53,7 @@ func member(args []string) error {
 		}
 		return time.Now()
 	}
+
 	changed := make(chan struct{}, 1)
 	c, err := cluster.Open(ctx, cluster.Config{
 		Dir: "/var/lib/minictl", Name: args[0], Log: log, Streams: s.Streams(),
@@ -66,6 +67,7 @@ func member(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	s.Use(c, nil)
 	o := cluster.InitOptions{Advertise: netip.AddrPortFrom(netip.MustParseAddr(args[1]), cluster.ControlPort), DataPath: netip.MustParseAddr(args[1]), MTU: 1500}
 	switch {
@@ -86,6 +88,7 @@ func member(args []string) error {
 			return err
 		}
 	}
+
 	go func() {
 		for range changed {
 			var all []netip.Addr
@@ -97,6 +100,7 @@ func member(args []string) error {
 			}
 		}
 	}()
+
 	changed <- struct{}{}
 	if err := fw.SetBridge(ctx, firewall.Bridge{Interface: bridge, Subnets: []netip.Prefix{netip.MustParsePrefix("172.18.0.0/16")}, Masquerade: true}); err != nil {
 		return err
@@ -146,21 +150,25 @@ func (h *host) ask(l *lab.Lab, method, path string, body, answer any) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", h.Path(socketFile))
 	}}}
+
 	l.Eventually(time.Minute, func() error {
 		in, err := json.Marshal(body)
 		if err != nil {
 			return err
 		}
+
 		req, err := http.NewRequestWithContext(h.t.Context(), method, "http://doctor"+path, bytes.NewReader(in))
 		if err != nil {
 			return err
 		}
+
 		req.Header.Set("Content-Type", "application/json")
 		res, err := client.Do(req)
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, h.proc.Output())
 		}
 		defer res.Body.Close()
+
 		var b bytes.Buffer
 		if _, err := b.ReadFrom(res.Body); err != nil || res.StatusCode != http.StatusOK {
 			return fmt.Errorf("%s: %s, %w", res.Status, &b, err)
@@ -264,6 +272,7 @@ func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 			if c.after != nil {
 				defer c.after()
 			}
+
 			c.breaks()
 			r := c.asked.examine(l)
 			if len(r.Findings) != 1 || r.Findings[0].Kind != c.kind {
@@ -272,11 +281,13 @@ func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 				}
 				t.Fatalf("want %s alone: %s", c.kind, text(r))
 			}
+
 			f := r.Findings[0]
 			t.Logf("%s\n%s%s", f.Cause, f.Cure, f.Advice)
 			if c.on != nil && f.On != c.on.Name() || c.on == nil && f.On != "" {
 				t.Errorf("to be typed on %q: %s", f.On, f.Cure)
 			}
+
 			if c.mends != nil {
 				c.mends()
 			} else {
@@ -296,11 +307,13 @@ func TestUnasked(t *testing.T) {
 	hosts[1].MustRun("iptables", "-A", "INPUT", "-p", "udp", "--dport", "4789", "-j", "DROP")
 	hosts[0].examine(l)
 	hosts[0].examine(l)
+
 	for _, h := range hosts {
 		if f := h.findings(l); len(f) != 1 || f[0].Kind != doctor.KindTunnel || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
 			t.Errorf("%s tells %s", h.Name(), text(f))
 		}
 	}
+
 	hosts[1].MustRun("iptables", "-F")
 	healthy(t, l, hosts[0], "iptables -F")
 	for _, h := range hosts {

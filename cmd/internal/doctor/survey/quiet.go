@@ -61,12 +61,14 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	told, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
 	ctx, cancel := context.WithTimeout(ctx, tellWait)
 	defer cancel()
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range s.cluster().Members() {
 		if m.ID == self || !m.Alive {
 			continue
 		}
+
 		wg.Go(func() {
 			a, err := call[account](ctx, s, m.ID, streamFound, struct{}{})
 			if err != nil {
@@ -133,11 +135,13 @@ func (l *ledger) take(f doctor.Facts, now time.Time) (begun, over []api.Finding)
 		since[key] = now
 		begun = append(begun, x)
 	}
+
 	for _, x := range was {
 		if _, still := since[keyOf(x)]; !still {
 			over = append(over, x)
 		}
 	}
+
 	l.Facts, l.Since = f, since
 	return begun, over
 }

@@ -40,11 +40,13 @@ func (s *Survey) stranger(ctx context.Context, host string) (api.DoctorReport, e
 	wg.Go(func() { w.Control = contact(ctx, from, there.Addr) })
 	wg.Go(func() { w.Gossip = refusedAt(ctx, from, there.Addr) })
 	wg.Go(func() { w.Tunnel = refusedAt(ctx, from, there.DataPath) })
+
 	wg.Go(func() {
 		w.Carries = measure(w.MTU, func(sizes []int) []int { return echoes(ctx, from, to, sizes) })
 		w.Pings = w.Carries > 0
 	})
 	wg.Wait()
+
 	switch w.Control {
 	case doctor.Closed: // as it has to be before it is in a cluster
 		w.Control = doctor.Answered
@@ -89,6 +91,7 @@ func refusedAt(ctx context.Context, from netip.Addr, to netip.AddrPort) doctor.P
 		return p
 	}
 	defer c.Close()
+
 	b := make([]byte, 1)
 	for range rounds {
 		if ctx.Err() != nil {

@@ -135,6 +135,7 @@ func (s *Survey) Own(ctx context.Context) (doctor.Facts, error) {
 	if ctx.Err() != nil {
 		return out, ctx.Err()
 	}
+
 	s.note(out)
 	return out, nil
 }
@@ -162,10 +163,12 @@ func (s *Survey) All(ctx context.Context) (doctor.Facts, error) {
 			}
 		})
 	}
+
 	own, err := s.Own(ctx)
 	if err != nil {
 		return own, err
 	}
+
 	for i, w := range own.Ways {
 		if w.Control != doctor.Answered && !own.Hosts[i+1].Heard {
 			giveUp[w.To]() // it would be waited for until the call ends
@@ -205,6 +208,7 @@ func join(self cluster.NodeID, told map[cluster.NodeID]doctor.Facts) doctor.Fact
 	for _, h := range told[self].Hosts {
 		ahead[h.Name] = h.Ahead
 	}
+
 	at := map[string]int{}
 	for _, f := range told {
 		out.Ways = append(out.Ways, f.Ways...)
@@ -233,6 +237,7 @@ func (s *Survey) serveSurvey(ctx context.Context, request json.RawMessage) (io.R
 	if err := s.read(request, &req); err != nil {
 		return nil, err
 	}
+
 	return answer(ctx, func(ctx context.Context, say func(any) error) error {
 		var f doctor.Facts
 		var err error

@@ -45,12 +45,14 @@ func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.Re
 	if err := s.read(request, &req); err != nil {
 		return nil, err
 	}
+
 	if i := slices.IndexFunc(s.cluster().Members(), func(m cluster.Member) bool { return m.Name == req.Caller.Name }); i >= 0 {
 		s.remember(req.Caller)
 	}
 	if !s.enter() {
 		return nil, fmt.Errorf("look out for probes: %d others do: %w", maxWatches, errdefs.ErrResourceExhausted)
 	}
+
 	return answer(ctx, func(ctx context.Context, say func(any) error) error {
 		defer s.leave()
 		ctx, cancel := context.WithTimeout(ctx, watchTime)
@@ -101,6 +103,7 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, say func(any) err
 			})
 		})
 	}
+
 	for done := false; !done; {
 		select {
 		case <-heard:

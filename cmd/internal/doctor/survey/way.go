@@ -39,6 +39,7 @@ func (s *Survey) way(ctx context.Context, self doctor.Host, to cluster.Member) (
 	rand.Read(t.token[:])
 	watching, cancel := context.WithTimeout(ctx, watchTime)
 	defer cancel()
+
 	if w.Control != doctor.Answered { // an older connection may still serve, where rules refuse new ones alone
 		patience := callTime
 		if !w.Pings {
@@ -47,6 +48,7 @@ func (s *Survey) way(ctx context.Context, self doctor.Host, to cluster.Member) (
 		dead := time.AfterFunc(patience, cancel)
 		t.alive = func() { dead.Stop() }
 	}
+
 	r, err := s.cluster().Stream(watching, to.ID, streamWatch, watchRequest{t.token, self})
 	switch {
 	case err == nil:
@@ -64,6 +66,7 @@ func (s *Survey) way(ctx context.Context, self doctor.Host, to cluster.Member) (
 			w.Carries = measure(w.MTU, func(sizes []int) []int { return echoes(ctx, self.Addr.Addr(), to.Addr.Addr(), sizes) })
 		}
 	}
+
 	if t.there.Heard {
 		s.remember(t.there)
 		return w, t.there
@@ -125,9 +128,11 @@ func (t *trial) run(ctx context.Context) {
 		t.way.Blind = "it has not answered in time"
 		return
 	}
+
 	if t.alive != nil {
 		t.alive()
 	}
+
 	t.there = *hello.Host
 	t.there.Heard = true
 	t.there.Ahead = hello.Time.Sub(asked.Add(t.s.now().Sub(asked) / 2))
@@ -151,6 +156,7 @@ func (t *trial) run(ctx context.Context) {
 			return
 		}
 	}
+
 	if w.Tunnel.Taken {
 		w.Carries = measure(w.MTU, t.come(ctx))
 	}
@@ -165,6 +171,7 @@ func (t *trial) send(sizes []int) {
 func (t *trial) hear(ctx context.Context, d time.Duration, enough func() bool) {
 	over := time.NewTimer(d)
 	defer over.Stop()
+
 	for !enough() {
 		select {
 		case n, ok := <-t.news:
@@ -226,6 +233,7 @@ func contact(ctx context.Context, from netip.Addr, to netip.AddrPort) doctor.Con
 	if from.IsValid() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
 	}
+
 	c, err := d.DialContext(ctx, "tcp", to.String())
 	switch {
 	case err == nil:

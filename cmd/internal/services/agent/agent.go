@@ -99,20 +99,24 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("follow containers: %w", err)
 	}
+
 	found, err := a.containers(ctx)
 	if err != nil {
 		return err
 	}
+
 	tasks, err := a.cfg.Store.Watch(ctx, object.PrefixTasks)
 	if err != nil {
 		return fmt.Errorf("follow tasks: %w", err)
 	}
+
 	a.wg.Go(func() { a.reporter.run(ctx) })
 	a.wg.Go(func() { a.tellVolumes(ctx) })
 	a.wg.Go(func() { a.followPorts(ctx) })
 
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()
+
 	view, first := object.NewView(), true
 	for {
 		select {
@@ -161,6 +165,7 @@ func (a *Agent) assign(ctx context.Context, view *object.View, changed []string,
 	self := a.cfg.Node()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for _, id := range changed {
 		t, r := view.Tasks[id], a.runners[id]
 		mine := t != nil && t.Node == self
@@ -220,10 +225,12 @@ func (a *Agent) sweep(ctx context.Context, found map[string]string) {
 	if err != nil {
 		return
 	}
+
 	known := map[string]bool{}
 	for _, p := range pairs {
 		known[p.Key[len(object.KeyTask):]] = true
 	}
+
 	maps.DeleteFunc(found, func(task, _ string) bool { return known[task] })
 	for _, task := range slices.Sorted(maps.Keys(found)) {
 		a.log.Info("remove the container of a forgotten task", "task", task, "container", found[task])
@@ -231,6 +238,7 @@ func (a *Agent) sweep(ctx context.Context, found map[string]string) {
 			a.log.Error("remove the container of a forgotten task", "task", task, "err", err)
 		}
 	}
+
 	for _, task := range slices.DeleteFunc(laid, func(task string) bool { return known[task] }) {
 		a.removeFiles(task)
 	}

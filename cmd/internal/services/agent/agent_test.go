@@ -226,11 +226,14 @@ func (r *rig) is(state swarm.TaskState, deeds ...string) object.Status {
 	if err != nil || st.State != state || st.Node != "host1" {
 		r.t.Errorf("state %+v, %v; want %s", st, err, state)
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if !slices.Equal(r.deeds, deeds) {
 		r.t.Errorf("did %q, want %q", r.deeds, deeds)
 	}
+
 	r.deeds = nil
 	return st
 }
@@ -422,6 +425,7 @@ func (s replaced) Watch(ctx context.Context, prefix string) (<-chan []store.Even
 	if err != nil || prefix != object.PrefixTasks {
 		return in, err
 	}
+
 	out := make(chan []store.Event)
 	go func() {
 		defer close(out)

@@ -20,19 +20,23 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 	if t.Spec.ContainerSpec == nil {
 		return errNoSpec
 	}
+
 	ref := t.Spec.ContainerSpec.Image
 	_, err := a.cfg.Images.ImageInspect(ctx, ref)
 	if !errdefs.IsNotFound(err) {
 		return err
 	}
+
 	found, missed := a.cfg.Images.PullFromMembers(ctx, ref, quiet{})
 	if found {
 		return nil
 	}
+
 	auth := ""
 	if s, err := a.service(ctx, t.Service); err == nil && s != nil {
 		auth = s.Auth
 	}
+
 	if err := a.cfg.Images.ImagePull(ctx, ref, "", auth, quiet{}); err != nil {
 		return errors.Join(err, missed)
 	}

@@ -108,6 +108,7 @@ func (r *reporter) flush(ctx context.Context) error {
 		}
 		t.Then = append(t.Then, op)
 	}
+
 	if _, err := r.store.Txn(ctx, t); err != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()

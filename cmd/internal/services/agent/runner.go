@@ -100,6 +100,7 @@ func (r *runner) run(ctx context.Context) {
 				continue
 			}
 		}
+
 		select {
 		case <-r.news:
 		case <-ctx.Done():
@@ -116,10 +117,12 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		r.a.log.Error("look at a task's container", "task", r.id, "container", r.container, "err", err)
 		return false
 	}
+
 	deed, st := next(&now, f)
 	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.goOn(ctx, &now, f) {
 		return true
 	}
+
 	r.tell(t, f, st)
 	if now.Status = r.told; now.Ended() {
 		r.a.removeFiles(r.id) // its container is kept for a while, and needs no secrets for that
@@ -151,6 +154,7 @@ func (r *runner) facts(ctx context.Context) (facts, error) {
 	if r.container == "" {
 		return facts{}, nil
 	}
+
 	c, err := r.a.cfg.Containers.ContainerInspect(ctx, r.container, false)
 	if errdefs.IsNotFound(err) {
 		return facts{}, nil
@@ -158,6 +162,7 @@ func (r *runner) facts(ctx context.Context) (facts, error) {
 	if err != nil {
 		return facts{}, err
 	}
+
 	f := facts{
 		id: c.ID, state: c.State.Status, pid: c.State.Pid, exit: c.State.ExitCode, why: r.why, served: r.served,
 	}
@@ -273,16 +278,20 @@ func (r *runner) goOn(ctx context.Context, t *object.Task, f facts) bool {
 	if f.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, f.exit) || r.led(ctx) {
 		return false
 	}
+
 	wait := time.NewTimer(delay(t.Spec.RestartPolicy))
 	defer wait.Stop()
+
 	select {
 	case <-wait.C:
 	case <-ctx.Done():
 		return true
 	}
+
 	if r.led(ctx) {
 		return false
 	}
+
 	r.a.log.Info("nobody decides in the cluster: start a task's container again", "task", r.id, "service", t.Name)
 	r.served, r.why = false, ""
 	_, err := r.a.cfg.Containers.ContainerStart(ctx, r.container)

@@ -27,6 +27,7 @@ const firstPort = time.Minute
 func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit time.Duration) (runs bool) {
 	tick := time.NewTicker(listenPause)
 	defer tick.Stop()
+
 	for began := time.Now(); ; {
 		open, err := servers(pid)
 		if os.IsNotExist(err) {

@@ -60,6 +60,7 @@ func TestListens(t *testing.T) {
 		}
 		return out
 	}
+
 	for _, c := range []struct {
 		open   map[port]bool
 		wished []swarm.PortConfig

@@ -57,9 +57,11 @@ func hostConfig(t *object.Task, spec *swarm.ContainerSpec) *container.HostConfig
 	if dns := spec.DNSConfig; dns != nil {
 		h.DNS, h.DNSSearch, h.DNSOptions = dns.Nameservers, dns.Search, dns.Options
 	}
+
 	if d := t.Spec.LogDriver; d != nil {
 		h.LogConfig = container.LogConfig{Type: d.Name, Config: d.Options}
 	}
+
 	for i, m := range h.Mounts {
 		if m.Type == mount.TypeVolume && m.Source == "" && m.VolumeOptions == nil {
 			h.Mounts[i].VolumeOptions = &mount.VolumeOptions{}
@@ -74,12 +76,14 @@ func resources(r *swarm.ResourceRequirements) container.Resources {
 	if r == nil {
 		return out
 	}
+
 	if l := r.Limits; l != nil {
 		out.Memory, out.NanoCPUs = l.MemoryBytes, l.NanoCPUs
 		if l.Pids > 0 {
 			out.PidsLimit = new(l.Pids)
 		}
 	}
+
 	out.MemorySwappiness = r.MemorySwappiness
 	switch swap := r.SwapBytes; {
 	case swap == nil:
@@ -107,10 +111,12 @@ func securityOpts(p *swarm.Privileges) []string {
 	if p == nil {
 		return nil
 	}
+
 	var out []string
 	if p.NoNewPrivileges {
 		out = append(out, "no-new-privileges=true")
 	}
+
 	if s := p.Seccomp; s != nil {
 		switch s.Mode {
 		case swarm.SeccompModeUnconfined:
@@ -119,9 +125,11 @@ func securityOpts(p *swarm.Privileges) []string {
 			out = append(out, "seccomp="+string(s.Profile))
 		}
 	}
+
 	if a := p.AppArmor; a != nil && a.Mode == swarm.AppArmorModeDisabled {
 		out = append(out, "apparmor=unconfined")
 	}
+
 	if l := p.SELinuxContext; l != nil {
 		if l.Disable {
 			out = append(out, "label=disable")

@@ -59,12 +59,14 @@ func TestRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const golden = "testdata/request.json"
 	if *update {
 		if err := os.WriteFile(golden, append(got, '\n'), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want, err := os.ReadFile(golden)
 	if err != nil || string(got)+"\n" != string(want) {
 		t.Errorf("%v; the request is now\n%s", err, got)

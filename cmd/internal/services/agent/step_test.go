@@ -15,6 +15,7 @@ func TestNext(t *testing.T) {
 	task := func(desired, told swarm.TaskState, c string) *object.Task {
 		return &object.Task{Node: "n", Desired: desired, Status: object.Status{State: told, Container: c}}
 	}
+
 	const ready, run, shut = swarm.TaskStateReady, swarm.TaskStateRunning, swarm.TaskStateShutdown
 	for what, c := range map[string]struct {
 		task  *object.Task

@@ -26,9 +26,11 @@ func (a *Agent) tellVolumes(ctx context.Context) {
 	if err != nil {
 		return // ctx is over
 	}
+
 	told := []string{}
 	again := time.NewTimer(0)
 	defer again.Stop()
+
 	for {
 		select {
 		case _, open := <-news:
@@ -39,15 +41,18 @@ func (a *Agent) tellVolumes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		all, err := a.cfg.Volumes.VolumeList(ctx, nil)
 		if err != nil {
 			a.log.Warn("list volumes", "err", err)
 			continue
 		}
+
 		here := named(all)
 		if slices.Equal(here, told) {
 			continue
 		}
+
 		op, err := object.Put(object.KeyVolumes+a.cfg.Node(), here)
 		if err == nil {
 			_, err = a.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{op}})

@@ -65,6 +65,7 @@ func checkTask(s *swarm.ServiceSpec) error {
 			}
 		}
 	}
+
 	if r := t.RestartPolicy; r != nil {
 		if r.Delay != nil && *r.Delay < 0 {
 			return refuse(invalidArgument, "TaskSpec: restart-delay cannot be negative")
@@ -73,6 +74,7 @@ func checkTask(s *swarm.ServiceSpec) error {
 			return refuse(invalidArgument, "TaskSpec: restart-window cannot be negative")
 		}
 	}
+
 	if t.Placement != nil {
 		if _, err := schedule.ParseConstraints(t.Placement.Constraints); err != nil {
 			return refuse(unknown, "%v", err) // docker's managers give it no class
@@ -81,6 +83,7 @@ func checkTask(s *swarm.ServiceSpec) error {
 	if err := checkSecretReferences(t.ContainerSpec.Secrets); err != nil {
 		return err
 	}
+
 	if err := checkConfigReferences(t.ContainerSpec); err != nil {
 		return err
 	}
@@ -134,6 +137,7 @@ func checkConfigReferences(c *swarm.ContainerSpec) error {
 		}
 		targets[r.File.Name] = r.ConfigName
 	}
+
 	if p := c.Privileges; p != nil && p.CredentialSpec != nil && !runtime[p.CredentialSpec.Config] {
 		return refuse(invalidArgument, "CredentialSpec references config '%s', but that config isn't in config references with RuntimeTarget", p.CredentialSpec.Config)
 	}
@@ -150,6 +154,7 @@ func checkContainer(c *swarm.ContainerSpec) error {
 	if _, err := reference.ParseNormalizedNamed(c.Image); err != nil {
 		return refuse(invalidArgument, "ContainerSpec: %q is not a valid repository/tag", c.Image)
 	}
+
 	targets := map[string]bool{}
 	for _, m := range c.Mounts {
 		if targets[m.Target] {
@@ -167,6 +172,7 @@ func checkHealth(h *container.HealthConfig) error {
 	if h == nil {
 		return nil
 	}
+
 	for _, d := range []struct {
 		name  string
 		value time.Duration
@@ -175,6 +181,7 @@ func checkHealth(h *container.HealthConfig) error {
 			return refuse(invalidArgument, "ContainerSpec: %s in HealthConfig cannot be less than %s", d.name, minDuration)
 		}
 	}
+
 	if h.Retries < 0 {
 		return refuse(invalidArgument, "ContainerSpec: Retries in HealthConfig cannot be negative")
 	}
@@ -190,6 +197,7 @@ func checkMode(s *swarm.ServiceSpec) error {
 			return tooMany("replicas", *r.Replicas)
 		}
 	}
+
 	if j := s.Mode.ReplicatedJob; j != nil {
 		if int64(*j.MaxConcurrent) < 0 {
 			return refuse(invalidArgument, "Maximum concurrent jobs must not be negative")
@@ -241,6 +249,7 @@ func checkEndpoint(s *swarm.ServiceSpec) error {
 	if s.EndpointSpec == nil {
 		return nil
 	}
+
 	seen := map[port]bool{}
 	for _, p := range s.EndpointSpec.Ports {
 		if s.EndpointSpec.Mode == swarm.ResolutionModeDNSRR && p.PublishMode == swarm.PortConfigPublishModeIngress {

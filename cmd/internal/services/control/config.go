@@ -22,16 +22,19 @@ func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config
 	if err := f.Only("name", "id", "label"); err != nil {
 		return nil, err
 	}
+
 	all, err := configKind.all(ctx, c, false)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []swarm.Config{}
 	for _, s := range all {
 		if called(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
 			out = append(out, configView(s))
 		}
 	}
+
 	slices.SortFunc(out, func(a, b swarm.Config) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
 }
@@ -53,6 +56,7 @@ func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 	if len(spec.Data) == 0 || len(spec.Data) >= maxConfig {
 		return "", refuse(invalidArgument, "config data must be larger than 0 and less than %d bytes", maxConfig)
 	}
+
 	now := time.Now().UTC()
 	s := &object.Config{ID: object.NewID(), Created: now, Updated: now, Spec: spec}
 	_, err = c.decide(ctx, "create config "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {

@@ -83,6 +83,7 @@ const attempts = 100
 func (c *Control) decide(ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error)) (store.Revision, error) {
 	ctx, cancel := c.Cluster.Deciding(ctx)
 	defer cancel()
+
 	for n := range attempts {
 		fresh := n > 0
 		names, _, err := store.Get(ctx, c.Store, object.KeyNames, fresh)

@@ -75,11 +75,13 @@ func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) 
 		}
 		t.Skip("no docker client here")
 	}
+
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	log := slog.New(slog.DiscardHandler)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -94,6 +96,7 @@ func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) 
 			t.Error(err)
 		}
 	})
+
 	home := t.TempDir()
 	return func(stdin string, args ...string) (string, int) {
 		t.Helper()

@@ -24,10 +24,12 @@ func (c *Control) Events(ctx context.Context, say func(events.Message)) {
 			say(event(events.ServiceEventType, events.ActionUpdate, now.ID, now.Spec.Name, changes(old, now)))
 		}
 	})
+
 	follow(ctx, c, object.KeySecret, func(old, now *object.Secret) {
 		s, action := either(old, now)
 		say(event(events.SecretEventType, action, s.ID, s.Spec.Name, nil))
 	})
+
 	follow(ctx, c, object.KeyConfig, func(old, now *object.Config) {
 		s, action := either(old, now)
 		say(event(events.ConfigEventType, action, s.ID, s.Spec.Name, nil))
@@ -52,10 +54,12 @@ func follow[T any](ctx context.Context, c *Control, prefix string, tell func(old
 	if err != nil {
 		return // the cluster is closed
 	}
+
 	known := map[string]*T{}
 	for _, ev := range <-changes {
 		keep(known, ev)
 	}
+
 	member := c.Cluster.Clustered()
 	go func() {
 		for batch := range changes {
@@ -97,6 +101,7 @@ func changes(old, now *object.Service) map[string]string {
 	if a, b := old.Spec.Mode.Replicated, now.Spec.Mode.Replicated; a != nil && b != nil {
 		differ("replicas", strconv.FormatUint(*a.Replicas, 10), strconv.FormatUint(*b.Replicas, 10))
 	}
+
 	if now.Update != nil {
 		if old.Update != nil {
 			differ("updatestate", string(old.Update.State), string(now.Update.State))

@@ -17,6 +17,7 @@ func TestTagIsResolvedOnce(t *testing.T) {
 	if _, err := c.ServiceCreate(t.Context(), s, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, step := range []struct {
 		what   string
 		change func(*swarm.ServiceSpec)

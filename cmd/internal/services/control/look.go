@@ -84,6 +84,7 @@ func serviceStatus(s *object.Service, tasks []*object.Task) *swarm.ServiceStatus
 	case m.ReplicatedJob != nil:
 		st.DesiredTasks = *m.ReplicatedJob.MaxConcurrent
 	}
+
 	global := s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil
 	for _, t := range tasks {
 		if t.Service != s.ID || s.Job != nil && (t.Iteration == nil || *t.Iteration != s.Job.JobIteration) {
@@ -114,6 +115,7 @@ func insertDefaults(s *swarm.ServiceSpec) {
 	if c.DNSConfig == nil {
 		c.DNSConfig = &swarm.DNSConfig{}
 	}
+
 	if t.Resources == nil {
 		t.Resources = &swarm.ResourceRequirements{}
 	}

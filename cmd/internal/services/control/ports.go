@@ -35,6 +35,7 @@ func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 			asked[portOf(p)] = p.PublishMode
 		}
 	}
+
 	for _, o := range others {
 		for _, p := range held(o) {
 			mode, wanted := asked[portOf(p)]
@@ -98,6 +99,7 @@ func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[st
 	if err != nil {
 		return nil, c.Cluster.Undecided("read services' ports", err)
 	}
+
 	said := map[string][]string{}
 	for _, p := range closed {
 		runs := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool {
@@ -106,10 +108,12 @@ func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[st
 		if len(runs) == 0 {
 			continue
 		}
+
 		by := slices.MinFunc(runs, object.Older)
 		if i := slices.IndexFunc(runs, func(t *object.Task) bool { return t.Node == p.Node }); i >= 0 {
 			by = runs[i]
 		}
+
 		host := p.Node
 		if n, err := c.Cluster.NodeInspect(ctx, p.Node); err == nil {
 			host = n.Description.Hostname

@@ -137,6 +137,7 @@ func TestCreateRefusals(t *testing.T) {
 			t.Errorf("%v\nwant %s", err, tt.text)
 		}
 	}
+
 	if list, err := c.ServiceList(t.Context(), nil, false); err != nil || len(list) != 1 {
 		t.Errorf("a refused service was made: %v, %v", list, err)
 	}
@@ -195,6 +196,7 @@ func TestObjectRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	config.Data = make([]byte, 1_023_999)
 	configID, err := c.ConfigCreate(ctx, config)
 	if err != nil {
@@ -207,6 +209,7 @@ func TestObjectRefusals(t *testing.T) {
 	if _, err := c.ServiceCreate(ctx, user, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	made := func(name string, size int, of string) error {
 		s, f := named(name, size)
 		if of == "secret" {
@@ -216,6 +219,7 @@ func TestObjectRefusals(t *testing.T) {
 		_, err := c.ConfigCreate(ctx, f)
 		return err
 	}
+
 	other, _ := named("key", 5)
 	_, otherConfig := named("other", 0)
 	const badName = "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]"
@@ -242,6 +246,7 @@ func TestObjectRefusals(t *testing.T) {
 			t.Errorf("%v\nwant %s", tt.err, want)
 		}
 	}
+
 	if err := c.SecretRemove(ctx, "nope"); !is404(err) || err.Error() != "secret nope not found" {
 		t.Error(err)
 	}
@@ -254,6 +259,7 @@ func TestObjectRefusals(t *testing.T) {
 	if err != nil {
 		t.Errorf("the same secret again: %v", err)
 	}
+
 	f, err := c.ConfigInspect(ctx, "key")
 	if err == nil {
 		err = c.ConfigUpdate(ctx, "key", f.Version.Index, config)

@@ -23,16 +23,19 @@ func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret
 	if err := f.Only("names", "name", "id", "label"); err != nil {
 		return nil, err
 	}
+
 	all, err := secretKind.all(ctx, c, false)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []swarm.Secret{}
 	for _, s := range all {
 		if called(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
 			out = append(out, secretView(s))
 		}
 	}
+
 	slices.SortFunc(out, func(a, b swarm.Secret) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
 }
@@ -100,6 +103,7 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	if err != nil {
 		return err
 	}
+
 	same := s.Spec.Name == spec.Name
 	if same && spec.Data != nil {
 		data, err := c.Sealer.Open(s.Sealed)
@@ -108,9 +112,11 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 		}
 		same = subtle.ConstantTimeCompare(data, spec.Data) == 1
 	}
+
 	if !same {
 		return refuse(invalidArgument, "only updates to Labels are allowed")
 	}
+
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	return c.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
 }
@@ -149,12 +155,14 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 		if err != nil {
 			return store.Txn{}, err
 		}
+
 		var users []string
 		for _, s := range services {
 			if uses(s.Spec.TaskTemplate.ContainerSpec) {
 				users = append(users, s.Spec.Name)
 			}
 		}
+
 		if len(users) > 0 {
 			services := "services"
 			if len(users) == 1 {

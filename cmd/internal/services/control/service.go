@@ -64,14 +64,17 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
+
 	was, err := serviceKind.one(ctx, c, ref)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
+
 	auth, err := authOf(was, o)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
+
 	if !slices.Contains([]string{"", "none", "previous"}, o.Rollback) {
 		return swarm.ServiceUpdateResponse{}, unclassed("unrecognized rollback option %s", o.Rollback)
 	}
@@ -104,10 +107,12 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 				return store.Txn{}, err
 			}
 		}
+
 		next, replaces = wish.of(was, time.Now().UTC())
 		if err := c.fits(ctx, next, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
+
 		if err := sameKind(&was.Spec, &spec); err != nil {
 			return store.Txn{}, err
 		}
@@ -119,6 +124,7 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
+
 	r := swarm.ServiceUpdateResponse{}
 	if replaces {
 		r.Warnings = warnings(&next.Spec)
@@ -216,6 +222,7 @@ func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
 	if s.Spec.Mode.Replicated == nil {
 		return invalid("service %s is %s: only the replicas of a replicated service can be spread again", s.Spec.Name, mode(&s.Spec))
 	}
+
 	_, err = c.decide(ctx, "rebalance service "+s.Spec.Name, func(ctx context.Context, _ bool) (store.Txn, error) {
 		now, err := serviceKind.one(ctx, c, s.ID)
 		if err != nil {
@@ -235,6 +242,7 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = c.decide(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		now, there, err := store.Get(ctx, c.Store, object.KeyService+s.ID, fresh)
 		if err != nil {
@@ -257,12 +265,14 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 			if size > store.MaxTxn/2 {
 				break // the leader marks the rest
 			}
+
 			marked := *t
 			marked.Desired = swarm.TaskStateRemove
 			op, err := object.Put(object.KeyTask+t.ID, &marked)
 			if err != nil {
 				return store.Txn{}, err
 			}
+
 			txn.If = append(txn.If, store.Cond{Key: op.Key, Rev: t.Rev})
 			txn.Then = append(txn.Then, op)
 			size += len(op.Value)
@@ -299,6 +309,7 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 	if len(spec.TaskTemplate.Networks) == 0 {
 		return nil, nil
 	}
+
 	var there []store.Cond
 	on := slices.Clone(spec.TaskTemplate.Networks)
 	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
@@ -318,6 +329,7 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 	if isNotFound(err) {
 		err = unclassed("%s", err.Error()) // docker's status for it, here alone
 	}
+
 	spec.TaskTemplate.Networks = on
 	return there, err
 }
@@ -332,10 +344,12 @@ func pickNetwork(all []Network, ref string) (Network, error) {
 			local = append(local, n)
 		}
 	}
+
 	n, err := find("network", global, ref, id, name)
 	if !isNotFound(err) {
 		return n, err
 	}
+
 	if n, err := find("network", local, ref, id, name); err == nil {
 		if n.Spec.Name == network.NetworkHost { // each host has one, by an ID of its own
 			n.ID = network.NetworkHost
@@ -375,6 +389,7 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 	if was != nil {
 		ports = was.Endpoint.Ports
 	}
+
 	e := swarm.Endpoint{Spec: swarm.EndpointSpec{Mode: swarm.ResolutionModeVIP}}
 	if spec := s.Spec.EndpointSpec; spec != nil {
 		e.Spec = *spec
@@ -383,6 +398,7 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 			return store.Txn{}, err
 		}
 	}
+
 	txn := store.Txn{If: slices.Clone(there)}
 	if e.Spec.Mode == swarm.ResolutionModeVIP {
 		for _, id := range networksOf(&s.Spec) {

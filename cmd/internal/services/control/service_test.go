@@ -34,6 +34,7 @@ func TestCreate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := inspect(t, c, created.ID)
 	spec := got.Spec
 	if !dnsName.MatchString(spec.Name) || spec.Labels == nil || *spec.Mode.Replicated.Replicas != 1 || spec.TaskTemplate.Runtime != "container" ||
@@ -41,6 +42,7 @@ func TestCreate(t *testing.T) {
 		spec.UpdateConfig.FailureAction != "pause" || spec.UpdateConfig.Order != "stop-first" || spec.UpdateConfig.Parallelism != 0 {
 		t.Errorf("%+v", spec)
 	}
+
 	if n := spec.TaskTemplate.Networks[0]; n.Target != "net1" || n.Aliases[0] != "www" {
 		t.Errorf("network %+v", n)
 	}
@@ -85,6 +87,7 @@ func TestUpdate(t *testing.T) {
 	if _, err := c.ServiceCreate(t.Context(), s, api.ServiceOptions{RegistryAuth: "one"}); err != nil {
 		t.Fatal(err)
 	}
+
 	update := func(o api.ServiceOptions, change func(*swarm.ServiceSpec)) swarm.Service {
 		t.Helper()
 		now := inspect(t, c, "web")
@@ -98,6 +101,7 @@ func TestUpdate(t *testing.T) {
 		}
 		return next
 	}
+
 	stored := func() *object.Service {
 		t.Helper()
 		s, err := serviceKind.one(t.Context(), c, "web")
@@ -141,10 +145,12 @@ func TestJobRunsAgain(t *testing.T) {
 	if _, err := c.ServiceCreate(t.Context(), s, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	now := inspect(t, c, "web")
 	if *now.Spec.Mode.ReplicatedJob.TotalCompletions != 2 || now.JobStatus.JobIteration.Index != 0 || now.JobStatus.LastExecution.IsZero() {
 		t.Errorf("%+v", now)
 	}
+
 	if _, err := c.ServiceUpdate(t.Context(), "web", now.Version.Index, now.Spec, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -185,9 +191,11 @@ func TestLists(t *testing.T) {
 		}
 		put(t, c, object.KeyService+id, object.Service{ID: id, Spec: spec, Version: 1})
 	}
+
 	if _, err := c.ServiceInspect(ctx, "aa", false); err == nil || err.Error() != "service aa is ambiguous (2 matches found)" || !is400(err) {
 		t.Error(err)
 	}
+
 	current := object.Task{ID: "t1", Service: "aa1", Name: "web-aa1", Slot: 1, Node: "node1", Version: 1, Desired: "running", Labels: map[string]string{"id": "aa1"}}
 	put(t, c, object.KeyTask+"t1", current)
 	put(t, c, object.KeyStatus+"t1", object.Status{Node: "node1", State: "running"})
@@ -216,6 +224,7 @@ func TestLists(t *testing.T) {
 			t.Errorf("services %v: %s, %v; want %s", tt.f, got, err, tt.want)
 		}
 	}
+
 	for _, tt := range []struct {
 		f    api.Filters
 		want string
@@ -232,6 +241,7 @@ func TestLists(t *testing.T) {
 			t.Errorf("tasks %v: %s, %v; want %s", tt.f, got, err, tt.want)
 		}
 	}
+
 	for text, f := range map[string]api.Filters{
 		"service nope not found": one("service", "nope"), "node nope not found": one("node", "nope"), "Invalid desired-state filter: 'x'": one("desired-state", "x"),
 	} {
@@ -239,6 +249,7 @@ func TestLists(t *testing.T) {
 			t.Errorf("%v, want %s", err, text)
 		}
 	}
+
 	if v, err := c.TaskInspect(ctx, "t3"); err != nil || v.Status.State != "pending" || v.Status.Message != "pending task scheduling" || !strings.HasPrefix(v.Status.Err, "no suitable node") {
 		t.Errorf("%+v, %v", v.Status, err)
 	}
@@ -255,12 +266,14 @@ func TestClosedPorts(t *testing.T) {
 		put(t, c, object.KeyTask+id, task)
 		put(t, c, object.KeyStatus+id, object.Status{Node: task.Node, State: swarm.TaskStateRunning})
 	}
+
 	put(t, c, object.KeyPorts+"node1", []object.ClosedPort{{Service: "web", Port: "80/tcp", Why: "nginx has it"}, {Service: "db", Port: "5432/tcp", Why: "so has it"}})
 	put(t, c, object.KeyPorts+"node2", []object.ClosedPort{{Service: "web", Port: "80/tcp", Why: "it is taken"}})
 	list, err := c.TaskList(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, want := range []string{"port 80/tcp is not open on node2: it is taken", "port 80/tcp is not open on host1: nginx has it", "port 5432/tcp is not open on host1: so has it", ""} {
 		if got := list[i]; got.Status.Err != want || got.Status.State != "running" {
 			t.Errorf("%s is %s: %q, want %q", got.ID, got.Status.State, got.Status.Err, want)
@@ -277,16 +290,19 @@ func TestRemove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	put(t, c, object.KeyTask+"t1", object.Task{ID: "t1", Service: created.ID, Desired: "running", Spec: inspect(t, c, "web").Spec.TaskTemplate})
 	put(t, c, object.KeyTask+"t2", object.Task{ID: "t2", Service: "other", Desired: "running"})
 	if err := c.ServiceRemove(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
+
 	for id, want := range map[string]swarm.TaskState{"t1": "remove", "t2": "running"} {
 		if v, err := c.TaskInspect(t.Context(), id); err != nil || v.DesiredState != want {
 			t.Errorf("%s: %s, %v", id, v.DesiredState, err)
 		}
 	}
+
 	if err := c.ServiceRemove(t.Context(), "web"); !is404(err) {
 		t.Error(err)
 	}
@@ -317,6 +333,7 @@ func TestEvents(t *testing.T) {
 	if _, err := c.ServiceCreate(t.Context(), old, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	heard := make(chan events.Message, 9)
 	c.Events(t.Context(), func(m events.Message) { heard <- m })
 	next := func(want string, attrs map[string]string) {
@@ -334,15 +351,18 @@ func TestEvents(t *testing.T) {
 	if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	next("service create", map[string]string{"name": "web"})
 	now := inspect(t, c, "web")
 	now.Spec.TaskTemplate.ContainerSpec.Image, now.Spec.Mode.Replicated.Replicas = "shop:2", new(uint64(2))
 	if _, err := c.ServiceUpdate(t.Context(), "web", now.Version.Index, now.Spec, api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
+
 	next("service update", map[string]string{
 		"name": "web", "image.old": "shop:1", "image.new": "shop:2", "replicas.old": "1", "replicas.new": "2", "updatestate.new": "updating",
 	})
+
 	if err := c.ServiceRemove(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
@@ -352,19 +372,23 @@ func TestEvents(t *testing.T) {
 	if _, err := c.SecretCreate(t.Context(), swarm.SecretSpec{Annotations: a, Data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
+
 	next("secret create", map[string]string{"name": "key"})
 	if _, err := c.ConfigCreate(t.Context(), swarm.ConfigSpec{Annotations: a, Data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
+
 	next("config create", map[string]string{"name": "key"})
 	config, err := c.ConfigInspect(t.Context(), "key")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	config.Spec.Labels["a"] = "b"
 	if err := c.ConfigUpdate(t.Context(), "key", config.Version.Index, config.Spec); err != nil {
 		t.Fatal(err)
 	}
+
 	next("config update", map[string]string{"name": "key"})
 	if config, err = c.ConfigInspect(t.Context(), "key"); err != nil || string(config.Spec.Data) != "x" || config.Spec.Labels["a"] != "b" {
 		t.Errorf("%+v, %v", config, err)
@@ -382,6 +406,7 @@ func TestRebalance(t *testing.T) {
 	if err := c.ServiceRebalance(t.Context(), "web"); !is404(err) {
 		t.Errorf("no such service: %v", err)
 	}
+
 	global := web()
 	global.Name, global.Mode, global.EndpointSpec = "agent", swarm.ServiceMode{Global: &swarm.GlobalService{}}, nil
 	for _, spec := range []swarm.ServiceSpec{web(), global} {
@@ -389,16 +414,19 @@ func TestRebalance(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := c.ServiceRebalance(t.Context(), "agent"); err == nil || !strings.Contains(err.Error(), "agent is global") {
 		t.Errorf("a global service: %v", err)
 	}
 	if err := c.ServiceRebalance(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
+
 	all, err := object.Services(t.Context(), c.Store, false)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range all {
 		if s.Rebalance != (s.Spec.Name == "web") {
 			t.Errorf("%s: rebalance %v", s.Spec.Name, s.Rebalance)

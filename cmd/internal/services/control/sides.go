@@ -52,6 +52,7 @@ func (k *Keeper) Lost() []string {
 func (k *Keeper) Run(ctx context.Context) error {
 	tick := time.NewTicker(sidesEvery)
 	defer tick.Stop()
+
 	var since time.Time // when there was something to keep first
 	for {
 		select {
@@ -59,15 +60,18 @@ func (k *Keeper) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		pairs, err := k.sides.ServicesBefore(ctx)
 		if err != nil || len(pairs) == 0 {
 			since = time.Time{}
 			continue
 		}
+
 		if since.IsZero() {
 			since = time.Now()
 			k.forget()
 		}
+
 		for _, p := range pairs {
 			k.keep(ctx, p, time.Since(since) < sidesPatience)
 		}

@@ -20,11 +20,13 @@ func normalise(s *swarm.ServiceSpec) error {
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
+
 	for _, part := range []func(*swarm.ServiceSpec) error{normaliseRuntime, normaliseMode, normaliseEndpoint} {
 		if err := part(s); err != nil {
 			return err
 		}
 	}
+
 	for _, u := range []*swarm.UpdateConfig{s.UpdateConfig, s.RollbackConfig} {
 		if err := normaliseUpdate(u); err != nil {
 			return err
@@ -46,6 +48,7 @@ func normaliseRuntime(s *swarm.ServiceSpec) error {
 	default:
 		return invalid("unsupported runtime")
 	}
+
 	if r := t.RestartPolicy; r != nil {
 		r.Condition = cmp.Or(r.Condition, swarm.RestartPolicyConditionAny)
 		if !slices.Contains([]swarm.RestartPolicyCondition{swarm.RestartPolicyConditionAny, swarm.RestartPolicyConditionNone, swarm.RestartPolicyConditionOnFailure}, r.Condition) {
@@ -73,6 +76,7 @@ func normaliseMode(s *swarm.ServiceSpec) error {
 	if m.Replicated != nil && m.Replicated.Replicas == nil {
 		m.Replicated.Replicas = new(uint64(1))
 	}
+
 	if j := m.ReplicatedJob; j != nil {
 		if j.MaxConcurrent == nil {
 			j.MaxConcurrent = new(uint64(1))
@@ -89,10 +93,12 @@ func normaliseEndpoint(s *swarm.ServiceSpec) error {
 	if e == nil {
 		return nil
 	}
+
 	e.Mode = cmp.Or(e.Mode, swarm.ResolutionModeVIP)
 	if e.Mode != swarm.ResolutionModeVIP && e.Mode != swarm.ResolutionModeDNSRR {
 		return invalid("invalid resolution mode: %q", e.Mode)
 	}
+
 	for i := range e.Ports {
 		p := &e.Ports[i]
 		p.Protocol = cmp.Or(network.IPProtocol(strings.ToLower(string(p.Protocol))), network.TCP)
@@ -140,6 +146,7 @@ func normaliseContainer(c *swarm.ContainerSpec) error {
 			return invalid("invalid MountPropagation: %q", m.BindOptions.Propagation)
 		}
 	}
+
 	for _, r := range c.Configs {
 		switch {
 		case r == nil || r.Runtime == nil && r.File == nil:

@@ -22,18 +22,22 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 	if err := f.Only("name", "id", "label", "service", "node", "desired-state", upToDate, "runtime"); err != nil {
 		return nil, err
 	}
+
 	services, err := serviceKind.all(ctx, c, false)
 	if err != nil {
 		return nil, err
 	}
+
 	wish, err := c.taskWish(ctx, f, services)
 	if err != nil {
 		return nil, err
 	}
+
 	tasks, err := taskKind.all(ctx, c, false)
 	if err != nil {
 		return nil, err
 	}
+
 	around, err := c.around(ctx, tasks)
 	if err != nil {
 		return nil, err
@@ -79,6 +83,7 @@ func (c *Control) taskWish(ctx context.Context, f api.Filters, services []*objec
 		}
 		w.services = append(w.services, s.ID)
 	}
+
 	for ref := range f["node"] {
 		n, err := c.Cluster.NodeInspect(ctx, ref)
 		if err != nil {
@@ -86,11 +91,13 @@ func (c *Control) taskWish(ctx context.Context, f api.Filters, services []*objec
 		}
 		w.nodes = append(w.nodes, n.ID)
 	}
+
 	for state := range f["desired-state"] {
 		if state != "" && object.Rank(swarm.TaskState(strings.ToLower(state))) < 0 {
 			return w, unclassed("Invalid desired-state filter: '%s'", state)
 		}
 	}
+
 	if len(f[upToDate]) > 0 {
 		w.current = map[string]*object.Service{}
 		for _, s := range services {
@@ -158,6 +165,7 @@ func (s surroundings) view(t *object.Task) swarm.Task {
 			PortStatus: swarm.PortStatus{Ports: st.Ports},
 		},
 	}
+
 	if st.State == "" {
 		v.Status.Message = messageAssigned
 		if t.Node == "" {
@@ -167,6 +175,7 @@ func (s surroundings) view(t *object.Task) swarm.Task {
 	if st.Container != "" {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}
 	}
+
 	for _, a := range st.Networks {
 		n, known := s.networks[a.Network]
 		if !known {

@@ -48,6 +48,7 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 	if spec == nil {
 		return nil, nil
 	}
+
 	var out []File
 	for _, r := range spec.Secrets {
 		if r.File == nil {
@@ -61,6 +62,7 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 			return nil, fmt.Errorf("secret %s: %w", r.SecretName, err)
 		}
 	}
+
 	for _, r := range spec.Configs {
 		if r.File == nil {
 			continue // for the runtime, of which Linux has none that reads it
@@ -90,13 +92,16 @@ func (s Source) add(ctx context.Context, all []File, r file, dir string, content
 	if err := errors.Join(uidErr, gidErr); err != nil || uid < 0 || gid < 0 {
 		return nil, fmt.Errorf("uid %q, gid %q: want numbers: %w", r.UID, r.GID, errdefs.ErrInvalidArgument)
 	}
+
 	at := r.Name
 	if !path.IsAbs(at) {
 		at = path.Join(dir, at)
 	}
+
 	if at = path.Clean(at); at == "/" || at == secretsDir {
 		return nil, fmt.Errorf("%q is no name of a file: %w", r.Name, errdefs.ErrInvalidArgument)
 	}
+
 	content, err := s.expand(ctx, content, templating, t, c)
 	if err != nil {
 		return nil, err
@@ -111,6 +116,7 @@ func (s Source) expand(ctx context.Context, content []byte, by *swarm.Driver, t 
 	if by.Name != "golang" {
 		return nil, fmt.Errorf("unrecognized template type: %w", errdefs.ErrInvalidArgument)
 	}
+
 	spec := t.Spec.ContainerSpec
 	secret := func(target string) (string, error) {
 		for _, r := range spec.Secrets {
@@ -121,6 +127,7 @@ func (s Source) expand(ctx context.Context, content []byte, by *swarm.Driver, t 
 		}
 		return "", fmt.Errorf("secret target %s not found", target)
 	}
+
 	config := func(target string) (string, error) {
 		for _, r := range spec.Configs {
 			if r.File != nil && r.File.Name == target {

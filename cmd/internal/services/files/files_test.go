@@ -45,6 +45,7 @@ func source(t *testing.T) Source {
 			t.Fatal(err)
 		}
 	}
+
 	return Source{Store: s, Open: func(b []byte) ([]byte, error) {
 		b = bytes.Clone(b)
 		for i, j := 0, len(b)-1; i < j; i, j = i+1, j-1 {
@@ -77,6 +78,7 @@ func TestFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want := []File{
 		{"/run/secrets/pw", 0, 0, 0o444, []byte("password")}, {"/etc/pw", 0, 0, 0o444, []byte("password")},
 		{"/app.conf", 5, 7, 0o550, []byte("3 password b")}, {"/etc/x", 0, 7, 0o550, []byte("{{plain}}")},
@@ -122,10 +124,12 @@ func TestFill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spec := got.Spec.ContainerSpec
 	if b, err := os.ReadFile(spec.Mounts[0].Source); spec.Hostname != "host1-3" || len(spec.Mounts) != 1 || string(b) != "password" {
 		t.Errorf("%+v, %q, %v", spec, b, err)
 	}
+
 	if was := web.Spec.ContainerSpec; len(was.Mounts) != 0 || was.Hostname[0] != '{' {
 		t.Errorf("the task was changed: %+v", was)
 	}
@@ -135,6 +139,7 @@ func TestFill(t *testing.T) {
 	if err := f.Remove("t1"); err != nil || len(f.Laid()) != 0 {
 		t.Errorf("%q stay, %v", f.Laid(), err)
 	}
+
 	for _, id := range []string{"..", "../x", "/etc", "", "."} {
 		if err := f.Remove(id); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("task %q: %v", id, err)
@@ -148,6 +153,7 @@ func TestPlace(t *testing.T) {
 	for _, base := range []string{t.TempDir(), "/dev/shm"} {
 		dir := filepath.Join(base, "minictl-files-test", "t1")
 		t.Cleanup(func() { os.Remove(filepath.Dir(dir)) })
+
 		files := []File{{Path: "/run/secrets/a", Mode: 0o400, UID: 5, GID: 6, Content: []byte("x")}, {Path: "/b", Mode: 0o444}}
 		for range 2 { // an agent that failed half way comes again
 			mounts, err := Place(dir, files)
@@ -159,26 +165,32 @@ func TestPlace(t *testing.T) {
 				t.Fatalf("%+v, %v", mounts, err)
 			}
 		}
+
 		var on unix.Statfs_t
 		if err := unix.Statfs(dir+"/0", &on); err != nil || on.Type != unix.TMPFS_MAGIC {
 			t.Errorf("on a disk: %x, %v", on.Type, err)
 		}
+
 		st, err := os.Stat(dir + "/0")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if owner := st.Sys().(*syscall.Stat_t); st.Mode() != 0o400 || owner.Uid != 5 || owner.Gid != 6 {
 			t.Errorf("%v of %d:%d", st.Mode(), owner.Uid, owner.Gid)
 		}
+
 		for range 2 {
 			if err := Remove(dir); err != nil {
 				t.Error(err)
 			}
 		}
+
 		if _, err := os.Stat(dir); !os.IsNotExist(err) {
 			t.Errorf("something stays: %v", err)
 		}
 	}
+
 	if mounts, err := Place("/proc/nowhere", nil); mounts != nil || err != nil {
 		t.Errorf("no files: %v, %v", mounts, err)
 	}

@@ -22,9 +22,11 @@ func Place(dir string, files []File) (mounts []mount.Mount, err error) {
 			err = errors.Join(fmt.Errorf("lay down secrets and configs: %w", err), Remove(dir))
 		}
 	}()
+
 	if err := inMemory(dir); err != nil {
 		return nil, err
 	}
+
 	for i, f := range files {
 		at := filepath.Join(dir, strconv.Itoa(i))
 		if err := write(at, f); err != nil {

@@ -28,6 +28,7 @@ func (l *Leader) freeAddresses(ctx context.Context) {
 		l.unused = nil
 		return
 	}
+
 	before := l.unused
 	l.unused = map[place]bool{}
 	var used map[place]bool

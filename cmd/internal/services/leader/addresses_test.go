@@ -28,12 +28,14 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 				t.Errorf("held: %v, want %v", slices.Collect(maps.Keys(w.held)), want)
 			}
 		}
+
 		at := func(networks ...string) (e swarm.Endpoint) {
 			for _, n := range networks {
 				e.VirtualIPs = append(e.VirtualIPs, swarm.EndpointVirtualIP{NetworkID: n})
 			}
 			return e
 		}
+
 		shop, back, other := place{"shop", "web"}, place{"back", "web"}, place{"shop", "db"}
 		w.held = asked([]place{shop, back, other})
 		w.put(object.KeyService+"web", object.Service{ID: "web", Endpoint: at("shop")}) // it was on both

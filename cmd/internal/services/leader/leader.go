@@ -91,6 +91,7 @@ func (l *Leader) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+
 	for {
 		open := true
 		select {
@@ -110,6 +111,7 @@ func (l *Leader) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		if !open {
 			return ctx.Err()
 		}
@@ -150,11 +152,13 @@ func (l *Leader) look(ctx context.Context) time.Duration {
 		l.term, l.written = 0, nil
 		return 0
 	}
+
 	err := l.begin(ctx)
 	var next time.Duration
 	if err == nil {
 		next, err = l.decide(ctx)
 	}
+
 	switch {
 	case err == nil, ctx.Err() != nil:
 		return next
@@ -196,6 +200,7 @@ func (l *Leader) begin(ctx context.Context) error {
 			return err
 		}
 	}
+
 	l.view, l.term, l.seen, l.written = fresh, rev, map[string]sight{}, map[string]store.Revision{}
 	l.log.Info("this host decides about services")
 	return nil
@@ -206,10 +211,12 @@ func (l *Leader) decide(ctx context.Context) (time.Duration, error) {
 	if l.term == 0 {
 		return 0, nil
 	}
+
 	nodes, err := l.nodes(ctx)
 	if err != nil {
 		return 0, err
 	}
+
 	now := time.Now()
 	l.watch(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
@@ -220,6 +227,7 @@ func (l *Leader) decide(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	for _, t := range all {
 		rev, err := l.cfg.Store.Txn(ctx, t)
 		if err != nil {
@@ -274,11 +282,13 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 		first := b.room(0)
 		first.If = append(first.If, grown...)
 	}
+
 	for _, s := range c.Services {
 		if err := b.put(object.KeyService+s.ID, s.Rev, s); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, task := range c.Tasks {
 		if err := b.put(object.KeyTask+task.ID, task.Rev, task); err != nil {
 			return nil, err
@@ -289,9 +299,11 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 		b.drop(object.KeyTask + id)
 		b.drop(object.KeyStatus + id)
 	}
+
 	for _, id := range l.view.Orphans() {
 		b.drop(object.KeyStatus + id)
 	}
+
 	gone := func(node string) bool {
 		return !slices.ContainsFunc(nodes, func(n object.Node) bool { return n.ID == node })
 	}
@@ -300,6 +312,7 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 			b.drop(object.KeyVolumes + id)
 		}
 	}
+
 	for id := range l.view.Ports {
 		if gone(id) {
 			b.drop(object.KeyPorts + id)

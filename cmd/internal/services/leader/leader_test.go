@@ -42,6 +42,7 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	t.Cleanup(func() { cancel(); wg.Wait(); _ = s.Close() })
+
 	for _, h := range hosts {
 		w.up[h] = true
 		changed := make(chan struct{}, 1)
@@ -56,6 +57,7 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 			}
 		})
 	}
+
 	wg.Go(func() { w.obey(ctx) })
 	return w
 }
@@ -112,11 +114,13 @@ func (w *world) obey(ctx context.Context) {
 		w.t.Error(err)
 		return
 	}
+
 	for range news {
 		tasks, err := object.Tasks(ctx, w.store, false)
 		if err != nil {
 			w.t.Error(err)
 		}
+
 		for _, t := range tasks {
 			st := object.Status{Node: t.Node, State: swarm.TaskStateRunning}
 			if !t.Wanted() {
@@ -158,12 +162,14 @@ func (w *world) running(slots ...int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	var have []int
 	for _, t := range tasks {
 		if t.State() == swarm.TaskStateRunning && t.Wanted() && w.up[t.Node] {
 			have = append(have, t.Slot)
 		}
 	}
+
 	slices.Sort(have)
 	if !slices.Equal(have, slots) {
 		w.t.Errorf("slots %v run, want %v", have, slots)
@@ -211,6 +217,7 @@ func (s lateServices) Watch(ctx context.Context, prefix string) (<-chan []store.
 	if err != nil || prefix != object.PrefixServices {
 		return news, err
 	}
+
 	late := make(chan []store.Event)
 	go func() {
 		defer close(late)
@@ -253,9 +260,11 @@ func TestRemovedServiceGetsNoTasks(t *testing.T) {
 			}
 			txn.Then = append(txn.Then, op)
 		}
+
 		if _, err := w.store.Txn(t.Context(), txn); err != nil {
 			t.Fatal(err)
 		}
+
 		w.running()
 		for len(known) > 0 {
 			for _, ev := range <-news {

@@ -111,11 +111,13 @@ func (j *joined) follow(s *source) error {
 		if err == nil && s.in.Buffered() > 0 && len(lines) < buffer {
 			continue
 		}
+
 		if len(lines) > 0 {
 			if _, gone := j.Write(lines); gone != nil {
 				return gone
 			}
 		}
+
 		lines = lines[:0]
 		if err != nil {
 			return err

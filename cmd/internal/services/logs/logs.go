@@ -62,6 +62,7 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 			break
 		}
 	}
+
 	if o.Follow {
 		g.wg.Wait()
 	} else {
@@ -203,6 +204,7 @@ func (g *gathering) inOrder() {
 			left = slices.DeleteFunc(left, func(s *source) bool { return s == first })
 		}
 	}
+
 	for _, s := range left {
 		s.Close()
 	}

@@ -45,6 +45,7 @@ func (l lines) TaskLogs(_ context.Context, id string, o api.LogsOptions, w io.Wr
 	if !ok {
 		return errdefs.ErrNotFound
 	}
+
 	since, _ := time.Parse(time.RFC3339Nano, o.Since)
 	for _, line := range all {
 		var second int
@@ -97,6 +98,7 @@ func TestLinesOfAllHostsInOrder(t *testing.T) {
 	run(t, s, "2", "b")
 	run(t, s, "3", "b")
 	run(t, s, "4", "b") // its container has gone
+
 	l := &Logs{Store: s, Name: func(id string) string { return "host-" + id }, Members: hosts{
 		"a": lines{"c1": {"1 one", "4 four"}}, "b": lines{"c2": {"2 two", "5 five"}, "c3": {"3 three"}},
 	}}
@@ -108,6 +110,7 @@ func TestLinesOfAllHostsInOrder(t *testing.T) {
 		}
 		return out.String()
 	}
+
 	if got := logs("web", "", api.LogsOptions{}); got != "one\ntwo\nthree\nfour\nfive\n" {
 		t.Errorf("a service: %q", got)
 	}
@@ -154,6 +157,7 @@ func TestFollow(t *testing.T) {
 		ended := make(chan error, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { ended <- l.Write(ctx, "web", "", api.LogsOptions{Follow: true}, true, w) }()
+
 		read := func(want string) {
 			t.Helper()
 			b := make([]byte, len(want))

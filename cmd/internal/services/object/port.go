@@ -28,6 +28,7 @@ func ClosedPorts(ctx context.Context, s store.Store) (out []ClosedPort, err erro
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", KeyPorts, err)
 	}
+
 	for _, p := range pairs {
 		var here []ClosedPort
 		if err := json.Unmarshal(p.Value, &here); err != nil {

@@ -45,17 +45,21 @@ func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	pairs, _, err := s.Range(ctx, KeyConfigData, fresh)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", KeyConfigData, err)
 	}
+
 	data := make(map[string][]byte, len(pairs))
 	for _, p := range pairs {
 		data[p.Key[len(KeyConfigData):]] = p.Value
 	}
+
 	for _, c := range configs {
 		c.Spec.Data = data[c.ID]
 	}
+
 	// One without data has been removed while it was read: none is empty.
 	return slices.DeleteFunc(configs, func(c *Config) bool { return len(c.Spec.Data) == 0 }), nil
 }

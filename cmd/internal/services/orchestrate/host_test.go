@@ -62,6 +62,7 @@ func TestHostRebooted(t *testing.T) {
 	w.run(10 * time.Second)
 	w.down(2)
 	w.run(10 * time.Second)
+
 	w.check = func() {
 		for _, task := range w.tasks {
 			if task.Node == "n1" && !task.Wanted() {
@@ -69,6 +70,7 @@ func TestHostRebooted(t *testing.T) {
 			}
 		}
 	}
+
 	w.back(2, true)
 	w.run(20 * time.Second)
 	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running")
@@ -231,6 +233,7 @@ func TestRebalance(t *testing.T) {
 			t.Fatalf("not one at a time, or one is missing\n%s", w)
 		}
 	}
+
 	w.run(time.Minute)
 	on := map[string]int{}
 	for _, task := range w.tasks {

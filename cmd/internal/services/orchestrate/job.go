@@ -35,6 +35,7 @@ func (p *plan) run(s *object.Service, tasks []*object.Task) []*object.Task {
 		s.Job = &swarm.JobStatus{LastExecution: p.Now}
 		p.changed = true
 	}
+
 	var now []*object.Task
 	for _, t := range tasks {
 		switch {
@@ -67,6 +68,7 @@ func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 			busy++
 		}
 	}
+
 	for number := 0; number < total && busy < atOnce; number++ {
 		if !begun[number] {
 			slots = append(slots, &slot{number: number})

@@ -40,12 +40,14 @@ func TestReplicatedJob(t *testing.T) {
 			t.Fatalf("%d at once\n%s", n, w)
 		}
 	}
+
 	broke := false
 	w.breaks = func(t *object.Task) bool {
 		breaks := !broke && t.Slot == 3 && running(t)
 		broke = broke || breaks
 		return breaks
 	}
+
 	w.run(time.Minute)
 	if completed(w, "sum") != 5 || w.ids != 6 { // 5 and the one that failed
 		t.Errorf("%d completed of %d\n%s", completed(w, "sum"), w.ids, w)
@@ -102,6 +104,7 @@ func TestJobHostDown(t *testing.T) {
 			live++
 		}
 	}
+
 	if live > 0 || completed(w, "sum") < 2 {
 		t.Errorf("%d live\n%s", live, w)
 	}

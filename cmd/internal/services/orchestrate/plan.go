@@ -84,13 +84,16 @@ func begin(s State) *plan {
 		c := *v
 		p.services = append(p.services, &c)
 	}
+
 	slices.SortFunc(p.services, func(a, b *object.Service) int {
 		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
+
 	for _, t := range s.Tasks {
 		c := *t
 		p.tasks[t.ID], p.given[t.ID] = &c, t
 	}
+
 	for _, n := range s.Nodes {
 		p.nodes[n.ID] = n
 	}
@@ -287,12 +290,14 @@ func (p *plan) findLeaving(tasks []*object.Task) {
 		if t.Desired == swarm.TaskStateReady { // it may wait for what another still uses
 			continue
 		}
+
 		now := *t
 		if s := of[t.Service]; s != nil && (!unfinished(s) || !p.outdated(s, t)) {
 			now.Spec.Placement = s.Spec.TaskTemplate.Placement // which may have changed without the task's being replaced
 		}
 		on[t.Node] = append(on[t.Node], &now)
 	}
+
 	for _, n := range p.Nodes {
 		for _, t := range schedule.Outgrown(n, on[n.ID]) {
 			p.leaving[t.ID] = "assigned node no longer meets constraints"

@@ -60,6 +60,7 @@ func TestUpdateOrders(t *testing.T) {
 				}
 				least, most = min(least, w.running("web")), max(most, n)
 			}
+
 			w.update("web", image("v2"))
 			w.run(40 * time.Second)
 			for _, task := range w.tasks {
@@ -67,6 +68,7 @@ func TestUpdateOrders(t *testing.T) {
 					t.Errorf("not updated: %s", line(task))
 				}
 			}
+
 			if got := w.running("web"); got != 3 {
 				t.Errorf("%d run", got)
 			}
@@ -76,6 +78,7 @@ func TestUpdateOrders(t *testing.T) {
 			if order == swarm.UpdateOrderStartFirst && (least != 3 || most != 4) {
 				t.Errorf("between %d and %d ran", least, most)
 			}
+
 			if order == swarm.UpdateOrderStopFirst && (least != 2 || most != 3) {
 				t.Errorf("between %d and %d ran", least, most)
 			}

@@ -37,9 +37,11 @@ func finished(sl *slot) bool {
 	if last == nil {
 		return false
 	}
+
 	if slices.ContainsFunc(sl.tasks, done) {
 		return true
 	}
+
 	switch condition(last.Spec) {
 	case swarm.RestartPolicyConditionNone:
 		return true
@@ -93,12 +95,14 @@ func (p *plan) forgetOld(s *object.Service, sl *slot) {
 	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
 		limit = n + 1 // by which the attempts are counted
 	}
+
 	left := 0
 	for _, t := range sl.tasks {
 		if p.tasks[t.ID] != nil {
 			left++
 		}
 	}
+
 	for _, t := range sl.tasks {
 		if left <= limit {
 			return

@@ -39,10 +39,12 @@ func TestRestartPolicy(t *testing.T) {
 		} else {
 			w.exits = always
 		}
+
 		w.run(10 * time.Minute)
 		if c.tasks == 0 && w.ids < 6 || c.tasks != 0 && w.ids != c.tasks {
 			t.Errorf("%s: %d tasks, want %d\n%s", c.name, w.ids, c.tasks, w)
 		}
+
 		for _, task := range w.tasks {
 			if c.tasks != 0 && task.Desired != swarm.TaskStateShutdown {
 				t.Errorf("%s: desired %s", c.name, task.Desired)

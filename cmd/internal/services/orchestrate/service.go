@@ -114,6 +114,7 @@ func (p *plan) cut(slots []*slot, want int) (stay, over []*slot) {
 		nth   int          // of the service on its node
 		worth int
 	}
+
 	places, on := make([]place, 0, len(slots)), map[string]int{}
 	for _, sl := range slots {
 		pl := place{slot: sl, task: sl.newest()}
@@ -130,6 +131,7 @@ func (p *plan) cut(slots []*slot, want int) (stay, over []*slot) {
 		}
 		places = append(places, pl)
 	}
+
 	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(b.worth, a.worth) })
 	for i, pl := range places {
 		on[pl.task.Node]++
@@ -186,6 +188,7 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 			slots = append(slots, sl)
 		}
 	}
+
 	for _, gone := range on {
 		for _, t := range gone {
 			p.remove(t)

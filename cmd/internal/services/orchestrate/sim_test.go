@@ -153,6 +153,7 @@ func (w *sim) apply(c Changes) {
 		}
 		w.services[s.ID] = s
 	}
+
 	for _, t := range c.Tasks {
 		if b := w.tasks[t.ID]; b != nil {
 			if reflect.DeepEqual(b, t) {
@@ -167,6 +168,7 @@ func (w *sim) apply(c Changes) {
 		}
 		w.tasks[t.ID] = t
 	}
+
 	for _, id := range c.Delete {
 		if w.tasks[id] == nil {
 			w.Errorf("deletes %s, which there is not", id)
@@ -185,10 +187,12 @@ func (w *sim) step() {
 		if t.Node == "" || !w.up(t.Node) {
 			continue
 		}
+
 		st, ok := w.hosts[t.ID]
 		if !ok {
 			st = status{Node: t.Node, State: swarm.TaskStateAssigned}
 		}
+
 		next := w.next(t, st.State)
 		if next != st.State {
 			st.State, st.Time = next, w.now
@@ -196,6 +200,7 @@ func (w *sim) step() {
 				st.Started = w.now
 			}
 		}
+
 		w.hosts[t.ID] = st
 		if st.State != t.State() {
 			c := *t
@@ -204,6 +209,7 @@ func (w *sim) step() {
 			changed = true
 		}
 	}
+
 	if changed || !w.again.IsZero() && !w.now.Before(w.again) {
 		w.plan()
 	}

@@ -69,9 +69,11 @@ func (p *plan) lookInto(s *object.Service, sl *slot) {
 			heads = append(heads, t)
 		}
 	}
+
 	if len(heads) > 0 {
 		sl.head, sl.more = p.choose(s, heads), len(heads) > 1
 	}
+
 	for _, t := range heirs {
 		if t.Replaces != sl.head.ID {
 			continue
@@ -149,6 +151,7 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 	if head.Node == "" {
 		p.place(head, before, before == nil)
 	}
+
 	if head.Desired != swarm.TaskStateReady {
 		return
 	}
@@ -156,6 +159,7 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 		p.look(wait)
 		return
 	}
+
 	if before != nil {
 		if schedule.KeepsData(head) || !prepared(head) { // two at once would spoil the data
 			return

@@ -30,6 +30,7 @@ func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 	if t.Version == s.Version {
 		return false
 	}
+
 	key := versions{s.ID, t.Version, s.Version}
 	d, known := p.compared[key]
 	if !known {
@@ -39,9 +40,11 @@ func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 	if d.task || d.endpoint {
 		return true
 	}
+
 	if !d.placement {
 		return false
 	}
+
 	n, member := p.nodes[t.Node]
 	return !member || !meets(s, n)
 }

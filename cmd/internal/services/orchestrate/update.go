@@ -44,6 +44,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if last == nil || last == sl.away || sl.heir != nil || !p.outdated(s, last) {
 			continue
 		}
+
 		if i >= 0 {
 			pr.retried = append(pr.retried, sl)
 		} else {
@@ -67,6 +68,7 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 			p.complete(s, pr, c)
 		}
 	}
+
 	if paused(s) || len(pr.old)+len(pr.retried) == 0 {
 		return
 	}
@@ -77,10 +79,12 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 	for _, sl := range pr.retried {
 		p.replace(s, sl)
 	}
+
 	free := int(c.Parallelism) - p.busy(pr, c.Delay)
 	if c.Parallelism == 0 {
 		free = len(pr.old)
 	}
+
 	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(!serves(a), !serves(b)) })
 	for _, sl := range pr.old {
 		if sl.head != nil && sl.head.Node == "" { // it waits, perhaps for just this update
@@ -194,6 +198,7 @@ func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 		p.changed = true
 		return
 	}
+
 	for _, t := range pr.tried {
 		if !tried(t) {
 			return

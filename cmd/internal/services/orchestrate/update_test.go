@@ -87,6 +87,7 @@ func TestContinuedUpdate(t *testing.T) {
 	if w.running("web") != 2 {
 		t.Errorf("%d run\n%s", w.running("web"), w)
 	}
+
 	w.breaks = never
 	w.run(time.Minute)
 	if got := w.live("web"); strings.Count(got, "v2:running") != 2 || strings.Contains(got, "v1") {
@@ -134,6 +135,7 @@ func TestPace(t *testing.T) {
 			}
 		}
 	}
+
 	w.run(2 * time.Minute)
 	wantUpdate(t, w, "completed", "update completed")
 	if a, b, c := came["t004"], came["t005"], came["t006"]; b-a < 10*time.Second || b-a > 17*time.Second || c-b != b-a {
@@ -151,6 +153,7 @@ func TestOutdated(t *testing.T) {
 			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: n}}}
 		}
 	}
+
 	for _, c := range []struct {
 		name   string
 		change func(*swarm.ServiceSpec)
@@ -237,6 +240,7 @@ func TestSlowStop(t *testing.T) {
 				s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}
 			}
 		})
+
 		w.run(10 * time.Second)
 		w.lasts = always
 		w.update("db", image("v2"))
@@ -246,6 +250,7 @@ func TestSlowStop(t *testing.T) {
 		if got := w.running("db") == 1; got == data {
 			t.Errorf("runs beside the old one: %v, with data: %v", got, data)
 		}
+
 		w.lasts = never
 		w.run(10 * time.Second)
 		wantLive(t, w, "db", "1:n1:v2:running")

@@ -33,12 +33,14 @@ func TestWalk(t *testing.T) {
 				w.back(i+1, false)
 			}
 		}
+
 		w.run(time.Minute)
 		for name, s := range w.services {
 			if paused(s) {
 				w.update(name, image("last"))
 			}
 		}
+
 		w.run(4 * time.Minute)
 		whole(t, w)
 
@@ -56,6 +58,7 @@ func walkServices(t *rapid.T, w *sim) {
 			if rapid.IntRange(0, 3).Draw(t, "global") == 0 {
 				s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
 			}
+
 			config := func() *swarm.UpdateConfig {
 				return &swarm.UpdateConfig{
 					Parallelism:     uint64(rapid.IntRange(0, 3).Draw(t, "parallelism")),
@@ -68,6 +71,7 @@ func walkServices(t *rapid.T, w *sim) {
 			if rapid.Bool().Draw(t, "configured") {
 				s.UpdateConfig, s.RollbackConfig = config(), config()
 			}
+
 			if rapid.IntRange(0, 3).Draw(t, "data") == 0 {
 				s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}
 			}
@@ -119,6 +123,7 @@ func whole(t testingT, w *sim) {
 		if s.Spec.Mode.Replicated != nil {
 			want = int(*s.Spec.Mode.Replicated.Replicas)
 		}
+
 		slots := map[string]bool{}
 		for _, task := range w.tasks {
 			if task.Service != name || !live(task) {
@@ -136,6 +141,7 @@ func whole(t testingT, w *sim) {
 				t.Errorf("not as wanted: %s", line(task))
 			}
 		}
+
 		if len(slots) != want {
 			t.Errorf("%s has %d tasks, wants %d", name, len(slots), want)
 		}
@@ -143,6 +149,7 @@ func whole(t testingT, w *sim) {
 			t.Errorf("%s is not at rest: %+v, rebalance %v", name, s.Update, s.Rebalance)
 		}
 	}
+
 	if w.failed() {
 		t.Fatalf("%s", w)
 	}
@@ -177,6 +184,7 @@ func TestWalkLosesNothing(t *testing.T) {
 				}
 			}
 		}
+
 		for range rapid.IntRange(1, 10).Draw(t, "events") {
 			switch rapid.SampledFrom([]string{"image", "rollback", "scale", "drain", "leader", "rebalance"}).Draw(t, "event") {
 			case "image":

@@ -78,6 +78,7 @@ func (c Constraint) met(n object.Node) bool {
 	if label := labelOf(c.key); label != nil {
 		return c.is(label(n))
 	}
+
 	switch strings.ToLower(c.key) {
 	case "node.id":
 		return c.is(n.ID)

@@ -53,6 +53,7 @@ func (r refusal) text(hosts int) string {
 	if hosts != 1 {
 		n = fmt.Sprintf("%d nodes", hosts)
 	}
+
 	switch r {
 	case unavailable:
 		return n + " not available for new tasks"
@@ -78,6 +79,7 @@ func (h *host) refuses(t *object.Task) refusal {
 	if p == nil {
 		p = &swarm.Placement{}
 	}
+
 	switch {
 	case !Available(h.Node):
 		return unavailable
@@ -181,6 +183,7 @@ func hasPlugins(n object.Node, spec swarm.TaskSpec) bool {
 	if len(n.Description.Engine.Plugins) == 0 {
 		return true
 	}
+
 	if spec.ContainerSpec != nil {
 		for _, m := range spec.ContainerSpec.Mounts {
 			if m.Type != mount.TypeVolume || local(m) {
@@ -191,6 +194,7 @@ func hasPlugins(n object.Node, spec swarm.TaskSpec) bool {
 			}
 		}
 	}
+
 	if d := spec.LogDriver; d != nil && d.Name != "" && d.Name != "none" {
 		found, told := has("Log", d.Name)
 		return found || !told

@@ -192,6 +192,7 @@ func TestConstraints(t *testing.T) {
 		n.Spec.Role = swarm.NodeRoleManager
 		n.Description.Engine.Labels = map[string]string{"rack": "7"}
 	})
+
 	for expr, want := range map[string]bool{
 		"node.id==a1": true, "node.id == A1": true, "node.id!=a1": false, "node.id==a": false,
 		"node.hostname==host-a1": true, "node.hostname!=host-b": true,
@@ -206,6 +207,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("%s: %v", expr, got)
 		}
 	}
+
 	if Meets([]string{"node.id==a1", "node.role==worker"}, n) {
 		t.Error("one constraint is enough")
 	}
@@ -235,11 +237,13 @@ func TestChoice(t *testing.T) {
 	failed := func(id, node string, ago time.Duration) *object.Task {
 		return on(id, "web", node, state("failed"), desired("shutdown"), func(t *object.Task) { t.Status.Time = noon.Add(-ago) })
 	}
+
 	var lately, longAgo []*object.Task
 	for i := range 5 {
 		lately = append(lately, failed(fmt.Sprint(i), "a", time.Minute))
 		longAgo = append(longAgo, failed(fmt.Sprint(i), "a", 6*time.Minute))
 	}
+
 	spread := func(labels ...string) func(*object.Task) {
 		var p swarm.Placement
 		for _, l := range labels {
@@ -247,6 +251,7 @@ func TestChoice(t *testing.T) {
 		}
 		return placed(p)
 	}
+
 	zone := func(z, rack string) func(*object.Node) {
 		return func(n *object.Node) { label("zone", z)(n); label("rack", rack)(n) }
 	}

@@ -24,6 +24,7 @@ func (s *Scheduler) homes(t *object.Task) []*host {
 	if !KeepsData(t) {
 		return nil
 	}
+
 	var homes []*host
 	most := 0
 	for _, h := range s.hosts {

@@ -65,6 +65,7 @@ func expand(text string, data any, more template.FuncMap) (string, error) {
 	if !strings.Contains(text, "{{") {
 		return text, nil
 	}
+
 	funcs := template.FuncMap{"join": func(s ...string) (string, error) {
 		if len(s) == 0 {
 			return "", errors.New("join wants a separator")
@@ -76,6 +77,7 @@ func expand(text string, data any, more template.FuncMap) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var out bounded
 	if err := t.Execute(&out, data); err != nil {
 		return "", err
@@ -102,12 +104,14 @@ func (c *Context) Container(spec *swarm.ContainerSpec) (*swarm.ContainerSpec, er
 	if out.Env, err = c.env(spec.Env); err != nil {
 		return nil, fmt.Errorf("expanding env failed: %w", err)
 	}
+
 	out.Mounts = slices.Clone(spec.Mounts)
 	for i := range out.Mounts {
 		if err := c.mount(&out.Mounts[i]); err != nil {
 			return nil, fmt.Errorf("expanding mounts failed: %w", err)
 		}
 	}
+
 	if out.Hostname, err = c.Expand(spec.Hostname); err != nil {
 		return nil, fmt.Errorf("expanding hostname failed: %w", err)
 	}

@@ -47,6 +47,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%v\nwant %s", err, want)
 		}
 	}
+
 	if _, err := example().Expand("{{join}}"); err == nil {
 		t.Error("join of nothing")
 	}
@@ -67,6 +68,7 @@ func TestContainerLeavesTheSpecAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	all := func(s *swarm.ContainerSpec) string {
 		v := s.Mounts[0].VolumeOptions
 		return strings.Join([]string{s.Env[0], s.Mounts[0].Source, v.Labels["l"], v.DriverConfig.Options["o"]}, " ")
@@ -90,6 +92,7 @@ func TestFile(t *testing.T) {
 	if err != nil || got != "secret config 1=2 2" {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	if _, err := example().File(`{{secret "x"}}`, find("secret"), find("config"), nil); err == nil || !strings.Contains(err.Error(), "secret target x not found") {
 		t.Error(err)
 	}
