@@ -6,6 +6,8 @@
 SHELL       := /bin/bash
 GO          ?= go
 export CGO_ENABLED := 0
+# For every go command alike: a package is then compiled once, for the programs, the tests and the linters.
+export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 export PATH := $(CURDIR)/bin:$(PATH)
 TAGS        := no_rdt
 LDFLAGS     := -s -w
@@ -20,7 +22,7 @@ endif
 # Programs carry each other, compressed. Go finds them in $(OUT) by way of this file, so that none gets into another
 # processor's, and the tree stays clean.
 CARRIED := $(OUT)/carried.json
-BUILD   := GOARCH=$(GOARCH) $(GO) build -trimpath -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
+BUILD   := GOARCH=$(GOARCH) $(GO) build -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := all
 .PHONY: all build toolchain shim daemon man completion install uninstall deb deps images demo test unit chaos race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
@@ -32,7 +34,7 @@ build: daemon ## bin/minictl, one static binary with the daemon, the shim and th
 	@rm -rf bin/man bin/completion
 
 man: ## bin/man: a page a command
-	$(GO) build -trimpath -tags $(TAGS) -o bin/minictl-man ./cmd/minictl-man
+	$(GO) build -tags $(TAGS) -o bin/minictl-man ./cmd/minictl-man
 	SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)} bin/minictl-man bin/man
 
 completion: bin/minictl ## bin/completion: scripts for bash, zsh and fish
@@ -139,14 +141,14 @@ bin/minictl-failpoint: shim FORCE
 # A BuildKit as old as the client that speaks to it. Its module is compiled once, in ten minutes or so.
 BUILDKIT := bin/buildkit/buildkitd
 $(BUILDKIT):
-	CGO_ENABLED=0 $(GO) build -C $$($(GO) list -m -f '{{.Dir}}' github.com/moby/buildkit) -trimpath -o $(CURDIR)/$@ ./cmd/buildkitd
+	CGO_ENABLED=0 $(GO) build -C $$($(GO) list -m -f '{{.Dir}}' github.com/moby/buildkit) -o $(CURDIR)/$@ ./cmd/buildkitd
 
 test-buildkit: test-deps build images bin/minictl-failpoint bin/cli-plugins/docker-compose $(BUILDKIT) ## builds by a real BuildKit, which is compiled first
 	PATH=$(CURDIR)/$(dir $(BUILDKIT)):$$PATH CI=true $(GO) test -tags $(TAGS) -run 'TestBuild$$' ./testing/e2e
 
 # Traefik's provider with its hundreds of packages, in a module of its own.
 TRAEFIK := bin/traefik/minictl-traefik
-$(TRAEFIK): ; $(GO) build -C testing/traefik -trimpath -o $(CURDIR)/$@ .
+$(TRAEFIK): ; $(GO) build -C testing/traefik -o $(CURDIR)/$@ .
 
 test-traefik: test-deps build images $(TRAEFIK) ## what Traefik's own swarm provider makes of services, compiled first
 	PATH=$(CURDIR)/$(dir $(TRAEFIK)):$$PATH CI=true $(GO) test -tags $(TAGS),traefik -count=1 -run 'TestTraefik' ./testing/e2e

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 )
@@ -18,10 +17,14 @@ import (
 // patience bounds the wait for a server's first answer; a Java program on a busy machine takes its time.
 const patience = 60 * time.Second
 
-// bin is where make deps has unpacked a file.
+// bin returns the path of a file that make test-deps has unpacked. Tests run somewhere below the checkout's root.
 func bin(name string) string {
-	_, here, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(here), "..", "..", "bin", name)
+	for dir, err := os.Getwd(); err == nil && dir != "/"; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return filepath.Join(dir, "bin", name)
+		}
+	}
+	return filepath.Join("bin", name)
 }
 
 // Etcd is the command line of an etcd that keeps its data in dir and answers at host:port.
