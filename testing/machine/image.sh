@@ -1,23 +1,24 @@
 #!/usr/bin/env bash
-# image.sh SUITE [beside] - makes a Debian of that release below bin/systems/SUITE: its disk, and beside it its kernel and modules.
-# It has systemd and what minictl's package asks for. When it has started, it does what run.sh says in the folder that the emulator
-# shares. SUITE-beside has other programs as well that see to a host's network; none of them starts by itself.
+# image.sh SUITE [beside] builds a Debian of that release in bin/systems/SUITE: a disk image, its kernel and its modules.
+# The system has systemd and the dependencies of minictl's package. After booting, it runs run.sh from the directory that
+# the emulator shares. SUITE-beside adds docker, crun, AppArmor, firewalls and network managers, with their daemons disabled.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 suite=$1 to=bin/systems/$1${2:+-$2}
-others=${2:+,firewalld,ufw,network-manager,docker.io,apparmor}
+others=${2:+,firewalld,ufw,network-manager,docker.io,apparmor,crun}
+[ "$suite" = bullseye ] || others+=${2:+,systemd-resolved} # part of systemd until Debian 11
 [ ! -e "$to/disk" ] || exit 0
 
 rm -rf "$to" && mkdir -p "$to/lib"
 root=$(mktemp -d)
 trap 'rm -rf --one-file-system "$root"' EXIT
 echo "making a Debian $suite$others"
-# Of all modules the initrd needs three.
+# The initrd needs only three modules.
 small='d=$1/etc/initramfs-tools; mkdir -p "$d/conf.d"; echo MODULES=list >"$d/conf.d/small"
   d=$1/usr/share/initramfs-tools/modules.d; mkdir -p "$d"; printf "%s\n" virtio_pci virtio_blk ext4 >"$d/small"'
 mmdebstrap --quiet --variant=minbase --essential-hook="$small" \
   --include=systemd-sysv,udev,dbus,linux-image-amd64,kmod,runc,nftables,iproute2,procps$others "$suite" "$root"
-[ -z "$others" ] || chroot "$root" systemctl -q disable firewalld ufw NetworkManager containerd docker.service docker.socket
+[ -z "$others" ] || chroot "$root" systemctl -q disable firewalld ufw NetworkManager systemd-resolved containerd docker.service docker.socket
 rm -f "$root/etc/resolv.conf"
 echo 'nameserver 192.0.2.53' >"$root/etc/resolv.conf"
 
