@@ -8,52 +8,65 @@ import (
 	"testing"
 )
 
-// TestFailureTable holds testing/FAILURES.md to what it says: so many rows, and every test that one names exists.
-func TestFailureTable(t *testing.T) { holdTable(t, "../FAILURES.md", 24) }
+func TestFailureTable(t *testing.T) { checkTables(t, "../FAILURES.md", 24) }
 
-// TestNetworkTable does the same for testing/NETWORKS.md.
-func TestNetworkTable(t *testing.T) { holdTable(t, "../NETWORKS.md", 41) }
+func TestNetworkTable(t *testing.T) { checkTables(t, "../NETWORKS.md", 41) }
 
-// holdTable wants a table to have so many numbered rows, each of which names tests that exist or says that there is none.
-func holdTable(t *testing.T, file string, want int) {
+// checkTables checks that file has want numbered entries (headings or rows), that each has a row, and that every row
+// names existing tests or says "none yet".
+func checkTables(t *testing.T, file string, want int) {
 	t.Helper()
-	table, err := os.ReadFile(file)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	files, err := Read("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	have := map[string]bool{}
-	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	for _, f := range files {
-		for _, m := range declared.FindAllStringSubmatch(f.Text, -1) {
-			have[path.Base(path.Dir(f.Path))+"."+m[1]] = true
-		}
-	}
-
-	named := regexp.MustCompile(`\b[a-z0-9]+\.Test\w+`)
-	rows := 0
-	for line := range strings.Lines(string(table)) {
-		if !regexp.MustCompile(`^\| \d+ `).MatchString(line) {
+	var (
+		declared = declaredTests(t)
+		numbered = regexp.MustCompile(`^(\| \d+ .*\|.*\|.*\||## \d+\. )`)
+		testName = regexp.MustCompile(`\b[a-z0-9]+\.Test\w+`)
+		entries  int
+		newEntry bool // a numbered entry has begun, and has no row yet
+	)
+	for line := range strings.Lines(string(text)) {
+		newEntry = newEntry || numbered.MatchString(line)
+		if !strings.HasPrefix(line, "| ") || strings.Contains(line, "| tests |") {
 			continue
 		}
-		rows++
-		tests := named.FindAllString(line, -1)
+		if newEntry {
+			entries, newEntry = entries+1, false
+		}
+
+		tests := testName.FindAllString(line, -1)
 		if len(tests) == 0 && !strings.Contains(line, "none yet") {
-			t.Errorf("no test and no blank: %s", line)
+			t.Errorf(`neither a test nor "none yet": %s`, line)
 		}
 		for _, name := range tests {
-			if !have[name] {
+			if !declared[name] {
 				t.Errorf("there is no %s: %s", name, line)
 			}
 		}
 	}
 
-	if rows != want {
-		t.Errorf("%d rows, want %d", rows, want)
+	if entries != want {
+		t.Errorf("%d numbered entries with rows, want %d", entries, want)
 	}
+}
+
+// declaredTests returns the set of all tests in the tree, each as directory.TestName.
+func declaredTests(t *testing.T) map[string]bool {
+	t.Helper()
+	files, err := Read("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	tests := map[string]bool{}
+	declaration := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	for _, f := range files {
+		for _, m := range declaration.FindAllStringSubmatch(f.Text, -1) {
+			tests[path.Base(path.Dir(f.Path))+"."+m[1]] = true
+		}
+	}
+	return tests
 }
