@@ -1,9 +1,8 @@
-// Package netdriver states the Container Network Model: networks, the endpoints that join sandboxes to them, and the
-// drivers that make both in the kernel.
+// Package netdriver defines the Container Network Model and the interface of the drivers that implement it.
 //
 // A Sandbox is one container's network stack. An Endpoint joins one sandbox to one network. A Network is a set of
-// endpoints that reach each other. Sub-packages hold one mechanism each; none of them knows containers, clusters or
-// HTTP.
+// endpoints that can reach each other. Each subpackage implements one mechanism, and none of them knows about
+// containers, clusters or the API.
 package netdriver
 
 import (
@@ -12,13 +11,13 @@ import (
 	"net/netip"
 )
 
-// NetworkID is a network's identity: 64 hexadecimal digits.
+// NetworkID identifies a network. It has 64 hexadecimal digits.
 type NetworkID string
 
-// Short is its first 12 digits, which are what people and the kernel's short names see of it.
+// Short returns the first 12 digits, as used in listings and interface names.
 func (id NetworkID) Short() string { return string(id[:min(12, len(id))]) }
 
-// EndpointID is an endpoint's identity: 64 hexadecimal digits.
+// EndpointID identifies an endpoint. It has 64 hexadecimal digits.
 type EndpointID string
 
 // Driver names.
@@ -36,29 +35,29 @@ const (
 type Subnet struct {
 	Prefix  netip.Prefix          `json:"prefix"`
 	Gateway netip.Addr            `json:"gateway"`
-	Range   netip.Prefix          `json:"range,omitzero"` // dynamic addresses come from here only; zero: all of Prefix
-	Aux     map[string]netip.Addr `json:"aux,omitempty"`  // addresses never given out, by the name the user gave them
+	Range   netip.Prefix          `json:"range,omitzero"` // limits dynamic allocation; zero means all of Prefix
+	Aux     map[string]netip.Addr `json:"aux,omitempty"`  // reserved addresses, by user-given name
 
-	// Pool and Space are what an address manager of another program calls the subnet and what it is of; empty: ours.
+	// Pool and Space are an IPAM plugin's pool ID and address space. They are empty with the built-in allocator.
 	Pool  string `json:"pool,omitempty"`
 	Space string `json:"space,omitempty"`
 }
 
-// Network is the wish for one network, as a driver needs it. Options are docker's driver options; the driver parses
-// the ones it knows and leaves the rest alone.
+// Network is the desired state of a network. Options holds docker's driver options, of which a driver ignores those
+// that it does not know.
 type Network struct {
 	ID       NetworkID
 	Name     string
 	Driver   string
 	Subnets  []Subnet
 	Internal bool
-	Global   bool   // of all hosts of a cluster, not of this one alone
+	Global   bool   // spans the cluster
 	VNI      uint32 // VXLAN network identifier (RFC 7348), overlay networks only
 	Options  map[string]string
 }
 
-// PortMapping publishes a container's port on the host. HostIP invalid or unspecified means every host address, HostPort
-// 0 that the port is open at the container's own address only.
+// PortMapping publishes a container's port on the host. An invalid or unspecified HostIP means all host addresses. A
+// HostPort of 0 opens the port only at the container's own address.
 type PortMapping struct {
 	Proto         string     `json:"proto"` // tcp, udp or sctp
 	HostIP        netip.Addr `json:"hostIP,omitzero"`
@@ -66,37 +65,37 @@ type PortMapping struct {
 	ContainerPort uint16     `json:"containerPort"`
 }
 
-// Endpoint is the wish for one endpoint. It has one address of each family that its network has a subnet of.
+// Endpoint is the desired state of an endpoint. It has one address for each IP family of its network.
 type Endpoint struct {
 	ID        EndpointID
 	Interface string       // its name inside the sandbox, such as eth0
 	Address   netip.Prefix // IPv4; invalid on a network without it
 	Address6  netip.Prefix // IPv6; invalid on a network without it
-	LinkLocal []netip.Addr // more addresses of the interface, 169.254.0.0/16 or fe80::/10, of which only neighbours know
+	LinkLocal []netip.Addr // additional addresses in 169.254.0.0/16 or fe80::/10
 	MAC       net.HardwareAddr
-	Gateway   netip.Addr        // the sandbox's IPv4 default route goes through it; invalid: this endpoint gives none
+	Gateway   netip.Addr        // next hop of the IPv4 default route; invalid for none
 	Gateway6  netip.Addr        // the same for IPv6
 	Ports     []PortMapping     // honoured by drivers that publish ports
 	Aliases   []string          // its names on the network, for drivers that pass them on
-	DNS       DNS               // what the container resolves with, for the same
-	Routes    []Route           // more routes of the interface
-	Options   map[string]string // of the driver, as the user gave them
+	DNS       DNS               // the container's resolver settings, for the same drivers
+	Routes    []Route           // additional routes through the interface
+	Options   map[string]string // the user's driver options
 }
 
-// DNS is where a resolver asks, and how; the zero value says nothing.
+// DNS holds resolver settings. The zero value sets nothing.
 type DNS struct {
 	Servers []netip.Addr `json:"servers,omitempty"`
 	Search  []string     `json:"search,omitempty"`  // domains
 	Options []string     `json:"options,omitempty"` // of resolv.conf(5)
 }
 
-// Route is one beyond those that the kernel makes of the addresses.
+// Route is a static route.
 type Route struct {
 	To  netip.Prefix `json:"to"`
-	Via netip.Addr   `json:"via,omitzero"` // invalid: on the link itself
+	Via netip.Addr   `json:"via,omitzero"` // invalid for an on-link route
 }
 
-// Addresses are the addresses the endpoint has on its network, IPv4 first.
+// Addresses returns the endpoint's addresses, IPv4 first.
 func (e Endpoint) Addresses() []netip.Prefix {
 	var out []netip.Prefix
 	for _, p := range []netip.Prefix{e.Address, e.Address6} {
@@ -107,7 +106,7 @@ func (e Endpoint) Addresses() []netip.Prefix {
 	return out
 }
 
-// Gateways are the gateways of the endpoint's default routes, one of a family at most.
+// Gateways returns the endpoint's default gateways, at most one per family.
 func (e Endpoint) Gateways() []netip.Addr {
 	var out []netip.Addr
 	for _, a := range []netip.Addr{e.Gateway, e.Gateway6} {
@@ -118,47 +117,47 @@ func (e Endpoint) Gateways() []netip.Addr {
 	return out
 }
 
-// Sandbox is a container's network namespace, by the path of its file.
+// Sandbox identifies a container's network namespace.
 type Sandbox struct {
 	ID   string
 	Path string
 }
 
-// Attachment is what a Join made.
+// Attachment is the result of Join.
 type Attachment struct {
-	Interface string // empty: none
+	Interface string // empty if the driver creates none
 	MTU       int    // bytes
-	// Decided is what the driver has decided about the endpoint, by the answer of another program say; nil: nothing.
+	// Decided holds the settings that the driver chose itself. It is nil for drivers that choose none.
 	Decided *Decided
 }
 
-// Decided is what some drivers choose themselves and others are told. Whether such an endpoint leads outside is known only when
-// it has joined: the first Join asks for no gateway. The caller joins again, with what was decided, if the endpoint is to be the
-// default route.
+// Decided holds endpoint settings chosen by a driver, typically by its plugin. The gateway of such an endpoint is
+// unknown until it has joined, so the first Join asks for none. To make the endpoint the default route, the caller
+// joins again with these settings.
 type Decided struct {
-	Address, Address6 netip.Prefix // as wished where the wish has one
+	Address, Address6 netip.Prefix // the requested addresses, if there were any
 	MAC               net.HardwareAddr
-	Gateway, Gateway6 netip.Addr // through which the endpoint could lead outside; invalid: it does not
+	Gateway, Gateway6 netip.Addr // invalid if the network offers no default route
 	DNS               DNS        // servers that know the network's names
 	Routes            []Route
-	NoGateway         bool // no other endpoint shall be made for the sandbox to lead outside
+	NoGateway         bool // do not add a gateway endpoint to the sandbox
 }
 
-// Driver makes networks and endpoints of one type in the kernel. Every call states the whole wish and may be repeated.
+// Driver creates networks and endpoints of one type. Every call carries the whole desired state and is idempotent.
 type Driver interface {
-	// Type is the name users give to -d.
+	// Type returns the name that users pass to --driver.
 	Type() string
-	// Check refuses a wish the driver cannot honour (errdefs.ErrInvalidArgument names option and value) before
-	// anything is made. Unknown options are not its business.
+	// Check validates a network without creating anything. It returns errdefs.ErrInvalidArgument naming the bad option
+	// and its value. It ignores unknown options.
 	Check(Network) error
 	// Ensure creates or repairs what the network needs on this host.
 	Ensure(ctx context.Context, n Network) error
-	// Remove removes what Ensure made; nil if there is nothing.
+	// Remove undoes Ensure. It succeeds if the network is already gone.
 	Remove(ctx context.Context, n Network) error
-	// Join makes the endpoint in the sandbox; idempotent by endpoint ID. It calls for no earlier Ensure. On error
-	// nothing of the endpoint stays behind.
+	// Join creates or repairs the endpoint in the sandbox. It needs no earlier Ensure. On error it leaves nothing of
+	// the endpoint behind.
 	Join(ctx context.Context, n Network, e Endpoint, s Sandbox) (Attachment, error)
-	// Leave removes the endpoint; nil if it is not there, also when the sandbox is already gone.
+	// Leave removes the endpoint. It succeeds if the endpoint or its sandbox is already gone.
 	Leave(ctx context.Context, n Network, e Endpoint) error
 }
 
@@ -169,21 +168,22 @@ type Peer struct {
 	VTEP    netip.Addr // the other host's data-path address
 }
 
-// PeerSetter is what drivers that span hosts add: SetPeers states every remote endpoint of a network. It is nil work
-// while the network is not present on this host.
+// PeerSetter is implemented by drivers whose networks span hosts.
 type PeerSetter interface {
+	// SetPeers replaces a network's remote endpoints. It changes nothing in the kernel while the network is absent from
+	// this host.
 	SetPeers(ctx context.Context, id NetworkID, peers []Peer) error
 }
 
-// Sizer is what drivers add that know their endpoints' MTU.
+// Sizer is implemented by drivers that know their endpoints' MTU.
 type Sizer interface {
-	// MTU is what the network's endpoints carry now, in bytes.
+	// MTU returns the current MTU of the network's endpoints.
 	MTU(n Network) (int, error)
 }
 
-// MACFixer is what drivers add some of whose networks give their endpoints a MAC that nobody can choose.
+// MACFixer is implemented by drivers on whose networks an endpoint's MAC may be predetermined.
 type MACFixer interface {
-	// FixedMAC is the MAC that an endpoint of the network has; nil: its own.
+	// FixedMAC returns the MAC that all endpoints of the network have, or nil if each has its own.
 	FixedMAC(n Network) (net.HardwareAddr, error)
 }
 

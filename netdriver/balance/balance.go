@@ -1,10 +1,9 @@
-// Package balance leads connections to a service's address to one of those that answer for it, in the kernel of whoever asks:
-// an nftables table in the container's own network namespace turns the address into a backend's when a connection begins.
+// Package balance spreads connections to a service's virtual address over its backends, on the client side. An nftables
+// table in the client's network namespace translates each new connection to one backend.
 //
-// Nobody has a service's address, so nobody answers when neighbours look for it; in a namespace without the table it leads
-// nowhere. Which backend a connection went to is in the kernel's connection table, and stays there for as long as the kernel
-// thinks that the connection lives, five days of silence for TCP, whatever the table says meanwhile. So a backend that is
-// taken out loses no open connection, and gets no new one.
+// No interface holds the virtual address, so it is unreachable from a namespace without the table. Conntrack remembers
+// each connection's backend, for up to five idle days with TCP. A removed backend therefore keeps its open connections
+// and gets no new ones.
 package balance
 
 import (
@@ -26,12 +25,12 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Wish says for each address to whom its connections go. Backends are of the address's family.
+// Wish maps each service address to its backends, which must be of the same IP family.
 type Wish map[netip.Addr][]netip.Addr
 
 func (w Wish) equal(o Wish) bool { return maps.EqualFunc(w, o, slices.Equal) }
 
-// Balancer keeps the tables of this host's sandboxes, which it knows by their files' paths.
+// Balancer manages the tables of this host's sandboxes. A sandbox is identified by the path of its namespace.
 type Balancer struct {
 	log *slog.Logger
 
@@ -39,35 +38,35 @@ type Balancer struct {
 	sandboxes map[string]*sandbox
 }
 
-// New makes a Balancer that knows of no sandbox.
+// New returns a Balancer without sandboxes.
 func New(log *slog.Logger) *Balancer {
 	return &Balancer{log: log.With("component", "balance"), sandboxes: map[string]*sandbox{}}
 }
 
-// sandbox is one that has a table, or had one.
+// sandbox is the state of a namespace that has or had a table.
 type sandbox struct {
 	path string
 
 	mu     sync.Mutex // guards what follows
-	kernel *kernel    // nil: none yet, or the last one failed
-	flows  *os.File   // how many connections the kernel follows there
-	known  bool       // have is what the table says
+	kernel *kernel    // nil before the first use and after a failure
+	flows  *os.File   // the namespace's nf_conntrack_count
+	known  bool       // have matches the kernel's table
 	have   Wish
 	gone   bool
 }
 
-func (b *Balancer) find(path string, make bool) *sandbox {
+func (b *Balancer) find(path string, create bool) *sandbox {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.sandboxes[path]
-	if s == nil && make {
+	if s == nil && create {
 		s = &sandbox{path: path, known: true}
 		b.sandboxes[path] = s
 	}
 	return s
 }
 
-// Adopt looks whether an earlier daemon has left a table in a sandbox. It goes on as it is until Set.
+// Adopt takes over the table that an earlier daemon left in a sandbox, if any. The table is unchanged until Set.
 func (b *Balancer) Adopt(_ context.Context, path string) error {
 	k, err := dial(path)
 	if err != nil {
@@ -89,7 +88,7 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 	return nil
 }
 
-// Set has a sandbox lead as the wish says, and nothing else. A sandbox that nothing was ever led in is left without a table.
+// Set replaces all services of a sandbox. No table is created until a service has a backend.
 func (b *Balancer) Set(_ context.Context, path string, w Wish) error {
 	w = maps.Clone(w)
 	maps.DeleteFunc(w, func(_ netip.Addr, backends []netip.Addr) bool { return len(backends) == 0 })
@@ -105,12 +104,12 @@ func (b *Balancer) Set(_ context.Context, path string, w Wish) error {
 		return nil
 	}
 	if err := s.write(w); err != nil {
-		return fmt.Errorf("lead services in %s: %w", path, err)
+		return fmt.Errorf("balance services in %s: %w", path, err)
 	}
 	return nil
 }
 
-// write makes the table say w. What no connection is to go to any more loses those that have no end of their own.
+// write updates the table to w and deletes connectionless flows to removed backends.
 func (s *sandbox) write(w Wish) (err error) {
 	fresh := s.known && s.have == nil
 	if s.kernel == nil {
@@ -147,13 +146,13 @@ func (s *sandbox) write(w Wish) (err error) {
 	}
 
 	if none, err := s.idle(); err != nil || none {
-		return err // looking at them takes the kernel milliseconds, however few they are
+		return err // a conntrack dump takes milliseconds even if it is empty
 	}
-	return nl.Enter(s.path, func() error { return cut(gone) })
+	return nl.Enter(s.path, func() error { return deleteFlows(gone) })
 }
 
-// watchFlows makes the calling thread's namespace, which is the sandbox's, one that the kernel goes on translating connections in
-// of which it has missed packets, and opens their count.
+// watchFlows opens the conntrack counter and makes TCP tracking liberal, so that out-of-window packets are still
+// translated. It must run in the sandbox's namespace.
 func (s *sandbox) watchFlows() error {
 	err := nl.SetSysctl("net/netfilter/nf_conntrack_tcp_be_liberal", "1")
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -163,7 +162,7 @@ func (s *sandbox) watchFlows() error {
 	return err
 }
 
-// idle tells whether the sandbox has no connections.
+// idle reports whether the sandbox has no tracked connections.
 func (s *sandbox) idle() (bool, error) {
 	b := make([]byte, 16)
 	n, err := s.flows.ReadAt(b, 0)
@@ -173,7 +172,7 @@ func (s *sandbox) idle() (bool, error) {
 	return strings.TrimSpace(string(b[:n])) == "0", nil
 }
 
-// forget gives the connection up, and what is known by it: answers may still wait in it.
+// forget drops the cached state and closes the connection, which may hold unread replies.
 func (s *sandbox) forget() {
 	if s.kernel != nil {
 		s.kernel.close()
@@ -184,10 +183,10 @@ func (s *sandbox) forget() {
 	s.kernel, s.flows, s.known, s.have = nil, nil, false, nil
 }
 
-// route is an address and one who answered for it.
+// route is a service address with one of its backends.
 type route struct{ address, backend netip.Addr }
 
-// lost are the routes of before that are there no more.
+// lost returns the routes that are in before but not in now.
 func lost(before, now Wish) map[route]bool {
 	out := map[route]bool{}
 	for a, backends := range before {
@@ -200,16 +199,16 @@ func lost(before, now Wish) map[route]bool {
 	return out
 }
 
-// cut ends, in the calling thread's namespace, what the kernel takes for connections on these routes and are none: the next
-// packet of UDP, or of a ping, goes to another backend. TCP and SCTP say themselves when they end.
-func cut(gone map[route]bool) error {
+// deleteFlows deletes the connectionless flows on these routes in the calling thread's namespace, so that their next
+// packet picks another backend. TCP and SCTP connections are left to finish.
+func deleteFlows(gone map[route]bool) error {
 	_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
 		return f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_SCTP && gone[route{f.Orig.Dst.Addr(), f.Reply.Src.Addr()}]
 	})
 	return err
 }
 
-// Forget ends what is known of a sandbox that is about to be removed.
+// Forget releases the state of a sandbox that is about to be removed.
 func (b *Balancer) Forget(path string) {
 	b.mu.Lock()
 	s := b.sandboxes[path]
@@ -218,14 +217,15 @@ func (b *Balancer) Forget(path string) {
 	if s == nil {
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gone = true
 	s.forget()
 }
 
-// Repair writes those tables again that somebody inside a sandbox has changed, and counts them. A table goes that leads nowhere,
-// when no connection is left that needs it.
+// Repair rewrites the tables that were changed from inside their sandboxes and returns their number. It also removes
+// empty tables that no connection needs any more.
 func (b *Balancer) Repair(ctx context.Context) (repaired int, err error) {
 	b.mu.Lock()
 	all := slices.Collect(maps.Values(b.sandboxes))
@@ -263,13 +263,13 @@ func (s *sandbox) repair() (changed bool, err error) {
 		return false, err
 	}
 
-	if changed, err = s.kernel.differs(s.have, s.path); err != nil || !changed {
+	if changed, err = s.kernel.differs(s.have); err != nil || !changed {
 		return false, err
 	}
 	return true, s.kernel.replace(s.have, s.path)
 }
 
-// retire removes the table if the sandbox has no connections. The kernel would stop translating those that there are.
+// retire removes the table once the sandbox has no connections, since the kernel would stop translating them.
 func (s *sandbox) retire() error {
 	if none, err := s.idle(); err != nil || !none {
 		return err
@@ -282,7 +282,7 @@ func (s *sandbox) retire() error {
 	return nil
 }
 
-// Close ends what is known of all. The tables stay.
+// Close releases all sandboxes. Their tables stay in force.
 func (b *Balancer) Close() {
 	b.mu.Lock()
 	paths := slices.Collect(maps.Keys(b.sandboxes))

@@ -66,8 +66,8 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// wish reads "10.0.0.9: 10.0.0.2 10.0.0.3", a line an address.
-func wish(lines ...string) Wish {
+// parseSpec reads "10.0.0.9: 10.0.0.2 10.0.0.3", a line an address.
+func parseSpec(lines ...string) Wish {
 	w := Wish{}
 	for _, line := range lines {
 		a, backends, _ := strings.Cut(line, ": ")
@@ -96,9 +96,9 @@ func set(t testing.TB, b *Balancer, path string, w Wish) {
 
 func states() []Wish {
 	return []Wish{
-		wish("10.0.0.9: 10.0.0.2 10.0.0.3", "10.0.0.10: 10.0.0.4", "fd00::9: fd00::2 fd00::3"),
-		wish("10.0.0.9: 10.0.0.2 10.0.0.3 10.0.0.5", "10.0.0.10: 10.0.0.4"),
-		wish("10.0.0.9: 10.0.0.3"), wish("fd00::a: fd00::2"), wish(),
+		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3", "10.0.0.10: 10.0.0.4", "fd00::9: fd00::2 fd00::3"),
+		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3 10.0.0.5", "10.0.0.10: 10.0.0.4"),
+		parseSpec("10.0.0.9: 10.0.0.3"), parseSpec("fd00::a: fd00::2"), parseSpec(),
 	}
 }
 
@@ -236,10 +236,10 @@ func TestPlan(t *testing.T) {
 		steps      string
 	}{
 		{nil, nil, ""},
-		{nil, wish("10.0.0.9: 10.0.0.2"), "10.0.0.9 [10.0.0.2] true;"},
-		{wish("10.0.0.9: 10.0.0.2"), wish("10.0.0.9: 10.0.0.2"), ""},
-		{wish("10.0.0.9: 10.0.0.2"), wish("10.0.0.9: 10.0.0.3", "10.0.0.8: 10.0.0.2"), "10.0.0.8 [10.0.0.2] true;10.0.0.9 [10.0.0.3] false;"},
-		{wish("10.0.0.9: 10.0.0.2", "10.0.0.8: 10.0.0.2"), wish("10.0.0.8: ", "10.0.0.7: 10.0.0.2"), "10.0.0.8 [] false;10.0.0.9 [] false;10.0.0.7 [10.0.0.2] true;"},
+		{nil, parseSpec("10.0.0.9: 10.0.0.2"), "10.0.0.9 [10.0.0.2] true;"},
+		{parseSpec("10.0.0.9: 10.0.0.2"), parseSpec("10.0.0.9: 10.0.0.2"), ""},
+		{parseSpec("10.0.0.9: 10.0.0.2"), parseSpec("10.0.0.9: 10.0.0.3", "10.0.0.8: 10.0.0.2"), "10.0.0.8 [10.0.0.2] true;10.0.0.9 [10.0.0.3] false;"},
+		{parseSpec("10.0.0.9: 10.0.0.2", "10.0.0.8: 10.0.0.2"), parseSpec("10.0.0.8: ", "10.0.0.7: 10.0.0.2"), "10.0.0.8 [] false;10.0.0.9 [] false;10.0.0.7 [10.0.0.2] true;"},
 	} {
 		var got strings.Builder
 		for _, s := range plan(c.have, c.want) {
@@ -260,7 +260,7 @@ func TestTurned(t *testing.T) {
 
 	used := map[netip.Addr]bool{}
 	for i := range 200 {
-		got := turned(all, fmt.Sprint("sandbox", i))
+		got := rotated(all, fmt.Sprint("sandbox", i))
 		if len(got) != maxBackends {
 			t.Fatalf("%d backends", len(got))
 		}

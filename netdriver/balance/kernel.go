@@ -2,55 +2,40 @@ package balance
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// tableName is the table's in every sandbox.
+// tableName is the name of the table in each sandbox.
 const tableName = "minictl_services"
 
-// socketBuffer is the room for one transaction and its answers, in bytes.
-const socketBuffer = 8 << 20
+const reg1 = nft.Reg1
 
-const reg1 = 1 // the first of the kernel's 16-byte registers
-
-// kernel is a connection to nftables in one sandbox. It stays open: closing one after a deletion waits up to 30 ms.
+// kernel is a connection to nftables in one sandbox. It stays open, because closing is slow.
 type kernel struct {
-	conn *nftables.Conn
-	raw  *netlink.Conn // the same socket
-	gen  uint32        // the generation of the namespace's rules after our last transaction
-	sets uint32        // numbers given to sets
+	conn *nft.Conn
+	gen  uint32 // the ruleset generation after our last transaction
+	sets uint32 // the last set ID used
 }
 
 // dial opens a connection inside the sandbox at path.
 func dial(path string) (*kernel, error) {
-	ns, err := os.Open(path)
+	c, err := nft.DialAt(path)
 	if err != nil {
 		return nil, err
 	}
-	defer ns.Close()
-	k := &kernel{}
-	k.conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(int(ns.Fd())), nftables.WithSockOptions(func(c *netlink.Conn) error {
-		k.raw = c
-		return errors.Join(c.SetWriteBuffer(socketBuffer), c.SetReadBuffer(socketBuffer))
-	}))
-	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
-	}
-	return k, nil
+	return &kernel{conn: c}, nil
 }
 
-// close does not wait: the kernel takes its time over a socket that has deleted something.
-func (k *kernel) close() { go func() { _ = k.conn.CloseLasting() }() }
+func (k *kernel) close() { k.conn.CloseInBackground() }
 
 func table() *nftables.Table {
 	return &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
@@ -64,34 +49,23 @@ func (k *kernel) present() (bool, error) {
 	return slices.ContainsFunc(all, func(t *nftables.Table) bool { return t.Name == tableName }), nil
 }
 
-// family holds what differs between the two IP families.
-type family struct {
-	suffix  string
-	nfproto byte
-	dst     uint32 // offset of the destination in the IP header (RFC 791, RFC 8200)
-	size    uint32 // of an address, in bytes
-	typ     nftables.SetDatatype
-}
+var families = []nft.Family{nft.IPv4, nft.IPv6}
 
-func families() []family {
-	return []family{{"4", unix.NFPROTO_IPV4, 16, 4, nftables.TypeIPAddr}, {"6", unix.NFPROTO_IPV6, 24, 16, nftables.TypeIP6Addr}}
-}
-
-func familyOf(a netip.Addr) family {
-	if a.Is4() {
-		return families()[0]
-	}
-	return families()[1]
-}
-
-// set is the map of the family's addresses to their chains.
-func (k *kernel) set(f family) *nftables.Set {
+// set returns the verdict map from a family's service addresses to their chains.
+func (k *kernel) set(f nft.Family) *nftables.Set {
 	k.sets++
-	return &nftables.Set{Table: table(), ID: k.sets, Name: "services" + f.suffix, IsMap: true, KeyType: f.typ, DataType: nftables.TypeVerdict}
+	return &nftables.Set{
+		Table:    table(),
+		ID:       k.sets,
+		Name:     "services" + f.Suffix,
+		IsMap:    true,
+		KeyType:  f.AddrType,
+		DataType: nftables.TypeVerdict,
+	}
 }
 
-// replace makes the table anew in one transaction, whatever it was before. Its hooks stay where they are: a packet that comes
-// between the end of one and the beginning of the next would have its connection go where nobody is.
+// replace rewrites the whole table in one transaction. It keeps the base chains: a packet that slipped between the old
+// hook and a new one would leave its connection untranslated.
 func (k *kernel) replace(w Wish, sandbox string) error {
 	there, err := k.present()
 	if err != nil {
@@ -107,7 +81,7 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 	}
 
 	var sets []*nftables.Set
-	for _, f := range families() {
+	for _, f := range families {
 		s := k.set(f)
 		if err := k.conn.AddSet(s, nil); err != nil {
 			return fmt.Errorf("add set %s: %w", s.Name, err)
@@ -117,17 +91,8 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 
 	for _, c := range hooks(t) {
 		k.conn.AddChain(c)
-		for i, f := range families() {
-			k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: []expr.Any{
-				// True of all that comes here. The kernel follows connections only as long as some rule asks for their state, and
-				// those to the last backend go on when the address leads nowhere any more.
-				&expr.Ct{Key: expr.CtKeySTATE, Register: reg1},
-				&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: native(expr.CtStateBitNEW | expr.CtStateBitRELATED), Xor: native(0)},
-				&expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: native(0)},
-				&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: reg1}, &expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{f.nfproto}},
-				&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseNetworkHeader, Offset: f.dst, Len: f.size},
-				&expr.Lookup{SourceRegister: reg1, DestRegister: 0, IsDestRegSet: true, SetName: sets[i].Name, SetID: sets[i].ID},
-			}})
+		for i, f := range families {
+			k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: dispatch(f, sets[i])})
 		}
 	}
 
@@ -135,23 +100,32 @@ func (k *kernel) replace(w Wish, sandbox string) error {
 		return err
 	}
 
-	k.gen, err = k.generation()
+	k.gen, err = k.conn.Generation()
 	return err
 }
 
-func native(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
+// dispatch returns the rule that sends a packet to the chain of its destination address.
+func dispatch(f nft.Family, services *nftables.Set) []expr.Any {
+	// The state always matches in a nat chain. Testing it keeps conntrack on after the last DNAT rule is removed, so
+	// that open connections to the last backend survive.
+	state := nft.CtBits(expr.CtKeySTATE, expr.CtStateBitNEW|expr.CtStateBitRELATED)
 
-// hooks are where connections begin: the container's own, and those that it forwards.
-func hooks(t *nftables.Table) []*nftables.Chain {
-	return []*nftables.Chain{
-		{Name: "output", Table: t, Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest},
-		{Name: "prerouting", Table: t, Type: nftables.ChainTypeNAT, Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityNATDest},
-	}
+	lookup := nft.MapLookup(services)
+	lookup.DestRegister = unix.NFT_REG_VERDICT
+	return slices.Concat(state, f.Match(), []expr.Any{f.Load(f.Dst, reg1), lookup})
 }
 
-// clear takes everything out of the table but its hooks and maps.
+// hooks returns the base chains, for the container's own connections and for those that it forwards.
+func hooks(t *nftables.Table) []*nftables.Chain {
+	chain := func(name string, hook *nftables.ChainHook) *nftables.Chain {
+		return &nftables.Chain{Name: name, Table: t, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: nftables.ChainPriorityNATDest}
+	}
+	return []*nftables.Chain{chain("output", nftables.ChainHookOutput), chain("prerouting", nftables.ChainHookPrerouting)}
+}
+
+// clear queues the removal of everything except the empty base chains and named maps.
 func (k *kernel) clear(t *nftables.Table) error {
-	chains, err := k.chains()
+	chains, err := nft.Chains(k.conn.Conn, table())
 	if err != nil {
 		return err
 	}
@@ -177,15 +151,7 @@ func (k *kernel) clear(t *nftables.Table) error {
 	return nil
 }
 
-func (k *kernel) chains() ([]*nftables.Chain, error) {
-	all, err := k.conn.ListChainsOfTableFamily(nftables.TableFamilyINet)
-	if err != nil {
-		return nil, fmt.Errorf("list chains: %w", err)
-	}
-	return slices.DeleteFunc(all, func(c *nftables.Chain) bool { return c.Table.Name != tableName }), nil
-}
-
-// change brings the table from one wish to the next, in one transaction.
+// change updates the table from have to want in one transaction.
 func (k *kernel) change(have, want Wish, sandbox string) error {
 	return k.commit(plan(have, want), sandbox)
 }
@@ -193,19 +159,19 @@ func (k *kernel) change(have, want Wish, sandbox string) error {
 func (k *kernel) commit(steps []change, sandbox string) error {
 	for _, s := range steps {
 		if err := k.queue(s, sandbox); err != nil {
-			return fmt.Errorf("lead %s: %w", s.address, err)
+			return fmt.Errorf("set backends of %s: %w", s.address, err)
 		}
 	}
 	if err := k.conn.Flush(); err != nil {
 		return fmt.Errorf("commit nftables table %s: %w", tableName, err)
 	}
-	k.gen++ // unless somebody else has changed something too, which untouched finds out
+	k.gen++ // wrong if another program also made a change, which untouched detects
 	return nil
 }
 
 // queue adds one step to the transaction.
 func (k *kernel) queue(s change, sandbox string) error {
-	t, f := table(), familyOf(s.address)
+	t, f := table(), nft.FamilyOf(s.address)
 	c := &nftables.Chain{Name: chainOf(s.address), Table: t}
 	element := []nftables.SetElement{{Key: s.address.AsSlice(), VerdictData: &expr.Verdict{Kind: expr.VerdictGoto, Chain: c.Name}}}
 	if len(s.backends) == 0 {
@@ -222,25 +188,37 @@ func (k *kernel) queue(s change, sandbox string) error {
 	} else {
 		k.conn.FlushChain(c)
 	}
-	choose, err := k.choose(t, f, turned(s.backends, filepath.Base(sandbox)))
+
+	choose, err := k.choose(t, f, rotated(s.backends, filepath.Base(sandbox)))
 	if err != nil {
 		return err
 	}
-	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: append(choose, &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nfproto), RegAddrMin: reg1})})
+	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.NFProto), RegAddrMin: reg1}
+	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: append(choose, dnat)})
+
 	if !s.fresh {
 		return nil
 	}
 	return k.conn.SetAddElements(k.set(f), element)
 }
 
-// choose loads the next backend's address.
-func (k *kernel) choose(t *nftables.Table, f family, backends []netip.Addr) ([]expr.Any, error) {
+// choose returns expressions that load the next backend's address, round robin.
+func (k *kernel) choose(t *nftables.Table, f nft.Family, backends []netip.Addr) ([]expr.Any, error) {
 	if len(backends) == 1 {
 		return []expr.Any{&expr.Immediate{Register: reg1, Data: backends[0].AsSlice()}}, nil
 	}
 
 	k.sets++
-	s := &nftables.Set{Table: t, ID: k.sets, Name: "__map%d", Anonymous: true, Constant: true, IsMap: true, KeyType: nftables.TypeInteger, DataType: f.typ}
+	s := &nftables.Set{
+		Table:     t,
+		ID:        k.sets,
+		Name:      "__map%d",
+		Anonymous: true,
+		Constant:  true,
+		IsMap:     true,
+		KeyType:   nftables.TypeInteger,
+		DataType:  f.AddrType,
+	}
 	var elements []nftables.SetElement
 	for i, b := range backends {
 		elements = append(elements, nftables.SetElement{Key: binary.BigEndian.AppendUint32(nil, uint32(i)), Val: b.AsSlice()})
@@ -252,14 +230,14 @@ func (k *kernel) choose(t *nftables.Table, f family, backends []netip.Addr) ([]e
 
 	return []expr.Any{
 		&expr.Numgen{Register: reg1, Modulus: uint32(len(backends)), Type: unix.NFT_NG_INCREMENTAL},
-		&expr.Byteorder{SourceRegister: reg1, DestRegister: reg1, Op: expr.ByteorderHton, Len: 4, Size: 4}, // for nft, which lists keys so
-		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: s.Name, SetID: s.ID},
+		&expr.Byteorder{SourceRegister: reg1, DestRegister: reg1, Op: expr.ByteorderHton, Len: 4, Size: 4}, // nft lists keys as big-endian
+		nft.MapLookup(s),
 	}, nil
 }
 
 func (k *kernel) remove() error {
 	t := table()
-	k.conn.AddTable(t) // so that deleting succeeds where somebody was faster
+	k.conn.AddTable(t) // lets the delete succeed if the table is already gone
 	k.conn.DelTable(t)
 	if err := k.conn.Flush(); err != nil {
 		return fmt.Errorf("remove nftables table %s: %w", tableName, err)
@@ -267,40 +245,16 @@ func (k *kernel) remove() error {
 	return nil
 }
 
-// generation is a number that every transaction in the namespace raises, whoever makes it.
-func (k *kernel) generation() (uint32, error) {
-	got, err := k.raw.Execute(netlink.Message{
-		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
-		Data:   make([]byte, 4), // struct nfgenmsg
-	})
-	if err != nil || len(got) != 1 || len(got[0].Data) < 4 {
-		return 0, fmt.Errorf("ask for the rules' generation: %d answers: %w", len(got), err)
-	}
-
-	d, err := netlink.NewAttributeDecoder(got[0].Data[4:])
-	if err != nil {
-		return 0, fmt.Errorf("read the rules' generation: %w", err)
-	}
-
-	d.ByteOrder = binary.BigEndian
-	var gen uint32
-	for d.Next() {
-		if d.Type() == unix.NFTA_GEN_ID {
-			gen = d.Uint32()
-		}
-	}
-	return gen, d.Err()
-}
-
-// untouched tells whether nobody has changed any rule in the namespace since our last transaction.
+// untouched reports whether the namespace's ruleset is unchanged since our last transaction.
 func (k *kernel) untouched() (bool, error) {
-	gen, err := k.generation()
+	gen, err := k.conn.Generation()
 	return gen == k.gen, err
 }
 
-// differs tells whether the table is not as it was written. Who finds that it is remembers the generation.
-func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
-	gen, err := k.generation()
+// differs reports whether the table has other numbers of chains, rules or elements than w needs. If it does not,
+// differs records the current generation.
+func (k *kernel) differs(w Wish) (bool, error) {
+	gen, err := k.conn.Generation()
 	if err != nil {
 		return false, err
 	}
@@ -310,7 +264,7 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 		return true, err
 	}
 
-	chains, err := k.chains()
+	chains, err := nft.Chains(k.conn.Conn, table())
 	if err != nil {
 		return false, err
 	}
@@ -325,7 +279,7 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 		}
 		want := 1
 		if c.Hooknum != nil {
-			want = len(families())
+			want = len(families)
 		}
 		if len(rules) != want {
 			return true, nil
@@ -333,10 +287,10 @@ func (k *kernel) differs(w Wish, sandbox string) (bool, error) {
 	}
 
 	elements := 0
-	for _, f := range families() {
+	for _, f := range families {
 		in, err := k.conn.GetSetElements(k.set(f))
 		if err != nil {
-			return true, nil // gone, or another's
+			return true, nil // the map was removed or replaced
 		}
 		elements += len(in)
 	}

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// maxBackends is how many one rule can choose from: a message of netlink has no room for more. Of more, each sandbox uses others.
+// maxBackends is the most backends that fit in one rule's netlink message. Beyond it, each sandbox uses its own subset.
 const maxBackends = 1000
 
-// change is what one address' chain has to become.
+// change is an update to the chain of one service address.
 type change struct {
 	address  netip.Addr
-	backends []netip.Addr // none: the chain goes
+	backends []netip.Addr // empty to remove the chain
 	fresh    bool         // there is no chain yet
 }
 
-// plan compares. What is to go comes first, each in the order of the addresses.
+// plan returns the changes that turn have into want: removals first, then updates, each ordered by address.
 func plan(have, want Wish) (steps []change) {
 	for _, a := range slices.SortedFunc(maps.Keys(have), netip.Addr.Compare) {
 		if len(have[a]) > 0 && len(want[a]) == 0 {
@@ -33,9 +33,9 @@ func plan(have, want Wish) (steps []change) {
 	return steps
 }
 
-// turned gives the backends in the order in which a sandbox takes them, connection by connection. Each begins elsewhere, or the
-// first would have all the work of many who ask once.
-func turned(backends []netip.Addr, sandbox string) []netip.Addr {
+// rotated returns the backends in the order in which a sandbox uses them. Each sandbox starts at its own offset, or the
+// first backend would serve all clients that connect only once.
+func rotated(backends []netip.Addr, sandbox string) []netip.Addr {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(sandbox))
 	k := int(h.Sum32() % uint32(len(backends)))
@@ -43,5 +43,5 @@ func turned(backends []netip.Addr, sandbox string) []netip.Addr {
 	return out[:min(len(out), maxBackends)]
 }
 
-// chainOf names an address' chain, in letters that nft reads again.
+// chainOf returns the name of an address's chain, using only characters that nft can parse.
 func chainOf(a netip.Addr) string { return "to_" + strings.ReplaceAll(a.String(), ":", "_") }

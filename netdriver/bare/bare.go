@@ -1,6 +1,5 @@
-// Package bare is the driver of the networks in which nothing is made: none, whose sandboxes have lo and nothing else, and
-// host, whose containers use the host's own network namespace. Whoever starts a container of the latter has to give it that
-// namespace instead of a sandbox.
+// Package bare is the driver of the two networks that need no devices. On "none" a sandbox has only lo. On "host" the
+// caller must run the container in the host's network namespace instead of a sandbox.
 package bare
 
 import (
@@ -12,28 +11,27 @@ import (
 // Driver does nothing.
 type Driver struct{ name string }
 
-// The driver honours the contract.
 var _ netdriver.Driver = Driver{}
 
-// New gives the driver by its name, netdriver.TypeHost or TypeNull.
+// New returns the driver named netdriver.TypeHost or netdriver.TypeNull.
 func New(name string) Driver { return Driver{name} }
 
-// Type is its name.
+// Type returns the driver's name.
 func (d Driver) Type() string { return d.name }
 
 // Check accepts every network.
 func (Driver) Check(netdriver.Network) error { return nil }
 
-// Ensure has nothing to make.
+// Ensure does nothing.
 func (Driver) Ensure(context.Context, netdriver.Network) error { return nil }
 
-// Remove has nothing to remove.
+// Remove does nothing.
 func (Driver) Remove(context.Context, netdriver.Network) error { return nil }
 
-// Join leaves everything as it is and gives no interface.
+// Join does nothing and returns no interface.
 func (Driver) Join(context.Context, netdriver.Network, netdriver.Endpoint, netdriver.Sandbox) (netdriver.Attachment, error) {
 	return netdriver.Attachment{}, nil
 }
 
-// Leave has nothing to undo.
+// Leave does nothing.
 func (Driver) Leave(context.Context, netdriver.Network, netdriver.Endpoint) error { return nil }

@@ -1,9 +1,8 @@
-// Package bridge is the driver of networks within one host: a Linux bridge in the daemon's own namespace, a veth pair
-// for each endpoint, NAT to the outside and published ports.
+// Package bridge is the driver of single-host networks: a Linux bridge in the daemon's namespace, a veth pair per
+// endpoint, outbound NAT and published ports.
 //
-// The bridge carries the gateway's address. What may pass is not decided here but by the Firewall, except between the
-// ports of one bridge: where containers shall not reach each other their ports carry the bridge's isolated flag, which
-// needs no packet filter in the bridged path.
+// The bridge holds the gateway address. The Firewall filters all routed traffic. Traffic between the ports of one
+// bridge is blocked, where requested, by the ports' isolated flag, so bridged frames need no packet filter.
 package bridge
 
 import (
@@ -24,126 +23,96 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Firewall is what the driver asks of netdriver/firewall: NAT, isolation and ports, as whole wishes.
+// Firewall writes the rules for NAT, isolation and published ports. See netdriver/firewall.
 type Firewall interface {
 	SetBridge(ctx context.Context, b firewall.Bridge) error
 	RemoveBridge(ctx context.Context, iface string) error
 	SetPorts(ctx context.Context, owner string, ports []firewall.Port) error
 }
 
-// Relay is what the driver asks of netdriver/portmap: ports that no rule can lead to a container.
+// Relay proxies the published ports that NAT cannot serve. See netdriver/portmap.
 type Relay interface {
 	Relay(owner string, targets []portmap.Target) error
 }
 
-// Config is what New needs.
+// Config configures a Driver.
 type Config struct {
 	Log      *slog.Logger
 	Firewall Firewall
-	Relay    Relay // nil: ports that no rule can lead to a container are not reached
+	Relay    Relay // if nil, ports that need a proxy are unreachable
 }
 
-// Driver makes bridge networks in the namespace its methods are called in.
+// Driver creates bridge networks in the calling thread's namespace.
 type Driver struct {
 	log      *slog.Logger
 	firewall Firewall
 	relay    Relay
 
 	mu    sync.Mutex
-	locks map[string]*sync.Mutex // by bridge: one change of a network at a time
+	locks map[string]*sync.Mutex // by bridge name; serializes changes to a network
 }
 
-// The driver honours the contract.
 var (
 	_ netdriver.Driver = (*Driver)(nil)
 	_ netdriver.Sizer  = (*Driver)(nil)
 )
 
-// New gives the driver.
+// New returns a Driver.
 func New(c Config) *Driver {
 	return &Driver{log: c.Log.With("component", "bridge"), firewall: c.Firewall, relay: c.Relay, locks: make(map[string]*sync.Mutex)}
 }
 
-// Type is bridge.
+// Type returns "bridge".
 func (d *Driver) Type() string { return netdriver.TypeBridge }
 
-// MTU is the one asked for, or Ethernet's.
+// MTU returns the configured MTU, by default 1500.
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	return o.mtu, err
 }
 
-// Check refuses options with bad values.
+// Check validates the network's options.
 func (d *Driver) Check(n netdriver.Network) error {
 	_, err := parse(n)
 	return err
 }
 
-// Ensure makes or repairs the bridge, its address and its rules, and switches forwarding on.
+// Ensure creates or repairs the bridge, its addresses and its rules, and enables forwarding.
 func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
-	o, err := parse(n)
-	if err != nil {
+	return d.withNetwork(n, "set up", func(c *nl.Conn, o options) error {
+		_, err := d.ensure(ctx, c, n, o)
 		return err
-	}
-	defer d.lock(o.name)()
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if _, err := d.ensure(ctx, c, n, o); err != nil {
-		return fmt.Errorf("set up network %s: %w", n.Name, err)
-	}
-	return nil
+	})
 }
 
-// Remove removes the bridge, unless somebody else made it, and its rules.
+// Remove removes the network's rules, and the bridge if this driver created it.
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
-	o, err := parse(n)
-	if err != nil {
-		return err
-	}
-	defer d.lock(o.name)()
-
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-
-	br, err := c.Link(o.name)
-	switch {
-	case errdefs.IsNotFound(err):
-		err = nil
-	case err == nil && br.Alias == alias(n.ID):
-		err = c.Delete(br.Index)
-	}
-
-	if err := errors.Join(err, d.firewall.RemoveBridge(ctx, o.name)); err != nil {
-		return fmt.Errorf("remove network %s: %w", n.Name, err)
-	}
-	return nil
+	return d.withNetwork(n, "remove", func(c *nl.Conn, o options) error {
+		br, err := c.Link(o.name)
+		switch {
+		case errdefs.IsNotFound(err):
+			err = nil
+		case err == nil && br.Alias == alias(n.ID):
+			err = c.Delete(br.Index)
+		}
+		return errors.Join(err, d.firewall.RemoveBridge(ctx, o.name))
+	})
 }
 
-// Join plugs the endpoint into the bridge, which it sets up if need be, and publishes its ports.
+// Join attaches the endpoint and publishes its ports. It sets up the bridge if necessary.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
-	o, err := parse(n)
+	var mtu int
+	err := d.withNetwork(n, "join", func(c *nl.Conn, o options) error {
+		mtu = o.mtu
+		return d.join(ctx, c, n, o, e, s)
+	})
 	if err != nil {
 		return netdriver.Attachment{}, err
 	}
-	defer d.lock(o.name)()
-	c, err := nl.Here()
-	if err != nil {
-		return netdriver.Attachment{}, err
-	}
-	defer c.Close()
-	if err := d.join(ctx, c, n, o, e, s); err != nil {
-		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
-	}
-	return netdriver.Attachment{Interface: e.Interface, MTU: o.mtu}, nil
+	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
 
-// join is Join inside the lock.
+// join implements Join. The bridge's lock must be held.
 func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o options, e netdriver.Endpoint, s netdriver.Sandbox) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -155,7 +124,15 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	}
 
 	undo := context.WithoutCancel(ctx)
-	err = sandbox.Attach(ctx, c, sandbox.Plug{Endpoint: e, Sandbox: s, Bridge: br.Index, MTU: o.mtu, Isolated: !o.icc, Open: o.open, Host: true})
+	err = sandbox.Attach(ctx, c, sandbox.Interface{
+		Endpoint: e,
+		Sandbox:  s,
+		Bridge:   br.Index,
+		MTU:      o.mtu,
+		Isolated: !o.icc,
+		Open:     o.open,
+		Host:     true,
+	})
 	if err != nil {
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil))
 	}
@@ -166,7 +143,7 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 	return nil
 }
 
-// setPorts states an endpoint's published ports, those that rules lead to it and those that have to be relayed.
+// setPorts replaces an endpoint's published ports, both the translated and the relayed ones.
 func (d *Driver) setPorts(ctx context.Context, owner string, ports []firewall.Port, targets []portmap.Target) error {
 	err := d.firewall.SetPorts(ctx, owner, ports)
 	if d.relay != nil {
@@ -175,25 +152,28 @@ func (d *Driver) setPorts(ctx context.Context, owner string, ports []firewall.Po
 	return err
 }
 
-// Leave unplugs the endpoint and withdraws its ports.
+// Leave unpublishes the endpoint's ports and detaches it.
 func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.Endpoint) error {
+	return d.withNetwork(n, "leave", func(c *nl.Conn, _ options) error {
+		return errors.Join(d.setPorts(ctx, string(e.ID), nil, nil), sandbox.Detach(c, e.ID))
+	})
+}
+
+// withNetwork parses n's options and calls fn with the bridge's lock held. The verb names the operation in errors.
+func (d *Driver) withNetwork(n netdriver.Network, verb string, fn func(*nl.Conn, options) error) error {
 	o, err := parse(n)
 	if err != nil {
 		return err
 	}
 	defer d.lock(o.name)()
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := errors.Join(d.setPorts(ctx, string(e.ID), nil, nil), sandbox.Detach(c, e.ID)); err != nil {
-		return fmt.Errorf("leave network %s: %w", n.Name, err)
+
+	if err := nl.With(func(c *nl.Conn) error { return fn(c, o) }); err != nil {
+		return fmt.Errorf("%s network %s: %w", verb, n.Name, err)
 	}
 	return nil
 }
 
-// ensure is Ensure inside the lock; it gives the bridge.
+// ensure implements Ensure and returns the bridge. The bridge's lock must be held.
 func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	br, err := setBridge(c, n, o)
 	if err != nil {
@@ -213,20 +193,26 @@ func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o 
 	}
 
 	rule := firewall.Bridge{
-		Interface: o.name, Masquerade: o.masquerade && !n.Internal, ICC: o.icc, Internal: n.Internal, Shared: o.isDefault,
-		Mode4: o.mode4, Mode6: o.mode6, Trusted: o.trusted, Sources: o.sources,
+		Interface:  o.name,
+		Masquerade: o.masquerade && !n.Internal,
+		ICC:        o.icc,
+		Internal:   n.Internal,
+		Shared:     o.isDefault,
+		Mode4:      o.mode4,
+		Mode6:      o.mode6,
+		Trusted:    o.trusted,
+		Sources:    o.sources,
 	}
 	for _, g := range gateways(n, o) {
 		rule.Gateways = append(rule.Gateways, g.Addr())
 	}
-
 	for _, s := range n.Subnets {
 		rule.Subnets = append(rule.Subnets, s.Prefix.Masked())
 	}
 	return br, d.firewall.SetBridge(ctx, rule)
 }
 
-// setBridge makes or repairs the device and its address.
+// setBridge creates or repairs the device and its addresses.
 func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	br, err := c.Link(o.name)
 	if errdefs.IsNotFound(err) {
@@ -250,7 +236,7 @@ func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	}
 
 	want := gateways(n, o)
-	if br.Alias != alias(n.ID) { // the user's own bridge: what is on it stays
+	if br.Alias != alias(n.ID) { // the user created this bridge, so keep its addresses
 		have, err := c.Addresses(br.Index)
 		if err != nil {
 			return nl.Link{}, err
@@ -264,8 +250,8 @@ func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	return br, c.SetAddresses(br.Index, want)
 }
 
-// addBridge makes the device. Its MAC follows from the gateway's address: it stays when ports come and go and when the
-// network is made again, so that no container's neighbour cache goes stale.
+// addBridge creates the device. Its MAC is derived from the gateway address, so that containers' neighbour caches stay
+// valid when ports change or the bridge is recreated.
 func addBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	var gateway netip.Addr
 	if len(n.Subnets) > 0 {
@@ -289,7 +275,7 @@ func addBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	return br, nil
 }
 
-// gateways are the bridge's addresses.
+// gateways returns the bridge's addresses.
 func gateways(n netdriver.Network, o options) []netip.Prefix {
 	var list []netip.Prefix
 	for _, s := range n.Subnets {
@@ -300,13 +286,14 @@ func gateways(n netdriver.Network, o options) []netip.Prefix {
 	return list
 }
 
-// ports translates an endpoint's published ports: one of every host address is one of each family the endpoint has.
+// ports returns the firewall entries for an endpoint's published ports. A port without a host address gets one entry
+// per family of the endpoint.
 func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 	var list []firewall.Port
 	for _, p := range e.Ports {
 		for _, a := range e.Addresses() {
 			if p.HostIP.IsValid() && p.HostIP.Unmap().Is4() != a.Addr().Is4() {
-				continue // packets of one family do not reach an address of the other
+				continue // NAT cannot cross families
 			}
 			list = append(list, firewall.Port{
 				Proto: p.Proto, HostIP: p.HostIP, HostPort: p.HostPort, Bridge: bridge,
@@ -317,13 +304,14 @@ func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 	return list
 }
 
-// relayed are the ports that are reached by IPv6 where no rule leads: from ::1, which the kernel takes no answer for from
-// a bridge, and to a container that has no IPv6 address.
+// relayed returns the ports that need a proxy for IPv6 clients. NAT cannot serve connections to ::1, or to a container
+// without an IPv6 address.
 func relayed(e netdriver.Endpoint) []portmap.Target {
 	to := e.Address6.Addr()
 	if !to.IsValid() {
 		to = e.Address.Addr()
 	}
+
 	var list []portmap.Target
 	for _, p := range e.Ports {
 		any6 := !p.HostIP.IsValid() || p.HostIP == netip.IPv6Unspecified() || p.HostIP == netip.IPv6Loopback()
@@ -335,7 +323,7 @@ func relayed(e netdriver.Endpoint) []portmap.Target {
 	return list
 }
 
-// lock takes the bridge's lock and gives its release.
+// lock locks the named bridge.
 func (d *Driver) lock(name string) (unlock func()) {
 	d.mu.Lock()
 	l := d.locks[name]

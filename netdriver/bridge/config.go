@@ -13,28 +13,28 @@ import (
 	"github.com/minictl/minictl/netdriver/guard"
 )
 
-// The options of docker's bridge driver that this one knows.
+// The supported options of docker's bridge driver.
 const (
 	OptionName        = "com.docker.network.bridge.name"                    // the interface's name
-	OptionICC         = "com.docker.network.bridge.enable_icc"              // containers reach each other; true
-	OptionMasquerade  = "com.docker.network.bridge.enable_ip_masquerade"    // leaving packets get the host's address; true
-	OptionHostBinding = "com.docker.network.bridge.host_binding_ipv4"       // published ports' default host address; the caller applies it
-	OptionNoAddress   = "com.docker.network.bridge.inhibit_ipv4"            // the bridge gets no address; false
-	OptionDefault     = "com.docker.network.bridge.default_bridge"          // the network called bridge: its gateway stands for the host
-	OptionMode4       = "com.docker.network.bridge.gateway_mode_ipv4"       // nat, nat-unprotected, routed or isolated; nat
-	OptionMode6       = "com.docker.network.bridge.gateway_mode_ipv6"       // the same
-	OptionTrusted     = "com.docker.network.bridge.trusted_host_interfaces" // with colons between; published ports open at the containers' addresses
-	OptionHost4       = "com.docker.network.host_ipv4"                      // leaving packets get this address
+	OptionICC         = "com.docker.network.bridge.enable_icc"              // containers reach each other; default true
+	OptionMasquerade  = "com.docker.network.bridge.enable_ip_masquerade"    // masquerade outbound packets; default true
+	OptionHostBinding = "com.docker.network.bridge.host_binding_ipv4"       // default host address of ports; applied by the caller
+	OptionNoAddress   = "com.docker.network.bridge.inhibit_ipv4"            // give the bridge no IPv4 address; default false
+	OptionDefault     = "com.docker.network.bridge.default_bridge"          // all networks may reach the host at this gateway
+	OptionMode4       = "com.docker.network.bridge.gateway_mode_ipv4"       // a firewall.Mode; default nat
+	OptionMode6       = "com.docker.network.bridge.gateway_mode_ipv6"       // likewise
+	OptionTrusted     = "com.docker.network.bridge.trusted_host_interfaces" // colon-separated; see firewall.Bridge.Trusted
+	OptionHost4       = "com.docker.network.host_ipv4"                      // source address of outbound packets
 	OptionHost6       = "com.docker.network.host_ipv6"
-	OptionPrefix      = "com.docker.network.container_iface_prefix" // of the containers' interfaces: eth; the caller applies it
-	OptionMTU         = "com.docker.network.driver.mtu"             // bytes; 1500
+	OptionPrefix      = "com.docker.network.container_iface_prefix" // default eth; applied by the caller
+	OptionMTU         = "com.docker.network.driver.mtu"             // default 1500
 )
 
 const (
 	defaultMTU = 1500  // docker's
 	minMTU     = 68    // RFC 791
 	maxMTU     = 65535 // the bridge device's limit
-	maxName    = 15    // bytes of an interface's name (IFNAMSIZ less the zero)
+	maxName    = 15    // IFNAMSIZ without the terminating zero
 	idDigits   = 12    // of a network's ID in br-…
 )
 
@@ -53,7 +53,7 @@ type options struct {
 	sources    []netip.Addr
 }
 
-// parse reads the options; ErrInvalidArgument names the option and its value.
+// parse parses a network's options. It returns ErrInvalidArgument naming a bad option and its value.
 func parse(n netdriver.Network) (options, error) {
 	o := options{name: "br-" + string(n.ID[:min(idDigits, len(n.ID))]), icc: true, masquerade: true, mtu: defaultMTU}
 	for _, b := range []struct {
@@ -66,14 +66,14 @@ func parse(n netdriver.Network) (options, error) {
 		}
 		v, err := strconv.ParseBool(text)
 		if err != nil {
-			return o, bad(b.key, text, "true or false")
+			return o, invalidOption(b.key, text, "true or false")
 		}
 		*b.to = v
 	}
 
 	if text := n.Options[OptionName]; text != "" {
 		if !validName(text) {
-			return o, bad(OptionName, text, "an interface name: at most 15 characters, no slash, colon or space")
+			return o, invalidOption(OptionName, text, "an interface name: at most 15 characters, no slash, colon or space")
 		}
 		o.name = text
 	}
@@ -81,23 +81,23 @@ func parse(n netdriver.Network) (options, error) {
 	if text := n.Options[OptionMTU]; text != "" {
 		v, err := strconv.Atoi(text)
 		if err != nil || v != 0 && (v < minMTU || v > maxMTU) {
-			return o, bad(OptionMTU, text, fmt.Sprintf("an MTU in %d … %d", minMTU, maxMTU))
+			return o, invalidOption(OptionMTU, text, fmt.Sprintf("an MTU in %d … %d", minMTU, maxMTU))
 		}
-		if v != 0 { // 0 is docker's word for the default
+		if v != 0 { // in docker, 0 selects the default
 			o.mtu = v
 		}
 	}
 
 	if text := n.Options[OptionHostBinding]; text != "" {
 		if _, err := netip.ParseAddr(text); err != nil {
-			return o, bad(OptionHostBinding, text, "an IP address")
+			return o, invalidOption(OptionHostBinding, text, "an IP address")
 		}
 	}
 	if text := n.Options[OptionPrefix]; text != "" && (!validName(text) || len(text) > maxName-2) {
-		return o, bad(OptionPrefix, text, "the beginning of an interface name: at most 13 characters, no slash, colon or space")
+		return o, invalidOption(OptionPrefix, text, "the beginning of an interface name: at most 13 characters, no slash, colon or space")
 	}
 
-	if err := o.parseWays(n); err != nil {
+	if err := o.parseRouting(n); err != nil {
 		return o, err
 	}
 
@@ -106,8 +106,8 @@ func parse(n netdriver.Network) (options, error) {
 	return o, err
 }
 
-// parseWays reads how containers and the world reach each other.
-func (o *options) parseWays(n netdriver.Network) error {
+// parseRouting parses the gateway modes, trusted interfaces and SNAT addresses.
+func (o *options) parseRouting(n netdriver.Network) error {
 	for _, m := range []struct {
 		key string
 		to  *firewall.Mode
@@ -121,14 +121,14 @@ func (o *options) parseWays(n netdriver.Network) error {
 			}
 			*m.to = mode
 		default:
-			return bad(m.key, string(mode), "nat, nat-unprotected, routed or isolated")
+			return invalidOption(m.key, string(mode), "nat, nat-unprotected, routed or isolated")
 		}
 	}
 
 	if text := n.Options[OptionTrusted]; text != "" {
 		for name := range strings.SplitSeq(text, ":") {
 			if name == "" || !validName(name) {
-				return bad(OptionTrusted, text, "a list of interface names with colons between")
+				return invalidOption(OptionTrusted, text, "a list of interface names with colons between")
 			}
 			o.trusted = append(o.trusted, name)
 		}
@@ -144,14 +144,14 @@ func (o *options) parseWays(n netdriver.Network) error {
 		}
 		a, err := netip.ParseAddr(text)
 		if err != nil || a.Is4() != h.is4 || a.IsUnspecified() || a.Zone() != "" {
-			return bad(h.key, text, map[bool]string{true: "an IPv4 address", false: "an IPv6 address"}[h.is4])
+			return invalidOption(h.key, text, map[bool]string{true: "an IPv4 address", false: "an IPv6 address"}[h.is4])
 		}
 		o.sources = append(o.sources, a)
 	}
 	return nil
 }
 
-// mode is the mode of an address's family.
+// mode returns the gateway mode for a's family.
 func (o options) mode(a netip.Addr) firewall.Mode {
 	if a.Is4() {
 		return o.mode4
@@ -159,7 +159,7 @@ func (o options) mode(a netip.Addr) firewall.Mode {
 	return o.mode6
 }
 
-// Options are the names of all options the driver knows.
+// Options returns the names of the supported options.
 func (d *Driver) Options() []string {
 	return []string{
 		OptionName, OptionICC, OptionMasquerade, OptionHostBinding, OptionNoAddress, OptionDefault, OptionMode4, OptionMode6, OptionTrusted,
@@ -167,12 +167,12 @@ func (d *Driver) Options() []string {
 	}
 }
 
-// bad is the refusal of an option's value.
-func bad(key, value, want string) error {
+// invalidOption returns the error for a bad option value.
+func invalidOption(key, value, want string) error {
 	return fmt.Errorf("option %s: %q is not %s: %w", key, value, want, errdefs.ErrInvalidArgument)
 }
 
-// validName follows the kernel's dev_valid_name, and refuses a leading dash, which no tool could name.
+// validName follows the kernel's dev_valid_name. It also rejects a leading dash, which tools would take for a flag.
 func validName(s string) bool {
 	return len(s) <= maxName && s != "." && s != ".." && s[0] != '-' && !strings.ContainsAny(s, "/:% \t\n\v\f\r")
 }
@@ -180,10 +180,10 @@ func validName(s string) bool {
 // aliasPrefix starts the alias of every bridge we made; the network's ID follows.
 const aliasPrefix = "minictl network "
 
-// alias is the remark on a network's bridge.
+// alias returns the link alias of a network's bridge.
 func alias(id netdriver.NetworkID) string { return aliasPrefix + string(id) }
 
-// owner reads alias back; ok is false for a bridge we did not make.
+// owner is the inverse of alias. ok is false for a bridge that we did not create.
 func owner(text string) (id netdriver.NetworkID, ok bool) {
 	rest, ok := strings.CutPrefix(text, aliasPrefix)
 	return netdriver.NetworkID(rest), ok

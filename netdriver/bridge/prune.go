@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Present names the networks whose bridge, made by this driver, is on this host.
+// Present returns the networks for which this driver has created a bridge on this host.
 func (d *Driver) Present() ([]netdriver.NetworkID, error) {
 	links, err := nl.LinksHere()
 	if err != nil {
@@ -26,32 +27,18 @@ func (d *Driver) Present() ([]netdriver.NetworkID, error) {
 
 // Prune removes every bridge this driver made for a network that is not in keep, with its rules.
 func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
-	kept := make(map[netdriver.NetworkID]bool)
-	for _, id := range keep {
-		kept[id] = true
-	}
+	return nl.With(func(c *nl.Conn) error {
+		return c.EachLink(func(l nl.Link) error {
+			id, ok := owner(l.Alias)
+			if !ok || l.Kind != "bridge" || slices.Contains(keep, id) {
+				return nil
+			}
 
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-
-	links, err := c.Links()
-	if err != nil {
-		return err
-	}
-
-	var errs []error
-	for _, l := range links {
-		id, ok := owner(l.Alias)
-		if !ok || l.Kind != "bridge" || kept[id] {
-			continue
-		}
-		d.log.Info("left-over bridge removed", "network", string(id), "link", l.Name)
-		if err := errors.Join(c.Delete(l.Index), d.firewall.RemoveBridge(ctx, l.Name)); err != nil {
-			errs = append(errs, fmt.Errorf("prune network %.12s: %w", id, err))
-		}
-	}
-	return errors.Join(errs...)
+			d.log.Info("left-over bridge removed", "network", string(id), "link", l.Name)
+			if err := errors.Join(c.Delete(l.Index), d.firewall.RemoveBridge(ctx, l.Name)); err != nil {
+				return fmt.Errorf("prune network %.12s: %w", id, err)
+			}
+			return nil
+		})
+	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Missing counts the links that a network with these endpoints ought to have on this host and that are not there, or not
-// up. Join makes them again.
+// Missing returns the number of endpoints that have no port on the bridge, or 1 if the bridge itself is missing or
+// down. Join recreates what is missing.
 func (d *Driver) Missing(_ context.Context, n netdriver.Network, endpoints []netdriver.EndpointID) (int, error) {
 	o, err := parse(n)
 	if err != nil {
@@ -41,7 +41,7 @@ func (d *Driver) Missing(_ context.Context, n netdriver.Network, endpoints []net
 
 	missing := 0
 	for _, id := range endpoints {
-		if !slices.ContainsFunc(attached, func(p sandbox.Plugged) bool { return p.ID == id }) {
+		if !slices.ContainsFunc(attached, func(p sandbox.Attachment) bool { return p.ID == id }) {
 			missing++
 		}
 	}

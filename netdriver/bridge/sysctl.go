@@ -11,11 +11,11 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Sysctls are the settings of the whole host that a Driver changes.
+// Sysctls returns the host-wide sysctls that a Driver changes.
 func Sysctls() []string { return []string{nl.Forwarding, nl.Forwarding6} }
 
-// setSysctls sets what forwarding needs. route_localnet lets ports published on 127.0.0.1 reach a container; the
-// firewall keeps 127/8 from coming in by the wire.
+// setSysctls enables forwarding. It also sets route_localnet, so that ports published on 127.0.0.1 can reach a
+// container. The firewall drops other loopback traffic from the bridge.
 func setSysctls(n netdriver.Network, name string, own bool) error {
 	if err := nl.SetSysctl(nl.Forwarding, "1"); err != nil {
 		return err
@@ -38,8 +38,8 @@ func setSysctls(n netdriver.Network, name string, own bool) error {
 	return err
 }
 
-// setIPv6 lets a bridge, and the host, speak IPv6. Nobody else has the gateway's address, so that there is no need to
-// look for it for a second (accept_dad), and the bridge takes no router's word: it is the router.
+// setIPv6 enables IPv6 on a bridge and IPv6 forwarding on the host. It disables duplicate address detection, which
+// would delay the gateway by a second, and ignores router advertisements, since the bridge is the router.
 func setIPv6(name string) error {
 	conf := "net/ipv6/conf/" + name
 	err := errors.Join(nl.SetSysctl(conf+"/accept_dad", "0"), nl.SetSysctl(conf+"/accept_ra", "0"), nl.SetSysctl(conf+"/disable_ipv6", "0"))

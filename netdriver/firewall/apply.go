@@ -7,18 +7,15 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
-	"github.com/mdlayher/netlink"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// socketBuffer is the room for one transaction and its answers, in bytes. The kernel takes a transaction as one message,
-// and a thousand ports need about 100 kB of it.
-const socketBuffer = 8 << 20
-
-// maxElements is how many elements go into one message: the list's length is a 16-bit number of bytes.
+// maxElements is the most set elements sent in one message. A netlink attribute's length is only 16 bits.
 const maxElements = 400
 
-// kernel is the connection to nftables of the network namespace it was first used in. It stays open: closing a netlink
-// socket after a deletion waits 10 to 30 ms for the kernel's grace period, which no container start should pay.
+// kernel is a connection to nftables, bound to the network namespace of its first use. It stays open because closing it
+// after a deletion blocks for an RCU grace period (10 to 30 ms), which would slow container starts.
 type kernel struct {
 	log  *slog.Logger
 	conn *nftables.Conn
@@ -28,14 +25,12 @@ func (k *kernel) dial() (*nftables.Conn, error) {
 	if k.conn != nil {
 		return k.conn, nil
 	}
-	c, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
-		return errors.Join(c.SetWriteBuffer(socketBuffer), c.SetReadBuffer(socketBuffer))
-	}))
+	c, err := nft.Dial()
 	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
+		return nil, err
 	}
-	k.conn = c
-	return c, nil
+	k.conn = c.Conn
+	return k.conn, nil
 }
 
 func (k *kernel) close() error {
@@ -47,12 +42,12 @@ func (k *kernel) close() error {
 	return c.CloseLasting()
 }
 
-// apply makes the kernel's table equal l in one transaction; a nil l removes it.
+// apply makes the kernel's table equal l in one transaction. A nil l removes the table.
 //
-// The table, its chains and its sets stay and only their contents are replaced. Deleting and adding the table in one
-// transaction is atomic too, but the old chains and the new ones are separate hooks, and a packet that passes one before
-// the switch and the other after it meets no rule: connections were seen refused that way. Only a table that cannot
-// take the new contents, such as one of an older version, is replaced as a whole.
+// The table, chains and sets are kept and only their contents replaced. Recreating the table in one transaction is
+// atomic too, but the old and new chains are separate hooks. A packet that passes the new hook before the switch and
+// the old one after it meets no rule, and its connection is refused. The table is therefore recreated only if it cannot
+// take the new contents, for example because an older version wrote it.
 func (k *kernel) apply(l *layout) error {
 	err := k.commit(l, false)
 	if err != nil && l != nil {
@@ -65,41 +60,41 @@ func (k *kernel) apply(l *layout) error {
 	return nil
 }
 
-func (k *kernel) commit(l *layout, afresh bool) error {
+func (k *kernel) commit(l *layout, recreate bool) error {
 	c, err := k.dial()
 	if err != nil {
 		return err
 	}
 
 	t := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
-	// Adding first makes deleting and flushing succeed where there was no table; nobody sees it before the commit.
+	// Adding first lets the delete and flush succeed if there is no table. It is invisible until the commit.
 	c.AddTable(t)
-	if l == nil || afresh {
+	if l == nil || recreate {
 		c.DelTable(t)
 	}
 	if l != nil {
-		err = errors.Join(l.clear(c, t, afresh), l.queue(c, t))
+		err = errors.Join(l.clear(c, t, recreate), l.queue(c, t))
 	}
 	if err == nil {
 		err = c.Flush()
 	}
 	if err != nil {
-		// Answers to a refused transaction may still wait in the socket; the next one must not read them.
+		// Replies to the failed transaction may still be queued in the socket, so it cannot be reused.
 		return errors.Join(err, k.close())
 	}
 	return nil
 }
 
-// clear takes the rules out of the table, and the chains and sets that the layout does not have.
-func (l *layout) clear(c *nftables.Conn, t *nftables.Table, afresh bool) error {
+// clear queues the removal of all rules, and of the chains and sets that are not in the layout.
+func (l *layout) clear(c *nftables.Conn, t *nftables.Table, recreate bool) error {
 	c.AddTable(t)
-	if there, err := c.ListTableOfFamily(t.Name, t.Family); afresh || err != nil || there == nil {
-		return nil // nothing to take out; if the question failed, so will the transaction
+	if there, err := c.ListTableOfFamily(t.Name, t.Family); recreate || err != nil || there == nil {
+		return nil // nothing to remove; if the lookup failed, so will the transaction
 	}
 
-	chains, err := c.ListChainsOfTableFamily(t.Family)
+	chains, err := nft.Chains(c, t)
 	if err != nil {
-		return fmt.Errorf("list chains: %w", err)
+		return err
 	}
 
 	sets, err := c.GetSets(t)
@@ -109,7 +104,7 @@ func (l *layout) clear(c *nftables.Conn, t *nftables.Table, afresh bool) error {
 
 	c.FlushTable(t)
 	for _, ch := range chains {
-		if ch.Table.Name == t.Name && !slices.ContainsFunc(l.chains, func(f filledChain) bool { return f.chain.Name == ch.Name }) {
+		if !slices.ContainsFunc(l.chains, func(f filledChain) bool { return f.chain.Name == ch.Name }) {
 			c.DelChain(ch)
 		}
 	}
@@ -119,13 +114,13 @@ func (l *layout) clear(c *nftables.Conn, t *nftables.Table, afresh bool) error {
 		if i < 0 {
 			c.DelSet(s)
 		} else if !sameSet(l.sets[i].set, s) {
-			return fmt.Errorf("set %s is of another kind", s.Name) // old kernels would not say so, and keep it
+			return fmt.Errorf("set %s is of another kind", s.Name) // old kernels would silently keep it
 		}
 	}
 	return nil
 }
 
-// present asks whether our table is there. An unclear answer is "no": writing once more does no harm.
+// present reports whether our table exists. On error it returns false, since writing again is harmless.
 func (k *kernel) present() bool {
 	c, err := k.dial()
 	if err != nil {
@@ -135,13 +130,13 @@ func (k *kernel) present() bool {
 	return err == nil && t != nil
 }
 
-// queue adds all that is in the table to the transaction.
+// queue adds the layout's sets, chains and rules to the transaction.
 func (l *layout) queue(c *nftables.Conn, t *nftables.Table) error {
 	for _, s := range l.sets {
 		if err := c.AddSet(s.set, nil); err != nil {
 			return fmt.Errorf("add set %s: %w", s.set.Name, err)
 		}
-		if !s.set.Dynamic { // what the kernel fills is the kernel's
+		if !s.set.Dynamic { // dynamic sets hold the kernel's state
 			c.FlushSet(s.set)
 		}
 		for els := s.elements; len(els) > 0; {

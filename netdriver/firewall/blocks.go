@@ -12,20 +12,20 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Block is a chain of somebody else's that drops the packets of a bridge of ours, or other hosts' tunnels.
+// Block is another program's chain that drops the traffic of one of our bridges, or tunnel traffic from other hosts.
 type Block struct {
-	Family string // ip, ip6 or inet, as nft says it
+	Family string // ip, ip6 or inet, as nft prints it
 	Table  string
 	Chain  string
-	Bridge string // empty: it is about the port
-	Port   uint16 // UDP, of the tunnels
-	Owner  string // whose way it is to let packets through: firewalld, ufw, docker, iptables or nft
+	Bridge string // empty if Port is set
+	Port   uint16 // the tunnels' UDP port
+	Owner  string // the program that manages the chain: firewalld, ufw, docker, iptables or nft
 }
 
-// String says what follows from it and what helps.
+// String describes the problem and its fix.
 func (b Block) String() string { return b.Cause() + "; type: " + b.Help() }
 
-// Cause says what follows from it.
+// Cause describes what is dropped and what stops working as a result.
 func (b Block) Cause() string {
 	if b.Port != 0 {
 		return fmt.Sprintf("packets of other hosts' containers are dropped by the chain %s of table %s %s, which lets UDP port %d in from no member: "+
@@ -35,8 +35,8 @@ func (b Block) Cause() string {
 		"outside do not work%s", b.Bridge, b.Chain, b.Family, b.Table, map[string]string{"ip6": " by IPv6"}[b.Family])
 }
 
-// Help is what to type, to the program whose rules they are. Our own table cannot help: a packet has to be let through by
-// every table. Docker leaves the chain DOCKER-USER to its users, for rules like these.
+// Help returns the command that makes the chain's owner accept the traffic. A rule in our own table would not help,
+// because a packet must be accepted by every table. Docker reserves the chain DOCKER-USER for such rules.
 func (b Block) Help() string {
 	chain, tables := b.Chain, "iptables"
 	if b.Family == "ip6" {
@@ -60,7 +60,7 @@ func (b Block) Help() string {
 	return fmt.Sprintf("%[1]s -I %[3]s -i %[2]s -j ACCEPT && %[1]s -I %[3]s -o %[2]s -j ACCEPT", tables, b.Bridge, chain)
 }
 
-// helpPort opens the port to everybody: our own rules let members in alone.
+// helpPort returns a command that opens the port to all sources. Our own rules restrict it to members.
 func (b Block) helpPort(tables string) string {
 	switch b.Owner {
 	case "firewalld":
@@ -73,25 +73,26 @@ func (b Block) helpPort(tables string) string {
 	return fmt.Sprintf("%s -I %s -p udp --dport %d -j ACCEPT", tables, b.Chain, b.Port)
 }
 
-// judged is a family of tables.
-type judged struct {
+// tableFamily is an nftables table family and the IP versions that its tables see.
+type tableFamily struct {
 	name      string
 	family    nftables.TableFamily
 	four, six bool
 }
 
-// judging are the families whose tables judge what is forwarded, and the packets they see.
-var judging = []judged{
+// tableFamilies lists the families whose tables filter IP packets.
+var tableFamilies = []tableFamily{
 	{"ip", nftables.TableFamilyIPv4, true, false},
 	{"ip6", nftables.TableFamilyIPv6, false, true},
 	{"inet", nftables.TableFamilyINet, true, true},
 }
 
-// eachJudge calls ask with every table of others that judges packets, and the names of this host's uplinks.
-func (f *Firewall) eachJudge(ask func(j *judge, fam judged, wires [2]string) error) error {
+// eachForeignTable calls fn for every table of another program that filters IP packets.
+func (f *Firewall) eachForeignTable(fn func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	wires, err := uplinks()
+
+	uplinkNames, err := uplinks()
 	if err != nil {
 		return err
 	}
@@ -100,37 +101,38 @@ func (f *Firewall) eachJudge(ask func(j *judge, fam judged, wires [2]string) err
 		return err
 	}
 
-	for _, fam := range judging {
-		all, err := judges(c, fam.family)
+	for _, fam := range tableFamilies {
+		all, err := evaluators(c, fam.family)
 		if err != nil {
-			return joinClose(err, &f.kernel)
+			return closeAfter(err, &f.kernel)
 		}
-		for _, j := range all {
-			if err := ask(j, fam, wires); err != nil {
-				return joinClose(err, &f.kernel)
+		for _, ev := range all {
+			if err := fn(ev, fam, uplinkNames); err != nil {
+				return closeAfter(err, &f.kernel)
 			}
 		}
 	}
 	return nil
 }
 
-// Blocks finds what drops the packets of this host's bridges, on their way outside and to published ports, and those of
-// members' tunnels. Rules that were made by the old iptables, not the one over nftables, are not seen.
+// Blocks returns the foreign chains that drop outbound container traffic, traffic to published ports or tunnel traffic
+// from members. Rules of iptables-legacy are not visible to it.
 func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	var out []Block
-	err := f.eachJudge(func(j *judge, fam judged, wires [2]string) error {
-		for _, q := range f.questions(wires) {
+	err := f.eachForeignTable(func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error {
+		for _, q := range f.passChecks(uplinkNames) {
 			q.packets = slices.DeleteFunc(q.packets, func(p packet) bool { return p.six && !fam.six || !p.six && !fam.four })
-			chain, err := j.blocks(q)
+			chain, err := ev.blocks(q)
 			if err != nil {
 				return err
 			}
 			if chain == "" {
 				continue
 			}
+
 			found := q.block
-			found.Family, found.Table, found.Chain, found.Owner = fam.name, j.table.Name, chain, j.owner(fam.name)
-			if !slices.ContainsFunc(out, func(o Block) bool { return o.Help() == found.Help() }) { // ufw's helps both families
+			found.Family, found.Table, found.Chain, found.Owner = fam.name, ev.table.Name, chain, ev.owner(fam.name)
+			if !slices.ContainsFunc(out, func(o Block) bool { return o.Help() == found.Help() }) { // one ufw command fixes both families
 				out = append(out, found)
 			}
 		}
@@ -142,34 +144,34 @@ func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	return out, nil
 }
 
-// question is whether packets pass, and what to say of a chain that they do not.
-type question struct {
+// passCheck lists packets that must pass a hook, and the Block to report if they do not.
+type passCheck struct {
 	hook    *nftables.ChainHook
 	packets []packet
 	block   Block
 }
 
-func (f *Firewall) questions(wires [2]string) []question {
-	var out []question
-	for _, b := range f.wish.sortedBridges() {
-		out = append(out, question{nftables.ChainHookForward, packetsOf(b, wires), Block{Bridge: b.Interface}})
+func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
+	var out []passCheck
+	for _, b := range f.spec.sortedBridges() {
+		out = append(out, passCheck{nftables.ChainHookForward, packetsOf(b, uplinkNames), Block{Bridge: b.Interface}})
 	}
-	if len(f.wish.guard.members) < 2 {
+	if len(f.spec.guard.members) < 2 {
 		return out
 	}
 
-	tunnels := question{hook: nftables.ChainHookInput, block: Block{Port: f.wish.guard.port}}
-	for _, m := range f.wish.guard.members {
-		wire := wires[0]
+	tunnels := passCheck{hook: nftables.ChainHookInput, block: Block{Port: f.spec.guard.port}}
+	for _, m := range f.spec.guard.members {
+		uplink := uplinkNames[0]
 		if m.Is6() {
-			wire = wires[1]
+			uplink = uplinkNames[1]
 		}
-		tunnels.packets = append(tunnels.packets, packet{in: wire, six: m.Is6(), port: f.wish.guard.port, from: m})
+		tunnels.packets = append(tunnels.packets, packet{in: uplink, six: m.Is6(), port: f.spec.guard.port, from: m})
 	}
 	return append(out, tunnels)
 }
 
-// uplinks are the interfaces of the default routes, of IPv4 and IPv6; "" for none.
+// uplinks returns the interfaces of the IPv4 and IPv6 default routes. A name is empty if there is no such route.
 func uplinks() (names [2]string, err error) {
 	c, err := nl.Here()
 	if err != nil {
@@ -182,38 +184,38 @@ func uplinks() (names [2]string, err error) {
 		if err != nil {
 			return names, err
 		}
-		if l, err := c.LinkAt(index); index != 0 && err == nil { // else it has just gone
+		if l, err := c.LinkAt(index); index != 0 && err == nil { // the link may have just been removed
 			names[i] = l.Name
 		}
 	}
 	return names, nil
 }
 
-// packetsOf are those that have to pass for a bridge's containers: to the outside, and to a published port. There is none of
-// an internal bridge.
-func packetsOf(b Bridge, wires [2]string) []packet {
+// packetsOf returns the packets that must pass for a bridge to work: one outbound and one to a published port, per
+// family. An internal bridge needs none.
+func packetsOf(b Bridge, uplinkNames [2]string) []packet {
 	var out []packet
 	for i, six := range []bool{false, true} {
 		has := slices.ContainsFunc(b.Subnets, func(p netip.Prefix) bool { return p.Addr().Is6() == six })
 		if has && !b.Internal {
-			out = append(out, packet{in: b.Interface, out: wires[i], six: six}, packet{in: wires[i], out: b.Interface, six: six, dnat: true})
+			out = append(out, packet{in: b.Interface, out: uplinkNames[i], six: six}, packet{in: uplinkNames[i], out: b.Interface, six: six, dnat: true})
 		}
 	}
 	return out
 }
 
-// blocks gives the first chain at the question's hook that drops its packets; "" is none. One dropped packet of a container is
-// enough; of members' tunnels all have to be, since this host's own address is among theirs.
-func (j *judge) blocks(q question) (string, error) {
-	for _, name := range slices.Sorted(maps.Keys(j.chains)) {
-		ch := j.chains[name]
+// blocks returns the first chain at the check's hook that drops its packets, or "". For a bridge one dropped packet is
+// enough. For tunnels all must be dropped, because the members include this host itself.
+func (ev *evaluator) blocks(q passCheck) (string, error) {
+	for _, name := range slices.Sorted(maps.Keys(ev.chains)) {
+		ch := ev.chains[name]
 		if ch.Hooknum == nil || *ch.Hooknum != *q.hook || ch.Type != nftables.ChainTypeFilter {
 			continue
 		}
 
 		dropped := 0
 		for _, p := range q.packets {
-			ok, err := j.passes(ch, p)
+			ok, err := ev.passes(ch, p)
 			if err != nil {
 				return "", err
 			}
@@ -229,17 +231,17 @@ func (j *judge) blocks(q question) (string, error) {
 	return "", nil
 }
 
-// owner is whose rules the packets have met in the table.
-func (j *judge) owner(family string) string {
-	met := func(chain string) bool { _, ok := j.rules[chain]; return ok }
+// owner guesses which program manages the table from the chains visited so far.
+func (ev *evaluator) owner(family string) string {
+	met := func(chain string) bool { _, ok := ev.rules[chain]; return ok }
 	switch {
-	case j.table.Name == "firewalld":
+	case ev.table.Name == "firewalld":
 		return "firewalld"
 	case met("ufw-user-forward") || met("ufw6-user-forward") || met("ufw-user-input") || met("ufw6-user-input"):
 		return "ufw"
 	case met(dockerUser):
 		return "docker"
-	case family != "inet" && j.table.Name == "filter" && slices.ContainsFunc([]string{"FORWARD", "INPUT", "OUTPUT"}, met):
+	case family != "inet" && ev.table.Name == "filter" && slices.ContainsFunc([]string{"FORWARD", "INPUT", "OUTPUT"}, met):
 		return "iptables"
 	}
 	return "nft"

@@ -56,8 +56,8 @@ func TestBesideFirewalld(t *testing.T) {
 				l.expect(t, c.want, func() string { return l.ask(c.from, "tcp", c.to) })
 			})
 		}
-		if wrong, err := l.fw.Repair(t.Context()); wrong != "" || err != nil {
-			t.Errorf("%s: repaired %q, %v", what, wrong, err)
+		if diff, err := l.fw.Repair(t.Context()); diff != "" || err != nil {
+			t.Errorf("%s: repaired %q, %v", what, diff, err)
 		}
 	}
 

@@ -11,18 +11,18 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Docker lets nothing through the host that it does not know, and leaves the chain DOCKER-USER to others, for rules of
-// theirs. From there a jump leads to a chain of ours, which is all that we have outside of our table: packets of our bridges
-// pass, for our table to judge. What they send to docker's containers is for docker to judge.
+// Docker drops forwarded packets that it does not know, and provides the chain DOCKER-USER for exceptions. We add a
+// jump from there to a chain of ours, our only rules outside our table. That chain accepts our bridges' packets, which
+// our table filters, and leaves packets for docker's containers to docker.
 const (
 	dockerTable = "filter"
 	dockerUser  = "DOCKER-USER"
 	dockerOurs  = "MINICTL"
 )
 
-// besideDocker has docker's chains, where there are any, let these bridges' packets through. Whatever is in the way there is
-// found by Blocks, so that a failure is no more than told.
-func (f *Firewall) besideDocker(bridges map[string]Bridge) {
+// syncDockerChain makes docker's chains, if present, accept these bridges' packets. A failure is only logged, because
+// Blocks reports whatever still drops them.
+func (f *Firewall) syncDockerChain(bridges map[string]Bridge) {
 	if err := f.kernel.passDocker(slices.Sorted(maps.Keys(bridges))); err != nil {
 		f.log.Warn("docker's rules may drop the packets of containers", "err", err)
 	}
@@ -37,7 +37,7 @@ func (k *kernel) passDocker(bridges []string) error {
 	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
 		all, err := c.ListChainsOfTableFamily(family)
 		if err != nil {
-			return fmt.Errorf("list chains: %w", joinClose(err, k))
+			return fmt.Errorf("list chains: %w", closeAfter(err, k))
 		}
 
 		find := func(name string) *nftables.Chain {
@@ -53,15 +53,15 @@ func (k *kernel) passDocker(bridges []string) error {
 		}
 
 		if err := passChain(c, user, ours, bridges); err != nil {
-			return fmt.Errorf("let containers' packets pass by %s: %w", dockerUser, joinClose(err, k))
+			return fmt.Errorf("let containers' packets pass by %s: %w", dockerUser, closeAfter(err, k))
 		}
 	}
 	return nil
 }
 
-// passChain makes our chain beside docker's what it has to be, if it is not. Without bridges it goes.
+// passChain creates or corrects our chain in docker's table. Without bridges it removes the chain.
 func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) error {
-	others, err := othersBridges(bridges)
+	others, err := foreignBridges(bridges)
 	if err != nil {
 		return err
 	}
@@ -97,24 +97,23 @@ func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) e
 		c.AddRule(&nftables.Rule{Table: user.Table, Chain: chain, Exprs: exprs})
 	}
 
-	c.InsertRule(&nftables.Rule{Table: user.Table, Chain: user, Exprs: jump(dockerOurs)}) // docker's own last rule may be to return
+	// Insert rather than append: DOCKER-USER may end in a return.
+	c.InsertRule(&nftables.Rule{Table: user.Table, Chain: user, Exprs: jump(dockerOurs)})
 	return c.Flush()
 }
 
-// passRules are written as iptables reads them, which docker goes on using on the table.
+// passRules returns our chain's rules. They use only expressions that iptables can parse, because docker manages the
+// table with iptables.
 func passRules(bridges, others []string) [][]expr.Any {
-	by := func(key expr.MetaKey, name string) []expr.Any {
-		return []expr.Any{meta(key, reg1), equals(ifname(name)...)}
-	}
 	var out [][]expr.Any
 	for _, name := range bridges {
-		out = append(out, rule(by(expr.MetaKeyOIFNAME, name), accept()))
+		out = append(out, rule(ifaceIs(expr.MetaKeyOIFNAME, name), accept()))
 	}
 	for _, name := range others {
-		out = append(out, rule(by(expr.MetaKeyOIFNAME, name), verdict(expr.VerdictReturn)))
+		out = append(out, rule(ifaceIs(expr.MetaKeyOIFNAME, name), verdict(expr.VerdictReturn)))
 	}
 	for _, name := range bridges {
-		out = append(out, rule(by(expr.MetaKeyIIFNAME, name), accept()))
+		out = append(out, rule(ifaceIs(expr.MetaKeyIIFNAME, name), accept()))
 	}
 	return out
 }
@@ -126,9 +125,9 @@ func jumpsTo(r *nftables.Rule, chain string) bool {
 	})
 }
 
-// othersBridges are the host's bridges that are neither ours nor its way outside: docker's among them, whatever their names.
-func othersBridges(ours []string) ([]string, error) {
-	wires, err := uplinks()
+// foreignBridges returns the host's bridges that are neither ours nor an uplink. This finds docker's under any name.
+func foreignBridges(ours []string) ([]string, error) {
+	uplinkNames, err := uplinks()
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +139,7 @@ func othersBridges(ours []string) ([]string, error) {
 
 	var out []string
 	for _, l := range links {
-		if l.Kind == "bridge" && !slices.Contains(ours, l.Name) && !slices.Contains(wires[:], l.Name) {
+		if l.Kind == "bridge" && !slices.Contains(ours, l.Name) && !slices.Contains(uplinkNames[:], l.Name) {
 			out = append(out, l.Name)
 		}
 	}

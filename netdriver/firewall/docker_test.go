@@ -23,8 +23,8 @@ func TestBesideDocker(t *testing.T) {
 	docker := l.run("nft -s list table ip filter")
 	l.expect(t, "timeout", func() string { return l.ask("c1", "tcp", "192.0.2.9:80") })
 
-	if wrong, err := l.fw.Repair(t.Context()); wrong != "" || err != nil {
-		t.Errorf("repaired %q, %v", wrong, err)
+	if diff, err := l.fw.Repair(t.Context()); diff != "" || err != nil {
+		t.Errorf("repaired %q, %v", diff, err)
 	}
 
 	for _, c := range []struct{ from, to, want string }{

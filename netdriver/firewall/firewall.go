@@ -1,10 +1,12 @@
-// Package firewall writes the host's packet rules: published ports, masquerading, isolation and the guard in front of
-// the tunnel port.
+// Package firewall manages the host's packet rules: published ports, masquerading, isolation between networks and
+// access to the tunnel port.
 //
-// Everything is in one nftables table of its own, `inet minictl`. The setters change a wish; the whole table is derived
-// from the whole wish and written in one transaction, so that no packet ever meets half of it, and so that writing it
-// again repairs whatever somebody did to it. No other table, chain or policy is touched, but for the chain that docker leaves
-// to others (docker.go).
+// All rules live in one nftables table, `inet minictl`. The setters edit a spec (spec.go). The whole table is derived
+// from the spec (plan.go) and written in one transaction (apply.go), so packets never see a partial update and
+// rewriting repairs any outside change (repair.go).
+//
+// Other programs' tables are only read, to report rules that drop our traffic (blocks.go, refusals.go). The one
+// exception is the chain that docker provides for third parties (docker.go).
 package firewall
 
 import (
@@ -19,115 +21,118 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Firewall holds the wish for the table of this host. Its methods may be called from any goroutine. A method that fails
-// leaves both the wish and the kernel as they were.
+// Firewall manages this host's table. It is safe for concurrent use. A method that fails changes neither the spec nor
+// the kernel.
 type Firewall struct {
 	log *slog.Logger
 
 	mu      sync.Mutex
 	kernel  kernel
-	wish    wish
+	spec    spec
 	held    bool   // between Hold and Sync
-	written bool   // the kernel has what was last written, or had it when it was last compared
-	usual   string // how this kernel's listing differs from what it was given; see Repair
+	written bool   // this process has written or adopted the table
+	ignored string // a difference that remains after rewriting; see Repair
 }
 
-// New gives a Firewall with an empty wish for the network namespace in which its first method is called. It does not
-// touch the kernel: what an earlier process wrote stays in force until the first change.
+// New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by
+// an earlier process stay in force until the first change.
 func New(log *slog.Logger) *Firewall {
 	log = log.With("component", "firewall")
-	return &Firewall{log: log, kernel: kernel{log: log}, wish: wish{}.clone()}
+	return &Firewall{log: log, kernel: kernel{log: log}, spec: spec{}.clone()}
 }
 
-// Close gives the connection to the kernel back. The rules stay in force; the next call connects again.
+// Close closes the netlink connection. The rules stay in force, and the next call reconnects.
 func (f *Firewall) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.kernel.close()
 }
 
-// Hold makes the setters collect the wish without writing it, until Sync. A process that takes over a host with running
-// containers holds, states everything it finds, and syncs: the old rules serve until the new ones replace them.
+// Hold defers all writes until Sync. A restarted daemon calls Hold, sets up everything that it finds and then calls
+// Sync, so that the old rules serve running containers until the new ones are complete.
 func (f *Firewall) Hold() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.held = true
 }
 
-// Sync has the kernel's table be the wish, and ends Hold. One that is so already is left as it is.
+// Sync ends Hold and writes the table, unless it already matches the spec.
 func (f *Firewall) Sync(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.stands() { // else the writing says what is the matter
+
+	if f.adopt() {
 		f.held, f.written = false, true
-		f.besideDocker(f.wish.bridges)
+		f.syncDockerChain(f.spec.bridges)
 		return ctx.Err()
 	}
-	if err := f.write(ctx, f.wish); err != nil {
+
+	if err := f.write(ctx, f.spec); err != nil {
 		return fmt.Errorf("write firewall table: %w", err)
 	}
 	f.held = false
 	return nil
 }
 
-// stands reports whether the kernel's table is the wish. The rules that share connections out are in the wish only once the host's
-// connections have been looked at: an earlier daemon's are taken over.
-func (f *Firewall) stands() bool {
-	shared := f.wish.clone()
-	if _, places, err := tracked(); err == nil {
-		shared.share.places = places
+// adopt reports whether the kernel's table already matches the spec. The quota rules enter the spec only with the first
+// conntrack sample, so those of an earlier daemon are accepted and added to the spec. A read error counts as a
+// mismatch: the write that follows reports it.
+func (f *Firewall) adopt() bool {
+	shared := f.spec.clone()
+	if _, capacity, err := conntrackUsage(); err == nil {
+		shared.quota.capacity = capacity
 	}
-	for _, w := range []wish{shared, f.wish} {
-		if wrong, err := f.kernel.differs(plan(w)); wrong == "" && err == nil {
-			f.wish = w
+
+	for _, sp := range []spec{shared, f.spec} {
+		if diff, err := f.kernel.differs(plan(sp)); diff == "" && err == nil {
+			f.spec = sp
 			return true
 		}
 	}
 	return false
 }
 
-// SetBridge states what may pass between a bridge and the rest, in place of what was stated for it before.
+// SetBridge adds or replaces the rules for a bridge.
 func (f *Firewall) SetBridge(ctx context.Context, b Bridge) error {
 	if b.Interface == "" || len(b.Interface) > 15 {
 		return fmt.Errorf("protect bridge %q: interface names have 1 to 15 bytes: %w", b.Interface,
 			errdefs.ErrInvalidArgument)
 	}
 	b.Subnets, b.Gateways = slices.Clone(b.Subnets), slices.Clone(b.Gateways)
-	return f.change(ctx, "protect bridge "+b.Interface, func(w *wish) error {
-		w.bridges[b.Interface] = b
+	return f.change(ctx, "protect bridge "+b.Interface, func(sp *spec) error {
+		sp.bridges[b.Interface] = b
 		return nil
 	})
 }
 
-// RemoveBridge takes a bridge out of the table; nil if it is not there. Ports behind it rest until it is set again.
+// RemoveBridge removes a bridge's rules, if any. Its ports are inactive until the bridge is set again.
 func (f *Firewall) RemoveBridge(ctx context.Context, iface string) error {
-	return f.change(ctx, "unprotect bridge "+iface, func(w *wish) error {
-		delete(w.bridges, iface)
+	return f.change(ctx, "unprotect bridge "+iface, func(sp *spec) error {
+		delete(sp.bridges, iface)
 		return nil
 	})
 }
 
-// SetPorts states every published port of an owner, in place of those stated before; none removes them. A port that
-// another owner holds is errdefs.ErrAlreadyExists. Connection-tracking entries of the UDP ports that changed are
-// removed, so that a stream that never pauses does not go on to where the port led before.
+// SetPorts replaces all published ports of an owner. It returns errdefs.ErrAlreadyExists if another owner holds one of
+// them. It deletes the conntrack entries of changed UDP ports, so that a continuous flow moves to the new target.
 func (f *Firewall) SetPorts(ctx context.Context, owner string, ports []Port) error {
 	ports = slices.Clone(ports)
 	var before []Port
-	err := f.change(ctx, "publish ports of "+owner, func(w *wish) error {
-		before = w.ports[owner]
+	err := f.change(ctx, "publish ports of "+owner, func(sp *spec) error {
+		before = sp.ports[owner]
 		if len(ports) == 0 {
-			delete(w.ports, owner)
+			delete(sp.ports, owner)
 			return nil
 		}
-		w.ports[owner] = ports
-		return w.checkPorts(owner, ports)
+		sp.ports[owner] = ports
+		return sp.checkPorts(owner, ports)
 	})
 	if err != nil {
 		return err
 	}
 
 	if changed := changedUDP(before, ports); len(changed) > 0 {
-		// The rules are in force; entries that stay behind expire by themselves 30 to 120 s after the last packet.
+		// Not fatal: the rules are in force, and stale entries expire 30 to 120 s after their last packet.
 		if err := flushUDP(ctx, changed); err != nil {
 			f.log.WarnContext(ctx, "stale UDP connections stay until they expire", "endpoint", owner, "err", err)
 		}
@@ -135,46 +140,47 @@ func (f *Firewall) SetPorts(ctx context.Context, owner string, ports []Port) err
 	return nil
 }
 
-// SetMembers guards a UDP port of this host: packets from an address that is not a member are dropped. VXLAN itself
-// checks no outer source (RFC 7348 section 7), so without this anybody on the wire could put frames into the networks.
-// udpPort 0 removes the guard.
+// SetMembers restricts a UDP port to packets from members. VXLAN does not check the outer source address (RFC 7348
+// section 7), so otherwise any machine on the underlay could inject frames. A udpPort of 0 lifts the restriction.
 func (f *Firewall) SetMembers(ctx context.Context, udpPort uint16, members []netip.Addr) error {
-	return f.change(ctx, fmt.Sprintf("guard UDP port %d", udpPort), func(w *wish) error {
-		w.guard = guard{}
+	return f.change(ctx, fmt.Sprintf("guard UDP port %d", udpPort), func(sp *spec) error {
+		sp.guard = guard{}
 		if udpPort != 0 {
-			w.guard = guard{port: udpPort, members: sortedAddrs(members)}
+			sp.guard = guard{port: udpPort, members: sortedAddrs(members)}
 		}
 		return nil
 	})
 }
 
-// change applies edit to a clone of the wish, writes it, and only then makes it the wish. A wish that does not change
-// is not written again while the table is there.
-func (f *Firewall) change(ctx context.Context, what string, edit func(*wish) error) error {
+// change applies edit to a copy of the spec, and keeps the copy once it is written. It skips the write if nothing
+// changed and the table still exists.
+func (f *Firewall) change(ctx context.Context, what string, edit func(*spec) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := f.wish.clone()
+
+	next := f.spec.clone()
 	if err := edit(&next); err != nil {
 		return err
 	}
-	if !f.held && !(f.written && next.equal(f.wish) && f.kernel.present() == !next.empty()) {
+
+	if !f.held && !(f.written && next.equal(f.spec) && f.kernel.present() == !next.empty()) {
 		if err := f.write(ctx, next); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
-	f.wish = next
+	f.spec = next
 	return nil
 }
 
-func (f *Firewall) write(ctx context.Context, w wish) error {
+func (f *Firewall) write(ctx context.Context, sp spec) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := f.kernel.apply(plan(w)); err != nil {
+	if err := f.kernel.apply(plan(sp)); err != nil {
 		return err
 	}
-	if !f.written || !slices.Equal(slices.Sorted(maps.Keys(w.bridges)), slices.Sorted(maps.Keys(f.wish.bridges))) {
-		f.besideDocker(w.bridges)
+	if !f.written || !slices.Equal(slices.Sorted(maps.Keys(sp.bridges)), slices.Sorted(maps.Keys(f.spec.bridges))) {
+		f.syncDockerChain(sp.bridges)
 	}
 	f.written = true
 	return nil

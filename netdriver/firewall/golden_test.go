@@ -89,7 +89,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func fullWish() (bridges []Bridge, ports map[string][]Port, members []netip.Addr) {
+func fullSpec() (bridges []Bridge, ports map[string][]Port, members []netip.Addr) {
 	a := bridgeA
 	a.Subnets, a.Gateways, a.Shared = prefixes("172.18.0.0/16", "fd00:1::/64"), addrs("172.18.0.1", "fd00:1::1"), true
 	rt := Bridge{Interface: "rt0", Subnets: prefixes("172.21.0.0/16", "fd00:2::/64"), Gateways: addrs("172.21.0.1"), Masquerade: true,
@@ -123,7 +123,7 @@ func TestListing(t *testing.T) {
 		}
 	}
 
-	bridges, ports, members := fullWish()
+	bridges, ports, members := fullSpec()
 	ok(f.SetMembers(ctx, 4789, members))
 	golden(t, "guard", listing(t))
 	for _, b := range bridges {
@@ -173,7 +173,7 @@ func TestAnyHistoryGivesTheSameTable(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 
-	bridges, ports, members := fullWish()
+	bridges, ports, members := fullSpec()
 	owners := []string{"dns", "web"}
 	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set("25") // each check is a dozen transactions; ask for more by the flag
@@ -213,7 +213,7 @@ func TestAnyHistoryGivesTheSameTable(t *testing.T) {
 		}
 
 		got := listing(t)
-		if err := f.kernel.commit(plan(f.wish), true); err != nil {
+		if err := f.kernel.commit(plan(f.spec), true); err != nil {
 			rt.Fatal(err)
 		}
 
@@ -247,7 +247,7 @@ func TestReplacesAnOlderTable(t *testing.T) {
 	}
 
 	f := newFirewall(t)
-	bridges, ports, members := fullWish()
+	bridges, ports, members := fullSpec()
 	f.Hold()
 	for _, b := range bridges {
 		if err := f.SetBridge(context.Background(), b); err != nil {
@@ -276,7 +276,7 @@ func TestReplacesAnOlderTable(t *testing.T) {
 // A second process adopts the table of the first without replacing it.
 func TestChangesInPlace(t *testing.T) {
 	netdrivertest.NewNS(t)
-	bridges, ports, _ := fullWish()
+	bridges, ports, _ := fullSpec()
 	handles := regexp.MustCompile(`chain \w+ \{ # handle \d+`)
 	var first []string
 	for i := range 2 {
@@ -428,7 +428,7 @@ func BenchmarkSetPorts(b *testing.B) {
 	f := New(netdrivertest.Quiet())
 	defer f.Close()
 
-	bridges, ports, members := fullWish()
+	bridges, ports, members := fullSpec()
 	for _, br := range bridges {
 		if err := f.SetBridge(ctx, br); err != nil {
 			b.Fatal(err)

@@ -14,52 +14,53 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/netdriver/nft"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// MeshMarks are the marks by which answers find their way back, one for each neighbour in the lower half; MeshMask is what of
-// a mark says that it is one.
+// Packet marks route replies back to the neighbour that forwarded the connection. The bits of MeshMask equal MeshMarks,
+// and the lower half identifies the neighbour.
 const (
 	MeshMarks = 0x6d690000
 	MeshMask  = 0xffff0000
 )
 
-// Mesh is the wish for the interface by which hosts hand each other the connections to ports that all of them have: see
-// netdriver/mesh. Nothing else of the host is reached by it, and nothing goes out by it but what was translated.
+// Mesh describes the interface over which hosts forward connections to routing-mesh ports; see netdriver/mesh. The
+// interface gives no other access to the host, and only translated packets leave through it.
 type Mesh struct {
-	Interface  string // empty: there is none
+	Interface  string // empty if there is no mesh
 	MTU        int    // bytes
 	Subnets    []netip.Prefix
 	Neighbours []Neighbour
-	Ports      []Spread
+	Ports      []MeshPort
 }
 
 // Neighbour is another host on the mesh.
 type Neighbour struct {
 	MAC  net.HardwareAddr
-	Mark uint32 // of the connections that it hands over, one of MeshMarks
-	// Via are the addresses by which this host hands connections over to it, Own are its addresses elsewhere: it would take
-	// a packet from one of them for a forgery, so that its own connections come back to it from this host's address.
+	Mark uint32 // marks the connections that it forwards here; see MeshMarks
+	// Via lists the neighbour's addresses on the mesh, and Own its other addresses. It would drop a packet from one of
+	// its own addresses as spoofed, so its own connections are masqueraded when they are forwarded back to it.
 	Via, Own []netip.Addr
 }
 
-// Spread is a port of every address of this host, with all that its connections are spread over.
-type Spread struct {
+// MeshPort is a port published on every address of this host and balanced over Targets.
+type MeshPort struct {
 	Proto   string // tcp, udp or sctp
 	Port    uint16
-	Targets []Share
-	// Taken says that the host's own addresses have something else there: the port is open to the neighbours alone.
+	Targets []Target
+	// Taken means that something else uses the port on this host, so it serves only connections from neighbours.
 	Taken bool
 }
 
-// Share is where some of a port's connections go: as many as its weight says.
-type Share struct {
+// Target receives a share of a port's connections in proportion to its weight.
+type Target struct {
 	To     netip.AddrPort
 	Weight int
 }
 
-// SetMesh states the mesh in place of what was stated before; the zero Mesh is none. UDP streams that went where none of
-// their port's go any more are led anew with their next packet.
+// SetMesh replaces the mesh rules. The zero Mesh removes them. UDP flows to a removed target move to another target
+// with their next packet.
 func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 	for _, s := range m.Ports {
 		if protocols[s.Proto] == 0 || s.Port == 0 {
@@ -68,11 +69,11 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 	}
 
 	var before Mesh
-	err := f.change(ctx, "spread ports over the hosts", func(w *wish) error {
-		before = w.mesh
-		delete(w.bridges, before.Interface)
-		if w.mesh = m; m.Interface != "" {
-			w.bridges[m.Interface] = Bridge{Interface: m.Interface, Subnets: m.Subnets}
+	err := f.change(ctx, "spread ports over the hosts", func(sp *spec) error {
+		before = sp.mesh
+		delete(sp.bridges, before.Interface)
+		if sp.mesh = m; m.Interface != "" {
+			sp.bridges[m.Interface] = Bridge{Interface: m.Interface, Subnets: m.Subnets}
 		}
 		return nil
 	})
@@ -80,7 +81,7 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 		return err
 	}
 
-	if stale := staleSpread(before.Ports, m.Ports); stale != nil {
+	if stale := staleMeshFlows(before.Ports, m.Ports); stale != nil {
 		if _, err := nl.DeleteFlows(ctx, stale); err != nil {
 			f.log.WarnContext(ctx, "stale UDP connections stay until they expire", "err", err)
 		}
@@ -88,11 +89,12 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 	return nil
 }
 
-// staleSpread tells tracked UDP streams that go where their port does not lead any more; nil if no port has changed.
-func staleSpread(before, after []Spread) func(nl.Flow) bool {
+// staleMeshFlows returns a filter for UDP flows whose destination is no longer a target of their port. It returns nil
+// if no UDP port changed.
+func staleMeshFlows(before, after []MeshPort) func(nl.Flow) bool {
 	targets := map[uint16][]netip.AddrPort{}
 	for _, s := range slices.Concat(before, after) {
-		same := func(o Spread) bool { return s.equal(o) }
+		same := func(o MeshPort) bool { return s.equal(o) }
 		if s.Proto == "udp" && !(slices.ContainsFunc(before, same) && slices.ContainsFunc(after, same)) {
 			targets[s.Port] = nil
 		}
@@ -118,28 +120,28 @@ func staleSpread(before, after []Spread) func(nl.Flow) bool {
 
 func (m Mesh) equal(o Mesh) bool {
 	return m.Interface == o.Interface && m.MTU == o.MTU && slices.Equal(m.Subnets, o.Subnets) &&
-		slices.EqualFunc(m.Neighbours, o.Neighbours, Neighbour.equal) && slices.EqualFunc(m.Ports, o.Ports, Spread.equal)
+		slices.EqualFunc(m.Neighbours, o.Neighbours, Neighbour.equal) && slices.EqualFunc(m.Ports, o.Ports, MeshPort.equal)
 }
 
 func (n Neighbour) equal(o Neighbour) bool {
 	return n.MAC.String() == o.MAC.String() && n.Mark == o.Mark && slices.Equal(n.Via, o.Via) && slices.Equal(n.Own, o.Own)
 }
 
-func (s Spread) equal(o Spread) bool {
+func (s MeshPort) equal(o MeshPort) bool {
 	return s.Proto == o.Proto && s.Port == o.Port && s.Taken == o.Taken && slices.Equal(s.Targets, o.Targets)
 }
 
-// meshRules are what the mesh adds to the chains that judge and translate all bridges' packets; none without a mesh.
+// meshRules are the rules that the mesh adds to the chains shared by all bridges.
 type meshRules struct {
 	arriving, published              [][]expr.Any // before and after the host's other ports
-	forward, toBridge, toHost, leave [][]expr.Any // before the others
+	forward, toBridge, toHost, leave [][]expr.Any // at the start of their chains
 }
 
-// planMesh makes the mesh's own chains. What a neighbour hands over is known by its MAC until the connection is tracked, and
-// by the connection's mark from then on: answers take the mark back before they are routed.
+// planMesh adds the mesh's own chains. The source MAC of a connection's first packet identifies the neighbour that
+// forwarded it. The neighbour's mark is saved on the connection and restored on replies before they are routed.
 //
-// The mark stands on the packet itself, as early as can be, for rules of others that ask whether the source would be reached
-// by the interface that the packet came in by (firewalld's IPv6_rpfilter): with the mark it would.
+// Incoming packets are marked as early as possible, so that they pass other programs' reverse path filters (firewalld's
+// IPv6_rpfilter).
 func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	if m.Interface == "" {
 		return r
@@ -154,60 +156,61 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	l.regular(t, "mesh_remember",
 		rule(ctState(expr.CtStateBitNEW), markIs(0), drop()),
 		rule(ctState(expr.CtStateBitNEW), []expr.Any{meta(expr.MetaKeyMARK, reg1), setConnectionMark()}),
-		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: native(0)}, setMark()}))
+		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: nft.Native(0)}, setMark()}))
 
 	l.base(t, "mesh_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle,
-		rule(from, []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: "mesh_remember"}}), takeMarkBack())
+		rule(from, []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: "mesh_remember"}}), restoreMark())
 
-	// What the host itself says to a handed over connection, such as that a container is gone, takes the same way.
-	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityMangle, takeMarkBack())
+	// The host's own ICMP errors about a forwarded connection take the same route.
+	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityMangle, restoreMark())
 	l.base(t, "mesh_size", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle,
-		rule(nats[0].only(), to, segments(m.MTU-headers4)), rule(nats[1].only(), to, segments(m.MTU-headers6)))
+		rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6)))
 
 	r.forward = [][]expr.Any{rule(from, noDNAT(), drop())}
-	r.toBridge = [][]expr.Any{rule(from, to, drop())} // the neighbour has heard too late that there is nothing here
+	r.toBridge = [][]expr.Any{rule(from, to, drop())} // the neighbour does not know yet that the last local target is gone
 	r.toHost = [][]expr.Any{rule(from, nats[1].icmp(), ctState(expr.CtStateBitUNTRACKED), accept()), rule(from, drop())}
 	r.leave = [][]expr.Any{rule(to, sourceIsLocal(), masquerade())}
+
 	taken := l.set(&nftables.Set{Table: t, Name: "mesh_taken", Concatenation: true,
 		KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)}, takenElements(m.Ports))
 	for _, n := range nats {
-		targets := l.set(&nftables.Set{Table: t, Name: "mesh_ports" + n.suffix, IsMap: true, Concatenation: true, Interval: true,
+		targets := l.set(&nftables.Set{Table: t, Name: "mesh_ports" + n.Suffix, IsMap: true, Concatenation: true, Interval: true,
 			KeyType:  nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark),
-			DataType: nftables.MustConcatSetType(n.typ, nftables.TypeInetService)}, spreadElements(n.fam, m.Ports))
-		own := l.set(&nftables.Set{Table: t, Name: "mesh_own" + n.suffix, Concatenation: true,
-			KeyType: nftables.MustConcatSetType(n.typ, n.typ)}, ownElements(n.fam, m.Neighbours))
-		r.arriving = append(r.arriving, rule(n.only(), from, keySlot(), n.dnat(targets)))
-		r.published = append(r.published, rule(n.only(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), n.dnat(targets)))
+			DataType: nftables.MustConcatSetType(n.AddrType, nftables.TypeInetService)}, slotElements(n.fam, m.Ports))
+		own := l.set(&nftables.Set{Table: t, Name: "mesh_own" + n.Suffix, Concatenation: true,
+			KeyType: nftables.MustConcatSetType(n.AddrType, n.AddrType)}, ownElements(n.fam, m.Neighbours))
+		r.arriving = append(r.arriving, rule(n.Match(), from, keySlot(), n.dnat(targets)))
+		r.published = append(r.published, rule(n.Match(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), n.dnat(targets)))
 		r.leave = append(r.leave,
-			rule(n.only(), to, []expr.Any{n.load(n.dst, reg1), n.load(n.src, word0+n.size/4), in(own)}, masquerade()),
-			rule(n.only(), to, []expr.Any{n.load(n.src, reg1), in(n.masquerade)}, masquerade()))
+			rule(n.Match(), to, []expr.Any{n.Load(n.Dst, reg1), n.Load(n.Src, word0+n.AddrLen/4), in(own)}, masquerade()),
+			rule(n.Match(), to, []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, masquerade()))
 	}
 
 	r.arriving = append(r.arriving, rule(from, accept()))
 	return r
 }
 
-// Bytes of the headers of IP and TCP without options (RFC 791, RFC 8200, RFC 9293).
+// Combined size of the IP and TCP headers without options (RFC 791, RFC 8200, RFC 9293).
 const headers4, headers6 = 40, 60
 
-// slots are what a port's connections are divided into: a number that small numbers divide.
+// slots is the number of buckets that a port's connections are divided into. It has many small divisors.
 const slots = 240
 
-// spreadElements give each target its run of slots.
-func spreadElements(f fam, ports []Spread) []nftables.SetElement {
+// slotElements assigns each target a range of slots in proportion to its weight.
+func slotElements(f fam, ports []MeshPort) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, p := range ports {
-		var here []Share
+		var here []Target
 		all := 0
 		for _, t := range p.Targets {
-			if t.To = netip.AddrPortFrom(t.To.Addr().Unmap(), t.To.Port()); f.holds(t.To.Addr()) && t.Weight > 0 {
+			if t.To = netip.AddrPortFrom(t.To.Addr().Unmap(), t.To.Port()); f.Contains(t.To.Addr()) && t.Weight > 0 {
 				here, all = append(here, t), all+t.Weight
 			}
 		}
 
-		slices.SortFunc(here, func(a, b Share) int { return a.To.Compare(b.To) })
+		slices.SortFunc(here, func(a, b Target) int { return a.To.Compare(b.To) })
 		key := func(slot int) []byte {
-			return slices.Concat(padded([]byte{protocols[p.Proto]}), padded(bePort(p.Port)), native(uint32(slot)))
+			return slices.Concat(padded([]byte{protocols[p.Proto]}), padded(bePort(p.Port)), nft.Native(uint32(slot)))
 		}
 		for i, before := 0, 0; i < len(here); i++ {
 			first := before * slots / all
@@ -221,7 +224,7 @@ func spreadElements(f fam, ports []Spread) []nftables.SetElement {
 	return els
 }
 
-func takenElements(ports []Spread) []nftables.SetElement {
+func takenElements(ports []MeshPort) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, p := range ports {
 		if p.Taken {
@@ -234,7 +237,7 @@ func takenElements(ports []Spread) []nftables.SetElement {
 func neighbourMarks(neighbours []Neighbour) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, n := range neighbours {
-		els = append(els, nftables.SetElement{Key: n.MAC, Val: native(n.Mark)})
+		els = append(els, nftables.SetElement{Key: n.MAC, Val: nft.Native(n.Mark)})
 	}
 	return els
 }
@@ -244,7 +247,7 @@ func ownElements(f fam, neighbours []Neighbour) []nftables.SetElement {
 	for _, n := range neighbours {
 		for _, to := range sortedAddrs(n.Via) {
 			for _, from := range sortedAddrs(n.Own) {
-				if f.holds(to) && f.holds(from) {
+				if f.Contains(to) && f.Contains(from) {
 					els = append(els, nftables.SetElement{Key: slices.Concat(to.AsSlice(), from.AsSlice())})
 				}
 			}
@@ -257,18 +260,18 @@ func ifaceIs(key expr.MetaKey, name string) []expr.Any {
 	return []expr.Any{meta(key, reg1), equals(ifname(name)...)}
 }
 
-// keySlot loads protocol . destination port . a slot by chance.
+// keySlot loads protocol . destination port . random slot.
 func keySlot() []expr.Any {
 	return append(keyAny(), &expr.Numgen{Register: word0 + 2, Modulus: slots, Type: unix.NFT_NG_RANDOM})
 }
 
-// markBySender marks a packet by the MAC that it comes from.
+// markBySender marks a packet according to its source MAC.
 func markBySender(hosts *nftables.Set) []expr.Any {
 	const source, length = 6, 6 // of an Ethernet header
 	return []expr.Any{
 		meta(expr.MetaKeyIIFTYPE, reg1), equals(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...),
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseLLHeader, Offset: source, Len: length},
-		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: hosts.Name, SetID: hosts.ID},
+		nft.MapLookup(hosts),
 		setMark(),
 	}
 }
@@ -282,26 +285,25 @@ func setConnectionMark() expr.Any {
 }
 
 func markIs(mark uint32) []expr.Any {
-	return []expr.Any{meta(expr.MetaKeyMARK, reg1), equals(native(mark)...)}
+	return []expr.Any{meta(expr.MetaKeyMARK, reg1), equals(nft.Native(mark)...)}
 }
 
-// takeMarkBack gives a packet the mark of its connection, if that is one of the mesh's.
-func takeMarkBack() []expr.Any {
+// restoreMark copies the connection's mark to the packet, if it is a mesh mark.
+func restoreMark() []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1},
-		&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: native(MeshMask), Xor: native(0)},
-		equals(native(MeshMarks)...),
+		&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: nft.Native(MeshMask), Xor: nft.Native(0)},
+		equals(nft.Native(MeshMarks)...),
 		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1}, setMark(),
 	}
 }
 
 func sourceIsLocal() []expr.Any {
-	return []expr.Any{&expr.Fib{Register: reg1, ResultADDRTYPE: true, FlagSADDR: true}, equals(native(unix.RTN_LOCAL)...)}
+	return []expr.Any{&expr.Fib{Register: reg1, ResultADDRTYPE: true, FlagSADDR: true}, equals(nft.Native(unix.RTN_LOCAL)...)}
 }
 
-// segments has a connection that begins agree on segments of that size at most (RFC 9293 section 3.7.1). The kernel never
-// makes the number larger.
-func segments(size int) []expr.Any {
+// clampMSS limits the maximum segment size in SYN packets (RFC 9293 section 3.7.1). The kernel never raises it.
+func clampMSS(size int) []expr.Any {
 	const flags, synRst, syn, maxseg, at, length = 13, 0x06, 0x02, 2, 2, 2
 	return []expr.Any{
 		meta(expr.MetaKeyL4PROTO, reg1), equals(unix.IPPROTO_TCP),

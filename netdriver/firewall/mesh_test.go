@@ -10,18 +10,18 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// meshWish is a host whose neighbour has two of a service's three other containers, and itself has one of another's.
-func meshWish() Mesh {
-	to := func(addr string, weight int) Share { return Share{netip.MustParseAddrPort(addr), weight} }
+// meshSpec is a host whose neighbour has two of a service's three other containers, and itself has one of another's.
+func meshSpec() Mesh {
+	to := func(addr string, weight int) Target { return Target{netip.MustParseAddrPort(addr), weight} }
 	return Mesh{
 		Interface: "mc-ingress", MTU: 1450, Subnets: prefixes("10.0.0.0/24", "fd00:9::/64"),
 		Neighbours: []Neighbour{
 			{MAC: net.HardwareAddr{2, 0x42, 10, 0, 0, 3}, Mark: MeshMarks | 3, Via: addrs("240.1.2.3", "fd00:9::1:3"), Own: addrs("192.0.2.3", "2001:db8::3")},
 			{MAC: net.HardwareAddr{2, 0x42, 10, 0, 0, 4}, Mark: MeshMarks | 4, Via: addrs("240.1.2.4"), Own: addrs("192.0.2.4")},
 		},
-		Ports: []Spread{
-			{Proto: "tcp", Port: 80, Targets: []Share{to("240.1.2.3:80", 2), to("240.1.2.4:80", 1), to("[fd00:9::1:3]:80", 2)}},
-			{Proto: "udp", Port: 53, Targets: []Share{to("172.18.0.2:5353", 1)}},
+		Ports: []MeshPort{
+			{Proto: "tcp", Port: 80, Targets: []Target{to("240.1.2.3:80", 2), to("240.1.2.4:80", 1), to("[fd00:9::1:3]:80", 2)}},
+			{Proto: "udp", Port: 53, Targets: []Target{to("172.18.0.2:5353", 1)}},
 			{Proto: "sctp", Port: 9, Taken: true},
 		},
 	}
@@ -35,12 +35,12 @@ func TestMesh(t *testing.T) {
 	}
 	without := listing(t)
 
-	if err := f.SetMesh(t.Context(), meshWish()); err != nil {
+	if err := f.SetMesh(t.Context(), meshSpec()); err != nil {
 		t.Fatal(err)
 	}
 	golden(t, "mesh", listing(t))
-	if wrong, err := f.kernel.differs(plan(f.wish)); wrong != "" || err != nil {
-		t.Errorf("the table that was just written: %s, %v", wrong, err)
+	if diff, err := f.kernel.differs(plan(f.spec)); diff != "" || err != nil {
+		t.Errorf("the table that was just written: %s, %v", diff, err)
 	}
 
 	if err := f.SetMesh(t.Context(), Mesh{}); err != nil {
@@ -49,19 +49,19 @@ func TestMesh(t *testing.T) {
 	if got := listing(t); got != without {
 		t.Errorf("without a mesh again:\n%s", got)
 	}
-	if err := f.SetMesh(t.Context(), Mesh{Interface: "mc-ingress", Ports: []Spread{{Proto: "icmp", Port: 8}}}); err == nil || !strings.Contains(err.Error(), "icmp port 8") {
+	if err := f.SetMesh(t.Context(), Mesh{Interface: "mc-ingress", Ports: []MeshPort{{Proto: "icmp", Port: 8}}}); err == nil || !strings.Contains(err.Error(), "icmp port 8") {
 		t.Errorf("an unknown protocol: %v", err)
 	}
 }
 
 // Streams are led anew that go where their port does not lead any more, and no others.
 func TestStaleSpread(t *testing.T) {
-	now := meshWish().Ports
-	before := []Spread{now[0], {Proto: "udp", Port: 53, Targets: []Share{{netip.MustParseAddrPort("172.18.0.9:5353"), 1}, now[1].Targets[0]}}}
-	if staleSpread(now, now) != nil {
+	now := meshSpec().Ports
+	before := []MeshPort{now[0], {Proto: "udp", Port: 53, Targets: []Target{{netip.MustParseAddrPort("172.18.0.9:5353"), 1}, now[1].Targets[0]}}}
+	if staleMeshFlows(now, now) != nil {
 		t.Error("streams are looked through when no port has changed")
 	}
-	stale := staleSpread(before, now)
+	stale := staleMeshFlows(before, now)
 
 	flow := func(proto uint8, to, by, client string) nl.Flow {
 		f := nl.Flow{Proto: proto}

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tableName is the one table of ours in the host's namespace.
+// tableName is the name of our table in the host's namespace.
 const tableName = "minictl"
 
-// layout is the whole table in the order it has to be made. It is a pure function of the wish.
+// layout is the table's content in creation order. It is a pure function of the spec.
 type layout struct {
 	sets   []filledSet
 	chains []filledChain
@@ -30,30 +30,31 @@ type filledChain struct {
 	rules [][]expr.Any
 }
 
-// plan turns the wish into the table. nil means that there has to be no table.
+// plan returns the layout for a spec, or nil if no table is needed.
 //
-// One table of the inet family serves both IP families, since interface sets and the forward chain are the same for
-// both and one table is one transaction. Its NAT chains need Linux 5.2.
-func plan(w wish) *layout {
-	if w.empty() {
+// One inet table serves both IP families, which share the interface sets and the forward chain. NAT chains in an inet
+// table need Linux 5.2.
+func plan(sp spec) *layout {
+	if sp.empty() {
 		return nil
 	}
+
 	l := &layout{}
 	table := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 	var bridges *nftables.Set
-	if len(w.bridges) > 0 {
-		bridges = l.planBridges(table, w)
+	if len(sp.bridges) > 0 {
+		bridges = l.planBridges(table, sp)
 	}
-	if w.guard.port != 0 {
-		l.planGuard(table, w.guard, bridges)
+	if sp.guard.port != 0 {
+		l.planGuard(table, sp.guard, bridges)
 	}
 	return l
 }
 
-// interfaces are the sets of interface names that the rules ask.
+// interfaces holds the sets of interface names that the rules look up.
 type interfaces struct{ bridges, internal, icc, trusted *nftables.Set }
 
-// nat are the sets of one family.
+// nat holds the sets and maps of one IP family.
 type nat struct {
 	fam
 	masquerade, neighbours, byAddr, byPort *nftables.Set
@@ -62,24 +63,24 @@ type nat struct {
 	open, routed, direct, private          *nftables.Set
 }
 
-// planBridges gives the set of all bridges.
-func (l *layout) planBridges(t *nftables.Table, w wish) *nftables.Set {
-	ifs := l.interfaceSets(t, w.sortedBridges())
+// planBridges adds the sets and chains for the bridges and returns the set of their names.
+func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
+	ifs := l.interfaceSets(t, sp.sortedBridges())
 	var nats []nat
 	for _, f := range families {
-		nats = append(nats, l.natSets(t, f, w))
+		nats = append(nats, l.natSets(t, f, sp))
 	}
 
-	mesh := l.planMesh(t, w.mesh, nats)
-	begin, beginWith := l.planShare(t, w.share, ifs.bridges)
+	mesh := l.planMesh(t, sp.mesh, nats)
+	begin, beginWith := l.planQuota(t, sp.quota, ifs.bridges)
 	dnat := func() (rules [][]expr.Any) {
 		for _, n := range nats {
-			// The address is asked first: a port of one address wins over the same port of all.
+			// A port bound to one address takes precedence over the same port on all addresses.
 			rules = append(rules,
-				rule(n.only(), local(), n.keyAddr(), n.dnat(n.byAddr)),
-				rule(n.only(), local(), n.keyAddr(), n.dnatKeepPort(n.rangesByAddr)),
-				rule(n.only(), local(), keyAny(), n.dnat(n.byPort)),
-				rule(n.only(), local(), keyAny(), n.dnatKeepPort(n.rangesByPort)))
+				rule(n.Match(), local(), n.keyAddr(), n.dnat(n.byAddr)),
+				rule(n.Match(), local(), n.keyAddr(), n.dnatKeepPort(n.rangesByAddr)),
+				rule(n.Match(), local(), keyAny(), n.dnat(n.byPort)),
+				rule(n.Match(), local(), keyAny(), n.dnatKeepPort(n.rangesByPort)))
 		}
 		return append(rules, mesh.published...)
 	}
@@ -89,46 +90,49 @@ func (l *layout) planBridges(t *nftables.Table, w wish) *nftables.Set {
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
 		slices.Concat(begin, mesh.arriving, dnat())...)
 
-	// Nothing leads ::1 to a container: IPv6 has no route_localnet, and the kernel takes no answer for ::1 from a bridge.
-	// What is sent there reaches the socket that holds the port.
+	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
+	// packets go to the socket that reserves the port.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
 		slices.Concat([][]expr.Any{rule(nats[1].toLoopback6(), accept())}, dnat())...)
+
 	l.regular(t, "to_bridge", slices.Concat(mesh.toBridge,
 		[][]expr.Any{rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept())}, beginWith, toBridgeRules(ifs, nats))...)
 	l.base(t, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, *nftables.ChainPriorityFilter,
 		slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
 	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, hostRules(ifs, nats))...)
 
-	// Answers to the host come first: it may have asked from any of its addresses.
+	// Accept replies first: the host may have connected from any of its addresses.
 	l.base(t, "guard_host", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityFilter,
 		rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept()),
 		rule(iifIn(ifs.bridges), jump("from_bridge")))
 
-	// After IPVS, which balances connections that it sees one half of, and takes its packets at priority 98 and 99.
+	// Run after IPVS (priorities 98 and 99), which balances connections of which it sees only one direction.
 	l.base(t, "guard_connections", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityNATSource+1,
 		strayRules()...)
+
 	l.base(t, "leave", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
 		slices.Concat(mesh.leave, leaveRules(ifs, nats))...)
 	return ifs.bridges
 }
 
-// forwardRules judge what passes the host. A packet that belongs to no connection, such as the last one of a connection
-// that is forgotten, is never translated: one that needs it stays here, and with it the container's private address.
+// forwardRules filters forwarded packets. Invalid packets, such as the last one of an expired connection, are never
+// translated. They are dropped if they would leak a container's private address.
 func forwardRules(ifs interfaces, nats []nat) [][]expr.Any {
 	rules := [][]expr.Any{
 		rule(oifIn(ifs.bridges), jump("to_bridge")),
 		rule(iifIn(ifs.internal), drop()),
 	}
 	for _, n := range nats {
-		rules = append(rules, rule(n.only(), ctState(expr.CtStateBitINVALID), []expr.Any{n.load(n.src, reg1), in(n.masquerade)}, drop()))
+		rules = append(rules, rule(n.Match(), ctState(expr.CtStateBitINVALID), []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, drop()))
 	}
 	return rules
 }
 
-// strayRules keep the host from answering for a container. A packet that does not fit its connection, such as one sent
-// again long after it arrived, is not translated back and ends up at the host, which knows no such connection: its reset
-// would end the container's. Only protocols that have resets are judged: an ICMP error about a tunnel's packet belongs
-// to no connection either, since tunnels are not tracked, and tells their MTU.
+// strayRules keeps the host from resetting a container's connection. An out-of-window packet, such as a late
+// retransmission, is not translated back, so it reaches the host, which would answer with a reset.
+//
+// Only protocols with resets are filtered. ICMP errors about tunnel packets are invalid too, since tunnels are
+// untracked, but path MTU discovery needs them.
 func strayRules() [][]expr.Any {
 	var rules [][]expr.Any
 	for _, proto := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_SCTP} {
@@ -137,40 +141,43 @@ func strayRules() [][]expr.Any {
 	return rules
 }
 
-// hostRules judge what a bridge's containers send to the host. From an internal bridge only the gateway's own address is
-// reached, and what IPv6 needs to find it; from the others every address of the host but the gateways of other bridges,
-// where services may listen that are meant for those networks alone.
+// hostRules filters packets from containers to the host. An internal bridge reaches only its own gateway and IPv6
+// neighbour discovery. Other bridges reach every host address except other bridges' gateways, where services meant only
+// for those networks may listen.
 func hostRules(ifs interfaces, nats []nat) [][]expr.Any {
 	var rules [][]expr.Any
 	for _, n := range nats {
-		rules = append(rules, rule(n.only(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), n.load(n.dst, reg1+1), in(n.reach)}, accept()))
+		rules = append(rules, rule(n.Match(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), n.Load(n.Dst, reg1+1), in(n.reach)}, accept()))
 	}
 	rules = append(rules,
 		rule(iifIn(ifs.internal), nats[1].onLinkOnly(), accept()),
 		rule(iifIn(ifs.internal), nats[1].multicast(), accept()),
 		rule(iifIn(ifs.internal), drop()))
 	for _, n := range nats {
-		rules = append(rules, rule(n.only(), []expr.Any{n.load(n.dst, reg1), in(n.gateways)}, drop()))
+		rules = append(rules, rule(n.Match(), []expr.Any{n.Load(n.Dst, reg1), in(n.gateways)}, drop()))
 	}
 	return rules
 }
 
-// loopbackRules keep 127.0.0.0/8 the host's own. Bridges have route_localnet on, so that 127.0.0.1:PORT can reach a
-// container; without the first two rules the containers could reach everything that listens on the host's loopback.
-// The third holds even where an administrator turned route_localnet on for the wire. It asks a set, not the maps that
-// translate the same ports: kernels before 6.5 refuse to look a map up without taking its value. Every packet comes by
-// here: what costs least, and is seldom true, is asked first.
+// loopbackRules keeps 127.0.0.0/8 private to the host.
+//
+// Bridges have route_localnet on, so that 127.0.0.1:PORT can reach a container. The first two rules stop containers
+// from using that to reach the host's loopback services. The third protects ports published on loopback even if
+// route_localnet is on for an uplink. It uses a set instead of the DNAT maps, because kernels before 6.5 cannot test
+// membership in a map.
+//
+// Every packet passes these rules, so the cheapest and most selective match comes first.
 func loopbackRules(ifs interfaces, v4 nat) [][]expr.Any {
 	return [][]expr.Any{
-		rule(v4.loopback(v4.dst), iifIn(ifs.bridges), drop()),
-		rule(v4.loopback(v4.src), iifIn(ifs.bridges), drop()),
-		rule(v4.loopback(v4.dst), notLoopbackInterface(), v4.keyAddr(), []expr.Any{in(v4.private)}, drop()),
+		rule(v4.loopback(v4.Dst), iifIn(ifs.bridges), drop()),
+		rule(v4.loopback(v4.Src), iifIn(ifs.bridges), drop()),
+		rule(v4.loopback(v4.Dst), notLoopbackInterface(), v4.keyAddr(), []expr.Any{in(v4.private)}, drop()),
 	}
 }
 
-// toBridgeRules judge what begins to be forwarded to a bridge. Published ports are known by their rewritten destination, so no
-// rule per port is needed and a container's own address leads nowhere from outside, unless the bridge's mode or the
-// interface it comes by says otherwise.
+// toBridgeRules filters new connections forwarded to a bridge. Their DNAT status identifies those to published ports,
+// so no rule per port is needed. A container's own address is unreachable from outside, unless the bridge's mode or a
+// trusted interface allows it.
 func toBridgeRules(ifs interfaces, nats []nat) [][]expr.Any {
 	rules := [][]expr.Any{
 		rule(pairIn(ifs.icc), accept()),
@@ -180,41 +187,42 @@ func toBridgeRules(ifs interfaces, nats []nat) [][]expr.Any {
 	}
 	for _, n := range nats {
 		rules = append(rules,
-			rule(n.only(), oifIn(n.open), accept()),
+			rule(n.Match(), oifIn(n.open), accept()),
 			rule(oifIn(n.routed), n.icmp(), accept()),
-			rule(n.only(), oifIn(n.routed), n.keyAddr(), []expr.Any{in(n.direct)}, accept()),
-			rule(n.only(), pairIn(ifs.trusted), n.keyAddr(), []expr.Any{in(n.direct)}, accept()))
+			rule(n.Match(), oifIn(n.routed), n.keyAddr(), []expr.Any{in(n.direct)}, accept()),
+			rule(n.Match(), pairIn(ifs.trusted), n.keyAddr(), []expr.Any{in(n.direct)}, accept()))
 	}
 	return append(rules, drop())
 }
 
-// leaveRules rewrite sources. A container that reaches a published port of its own bridge must see the answer come from
-// the host, else the two would talk past the rewritten address; the host's loopback source means nothing to a container.
-// Everybody else's source is kept on the way to a bridge.
+// leaveRules returns the source NAT rules. Packets to a bridge keep their source, with two exceptions. Hairpin
+// connections from the same bridge are masqueraded, or their replies would bypass the translation. So are connections
+// from the host's loopback address, which a container cannot reply to.
 func leaveRules(ifs interfaces, nats []nat) [][]expr.Any {
 	v4 := nats[0]
 	var rules [][]expr.Any
 	for _, n := range nats {
-		// By the source's subnet, not by the interface it came in by: where br_netfilter is on, the kernel bridges such
-		// a packet instead of routing it and names no incoming interface.
-		rules = append(rules, rule(n.only(), n.oifSource(n.neighbours), ctDNAT(), masquerade()))
+		// Match the source subnet, not the input interface. With br_netfilter the kernel bridges such a packet instead
+		// of routing it, and reports no input interface.
+		rules = append(rules, rule(n.Match(), n.oifSource(n.neighbours), ctDNAT(), masquerade()))
 	}
 
 	rules = append(rules,
-		rule(oifIn(ifs.bridges), v4.loopback(v4.src), masquerade()),
+		rule(oifIn(ifs.bridges), v4.loopback(v4.Src), masquerade()),
 		rule(oifIn(ifs.bridges), accept()))
 	for _, n := range nats {
 		rules = append(rules,
-			rule(n.only(), n.snat(n.sources)),
-			rule(n.only(), []expr.Any{n.load(n.src, reg1), in(n.masquerade)}, masquerade()))
+			rule(n.Match(), n.snat(n.sources)),
+			rule(n.Match(), []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, masquerade()))
 	}
 	return rules
 }
 
-// planGuard keeps the tunnels' port to the members. A container's packets to it never are a member's, even though they
-// would carry the host's address once they have left by masquerading: they are dropped here and on their way out. What
-// members send each other is not tracked: no answer ever comes by a tunnel packet's own ports, so that a table would hold
-// a useless row for each of the containers' connections, and be asked for every packet.
+// planGuard restricts the tunnel port to members. Containers' packets to that port are dropped both at input and when
+// forwarded to a member, since masquerading would give them a member's address.
+//
+// Tunnel traffic between members is untracked. Replies never use the reversed port pair, so tracking would add a
+// useless entry per inner connection and a lookup per packet.
 func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 	var rules, leaving, sent, received [][]expr.Any
 	if bridges != nil {
@@ -222,18 +230,17 @@ func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 	}
 
 	for _, f := range families {
-		s := &nftables.Set{Table: t, Name: "members" + f.suffix, KeyType: f.typ}
+		s := &nftables.Set{Table: t, Name: "members" + f.Suffix, KeyType: f.AddrType}
 		l.set(s, addressElements(f, g.members))
-		rules = append(rules, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.src, reg1), notIn(s)}, drop()))
+		rules = append(rules, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), notIn(s)}, drop()))
 		if bridges != nil {
-			leaving = append(leaving, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.dst, reg1), in(s)}, iifIn(bridges), drop()))
+			leaving = append(leaving, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, iifIn(bridges), drop()))
 		}
-		received = append(received, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.src, reg1), in(s)}, local(), notrack()))
-		sent = append(sent, rule(f.only(), udpTo(g.port), []expr.Any{f.load(f.dst, reg1), in(s)}, notrack()))
+		received = append(received, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), in(s)}, local(), notrack()))
+		sent = append(sent, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, notrack()))
 	}
 
-	// At input, not before routing: fragments are whole again here, and tunnels that this host only forwards are
-	// not its own.
+	// Filter at input, not at prerouting: fragments are reassembled by then, and tunnels in transit are unaffected.
 	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
 	l.base(t, "tunnel_received", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw, received...)
 	l.base(t, "tunnel_sent", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw, sent...)
@@ -262,7 +269,7 @@ func (l *layout) interfaceSets(t *nftables.Table, bridges []Bridge) interfaces {
 	}
 }
 
-// trustedElements give each trusted interface with the bridge that trusts it.
+// trustedElements returns the pairs of trusted interface and bridge.
 func trustedElements(bridges []Bridge) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, b := range bridges {
@@ -273,7 +280,7 @@ func trustedElements(bridges []Bridge) []nftables.SetElement {
 	return els
 }
 
-// namesOf gives elements of the interface names, each repeated as often as the key has fields.
+// namesOf returns an element for each bridge that keep selects. Its key is the interface name, repeated.
 func namesOf(bridges []Bridge, keep func(Bridge) bool, times int) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, b := range bridges {
@@ -284,45 +291,45 @@ func namesOf(bridges []Bridge, keep func(Bridge) bool, times int) []nftables.Set
 	return els
 }
 
-func (l *layout) natSets(t *nftables.Table, f fam, w wish) nat {
-	target := nftables.MustConcatSetType(f.typ, nftables.TypeInetService)
-	bridges := w.sortedBridges()
-	translated, direct := w.portsOf(f)
+func (l *layout) natSets(t *nftables.Table, f fam, sp spec) nat {
+	target := nftables.MustConcatSetType(f.AddrType, nftables.TypeInetService)
+	bridges := sp.sortedBridges()
+	translated, direct := sp.portsOf(f)
 	els := portElements(translated)
 
 	names := func(name string, mode Mode) *nftables.Set {
-		s := &nftables.Set{Table: t, Name: name + f.suffix, KeyType: nftables.TypeIFName, KeyByteOrder: binaryutil.NativeEndian}
+		s := &nftables.Set{Table: t, Name: name + f.Suffix, KeyType: nftables.TypeIFName, KeyByteOrder: binaryutil.NativeEndian}
 		return l.set(s, namesOf(bridges, func(b Bridge) bool { return b.mode(f) == mode && !b.Internal }, 1))
 	}
 
 	ranges := func(name string, els []nftables.SetElement, key ...nftables.SetDatatype) *nftables.Set {
-		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, IsMap: true, Concatenation: true, Interval: true,
-			KeyType: nftables.MustConcatSetType(key...), DataType: f.typ}, els)
+		return l.set(&nftables.Set{Table: t, Name: name + f.Suffix, IsMap: true, Concatenation: true, Interval: true,
+			KeyType: nftables.MustConcatSetType(key...), DataType: f.AddrType}, els)
 	}
 
 	published := func(name string, els []nftables.SetElement) *nftables.Set {
-		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, Interval: true, Concatenation: true,
-			KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, f.typ, nftables.TypeInetService)}, els)
+		return l.set(&nftables.Set{Table: t, Name: name + f.Suffix, Interval: true, Concatenation: true,
+			KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, f.AddrType, nftables.TypeInetService)}, els)
 	}
 
 	concat := func(name string, els []nftables.SetElement, key ...nftables.SetDatatype) *nftables.Set {
-		return l.set(&nftables.Set{Table: t, Name: name + f.suffix, IsMap: true, Concatenation: true,
+		return l.set(&nftables.Set{Table: t, Name: name + f.Suffix, IsMap: true, Concatenation: true,
 			KeyType: nftables.MustConcatSetType(key...), DataType: target}, els)
 	}
 
 	n := nat{
 		fam: f,
-		masquerade: l.set(&nftables.Set{Table: t, Name: "masquerade" + f.suffix, KeyType: f.typ, Interval: true},
+		masquerade: l.set(&nftables.Set{Table: t, Name: "masquerade" + f.Suffix, KeyType: f.AddrType, Interval: true},
 			rangeElements(disjoint(f, masqueraded(f, bridges)))),
-		sources: l.set(&nftables.Set{Table: t, Name: "sources" + f.suffix, KeyType: f.typ, Interval: true, IsMap: true, DataType: f.typ},
+		sources: l.set(&nftables.Set{Table: t, Name: "sources" + f.Suffix, KeyType: f.AddrType, Interval: true, IsMap: true, DataType: f.AddrType},
 			sourceElements(f, bridges)),
-		neighbours: l.set(&nftables.Set{Table: t, Name: "neighbours" + f.suffix, Interval: true, Concatenation: true,
-			KeyType: nftables.MustConcatSetType(nftables.TypeIFName, f.typ)}, neighbourElements(f, bridges)),
-		gateways: l.set(&nftables.Set{Table: t, Name: "gateways" + f.suffix, KeyType: f.typ}, gatewayElements(f, bridges)),
-		reach: l.set(&nftables.Set{Table: t, Name: "reach" + f.suffix, Concatenation: true,
-			KeyType: nftables.MustConcatSetType(nftables.TypeIFName, f.typ)}, reachElements(f, bridges)),
-		byAddr:       concat("address_ports", els.byAddr, nftables.TypeInetProto, f.typ, nftables.TypeInetService),
-		rangesByAddr: ranges("address_port_ranges", els.rangesByAddr, nftables.TypeInetProto, f.typ, nftables.TypeInetService),
+		neighbours: l.set(&nftables.Set{Table: t, Name: "neighbours" + f.Suffix, Interval: true, Concatenation: true,
+			KeyType: nftables.MustConcatSetType(nftables.TypeIFName, f.AddrType)}, neighbourElements(f, bridges)),
+		gateways: l.set(&nftables.Set{Table: t, Name: "gateways" + f.Suffix, KeyType: f.AddrType}, gatewayElements(f, bridges)),
+		reach: l.set(&nftables.Set{Table: t, Name: "reach" + f.Suffix, Concatenation: true,
+			KeyType: nftables.MustConcatSetType(nftables.TypeIFName, f.AddrType)}, reachElements(f, bridges)),
+		byAddr:       concat("address_ports", els.byAddr, nftables.TypeInetProto, f.AddrType, nftables.TypeInetService),
+		rangesByAddr: ranges("address_port_ranges", els.rangesByAddr, nftables.TypeInetProto, f.AddrType, nftables.TypeInetService),
 		byPort:       concat("ports", els.byPort, nftables.TypeInetProto, nftables.TypeInetService),
 		rangesByPort: ranges("port_ranges", els.rangesByPort, nftables.TypeInetProto, nftables.TypeInetService),
 		open:         names("open", Unprotected),
@@ -330,20 +337,20 @@ func (l *layout) natSets(t *nftables.Table, f fam, w wish) nat {
 		direct:       published("direct", targetElements(direct)),
 	}
 
-	if f.size == 4 { // nothing leads ::1 to a container
+	if f.AddrLen == 4 { // ::1 is never translated
 		n.private = published("loopback_ports", loopbackElements(translated))
 	}
 	return n
 }
 
-// portsOf gives the ports of a family that are translated, and those that are reached at the containers' own addresses.
-func (w wish) portsOf(f fam) (translated, direct []Port) {
-	for _, p := range w.activePorts() {
+// portsOf returns a family's translated ports, and the ports that are open at the containers' own addresses.
+func (sp spec) portsOf(f fam) (translated, direct []Port) {
+	for _, p := range sp.activePorts() {
 		p.Target = netip.AddrPortFrom(p.Target.Addr().Unmap(), p.Target.Port())
-		if _, err := p.key(); err != nil || !f.holds(p.Target.Addr()) {
+		if _, err := p.key(); err != nil || !f.Contains(p.Target.Addr()) {
 			continue
 		}
-		b := w.bridges[p.Bridge]
+		b := sp.bridges[p.Bridge]
 		if b.mode(f) != Routed && p.HostPort != 0 {
 			translated = append(translated, p)
 		}
@@ -354,12 +361,12 @@ func (w wish) portsOf(f fam) (translated, direct []Port) {
 	return translated, direct
 }
 
-// sourceElements give the address that packets of a bridge's subnets leave with.
+// sourceElements maps bridges' subnets to their SNAT addresses.
 func sourceElements(f fam, bridges []Bridge) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, b := range bridges {
 		for _, a := range b.Sources {
-			if !f.holds(a) {
+			if !f.Contains(a) {
 				continue
 			}
 			for _, e := range rangeElements(disjoint(f, masqueraded(f, []Bridge{b}))) {
@@ -373,8 +380,7 @@ func sourceElements(f fam, bridges []Bridge) []nftables.SetElement {
 	return els
 }
 
-// neighbourElements give each bridge's interface with each of its subnets: where a packet from there, going there, is
-// one between neighbours.
+// neighbourElements returns the pairs of bridge and subnet, which identify hairpin traffic.
 func neighbourElements(f fam, bridges []Bridge) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, b := range bridges {
@@ -388,7 +394,7 @@ func neighbourElements(f fam, bridges []Bridge) []nftables.SetElement {
 	return els
 }
 
-// gatewayElements are the host's addresses on the bridges.
+// gatewayElements returns the host's addresses on the bridges.
 func gatewayElements(f fam, bridges []Bridge) []nftables.SetElement {
 	var all []netip.Addr
 	for _, b := range bridges {
@@ -397,18 +403,18 @@ func gatewayElements(f fam, bridges []Bridge) []nftables.SetElement {
 	return addressElements(f, all)
 }
 
-// addressElements are those of the addresses that are of the family.
+// addressElements returns the addresses that belong to the family.
 func addressElements(f fam, addrs []netip.Addr) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, a := range sortedAddrs(addrs) {
-		if f.holds(a) {
+		if f.Contains(a) {
 			els = append(els, nftables.SetElement{Key: a.AsSlice()})
 		}
 	}
 	return els
 }
 
-// reachElements say which of them each bridge's containers reach: its own, and those that stand for the host.
+// reachElements pairs each bridge with the gateways that its containers may reach: its own and the shared ones.
 func reachElements(f fam, bridges []Bridge) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, from := range bridges {
@@ -419,7 +425,7 @@ func reachElements(f fam, bridges []Bridge) []nftables.SetElement {
 			}
 		}
 		for _, a := range sortedAddrs(to) {
-			if f.holds(a) {
+			if f.Contains(a) {
 				els = append(els, nftables.SetElement{Key: slices.Concat(ifname(from.Interface), a.AsSlice())})
 			}
 		}
@@ -437,11 +443,11 @@ func masqueraded(f fam, bridges []Bridge) []netip.Prefix {
 	return all
 }
 
-// disjoint gives the family's prefixes in order, without those inside another: the kernel refuses overlapping intervals.
+// disjoint returns the family's prefixes, sorted and without nested ones. The kernel rejects overlapping intervals.
 func disjoint(f fam, prefixes []netip.Prefix) []netip.Prefix {
 	var all []netip.Prefix
 	for _, p := range prefixes {
-		if p.IsValid() && f.holds(p.Addr()) {
+		if p.IsValid() && f.Contains(p.Addr()) {
 			all = append(all, p.Masked())
 		}
 	}
@@ -459,8 +465,7 @@ func disjoint(f fam, prefixes []netip.Prefix) []netip.Prefix {
 	return out
 }
 
-// rangeElements gives the interval elements of prefixes: each first address, and the address after each last one marked
-// as an end.
+// rangeElements encodes each prefix as a half-open interval.
 func rangeElements(prefixes []netip.Prefix) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, p := range prefixes {
@@ -472,7 +477,7 @@ func rangeElements(prefixes []netip.Prefix) []nftables.SetElement {
 	return els
 }
 
-// lastOf gives the highest address of p.
+// lastOf returns the highest address of p.
 func lastOf(p netip.Prefix) netip.Addr {
 	b := p.Masked().Addr().AsSlice()
 	for i := range b {
@@ -499,8 +504,8 @@ func sortedAddrs(in []netip.Addr) []netip.Addr {
 }
 
 func (l *layout) set(s *nftables.Set, els []nftables.SetElement) *nftables.Set {
-	// The library numbers sets from a package variable that nobody guards; numbers of our own, counted within one
-	// transaction, keep plans equal and safe to make at the same time.
+	// The library assigns set IDs from an unsynchronized global. Numbering them here makes plans deterministic and safe
+	// to build concurrently.
 	s.ID = uint32(len(l.sets) + 1)
 	l.sets = append(l.sets, filledSet{s, els})
 	return s
@@ -510,7 +515,7 @@ func (l *layout) regular(t *nftables.Table, name string, rules ...[]expr.Any) {
 	l.chains = append(l.chains, filledChain{&nftables.Chain{Table: t, Name: name}, rules})
 }
 
-// base adds a chain at a hook. Its policy is accept: the table judges its own interfaces and leaves the rest alone.
+// base adds a base chain. Its policy is accept, because the table filters only our own traffic.
 func (l *layout) base(t *nftables.Table, name string, typ nftables.ChainType, hook *nftables.ChainHook,
 	priority nftables.ChainPriority, rules ...[]expr.Any) {
 	policy := nftables.ChainPolicyAccept

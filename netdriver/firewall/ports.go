@@ -8,11 +8,10 @@ import (
 	"github.com/google/nftables"
 )
 
-// portSets are the elements of the four maps that translate ports: those of one host address and those of all, single
-// ones and ranges.
+// portSets holds the elements of the four DNAT maps: single ports and ranges, on one host address or on all.
 type portSets struct{ byAddr, rangesByAddr, byPort, rangesByPort []nftables.SetElement }
 
-// portElements give ports their places. A run of ports that keep their numbers is one element, however long it is.
+// portElements distributes ports over the maps. A run of any length takes one element.
 func portElements(ports []Port) portSets {
 	var s portSets
 	for _, r := range runs(ports) {
@@ -45,17 +44,22 @@ func portElements(ports []Port) portSets {
 	return s
 }
 
-// run is a port and those that follow it, each at the same number on the same container.
+// run is a range of consecutive host ports that map to the same port numbers of one container.
 type run struct {
 	Port
 	length uint16
 }
 
-// runs puts ports together that follow each other on both sides without a change of number.
+// runs merges ports into runs. A port that maps to a different number is a run of one.
 func runs(ports []Port) []run {
 	ports = slices.Clone(ports)
 	slices.SortStableFunc(ports, func(a, b Port) int {
-		return cmp.Or(cmp.Compare(a.Proto, b.Proto), a.HostIP.Compare(b.HostIP), a.Target.Addr().Compare(b.Target.Addr()), cmp.Compare(a.HostPort, b.HostPort))
+		return cmp.Or(
+			cmp.Compare(a.Proto, b.Proto),
+			a.HostIP.Compare(b.HostIP),
+			a.Target.Addr().Compare(b.Target.Addr()),
+			cmp.Compare(a.HostPort, b.HostPort),
+		)
 	})
 
 	var out []run
@@ -73,7 +77,7 @@ func runs(ports []Port) []run {
 	return out
 }
 
-// loopbackElements give the ports that are published on the host's loopback alone.
+// loopbackElements returns the ports that are published on a loopback address.
 func loopbackElements(ports []Port) []nftables.SetElement {
 	var private []Port
 	for _, p := range ports {
@@ -85,18 +89,18 @@ func loopbackElements(ports []Port) []nftables.SetElement {
 	return targetElements(private)
 }
 
-// targetElements give the addresses and ports that ports lead to.
+// targetElements returns the ports' targets, merged into ranges.
 func targetElements(ports []Port) []nftables.SetElement {
 	ports = slices.Clone(ports)
-	for i := range ports { // what the host has to do with it does not matter here
+	for i := range ports { // ignore the host side, so that runs merges by target
 		ports[i].HostIP, ports[i].HostPort = ports[i].Target.Addr(), ports[i].Target.Port()
 	}
 
 	slices.SortFunc(ports, func(a, b Port) int {
 		return cmp.Or(cmp.Compare(a.Proto, b.Proto), a.Target.Compare(b.Target))
 	})
-
 	ports = slices.CompactFunc(ports, func(a, b Port) bool { return a.Proto == b.Proto && a.Target == b.Target })
+
 	var els []nftables.SetElement
 	for _, r := range runs(ports) {
 		key := func(port uint16) []byte {

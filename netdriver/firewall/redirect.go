@@ -4,44 +4,38 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// dnsTable is the one table of ours in a container's namespace.
+// dnsTable is the table that redirects DNS in a container's namespace.
 const dnsTable = "minictl_dns"
 
-// resolverAddr is where containers look for their resolver; docker's users and images know it.
+// resolverAddr is docker's well-known resolver address, which images rely on.
 var resolverAddr = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// RedirectDNS makes 127.0.0.11:53 of the network namespace at nsPath lead to the given ports of 127.0.0.11 there. The
-// resolver listens on ports of the kernel's choice, because port 53 may be the container's own. Answers come from port
-// 53 again. It may be called again, with other ports.
+// RedirectDNS redirects 127.0.0.11:53 in the network namespace at nsPath to the given ports, and makes replies come
+// from port 53. The resolver listens on ephemeral ports, because the container may want port 53 itself. A later call
+// replaces the ports.
 //
-// Ports are rewritten both ways without connection tracking: a NAT rule would make the kernel track every connection of
-// the container's, which costs each of its packets, and tables that fill up.
+// The rewrite is stateless. A NAT rule would turn on conntrack for all of the container's traffic, which slows every
+// packet and can fill the table.
 func RedirectDNS(ctx context.Context, nsPath string, udp, tcp uint16) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 
-	ns, err := os.Open(nsPath)
-	if err != nil {
-		return fmt.Errorf("redirect DNS: %w", err)
-	}
-	defer ns.Close()
-
-	c, err := nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(int(ns.Fd())))
+	c, err := nft.DialAt(nsPath)
 	if err != nil {
 		return fmt.Errorf("redirect DNS in %s: %w", nsPath, err)
 	}
-	// Closing waits for a grace period of the kernel, up to 30 ms, which the caller's container should not wait for.
-	defer func() { go func() { _ = c.CloseLasting() }() }()
+	defer c.CloseInBackground()
 
-	queueRedirect(c, udp, tcp)
+	queueRedirect(c.Conn, udp, tcp)
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("redirect DNS in %s: %w", nsPath, err)
 	}
@@ -54,35 +48,36 @@ func queueRedirect(c *nftables.Conn, udp, tcp uint16) {
 	c.DelTable(t)
 	c.AddTable(t)
 
-	// What the container's own processes and the resolver send passes output only; nothing from elsewhere is for 127.0.0.11.
-	// Should the container's own rules track connections (which happens at -200), they see port 53 at both ends.
+	// Queries and replies are both local, so the output hook sees them all. The chains run on either side of conntrack
+	// (priority -200), so that the container's own stateful rules see port 53 in both directions.
 	queries := c.AddChain(&nftables.Chain{Name: "queries", Table: t, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityMangle})
 	answers := c.AddChain(&nftables.Chain{Name: "answers", Table: t, Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw})
+
 	v4 := families[0]
 	for _, p := range []struct {
 		proto byte
 		port  uint16
-		sum   uint32 // where the protocol's header has its checksum (RFC 768, RFC 9293)
+		sum   uint32 // offset of the checksum (RFC 768, RFC 9293)
 	}{{unix.IPPROTO_UDP, udp, 6}, {unix.IPPROTO_TCP, tcp, 16}} {
 		if p.port != 0 {
-			c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: setPort(v4.dst, p.proto, destinationPort, dnsPort, p.port, p.sum)})
-			c.AddRule(&nftables.Rule{Table: t, Chain: answers, Exprs: setPort(v4.src, p.proto, sourcePort, p.port, dnsPort, p.sum)})
+			c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: setPort(v4.Dst, p.proto, destinationPort, dnsPort, p.port, p.sum)})
+			c.AddRule(&nftables.Rule{Table: t, Chain: answers, Exprs: setPort(v4.Src, p.proto, sourcePort, p.port, dnsPort, p.sum)})
 		}
 	}
 }
 
-// dnsPort is where resolvers are asked (RFC 1035 section 4.2).
+// dnsPort is the standard DNS port (RFC 1035 section 4.2).
 const dnsPort = 53
 
-// Where TCP's and UDP's headers have their ports.
+// Offsets of the ports in the TCP and UDP headers.
 const sourcePort, destinationPort = 0, 2
 
-// setPort rewrites a port of packets with the resolver's address at an offset of the IP header.
+// setPort rewrites a port in packets whose IP header has the resolver's address at the offset address.
 func setPort(address uint32, proto byte, at uint32, from, to uint16, sum uint32) []expr.Any {
 	return []expr.Any{
-		families[0].load(address, reg1), equals(resolverAddr.AsSlice()...),
+		families[0].Load(address, reg1), equals(resolverAddr.AsSlice()...),
 		meta(expr.MetaKeyL4PROTO, reg1), equals(proto),
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: at, Len: 2}, equals(bePort(from)...),
 		&expr.Immediate{Register: reg1, Data: bePort(to)},

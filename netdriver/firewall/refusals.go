@@ -9,36 +9,36 @@ import (
 	"github.com/google/nftables"
 )
 
-// Wanted is a port that hosts of a cluster have to reach at each other.
+// Wanted is a port that must be open between the hosts of a cluster.
 type Wanted struct {
 	TCP  bool // else UDP
 	Port uint16
-	// Untracked says that our own rules keep connection tracking from its packets.
+	// Untracked means that our rules exempt the port from conntrack.
 	Untracked bool
 }
 
-// Refusal is a chain of somebody else's that drops what other hosts send to a port of this one, or what this one sends to theirs.
+// Refusal is another program's chain that drops cluster traffic to or from this host.
 type Refusal struct {
-	Owner                string // as a Block's
+	Owner                string // see Block.Owner
 	Family, Table, Chain string
 	Wanted               Wanted
 	Out                  bool
-	Hosts                []netip.Addr // the other ends
+	Hosts                []netip.Addr // the affected peers
 }
 
-// Refusals finds what keeps other hosts' packets from this one's ports, and its own from theirs, in rules of nftables. It is what
-// the rules say: whether a packet gets through is known only to who has sent one.
+// Refusals returns the nftables chains that drop traffic on the wanted ports between this host and others. It only
+// evaluates rules and sends no packets.
 func (f *Firewall) Refusals(_ context.Context, others []netip.Addr, wanted []Wanted) ([]Refusal, error) {
 	var out []Refusal
-	err := f.eachJudge(func(j *judge, fam judged, wires [2]string) error {
+	err := f.eachForeignTable(func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error {
 		for _, w := range wanted {
 			for _, leaving := range []bool{false, true} {
-				found, err := j.refuses(w, leaving, others, wires, fam.four, fam.six)
+				found, err := ev.refuses(w, leaving, others, uplinkNames, fam.four, fam.six)
 				if err != nil {
 					return err
 				}
 				if len(found.Hosts) > 0 {
-					found.Family, found.Table, found.Owner = fam.name, j.table.Name, j.owner(fam.name)
+					found.Family, found.Table, found.Owner = fam.name, ev.table.Name, ev.owner(fam.name)
 					out = append(out, found)
 				}
 			}
@@ -51,16 +51,16 @@ func (f *Firewall) Refusals(_ context.Context, others []netip.Addr, wanted []Wan
 	return out, nil
 }
 
-// refuses finds the first chain that drops the packets of one port, and whose.
-func (j *judge) refuses(w Wanted, out bool, others []netip.Addr, wires [2]string, four, six bool) (Refusal, error) {
+// refuses returns the first chain that drops one port's packets, with the affected peers.
+func (ev *evaluator) refuses(w Wanted, out bool, others []netip.Addr, uplinkNames [2]string, four, six bool) (Refusal, error) {
 	r := Refusal{Wanted: w, Out: out}
 	hook := *nftables.ChainHookInput
 	if out {
 		hook = *nftables.ChainHookOutput
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(j.chains)) {
-		ch := j.chains[name]
+	for _, name := range slices.Sorted(maps.Keys(ev.chains)) {
+		ch := ev.chains[name]
 		if ch.Hooknum == nil || *ch.Hooknum != hook || ch.Type != nftables.ChainTypeFilter {
 			continue
 		}
@@ -69,7 +69,7 @@ func (j *judge) refuses(w Wanted, out bool, others []netip.Addr, wires [2]string
 			if a.Is4() && !four || a.Is6() && !six {
 				continue
 			}
-			ok, err := j.passes(ch, packetOf(w, out, a, wires))
+			ok, err := ev.passes(ch, packetOf(w, out, a, uplinkNames))
 			if err != nil {
 				return r, err
 			}
@@ -85,17 +85,17 @@ func (j *judge) refuses(w Wanted, out bool, others []netip.Addr, wires [2]string
 	return r, nil
 }
 
-// packetOf is the first that a host sends to a port of this one, or with out this one to its.
-func packetOf(w Wanted, out bool, other netip.Addr, wires [2]string) packet {
-	wire := wires[0]
+// packetOf returns the first packet of a connection from other, or to other if out is set.
+func packetOf(w Wanted, out bool, other netip.Addr, uplinkNames [2]string) packet {
+	uplink := uplinkNames[0]
 	if other.Is6() {
-		wire = wires[1]
+		uplink = uplinkNames[1]
 	}
 	p := packet{port: w.Port, tcp: w.TCP, tracked: !w.Untracked, six: other.Is6()}
 	if out {
-		p.out, p.to = wire, other
+		p.out, p.to = uplink, other
 	} else {
-		p.in, p.from = wire, other
+		p.in, p.from = uplink, other
 	}
 	return p
 }

@@ -11,11 +11,13 @@ import (
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// Repair compares the kernel's table with the wish and writes it again if somebody has changed it: "nft flush ruleset"
-// for one, which other programs run to load rules of their own. It tells what was wrong; "" is nothing.
-func (f *Firewall) Repair(ctx context.Context) (wrong string, err error) {
+// Repair rewrites the table if it no longer matches the spec, for example after another program ran "nft flush
+// ruleset". It returns a description of the difference, or "" if there was none.
+func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -23,45 +25,45 @@ func (f *Firewall) Repair(ctx context.Context) (wrong string, err error) {
 		return "", nil
 	}
 
-	f.besideDocker(f.wish.bridges)
-	l := plan(f.wish)
-	if wrong, err = f.kernel.differs(l); err != nil || wrong == f.usual {
+	f.syncDockerChain(f.spec.bridges)
+	l := plan(f.spec)
+	if diff, err = f.kernel.differs(l); err != nil || diff == f.ignored {
 		return "", err
 	}
-
-	if wrong == "" {
-		f.usual = ""
+	if diff == "" {
+		f.ignored = ""
 		return "", nil
 	}
-	if err := f.write(ctx, f.wish); err != nil {
-		return wrong, fmt.Errorf("repair firewall table: %w", err)
+
+	if err := f.write(ctx, f.spec); err != nil {
+		return diff, fmt.Errorf("repair firewall table: %w", err)
 	}
-	if err := flushUnruled(ctx, f.wish); err != nil {
-		f.log.WarnContext(ctx, "streams that began without the packet rules stay as they are until they pause", "err", err)
+	if err := flushUntranslated(ctx, f.spec); err != nil {
+		f.log.WarnContext(ctx, "flows that began while the packet rules were missing stay untranslated until they expire", "err", err)
 	}
 
-	// A kernel that lists what it was given in a form unknown here must not have us write for ever.
-	if f.usual, err = f.kernel.differs(l); f.usual != "" {
-		f.log.ErrorContext(ctx, "the packet rules are written, and listed otherwise: this difference is not looked at from now on", "found", f.usual)
+	// If this kernel lists our rules in an unexpected form, remember that instead of rewriting them forever.
+	if f.ignored, err = f.kernel.differs(l); f.ignored != "" {
+		f.log.ErrorContext(ctx, "the kernel lists the packet rules differently than written; ignoring this difference", "found", f.ignored)
 	}
-	return wrong, err
+	return diff, err
 }
 
-// differs tells what is not as the layout says, in a few words.
+// differs describes the first difference between the kernel's table and l, or returns "".
 func (k *kernel) differs(l *layout) (string, error) {
 	c, err := k.dial()
 	if err != nil {
 		return "", err
 	}
-	wrong, err := l.differs(c)
+	diff, err := l.differs(c)
 	if err != nil {
-		return "", fmt.Errorf("read nftables table %s: %w", tableName, joinClose(err, k))
+		return "", fmt.Errorf("read nftables table %s: %w", tableName, closeAfter(err, k))
 	}
-	return wrong, nil
+	return diff, nil
 }
 
-// joinClose gives the connection up: answers may still wait in it.
-func joinClose(err error, k *kernel) error {
+// closeAfter closes the connection, which may hold unread replies after a failure, and returns err.
+func closeAfter(err error, k *kernel) error {
 	_ = k.close()
 	return err
 }
@@ -82,24 +84,22 @@ func (l *layout) differs(c *nftables.Conn) (string, error) {
 		return "the table was gone", nil
 	}
 
-	wrong, err := l.setsDiffer(c, tables[i])
-	if err != nil || wrong != "" {
-		return wrong, err
+	diff, err := l.setsDiffer(c, tables[i])
+	if err != nil || diff != "" {
+		return diff, err
 	}
 	return l.chainsDiffer(c, tables[i])
 }
 
 func (l *layout) chainsDiffer(c *nftables.Conn, t *nftables.Table) (string, error) {
-	all, err := c.ListChainsOfTableFamily(t.Family)
+	all, err := nft.Chains(c, t)
 	if err != nil {
 		return "", err
 	}
 
 	have := map[string]*nftables.Chain{}
 	for _, ch := range all {
-		if ch.Table.Name == t.Name {
-			have[ch.Name] = ch
-		}
+		have[ch.Name] = ch
 	}
 
 	for _, want := range l.chains {
@@ -159,14 +159,14 @@ func (l *layout) setsDiffer(c *nftables.Conn, t *nftables.Table) (string, error)
 			return "", err
 		}
 
-		if wrong := elementsDiffer(name, want.elements, elements); wrong != "" {
-			return wrong, nil
+		if diff := elementsDiffer(name, want.elements, elements); diff != "" {
+			return diff, nil
 		}
 	}
 	return unknown("set", have), nil
 }
 
-// unknown names one of those that are left over.
+// unknown describes the first of the unexpected chains or sets, or returns "".
 func unknown[T any](kind string, left map[string]T) string {
 	if len(left) == 0 {
 		return ""
@@ -174,14 +174,14 @@ func unknown[T any](kind string, left map[string]T) string {
 	return fmt.Sprintf("%s %s was too many", kind, slices.Min(slices.Collect(maps.Keys(left))))
 }
 
-// isOverrun tells that news were lost for want of room.
+// isOverrun reports whether notifications were lost because the socket buffer was full.
 func isOverrun(err error) bool { return errors.Is(err, unix.ENOBUFS) }
 
-// settle is how long after a change others' rules are left to come to rest: programs write theirs in several steps.
-const settle = 100 * time.Millisecond
+// debounce is how long Watch waits after a change, because programs write their rules in several steps.
+const debounce = 100 * time.Millisecond
 
-// Watch calls changed after somebody, this process included, has changed anything in nftables in the calling thread's
-// network namespace, until ctx ends. What comes in bursts is told once.
+// Watch calls changed after any process, including this one, modifies nftables in the calling thread's network
+// namespace. A burst of changes causes one call. Watch returns when ctx ends.
 func Watch(ctx context.Context, changed func()) error {
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
 	if err != nil {
@@ -197,7 +197,7 @@ func Watch(ctx context.Context, changed func()) error {
 	defer stop()
 
 	for ctx.Err() == nil {
-		_, err := c.Receive() // news that were lost for want of room are news, too
+		_, err := c.Receive() // an overrun also means that something changed
 		if ctx.Err() != nil {
 			break
 		}
@@ -205,7 +205,7 @@ func Watch(ctx context.Context, changed func()) error {
 			return fmt.Errorf("watch nftables: %w", err)
 		}
 
-		for over := time.Now().Add(settle); time.Now().Before(over) && ctx.Err() == nil; {
+		for over := time.Now().Add(debounce); time.Now().Before(over) && ctx.Err() == nil; {
 			_ = c.SetReadDeadline(over)
 			if _, err := c.Receive(); err != nil && !isOverrun(err) {
 				break

@@ -62,13 +62,13 @@ func TestRepair(t *testing.T) {
 			return strings.Replace(s, "set bridges {\n\t\ttype ifname\n", "set bridges {\n\t\ttype ifname\n\t\tflags timeout\n", 1)
 		}), "set bridges was of another kind"},
 	} {
-		if wrong, err := l.fw.Repair(t.Context()); wrong != "" || err != nil {
-			t.Fatalf("before %s: %q, %v", c.want, wrong, err)
+		if diff, err := l.fw.Repair(t.Context()); diff != "" || err != nil {
+			t.Fatalf("before %s: %q, %v", c.want, diff, err)
 		}
 		text := c.do()
 		l.run("nft " + text)
-		if wrong, err := l.fw.Repair(t.Context()); !strings.HasPrefix(wrong, c.want) || err != nil {
-			t.Errorf("%s: %q, %v", text, wrong, err)
+		if diff, err := l.fw.Repair(t.Context()); !strings.HasPrefix(diff, c.want) || err != nil {
+			t.Errorf("%s: %q, %v", text, diff, err)
 		}
 		if now := listing(t); !slices.Equal(blocks(now), blocks(whole)) {
 			t.Errorf("after %s:\n%s", text, now)
@@ -92,7 +92,7 @@ func (l *lab) handle(chain, text string) string {
 // it states otherwise is written.
 func TestAdopts(t *testing.T) {
 	netdrivertest.NewNS(t)
-	bridges, ports, members := fullWish()
+	bridges, ports, members := fullSpec()
 	state := func(f *Firewall, members []netip.Addr) string {
 		t.Helper()
 		f.Hold()
@@ -108,8 +108,8 @@ func TestAdopts(t *testing.T) {
 		if err = errors.Join(err, f.Sync(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		if wrong, err := f.Repair(t.Context()); wrong != "" || err != nil {
-			t.Errorf("found %q, %v", wrong, err)
+		if diff, err := f.Repair(t.Context()); diff != "" || err != nil {
+			t.Errorf("found %q, %v", diff, err)
 		}
 		return netdrivertest.MustRun(t, "", "nft -a list ruleset")
 	}
@@ -125,8 +125,8 @@ func TestAdopts(t *testing.T) {
 	}
 
 	// The one that has written nothing repairs all the same.
-	if wrong, err := next.Repair(t.Context()); wrong != "set members4 lacked an element" || err != nil {
-		t.Errorf("found %q, %v", wrong, err)
+	if diff, err := next.Repair(t.Context()); diff != "set members4 lacked an element" || err != nil {
+		t.Errorf("found %q, %v", diff, err)
 	}
 }
 
@@ -150,8 +150,8 @@ func BenchmarkRepair(b *testing.B) {
 	}
 
 	for b.Loop() {
-		if wrong, err := f.Repair(b.Context()); wrong != "" || err != nil {
-			b.Fatal(wrong, err)
+		if diff, err := f.Repair(b.Context()); diff != "" || err != nil {
+			b.Fatal(diff, err)
 		}
 	}
 }

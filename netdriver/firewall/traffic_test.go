@@ -122,7 +122,7 @@ func TestModes(t *testing.T) {
 	type ask struct{ from, network, to, want string }
 	for _, step := range []struct {
 		what  string
-		wish  Bridge
+		spec  Bridge
 		ports []Port
 		asks  []ask
 	}{
@@ -149,7 +149,7 @@ func TestModes(t *testing.T) {
 		{"nat again", Bridge{}, nil, []ask{{"client", "tcp", "172.18.0.2:80", "timeout"}, {"c1", "tcp", "192.0.2.9:80", "client saw 192.0.2.1"}}},
 	} {
 		b := bridgeA
-		b.Mode4, b.Trusted, b.Sources = step.wish.Mode4, step.wish.Trusted, step.wish.Sources
+		b.Mode4, b.Trusted, b.Sources = step.spec.Mode4, step.spec.Trusted, step.spec.Sources
 		l.ok(l.fw.SetPorts(context.Background(), "c1", nil))
 		l.ok(l.fw.SetBridge(context.Background(), b))
 		l.ok(l.fw.SetPorts(context.Background(), "c1", step.ports))

@@ -7,31 +7,33 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Drops adds up what all guards have dropped. The kernel counts by port, and forgets a port that goes: this does not.
+// Drops totals the frames dropped by all guards. Unlike the kernel's counters, the total outlives removed ports.
 type Drops struct {
 	mu    sync.Mutex
 	ports map[port]uint64
 	total uint64
 }
 
-// port is a link in a network namespace, which is named by its file; "" is the one that asks.
+// port identifies a link by the path of its network namespace and its index. The empty path is the caller's namespace.
 type port struct {
 	namespace string
 	index     int
 }
 
-// Count looks at the ports of some namespaces and gives the sum. Namespaces that are gone have no ports.
+// Count reads the counters in the given namespaces and returns the running total. It skips missing namespaces.
 func (d *Drops) Count(namespaces ...string) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	now := map[port]uint64{}
 	for _, ns := range namespaces {
-		_ = count(ns, now) // the next look may do better
+		_ = count(ns, now) // best effort: the next call tries again
 	}
+
 	for p, n := range now {
 		if before := d.ports[p]; before <= n {
 			n -= before
-		} // else another port has the number of one that is gone
+		} // otherwise a new port has reused the index
 		d.total += n
 	}
 	d.ports = now

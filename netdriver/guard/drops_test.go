@@ -21,7 +21,7 @@ func TestDrops(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := guard.Set(c, l.Index, guard.Wish{MAC: net.HardwareAddr{0x02, 0x42, 10, 0, 0, 2}, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}}); err != nil {
+	if err := guard.Set(c, l.Index, guard.Spec{MAC: net.HardwareAddr{0x02, 0x42, 10, 0, 0, 2}, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}}); err != nil {
 		t.Fatal(err)
 	}
 

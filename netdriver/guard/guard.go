@@ -1,17 +1,16 @@
-// Package guard drops, at a container's port, the frames in which the container gives itself out as somebody else.
+// Package guard drops frames with a spoofed source at a container's bridge port.
 //
-// A container with NET_RAW writes whatever it likes, one with NET_ADMIN renames itself. Its port is the last place where
-// the host knows who sent a frame, so a small program stands there, in front of the bridge: the source has to be the
-// endpoint's own MAC and one of its own addresses, in ARP and neighbour discovery as in IP. Everything that is not ARP,
-// IPv4 or IPv6 is dropped, VLAN tags included, and so are router advertisements and redirects, which are for routers.
+// A container with NET_RAW can forge frames, and one with NET_ADMIN can change its addresses. Its port is the last
+// place where the host knows the true sender, so a BPF program checks frames there. The source must be the endpoint's
+// own MAC and one of its own addresses, in IP, ARP and neighbour discovery. Other protocols, VLAN tags, router
+// advertisements and ICMPv6 redirects are dropped.
 //
-// What is for the host itself it hands to the host, past the bridge. Where br_netfilter is on, the kernel applies the rules of
-// IP to bridged frames, and a packet that these send back to a container of the same bridge is bridged there instead of routed:
-// to an isolated port, or to the one it came from, it would never come. So containers reach published ports by the host's
-// addresses, those of their neighbours and their own.
+// The program also delivers frames addressed to the host directly, bypassing the bridge. With br_netfilter, a packet
+// that DNAT sends back to the same bridge is bridged instead of routed, and would never reach an isolated port or the
+// port that it came from. The bypass lets containers reach their own and their neighbours' published ports.
 //
-// The program is a classifier (cls_bpf, direct action) on the port's clsact qdisc. It lives and dies with the port, and
-// `nft flush ruleset` does not reach it.
+// The program is a classifier (cls_bpf, direct action) on the port's clsact qdisc. It is removed with the port, and
+// `nft flush ruleset` does not affect it.
 package guard
 
 import (
@@ -31,11 +30,11 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Option is the option that says whether a network's ports are guarded: true unless said otherwise. Without it a
-// container may be a router, or hold an address that moves between hosts.
+// Option is the network option that enables the guard; the default is true. Turning it off lets a container act as a
+// router or hold a floating address.
 const Option = "io.minictl.port_security"
 
-// Off reads Option. ErrInvalidArgument names it and its value.
+// Off reports whether options disable the guard. It returns ErrInvalidArgument for a malformed value.
 func Off(options map[string]string) (bool, error) {
 	text, given := options[Option]
 	if !given {
@@ -48,57 +47,59 @@ func Off(options map[string]string) (bool, error) {
 	return !on, nil
 }
 
-// Wish is who may speak through a port. Without addresses every address may.
-type Wish struct {
+// Spec lists the sources allowed on a port. If Addresses is empty, only the MAC is checked.
+type Spec struct {
 	MAC       net.HardwareAddr
 	Addresses []netip.Addr
 	Host      Host
 }
 
-// Host is the bridge as a link of the host's own. The zero one stands for a bridge by which the host does not speak.
+// Host identifies the bridge device as the host's interface. It is zero if the host does not use the bridge.
 type Host struct {
 	Index int
 	MAC   net.HardwareAddr
 }
 
-// name tells the wish, as `tc filter show dev PORT ingress` prints it.
-func (w Wish) name() string {
+// name encodes the spec as the filter's name, which `tc filter show dev PORT ingress` prints.
+func (s Spec) name() string {
 	var b strings.Builder
-	b.WriteString("minictl " + w.MAC.String())
-	for _, a := range w.Addresses {
+	b.WriteString("minictl " + s.MAC.String())
+	for _, a := range s.Addresses {
 		b.WriteString(" " + a.String())
 	}
-	if w.Host.Index != 0 {
-		b.WriteString(" host " + w.Host.MAC.String())
+	if s.Host.Index != 0 {
+		b.WriteString(" host " + s.Host.MAC.String())
 	}
 	return b.String()
 }
 
-// Set guards a port, or leaves it as it is when the same wish guards it already.
-func Set(c *nl.Conn, index int, w Wish) error {
-	if len(w.MAC) != macLen {
-		return fmt.Errorf("guard port: MAC %q: %w", w.MAC, errdefs.ErrInvalidArgument)
+// Set installs the guard on a port. It does nothing if the port is already guarded with the same spec.
+func Set(c *nl.Conn, index int, s Spec) error {
+	if len(s.MAC) != macLen {
+		return fmt.Errorf("guard port: MAC %q: %w", s.MAC, errdefs.ErrInvalidArgument)
 	}
-	w.Addresses = slices.DeleteFunc(slices.Clone(w.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
-	slices.SortFunc(w.Addresses, netip.Addr.Compare)
-	if have, err := c.IngressFilter(index); err != nil || have == w.name() {
+
+	s.Addresses = slices.DeleteFunc(slices.Clone(s.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
+	slices.SortFunc(s.Addresses, netip.Addr.Compare)
+	if have, err := c.IngressFilter(index); err != nil || have == s.name() {
 		return err
 	}
-	prog, err := load(w)
+
+	prog, err := load(s)
 	if err != nil {
 		return fmt.Errorf("guard port against forged sources: %w; a network with -o %s=false does without", err, Option)
 	}
-	defer prog.Close() // the filter holds it
-	return c.SetIngressFilter(index, prog.FD(), w.name())
+	defer prog.Close() // the filter keeps a reference
+	return c.SetIngressFilter(index, prog.FD(), s.name())
 }
 
-// Clear opens a port; nil if it is not guarded.
+// Clear removes a port's guard, if any.
 func Clear(c *nl.Conn, index int) error { return c.RemoveIngressFilter(index) }
 
-// load gives the program to the kernel. Kernels before 5.11 count programs as locked memory: a refusal for lack of it is
-// answered by raising the limit.
-func load(w Wish) (*ebpf.Program, error) {
-	spec := &ebpf.ProgramSpec{Name: "minictl_guard", Type: ebpf.SchedCLS, License: "MIT", Instructions: program(w)}
+// load loads the program into the kernel. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure load
+// raises that limit and retries.
+func load(s Spec) (*ebpf.Program, error) {
+	spec := &ebpf.ProgramSpec{Name: "minictl_guard", Type: ebpf.SchedCLS, License: "MIT", Instructions: program(s)}
 	prog, err := ebpf.NewProgram(spec)
 	if err == nil {
 		return prog, nil
@@ -110,30 +111,30 @@ func load(w Wish) (*ebpf.Program, error) {
 	return ebpf.NewProgram(spec)
 }
 
-// What the program answers (linux/pkt_cls.h): the next filter, or the end of the packet.
+// The program's verdicts (linux/pkt_cls.h): continue with the next filter, or drop.
 const (
 	pass = -1 // TC_ACT_UNSPEC
 	shot = 2  // TC_ACT_SHOT
 )
 
-// ingress has bpf_redirect give a packet to a link as one that comes in by it (BPF_F_INGRESS).
+// ingress is BPF_F_INGRESS, which makes bpf_redirect deliver a packet as if the link had received it.
 const ingress = 1
 
-// Where the program keeps what it reads of a frame: below the frame pointer, so that every field it compares is aligned.
+// Stack offsets of the headers that the program copies. They are chosen so that every compared field is aligned.
 const (
 	frame     = -18 // the Ethernet header: destination, source, type
 	frameSrc  = frame + macLen
 	frameType = frameSrc + macLen
-	packet    = -64 // the header behind it, or of ICMPv6
+	packet    = -64 // the ARP, IP or ICMPv6 header
 	vlanAt    = 20  // __sk_buff.vlan_present
 	macLen    = 6
 	frameLen  = 14
 )
 
-// program compares a frame's sources with the wish. Frames too short for their type end like forged ones.
-func program(w Wish) asm.Instructions {
+// program assembles the classifier for a spec. It treats truncated frames as spoofed.
+func program(s Spec) asm.Instructions {
 	var v4, v6 []netip.Addr
-	for _, a := range w.Addresses {
+	for _, a := range s.Addresses {
 		if a = a.Unmap().WithZone(""); a.Is4() {
 			v4 = append(v4, a)
 		} else {
@@ -145,36 +146,35 @@ func program(w Wish) asm.Instructions {
 	p.add(asm.Mov.Reg(asm.R6, asm.R1),
 		asm.LoadMem(asm.R0, asm.R6, vlanAt, asm.Word), asm.JNE.Imm(asm.R0, 0, "shot"))
 	p.read(0, frame, frameLen)
-	p.differs(frameSrc, w.MAC, "shot")
+	p.differs(frameSrc, s.MAC, "shot")
 
-	if len(w.Addresses) == 0 {
-		p.end(w.Host)
+	if len(s.Addresses) == 0 {
+		p.end(s.Host)
 		return p.out
 	}
+
 	if len(v4) > 0 {
 		p.equals(frameType, []byte{0x08, 0x06}, "arp")
 		p.equals(frameType, []byte{0x08, 0x00}, "ipv4")
 	}
-
 	if len(v6) > 0 {
 		p.equals(frameType, []byte{0x86, 0xdd}, "ipv6")
 	}
-
 	p.add(asm.Ja.Label("shot"))
+
 	if len(v4) > 0 {
-		p.arp(w.MAC, v4)
+		p.arp(s.MAC, v4)
 		p.ipv4(v4)
 	}
 	if len(v6) > 0 {
-		p.ipv6(append(v6, linkLocal(w.MAC)))
+		p.ipv6(append(v6, linkLocal(s.MAC)))
 	}
 
-	p.end(w.Host)
+	p.end(s.Host)
 	return p.out
 }
 
-// arp checks RFC 826's packet for Ethernet and IPv4: the sender's two addresses; 0.0.0.0 asks whether an address is free
-// (RFC 5227).
+// arp checks the sender's hardware and protocol addresses (RFC 826). It allows 0.0.0.0 for address probes (RFC 5227).
 func (p *writer) arp(mac net.HardwareAddr, own []netip.Addr) {
 	const length, sha, spa = 28, 8, 14
 	p.label("arp")
@@ -185,7 +185,7 @@ func (p *writer) arp(mac net.HardwareAddr, own []netip.Addr) {
 	p.oneOf(packet+spa, append(own, netip.IPv4Unspecified()))
 }
 
-// ipv4 checks RFC 791's source.
+// ipv4 checks the source address (RFC 791).
 func (p *writer) ipv4(own []netip.Addr) {
 	const length, src = 20, 12
 	p.label("ipv4")
@@ -193,8 +193,9 @@ func (p *writer) ipv4(own []netip.Addr) {
 	p.oneOf(packet+src, own)
 }
 
-// ipv6 checks RFC 8200's source, and in neighbour discovery (RFC 4861) what the source says of itself. The unspecified
-// address may ask only. Extension headers, behind which such a message could hide, are refused at its hop limit of 255.
+// ipv6 checks the source address (RFC 8200) and the target of neighbour advertisements (RFC 4861). The unspecified
+// source is allowed only with ICMPv6 or a hop-by-hop header. Extension headers could hide a neighbour discovery
+// message, so they are dropped at its hop limit of 255.
 func (p *writer) ipv6(own []netip.Addr) {
 	const (
 		length, next, hops, src = 40, 6, 7, 8
@@ -214,10 +215,10 @@ func (p *writer) ipv6(own []netip.Addr) {
 
 	p.differs(packet+src, make([]byte, 16), "shot")
 	p.add(asm.JEq.Imm(asm.R7, hopByHop, "own6"), asm.JNE.Imm(asm.R7, icmp, "shot"))
+
 	p.label("own6")
 	p.add(asm.JEq.Imm(asm.R7, icmp, "icmp6"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+hops, asm.Byte), asm.JNE.Imm(asm.R0, 255, "pass"))
-
 	for _, extension := range []int32{hopByHop, 43, 44, 60} { // routing, fragment, destination options
 		p.add(asm.JEq.Imm(asm.R7, extension, "shot"))
 	}
@@ -232,12 +233,12 @@ func (p *writer) ipv6(own []netip.Addr) {
 	p.oneOf(packet+target, own)
 }
 
-// linkLocal is the address the kernel gives itself from a MAC (RFC 4291 appendix A).
+// linkLocal returns the link-local address that the kernel derives from a MAC (RFC 4291 appendix A).
 func linkLocal(mac net.HardwareAddr) netip.Addr {
-	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: mac[0] ^ 2, 9: mac[1], 10: mac[2], 11: 0xff, 12: 0xfe, 13: mac[3], 14: mac[4], 15: mac[5]})
+	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]})
 }
 
-// writer puts a program together. A label stands before the instruction that follows it.
+// writer assembles a program. A label applies to the next instruction added.
 type writer struct {
 	out  asm.Instructions
 	next string
@@ -253,20 +254,20 @@ func (p *writer) add(list ...asm.Instruction) {
 }
 
 func (p *writer) label(name string) {
-	if p.next != "" { // two names for one place
+	if p.next != "" { // an instruction can have only one label
 		p.add(asm.Ja.Label(name))
 	}
 	p.next = name
 }
 
-// read copies bytes of the frame to below the frame pointer; a frame that has fewer ends here.
+// read copies bytes of the frame to the stack, and drops a frame that is too short.
 func (p *writer) read(from int32, to int32, length int32) {
 	p.add(asm.Mov.Reg(asm.R1, asm.R6), asm.Mov.Imm(asm.R2, from),
 		asm.Mov.Reg(asm.R3, asm.RFP), asm.Add.Imm(asm.R3, to), asm.Mov.Imm(asm.R4, length),
 		asm.FnSkbLoadBytes.Call(), asm.JNE.Imm(asm.R0, 0, "shot"))
 }
 
-// differs jumps when the bytes at a place are not the wanted ones.
+// differs jumps to a label if the bytes at a stack offset differ from want.
 func (p *writer) differs(at int16, want []byte, to string) {
 	for len(want) > 0 {
 		size, v := asm.Half, int32(0)
@@ -281,7 +282,7 @@ func (p *writer) differs(at int16, want []byte, to string) {
 	}
 }
 
-// equals jumps when the bytes at a place are the wanted ones.
+// equals jumps to a label if the bytes at a stack offset equal want.
 func (p *writer) equals(at int16, want []byte, to string) {
 	p.n++
 	miss := fmt.Sprintf("miss %d", p.n)
@@ -290,7 +291,7 @@ func (p *writer) equals(at int16, want []byte, to string) {
 	p.label(miss)
 }
 
-// oneOf ends the program: well if one of the addresses stands at the place.
+// oneOf passes the frame if the address at a stack offset is one of own, and drops it otherwise.
 func (p *writer) oneOf(at int16, own []netip.Addr) {
 	for _, a := range own {
 		p.equals(at, a.AsSlice(), "pass")

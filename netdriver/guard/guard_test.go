@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var wish = Wish{
+var fullSpec = Spec{
 	MAC:       net.HardwareAddr{0x02, 0x42, 10, 0, 0, 2},
 	Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.77"), netip.MustParseAddr("fd00::2")},
 }
@@ -45,8 +45,8 @@ func ip6(src, next, hops, saddr, body string) string {
 func nd(kind, target string) string { return kind + "000000 00000000" + target }
 
 func TestProgram(t *testing.T) {
-	full, open := run(t, wish), run(t, Wish{MAC: wish.MAC})
-	v4 := run(t, Wish{MAC: wish.MAC, Addresses: wish.Addresses[:2]})
+	full, open := run(t, fullSpec), run(t, Spec{MAC: fullSpec.MAC})
+	v4 := run(t, Spec{MAC: fullSpec.MAC, Addresses: fullSpec.Addresses[:2]})
 	for _, c := range []struct {
 		what, frame string
 		want        string // which of the three let it pass: f(ull), o(pen: no addresses), 4
@@ -108,7 +108,7 @@ func TestProgram(t *testing.T) {
 // Frames for the host go to it past the bridge, unless they are refused.
 func TestHost(t *testing.T) {
 	needRoot(t)
-	w := wish
+	w := fullSpec
 	w.Host = Host{Index: 1, MAC: net.HardwareAddr{0x02, 0x42, 10, 0, 0, 1}}
 	prog, err := load(w)
 	if err != nil {
@@ -144,7 +144,7 @@ func needRoot(tb testing.TB) {
 }
 
 // run loads a wish's program and gives what it says to a frame written in hexadecimal digits.
-func run(t *testing.T, w Wish) (passes func(frame string) bool) {
+func run(t *testing.T, w Spec) (passes func(frame string) bool) {
 	t.Helper()
 	needRoot(t)
 	prog, err := load(w)
@@ -179,7 +179,7 @@ func verdict(t *testing.T, prog *ebpf.Program, frame []byte) bool {
 
 // Frames of its own with a random byte changed anywhere pass only if the byte is none of the source's.
 func TestOneByteOff(t *testing.T) {
-	passes := run(t, wish)
+	passes := run(t, fullSpec)
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -213,7 +213,7 @@ func FuzzProgram(f *testing.F) {
 	}
 
 	needRoot(f)
-	prog, err := load(wish)
+	prog, err := load(fullSpec)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -231,20 +231,20 @@ func FuzzProgram(f *testing.F) {
 
 // judge is the rule for wish.
 func judge(b []byte) bool {
-	if len(b) < 14 || !slices.Equal(b[6:12], wish.MAC) {
+	if len(b) < 14 || !slices.Equal(b[6:12], fullSpec.MAC) {
 		return false
 	}
 
 	isOwn := func(raw []byte, more ...netip.Addr) bool {
 		a, _ := netip.AddrFromSlice(raw)
-		return slices.Contains(append(more, wish.Addresses...), a)
+		return slices.Contains(append(more, fullSpec.Addresses...), a)
 	}
 
 	link := netip.MustParseAddr("fe80::42:aff:fe00:2")
 	l3 := b[14:]
 	switch string(b[12:14]) {
 	case "\x08\x06":
-		return len(l3) >= 28 && string(l3[:6]) == "\x00\x01\x08\x00\x06\x04" && slices.Equal(l3[8:14], wish.MAC) &&
+		return len(l3) >= 28 && string(l3[:6]) == "\x00\x01\x08\x00\x06\x04" && slices.Equal(l3[8:14], fullSpec.MAC) &&
 			isOwn(l3[14:18], netip.IPv4Unspecified())
 	case "\x08\x00":
 		return len(l3) >= 20 && isOwn(l3[12:16])

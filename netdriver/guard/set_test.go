@@ -13,7 +13,7 @@ import (
 
 func TestSetAndClear(t *testing.T) {
 	netdrivertest.NewNS(t)
-	wish := guard.Wish{
+	fullSpec := guard.Spec{
 		MAC:       net.HardwareAddr{0x02, 0x42, 10, 0, 0, 2},
 		Addresses: []netip.Addr{netip.MustParseAddr("fd00::2"), netip.MustParseAddr("10.0.0.2")},
 	}
@@ -32,7 +32,7 @@ func TestSetAndClear(t *testing.T) {
 
 	listed := func() string { return netdrivertest.MustRun(t, "", "tc filter show dev port ingress") }
 	const name = "minictl 02:42:0a:00:00:02 10.0.0.2 fd00::2 direct-action"
-	for _, w := range []guard.Wish{wish, wish, {MAC: wish.MAC}, wish} {
+	for _, w := range []guard.Spec{fullSpec, fullSpec, {MAC: fullSpec.MAC}, fullSpec} {
 		if err := guard.Set(c, l.Index, w); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestSetAndClear(t *testing.T) {
 		}
 	}
 
-	if err := guard.Set(c, l.Index, guard.Wish{}); err == nil {
+	if err := guard.Set(c, l.Index, guard.Spec{}); err == nil {
 		t.Error("a port without a MAC is guarded")
 	}
 

@@ -1,9 +1,9 @@
-// Package ipvlan is the driver of networks whose containers stand on the wire of one of the host's interfaces with its MAC:
-// where a switch, a hypervisor or a wireless network takes one MAC from a machine. Package wire does the work; here is what
-// ipvlan has of its own.
+// Package ipvlan is the driver of networks whose containers join a host interface's segment and share its MAC. That
+// suits switches, hypervisors and wireless networks that allow one MAC per machine. Most of the implementation is in
+// package wire.
 //
-// In mode l2 containers find each other and a router by frames. In l3 and l3s the host's kernel routes for them: they have no
-// gateway but the device itself, and machines on the wire need a route to their subnet.
+// In l2 mode containers use a router on the segment. In l3 and l3s mode the host routes for them: their default route
+// has no gateway, and other machines need a route to their subnet.
 package ipvlan
 
 import (
@@ -20,26 +20,26 @@ import (
 	"github.com/minictl/minictl/netdriver/wire"
 )
 
-// Docker's options, beside those of package wire.
+// Docker's ipvlan options, in addition to those of package wire.
 const (
-	OptionMode = "ipvlan_mode" // l2, l3 or l3s; l2
-	OptionFlag = "ipvlan_flag" // bridge, private or vepa; bridge
+	OptionMode = "ipvlan_mode" // l2 (default), l3 or l3s
+	OptionFlag = "ipvlan_flag" // bridge (default), private or vepa
 )
 
-// Driver makes ipvlan networks in the namespace its methods are called in.
+// Driver creates ipvlan networks in the calling thread's namespace.
 type Driver struct{ *wire.Driver }
 
-// New gives the driver.
+// New returns a Driver.
 func New(c wire.Config) *Driver {
 	return &Driver{wire.New(wire.Kind{Type: netdriver.TypeIPvlan, Dummy: "di-", Parse: parse}, c)}
 }
 
-// Options are the names of all options the driver knows.
+// Options returns the names of the supported options.
 func (*Driver) Options() []string {
 	return []string{wire.OptionParent, OptionMode, OptionFlag, wire.OptionMTU}
 }
 
-// Ensure tells before any container is made whether this kernel has ipvlan at all.
+// Ensure sets up the parent. It fails early if the kernel lacks ipvlan.
 func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 	c, err := nl.Here()
 	if err != nil {
@@ -52,7 +52,7 @@ func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 	return d.Driver.Ensure(ctx, n)
 }
 
-// Join makes the endpoint's device in the sandbox.
+// Join creates the endpoint's device in the sandbox.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	if n.Options[OptionMode] == "l3" || n.Options[OptionMode] == "l3s" {
 		e = routedByHost(e)
@@ -60,7 +60,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	return d.Driver.Join(ctx, n, e, s)
 }
 
-// routedByHost has the endpoint's default routes lead to the device itself: nobody answers for a gateway's address.
+// routedByHost replaces the endpoint's gateways by on-link default routes, since no gateway exists in the l3 modes.
 func routedByHost(e netdriver.Endpoint) netdriver.Endpoint {
 	e.Routes = slices.Clone(e.Routes)
 	for _, gw := range e.Gateways() {
@@ -74,7 +74,8 @@ func routedByHost(e netdriver.Endpoint) netdriver.Endpoint {
 	return e
 }
 
-// CheckBeside refuses a network on a parent that another one has in another mode: the kernel keeps one for all.
+// CheckBeside rejects a network whose parent another network uses with a different mode or flag. The kernel stores them
+// per parent.
 func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) error {
 	if n.Options[wire.OptionParent] == "" {
 		return nil
@@ -92,21 +93,21 @@ func (d *Driver) CheckBeside(n netdriver.Network, others []netdriver.Network) er
 	return nil
 }
 
-// port is how a parent serves its ipvlan devices.
+// port holds a parent's ipvlan settings.
 type port struct {
 	mode nl.IPvlanMode
 	flag nl.IPvlanFlag
 }
 
-func parse(n netdriver.Network) (wire.Wish, error) {
+func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 	p, err := read(n)
 	add := func(c *nl.Conn, name string, parent int, _ net.HardwareAddr, ns string) error {
 		return c.AddIPvlan(name, parent, p.mode, p.flag, ns)
 	}
-	return wire.Wish{SharesMAC: true, Add: add}, err
+	return wire.DeviceSpec{SharesMAC: true, Add: add}, err
 }
 
-// read reads mode and flag; the errors are docker's words.
+// read parses the mode and flag. The error texts are docker's.
 func read(n netdriver.Network) (port, error) {
 	modes := map[string]nl.IPvlanMode{"": nl.IPvlanL2, "l2": nl.IPvlanL2, "l3": nl.IPvlanL3, "l3s": nl.IPvlanL3S}
 	flags := map[string]nl.IPvlanFlag{"": nl.IPvlanBridge, "bridge": nl.IPvlanBridge, "private": nl.IPvlanPrivate, "vepa": nl.IPvlanVEPA}

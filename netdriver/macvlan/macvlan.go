@@ -1,5 +1,5 @@
-// Package macvlan is the driver of networks whose containers stand on the wire of one of the host's interfaces, each
-// with a MAC of its own. Package wire does the work; here is what macvlan has of its own.
+// Package macvlan is the driver of networks whose containers join a host interface's segment, each with its own MAC.
+// Most of the implementation is in package wire.
 package macvlan
 
 import (
@@ -13,22 +13,22 @@ import (
 	"github.com/minictl/minictl/netdriver/wire"
 )
 
-// OptionMode is docker's, beside those of package wire: bridge, private, vepa or passthru; bridge.
+// OptionMode selects bridge (the default), private, vepa or passthru mode.
 const OptionMode = "macvlan_mode"
 
-// Driver makes macvlan networks in the namespace its methods are called in.
+// Driver creates macvlan networks in the calling thread's namespace.
 type Driver struct{ *wire.Driver }
 
-// New gives the driver.
+// New returns a Driver.
 func New(c wire.Config) *Driver {
 	return &Driver{wire.New(wire.Kind{Type: netdriver.TypeMacvlan, Dummy: "dm-", Parse: parse}, c)}
 }
 
-// Options are the names of all options the driver knows.
+// Options returns the names of the supported options.
 func (*Driver) Options() []string { return []string{wire.OptionParent, OptionMode, wire.OptionMTU} }
 
-// parse reads the mode; ErrInvalidArgument names the option and its value.
-func parse(n netdriver.Network) (wire.Wish, error) {
+// parse parses OptionMode. It returns ErrInvalidArgument for an unknown mode.
+func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 	mode := nl.MacvlanBridge
 	if text := n.Options[OptionMode]; text != "" {
 		var ok bool
@@ -36,11 +36,12 @@ func parse(n netdriver.Network) (wire.Wish, error) {
 			"bridge": nl.MacvlanBridge, "private": nl.MacvlanPrivate, "vepa": nl.MacvlanVEPA, "passthru": nl.MacvlanPassthru,
 		}[text]
 		if !ok {
-			return wire.Wish{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w", OptionMode, text, errdefs.ErrInvalidArgument)
+			return wire.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w", OptionMode, text, errdefs.ErrInvalidArgument)
 		}
 	}
+
 	add := func(c *nl.Conn, name string, parent int, mac net.HardwareAddr, ns string) error {
 		return c.AddMacvlan(name, parent, mode, mac, ns)
 	}
-	return wire.Wish{SharesMAC: mode == nl.MacvlanPassthru, Add: add}, nil
+	return wire.DeviceSpec{SharesMAC: mode == nl.MacvlanPassthru, Add: add}, nil
 }

@@ -1,14 +1,15 @@
-// Package mesh has a port answer on every host, wherever the containers are that serve it, and with the client's own address.
+// Package mesh implements the routing mesh: a published port answers on every host, wherever its containers run, and
+// the containers see the client's address.
 //
-// The hosts are endpoints of one network. A host that has no container for a connection hands it over to one that has, by that
-// network and with the client's address as it is. The other host translates it to a container, and remembers by a mark on the
-// connection who handed it over: the answers carry the mark when they are routed, and a rule leads them back there, where the
-// first translation is undone. So the client talks with the host that it asked.
+// The hosts are endpoints of the ingress network. A host without a container for a port forwards the connection over
+// that network to a host that has one, keeping the source address. That host translates it to a container and marks the
+// connection with its sender. Policy routing on the mark returns the replies to the first host, which undoes its own
+// translation.
 //
-//	client ─▶ host A ─ publish: to a door of B ─▶ ingress ─▶ host B ─ publish: to a container ─▶ container
-//	client ◀─ host A ◀──────────── ingress ◀─ table of A's mark ◀─ host B ◀─────────────────────┘
+//	client ─▶ host A ─ DNAT to B's transit address ─▶ ingress ─▶ host B ─ DNAT ─▶ container
+//	client ◀─ host A ◀─ ingress ◀─ routing table of A's mark ◀── host B ◀────────────┘
 //
-// The packet rules are in netdriver/firewall (mesh.go); here are the routes, and what follows from what.
+// This package plans the mesh and writes its routes. The packet rules are in netdriver/firewall/mesh.go.
 package mesh
 
 import (
@@ -31,20 +32,20 @@ type Firewall interface {
 	SetMesh(ctx context.Context, m firewall.Mesh) error
 }
 
-// Mesh is this host's part. Its methods have to be called from threads in the host's own network namespace.
+// Mesh is this host's part of the routing mesh. Its methods must be called from the host's network namespace.
 type Mesh struct {
 	firewall Firewall
 
 	mu   sync.Mutex
-	wish *Wish // nil: none has been stated
+	spec *Wish // nil before Set and after Clear
 	home *os.File
 }
 
-// New gives a Mesh that has changed nothing yet.
+// New returns a Mesh. It does not touch the kernel.
 func New(f Firewall) *Mesh { return &Mesh{firewall: f} }
 
-// Sandbox is the host's own network namespace, for the endpoint by which it is on the network. The file stays open as long as
-// this process lives, and its path stays good.
+// Sandbox returns the host's network namespace as a sandbox, for its endpoint on the ingress network. The path stays
+// valid for the life of the process.
 func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,80 +59,81 @@ func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 	return netdriver.Sandbox{ID: "host", Path: fmt.Sprintf("/proc/self/fd/%d", m.home.Fd())}, nil
 }
 
-// Set brings the kernel to the wish. The interface has to be there. Ways come before the rules that need them, and go after.
-func (m *Mesh) Set(ctx context.Context, w Wish) error {
+// Set applies a spec. The interface must exist. Routes are added before, and removed after, the rules that need them.
+func (m *Mesh) Set(ctx context.Context, spec Wish) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, err := m.apply(ctx, w); err != nil {
+	if _, err := m.apply(ctx, spec); err != nil {
 		return fmt.Errorf("join ports with the other hosts: %w", err)
 	}
-	m.wish = &w
+	m.spec = &spec
 	return nil
 }
 
-// Clear removes all but the interface.
+// Clear removes the packet rules and routing rules. The interface stays.
 func (m *Mesh) Clear(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := errors.Join(m.firewall.SetMesh(ctx, firewall.Mesh{}), Prune()); err != nil {
 		return fmt.Errorf("leave the other hosts' ports: %w", err)
 	}
-	m.wish = nil
+	m.spec = nil
 	return nil
 }
 
-// Repair makes up for what others did to the routes, and tells how many were wrong. The packet rules have their own.
+// Repair undoes outside changes to the routes and routing rules and returns their number. The firewall repairs the
+// packet rules.
 func (m *Mesh) Repair(ctx context.Context) (int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.wish == nil {
+	if m.spec == nil {
 		return 0, nil
 	}
-	n, err := m.apply(ctx, *m.wish)
+	n, err := m.apply(ctx, *m.spec)
 	if err != nil {
 		err = fmt.Errorf("repair the routes between the hosts' ports: %w", err)
 	}
 	return n, err
 }
 
-// apply tells how many routes and rules it had to change.
-func (m *Mesh) apply(ctx context.Context, w Wish) (changed int, err error) {
+// apply implements Set and returns the number of routes and rules changed.
+func (m *Mesh) apply(ctx context.Context, spec Wish) (changed int, err error) {
 	c, err := nl.Here()
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
 
-	link, err := c.Link(w.Interface)
+	link, err := c.Link(spec.Interface)
 	if err != nil {
 		return 0, err
 	}
 
-	if err := setSysctls(w); err != nil {
+	if err := setSysctls(spec); err != nil {
 		return 0, err
 	}
 
-	haveWays, err := c.Ways(link.Index)
+	haveRoutes, err := c.GatewayRoutes(link.Index)
 	if err != nil {
 		return 0, err
 	}
 
-	haveRules, err := c.MarkedRules()
+	haveRules, err := c.MarkRules()
 	if err != nil {
 		return 0, err
 	}
 
-	p := derive(w)
-	newWays, oldWays := diff(p.ways, haveWays)
+	p := derive(spec)
+	newRoutes, oldRoutes := diff(p.routes, haveRoutes)
 	newRules, oldRules := diff(p.rules, slices.DeleteFunc(haveRules, foreign))
-	for _, way := range newWays {
-		if err := c.SetWay(link.Index, way); err != nil {
+	for _, route := range newRoutes {
+		if err := c.SetGatewayRoute(link.Index, route); err != nil {
 			return 0, err
 		}
 	}
 
 	for _, r := range newRules {
-		if err := c.AddMarkedRule(r); err != nil {
+		if err := c.AddMarkRule(r); err != nil {
 			return 0, err
 		}
 	}
@@ -142,29 +144,29 @@ func (m *Mesh) apply(ctx context.Context, w Wish) (changed int, err error) {
 
 	var errs []error
 	for _, r := range oldRules {
-		errs = append(errs, c.DeleteMarkedRule(r))
+		errs = append(errs, c.DeleteMarkRule(r))
 	}
 
-	for _, way := range oldWays {
-		if !slices.ContainsFunc(p.ways, func(n nl.Way) bool { return n.To == way.To && n.Mark == way.Mark }) { // else it was replaced
-			errs = append(errs, c.DeleteWay(link.Index, way))
+	for _, route := range oldRoutes {
+		if !slices.ContainsFunc(p.routes, func(n nl.GatewayRoute) bool { return n.To == route.To && n.Mark == route.Mark }) { // else it was replaced
+			errs = append(errs, c.DeleteGatewayRoute(link.Index, route))
 		}
 	}
-	return len(newWays) + len(oldWays) + len(newRules) + len(oldRules), errors.Join(errs...)
+	return len(newRoutes) + len(oldRoutes) + len(newRules) + len(oldRules), errors.Join(errs...)
 }
 
-// setSysctls lets packets come whose sources are reached by other interfaces, and answers to 127.0.0.1. The firewall keeps
-// everything else of 127.0.0.0/8 from coming in there.
-func setSysctls(w Wish) error {
-	conf := "net/ipv4/conf/" + w.Interface
+// setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to
+// 127.0.0.1. The firewall drops other loopback traffic on the interface.
+func setSysctls(spec Wish) error {
+	conf := "net/ipv4/conf/" + spec.Interface
 	err := errors.Join(nl.SetSysctl(conf+"/rp_filter", "2"), nl.SetSysctl(conf+"/route_localnet", "1"), nl.SetSysctl(nl.Forwarding, "1"))
-	if err != nil || !slices.ContainsFunc(w.Self.Addresses, isSix) {
+	if err != nil || !slices.ContainsFunc(spec.Self.Addresses, isSix) {
 		return err
 	}
 	return nl.ForwardIPv6()
 }
 
-// Prune removes the routing rules of every mesh from the calling thread's namespace. Routes go with the interface.
+// Prune removes all mesh routing rules from the calling thread's namespace. The routes vanish with the interface.
 func Prune() error {
 	c, err := nl.Here()
 	if err != nil {
@@ -172,21 +174,21 @@ func Prune() error {
 	}
 	defer c.Close()
 
-	rules, err := c.MarkedRules()
+	rules, err := c.MarkRules()
 	if err != nil {
 		return err
 	}
 
 	for _, r := range slices.DeleteFunc(rules, foreign) {
-		if err := c.DeleteMarkedRule(r); err != nil && !errdefs.IsNotFound(err) {
+		if err := c.DeleteMarkRule(r); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-// foreign tells whether a rule is about somebody else's mark.
-func foreign(r nl.Marked) bool { return r.Mark&firewall.MeshMask != firewall.MeshMarks }
+// foreign reports whether a rule matches a mark that is not ours.
+func foreign(r nl.MarkRule) bool { return r.Mark&firewall.MeshMask != firewall.MeshMarks }
 
 // diff compares two lists as sets.
 func diff[T comparable](want, have []T) (missing, extra []T) {

@@ -10,9 +10,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Wish is the mesh as this host sees it.
+// Wish is the desired state of the mesh on this host.
 type Wish struct {
-	Interface string // by which this host is on the network that joins them
+	Interface string // this host's interface on the ingress network
 	MTU       int    // bytes
 	Subnets   []netip.Prefix
 	Self      Host
@@ -20,43 +20,42 @@ type Wish struct {
 	Ports     []Port
 }
 
-// Host is one that has the ports.
+// Host is a member of the mesh.
 type Host struct {
-	Addresses []netip.Addr // on the network, one of a family at most
+	Addresses []netip.Addr // on the ingress network, at most one per family
 	MAC       net.HardwareAddr
-	Own       []netip.Addr // elsewhere: its containers' and programs' connections come from there
+	Own       []netip.Addr // its other addresses, which its own connections come from
 }
 
-// Port is open on every host.
+// Port is a port published on every host.
 type Port struct {
 	Proto  string // tcp, udp or sctp
 	Port   uint16
-	Here   []netip.AddrPort // the containers of this host that serve it, as the host reaches them
+	Here   []netip.AddrPort // the local containers that serve it
 	Others []Count          // those of other hosts
-	Taken  bool             // by something else on this host: the others' connections are served alone
+	Taken  bool             // in other use on this host, so only forwarded connections are served
 }
 
-// Count is how many containers of a host serve a port, by address family: one has not always an address of both.
+// Count is the number of a host's containers that serve a port, per IP family.
 type Count struct {
 	Host      netip.Addr // any of its addresses on the network
 	Four, Six int
 }
 
-// plan is what the kernel has to hold.
+// plan is the desired kernel state.
 type plan struct {
-	ways  []nl.Way
-	rules []nl.Marked
-	mesh  firewall.Mesh
+	routes []nl.GatewayRoute
+	rules  []nl.MarkRule
+	mesh   firewall.Mesh
 }
 
-// derive plans. Connections stay on this host where it has a container for them. A host that cannot be told from one before it
-// is left out.
-func derive(w Wish) plan {
-	p := plan{mesh: firewall.Mesh{Interface: w.Interface, MTU: w.MTU, Subnets: w.Subnets}}
-	self, seen := w.number(w.Self), map[uint16]bool{}
-	doors := map[netip.Addr][]netip.Addr{} // by which a host is handed connections, by each of its addresses
-	for _, h := range w.Others {
-		n := w.number(h)
+// derive computes the plan. It skips a host whose number collides with an earlier one's.
+func derive(spec Wish) plan {
+	p := plan{mesh: firewall.Mesh{Interface: spec.Interface, MTU: spec.MTU, Subnets: spec.Subnets}}
+	self, seen := spec.number(spec.Self), map[uint16]bool{}
+	transit := map[netip.Addr][]netip.Addr{} // a host's transit addresses, by each of its ingress addresses
+	for _, h := range spec.Others {
+		n := spec.number(h)
 		if seen[n] || n == self || len(h.MAC) == 0 {
 			continue
 		}
@@ -64,34 +63,39 @@ func derive(w Wish) plan {
 		seen[n] = true
 		neighbour := firewall.Neighbour{MAC: h.MAC, Mark: firewall.MeshMarks | uint32(n), Own: h.Own}
 		for _, a := range h.Addresses {
-			to := door(a, self, n)
+			to := transitAddr(a, self, n)
 			neighbour.Via = append(neighbour.Via, to)
-			p.ways = append(p.ways,
-				nl.Way{To: netip.PrefixFrom(to, to.BitLen()), Via: a},
-				nl.Way{To: netip.PrefixFrom(unspecified(a), 0), Via: a, Mark: neighbour.Mark})
-			p.rules = append(p.rules, nl.Marked{Mark: neighbour.Mark, Six: a.Is6()})
+			p.routes = append(p.routes,
+				nl.GatewayRoute{To: netip.PrefixFrom(to, to.BitLen()), Via: a},
+				nl.GatewayRoute{To: nl.DefaultPrefix(a), Via: a, Mark: neighbour.Mark})
+			p.rules = append(p.rules, nl.MarkRule{Mark: neighbour.Mark, Six: a.Is6()})
 		}
 
 		for _, a := range h.Addresses {
-			doors[a] = neighbour.Via
+			transit[a] = neighbour.Via
 		}
 		p.mesh.Neighbours = append(p.mesh.Neighbours, neighbour)
 	}
 
-	for _, port := range w.Ports {
-		p.mesh.Ports = append(p.mesh.Ports, firewall.Spread{Proto: port.Proto, Port: port.Port, Taken: port.Taken, Targets: spread(port, doors)})
+	for _, port := range spec.Ports {
+		p.mesh.Ports = append(p.mesh.Ports, firewall.MeshPort{
+			Proto:   port.Proto,
+			Port:    port.Port,
+			Taken:   port.Taken,
+			Targets: targets(port, transit),
+		})
 	}
 	return p
 }
 
-// spread gives a port its targets, family by family.
-func spread(p Port, doors map[netip.Addr][]netip.Addr) []firewall.Share {
-	var out []firewall.Share
+// targets returns a port's targets for each family: the local containers or, if there are none, the other hosts.
+func targets(p Port, transit map[netip.Addr][]netip.Addr) []firewall.Target {
+	var out []firewall.Target
 	for _, six := range []bool{false, true} {
-		var here, there []firewall.Share
+		var here, there []firewall.Target
 		for _, a := range p.Here {
 			if a.Addr().Is6() == six {
-				here = append(here, firewall.Share{To: a, Weight: 1})
+				here = append(here, firewall.Target{To: a, Weight: 1})
 			}
 		}
 
@@ -100,9 +104,9 @@ func spread(p Port, doors map[netip.Addr][]netip.Addr) []firewall.Share {
 			if six {
 				n = c.Six
 			}
-			i := slices.IndexFunc(doors[c.Host], func(a netip.Addr) bool { return a.Is6() == six })
+			i := slices.IndexFunc(transit[c.Host], func(a netip.Addr) bool { return a.Is6() == six })
 			if i >= 0 && n > 0 {
-				there = append(there, firewall.Share{To: netip.AddrPortFrom(doors[c.Host][i], p.Port), Weight: n})
+				there = append(there, firewall.Target{To: netip.AddrPortFrom(transit[c.Host][i], p.Port), Weight: n})
 			}
 		}
 
@@ -114,33 +118,33 @@ func spread(p Port, doors map[netip.Addr][]netip.Addr) []firewall.Share {
 	return out
 }
 
-// numbers are how many hosts can be told apart.
-const numbers = 1 << 12
+// maxHosts is the number of distinct host numbers.
+const maxHosts = 1 << 12
 
-// number is the host's place in the network's first subnet that it has an address of. It stays as long as the address does,
-// so that a daemon that starts knows again what the kernel's marks mean.
-func (w Wish) number(h Host) uint16 {
-	for _, s := range w.Subnets {
+// number returns the offset of the host's address in the first subnet that contains one. It depends only on the
+// address, so existing marks keep their meaning when the daemon restarts.
+func (spec Wish) number(h Host) uint16 {
+	for _, s := range spec.Subnets {
 		for _, a := range h.Addresses {
 			if s.Contains(a) {
 				last, first := a.AsSlice(), s.Masked().Addr().AsSlice()
 				n := len(last) - 2
-				return (binary.BigEndian.Uint16(last[n:]) - binary.BigEndian.Uint16(first[n:])) % numbers
+				return (binary.BigEndian.Uint16(last[n:]) - binary.BigEndian.Uint16(first[n:])) % maxHosts
 			}
 		}
 	}
 	return 0
 }
 
-// Doors are the IPv4 addresses to which hosts send what they hand over; those of IPv6 are of the network's own subnet.
+// Doors contains all IPv4 transit addresses. The IPv6 ones lie in the ingress network's subnet.
 var Doors = netip.PrefixFrom(netip.AddrFrom4([4]byte{240}), 8)
 
-// door is the address to which one host sends what it hands over to another: no host has it, the route to it leads to the other,
-// which translates it on arrival. Each pair of hosts has its own, because a client may use one port of its own for connections
-// by two hosts, and a third would take them for one.
+// transitAddr returns the destination that one host gives to connections it forwards to another. No interface holds the
+// address: a route leads it to the receiver, which translates it on arrival. Each pair of hosts has its own address, or
+// two connections from one client port through different hosts would collide at the receiver.
 //
-// Of IPv4 it is one of the reserved range 240.0.0.0/4 (RFC 1112 section 4), of IPv6 one of the other host's subnet.
-func door(to netip.Addr, from, host uint16) netip.Addr {
+// IPv4 uses the reserved range 240.0.0.0/4 (RFC 1112 section 4), and IPv6 the receiver's subnet.
+func transitAddr(to netip.Addr, from, host uint16) netip.Addr {
 	if to.Is4() {
 		return netip.AddrFrom4([4]byte{Doors.Addr().As4()[0], byte(from >> 4), byte(from<<4) | byte(host>>8), byte(host)})
 	}
@@ -150,10 +154,3 @@ func door(to netip.Addr, from, host uint16) netip.Addr {
 }
 
 func isSix(a netip.Addr) bool { return a.Is6() }
-
-func unspecified(a netip.Addr) netip.Addr {
-	if a.Is4() {
-		return netip.IPv4Unspecified()
-	}
-	return netip.IPv6Unspecified()
-}

@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addresses lists a device's addresses, without the kernel's own link-local IPv6 ones.
+// Addresses lists a device's addresses, except link-local IPv6 ones.
 func (c *Conn) Addresses(index int) ([]netip.Prefix, error) {
 	all, err := dump(func() ([]netlink.Addr, error) { return c.h.AddrList(ref(index), netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, wrap(err, "list addresses of link", index)
 	}
+
 	var list []netip.Prefix
 	for _, a := range all {
 		if p := fromIPNet(a.IPNet); p.IsValid() && !p.Addr().Is6() || p.IsValid() && !p.Addr().IsLinkLocalUnicast() {
@@ -26,8 +27,8 @@ func (c *Conn) Addresses(index int) ([]netip.Prefix, error) {
 	return list, nil
 }
 
-// SetAddresses gives a device exactly these addresses: the missing are added first, then the others removed. IPv6
-// ones skip duplicate address detection, which would leave them unusable for a second.
+// SetAddresses replaces a device's addresses, adding before it removes. IPv6 addresses skip duplicate address
+// detection, which would leave them unusable for a second.
 func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 	have, err := c.Addresses(index)
 	if err != nil {
@@ -41,12 +42,12 @@ func (c *Conn) SetAddresses(index int, want []netip.Prefix) error {
 
 	for _, p := range extra {
 		err := c.h.AddrDel(ref(index), &netlink.Addr{IPNet: toIPNet(p)})
-		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it went with its primary
+		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // already removed with its primary address
 			return wrap(err, "remove address "+p.String()+" from link", index)
 		}
 	}
 
-	// Removing the first address of a subnet takes its others along (promote_secondaries is off by default).
+	// Removing a subnet's primary address also removes its secondaries (promote_secondaries is off by default).
 	if have, err = c.Addresses(index); err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func diff(want, have []netip.Prefix) (missing, extra []netip.Prefix) {
 	return missing, extra
 }
 
-// SetRoute states a route of the main table through a device. Via invalid: the destination is on the link itself.
+// SetRoute adds or replaces a route in the main table. An invalid via makes an on-link route.
 func (c *Conn) SetRoute(index int, to netip.Prefix, via netip.Addr) error {
 	r := &netlink.Route{LinkIndex: index, Dst: toIPNet(to.Masked())}
 	if via.IsValid() {
@@ -98,8 +99,8 @@ func (c *Conn) SetRoute(index int, to netip.Prefix, via netip.Addr) error {
 	return nil
 }
 
-// DefaultRoute tells the device and gateway of the main table's default route, of IPv6 or IPv4; index 0 if there is
-// none.
+// DefaultRoute returns the device and gateway of one family's default route in the main table. The index is 0 if there
+// is no such route.
 func (c *Conn) DefaultRoute(v6 bool) (index int, via netip.Addr, err error) {
 	family := netlink.FAMILY_V4
 	if v6 {
@@ -120,7 +121,7 @@ func (c *Conn) DefaultRoute(v6 bool) (index int, via netip.Addr, err error) {
 	return 0, netip.Addr{}, nil
 }
 
-// DeleteRoute removes a route of a device; nil if there is none.
+// DeleteRoute removes a device's route, if it exists.
 func (c *Conn) DeleteRoute(index int, to netip.Prefix) error {
 	err := c.h.RouteDel(&netlink.Route{LinkIndex: index, Dst: toIPNet(to.Masked())})
 	if errors.Is(err, unix.ESRCH) {
@@ -129,7 +130,7 @@ func (c *Conn) DeleteRoute(index int, to netip.Prefix) error {
 	return wrap(err, "delete route "+to.String()+" of link", index)
 }
 
-// toIPNet and fromIPNet are the border between net/netip and the library's net.IP.
+// toIPNet and fromIPNet convert between net/netip and the library's types.
 func toIPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
@@ -158,5 +159,5 @@ func MAC(a net.HardwareAddr) (m HardwareAddr, ok bool) {
 	return m, m != HardwareAddr{}
 }
 
-// String is the usual colon form.
+// String returns the colon-separated form.
 func (m HardwareAddr) String() string { return net.HardwareAddr(m[:]).String() }

@@ -8,16 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Announce sends an unsolicited ARP request (RFC 5227 section 3), or neighbour advertisement (RFC 4861 section 7.2.6),
-// for each row to everybody behind a device of the Conn's namespace: whoever remembers another MAC for the address takes
-// the new one. Closing the packet socket waits for an RCU grace period, some ten milliseconds.
+// Announce broadcasts a gratuitous ARP request (RFC 5227 section 3) or an unsolicited neighbour advertisement (RFC 4861
+// section 7.2.6) for each entry, so that neighbours update their caches. It takes tens of milliseconds, because closing
+// a packet socket waits for an RCU grace period.
 func (c *Conn) Announce(index int, rows []Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
 
 	return c.Do(func() error {
-		// Protocol 0: the socket sends only, no frame is queued on it.
+		// With protocol 0 the socket receives nothing.
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("announce addresses: open packet socket: %w", err)
@@ -38,14 +38,15 @@ func (c *Conn) Announce(index int, rows []Row) error {
 	})
 }
 
-// advertisement is an Ethernet frame with an unsolicited neighbour advertisement (RFC 4861 section 4.4) to all nodes that
-// overrides what they remember.
+// advertisement builds an Ethernet frame with a neighbour advertisement (RFC 4861 section 4.4) to all nodes, with the
+// override flag set.
 func advertisement(addr netip.Addr, mac HardwareAddr) []byte {
 	const hopLimit, override, targetLink = 255, 0x20, 2
 	ip, all := addr.As16(), netip.IPv6LinkLocalAllNodes().As16()
 	icmp := append([]byte{136, 0, 0, 0, override, 0, 0, 0}, ip[:]...)
 	icmp = append(append(icmp, targetLink, 1), mac[:]...)
 	binary.BigEndian.PutUint16(icmp[2:], checksum(ip, all, icmp))
+
 	f := append([]byte{0x33, 0x33}, all[12:]...) // RFC 2464 section 7
 	f = append(f, mac[:]...)
 	f = binary.BigEndian.AppendUint16(f, unix.ETH_P_IPV6)
@@ -56,7 +57,7 @@ func advertisement(addr netip.Addr, mac HardwareAddr) []byte {
 	return append(f, icmp...)
 }
 
-// checksum is the one of RFC 4443 section 2.3, over the pseudo-header of RFC 8200 section 8.1 and an ICMPv6 message of even length.
+// checksum returns the checksum of an ICMPv6 message of even length (RFC 4443 section 2.3).
 func checksum(src, dst [16]byte, icmp []byte) uint16 {
 	sum := uint32(len(icmp)) + unix.IPPROTO_ICMPV6
 	for _, part := range [][]byte{src[:], dst[:], icmp} {
@@ -70,7 +71,7 @@ func checksum(src, dst [16]byte, icmp []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// arpFrame is an Ethernet frame with an ARP request (RFC 826) whose sender and target address are the same.
+// arpFrame builds an Ethernet frame with a gratuitous ARP request (RFC 826).
 func arpFrame(addr netip.Addr, mac HardwareAddr) []byte {
 	ip := addr.As4()
 	f := make([]byte, 0, 42)

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Conn is an rtnetlink socket of one network namespace. It may be used by several goroutines, from any thread.
+// Conn is an rtnetlink socket bound to one network namespace. It is safe for concurrent use from any thread.
 type Conn struct {
 	h    *netlink.Handle
-	path string // of the namespace; "" for the one the opener's thread was in
+	path string // of the namespace; empty if opened by Here
 }
 
 // Here opens a Conn to the calling thread's namespace.
@@ -23,7 +23,7 @@ func Here() (*Conn, error) {
 	return &Conn{h: h}, nil
 }
 
-// At opens a Conn to the namespace whose file is at path. ErrNotFound if there is none.
+// At opens a Conn to the namespace at path. It returns ErrNotFound if there is none.
 func At(path string) (*Conn, error) {
 	var c *Conn
 	err := Enter(path, func() (err error) {
@@ -37,11 +37,21 @@ func At(path string) (*Conn, error) {
 	return c, nil
 }
 
+// With calls fn with a Conn to the calling thread's namespace, and closes the Conn afterwards.
+func With(fn func(*Conn) error) error {
+	c, err := Here()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return fn(c)
+}
+
 // Close closes the socket.
 func (c *Conn) Close() { c.h.Close() }
 
-// Do runs fn on a thread that is inside the Conn's namespace. A Conn made by Here runs it on the calling thread, which
-// has to be the opener's namespace still.
+// Do runs fn on a thread inside the Conn's namespace. If the Conn was opened by Here, fn runs on the calling thread,
+// which must be in that namespace.
 func (c *Conn) Do(fn func() error) error {
 	if c.path == "" {
 		return fn()
@@ -49,8 +59,7 @@ func (c *Conn) Do(fn func() error) error {
 	return Enter(c.path, fn)
 }
 
-// NSID tells the number by which the Conn's namespace knows the one at path (Link.PeerNS speaks of it), -1 if it has
-// none.
+// NSID returns the ID that the namespace at path has in the Conn's namespace, or -1. See Link.PeerNS.
 func (c *Conn) NSID(path string) (int, error) {
 	f, err := openNS(path)
 	if err != nil {
@@ -64,10 +73,10 @@ func (c *Conn) NSID(path string) (int, error) {
 	return id, nil
 }
 
-// dumpTries bounds the repeats of an interrupted dump: somebody who changes links without end must not hold us.
+// dumpTries limits the retries of an interrupted dump, so that constant changes cannot block the caller forever.
 const dumpTries = 20
 
-// dump repeats a listing until the kernel gives one in a single piece.
+// dump retries list until the kernel completes it without interruption.
 func dump[T any](list func() (T, error)) (T, error) {
 	for range dumpTries - 1 {
 		got, err := list()

@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Flow is one tracked connection, by the addresses of its two directions. Without address translation Reply is Orig
-// turned round.
+// Flow is a conntrack entry. Without address translation, Reply is the reverse of Orig.
 type Flow struct {
 	Proto uint8 // IANA protocol number
 	Orig  Tuple
@@ -24,22 +23,23 @@ type Flow struct {
 // Tuple is one direction of a Flow.
 type Tuple struct{ Src, Dst netip.AddrPort }
 
-// Begun is one tracked connection, by who began it and who answers.
-type Begun struct {
+// Connection summarizes a conntrack entry by its initiator (From) and its responder (By).
+type Connection struct {
 	From, By netip.Addr
 	Proto    uint8 // IANA protocol number
-	// Assured says that both sides have gone on talking: From is no address that somebody made up.
+	// Assured means that conntrack saw a sustained exchange in both directions.
 	Assured bool
 }
 
-// Connections hands over the tracked connections of the calling thread's network namespace until see has had enough. The kernel
-// lists them by their places in a hash table, so that the first thousands are a fair sample of all.
-func Connections(see func(Begun) (more bool)) error {
+// Connections calls yield for each conntrack entry in the calling thread's network namespace, until yield returns
+// false. The kernel lists entries in hash order, so any prefix is a fair sample.
+func Connections(yield func(Connection) (more bool)) error {
 	s, err := nfnl.Subscribe(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return fmt.Errorf("open connection tracking: %w", err)
 	}
-	defer s.Close() // which ends the listing, too
+	defer s.Close() // also aborts the dump
+
 	req := nfnl.NewNetlinkRequest(int(netlink.ConntrackTable)<<8|nfnl.IPCTNL_MSG_CT_GET, unix.NLM_F_DUMP)
 	req.AddData(&nfnl.Nfgenmsg{NfgenFamily: unix.AF_UNSPEC, Version: nfnl.NFNETLINK_V0})
 	if err := s.Send(req); err != nil {
@@ -59,15 +59,15 @@ func Connections(see func(Begun) (more bool)) error {
 			case unix.NLMSG_ERROR:
 				return fmt.Errorf("list tracked connections: %w", unix.Errno(-int32(binary.NativeEndian.Uint32(m.Data))))
 			}
-			if !see(begun(m.Data[nfnl.SizeofNfgenmsg:])) {
+			if !yield(parseConnection(m.Data[nfnl.SizeofNfgenmsg:])) {
 				return nil
 			}
 		}
 	}
 }
 
-// begun reads what the kernel tells of a connection (linux/netfilter/nfnetlink_conntrack.h).
-func begun(b []byte) (c Begun) {
+// parseConnection decodes a conntrack message (linux/netfilter/nfnetlink_conntrack.h).
+func parseConnection(b []byte) (c Connection) {
 	const assured = 1 << 2 // IPS_ASSURED of linux/netfilter/nf_conntrack_common.h
 	for kind, value := range attributes(b) {
 		switch kind {
@@ -82,7 +82,7 @@ func begun(b []byte) (c Begun) {
 	return c
 }
 
-// source reads who sends in one direction of a connection, and by which protocol.
+// source decodes the source address and protocol of a tuple.
 func source(tuple []byte) (a netip.Addr, proto uint8) {
 	for kind, part := range attributes(tuple) {
 		for k, value := range attributes(part) {
@@ -97,7 +97,7 @@ func source(tuple []byte) (a netip.Addr, proto uint8) {
 	return a, proto
 }
 
-// attributes goes through netlink's attributes: the kind of each, and what it holds.
+// attributes iterates over the types and values of netlink attributes.
 func attributes(b []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for len(b) >= unix.SizeofNlAttr {
@@ -111,8 +111,8 @@ func attributes(b []byte) iter.Seq2[int, []byte] {
 	}
 }
 
-// DeleteFlows removes the tracked connections that match says, in the calling thread's network namespace, and counts
-// them. The cost is one dump of the whole connection table, so call it for changes, not for packets.
+// DeleteFlows deletes the matching conntrack entries in the calling thread's network namespace and returns their
+// number. Each call dumps the whole table.
 func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
 	var n uint
 	for _, family := range []netlink.InetFamily{netlink.FAMILY_V4, netlink.FAMILY_V6} {
@@ -128,7 +128,7 @@ func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
 	return int(n), nil
 }
 
-// flowFilter lets a plain function stand where the library wants an interface.
+// flowFilter adapts a function to netlink.CustomConntrackFilter.
 type flowFilter func(Flow) bool
 
 // MatchConntrackFlow implements netlink.CustomConntrackFilter.

@@ -1,10 +1,9 @@
-// Package nl is the project's one door to rtnetlink and to network namespaces.
+// Package nl wraps rtnetlink and network namespaces. It is the only importer of vishvananda/netlink.
 //
-// A Conn is a netlink socket bound to one namespace: a socket keeps the namespace it was opened in, so that reading
-// and writing another namespace's links needs no setns for each call. What cannot be done through a socket (sysctls,
-// raw frames) goes through Enter, which keeps threads clean: a thread that could not go home dies with its goroutine
-// and is never given back to the scheduler.
+// A Conn stays bound to the namespace it was opened in, so its calls need no setns. Work that netlink cannot do, such
+// as sysctls and raw frames, goes through Enter. Enter never returns a thread to the scheduler while it is in the wrong
+// namespace.
 //
-// Every write states what shall be there (replace, never add) and every dump is repeated while the kernel says that
-// it was interrupted (NLM_F_DUMP_INTR), because half a dump looks like missing rows.
+// The setters replace instead of add, which makes them idempotent. Interrupted dumps (NLM_F_DUMP_INTR) are retried,
+// because a partial dump would look like missing entries.
 package nl

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IngressFilter tells the name of the program that judges what a device receives; "" if there is none of ours.
+// IngressFilter returns the name of our BPF classifier on a device's ingress, or "" if there is none.
 func (c *Conn) IngressFilter(index int) (string, error) {
 	list, err := c.h.FilterList(ref(index), netlink.HANDLE_MIN_INGRESS)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // no such qdisc
@@ -17,6 +17,7 @@ func (c *Conn) IngressFilter(index int) (string, error) {
 	if err != nil {
 		return "", wrap(err, "list the filters of link", index)
 	}
+
 	for _, f := range list {
 		if b, ok := f.(*netlink.BpfFilter); ok && b.Priority == ingressFilter(index).Priority {
 			return b.Name, nil
@@ -25,7 +26,7 @@ func (c *Conn) IngressFilter(index int) (string, error) {
 	return "", nil
 }
 
-// IngressDrops gives, by link, how many packets that came in were dropped by the programs that judge them.
+// IngressDrops returns the drop counters of the clsact qdiscs by link index.
 func (c *Conn) IngressDrops() (map[int]uint64, error) {
 	list, err := c.h.QdiscList(nil)
 	if err != nil {
@@ -40,8 +41,8 @@ func (c *Conn) IngressDrops() (map[int]uint64, error) {
 	return out, nil
 }
 
-// SetIngressFilter makes a BPF program judge what a device receives, in place of an earlier one (tc-bpf(8), direct
-// action). It goes with the device.
+// SetIngressFilter attaches a BPF classifier to a device's ingress in direct-action mode (tc-bpf(8)). It replaces our
+// previous one.
 func (c *Conn) SetIngressFilter(index, fd int, name string) error {
 	q := &netlink.GenericQdisc{QdiscType: "clsact", QdiscAttrs: netlink.QdiscAttrs{
 		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT,
@@ -54,16 +55,16 @@ func (c *Conn) SetIngressFilter(index, fd int, name string) error {
 	return wrap(c.h.FilterReplace(f), "filter what comes in by link", index)
 }
 
-// RemoveIngressFilter takes the program away; nil if there is none.
+// RemoveIngressFilter detaches our classifier, if any.
 func (c *Conn) RemoveIngressFilter(index int) error {
 	name, err := c.IngressFilter(index)
 	if err != nil || name == "" {
 		return err
 	}
-	return wrap(absent(c.h.FilterDel(ingressFilter(index))), "unfilter what comes in by link", index)
+	return wrap(ignoreMissing(c.h.FilterDel(ingressFilter(index))), "unfilter what comes in by link", index)
 }
 
-// ingressFilter is our place among a device's filters: the first.
+// ingressFilter identifies our filter, which has the highest priority.
 func ingressFilter(index int) *netlink.BpfFilter {
 	return &netlink.BpfFilter{DirectAction: true, FilterAttrs: netlink.FilterAttrs{
 		LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL,

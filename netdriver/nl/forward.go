@@ -6,14 +6,14 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Forwarding and Forwarding6 are the host's settings that let packets through from one interface to another.
+// The sysctl keys that enable IP forwarding.
 const (
 	Forwarding  = "net/ipv4/ip_forward"
 	Forwarding6 = "net/ipv6/conf/all/forwarding"
 )
 
-// ForwardIPv6 makes the host a router. A router takes no default route from others' advertisements (accept_ra 1,
-// ip-sysctl.rst), which would cut off a host that has its own from there: it goes on taking them (2).
+// ForwardIPv6 enables IPv6 forwarding. A forwarding host ignores router advertisements where accept_ra is 1
+// (ip-sysctl.rst), and could lose its default route. Those interfaces are therefore switched to 2 first.
 func ForwardIPv6() error {
 	if on, err := Sysctl(Forwarding6); err != nil || on == "1" {
 		return err
@@ -30,7 +30,7 @@ func ForwardIPv6() error {
 			return err
 		}
 		if v, err := Sysctl(key); err == nil && v == "1" {
-			if err := SetSysctl(key, "2"); err != nil && !errdefs.IsNotFound(err) { // an interface may go at any time
+			if err := SetSysctl(key, "2"); err != nil && !errdefs.IsNotFound(err) { // the interface may be gone
 				return err
 			}
 		}

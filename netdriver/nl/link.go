@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Link is what the kernel says of one network device.
+// Link is the observed state of a network device.
 type Link struct {
 	Index  int
 	Name   string
@@ -22,25 +22,25 @@ type Link struct {
 	Alias  string
 	MTU    int // bytes
 	MAC    net.HardwareAddr
-	Up     bool // the administrator's wish (IFF_UP)
-	Oper   bool // fact: it carries frames (operational state up, RFC 2863), and a bridge port forwards
+	Up     bool // administrative state (IFF_UP)
+	Oper   bool // operational state (RFC 2863): the device carries frames
 	Master int  // index of the bridge it is a port of; 0: none
 	Peer   int  // index of a veth's other end, in the namespace PeerNS
 	PeerNS int  // see Conn.NSID; for a vxlan device the namespace of its outer socket; -1: the same namespace
 	VXLAN  VXLAN
 }
 
-// VXLAN is what makes up a tunnel device (RFC 7348). Those this package makes also have proxy, l2miss, l3miss and
-// nolearning set, and outer UDP checksums on.
+// VXLAN describes a tunnel device (RFC 7348). AddVXLAN also sets proxy, l2miss, l3miss, nolearning and outer UDP
+// checksums.
 type VXLAN struct {
 	VNI   uint32
 	Port  uint16     // UDP, of both ends
 	Local netip.Addr // outer source address
-	// Static says, in what is read, that the flags are those this package sets.
+	// Static reports, in a listed Link, that the proxy, miss and learning flags are as AddVXLAN sets them.
 	Static bool
 }
 
-// Link looks a device up by name. ErrNotFound if there is none.
+// Link looks up a device by name. It returns ErrNotFound if there is none.
 func (c *Conn) Link(name string) (Link, error) {
 	l, err := dump(func() (netlink.Link, error) { return c.h.LinkByName(name) })
 	var missing netlink.LinkNotFoundError
@@ -56,7 +56,7 @@ func (c *Conn) Link(name string) (Link, error) {
 	return read(l), nil
 }
 
-// LinkAt looks a device up by index. ErrNotFound if there is none.
+// LinkAt looks up a device by index. It returns ErrNotFound if there is none.
 func (c *Conn) LinkAt(index int) (Link, error) {
 	l, err := dump(func() (netlink.Link, error) { return c.h.LinkByIndex(index) })
 	var missing netlink.LinkNotFoundError
@@ -79,6 +79,20 @@ func LinksHere() ([]Link, error) {
 	return c.Links()
 }
 
+// EachLink calls fn for every device of the namespace. It continues after errors and returns them joined.
+func (c *Conn) EachLink(fn func(Link) error) error {
+	links, err := c.Links()
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, l := range links {
+		errs = append(errs, fn(l))
+	}
+	return errors.Join(errs...)
+}
+
 // Links lists every device of the namespace.
 func (c *Conn) Links() ([]Link, error) {
 	all, err := dump(c.h.LinkList)
@@ -92,7 +106,7 @@ func (c *Conn) Links() ([]Link, error) {
 	return links, nil
 }
 
-// read copies what we use out of the library's view.
+// read converts the library's link type.
 func read(l netlink.Link) Link {
 	a := l.Attrs()
 	r := Link{
@@ -110,8 +124,8 @@ func read(l netlink.Link) Link {
 	return r
 }
 
-// AddBridge makes a bridge with a MAC of its own (a bridge without one changes it with its ports) and no default
-// VLAN, which would only double every FDB row. ErrAlreadyExists if the name is taken.
+// AddBridge creates a bridge, or returns ErrAlreadyExists. The MAC is explicit, since otherwise it would change with
+// the ports. There is no default VLAN, which would duplicate every FDB entry.
 func (c *Conn) AddBridge(name string, mac net.HardwareAddr, mtu int) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.HardwareAddr, attrs.MTU = name, mac, mtu
@@ -119,23 +133,24 @@ func (c *Conn) AddBridge(name string, mac net.HardwareAddr, mtu int) error {
 	return c.add(&netlink.Bridge{LinkAttrs: attrs, VlanDefaultPVID: &noVLAN})
 }
 
-// Veth is the wish for a pair of devices.
+// Veth describes a veth pair to create.
 type Veth struct {
 	Name     string // of the end in the Conn's namespace
 	MTU      int    // bytes, of both ends
 	PeerName string
-	PeerMAC  net.HardwareAddr // nil: the kernel's choice
+	PeerMAC  net.HardwareAddr // nil for a random one
 	PeerNS   string           // path of the namespace the other end is made in
 }
 
-// AddVeth makes a pair, each end straight in its own namespace: no passing name that could clash or be left behind.
-// ErrAlreadyExists if either name is taken, ErrNotFound if the peer's namespace is missing.
+// AddVeth creates a pair with each end directly in its namespace, so that no temporary name can conflict or leak. It
+// returns ErrAlreadyExists if either name is taken, and ErrNotFound if the peer's namespace is missing.
 func (c *Conn) AddVeth(v Veth) error {
 	ns, err := openNS(v.PeerNS)
 	if err != nil {
 		return fmt.Errorf("add link %s: %w", v.Name, err)
 	}
 	defer ns.Close()
+
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU = v.Name, v.MTU
 	pair := netlink.NewVeth(attrs)
@@ -144,7 +159,7 @@ func (c *Conn) AddVeth(v Veth) error {
 	return c.add(pair)
 }
 
-// MacvlanMode says what the macvlan devices of one parent see of each other.
+// MacvlanMode determines whether macvlan devices of one parent reach each other.
 type MacvlanMode int
 
 // The modes (linux/if_link.h).
@@ -155,15 +170,15 @@ const (
 	MacvlanPassthru = MacvlanMode(netlink.MACVLAN_MODE_PASSTHRU) // there is only one, which has the parent's MAC
 )
 
-// AddMacvlan makes a macvlan device on a parent in the Conn's namespace, straight in the namespace at ns.
+// AddMacvlan creates a macvlan device in the namespace at ns. The parent is in the Conn's namespace.
 func (c *Conn) AddMacvlan(name string, parent int, mode MacvlanMode, mac net.HardwareAddr, ns string) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.HardwareAddr = name, parent, mac
 	return c.addIn(ns, &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MacvlanMode(mode)})
 }
 
-// IPvlanMode says which layer the ipvlan devices of one parent work on, IPvlanFlag what they see of each other. Both are the
-// parent's: the last device that is made decides for all.
+// IPvlanMode selects the layer that ipvlan devices work on, and IPvlanFlag whether they reach each other. The kernel
+// stores both per parent, so the device created last sets them for all.
 type (
 	IPvlanMode int
 	IPvlanFlag int
@@ -179,40 +194,39 @@ const (
 	IPvlanVEPA    = IPvlanFlag(netlink.IPVLAN_FLAG_VEPA)    // they do if the switch sends it back
 )
 
-// AddIPvlan makes an ipvlan device on a parent in the Conn's namespace, straight in the namespace at ns.
+// AddIPvlan creates an ipvlan device in the namespace at ns. The parent is in the Conn's namespace.
 func (c *Conn) AddIPvlan(name string, parent int, mode IPvlanMode, flag IPvlanFlag, ns string) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex = name, parent
 	return c.addIn(ns, &netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVlanMode(mode), Flag: netlink.IPVlanFlag(flag)})
 }
 
-// HasIPvlan reports whether this kernel knows ipvlan. It loads the module if there is one. The device that it asks for has a
-// parent that does not exist, which is found out by whoever knows the kind.
+// HasIPvlan reports whether the kernel supports ipvlan, loading the module if needed. It requests a device on a
+// nonexistent parent, which fails with EOPNOTSUPP only if the kind is unknown.
 func (c *Conn) HasIPvlan() bool {
 	probe := netlink.IPVlan{LinkAttrs: netlink.LinkAttrs{Name: "ipvlan-probe", ParentIndex: math.MaxInt32}}
 	return !errors.Is(c.add(&probe), unix.EOPNOTSUPP)
 }
 
-// AddDummy makes a device that leads nowhere.
+// AddDummy creates a dummy device.
 func (c *Conn) AddDummy(name string) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
 	return c.add(&netlink.Dummy{LinkAttrs: attrs})
 }
 
-// OwnGroup is the group of devices that are ours, though their names do not show it. They have it from their first moment, when
-// udev's rules (cmd/packaging) look at them.
+// OwnGroup is the link group that marks devices as ours when their names do not. It is set at creation, in time for the
+// udev rules in cmd/packaging.
 const OwnGroup = 7946
 
-// AddVLAN makes a VLAN of a device (IEEE 802.1Q).
+// AddVLAN creates an IEEE 802.1Q VLAN device.
 func (c *Conn) AddVLAN(name string, parent int, id uint16) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.Group = name, parent, OwnGroup
 	return c.add(&netlink.Vlan{LinkAttrs: attrs, VlanId: int(id), VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
 }
 
-// AddVXLAN makes a tunnel device called name in the namespace at ns. Its outer socket stays in the Conn's namespace,
-// because that is where the request is made.
+// AddVXLAN creates a tunnel device in the namespace at ns. Its UDP socket stays in the Conn's namespace.
 func (c *Conn) AddVXLAN(name string, v VXLAN, mtu int, ns string) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU = name, mtu
@@ -222,8 +236,8 @@ func (c *Conn) AddVXLAN(name string, v VXLAN, mtu int, ns string) error {
 	})
 }
 
-// addIn makes a device straight in the namespace at ns. Kernels before 6.14 refuse a name that a device of the Conn's namespace
-// has, as eth0 on many hosts, so it comes by one that nobody has.
+// addIn creates a device in the namespace at ns. It uses a random name and then renames the device, because kernels
+// before 6.14 reject a name that exists in the Conn's namespace, such as eth0.
 func (c *Conn) addIn(ns string, l netlink.Link) error {
 	attrs := l.Attrs()
 	name := attrs.Name
@@ -232,6 +246,7 @@ func (c *Conn) addIn(ns string, l netlink.Link) error {
 		return fmt.Errorf("add link %s: %w", name, err)
 	}
 	defer target.Close()
+
 	in, err := At(ns)
 	if err != nil {
 		return err
@@ -258,11 +273,11 @@ func (c *Conn) addIn(ns string, l netlink.Link) error {
 	return nil
 }
 
-// add makes a device; the kernel's EEXIST becomes ErrAlreadyExists. A kernel that does not know the kind has looked for its
-// module: most often that went with an upgrade to the next kernel, which does not run yet.
+// add creates a device, or returns ErrAlreadyExists. An unknown kind means that the module could not be loaded, usually
+// because a kernel upgrade removed it and the machine has not rebooted.
 func (c *Conn) add(l netlink.Link) error { return c.addAs(l, l.Attrs().Name) }
 
-// addAs is add for a device that errors call by another name.
+// addAs is like add, but uses name in errors.
 func (c *Conn) addAs(l netlink.Link, name string) error {
 	err := c.h.LinkAdd(l)
 	switch {
@@ -281,7 +296,7 @@ func (c *Conn) addAs(l netlink.Link, name string) error {
 	return nil
 }
 
-// Delete removes a device; nil if it is gone. A veth's other end goes with it.
+// Delete removes a device, if it exists. Deleting one end of a veth pair removes both.
 func (c *Conn) Delete(index int) error {
 	err := c.h.LinkDel(ref(index))
 	if errors.Is(err, unix.ENODEV) {
@@ -290,29 +305,36 @@ func (c *Conn) Delete(index int) error {
 	return wrap(err, "delete link", index)
 }
 
-// deleteGroup marks devices that are to go together; nothing else uses the number.
+// deleteGroup is a link group used only to mark devices for DeleteMatching.
 const deleteGroup = 0x6d696e69
 
-// DeleteAll removes several devices at once. The kernel waits out a few RCU grace periods for every request to delete,
-// however many devices it is for: one by one takes many times as long. Those that are gone already are no error.
-func (c *Conn) DeleteAll(indexes ...int) error {
+// DeleteMatching removes all devices for which match returns true, in one request. That is many times faster than
+// deleting them one by one, because each request waits for several RCU grace periods.
+func (c *Conn) DeleteMatching(match func(Link) bool) error {
+	links, err := c.Links()
+	if err != nil {
+		return err
+	}
+
 	marked := 0
-	for _, i := range indexes {
-		err := c.h.LinkSetGroup(ref(i), deleteGroup)
+	for _, l := range links {
+		if !match(l) {
+			continue
+		}
+		err := c.h.LinkSetGroup(ref(l.Index), deleteGroup)
 		if errors.Is(err, unix.ENODEV) {
 			continue
 		}
 		if err != nil {
-			return wrap(err, "delete link", i)
+			return wrap(err, "delete link", l.Index)
 		}
 		marked++
 	}
-
 	if marked == 0 {
 		return nil
 	}
 
-	err := c.Do(func() error {
+	err = c.Do(func() error {
 		req := rtnl.NewNetlinkRequest(unix.RTM_DELLINK, unix.NLM_F_ACK)
 		req.AddData(rtnl.NewIfInfomsg(unix.AF_UNSPEC))
 		req.AddData(rtnl.NewRtAttr(unix.IFLA_GROUP, rtnl.Uint32Attr(deleteGroup)))
@@ -325,10 +347,10 @@ func (c *Conn) DeleteAll(indexes ...int) error {
 	return nil
 }
 
-// SetUp switches a device on.
+// SetUp brings a device up.
 func (c *Conn) SetUp(index int) error { return wrap(c.h.LinkSetUp(ref(index)), "set up link", index) }
 
-// SetMTU sets the largest packet, in bytes.
+// SetMTU sets a device's MTU.
 func (c *Conn) SetMTU(index, mtu int) error {
 	return wrap(c.h.LinkSetMTU(ref(index), mtu), fmt.Sprintf("set MTU %d of link", mtu), index)
 }
@@ -343,9 +365,9 @@ func (c *Conn) SetName(index int, name string) error {
 	return wrap(c.h.LinkSetName(ref(index), name), "rename to "+name+" link", index)
 }
 
-// Move moves a device into the namespace whose file is at ns and calls it name there, in one step: a name that is taken on
-// the way does not matter. It arrives switched off and without addresses. ErrAlreadyExists if the name is taken there,
-// ErrNotFound if there is no such namespace.
+// Move moves a device to the namespace at ns and renames it in the same request, so that its old name cannot conflict.
+// The device arrives down and without addresses. Move returns ErrAlreadyExists if the new name is taken, and
+// ErrNotFound if the namespace is missing.
 func (c *Conn) Move(index int, name, ns string) error {
 	target, err := openNS(ns)
 	if err != nil {
@@ -356,7 +378,7 @@ func (c *Conn) Move(index int, name, ns string) error {
 	err = c.Do(func() error {
 		req := rtnl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK)
 		msg := rtnl.NewIfInfomsg(unix.AF_UNSPEC)
-		msg.Index, msg.Change = int32(index), unix.IFF_UP // down: one that is up keeps its name
+		msg.Index, msg.Change = int32(index), unix.IFF_UP // set it down, or it cannot be renamed
 		req.AddData(msg)
 		req.AddData(rtnl.NewRtAttr(unix.IFLA_NET_NS_FD, rtnl.Uint32Attr(uint32(target.Fd()))))
 		req.AddData(rtnl.NewRtAttr(unix.IFLA_IFNAME, rtnl.ZeroTerminated(name)))
@@ -369,7 +391,7 @@ func (c *Conn) Move(index int, name, ns string) error {
 	return wrap(err, "move to "+ns+" as "+name+" link", index)
 }
 
-// SetAlias writes the remark (at most 255 bytes) by which we know our own devices again.
+// SetAlias sets a device's alias of at most 255 bytes. Drivers recognize their devices by it.
 func (c *Conn) SetAlias(index int, alias string) error {
 	return wrap(c.h.LinkSetAlias(ref(index), alias), "set alias of link", index)
 }
@@ -385,18 +407,17 @@ func (c *Conn) SetIsolated(index int, on bool) error {
 	return wrap(c.h.LinkSetIsolated(ref(index), on), "set isolation of bridge port", index)
 }
 
-// SetFlood sets IFLA_BRPORT_UNICAST_FLOOD: whether a bridge's port is sent the frames for MACs that the bridge does not
-// know.
+// SetFlood sets IFLA_BRPORT_UNICAST_FLOOD, which determines whether a bridge port receives unknown unicast frames.
 func (c *Conn) SetFlood(index int, on bool) error {
 	return wrap(c.h.LinkSetFlood(ref(index), on), "set flooding of bridge port", index)
 }
 
-// ref names a device by its index, as the library wants it.
+// ref returns the library's handle for a device index.
 func ref(index int) netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 }
 
-// wrap adds what was done to which device.
+// wrap adds the operation and device to err, and maps ENODEV to ErrNotFound.
 func wrap(err error, verb string, index int) error {
 	if err == nil {
 		return nil

@@ -16,8 +16,8 @@ import (
 // Self is the path of the calling thread's network namespace.
 const Self = "/proc/thread-self/ns/net"
 
-// Enter runs fn on a thread of its own inside the network namespace whose file is at path and returns fn's error.
-// ErrNotFound if there is no such namespace.
+// Enter runs fn on a dedicated thread inside the network namespace at path. It returns ErrNotFound if there is no such
+// namespace.
 func Enter(path string, fn func() error) error {
 	target, err := openNS(path)
 	if err != nil {
@@ -29,8 +29,8 @@ func Enter(path string, fn func() error) error {
 	return <-done
 }
 
-// onThread moves the goroutine's thread into target for the time of fn. The thread is unlocked only once it is home
-// again; otherwise the runtime destroys it when the goroutine ends.
+// onThread runs fn with the current thread in target. If the thread cannot return to its original namespace it stays
+// locked, so that the runtime destroys it when the goroutine ends.
 func onThread(target *os.File, fn func() error) error {
 	runtime.LockOSThread()
 	home, err := os.Open(Self)
@@ -64,9 +64,9 @@ func openNS(path string) (*os.File, error) {
 	return f, nil
 }
 
-// SetSysctl writes a value under /proc/sys in the calling thread's namespace. Key uses slashes, since interface names
-// may hold dots: net/ipv4/conf/eth0.1/forwarding. A value that already stands is not written again, which lets the
-// daemon run where /proc/sys is read-only but already right. ErrNotFound if the kernel has no such key.
+// SetSysctl writes a sysctl in the calling thread's namespace, or returns ErrNotFound. The key uses slashes, since
+// interface names may contain dots: net/ipv4/conf/eth0.1/forwarding. An unchanged value is not written, so the daemon
+// can run on a read-only /proc/sys that is already configured.
 func SetSysctl(key, value string) error {
 	path := filepath.Join("/proc/sys", key)
 	if old, err := os.ReadFile(path); err == nil && strings.TrimSpace(string(old)) == value {
@@ -88,7 +88,7 @@ func SetSysctl(key, value string) error {
 	return nil
 }
 
-// Sysctl reads a value that SetSysctl writes. ErrNotFound if the kernel has no such key.
+// Sysctl reads a sysctl, or returns ErrNotFound. The key is as for SetSysctl.
 func Sysctl(key string) (string, error) {
 	b, err := os.ReadFile(filepath.Join("/proc/sys", key))
 	if errors.Is(err, os.ErrNotExist) {
@@ -97,7 +97,7 @@ func Sysctl(key string) (string, error) {
 	return strings.TrimSpace(string(b)), err
 }
 
-// RaiseSysctl writes a number under /proc/sys unless what stands there is as large already.
+// RaiseSysctl raises a numeric sysctl to at least value.
 func RaiseSysctl(key string, value int) error {
 	old, err := os.ReadFile(filepath.Join("/proc/sys", key))
 	if err == nil {

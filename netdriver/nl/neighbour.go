@@ -9,20 +9,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Row is one row of a device's neighbour table (Address → MAC) or, for a tunnel device, of its own forwarding table
-// (MAC → Address of the other host).
+// Row is an entry in a device's neighbour table (Address → MAC) or in a tunnel device's forwarding database (MAC →
+// Address of the remote host).
 type Row struct {
 	Address   netip.Addr
 	MAC       HardwareAddr
 	Permanent bool // false: learned, ageing or not resolved
 }
 
-// Neighbours lists the neighbour rows of a device, both families.
+// Neighbours lists a device's neighbour entries of both families.
 func (c *Conn) Neighbours(index int) ([]Row, error) {
 	return c.rows("neighbours", index, unix.AF_UNSPEC, 0)
 }
 
-// FDB lists the unicast rows of a tunnel device's own forwarding table (`bridge fdb show`: self).
+// FDB lists the unicast entries of a tunnel device's own forwarding database ("self" in `bridge fdb show`).
 func (c *Conn) FDB(index int) ([]Row, error) {
 	return c.rows("forwarding rows", index, unix.AF_BRIDGE, netlink.NTF_SELF)
 }
@@ -47,35 +47,34 @@ func (c *Conn) rows(what string, index, family, flag int) ([]Row, error) {
 	return list, nil
 }
 
-// SetNeighbour writes a permanent neighbour row over whatever the address had.
+// SetNeighbour adds or replaces a permanent neighbour entry.
 func (c *Conn) SetNeighbour(index int, r Row) error {
 	n := neighbour(index, r)
 	n.HardwareAddr = r.MAC[:]
 	return wrap(c.h.NeighSet(n), fmt.Sprintf("set neighbour %s of link", r.Address), index)
 }
 
-// DeleteNeighbour removes an address's neighbour row; nil if there is none.
+// DeleteNeighbour removes an address's neighbour entry, if it exists.
 func (c *Conn) DeleteNeighbour(index int, r Row) error {
-	return wrap(absent(c.h.NeighDel(neighbour(index, r))), fmt.Sprintf("delete neighbour %s of link", r.Address), index)
+	return wrap(ignoreMissing(c.h.NeighDel(neighbour(index, r))), fmt.Sprintf("delete neighbour %s of link", r.Address), index)
 }
 
-// SetFDB writes a permanent row into a tunnel device's own forwarding table. It replaces: an exclusive create fails
-// where the kernel has learned the MAC meanwhile.
+// SetFDB adds or replaces a permanent FDB entry of a tunnel device. An exclusive create would fail if the kernel had
+// learned the MAC.
 func (c *Conn) SetFDB(index int, r Row) error {
 	return wrap(c.h.NeighSet(fdb(index, r)), fmt.Sprintf("set forwarding row %s of link", r.MAC), index)
 }
 
-// DeleteFDB removes a row of a tunnel device's own forwarding table; nil if there is none.
+// DeleteFDB removes an FDB entry of a tunnel device, if it exists.
 func (c *Conn) DeleteFDB(index int, r Row) error {
-	return wrap(absent(c.h.NeighDel(fdb(index, r))), fmt.Sprintf("delete forwarding row %s of link", r.MAC), index)
+	return wrap(ignoreMissing(c.h.NeighDel(fdb(index, r))), fmt.Sprintf("delete forwarding row %s of link", r.MAC), index)
 }
 
 // ntfSticky is NTF_STICKY of linux/neighbour.h, which the library has no name for.
 const ntfSticky = 1 << 6
 
-// SetPortFDB writes a static row for a bridge's port into the bridge's table: frames for a MAC that was learned behind
-// another port go to this one at once. The row is sticky (Linux 4.20): neither a late frame from where the MAC was
-// before, nor a neighbour that pretends to have it, draws it away.
+// SetPortFDB pins a MAC to a bridge port, replacing any learned entry. The entry is sticky (Linux 4.20), so neither a
+// late frame from the MAC's previous port nor a spoofed one can move it.
 func (c *Conn) SetPortFDB(index int, mac HardwareAddr) error {
 	n := &netlink.Neigh{
 		LinkIndex: index, Family: unix.AF_BRIDGE, State: netlink.NUD_NOARP, HardwareAddr: mac[:],
@@ -84,7 +83,7 @@ func (c *Conn) SetPortFDB(index int, mac HardwareAddr) error {
 	return wrap(c.h.NeighSet(n), fmt.Sprintf("set forwarding row %s of bridge port", mac), index)
 }
 
-// neighbour is a row of the IP neighbour table.
+// neighbour converts r to an IP neighbour entry.
 func neighbour(index int, r Row) *netlink.Neigh {
 	family := netlink.FAMILY_V4
 	if r.Address.Is6() {
@@ -95,7 +94,7 @@ func neighbour(index int, r Row) *netlink.Neigh {
 	}
 }
 
-// fdb is a row of a tunnel device's forwarding table.
+// fdb converts r to an FDB entry.
 func fdb(index int, r Row) *netlink.Neigh {
 	return &netlink.Neigh{
 		LinkIndex: index, Family: unix.AF_BRIDGE, State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF,
@@ -103,8 +102,8 @@ func fdb(index int, r Row) *netlink.Neigh {
 	}
 }
 
-// absent turns the kernel's "no such row" into success.
-func absent(err error) error {
+// ignoreMissing returns nil if err means that the entry does not exist.
+func ignoreMissing(err error) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
 		return nil
 	}

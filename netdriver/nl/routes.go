@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Routes gives every prefix that this namespace's main table routes, without the default routes and what every interface
-// has (link-local, multicast, loopback), and the gateways that they lead to: what an address pool is to keep off.
+// Routes returns the destinations and gateways in the main table, which address pools must avoid. It omits default
+// routes and IPv6 link-local, multicast and loopback prefixes.
 func (c *Conn) Routes() ([]netip.Prefix, error) {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
@@ -38,13 +38,13 @@ func (c *Conn) Routes() ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// WatchRoutes calls changed after each change of a route in the calling thread's namespace, until ctx ends. What comes in
-// bursts is told once.
+// WatchRoutes calls changed after routes change in the calling thread's namespace, until ctx ends. A burst of changes
+// causes one call.
 func WatchRoutes(ctx context.Context, changed func()) error {
 	return watch(ctx, "routes", netlink.RouteSubscribe, changed)
 }
 
-// WatchLinks calls changed after each change of a link in the calling thread's namespace, as WatchRoutes does.
+// WatchLinks is like WatchRoutes, for links.
 func WatchLinks(ctx context.Context, changed func()) error {
 	return watch(ctx, "links", netlink.LinkSubscribe, changed)
 }
@@ -59,13 +59,13 @@ func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-c
 		select {
 		case _, ok := <-updates:
 			if !ok && ctx.Err() == nil {
-				return fmt.Errorf("watch %s: the kernel's news ended", what)
+				return fmt.Errorf("watch %s: the netlink subscription was closed", what)
 			}
 		case <-ctx.Done():
 			return nil
 		}
 
-		over := time.After(burst)
+		over := time.After(debounce)
 		for waiting := true; waiting; {
 			select {
 			case _, waiting = <-updates:
@@ -77,5 +77,5 @@ func watch[T any](ctx context.Context, what string, subscribe func(chan<- T, <-c
 	}
 }
 
-// burst is how long changes are gathered before they are told: an interface that comes up changes several routes.
-const burst = 200 * time.Millisecond
+// debounce is how long changes are collected. An interface that comes up changes several routes.
+const debounce = 200 * time.Millisecond

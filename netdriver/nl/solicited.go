@@ -15,10 +15,9 @@ import (
 // millisecond.
 const solicitedTime = 10 * time.Second
 
-// AwaitSolicited returns when a device that is up, in the calling thread's namespace, hears the questions for these
-// addresses. The kernel answers a neighbour solicitation (RFC 4861) only once it has joined the address's solicited-node
-// group, and it joins some time after the address was added: whoever asks before that asks again a second later. IPv4
-// addresses are heard at once.
+// AwaitSolicited waits until a device in the calling thread's namespace answers neighbour solicitations (RFC 4861) for
+// addrs. The device must be up. The kernel joins an address's solicited-node group asynchronously, and a solicitation
+// missed before that is retried only after a second. IPv4 addresses need no wait.
 func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) error {
 	ctx, cancel := context.WithTimeout(ctx, solicitedTime)
 	defer cancel()
@@ -37,7 +36,7 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("wait until %s hears questions for %s: %w", device, a, ctx.Err())
+				return fmt.Errorf("wait until %s answers neighbour solicitations for %s: %w", device, a, ctx.Err())
 			case <-tick.C:
 			}
 		}
@@ -45,8 +44,8 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 	return nil
 }
 
-// joined looks the solicited-node group of an address (RFC 4291 section 2.7.1) up in the kernel's list: a line of index,
-// device, group in 32 hexadecimal digits, and numbers.
+// joined reports whether device is in a's solicited-node group (RFC 4291 section 2.7.1). The list is the content of
+// /proc/net/igmp6, whose lines start with index, device and group.
 func joined(list, device string, a netip.Addr) bool {
 	ip := a.As16()
 	group := "ff0200000000000000000001ff" + hex.EncodeToString(ip[13:])

@@ -15,22 +15,20 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// OptionMTU is the option that sets the containers' MTU, in bytes. What the tunnels cannot carry is cut to what they
-// can: a packet that vanishes is worse than a smaller one.
+// OptionMTU sets the containers' MTU. It is capped at what the tunnels carry, since larger packets would be lost.
 const OptionMTU = "com.docker.network.driver.mtu"
 
-// OptionVNI is docker's, where it names an identifier for each subnet. Here all subnets of a network share one tunnel, and
-// so one identifier.
+// OptionVNI selects the VXLAN identifier. Docker takes one per subnet, but here all subnets of a network share one.
 const OptionVNI = "com.docker.network.driver.overlay.vxlanid_list"
 
-// optionEncrypted is docker's; a network that only looks encrypted would be worse than none.
+// optionEncrypted is rejected instead of ignored, so that a network never falsely appears encrypted.
 const optionEncrypted = "encrypted"
 
 // The outer headers of RFC 7348: Ethernet 14, IP 20 or 40, UDP 8, VXLAN 8.
 const (
 	overheadIPv4 = 50 // bytes
 	overheadIPv6 = 70
-	defaultMTU   = 1500 // of the data path while there is none
+	defaultMTU   = 1500 // assumed until there is a data path
 	minMTU       = 68   // RFC 791
 	maxMTU       = 65535
 	maxVNI       = 1<<24 - 1
@@ -75,8 +73,8 @@ func parse(n netdriver.Network) (o options, err error) {
 	return o, err
 }
 
-// AskedVNI is the VXLAN identifier that the user chose for a network; 0 if he did not. ErrInvalidArgument names the option
-// and its value.
+// AskedVNI returns the VXLAN identifier that the user chose for a network, or 0. It returns ErrInvalidArgument for a
+// malformed value.
 func (d *Driver) AskedVNI(n netdriver.Network) (uint32, error) { return askedVNI(n) }
 
 func askedVNI(n netdriver.Network) (uint32, error) {
@@ -94,8 +92,8 @@ func askedVNI(n netdriver.Network) (uint32, error) {
 	return uint32(vni), nil
 }
 
-// want is the whole wish for a network's devices.
-type want struct {
+// deviceSpec is the desired state of a network's devices.
+type deviceSpec struct {
 	file     string // of the namespace
 	id       netdriver.NetworkID
 	gateways []netip.Prefix // br0's addresses
@@ -104,42 +102,42 @@ type want struct {
 	mtu      int              // bytes
 	open     bool             // the ports are not guarded
 	tunnel   nl.VXLAN         // its Local is invalid while there is no data path
-	keep     bool             // the data path is not known yet: a tunnel device that is there stays
+	keep     bool             // the data path is not known yet, so keep an existing tunnel
 }
 
-// want derives the wish from the network and the data path.
-func (d *Driver) want(own *network) (want, error) {
-	n := *own.wish
-	path, stated := d.dataPath()
+// deviceSpec derives the devices' desired state from the network and the data path.
+func (d *Driver) deviceSpec(nw *network) (deviceSpec, error) {
+	n := *nw.spec
+	path, isSet := d.dataPath()
 	o, err := parse(n)
 	if err != nil {
-		return want{}, err
+		return deviceSpec{}, err
 	}
 
-	w := want{file: d.file(n.ID), id: n.ID, mtu: fit(o.mtu, path), open: o.open, keep: !stated}
+	want := deviceSpec{file: d.file(n.ID), id: n.ID, mtu: innerMTU(o.mtu, path), open: o.open, keep: !isSet}
 	for _, s := range n.Subnets {
-		w.subnets = append(w.subnets, s.Prefix.Masked())
+		want.subnets = append(want.subnets, s.Prefix.Masked())
 		if s.Gateway.IsValid() {
-			w.gateways = append(w.gateways, netip.PrefixFrom(s.Gateway, s.Prefix.Bits()))
+			want.gateways = append(want.gateways, netip.PrefixFrom(s.Gateway, s.Prefix.Bits()))
 		}
 	}
 
-	// The same MAC on every host, so that the gateway looks the same wherever a container runs. The hosts' bridges
-	// never meet: nothing is flooded into a tunnel without a row for it.
+	// The bridge has the same MAC on every host, so the gateway looks the same everywhere. The duplicates never meet,
+	// because only frames with an FDB entry enter a tunnel.
 	first := n.Subnets[0].Gateway
 	if !first.IsValid() {
 		first = n.Subnets[0].Prefix.Addr()
 	}
+	want.mac = ipam.MAC(first)
 
-	w.mac = ipam.MAC(first)
 	if path.Addr.IsValid() {
-		w.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}
+		want.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}
 	}
-	return w, nil
+	return want, nil
 }
 
-// fit gives the MTU inside the tunnels: as asked, and never more than fits.
-func fit(asked int, path netdriver.DataPath) int {
+// innerMTU returns the requested MTU, capped at what the tunnels carry. A request of 0 selects that maximum.
+func innerMTU(asked int, path netdriver.DataPath) int {
 	outer := path.MTU
 	if outer == 0 {
 		outer = defaultMTU

@@ -148,7 +148,7 @@ func TestIPv6AcrossHosts(t *testing.T) {
 			}
 
 			// What vxlan0 itself sends is what it could answer by a row; solicitations would show as drops on no peer.
-			if got := a.rows(t, w); !strings.Contains(got, "neigh fd00:10::3 dev vxlan0 lladdr 02:42:0a:00:00:03 permanent") ||
+			if got := a.tables(t, w); !strings.Contains(got, "neigh fd00:10::3 dev vxlan0 lladdr 02:42:0a:00:00:03 permanent") ||
 				strings.Count(got, "fdb ") != 1 {
 				t.Errorf("rows:\n%s", got)
 			}

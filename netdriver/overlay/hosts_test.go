@@ -76,16 +76,16 @@ func (n *node) peers(t testing.TB, w netdriver.Network, other *node, last ...byt
 	n.Do(t, func() error { return n.driver.SetPeers(context.Background(), w.ID, list) })
 }
 
-// rows is the part of the overlay namespace's listing that names vxlan0's rows.
-func (n *node) rows(t testing.TB, w netdriver.Network) string {
+// tables is the part of the overlay namespace's listing that names vxlan0's rows.
+func (n *node) tables(t testing.TB, w netdriver.Network) string {
 	t.Helper()
-	var rows []string
+	var tables []string
 	for line := range strings.Lines(netdrivertest.Listing(t, n.driver.file(w.ID))) {
 		if !strings.HasPrefix(line, "link") && strings.Contains(line, "dev vxlan0") {
-			rows = append(rows, line)
+			tables = append(tables, line)
 		}
 	}
-	return strings.Join(rows, "")
+	return strings.Join(tables, "")
 }
 
 // addr is 10.0.0.last.
@@ -154,7 +154,7 @@ func TestAddressMoves(t *testing.T) {
 	// It moves here while the word of the other host is still the old one.
 	b.Do(t, func() error { return b.driver.Leave(context.Background(), w, testEndpoint(3, "eth0")) })
 	a.join(t, w, 3, "here")
-	if got := a.rows(t, w); strings.Contains(got, addr(3).String()) {
+	if got := a.tables(t, w); strings.Contains(got, addr(3).String()) {
 		t.Errorf("vxlan0 still answers for the local address:\n%s", got)
 	}
 
@@ -173,11 +173,11 @@ func TestPeersGo(t *testing.T) {
 	a.peers(t, w, b, 4)
 	want := "fdb 02:42:0a:00:00:04 dev vxlan0 dst 192.168.66.12 permanent\n" +
 		"neigh 10.0.0.4 dev vxlan0 lladdr 02:42:0a:00:00:04 permanent\n"
-	if got := a.rows(t, w); got != want {
+	if got := a.tables(t, w); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	a.peers(t, w, b)
-	if got := a.rows(t, w); got != "" {
+	if got := a.tables(t, w); got != "" {
 		t.Errorf("stale rows:\n%s", got)
 	}
 }
@@ -194,7 +194,7 @@ func TestLearnedRow(t *testing.T) {
 	a.peers(t, w, b, 3)
 	want := "fdb 02:42:0a:00:00:03 dev vxlan0 dst 192.168.66.12 permanent\n" +
 		"neigh 10.0.0.3 dev vxlan0 lladdr 02:42:0a:00:00:03 permanent\n"
-	if got := a.rows(t, w); got != want {
+	if got := a.tables(t, w); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 

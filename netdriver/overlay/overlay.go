@@ -1,9 +1,9 @@
-// Package overlay is the driver of networks that span hosts: one namespace per network and host with a bridge, br0,
-// whose ports are the local containers and one VXLAN device (RFC 7348) that leads to all other hosts.
+// Package overlay is the driver of networks that span hosts. On each host a network has a namespace with a bridge, br0.
+// Its ports are the local containers and one VXLAN device (RFC 7348) that reaches all other hosts.
 //
-// Nothing is learned from the wire. Which MAC lives behind which host, and which address has which MAC, is stated by
-// SetPeers and written as permanent rows, always by replace; what is not stated is removed. The kernel's own dump is
-// the only memory of what has been written, so that a restarted daemon, or one that died half-way, simply goes on.
+// The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
+// driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables instead of a
+// cache, so a daemon that restarts or crashes midway needs no recovery step.
 package overlay
 
 import (
@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -24,51 +25,49 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Config is what New needs.
+// Config configures a Driver.
 type Config struct {
 	Log      *slog.Logger
 	NetnsDir string // where the networks' namespace files live; /run/netns makes them visible to `ip netns`
 }
 
-// Driver makes overlay networks. Its methods have to be called from threads in the daemon's own network namespace.
+// Driver creates overlay networks. Its methods must be called from the daemon's own network namespace.
 type Driver struct {
 	log *slog.Logger
 	dir string
 
 	mu       sync.Mutex
 	path     netdriver.DataPath
-	stated   bool // SetDataPath has been called; before, the tunnels an earlier daemon left are kept as they are
+	pathSet  bool // until SetDataPath is called, an earlier daemon's tunnels are kept
 	networks map[netdriver.NetworkID]*network
 	tuned    bool // the neighbour tables' limits have been raised
 }
 
-// network is what has been wished of one network. What there is of it, only the kernel knows.
+// network is the desired state of one network. The observed state is always read from the kernel.
 type network struct {
 	mu        sync.Mutex
-	gone      bool // removed: whoever waited for mu has to look it up again
-	wish      *netdriver.Network
-	endpoints map[netdriver.EndpointID]plugged
+	gone      bool // removed; a caller that waited for mu must look it up again
+	spec      *netdriver.Network
+	endpoints map[netdriver.EndpointID]localEndpoint
 	peers     []netdriver.Peer
-	known     map[netip.Addr]nl.HardwareAddr // with which MAC containers here may remember an address, unless it follows from it
-	stated    bool                           // SetPeers has been called; before, the rows an earlier daemon wrote are kept
+	lastMAC   map[netip.Addr]nl.HardwareAddr // what containers may have cached; omits MACs derived from IPv4 addresses
+	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 }
 
-// plugged is the wish for one local endpoint.
-type plugged struct {
+// localEndpoint is an endpoint on this host.
+type localEndpoint struct {
 	endpoint netdriver.Endpoint
 	sandbox  netdriver.Sandbox
 }
 
-// The driver honours the contract.
 var (
 	_ netdriver.Driver     = (*Driver)(nil)
 	_ netdriver.PeerSetter = (*Driver)(nil)
 	_ netdriver.Sizer      = (*Driver)(nil)
 )
 
-// New gives a driver without a data path: containers of one host reach each other, and no one else, until SetDataPath.
-// What an earlier driver left in the kernel goes on working meanwhile: its tunnels until SetDataPath, and its rows
-// until SetPeers, say otherwise.
+// New returns a Driver without a data path, so new networks are local to this host until SetDataPath. An earlier
+// daemon's tunnels keep working until SetDataPath, and its entries until SetPeers.
 func New(c Config) *Driver {
 	return &Driver{
 		log: c.Log.With("component", "overlay"), dir: c.NetnsDir,
@@ -76,121 +75,123 @@ func New(c Config) *Driver {
 	}
 }
 
-// Type is overlay.
+// Type returns "overlay".
 func (d *Driver) Type() string { return netdriver.TypeOverlay }
 
-// Options are the names of all options the driver knows.
+// Options returns the names of the supported options.
 func (d *Driver) Options() []string { return []string{OptionMTU, OptionVNI, guard.Option} }
 
-// Check refuses a network without VNI or subnet and options with bad values.
+// Check rejects a network without a VNI or subnet, or with a bad option value.
 func (d *Driver) Check(n netdriver.Network) error {
 	_, err := parse(n)
 	return err
 }
 
-// Ensure makes or repairs the network's namespace, bridge, tunnel device and rows.
+// Ensure creates or repairs the network's namespace, bridge, tunnel device and peer entries.
 func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
-	if err := d.Check(n); err != nil { // what cannot be is not wished
+	if err := d.Check(n); err != nil { // never store an invalid spec
 		return fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
-	own := d.acquire(n.ID)
-	defer own.mu.Unlock()
-	own.wish = &n
-	if err := d.ensure(ctx, own); err != nil {
+
+	nw := d.acquire(n.ID)
+	defer nw.mu.Unlock()
+	nw.spec = &n
+	if err := d.ensure(ctx, nw); err != nil {
 		return fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
 	return nil
 }
 
-// Remove removes the network from this host. Devices go first and one by one: somebody may hold the namespace open,
-// and a tunnel device that lives on in it would keep the VNI.
+// Remove removes the network from this host. It deletes the devices explicitly: another process may hold the namespace
+// open, and a surviving tunnel device would keep the VNI in use.
 func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
-	own := d.acquire(n.ID)
-	defer own.mu.Unlock()
-	if err := clearOut(d.file(n.ID)); err != nil {
+	nw := d.acquire(n.ID)
+	defer nw.mu.Unlock()
+	if err := removeNamespace(d.file(n.ID)); err != nil {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
-	own.gone = true
+
+	nw.gone = true
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.networks, n.ID)
 	return nil
 }
 
-// Join plugs the endpoint into the network, which it sets up if need be. The rows for other hosts' endpoints are in
-// place when it returns.
+// Join attaches the endpoint, setting up the network if necessary. The entries for remote endpoints are in place when
+// it returns.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	if err := d.Check(n); err != nil {
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
 
-	own := d.acquire(n.ID)
-	defer own.mu.Unlock()
+	nw := d.acquire(n.ID)
+	defer nw.mu.Unlock()
 
 	if err := ctx.Err(); err != nil {
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
 
-	own.wish = &n
+	nw.spec = &n
 	present := sandbox.Exists(d.file(n.ID))
-	own.endpoints[e.ID] = plugged{endpoint: e, sandbox: s}
-	mtu, err := d.join(ctx, own, e.ID)
+	nw.endpoints[e.ID] = localEndpoint{endpoint: e, sandbox: s}
+	mtu, err := d.join(ctx, nw, e.ID)
 	if err != nil {
-		delete(own.endpoints, e.ID)
+		delete(nw.endpoints, e.ID)
 		if !present { // the namespace was made for this endpoint
-			err = errors.Join(err, clearOut(d.file(n.ID)))
+			err = errors.Join(err, removeNamespace(d.file(n.ID)))
 		}
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
 
-// join plugs one endpoint of own in and tells the network's MTU.
-func (d *Driver) join(ctx context.Context, own *network, id netdriver.EndpointID) (mtu int, err error) {
-	w, err := d.want(own)
+// join attaches one of nw's endpoints and returns the network's MTU.
+func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID) (mtu int, err error) {
+	want, err := d.deviceSpec(nw)
 	if err != nil {
 		return 0, err
 	}
 
-	c, err := d.open(ctx, &w)
+	c, err := d.open(ctx, &want)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
 
-	// Rows first: while vxlan0 has a row for the address it would answer for it as well, and br0 would take the answer
-	// for a sign of where the address is.
-	err = d.writeRows(ctx, c, own)
+	// Update the entries first. With a stale entry for this address, vxlan0 would also answer for it, and br0 would
+	// learn the wrong port.
+	err = d.syncTables(ctx, c, nw)
 	if err == nil {
-		err = d.plug(ctx, c, w, own.endpoints[id])
+		err = d.attach(ctx, c, want, nw.endpoints[id])
 	}
 	if err == nil {
-		if e := own.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced it
+		if e := nw.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced it
 			mac, _ := nl.MAC(e.MAC)
 			for _, a := range e.Addresses() {
-				own.note(a.Addr(), mac)
+				nw.recordMAC(a.Addr(), mac)
 			}
 		}
-		return w.mtu, nil
+		return want.mtu, nil
 	}
 
-	delete(own.endpoints, id)
-	return 0, errors.Join(err, sandbox.Detach(c, id), d.writeRows(context.WithoutCancel(ctx), c, own))
+	delete(nw.endpoints, id)
+	return 0, errors.Join(err, sandbox.Detach(c, id), d.syncTables(context.WithoutCancel(ctx), c, nw))
 }
 
-// Leave unplugs the endpoint. A remote one may have its address by now; its rows then take the local one's place.
+// Leave detaches the endpoint. If a remote endpoint has taken over its address, Leave writes that peer's entries.
 func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.Endpoint) error {
-	own := d.acquire(n.ID)
-	defer own.mu.Unlock()
+	nw := d.acquire(n.ID)
+	defer nw.mu.Unlock()
 
-	delete(own.endpoints, e.ID)
+	delete(nw.endpoints, e.ID)
 	c, err := nl.At(d.file(n.ID))
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
 	if err == nil {
 		defer c.Close()
-		err = errors.Join(sandbox.Detach(c, e.ID), d.writeRows(ctx, c, own))
+		err = errors.Join(sandbox.Detach(c, e.ID), d.syncTables(ctx, c, nw))
 	}
 	if err != nil {
 		return fmt.Errorf("leave network %s: %w", n.Name, err)
@@ -198,17 +199,17 @@ func (d *Driver) Leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	return nil
 }
 
-// SetPeers states the network's endpoints on other hosts. While the network is not present here the list is kept for
-// the Join that makes it present.
+// SetPeers replaces the network's remote endpoints. If the network is absent from this host, the list is stored for a
+// later Join.
 func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []netdriver.Peer) error {
 	if len(peers) == 0 && !d.known(id) && !sandbox.Exists(d.file(id)) {
 		return nil // nothing to keep and nothing to remove
 	}
 
-	own := d.acquire(id)
-	defer own.mu.Unlock()
+	nw := d.acquire(id)
+	defer nw.mu.Unlock()
 
-	own.peers, own.stated = slices.Clone(peers), true
+	nw.peers, nw.peersSet = slices.Clone(peers), true
 	c, err := nl.At(d.file(id))
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -218,25 +219,21 @@ func (d *Driver) SetPeers(ctx context.Context, id netdriver.NetworkID, peers []n
 	}
 	defer c.Close()
 
-	if err := d.writeRows(ctx, c, own); err != nil {
+	if err := d.syncTables(ctx, c, nw); err != nil {
 		return fmt.Errorf("set peers: %w", err)
 	}
 	return nil
 }
 
-// SetDataPath states this host's end of the tunnels. When it changes, the tunnel device of every network that is
-// present here and has been Ensured or Joined is made anew, with all its rows, and the endpoints get the new MTU. All
-// networks are tried; the errors come back together.
+// SetDataPath sets this host's end of the tunnels. For every network set up through this Driver it recreates a tunnel
+// that no longer matches, with its entries, and updates the endpoints' MTU. It continues after errors and returns them
+// joined.
 func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 	d.mu.Lock()
-	d.path, d.stated = p, true
-	ids := make([]netdriver.NetworkID, 0, len(d.networks))
-	for id := range d.networks {
-		ids = append(ids, id)
-	}
+	d.path, d.pathSet = p, true
+	ids := slices.Sorted(maps.Keys(d.networks))
 	d.mu.Unlock()
 
-	slices.Sort(ids)
 	var errs []error
 	for _, id := range ids {
 		if err := d.refresh(ctx, id); err != nil {
@@ -246,65 +243,66 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 	return errors.Join(errs...)
 }
 
-// MTU is what fits into the tunnels, or less if less was asked for.
+// MTU returns the configured MTU, capped at what the tunnels carry.
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	path, _ := d.dataPath()
-	return fit(o.mtu, path), err
+	return innerMTU(o.mtu, path), err
 }
 
-// refresh sets a present network up again.
+// refresh repeats Ensure for a network that is present on this host.
 func (d *Driver) refresh(ctx context.Context, id netdriver.NetworkID) error {
-	own := d.acquire(id)
-	defer own.mu.Unlock()
-	if own.wish == nil || !sandbox.Exists(d.file(id)) {
+	nw := d.acquire(id)
+	defer nw.mu.Unlock()
+	if nw.spec == nil || !sandbox.Exists(d.file(id)) {
 		return nil
 	}
-	if err := d.ensure(ctx, own); err != nil {
-		return fmt.Errorf("network %s: %w", own.wish.Name, err)
+	if err := d.ensure(ctx, nw); err != nil {
+		return fmt.Errorf("network %s: %w", nw.spec.Name, err)
 	}
 	return nil
 }
 
-// acquire gives the network's locked record, a new one if need be.
+// acquire returns the network's state with its mutex held, creating the state if necessary.
 func (d *Driver) acquire(id netdriver.NetworkID) *network {
 	for {
 		d.mu.Lock()
-		own := d.networks[id]
-		if own == nil {
-			own = &network{endpoints: make(map[netdriver.EndpointID]plugged), known: make(map[netip.Addr]nl.HardwareAddr)}
-			d.networks[id] = own
+		nw := d.networks[id]
+		if nw == nil {
+			nw = &network{endpoints: make(map[netdriver.EndpointID]localEndpoint), lastMAC: make(map[netip.Addr]nl.HardwareAddr)}
+			d.networks[id] = nw
 		}
 		d.mu.Unlock()
-		own.mu.Lock()
-		if !own.gone {
-			return own
+
+		nw.mu.Lock()
+		if !nw.gone {
+			return nw
 		}
-		own.mu.Unlock()
+		nw.mu.Unlock()
 	}
 }
 
-// known tells whether anything has been wished of the network.
+// known reports whether the driver has state for the network.
 func (d *Driver) known(id netdriver.NetworkID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.networks[id] != nil
 }
 
-// dataPath gives the data path, and whether one, be it none, has been stated.
-func (d *Driver) dataPath() (path netdriver.DataPath, stated bool) {
+// dataPath returns the data path and whether SetDataPath has been called.
+func (d *Driver) dataPath() (path netdriver.DataPath, isSet bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.path, d.stated
+	return d.path, d.pathSet
 }
 
-// The name of a network's namespace file: docker's, whose leading number counts the times a host joined a swarm.
+// Namespace files are named as in docker, where the leading number counts how often the host joined a swarm.
 const (
 	filePrefix = "1-"
 	fileDigits = 10 // of the network's ID
 )
 
-// file is the path of the network's namespace, the same name on every host.
+// file returns the path of the network's namespace. The name is the same on every host.
 func (d *Driver) file(id netdriver.NetworkID) string {
 	return filepath.Join(d.dir, filePrefix+string(id[:min(fileDigits, len(id))]))
 }

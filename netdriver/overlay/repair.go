@@ -12,12 +12,13 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Repair compares every network that has endpoints here with the kernel's own dump, and makes up for what somebody else
-// has changed. It tells how much that was by kind: "link", "fdb" and "neighbour". All networks are tried.
+// Repair undoes outside changes to the networks that have local endpoints. It returns the number of corrections by
+// kind: "link", "fdb" and "neighbour". It continues after errors.
 func (d *Driver) Repair(ctx context.Context) (drift map[string]int, err error) {
 	d.mu.Lock()
 	ids := slices.Sorted(maps.Keys(d.networks))
 	d.mu.Unlock()
+
 	drift = map[string]int{}
 	var errs []error
 	for _, id := range ids {
@@ -33,19 +34,19 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 		return nil // removed meanwhile
 	}
 
-	own := d.acquire(id)
-	defer own.mu.Unlock()
-	if own.wish == nil || len(own.endpoints) == 0 {
+	nw := d.acquire(id)
+	defer nw.mu.Unlock()
+	if nw.spec == nil || len(nw.endpoints) == 0 {
 		return nil
 	}
 
-	missing, err := d.missing(own)
+	missing, err := d.missing(nw)
 	if err != nil {
 		return err
 	}
 	if missing > 0 {
 		drift["link"] += missing
-		return d.ensure(ctx, own) // the rows went with the links
+		return d.ensure(ctx, nw) // also rewrites the entries
 	}
 
 	c, err := nl.At(d.file(id))
@@ -54,24 +55,24 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	}
 	defer c.Close()
 
-	todo, err := d.amendRows(ctx, c, own)
+	todo, err := d.reconcileTables(ctx, c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
 	return err
 }
 
-// missing counts the links of a network that are not there, or not up.
-func (d *Driver) missing(own *network) (n int, err error) {
-	if !sandbox.Exists(d.file(own.wish.ID)) {
+// missing counts a network's links that are absent or down.
+func (d *Driver) missing(nw *network) (n int, err error) {
+	if !sandbox.Exists(d.file(nw.spec.ID)) {
 		return 1, nil
 	}
 
-	w, err := d.want(own)
+	want, err := d.deviceSpec(nw)
 	if err != nil {
 		return 0, err
 	}
 
-	c, err := nl.At(d.file(own.wish.ID))
+	c, err := nl.At(d.file(nw.spec.ID))
 	if err != nil {
 		return 0, err
 	}
@@ -94,7 +95,7 @@ func (d *Driver) missing(own *network) (n int, err error) {
 		return 1, nil
 	}
 
-	if _, ok := up[tunnelName]; !ok && w.tunnel.Local.IsValid() && !w.keep {
+	if _, ok := up[tunnelName]; !ok && want.tunnel.Local.IsValid() && !want.keep {
 		n++
 	}
 
@@ -103,8 +104,8 @@ func (d *Driver) missing(own *network) (n int, err error) {
 		return 0, err
 	}
 
-	for id, p := range own.endpoints {
-		there := slices.ContainsFunc(attached, func(a sandbox.Plugged) bool { return a.ID == id })
+	for id, p := range nw.endpoints {
+		there := slices.ContainsFunc(attached, func(a sandbox.Attachment) bool { return a.ID == id })
 		if !there && sandbox.Exists(p.sandbox.Path) {
 			n++
 		}

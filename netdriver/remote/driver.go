@@ -185,7 +185,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, err
 	}
 
-	have, err := sandbox.Borrowed(s.Path, e.ID)
+	have, err := sandbox.FindMoved(s.Path, e.ID)
 	switch {
 	case err == nil:
 		d.told[n.ID] = withEndpoint(d.told[n.ID], e.ID)
@@ -338,12 +338,12 @@ func (d *Driver) take(ctx context.Context, e *netdriver.Endpoint, s netdriver.Sa
 	if len(e.MAC) == 0 {
 		e.MAC = l.MAC
 	}
-	if err := sandbox.Borrow(c, dec.link, *e, s); err != nil {
+	if err := sandbox.MoveIn(c, dec.link, *e, s); err != nil {
 		return "", 0, err
 	}
 
-	plug := sandbox.Plug{Endpoint: *e, Sandbox: s, MTU: l.MTU}
-	if err := sandbox.Furnish(ctx, plug); err != nil {
+	plug := sandbox.Interface{Endpoint: *e, Sandbox: s, MTU: l.MTU}
+	if err := sandbox.Configure(ctx, plug); err != nil {
 		return "", 0, err
 	}
 	return e.Interface, l.MTU, sandbox.Announce(ctx, c, plug)
@@ -395,7 +395,7 @@ func (d *Driver) again(ctx context.Context, n netdriver.Network, e netdriver.End
 	if slices.ContainsFunc(e.Routes, func(r netdriver.Route) bool { return r.To.Bits() == 0 }) {
 		led = false // the plugin's own route, of which it knows
 	}
-	if err := sandbox.Furnish(ctx, sandbox.Plug{Endpoint: e, Sandbox: s, MTU: have.MTU}); err != nil {
+	if err := sandbox.Configure(ctx, sandbox.Interface{Endpoint: e, Sandbox: s, MTU: have.MTU}); err != nil {
 		return at, err
 	}
 	return netdriver.Attachment{Interface: have.Name, MTU: have.MTU}, d.external(ctx, n, e, led)
@@ -458,7 +458,7 @@ func (d *Driver) leave(ctx context.Context, n netdriver.Network, e netdriver.End
 	names, err := sandbox.List(d.sandboxes)
 	errs = append(errs, err)
 	for _, name := range names {
-		errs = append(errs, sandbox.Return(filepath.Join(d.sandboxes, name), e.ID))
+		errs = append(errs, sandbox.MoveOut(filepath.Join(d.sandboxes, name), e.ID))
 	}
 	if known && errors.Join(errs...) == nil {
 		errs = append(errs, d.tell(ctx, "DeleteEndpoint", ref))

@@ -30,7 +30,7 @@ func FuzzAlias(f *testing.F) {
 		}
 
 		addrs = addrs[:min(len(addrs), 2)]
-		again, at, ok := parseAlias(alias(e))
+		again, at, ok := parseAlias(Alias(e))
 		if !ok || again != id || !slices.Equal(at, addrs) {
 			t.Errorf("%q gives %q %v, then %q %v", text, id, addrs, again, at)
 		}

@@ -1,8 +1,7 @@
-// Package sandbox makes the network stacks of containers, each a network namespace kept alive by a bind mount, and
-// plugs endpoints into them.
+// Package sandbox creates containers' network namespaces and configures their interfaces.
 //
-// The namespace belongs to no process: it is there before the container's first process starts and stays when the
-// daemon or the container restarts. Its file is the whole record of it.
+// A namespace is kept alive by a bind mount, not by a process. It exists before the container starts and survives
+// restarts of the daemon or the container. The mounted file is its only record.
 package sandbox
 
 import (
@@ -21,15 +20,15 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Create makes a network namespace with lo up, and with IPv6 off on all interfaces to come (docker's start: an endpoint
-// with an IPv6 address switches it on for its own), and mounts it at path. A live namespace there is kept as it is; a dead file, left by a
-// crash, is used again. The sandbox's ID is path's last element.
+// Create creates a network namespace and mounts it at path, whose last element becomes the sandbox's ID. As in docker,
+// lo is up and IPv6 is disabled on new interfaces until an endpoint needs it. Create keeps a live namespace at path,
+// and reuses a stale file left by a crash.
 func Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
 	s := netdriver.Sandbox{ID: filepath.Base(path), Path: path}
 	if err := ctx.Err(); err != nil {
 		return s, err
 	}
-	if alive(path) {
+	if Exists(path) {
 		return s, nil
 	}
 
@@ -44,7 +43,7 @@ func Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
 	}
 	defer unlock()
 
-	if alive(path) { // another caller made it while we waited
+	if Exists(path) { // another caller made it while we waited
 		return s, nil
 	}
 
@@ -52,8 +51,8 @@ func Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
 	if err != nil {
 		return s, fmt.Errorf("create sandbox %s: %w", s.ID, err)
 	}
-
 	f.Close()
+
 	done := make(chan error, 1)
 	go func() { done <- unshare(path) }()
 	if err := <-done; err != nil {
@@ -62,8 +61,8 @@ func Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
 	return s, nil
 }
 
-// unshare makes the namespace on a thread of its own. A thread that cannot go home stays locked and dies with the
-// goroutine.
+// unshare creates the namespace and must run in its own goroutine. If the thread cannot return to its original
+// namespace, it stays locked and exits with the goroutine.
 func unshare(path string) error {
 	runtime.LockOSThread()
 	home, err := os.Open(nl.Self)
@@ -85,7 +84,7 @@ func unshare(path string) error {
 	return err
 }
 
-// setUp prepares the calling thread's fresh namespace and mounts it. The mount comes last: what is mounted is ready.
+// setUp prepares the calling thread's new namespace. It mounts it last, so that a mounted namespace is always ready.
 func setUp(path string) error {
 	c, err := nl.Here()
 	if err != nil {
@@ -111,12 +110,12 @@ func setUp(path string) error {
 	return nil
 }
 
-// Remove unmounts and unlinks a namespace; nil if there is none. Its devices go once nobody else holds it.
+// Remove unmounts and unlinks a namespace, if it exists. The kernel deletes its devices with the last reference.
 func Remove(path string) error {
 	for {
 		err := unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
-			break // not, or no longer, a mount point: a crash may have left several on top of each other
+			break // no mount is left; a crash may have stacked several
 		}
 		if err != nil {
 			return fmt.Errorf("remove sandbox %s: unmount: %w", filepath.Base(path), err)
@@ -128,8 +127,7 @@ func Remove(path string) error {
 	return nil
 }
 
-// List names the sandboxes in a folder, sorted, dead files included so that Remove can clear them away. No folder is
-// an empty list.
+// List returns the sorted names of the sandboxes in dir, including stale files. A missing directory counts as empty.
 func List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -150,19 +148,16 @@ func List(dir string) ([]string, error) {
 	return ids, nil
 }
 
-// Do runs fn inside the sandbox whose file is at path, on a thread of its own. ErrNotFound if there is none.
+// Do runs fn on a dedicated thread inside the sandbox at path. It returns ErrNotFound if there is none.
 func Do(path string, fn func() error) error { return nl.Enter(path, fn) }
 
-// Exists tells whether path is a live network namespace rather than nothing or a dead file.
-func Exists(path string) bool { return alive(path) }
-
-// alive asks the file system: namespace files are on nsfs.
-func alive(path string) bool {
+// Exists reports whether a namespace is mounted at path. It is false for a stale file.
+func Exists(path string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(path, &st) == nil && st.Type == unix.NSFS_MAGIC
 }
 
-// lock keeps two makers of one sandbox apart, also across processes. The lock goes with the descriptor.
+// lock serializes the creation of sandboxes in dir, also across processes.
 func lock(dir string) (unlock func(), err error) {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -175,25 +170,23 @@ func lock(dir string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// ShareDir makes dir a shared mount point, as `ip netns add` does before it puts anything there. Without it the first
-// `ip netns add` would bind-mount dir over itself and hide a second reference to every namespace in it, which would
-// outlive its removal.
+// ShareDir makes dir a shared mount point, as `ip netns add` does. Otherwise the first `ip netns add` would bind-mount
+// dir over itself, hiding a second reference to every namespace in it that Remove could not release.
 func ShareDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("share folder: %w", err)
+		return shareError(dir, err)
 	}
 	err := unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, "")
 	if !errors.Is(err, unix.EINVAL) { // EINVAL: not a mount point yet
-		return shared(dir, err)
+		return shareError(dir, err)
 	}
 	if err := unix.Mount(dir, dir, "none", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-		return shared(dir, err)
+		return shareError(dir, err)
 	}
-	return shared(dir, unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""))
+	return shareError(dir, unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""))
 }
 
-// UnshareDir takes ShareDir back once the folder is empty; nil while something is in it. A mount below it keeps it busy,
-// so whatever `ip netns` puts there meanwhile is safe.
+// UnshareDir undoes ShareDir if dir is empty. A concurrent `ip netns add` is safe, since its mount keeps dir busy.
 func UnshareDir(dir string) error {
 	if left, err := List(dir); err != nil || len(left) > 0 {
 		return err
@@ -203,15 +196,15 @@ func UnshareDir(dir string) error {
 		return nil // in use again, not a mount point, or gone
 	}
 	if err != nil {
-		return fmt.Errorf("unshare folder %s: %w", dir, err)
+		return fmt.Errorf("unshare directory %s: %w", dir, err)
 	}
 	return nil
 }
 
-// shared names the folder in ShareDir's errors.
-func shared(dir string, err error) error {
+// shareError adds context to a non-nil error of ShareDir.
+func shareError(dir string, err error) error {
 	if err != nil {
-		return fmt.Errorf("share folder %s: %w", dir, err)
+		return fmt.Errorf("share directory %s: %w", dir, err)
 	}
 	return nil
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// The options of docker's that every kind has.
+// Docker's options for both macvlan and ipvlan.
 const (
-	OptionParent = "parent"                        // the host's interface, or parent.ID for one of its VLANs; a dummy
-	OptionMTU    = "com.docker.network.driver.mtu" // bytes; the parent's
+	OptionParent = "parent"                        // a host interface, or IFACE.ID for a VLAN; default a dummy
+	OptionMTU    = "com.docker.network.driver.mtu" // default the parent's MTU
 )
 
-// parent is the host's interface below a network's endpoints.
+// parent is the host interface that carries a network's endpoints.
 type parent struct {
 	name  string
-	base  string // of a VLAN to be made
-	vlan  uint16 // its ID; 0: none
-	dummy bool   // it stands in for none
+	base  string // the interface below a VLAN
+	vlan  uint16 // the VLAN ID, or 0
+	dummy bool   // the user named no parent
 }
 
 func (k Kind) parent(n netdriver.Network) (parent, error) {
@@ -36,14 +36,14 @@ func (k Kind) parent(n netdriver.Network) (parent, error) {
 	}
 
 	if base, id, ok := strings.Cut(p.name, "."); ok {
-		if v, err := strconv.ParseUint(id, 10, 16); err == nil && v >= 1 && v <= 4094 { // IEEE 802.1Q; other names are just names
+		if v, err := strconv.ParseUint(id, 10, 16); err == nil && v >= 1 && v <= 4094 { // IEEE 802.1Q; any other suffix is part of the name
 			p.base, p.vlan = base, uint16(v)
 		}
 	}
 	return p, nil
 }
 
-// mtu reads the option; 0 is the parent's.
+// mtu parses OptionMTU. It returns 0 for the default.
 func mtu(n netdriver.Network) (int, error) {
 	text := n.Options[OptionMTU]
 	if text == "" {

@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// ensure gives the network's parent, up. One that has to be made is remarked as the network's, beside others that use it.
+// ensure returns the network's parent, creating it if necessary. If the parent is ours, ensure adds the network to its
+// alias and brings it up.
 func (d *Driver) ensure(c *nl.Conn, n netdriver.Network) (nl.Link, error) {
 	p, err := d.kind.parent(n)
 	if err != nil {
@@ -35,19 +36,19 @@ func (d *Driver) ensure(c *nl.Conn, n netdriver.Network) (nl.Link, error) {
 
 	if id := n.ID.Short(); !slices.Contains(users, id) {
 		if err := c.SetAlias(l.Index, alias(append(users, id))); err != nil {
-			return nl.Link{}, fmt.Errorf("remark that network %s uses %s: %w", n.Name, p.name, err)
+			return nl.Link{}, fmt.Errorf("record that network %s uses %s: %w", n.Name, p.name, err)
 		}
 	}
 	if !l.Up {
 		err = c.SetUp(l.Index)
 	}
-	if errors.Is(err, syscall.ENETDOWN) { // the interface below is the administrator's to switch on
+	if errors.Is(err, syscall.ENETDOWN) { // we do not bring up the administrator's interfaces
 		err = fmt.Errorf("%s is down, and so is its VLAN (ip link set %s up): %w", p.base, p.base, errors.Join(err, errdefs.ErrConflict))
 	}
 	return l, err
 }
 
-// add makes a parent.
+// add creates a dummy or VLAN parent.
 func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 	var err error
 	if p.dummy {
@@ -85,11 +86,11 @@ func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 	return l, nil
 }
 
-// release removes the parent, if it was made for the network and no other uses it.
+// release removes the network from its parent's users, and deletes the parent if it is ours and now unused.
 func (d *Driver) release(c *nl.Conn, n netdriver.Network) error {
 	p, err := d.kind.parent(n)
 	if err != nil {
-		return nil // there was never one
+		return nil // with invalid options, none was ever created
 	}
 
 	l, err := c.Link(p.name)
@@ -104,64 +105,53 @@ func (d *Driver) release(c *nl.Conn, n netdriver.Network) error {
 	if !slices.Contains(users, n.ID.Short()) {
 		return nil
 	}
-	return keepFor(c, l, slices.DeleteFunc(users, func(id string) bool { return id == n.ID.Short() }))
+	return setUsers(c, l, slices.DeleteFunc(users, func(id string) bool { return id == n.ID.Short() }))
 }
 
-// keepFor leaves a parent to these networks; without any it goes.
-func keepFor(c *nl.Conn, l nl.Link, users []string) error {
+// setUsers records the networks that use a parent, or deletes the parent if there are none.
+func setUsers(c *nl.Conn, l nl.Link, users []string) error {
 	if len(users) == 0 {
 		return c.Delete(l.Index)
 	}
 	return c.SetAlias(l.Index, alias(users))
 }
 
-// Prune removes every parent that was made for networks none of which is in keep: what a crash, or a daemon that is cleaned
-// up after, has left.
+// Prune releases our parents from all networks that are not in keep, and deletes those that become unused.
 func (d *Driver) Prune(_ context.Context, keep []netdriver.NetworkID) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-
-	links, err := c.Links()
-	if err != nil {
-		return err
+	stale := func(id string) bool {
+		return !slices.ContainsFunc(keep, func(k netdriver.NetworkID) bool { return k.Short() == id })
 	}
 
-	var errs []error
-	for _, l := range links {
-		users, ours := usersOf(l)
-		left := slices.DeleteFunc(slices.Clone(users), func(id string) bool {
-			return !slices.ContainsFunc(keep, func(k netdriver.NetworkID) bool { return k.Short() == id })
+	return d.locked(func(c *nl.Conn) error {
+		return c.EachLink(func(l nl.Link) error {
+			users, _ := usersOf(l)
+			if !slices.ContainsFunc(users, stale) {
+				return nil
+			}
+
+			d.log.Info("left-over parent released", "networks", users, "link", l.Name)
+			if err := setUsers(c, l, slices.DeleteFunc(users, stale)); err != nil {
+				return fmt.Errorf("prune parent %s: %w", l.Name, err)
+			}
+			return nil
 		})
-		if !ours || len(left) == len(users) {
-			continue
-		}
-		d.log.Info("left-over parent released", "networks", users, "link", l.Name)
-		if err := keepFor(c, l, left); err != nil {
-			errs = append(errs, fmt.Errorf("prune parent %s: %w", l.Name, err))
-		}
-	}
-	return errors.Join(errs...)
+	})
 }
 
-// aliasPrefix starts the remark on a parent that was made; the networks that use it follow.
+// aliasPrefix starts the alias of a parent that we created. The short IDs of its networks follow.
 const aliasPrefix = "minictl network "
 
 func alias(users []string) string { return aliasPrefix + strings.Join(users, " ") }
 
-// usersOf are the networks that a parent was made for; ours is false if somebody else made it. A bridge's remark says the same.
+// usersOf returns the networks that use a parent. ours is false if we did not create it. Bridges are excluded, because
+// the bridge driver uses the same prefix.
 func usersOf(l nl.Link) (users []string, ours bool) {
 	text, ours := strings.CutPrefix(l.Alias, aliasPrefix)
 	if !ours || l.Kind == netdriver.TypeBridge {
 		return nil, false
 	}
 	for id := range strings.FieldsSeq(text) {
-		users = append(users, netdriver.NetworkID(id).Short()) // earlier releases wrote the whole
+		users = append(users, netdriver.NetworkID(id).Short()) // earlier releases wrote the full ID
 	}
 	return users, true
 }

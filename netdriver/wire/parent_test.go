@@ -18,8 +18,8 @@ func newDriver(t *testing.T) *Driver {
 	t.Helper()
 	netdrivertest.NewNS(t)
 	netdrivertest.MustRun(t, "", "ip link add parent0 type veth peer name other0")
-	parse := func(netdriver.Network) (Wish, error) {
-		return Wish{Add: func(c *nl.Conn, name string, parent int, mac net.HardwareAddr, ns string) error {
+	parse := func(netdriver.Network) (DeviceSpec, error) {
+		return DeviceSpec{Add: func(c *nl.Conn, name string, parent int, mac net.HardwareAddr, ns string) error {
 			return c.AddMacvlan(name, parent, nl.MacvlanBridge, mac, ns)
 		}}, nil
 	}

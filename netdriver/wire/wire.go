@@ -1,10 +1,11 @@
-// Package wire is what macvlan and ipvlan have in common: networks whose containers stand on the wire of one of the host's
-// interfaces, their parent, as if they were machines beside it.
+// Package wire implements what macvlan and ipvlan share. Their containers appear as separate machines on the segment of
+// a host interface, the parent.
 //
-// The containers' gateway is a router on that wire, no address of the host; the kernel lets the host itself and these
-// containers not reach each other. A container's device lives in the sandbox alone, so the sandbox is all there is to tell of
-// it: its alias names the endpoint. A parent called IFACE.ID that does not exist is made as VLAN ID of IFACE, and one that
-// nobody names as a dummy; they go with the last network that uses them.
+// The gateway is a router on that segment, and the kernel keeps the host and these containers from reaching each other.
+// An endpoint's device exists only in its sandbox, where its alias identifies it.
+//
+// A missing parent named IFACE.ID is created as a VLAN, and a network without a parent gets a dummy device. Both are
+// removed with the last network that uses them.
 package wire
 
 import (
@@ -24,29 +25,29 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Kind is one kind of device on a parent.
+// Kind holds what differs between macvlan and ipvlan.
 type Kind struct {
-	Type  string // the driver's name, which is the kernel's word for the devices too
-	Dummy string // starts the names of dummies that stand in for a parent
-	// Parse reads the options that the kind has of its own.
-	Parse func(netdriver.Network) (Wish, error)
+	Type  string // the driver's name, and the kernel's link kind
+	Dummy string // name prefix of dummy parents
+	// Parse parses the options specific to this kind.
+	Parse func(netdriver.Network) (DeviceSpec, error)
 }
 
-// Wish is what a network's own options come to.
-type Wish struct {
-	// SharesMAC says that endpoints have the parent's MAC, and none of their own.
+// DeviceSpec describes how to create a network's endpoint devices.
+type DeviceSpec struct {
+	// SharesMAC means that endpoints use the parent's MAC.
 	SharesMAC bool
-	// Add makes a device on the parent, in the namespace at ns.
+	// Add creates a device on the parent, in the namespace at ns.
 	Add func(c *nl.Conn, name string, parent int, mac net.HardwareAddr, ns string) error
 }
 
-// Config is what New needs.
+// Config configures a Driver.
 type Config struct {
 	Log       *slog.Logger
-	Sandboxes string // the folder of all sandboxes, where endpoints are looked for
+	Sandboxes string // the directory of all sandboxes, which is searched for endpoints
 }
 
-// Driver makes networks of one kind in the namespace its methods are called in.
+// Driver creates networks of one kind in the calling thread's namespace.
 type Driver struct {
 	kind Kind
 	log  *slog.Logger
@@ -55,21 +56,20 @@ type Driver struct {
 	mu sync.Mutex // one change at a time
 }
 
-// The driver honours the contract.
 var (
 	_ netdriver.Driver   = (*Driver)(nil)
 	_ netdriver.MACFixer = (*Driver)(nil)
 )
 
-// New gives the driver.
+// New returns a Driver for a kind.
 func New(k Kind, c Config) *Driver {
 	return &Driver{kind: k, log: c.Log.With("component", k.Type), dir: c.Sandboxes}
 }
 
-// Type is the kind's.
+// Type returns the kind's name.
 func (d *Driver) Type() string { return d.kind.Type }
 
-// Check refuses options with bad values.
+// Check validates the network's options.
 func (d *Driver) Check(n netdriver.Network) error {
 	_, err := d.kind.Parse(n)
 	if err == nil {
@@ -81,54 +81,49 @@ func (d *Driver) Check(n netdriver.Network) error {
 	return err
 }
 
-// FixedMAC is the parent's, where endpoints have that.
+// FixedMAC returns the parent's MAC if the endpoints share it, and nil otherwise.
 func (d *Driver) FixedMAC(n netdriver.Network) (net.HardwareAddr, error) {
-	w, err := d.kind.Parse(n)
-	if err != nil || !w.SharesMAC {
+	spec, err := d.kind.Parse(n)
+	if err != nil || !spec.SharesMAC {
 		return nil, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	c, err := nl.Here()
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	l, err := d.ensure(c, n)
-	return l.MAC, err
+
+	var parent nl.Link
+	err = d.locked(func(c *nl.Conn) (err error) {
+		parent, err = d.ensure(c, n)
+		return err
+	})
+	return parent.MAC, err
 }
 
-// Ensure makes or repairs the parent, where that is one of ours.
-func (d *Driver) Ensure(_ context.Context, n netdriver.Network) error {
+// locked calls fn with d.mu held and a Conn to the host's namespace.
+func (d *Driver) locked(fn func(*nl.Conn) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	c, err := nl.Here()
-	if err != nil {
+	return nl.With(fn)
+}
+
+// Ensure creates or repairs a VLAN or dummy parent.
+func (d *Driver) Ensure(_ context.Context, n netdriver.Network) error {
+	err := d.locked(func(c *nl.Conn) error {
+		_, err := d.ensure(c, n)
 		return err
-	}
-	defer c.Close()
-	if _, err := d.ensure(c, n); err != nil {
+	})
+	if err != nil {
 		return fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
 	return nil
 }
 
-// Remove removes the parent, if it was made and no other network uses it.
+// Remove removes the parent if we created it and no other network uses it.
 func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	c, err := nl.Here()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := d.release(c, n); err != nil {
+	if err := d.locked(func(c *nl.Conn) error { return d.release(c, n) }); err != nil {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
 	return nil
 }
 
-// Join makes the endpoint's device in the sandbox.
+// Join creates the endpoint's device in the sandbox.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,7 +139,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return 0, err
 	}
 
-	w, err := d.kind.Parse(n)
+	spec, err := d.kind.Parse(n)
 	if err != nil {
 		return 0, err
 	}
@@ -164,8 +159,8 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return 0, err
 	}
 
-	if w.SharesMAC {
-		e.MAC = nil // one of its own would be given to the parent, too
+	if spec.SharesMAC {
+		e.MAC = nil // setting it would change the parent's too
 	}
 	if size == 0 || size > parent.MTU {
 		size = parent.MTU
@@ -174,19 +169,19 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return 0, err
 	}
 
-	made, err := d.device(c, parent, w, e, s)
+	owned, err := d.device(c, parent, spec, e, s)
 	if err == nil {
-		err = sandbox.Furnish(ctx, sandbox.Plug{Endpoint: e, Sandbox: s, MTU: size})
+		err = sandbox.Configure(ctx, sandbox.Interface{Endpoint: e, Sandbox: s, MTU: size})
 	}
-	if err != nil && made {
+	if err != nil && owned {
 		err = errors.Join(err, d.remove(s.Path, e.ID))
 	}
 	return size, err
 }
 
-// device makes the endpoint's device, unless it is there. made tells that it is the endpoint's, for whoever has to
-// remove it.
-func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint, s netdriver.Sandbox) (made bool, err error) {
+// device creates the endpoint's device, unless it exists. owned reports that the interface belongs to the endpoint, so
+// the caller may remove it on failure.
+func (d *Driver) device(c *nl.Conn, parent nl.Link, spec DeviceSpec, e netdriver.Endpoint, s netdriver.Sandbox) (owned bool, err error) {
 	in, err := nl.At(s.Path)
 	if err != nil {
 		return false, err
@@ -194,7 +189,7 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint
 	defer in.Close()
 
 	have, err := in.Link(e.Interface)
-	if err == nil && !sandbox.IsPlug(have, e.ID) {
+	if err == nil && !sandbox.BelongsTo(have, e.ID) {
 		return false, fmt.Errorf("the sandbox already has an interface %s: %w", e.Interface, errdefs.ErrAlreadyExists)
 	}
 	if err == nil {
@@ -204,7 +199,7 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, w Wish, e netdriver.Endpoint
 		return false, err
 	}
 
-	err = w.Add(c, e.Interface, parent.Index, e.MAC, s.Path)
+	err = spec.Add(c, e.Interface, parent.Index, e.MAC, s.Path)
 	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EINVAL) {
 		return false, fmt.Errorf("%s takes no %s of this kind: it may be a bridge's port, a passthru endpoint may have it, or it has macvlan and ipvlan endpoints at once: %w",
 			parent.Name, d.kind.Type, errors.Join(err, errdefs.ErrConflict))
@@ -248,7 +243,7 @@ func (d *Driver) leaveElsewhere(e netdriver.Endpoint, but string) error {
 	return errors.Join(errs...)
 }
 
-// remove removes an endpoint's device from a sandbox; nil if it, or the sandbox, is not there.
+// remove deletes an endpoint's device from a sandbox, if both exist.
 func (d *Driver) remove(path string, id netdriver.EndpointID) error {
 	c, err := nl.At(path)
 	if errdefs.IsNotFound(err) || !sandbox.Exists(path) {
@@ -265,7 +260,7 @@ func (d *Driver) remove(path string, id netdriver.EndpointID) error {
 	}
 
 	for _, l := range links {
-		if l.Kind == d.kind.Type && sandbox.IsPlug(l, id) {
+		if l.Kind == d.kind.Type && sandbox.BelongsTo(l, id) {
 			return c.Delete(l.Index)
 		}
 	}

@@ -10,26 +10,26 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Bridge is the wish for one bridge: what may pass between it and the rest.
+// Bridge describes which traffic may enter and leave a bridge.
 type Bridge struct {
 	Interface  string
 	Subnets    []netip.Prefix
-	Masquerade bool // packets of Subnets that leave by another interface take that interface's address
-	ICC        bool // endpoints of the bridge may send to each other through the host's routing
-	Internal   bool // nothing passes between the bridge and anything but the host
-	// Gateways are the host's addresses on the bridge. Behind other bridges they are no way to the host, unless Shared
-	// says that they stand for the host as such.
+	Masquerade bool // masquerade packets from Subnets that leave through another interface
+	ICC        bool // endpoints may reach each other through the host's routing
+	Internal   bool // nothing is forwarded to or from the bridge
+	// Gateways are the host's addresses on the bridge. Containers on other bridges can reach them only if Shared is
+	// set.
 	Gateways []netip.Addr
 	Shared   bool
-	// Mode4 and Mode6 are the ways to the containers, per family; empty is NAT.
+	// Mode4 and Mode6 are the gateway modes per family. The default is NAT.
 	Mode4, Mode6 Mode
-	// Trusted are interfaces by which published ports are reached at the containers' own addresses, too.
+	// Trusted lists the interfaces from which published ports are also reachable at the containers' own addresses.
 	Trusted []string
-	// Sources are addresses, one of a family at most, that leaving packets take instead of the interface's.
+	// Sources holds at most one SNAT address per family, used instead of the outgoing interface's address.
 	Sources []netip.Addr
 }
 
-// Mode is docker's gateway mode: how a bridge's containers and the world reach each other.
+// Mode is docker's gateway mode, which determines how traffic passes between a bridge and the outside.
 type Mode string
 
 // The modes.
@@ -40,42 +40,42 @@ const (
 	Isolated    Mode = "isolated"        // the host itself has no address on the bridge
 )
 
-// mode is the mode of a family.
+// mode returns the bridge's mode for a family.
 func (b Bridge) mode(f fam) Mode {
 	m := b.Mode6
-	if f.size == 4 {
+	if f.AddrLen == 4 {
 		m = b.Mode4
 	}
 	return cmp.Or(m, NAT)
 }
 
-// Port is one published port. HostIP invalid or unspecified means every address of the host, of Target's family. Behind
-// a routed bridge the host has no part in it, and HostPort may be 0.
+// Port is a published port. An invalid or unspecified HostIP means all host addresses of Target's family. On a routed
+// bridge nothing is translated, and HostPort may be 0.
 type Port struct {
 	Proto    string // tcp, udp or sctp
 	HostIP   netip.Addr
 	HostPort uint16
 	Target   netip.AddrPort
-	Bridge   string // the interface behind which Target is; the port rests while no such bridge is set
+	Bridge   string // Target's bridge; the port is inactive until that bridge is set
 }
 
-// wish is everything the table has to say. A wish is never changed once it was written; the setters work on a clone.
-type wish struct {
+// spec is the desired state of the table. It is immutable once written: the setters edit a clone.
+type spec struct {
 	bridges map[string]Bridge
 	ports   map[string][]Port // by owner
 	guard   guard
 	mesh    Mesh
-	share   share
+	quota   quota
 }
 
-// guard is the wish for the tunnel port: 0 means no guard.
+// guard restricts the tunnel port to members. Port 0 disables it.
 type guard struct {
 	port    uint16
 	members []netip.Addr
 }
 
-func (w wish) clone() wish {
-	next := wish{bridges: maps.Clone(w.bridges), ports: maps.Clone(w.ports), guard: w.guard, mesh: w.mesh, share: w.share}
+func (sp spec) clone() spec {
+	next := spec{bridges: maps.Clone(sp.bridges), ports: maps.Clone(sp.ports), guard: sp.guard, mesh: sp.mesh, quota: sp.quota}
 	if next.bridges == nil {
 		next.bridges = map[string]Bridge{}
 	}
@@ -85,12 +85,12 @@ func (w wish) clone() wish {
 	return next
 }
 
-func (w wish) empty() bool { return len(w.bridges) == 0 && w.guard.port == 0 }
+func (sp spec) empty() bool { return len(sp.bridges) == 0 && sp.guard.port == 0 }
 
-func (w wish) equal(o wish) bool {
-	return maps.EqualFunc(w.bridges, o.bridges, Bridge.equal) &&
-		maps.EqualFunc(w.ports, o.ports, slices.Equal[[]Port]) &&
-		w.guard.port == o.guard.port && slices.Equal(w.guard.members, o.guard.members) && w.mesh.equal(o.mesh) && w.share.equal(o.share)
+func (sp spec) equal(o spec) bool {
+	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
+		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
+		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }
 
 func (b Bridge) equal(o Bridge) bool {
@@ -100,7 +100,7 @@ func (b Bridge) equal(o Bridge) bool {
 		slices.Equal(b.Trusted, o.Trusted) && slices.Equal(b.Sources, o.Sources)
 }
 
-// portKey is what a packet is looked up by. An invalid ip stands for every address of the family.
+// portKey is the lookup key of a published port. An invalid ip stands for all addresses of the family.
 type portKey struct {
 	proto uint8
 	is4   bool
@@ -108,7 +108,7 @@ type portKey struct {
 	port  uint16
 }
 
-// protocols are the transport protocols a port can be published on, by their IANA numbers.
+// protocols maps the publishable protocols to their IANA numbers.
 var protocols = map[string]uint8{"tcp": 6, "udp": 17, "sctp": 132}
 
 func (p Port) key() (portKey, error) {
@@ -124,16 +124,16 @@ func (p Port) key() (portKey, error) {
 	return k, nil
 }
 
-// crossesFamilies tells whether p asks for packets of one family to reach a target of the other, which NAT cannot do.
+// crossesFamilies reports whether p's host address and target are of different families, which NAT cannot serve.
 func (p Port) crossesFamilies() bool {
 	return p.HostIP.IsValid() && p.HostIP.Unmap().Is4() != p.Target.Addr().Unmap().Is4()
 }
 
-// checkPorts refuses ports that are malformed or that another owner holds: a map can hold a key once, and one bad
-// element would make the kernel refuse the whole table.
-func (w wish) checkPorts(owner string, ports []Port) error {
+// checkPorts rejects ports that are malformed or already taken. One duplicate map key would make the kernel reject the
+// whole table.
+func (sp spec) checkPorts(owner string, ports []Port) error {
 	held := map[portKey]string{}
-	for o, ps := range w.ports {
+	for o, ps := range sp.ports {
 		if o == owner {
 			continue
 		}
@@ -160,12 +160,12 @@ func (w wish) checkPorts(owner string, ports []Port) error {
 	return nil
 }
 
-// activePorts gives the ports that have their bridge, by owner, then as given.
-func (w wish) activePorts() []Port {
+// activePorts returns the ports whose bridge is set and that NAT can serve, ordered by owner.
+func (sp spec) activePorts() []Port {
 	var out []Port
-	for _, owner := range slices.Sorted(maps.Keys(w.ports)) {
-		for _, p := range w.ports[owner] {
-			_, up := w.bridges[p.Bridge]
+	for _, owner := range slices.Sorted(maps.Keys(sp.ports)) {
+		for _, p := range sp.ports[owner] {
+			_, up := sp.bridges[p.Bridge]
 			if (up || p.Bridge == "") && !p.crossesFamilies() {
 				out = append(out, p)
 			}
@@ -174,12 +174,12 @@ func (w wish) activePorts() []Port {
 	return out
 }
 
-// sortedBridges gives the bridges by interface name.
-func (w wish) sortedBridges() []Bridge {
-	return slices.SortedFunc(maps.Values(w.bridges), func(a, b Bridge) int { return cmp.Compare(a.Interface, b.Interface) })
+// sortedBridges returns the bridges ordered by interface name.
+func (sp spec) sortedBridges() []Bridge {
+	return slices.SortedFunc(maps.Values(sp.bridges), func(a, b Bridge) int { return cmp.Compare(a.Interface, b.Interface) })
 }
 
-// changedUDP gives the UDP ports that are in exactly one of the two lists.
+// changedUDP returns the UDP ports that are in exactly one of the two lists.
 func changedUDP(before, after []Port) []Port {
 	var out []Port
 	for _, p := range slices.Concat(before, after) {

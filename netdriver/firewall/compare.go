@@ -10,18 +10,18 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// The kernel gives back what it was given, in a form of its own: registers of 16 bytes by their old numbers where an
-// expression begins at one, sets by name alone, ranges of one by both ends. Both sides are brought to one form before they
-// are compared; TestAdopts holds that there is one for all that the plan has.
+// The kernel lists rules in its own form: 16-byte registers by their legacy numbers, sets by name only, and
+// single-value ranges by both bounds. Both sides are normalized before they are compared. TestAdopts checks that this
+// covers every expression in the plan.
 
-// sameRules tells whether the kernel's rules are the wished ones, in their order.
+// sameRules reports whether the kernel has exactly the wanted rules, in order.
 func sameRules(want [][]expr.Any, have []*nftables.Rule) bool {
 	return slices.EqualFunc(want, have, func(w []expr.Any, h *nftables.Rule) bool {
 		return slices.EqualFunc(w, h.Exprs, func(a, b expr.Any) bool { return reflect.DeepEqual(normal(a), normal(b)) })
 	})
 }
 
-// normal is an expression as both sides would write it. One that the plan does not have is given back as it is.
+// normal returns the canonical form of e. Expression types that need none are returned unchanged.
 func normal(e expr.Any) expr.Any {
 	switch e := e.(type) {
 	case *expr.Meta:
@@ -82,7 +82,7 @@ func normal(e expr.Any) expr.Any {
 	return e
 }
 
-// register is the one number of a register that has two (linux/netfilter/nf_tables.h: NFT_REG_1 is NFT_REG32_00).
+// register returns the canonical number of an aliased register (nf_tables.h: NFT_REG_1 is NFT_REG32_00).
 func register(r uint32) uint32 {
 	if r >= word0 && (r-word0)%4 == 0 {
 		return reg1 + (r-word0)/4
@@ -90,22 +90,23 @@ func register(r uint32) uint32 {
 	return r
 }
 
-// sameChain tells whether a chain is where it should be and does what it should with what no rule decides.
+// sameChain reports whether two chains have the same type, hook, priority and policy.
 func sameChain(want, have *nftables.Chain) bool {
-	return want.Type == have.Type && equal(want.Hooknum, have.Hooknum) && equal(want.Priority, have.Priority) && equal(want.Policy, have.Policy)
+	return want.Type == have.Type && equal(want.Hooknum, have.Hooknum) &&
+		equal(want.Priority, have.Priority) && equal(want.Policy, have.Policy)
 }
 
 func equal[T comparable](a, b *T) bool {
 	return a == nil && b == nil || a != nil && b != nil && *a == *b
 }
 
-// sameSet tells whether a set holds what it should: keys of that length, intervals or not, mapped to that or to nothing.
+// sameSet reports whether two sets have the same flags, key size and value size.
 func sameSet(want, have *nftables.Set) bool {
 	return want.Interval == have.Interval && want.IsMap == have.IsMap && want.HasTimeout == have.HasTimeout && want.Dynamic == have.Dynamic &&
 		want.KeyType.Bytes == have.KeyType.Bytes && want.DataType.Bytes == have.DataType.Bytes
 }
 
-// elementKey tells elements apart: an interval's end may have the key of another's beginning.
+// elementKey identifies a set element. One interval's end may have the same key as the next one's start.
 type elementKey struct {
 	key, keyEnd string
 	end         bool
@@ -115,7 +116,7 @@ func keyOf(e nftables.SetElement) elementKey {
 	return elementKey{string(e.Key), string(e.KeyEnd), e.IntervalEnd}
 }
 
-// elementsDiffer tells in a few words what is wrong with a set's elements; "" is nothing.
+// elementsDiffer describes the first difference between two lists of elements, or returns "".
 func elementsDiffer(name string, want, have []nftables.SetElement) string {
 	there := make(map[elementKey]string, len(have))
 	for _, e := range have {

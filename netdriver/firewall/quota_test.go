@@ -19,34 +19,34 @@ func TestShareListing(t *testing.T) {
 	netdrivertest.NewNS(t)
 	f := newFirewall(t)
 	spent := addrs("172.18.0.2", "192.0.2.9", "fd00:1::2")
-	wish := func(f *Firewall, b Bridge, s share) {
+	spec := func(f *Firewall, b Bridge, s quota) {
 		t.Helper()
 		b.Subnets = prefixes("172.18.0.0/16", "fd00:1::/64")
-		err := errors.Join(f.SetBridge(t.Context(), b), f.change(t.Context(), "share", func(w *wish) error { w.share = s; return nil }))
+		err := errors.Join(f.SetBridge(t.Context(), b), f.change(t.Context(), "share", func(w *spec) error { w.quota = s; return nil }))
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	wish(f, bridgeA, share{places: 262144, spent: spent})
+	spec(f, bridgeA, quota{capacity: 262144, spent: spent})
 	golden(t, "share", listing(t))
-	if wrong, err := f.Repair(t.Context()); wrong != "" || err != nil {
-		t.Errorf("found %q, %v", wrong, err)
+	if diff, err := f.Repair(t.Context()); diff != "" || err != nil {
+		t.Errorf("found %q, %v", diff, err)
 	}
 
-	_, places, err := tracked()
-	if err != nil || places == 0 {
-		t.Fatalf("%d places, %v", places, err)
+	_, capacity, err := conntrackUsage()
+	if err != nil || capacity == 0 {
+		t.Fatalf("%d places, %v", capacity, err)
 	}
-	wish(f, bridgeA, share{places: places})
+	spec(f, bridgeA, quota{capacity: capacity})
 	before := handles(t)
 	next := newFirewall(t)
 	next.Hold()
-	wish(next, bridgeA, share{})
+	spec(next, bridgeA, quota{})
 	if err := next.Sync(t.Context()); err != nil || handles(t) != before {
 		t.Errorf("the next daemon has replaced the rules: %v", err)
 	}
 
-	wish(f, bridgeA, share{})
+	spec(f, bridgeA, quota{})
 	if without := listing(t); !strings.Contains(without, "chain publish") || strings.Contains(without, "pace4") {
 		t.Errorf("without shares:\n%s", without)
 	}
@@ -59,14 +59,14 @@ func handles(t *testing.T) string {
 
 // TestCensus has containers, clients and the host hold connections, and looks who has more than are free.
 func TestCensus(t *testing.T) {
-	of := func(n int, from, by string, proto uint8, assured bool) []nl.Begun {
-		return slices.Repeat([]nl.Begun{{From: netip.MustParseAddr(from), By: netip.MustParseAddr(by), Proto: proto, Assured: assured}}, n)
+	of := func(n int, from, by string, proto uint8, assured bool) []nl.Connection {
+		return slices.Repeat([]nl.Connection{{From: netip.MustParseAddr(from), By: netip.MustParseAddr(by), Proto: proto, Assured: assured}}, n)
 	}
 
 	const tcp, udp, c1, c2, client, web = unix.IPPROTO_TCP, unix.IPPROTO_UDP, "172.18.0.2", "172.18.0.3", "192.0.2.9", "198.51.100.1"
 	for _, c := range []struct {
 		what  string
-		begun []nl.Begun
+		begun []nl.Connection
 		free  int
 		want  []netip.Addr
 	}{
@@ -79,7 +79,7 @@ func TestCensus(t *testing.T) {
 		{"addresses that may be made up", slices.Concat(of(30, client, c1, tcp, false), of(30, client, c1, udp, true)), 20, nil},
 		{"one who has nothing to do with containers", of(60, client, web, tcp, true), 40, nil},
 		{"the host, by a bridge's address and by its own", slices.Concat(of(30, "172.18.0.1", c1, tcp, true), of(30, "127.0.0.1", c1, tcp, true)), 20, nil},
-		{"more than are looked at", slices.Concat(of(sample*6/10, c1, web, udp, false), of(sample, c2, web, udp, false)), sample * 7 / 10, addrs(c1)},
+		{"more than are looked at", slices.Concat(of(sampleSize*6/10, c1, web, udp, false), of(sampleSize, c2, web, udp, false)), sampleSize * 7 / 10, addrs(c1)},
 	} {
 		b := bridgeA
 		b.Subnets = prefixes("172.18.0.0/16", "fd00:1::/64")
@@ -105,11 +105,11 @@ func TestShares(t *testing.T) {
 
 	l.serve("client", "udp", "192.0.2.9:53")
 	l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a")}))
-	look := func(free int, want ...netip.Addr) {
+	updateQuota := func(free int, want ...netip.Addr) {
 		t.Helper()
-		used, _, err := tracked()
+		used, _, err := conntrackUsage()
 		l.ok(err)
-		_, err = l.fw.look(t.Context(), used, used+free)
+		_, err = l.fw.updateQuota(t.Context(), used, used+free)
 		l.ok(err)
 		if got := l.fw.Spent(); !slices.Equal(got, want) {
 			t.Fatalf("%d connections, and room for %d: %v have spent their share, want %v", used, free, got, want)
@@ -134,20 +134,20 @@ func TestShares(t *testing.T) {
 	says := func() string { return outcome(exchange(held, "udp")) }
 	l.expect(t, "client saw 192.0.2.1", says)
 	l.begin("c1", 100)
-	look(1000)
+	updateQuota(1000)
 	asks(ask{"c1", "tcp", "192.0.2.9:80", "client saw 192.0.2.1"})
-	look(50, addrs("172.18.0.2")...)
+	updateQuota(50, addrs("172.18.0.2")...)
 	asks(ask{"c1", "tcp", "192.0.2.9:80", "refused"}, ask{"c1", "udp", "192.0.2.9:53", "refused"}, ask{"c1", "tcp", "172.18.0.1:80", "refused"},
 		ask{"c2", "tcp", "192.0.2.9:80", "client saw 192.0.2.1"}, ask{"client", "tcp", "192.0.2.1:8080", "c1 saw 192.0.2.9"})
 	l.expect(t, "client saw 192.0.2.1", says)
-	look(1000)
+	updateQuota(1000)
 	asks(ask{"c1", "tcp", "192.0.2.9:80", "client saw 192.0.2.1"})
 
 	l.run("conntrack -F")
 	for range 30 { // each is closed at once, and keeps its place
 		asks(ask{"client", "tcp", "192.0.2.1:8080", "c1 saw 192.0.2.9"})
 	}
-	look(20, addrs("192.0.2.9")...)
+	updateQuota(20, addrs("192.0.2.9")...)
 	asks(ask{"client", "tcp", "192.0.2.1:8080", "refused"}, ask{"c2", "tcp", "192.0.2.1:8080", "c1 saw 172.18.0.1"}, ask{"host", "tcp", "192.0.2.1:8080", "c1 saw 192.0.2.1"})
 	l.serve("host", "tcp", "0.0.0.0:7001")
 	asks(ask{"client", "tcp", "192.0.2.1:7001", "host saw 192.0.2.9"}) // what the host itself offers is no container's
@@ -175,14 +175,14 @@ func (l *lab) begin(name string, n int) {
 func TestPace(t *testing.T) {
 	l := newLab(t)
 	l.serve("client", "tcp", ":80")
-	_, err := l.fw.look(t.Context(), 0, 16) // one a second, and two at once
+	_, err := l.fw.updateQuota(t.Context(), 0, 16) // one a second, and two at once
 	l.ok(err)
 	l.begin("c1", 1000)
-	if used, _, err := tracked(); err != nil || used > 500 {
+	if used, _, err := conntrackUsage(); err != nil || used > 500 {
 		t.Errorf("%d connections are tracked, %v", used, err)
 	}
-	if wrong, err := l.fw.Repair(t.Context()); wrong != "" || err != nil {
-		t.Errorf("found %q, %v", wrong, err)
+	if diff, err := l.fw.Repair(t.Context()); diff != "" || err != nil {
+		t.Errorf("found %q, %v", diff, err)
 	}
 	l.expect(t, "client saw 192.0.2.1", func() string { return l.ask("c2", "tcp", "192.0.2.9:80") })
 }
@@ -192,7 +192,7 @@ func BenchmarkLook(b *testing.B) {
 	l := newLab(b)
 	l.begin("c1", 50_000)
 	for b.Loop() {
-		if _, err := l.fw.look(b.Context(), 50_000, 60_000); err != nil {
+		if _, err := l.fw.updateQuota(b.Context(), 50_000, 60_000); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -12,22 +12,24 @@ import (
 	"github.com/google/nftables/xt"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
-// packet is the first of a connection, as far as others' rules are followed: by interfaces, family and connection tracking. Of
-// one that is for the host itself more is known.
+// packet models the first packet of a connection. Of a forwarded packet only the interfaces, family and conntrack state
+// are known. A packet to or from the host itself also has a port and a peer.
 type packet struct {
 	in, out string
 	six     bool
-	dnat    bool // it came to a published port
+	dnat    bool // addressed to a published port
 
 	port     uint16     // destination; 0: any protocol and port
-	tcp      bool       // the port is one of TCP, else of UDP
-	tracked  bool       // by connection tracking; our own rules keep it from tunnels
-	from, to netip.Addr // the other host, of a packet with a port
+	tcp      bool       // TCP rather than UDP
+	tracked  bool       // seen by conntrack; our rules exempt tunnels
+	from, to netip.Addr // the peer, if port is set
 }
 
-// ruling is what rules do with a packet; none: they let the next one decide.
+// ruling is the outcome of evaluating a chain. none leaves the decision to the calling chain or the policy.
 type ruling int
 
 const (
@@ -36,38 +38,39 @@ const (
 	drops
 )
 
-// judge follows packets through the chains of one table that is not ours. A rule that asks for more than is known of a packet
-// is taken for one that does not fit; but of a packet for the host itself, which such a rule accepts, nothing bad is said.
-type judge struct {
+// evaluator simulates packets against one foreign table. A rule that tests an unknown property of the packet is assumed
+// not to match. The exception is an accept rule for the host's own traffic, which is assumed to match to avoid false
+// alarms.
+type evaluator struct {
 	conn   *nftables.Conn
 	table  *nftables.Table
 	chains map[string]*nftables.Chain
-	rules  map[string][]*nftables.Rule // by chain, as far as packets have met them
+	rules  map[string][]*nftables.Rule // by chain, loaded on first visit
 	sets   map[string]set
 }
 
 // set is one of a table's sets or maps.
 type set struct {
 	elements []nftables.SetElement
-	ranges   bool // its elements are the ends of ranges
+	ranges   bool // the elements are interval bounds
 }
 
-// judges reads whose chains there are in tables of a family.
-func judges(c *nftables.Conn, f nftables.TableFamily) ([]*judge, error) {
+// evaluators returns an evaluator for each foreign table of a family.
+func evaluators(c *nftables.Conn, f nftables.TableFamily) ([]*evaluator, error) {
 	chains, err := c.ListChainsOfTableFamily(f)
 	if err != nil {
 		return nil, fmt.Errorf("list chains: %w", err)
 	}
 
-	var out []*judge
+	var out []*evaluator
 	for _, ch := range chains {
 		if f == nftables.TableFamilyINet && ch.Table.Name == tableName {
 			continue
 		}
-		i := slices.IndexFunc(out, func(j *judge) bool { return j.table.Name == ch.Table.Name })
+		i := slices.IndexFunc(out, func(ev *evaluator) bool { return ev.table.Name == ch.Table.Name })
 		if i < 0 {
 			i = len(out)
-			out = append(out, &judge{
+			out = append(out, &evaluator{
 				conn: c, table: ch.Table, chains: map[string]*nftables.Chain{},
 				rules: map[string][]*nftables.Rule{}, sets: map[string]set{},
 			})
@@ -77,32 +80,32 @@ func judges(c *nftables.Conn, f nftables.TableFamily) ([]*judge, error) {
 	return out, nil
 }
 
-// passes reports whether a chain at a hook lets the packet through.
-func (j *judge) passes(ch *nftables.Chain, p packet) (bool, error) {
-	v, err := j.follow(ch.Name, p)
+// passes reports whether a base chain accepts the packet.
+func (ev *evaluator) passes(ch *nftables.Chain, p packet) (bool, error) {
+	v, err := ev.follow(ch.Name, p)
 	if v == none && ch.Policy != nil && *ch.Policy == nftables.ChainPolicyDrop {
 		v = drops
 	}
 	return v != drops, err
 }
 
-func (j *judge) follow(chain string, p packet) (ruling, error) {
-	ch := j.chains[chain]
+func (ev *evaluator) follow(chain string, p packet) (ruling, error) {
+	ch := ev.chains[chain]
 	if ch == nil {
-		return none, nil // made since the list was
+		return none, nil // created after the chains were listed
 	}
 
-	rules, ok := j.rules[chain]
+	rules, ok := ev.rules[chain]
 	if !ok {
 		var err error
-		if rules, err = j.conn.GetRules(j.table, ch); err != nil {
+		if rules, err = ev.conn.GetRules(ev.table, ch); err != nil {
 			return none, fmt.Errorf("list rules: %w", err)
 		}
-		j.rules[chain] = rules
+		ev.rules[chain] = rules
 	}
 
 	for _, r := range rules {
-		v, err := j.apply(r, p)
+		v, err := ev.apply(r, p)
 		if err != nil || v == nil {
 			return none, err
 		}
@@ -115,7 +118,7 @@ func (j *judge) follow(chain string, p packet) (ruling, error) {
 		case expr.VerdictReturn:
 			return none, nil
 		case expr.VerdictJump, expr.VerdictGoto:
-			to, err := j.follow(v.Chain, p)
+			to, err := ev.follow(v.Chain, p)
 			if err != nil || to != none || v.Kind == expr.VerdictGoto {
 				return to, err
 			}
@@ -124,39 +127,39 @@ func (j *judge) follow(chain string, p packet) (ruling, error) {
 	return none, nil
 }
 
-// apply is what one rule says; to go on if it does not fit.
-func (j *judge) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
-	goOn := &expr.Verdict{Kind: expr.VerdictContinue}
-	held := map[uint32][]byte{} // what stands in the kernel's registers, as far as known
+// apply returns one rule's verdict, or VerdictContinue if the rule does not match.
+func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
+	next := &expr.Verdict{Kind: expr.VerdictContinue}
+	regs := map[uint32][]byte{} // register contents; nil if unknown
 	unsure := false
 	for _, e := range r.Exprs {
 		fits := true
 		switch e := e.(type) {
 		case *expr.Meta:
-			held[e.Register] = p.meta(e.Key)
+			regs[e.Register] = p.meta(e.Key)
 		case *expr.Ct:
-			held[e.Register] = p.ct(e.Key)
+			regs[e.Register] = p.ct(e.Key)
 		case *expr.Bitwise:
-			held[e.DestRegister] = masked(held[e.SourceRegister], e)
+			regs[e.DestRegister] = masked(regs[e.SourceRegister], e)
 		case *expr.Payload:
-			held[e.DestRegister] = p.payload(e)
+			regs[e.DestRegister] = p.payload(e)
 		case *expr.Fib:
-			held[e.Register] = p.fib(e)
+			regs[e.Register] = p.fib(e)
 		case *expr.Cmp:
-			have := held[e.Register]
+			have := regs[e.Register]
 			same := len(have) >= len(e.Data) && bytes.Equal(have[:len(e.Data)], e.Data)
 			known := have != nil && (e.Op == expr.CmpOpEq || e.Op == expr.CmpOpNeq)
 			unsure = unsure || !known
 			fits = !known || same == (e.Op == expr.CmpOpEq)
 		case *expr.Lookup:
-			if p.port != 0 && bytes.Equal(held[e.SourceRegister], p.from.AsSlice()) {
-				held[e.SourceRegister] = nil
+			if p.port != 0 && bytes.Equal(regs[e.SourceRegister], p.from.AsSlice()) {
+				regs[e.SourceRegister] = nil // do not load address sets: block lists can be huge
 			}
-			v, found, ranges, err := j.lookup(e, held[e.SourceRegister])
+			v, found, ranges, err := ev.lookup(e, regs[e.SourceRegister])
 			if err != nil || v != nil {
 				return v, err
 			}
-			known := held[e.SourceRegister] != nil && (found || p.port == 0 || !ranges) // a range may hold it
+			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges) // a range may hold it
 			unsure = unsure || !known
 			fits = !known || found != e.Invert
 		case *expr.Match:
@@ -165,14 +168,14 @@ func (j *judge) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 			fits = !known || same
 		case *expr.Verdict:
 			if unsure && !(p.port != 0 && e.Kind == expr.VerdictAccept) {
-				return goOn, nil
+				return next, nil
 			}
 			return e, nil
 		case *expr.Reject:
-			return refusal(unsure), nil
+			return rejectVerdict(unsure), nil
 		case *expr.Target:
 			if e.Name == "REJECT" {
-				return refusal(unsure), nil
+				return rejectVerdict(unsure), nil
 			}
 		case *expr.Counter, *expr.Log:
 		default:
@@ -180,14 +183,13 @@ func (j *judge) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 		}
 
 		if !fits {
-			return goOn, nil
+			return next, nil
 		}
 	}
-	return goOn, nil
+	return next, nil
 }
 
-// matches is what iptables' own expressions say of the packet, as far as ufw and docker ask by them. The bits are the kernel's
-// (xt_conntrack.h).
+// matches evaluates the xtables matches that ufw and docker use. The bits come from xt_conntrack.h.
 func (p packet) matches(info xt.InfoAny) (same, known bool) {
 	switch m := info.(type) {
 	case *xt.Comment:
@@ -199,7 +201,7 @@ func (p packet) matches(info xt.InfoAny) (same, known bool) {
 			state |= isDNAT
 		}
 		if p.port != 0 && !p.tracked {
-			state = isUntracked // as our own rules have it
+			state = isUntracked // by our notrack rules
 		}
 		return (m.StateMask&state != 0) != (m.InvertFlags&byState != 0), m.MatchFlags == byState
 	case *xt.AddrTypeV1:
@@ -208,7 +210,7 @@ func (p packet) matches(info xt.InfoAny) (same, known bool) {
 	return false, false
 }
 
-// protocol is the number of the packet's, if it has a port.
+// protocol returns the IP protocol number of a packet that has a port.
 func (p packet) protocol() byte {
 	if p.tcp {
 		return unix.IPPROTO_TCP
@@ -216,28 +218,26 @@ func (p packet) protocol() byte {
 	return unix.IPPROTO_UDP
 }
 
-// refusal is what rejecting comes to, if the rule fits.
-func refusal(unsure bool) *expr.Verdict {
+// rejectVerdict returns the verdict of a reject statement.
+func rejectVerdict(unsure bool) *expr.Verdict {
 	if unsure {
 		return &expr.Verdict{Kind: expr.VerdictContinue}
 	}
 	return &expr.Verdict{Kind: expr.VerdictDrop}
 }
 
-// lookup finds a value in a set, or what a map says to it. Ranges are not followed.
-//
-// Sets of addresses are not even read: there are block lists of a hundred thousand.
-func (j *judge) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, ranges bool, err error) {
+// lookup finds key in a set or verdict map. It does not evaluate intervals. The set is not loaded if key is nil.
+func (ev *evaluator) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, ranges bool, err error) {
 	if key == nil {
 		return nil, false, false, nil
 	}
 
-	in, ok := j.sets[e.SetName]
+	in, ok := ev.sets[e.SetName]
 	if !ok {
-		if in, err = j.set(e.SetName); err != nil {
+		if in, err = ev.set(e.SetName); err != nil {
 			return nil, false, false, err
 		}
-		j.sets[e.SetName] = in
+		ev.sets[e.SetName] = in
 	}
 
 	for _, el := range in.elements {
@@ -249,19 +249,20 @@ func (j *judge) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, rang
 	return nil, false, in.ranges, nil
 }
 
-func (j *judge) set(name string) (set, error) {
-	s, err := j.conn.GetSetByName(j.table, name)
+func (ev *evaluator) set(name string) (set, error) {
+	s, err := ev.conn.GetSetByName(ev.table, name)
 	if err != nil {
 		return set{}, fmt.Errorf("find set: %w", err)
 	}
-	elements, err := j.conn.GetSetElements(s)
+	elements, err := ev.conn.GetSetElements(s)
 	if err != nil {
 		return set{}, fmt.Errorf("list set: %w", err)
 	}
 	return set{elements, s.Interval}, nil
 }
 
-// verdictOf reads what a map says to a key, which the library leaves as the kernel sent it; nil of a set, which says nothing.
+// verdictOf decodes the value of a verdict map's element, which the library leaves raw. It returns nil for an element
+// of a plain set.
 func verdictOf(data []byte) (*expr.Verdict, error) {
 	if len(data) == 0 {
 		return nil, nil
@@ -285,14 +286,13 @@ func verdictOf(data []byte) (*expr.Verdict, error) {
 	return &v, ad.Err()
 }
 
-// meta is what the packet answers to a question of nftables' meta; nil: unknown.
+// meta returns the value of a meta key, or nil if it is unknown.
 func (p packet) meta(key expr.MetaKey) []byte {
-	name := func(s string) []byte { return append([]byte(s), make([]byte, unix.IFNAMSIZ-len(s))...) }
 	switch key {
 	case expr.MetaKeyIIFNAME:
-		return name(p.in)
+		return ifname(p.in)
 	case expr.MetaKeyOIFNAME:
-		return name(p.out)
+		return ifname(p.out)
 	case expr.MetaKeyNFPROTO:
 		if p.six {
 			return []byte{unix.NFPROTO_IPV6}
@@ -306,9 +306,9 @@ func (p packet) meta(key expr.MetaKey) []byte {
 	return nil
 }
 
-// payload is a part of the packet's headers: the protocol, where it is from, and the port it is for.
+// payload returns the header bytes that e loads, or nil if they are unknown.
 func (p packet) payload(e *expr.Payload) []byte {
-	protocol, source, destination := uint32(9), uint32(12), uint32(16) // where they stand in IPv4's header
+	protocol, source, destination := uint32(9), uint32(12), uint32(16) // offsets in the IPv4 header
 	if p.six {
 		protocol, source, destination = 6, 8, 24
 	}
@@ -317,7 +317,7 @@ func (p packet) payload(e *expr.Payload) []byte {
 	switch {
 	case p.port == 0:
 	case e.Base == expr.PayloadBaseTransportHeader && e.Offset < 4:
-		const somePort = 49152 // as senders of tunnels choose theirs
+		const somePort = 49152 // an ephemeral source port
 		known = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, somePort), p.port)[e.Offset:]
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol:
 		known = []byte{p.protocol()}
@@ -330,34 +330,34 @@ func (p packet) payload(e *expr.Payload) []byte {
 	if int(e.Len) > len(known) {
 		return nil
 	}
-	return known[:e.Len] // of an address, nft asks for as many bytes as a prefix has
+	return known[:e.Len] // nft loads only the bytes that a prefix covers
 }
 
-// fib is the kind of address the packet is for.
+// fib returns the type of the destination address, or nil if it is unknown.
 func (p packet) fib(e *expr.Fib) []byte {
 	if p.port == 0 || !e.ResultADDRTYPE || !e.FlagDADDR {
 		return nil
 	}
-	return binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)
+	return nft.Native(unix.RTN_LOCAL)
 }
 
-// ct is the same of connection tracking. The bits are the kernel's (nf_conntrack_common.h).
+// ct returns the value of a conntrack key, or nil if it is unknown. The bits come from nf_conntrack_common.h.
 func (p packet) ct(key expr.CtKey) []byte {
 	const isNew, isUntracked, isDNAT = 1 << 3, 1 << 6, 1 << 5
 	switch {
 	case key == expr.CtKeySTATE && p.port != 0 && !p.tracked:
-		return binary.NativeEndian.AppendUint32(nil, isUntracked) // as our own rules have it
+		return nft.Native(isUntracked) // by our notrack rules
 	case key == expr.CtKeySTATE:
-		return binary.NativeEndian.AppendUint32(nil, isNew)
+		return nft.Native(isNew)
 	case key == expr.CtKeySTATUS && p.dnat:
-		return binary.NativeEndian.AppendUint32(nil, isDNAT)
+		return nft.Native(isDNAT)
 	case key == expr.CtKeySTATUS:
 		return make([]byte, 4)
 	}
 	return nil
 }
 
-// masked is a register after an and and an exclusive or; nil if it was unknown.
+// masked applies a bitwise expression to a register. It returns nil if the register is unknown.
 func masked(have []byte, e *expr.Bitwise) []byte {
 	if len(have) != len(e.Mask) || len(have) != len(e.Xor) {
 		return nil

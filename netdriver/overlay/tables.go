@@ -16,46 +16,47 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// wish is what the rows of a tunnel device follow from.
-type wish struct {
+// topology is the input from which a tunnel device's entries are derived.
+type topology struct {
 	peers []netdriver.Peer
 	local []netip.Addr // addresses of endpoints on this host
 	self  netip.Addr   // this host's data-path address
 }
 
-// rows are the two tables of a tunnel device: which host a MAC is behind, and which MAC an address has.
-type rows struct {
+// tables holds a tunnel device's FDB (MAC → host) and neighbour table (address → MAC).
+type tables struct {
 	fdb        []nl.Row
 	neighbours []nl.Row
 }
 
-// plan is what leads from fact to wish. Writes replace, so a row that only changes needs no removal.
+// plan lists the changes to the tables. Writes replace, so a changed entry needs no delete.
 type plan struct {
 	setFDB, deleteFDB               []nl.Row
 	setNeighbours, deleteNeighbours []nl.Row
 }
 
-// derive gives the rows a wish asks for. A local endpoint wins over a remote one that is said to have its address:
-// the record of a moved address is late, the local endpoint is not. Of two peers with one address, or one MAC, the
-// first in order of address, MAC and host is taken, the same on every host. Peers that cannot be written (no MAC, no
-// host, or this host) are passed over.
-func derive(w wish) rows {
-	peers := slices.Clone(w.peers)
+// derive returns the desired tables.
+//
+// A local endpoint wins over a peer with the same address, because the peer's record may be stale. Among peers with the
+// same address or MAC, the first by address, MAC and host wins, so that all hosts agree. Peers without a MAC or host,
+// or on this host, are skipped.
+func derive(topo topology) tables {
+	peers := slices.Clone(topo.peers)
 	slices.SortFunc(peers, func(a, b netdriver.Peer) int {
 		return cmp.Or(a.Address.Compare(b.Address), bytes.Compare(a.MAC, b.MAC), a.VTEP.Compare(b.VTEP))
 	})
 
 	macs, addrs := make(map[nl.HardwareAddr]bool), make(map[netip.Addr]bool)
-	for _, a := range w.local {
+	for _, a := range topo.local {
 		addrs[a] = true
 	}
 
-	var r rows
+	var r tables
 	for _, p := range peers {
 		mac, ok := nl.MAC(p.MAC)
 		addr, host := p.Address.Unmap(), p.VTEP.Unmap()
-		// A tunnel is of one family: a host that speaks the other only cannot be reached.
-		if !ok || !addr.IsValid() || !host.IsValid() || host == w.self || host.Is4() != w.self.Is4() || addrs[addr] {
+		// A tunnel has one family and cannot reach hosts of the other.
+		if !ok || !addr.IsValid() || !host.IsValid() || host == topo.self || host.Is4() != topo.self.Is4() || addrs[addr] {
 			continue
 		}
 		addrs[addr] = true
@@ -68,9 +69,9 @@ func derive(w wish) rows {
 	return r
 }
 
-// without gives the rows that stay while no peers have been stated: all but the neighbour rows of local endpoints.
-func without(have rows, local []netip.Addr) rows {
-	r := rows{fdb: have.fdb}
+// without returns have minus the neighbour entries for local addresses. It is the desired state until SetPeers.
+func without(have tables, local []netip.Addr) tables {
+	r := tables{fdb: have.fdb}
 	for _, n := range have.neighbours {
 		if !slices.Contains(local, n.Address) {
 			r.neighbours = append(r.neighbours, n)
@@ -79,16 +80,16 @@ func without(have rows, local []netip.Addr) rows {
 	return r
 }
 
-// diff plans the way from the kernel's rows to the wished ones.
-func diff(want, have rows) plan {
+// diff returns the changes that turn have into want.
+func diff(want, have tables) plan {
 	var p plan
 	p.setFDB, p.deleteFDB = compare(want.fdb, have.fdb, func(r nl.Row) nl.HardwareAddr { return r.MAC })
 	p.setNeighbours, p.deleteNeighbours = compare(want.neighbours, have.neighbours, func(r nl.Row) netip.Addr { return r.Address })
 	return p
 }
 
-// compare plans one table. A key with several rows in the kernel (a MAC behind several hosts) is cleared of all but
-// the right one first, since a replace takes the place of one row only.
+// compare diffs one table. If the kernel has several entries for a key (one MAC behind several hosts), the wrong ones
+// are deleted, because a replace overwrites only one.
 func compare[K comparable](want, have []nl.Row, key func(nl.Row) K) (set, del []nl.Row) {
 	wanted := make(map[K]nl.Row, len(want))
 	for _, r := range want {
@@ -102,8 +103,8 @@ func compare[K comparable](want, have []nl.Row, key func(nl.Row) K) (set, del []
 	}
 
 	for _, r := range have {
-		w, ok := wanted[key(r)]
-		if !ok || r != w && count[key(r)] > 1 {
+		topo, ok := wanted[key(r)]
+		if !ok || r != topo && count[key(r)] > 1 {
 			del = append(del, r)
 		}
 	}
@@ -116,15 +117,14 @@ func compare[K comparable](want, have []nl.Row, key func(nl.Row) K) (set, del []
 	return set, del
 }
 
-// writeRows brings the tunnel device's rows to what peers and local endpoints ask for; nothing to do without one. All
-// rows are tried; the errors come back together.
-func (d *Driver) writeRows(ctx context.Context, c *nl.Conn, own *network) error {
-	_, err := d.amendRows(ctx, c, own)
+// syncTables updates the entries of the tunnel device, if there is one. It continues after errors.
+func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) error {
+	_, err := d.reconcileTables(ctx, c, nw)
 	return err
 }
 
-// amendRows is writeRows; it tells what it had to do.
-func (d *Driver) amendRows(ctx context.Context, c *nl.Conn, own *network) (todo plan, err error) {
+// reconcileTables is like syncTables, and also returns the changes.
+func (d *Driver) reconcileTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
 	tunnel, err := c.Link(tunnelName)
 	if errdefs.IsNotFound(err) {
 		return plan{}, nil
@@ -133,41 +133,40 @@ func (d *Driver) amendRows(ctx context.Context, c *nl.Conn, own *network) (todo 
 		return plan{}, err
 	}
 
-	w := wish{peers: own.peers, self: tunnel.VXLAN.Local}
+	topo := topology{peers: nw.peers, self: tunnel.VXLAN.Local}
 	local, err := sandbox.Attached(c, tunnel.Master)
 	if err != nil {
 		return plan{}, err
 	}
 
 	for _, p := range local {
-		w.local = append(w.local, p.Addresses...)
+		topo.local = append(topo.local, p.Addresses...)
 	}
-
-	for _, p := range own.endpoints { // the one that is about to be plugged in
+	for _, p := range nw.endpoints { // includes one that is about to be attached
 		for _, a := range p.endpoint.Addresses() {
-			w.local = append(w.local, a.Addr())
+			topo.local = append(topo.local, a.Addr())
 		}
 	}
 
-	have, err := readRows(c, tunnel.Index)
+	have, err := readTables(c, tunnel.Index)
 	if err != nil {
 		return plan{}, err
 	}
 
-	want := derive(w)
-	if !own.stated {
-		want = without(have, w.local)
+	want := derive(topo)
+	if !nw.peersSet {
+		want = without(have, topo.local)
 	}
 
 	todo = diff(want, have)
 	if err := apply(ctx, c, tunnel, todo); err != nil {
 		return todo, err
 	}
-	return todo, c.Announce(tunnel.Master, own.remembered(todo.setNeighbours))
+	return todo, c.Announce(tunnel.Master, nw.changedMACs(todo.setNeighbours))
 }
 
-// readRows asks the kernel for both tables.
-func readRows(c *nl.Conn, tunnel int) (r rows, err error) {
+// readTables reads both tables from the kernel.
+func readTables(c *nl.Conn, tunnel int) (r tables, err error) {
 	if r.fdb, err = c.FDB(tunnel); err != nil {
 		return r, err
 	}
@@ -175,8 +174,7 @@ func readRows(c *nl.Conn, tunnel int) (r rows, err error) {
 	return r, err
 }
 
-// apply carries a plan out. Forwarding rows come before the neighbour rows that send frames to them, and go after
-// them.
+// apply carries out a plan. An FDB entry is added before, and deleted after, the neighbour entries that rely on it.
 func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
 	var errs []error
 	each := func(list []nl.Row, do func(int, nl.Row) error) {
@@ -193,29 +191,29 @@ func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// remembered picks the rows whose addresses local containers may remember with another MAC, and notes with which they may
-// from now on. As long as MACs follow from addresses there are none, and nothing need be sent: on a network of both
-// families that is true of the IPv4 ones; an IPv6 one cannot be remembered before it was seen.
-func (own *network) remembered(set []nl.Row) []nl.Row {
+// changedMACs records the entries' MACs and returns those that need announcing, because local containers may have
+// cached another MAC. An unrecorded IPv4 address is assumed cached with its derived MAC. An unrecorded IPv6 address
+// cannot be cached.
+func (nw *network) changedMACs(set []nl.Row) []nl.Row {
 	var list []nl.Row
 	for _, r := range set {
-		was, seen := own.known[r.Address]
+		was, seen := nw.lastMAC[r.Address]
 		if !seen {
 			was, _ = nl.MAC(ipam.MAC(r.Address))
 		}
 		if was != r.MAC && (seen || r.Address.Is4()) {
 			list = append(list, r)
 		}
-		own.note(r.Address, r.MAC)
+		nw.recordMAC(r.Address, r.MAC)
 	}
 	return list
 }
 
-// note remembers with which MAC an address was last seen.
-func (own *network) note(addr netip.Addr, mac nl.HardwareAddr) {
+// recordMAC records the MAC last seen for an address.
+func (nw *network) recordMAC(addr netip.Addr, mac nl.HardwareAddr) {
 	if addr.Is4() && bytes.Equal(ipam.MAC(addr), mac[:]) {
-		delete(own.known, addr)
+		delete(nw.lastMAC, addr)
 	} else {
-		own.known[addr] = mac
+		nw.lastMAC[addr] = mac
 	}
 }

@@ -37,30 +37,30 @@ func TestDerive(t *testing.T) {
 		return p
 	}
 
-	one := rows{fdb: []nl.Row{row(host2, 3)}, neighbours: []nl.Row{row(addr(3), 3)}}
+	one := tables{fdb: []nl.Row{row(host2, 3)}, neighbours: []nl.Row{row(addr(3), 3)}}
 	for name, c := range map[string]struct {
-		wish wish
-		want rows
+		topology topology
+		want     tables
 	}{
-		"nobody":           {wish{self: self}, rows{}},
-		"a peer":           {wish{peers: []netdriver.Peer{p3}, self: self}, one},
-		"twice the same":   {wish{peers: []netdriver.Peer{p3, p3}, self: self}, one},
-		"mapped addresses": {wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.Address = netip.AddrFrom16(p.Address.As16()) })}, self: self}, one},
-		"local wins":       {wish{peers: []netdriver.Peer{p3}, local: []netip.Addr{addr(3)}, self: self}, rows{}},
-		"ourselves":        {wish{peers: []netdriver.Peer{p3}, self: host2}, rows{}},
-		"no host":          {wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = netip.Addr{} })}, self: self}, rows{}},
-		"other family":     {wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = netip.MustParseAddr("2001:db8::1") })}, self: self}, rows{}},
-		"no MAC":           {wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.MAC = nil })}, self: self}, rows{}},
-		"multicast MAC":    {wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.MAC = net.HardwareAddr{1, 0, 0x5e, 0, 0, 1} })}, self: self}, rows{}},
+		"nobody":           {topology{self: self}, tables{}},
+		"a peer":           {topology{peers: []netdriver.Peer{p3}, self: self}, one},
+		"twice the same":   {topology{peers: []netdriver.Peer{p3, p3}, self: self}, one},
+		"mapped addresses": {topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.Address = netip.AddrFrom16(p.Address.As16()) })}, self: self}, one},
+		"local wins":       {topology{peers: []netdriver.Peer{p3}, local: []netip.Addr{addr(3)}, self: self}, tables{}},
+		"ourselves":        {topology{peers: []netdriver.Peer{p3}, self: host2}, tables{}},
+		"no host":          {topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = netip.Addr{} })}, self: self}, tables{}},
+		"other family":     {topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = netip.MustParseAddr("2001:db8::1") })}, self: self}, tables{}},
+		"no MAC":           {topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.MAC = nil })}, self: self}, tables{}},
+		"multicast MAC":    {topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.MAC = net.HardwareAddr{1, 0, 0x5e, 0, 0, 1} })}, self: self}, tables{}},
 		"two hosts claim one address": {
-			wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = host3 }), p3}, self: self}, one,
+			topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.VTEP = host3 }), p3}, self: self}, one,
 		},
 		"two addresses share a MAC": {
-			wish{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.Address = addr(4) }), p3}, self: self},
-			rows{fdb: one.fdb, neighbours: []nl.Row{row(addr(3), 3), row(addr(4), 3)}},
+			topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.Address = addr(4) }), p3}, self: self},
+			tables{fdb: one.fdb, neighbours: []nl.Row{row(addr(3), 3), row(addr(4), 3)}},
 		},
 	} {
-		if got := derive(c.wish); fmt.Sprint(got) != fmt.Sprint(c.want) {
+		if got := derive(c.topology); fmt.Sprint(got) != fmt.Sprint(c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestDiff(t *testing.T) {
 		"several and none right":  {want: []nl.Row{row(self, 3)}, have: []nl.Row{row(host2, 3), row(host3, 3)}, set: []nl.Row{row(self, 3)}, del: []nl.Row{row(host2, 3), row(host3, 3)}},
 		"another key's row stays": {want: []nl.Row{row(host2, 3), row(host2, 4)}, have: []nl.Row{row(host2, 4)}, set: []nl.Row{row(host2, 3)}},
 	} {
-		p := diff(rows{fdb: c.want}, rows{fdb: c.have})
+		p := diff(tables{fdb: c.want}, tables{fdb: c.have})
 		if fmt.Sprint(p.setFDB, p.deleteFDB) != fmt.Sprint(c.set, c.del) {
 			t.Errorf("%s: set %v, delete %v", name, p.setFDB, p.deleteFDB)
 		}
@@ -120,7 +120,7 @@ func TestPlanLeadsToTheWish(t *testing.T) {
 			wanted[r.MAC] = r
 		}
 
-		p := diff(rows{fdb: slices.Collect(maps.Values(wanted))}, rows{fdb: kernel})
+		p := diff(tables{fdb: slices.Collect(maps.Values(wanted))}, tables{fdb: kernel})
 		for _, r := range p.deleteFDB {
 			kernel.del(r)
 		}
@@ -151,7 +151,7 @@ func TestMTU(t *testing.T) {
 		{0, 0, netip.Addr{}, 1450}, {9000, 0, netip.Addr{}, 9000}, {0, 1500, v4, 1450}, {0, 1500, v6, 1430}, {0, 9000, v4, 8950},
 		{1400, 1500, v4, 1400}, {1500, 1500, v4, 1450}, {9000, 9000, v4, 8950}, {0, 0, v4, 1450},
 	} {
-		if got := fit(c.asked, netdriver.DataPath{Addr: c.local, MTU: c.outer}); got != c.want {
+		if got := innerMTU(c.asked, netdriver.DataPath{Addr: c.local, MTU: c.outer}); got != c.want {
 			t.Errorf("asked %d on %v with %d: %d, want %d", c.asked, c.local, c.outer, got, c.want)
 		}
 	}

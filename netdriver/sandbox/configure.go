@@ -1,0 +1,132 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Configure sets the MTU, MAC, addresses and routes of an interface that is already in the sandbox.
+func Configure(ctx context.Context, p Interface) error {
+	return Do(p.Sandbox.Path, func() error {
+		if err := nl.With(func(in *nl.Conn) error { return setInterface(in, p) }); err != nil {
+			return err
+		}
+		return nl.AwaitSolicited(ctx, p.Endpoint.Interface, allAddrs(p.Endpoint)...)
+	})
+}
+
+// setInterface configures the container's end. Both the calling thread and c must be in the sandbox.
+func setInterface(c *nl.Conn, p Interface) error {
+	l, err := c.Link(p.Endpoint.Interface)
+	if err != nil {
+		return err
+	}
+
+	if l.MTU != p.MTU {
+		if err := c.SetMTU(l.Index, p.MTU); err != nil {
+			return err
+		}
+	}
+	if len(p.Endpoint.MAC) > 0 && l.MAC.String() != p.Endpoint.MAC.String() {
+		if err := c.SetMAC(l.Index, p.Endpoint.MAC); err != nil {
+			return err
+		}
+	}
+
+	if err := nl.SetSysctl("net/ipv4/conf/"+l.Name+"/arp_notify", "1"); err != nil { // see announce
+		return err
+	}
+	if err := setIPv6(p.Endpoint); err != nil {
+		return err
+	}
+
+	addrs := p.Endpoint.Addresses()
+	for _, a := range p.Endpoint.LinkLocal {
+		addrs = append(addrs, linkLocal(a))
+	}
+	if err := c.SetAddresses(l.Index, addrs); err != nil {
+		return err
+	}
+	if err := c.SetUp(l.Index); err != nil {
+		return err
+	}
+	return setRoutes(c, l.Index, p)
+}
+
+// linkLocal returns a with the prefix length of its family's link-local subnet (RFC 3927, RFC 4291 section 2.5.6).
+func linkLocal(a netip.Addr) netip.Prefix {
+	if a.Is4() {
+		return netip.PrefixFrom(a, 16)
+	}
+	return netip.PrefixFrom(a, 64)
+}
+
+// setIPv6 enables IPv6 only if the endpoint has an IPv6 address, as docker does. It disables duplicate address
+// detection, since the allocator guarantees uniqueness, and router advertisements, since the configuration is static.
+func setIPv6(e netdriver.Endpoint) error {
+	is6 := func(a netip.Addr) bool { return a.Is6() }
+	off := "1"
+	if slices.ContainsFunc(e.LinkLocal, is6) || slices.ContainsFunc(e.Addresses(), func(p netip.Prefix) bool { return is6(p.Addr()) }) {
+		off = "0"
+	}
+
+	conf := "net/ipv6/conf/" + e.Interface
+	err := errors.Join(nl.SetSysctl(conf+"/accept_dad", "0"), nl.SetSysctl(conf+"/accept_ra", "0"),
+		nl.SetSysctl(conf+"/ndisc_notify", "1"), // see announce
+		nl.SetSysctl(conf+"/disable_ipv6", off))
+	if errdefs.IsNotFound(err) && off == "1" { // a kernel without IPv6
+		return nil
+	}
+	return err
+}
+
+// setRoutes sets the interface's static and default routes.
+func setRoutes(c *nl.Conn, index int, p Interface) error {
+	for _, to := range p.OnLink {
+		if err := c.SetRoute(index, to, netip.Addr{}); err != nil {
+			return err
+		}
+	}
+
+	for _, r := range p.Endpoint.Routes {
+		if err := c.SetRoute(index, r.To, r.Via); err != nil {
+			return err
+		}
+	}
+
+	for _, v6 := range []bool{false, true} {
+		if err := setDefaultRoute(c, index, p.Endpoint, v6); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setDefaultRoute sets one family's default route, or removes it from this interface if the endpoint has none.
+func setDefaultRoute(c *nl.Conn, index int, e netdriver.Endpoint, v6 bool) error {
+	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	if v6 {
+		all = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+	}
+
+	for _, gw := range e.Gateways() {
+		if gw.Is6() == v6 {
+			return c.SetRoute(index, all, gw)
+		}
+	}
+
+	if slices.ContainsFunc(e.Routes, func(r netdriver.Route) bool { return r.To == all }) {
+		return nil
+	}
+	if dev, _, err := c.DefaultRoute(v6); err != nil || dev != index {
+		return err
+	}
+	return c.DeleteRoute(index, all)
+}

@@ -1,0 +1,25 @@
+package sandbox
+
+import (
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Unplug deletes a sandbox's veth, macvlan and ipvlan interfaces in one request. The caller must still call each
+// driver's Leave, which then has no deletion to wait for. A missing sandbox is not an error.
+func Unplug(path string) error {
+	c, err := nl.At(path)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	return c.DeleteMatching(func(l nl.Link) bool {
+		_, moved := hostName(l.Alias) // such a link is its plugin's to delete
+		return !moved && (l.Kind == "veth" || l.Kind == "macvlan" || l.Kind == "ipvlan")
+	})
+}
