@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +32,10 @@ func TestRepair(t *testing.T) {
 	reload := func(change func(string) string) func() string { // as nftables.service does, from a file
 		return func() string {
 			path := filepath.Join(t.TempDir(), "saved.nft")
-			l.ok(os.WriteFile(path, []byte("flush ruleset\n"+change(l.run("nft list ruleset"))), 0o600))
+			// nft 1.0.6 compiles "meta l4proto . ..." for interval sets to a one-byte byte swap, which recent kernels
+			// reject. Leaving those rules out hides nothing, because Repair compares the sets first.
+			saved := regexp.MustCompile(`(?m)^.*meta l4proto \. .*\n`).ReplaceAllString(l.run("nft list ruleset"), "")
+			l.ok(os.WriteFile(path, []byte("flush ruleset\n"+change(saved)), 0o600))
 			return "-f " + path
 		}
 	}
