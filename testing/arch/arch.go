@@ -33,16 +33,22 @@ var only = map[string][]string{
 	"github.com/miekg/dns":                {"dnsd", "testing"},
 	"github.com/containernetworking/cni":  {"netdriver/cni"},
 	Module + "/cmd/internal/images":       {"cmd/internal/daemon"},
-	Module + "/cmd/internal/advertise":    {"cmd/internal/daemon", "cmd/internal/engine"},
-	Module + "/cmd/internal/catalog":      {"cmd/internal/engine", "cmd/internal/leases"},
-	Module + "/cmd/internal/leases":       {"cmd/internal/engine"},
-	Module + "/cmd/internal/standing":     {"cmd/internal/engine"},
-	Module + "/cmd/internal/volumes":      {"cmd/internal/daemon", "cmd/internal/engine"},
-	Module + "/cmd/internal/state":        {"cmd/internal/daemon", "cmd/internal/engine", "cmd/internal/catalog", "cmd/internal/leases", "cmd/internal/volumes"},
 	"go.etcd.io/etcd":                     {"cluster/store/etcd"},
 	"go.uber.org/zap":                     {"cluster/store/etcd"},
 	"github.com/hashicorp/consul":         {"cluster/store/consul"},
 	"github.com/go-zookeeper/zk":          {"cluster/store/zk"},
+}
+
+// layers are the packages below cmd/internal that make up a host, lowest first. Each is imported only by those after it, so
+// the API, the command line and the services reach them through interfaces alone. Tests are exempt.
+var layers = []string{
+	"state", "advertise", "standing", "quorum", "inventory", "volumes", "catalog", "leases", "networks", "ports", "names",
+	"publish", "ingress", "serving", "endpoints", "datapath", "repair", "members", "sysinfo", "engine", "host", "daemon",
+}
+
+// layerOf returns a directory's index in layers, or -1.
+func layerOf(dir string) int {
+	return slices.IndexFunc(layers, func(l string) bool { return under(dir, "cmd/internal/"+l) })
 }
 
 // vague are package names that say nothing about what is inside.
@@ -149,6 +155,9 @@ func imports(file string, f *ast.File) []string {
 			}
 		}
 
+		if layerOf(ours) > layerOf(dir) && ours != "cmd/internal/daemon" && !isTest(file) {
+			bad = append(bad, fmt.Sprintf("imports %s, which is not a layer below it; declare an interface", ours))
+		}
 		if under(ours, "testing") && !under(dir, "testing") && !isTest(file) {
 			bad = append(bad, fmt.Sprintf("imports %s outside a test", ours))
 		}

@@ -240,7 +240,9 @@ func TestKilledAtEachStep(t *testing.T) {
 	} {
 		m.run(t, d)
 	}
-	m.wantAll(t, "cmd/internal/engine")
+	for _, pkg := range []string{"engine", "endpoints", "names", "networks"} {
+		m.wantAll(t, "cmd/internal/"+pkg)
+	}
 }
 
 // wantWorking wants a container that says it runs to be whole: reached by name on each overlay from the other host, which

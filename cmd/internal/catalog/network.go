@@ -23,6 +23,9 @@ const (
 	ScopeSwarm  = "swarm" // docker's present word for global
 )
 
+// IngressName is docker's name for the network over which hosts forward connections to services' ports.
+const IngressName = "ingress"
+
 // Network is a network's record.
 type Network struct {
 	ID          string             `json:"id"`

@@ -14,23 +14,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// foreign is an architecture besides the processor's first, which a kernel may run programs of, and code that ends such a
-// program.
-type foreign struct {
+// secondaryArch is another architecture whose programs the kernel may run, with the machine code of a call to exit.
+type secondaryArch struct {
 	arch specs.Arch
 	kind elf.Machine
 	exit []byte
 }
 
-// notRun are the architectures whose programs this kernel refuses, though processors like this one know them. The kernel
-// itself is asked, by a program of each.
+// notRun returns the secondary architectures that this kernel refuses to run. It tries a program of each.
 func notRun() []specs.Arch {
 	if runtime.GOARCH != "amd64" {
 		return nil
 	}
 
 	var out []specs.Arch
-	for _, f := range []foreign{
+	for _, f := range []secondaryArch{
 		// xor edi, edi; mov eax, X32_SYSCALL_BIT+60 (exit); syscall
 		{specs.ArchX32, elf.EM_X86_64, []byte{0x31, 0xff, 0xb8, 60, 0, 0, 0x40, 0x0f, 0x05}},
 		// xor ebx, ebx; mov eax, 1 (exit); int 0x80
@@ -43,8 +41,8 @@ func notRun() []specs.Arch {
 	return out
 }
 
-// program is the smallest that the kernel loads (elf(5)): the two headers and the code, in one segment.
-func (f foreign) program() []byte {
+// program returns the smallest ELF file that the kernel loads (elf(5)): two headers and the code, in one segment.
+func (f secondaryArch) program() []byte {
 	const base, headers = 0x400000, 52 + 32
 	size := uint32(headers + len(f.exit))
 	h := elf.Header32{
@@ -58,12 +56,12 @@ func (f foreign) program() []byte {
 
 	var out bytes.Buffer
 	for _, part := range []any{h, p, f.exit} {
-		_ = binary.Write(&out, binary.LittleEndian, part) // a Buffer takes all, and the types have fixed sizes
+		_ = binary.Write(&out, binary.LittleEndian, part) // cannot fail: the types have fixed sizes
 	}
 	return out.Bytes()
 }
 
-// runOnce runs a program that is nowhere on a disk.
+// runOnce runs a program from memory.
 func runOnce(program []byte) error {
 	fd, err := unix.MemfdCreate("program", unix.MFD_CLOEXEC)
 	if err != nil {

@@ -29,7 +29,8 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
-// cleaning is `minictl daemon --cleanup`: the host as a reboot would leave it, or as if minictl had never been there.
+// cleaning holds the flags of `minictl daemon --cleanup`, which leaves the host as a reboot would, or without any
+// trace.
 type cleaning struct{ wanted, force, purge bool }
 
 func (c *cleaning) flags(f *pflag.FlagSet) {
@@ -38,23 +39,23 @@ func (c *cleaning) flags(f *pflag.FlagSet) {
 	f.BoolVar(&c.purge, "purge", false, "with --cleanup: remove --data-root, too, with all images, containers and volumes")
 }
 
-// run removes everything it can, says what it did, and gives all that failed. It may be called again.
+// run removes everything it can, prints what it did, and returns all failures. It is safe to repeat.
 func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger, out io.Writer) (err error) {
-	folders := []string{cfg.ExecRoot}
+	dirs := []string{cfg.ExecRoot}
 	if c.purge {
-		folders = append(folders, cfg.DataRoot)
+		dirs = append(dirs, cfg.DataRoot)
 	}
 
-	folders = slices.DeleteFunc(folders, func(dir string) bool {
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool {
 		_, err := os.Stat(dir)
 		return errors.Is(err, fs.ErrNotExist)
 	})
-	if len(folders) == 0 {
+	if len(dirs) == 0 {
 		fmt.Fprintf(out, "Nothing to remove: there is no %s\n", cfg.ExecRoot)
 		return nil
 	}
 
-	lock, err := acquire(cfg) // a daemon that runs owns all this
+	lock, err := acquire(cfg) // a running daemon owns all this
 	if owned := (*ownedError)(nil); errors.As(err, &owned) {
 		return fmt.Errorf("another minictl daemon, pid %d, owns %s: stop it first", owned.pid, owned.dir)
 	}
@@ -63,19 +64,20 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 	}
 	defer func() { _ = lock.release() }() // on files that may be gone
 
-	if !slices.Contains(folders, cfg.ExecRoot) { // the lock has made it
+	if !slices.Contains(dirs, cfg.ExecRoot) { // the lock created it
 		defer func() { err = errors.Join(err, os.RemoveAll(cfg.ExecRoot)) }()
 	}
 
-	// Without an exec root there was no daemon of these folders since boot: what is in the kernel is another's.
-	if slices.Contains(folders, cfg.ExecRoot) {
+	// Without an exec root, no daemon has used these directories since boot. What is in the kernel belongs to another
+	// one.
+	if slices.Contains(dirs, cfg.ExecRoot) {
 		if err := c.cleanKernel(ctx, cfg, log, out); err != nil {
 			return err
 		}
 	}
 
-	for _, dir := range folders {
-		if err := removeFolder(dir); err != nil {
+	for _, dir := range dirs {
+		if err := removeDir(dir); err != nil {
 			return err
 		}
 		fmt.Fprintln(out, "Removed:", dir)
@@ -85,7 +87,7 @@ func (c *cleaning) run(ctx context.Context, cfg config.Config, log *slog.Logger,
 	return nil
 }
 
-// cleanKernel ends containers, if it may, and removes what the kernel has of the daemon.
+// cleanKernel removes the daemon's kernel objects, and with --force its running containers.
 func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog.Logger, out io.Writer) error {
 	rt := runtimeConfig(cfg)
 	running := ctrd.Running(rt)
@@ -120,7 +122,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 	return nil
 }
 
-// removeNetwork asks each part to remove what it knows as its own.
+// removeNetwork has each part of the network remove its own objects.
 func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	var errs []error
 	dir := filepath.Join(cfg.ExecRoot, "netns")
@@ -136,13 +138,13 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
 		macvlan.New(wire.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),
-		fw.Sync(ctx), // an empty wish is no table
+		fw.Sync(ctx), // with nothing desired, this deletes the table
 		fw.Close(),
 	)
 	return errors.Join(errs...)
 }
 
-// bridges are those on the host. After removeNetwork they are others'.
+// bridges lists the host's bridges. After removeNetwork they all belong to other programs.
 func bridges() ([]string, error) {
 	links, err := nl.LinksHere()
 	if err != nil {
@@ -157,7 +159,7 @@ func bridges() ([]string, error) {
 	return out, nil
 }
 
-// mountsBelow are the mount points below a folder, the innermost first.
+// mountsBelow returns the mount points below a directory, innermost first.
 func mountsBelow(dir string) ([]string, error) {
 	infos, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 	if err != nil {
@@ -187,9 +189,9 @@ func unmountBelow(dir string) error {
 	return errors.Join(errs...)
 }
 
-// removeFolder removes a folder, or what is in it where it is a mount point. It looks for mounts once more: what is
-// mounted inside, perhaps a folder of the user's, must not be emptied.
-func removeFolder(dir string) error {
+// removeDir removes a directory, or only its content if it is a mount point.
+// It refuses if anything is still mounted inside, which could be a user's directory.
+func removeDir(dir string) error {
 	mounts, err := mountsBelow(dir)
 	if err != nil {
 		return err
@@ -225,7 +227,7 @@ func stillRun(ids []string) string {
 	return fmt.Sprintf("%d containers still run (%s)", len(ids), short(ids))
 }
 
-// short gives the IDs as docker shows them, and not too many.
+// short lists the first few IDs, shortened as docker does.
 func short(ids []string) string {
 	const shown, digits = 5, 12
 	var out []string

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/engine"
 )
 
 // errNotRoot says why the daemon needs to be root.
@@ -80,7 +79,7 @@ func Command(version string) *cobra.Command {
 			level := new(slog.LevelVar)
 			setLevel(level, cfg)
 
-			// The daemon's own end is not an error of the command line: signals are taken here.
+			// Signals are handled here, so that a regular shutdown is not reported as an error.
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 
@@ -108,7 +107,7 @@ func Command(version string) *cobra.Command {
 	return cmd
 }
 
-// refuseClientFlags refuses what stands in front of "daemon": it says how a client finds a daemon.
+// refuseClientFlags refuses flags before "daemon", which configure the client.
 func refuseClientFlags(f *pflag.FlagSet) (err error) {
 	f.Visit(func(flag *pflag.Flag) {
 		err = fmt.Errorf("--%s in front of daemon says where a client finds one: the daemon's own flags stand behind: see 'minictl daemon --help'", flag.Name)
@@ -137,11 +136,11 @@ func setLevel(level *slog.LevelVar, cfg config.Config) {
 	}
 }
 
-// reloader reads the configuration again, the command line being as it was, and applies what a running daemon can
-// change. When something else differs nothing is applied: half a new configuration is nobody's wish.
-func reloader(cfg config.Config, log *slog.Logger, level *slog.LevelVar, given *pflag.FlagSet) func() (engine.Live, error) {
+// reloader returns a function that reads the configuration again, with the original command line.
+// If a setting has changed that needs a restart, it applies nothing rather than half of the new configuration.
+func reloader(cfg config.Config, log *slog.Logger, level *slog.LevelVar, given *pflag.FlagSet) func() (config.Live, error) {
 	now := cfg
-	return func() (engine.Live, error) {
+	return func() (config.Live, error) {
 		next := config.Config{Version: cfg.Version}
 		flags := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 		next.Flags(flags)
@@ -163,18 +162,18 @@ func reloader(cfg config.Config, log *slog.Logger, level *slog.LevelVar, given *
 	}
 }
 
-// live are the settings that a running daemon can change.
-func live(cfg config.Config) engine.Live {
-	return engine.Live{Debug: cfg.Debug, Labels: cfg.Labels, Registries: cfg.Registries, Containers: cfg.Containers.Defaults}
+// live returns the settings that a running daemon can change.
+func live(cfg config.Config) config.Live {
+	return config.Live{Debug: cfg.Debug, Labels: cfg.Labels, Registries: cfg.Registries, Containers: cfg.Containers.Defaults}
 }
 
-// repeat gives to what was given on the command line in from.
+// repeat sets in to the flags that were given in from.
 func repeat(from, to *pflag.FlagSet) error {
 	var errs []error
 	from.Visit(func(f *pflag.Flag) {
 		same := to.Lookup(f.Name)
 		if same == nil {
-			return // not the configuration's
+			return // not a configuration flag
 		}
 
 		if all, ok := f.Value.(*opts.MapOpts); ok {

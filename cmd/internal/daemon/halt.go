@@ -15,10 +15,10 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
-// errHalt is why a daemon ends that is to end its containers, too.
+// errHalt is the cause of a shutdown that also stops the containers.
 var errHalt = errors.New("asked to halt")
 
-// untilHalt is ctx, which a SIGPWR ends as well: errHalt is its cause then.
+// untilHalt returns a context that SIGPWR cancels, with errHalt as its cause.
 func untilHalt(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	power := make(chan os.Signal, 1)
@@ -36,8 +36,8 @@ func untilHalt(ctx context.Context) (context.Context, context.CancelFunc) {
 
 func halting(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errHalt) }
 
-// halt is `minictl daemon --halt`: it has the daemon of these folders end its containers and itself. Where there is none
-// any more, and containers are, it takes their daemon's place for as long as that takes.
+// halt implements `minictl daemon --halt`: it asks the running daemon to stop its containers and exit.
+// If containers run without a daemon, it becomes their daemon to stop them.
 func halt(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	if _, err := os.Stat(cfg.ExecRoot); errors.Is(err, fs.ErrNotExist) {
 		return nil // no daemon since boot
@@ -57,13 +57,13 @@ func halt(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	d.live.Store(new(live(cfg)))
 	err = d.build(ctx)
 	if err == nil {
-		err = d.engine.Halt(ctx)
+		err = d.host.Engine.Halt(ctx)
 	}
 	return errors.Join(err, d.close())
 }
 
-// takeOver asks the daemon that owns the folders to halt, and owns them when it has.
-func takeOver(ctx context.Context, cfg config.Config) (*folderLock, error) {
+// takeOver asks the daemon that owns the directories to halt, and returns its lock once it has.
+func takeOver(ctx context.Context, cfg config.Config) (*dirLock, error) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 

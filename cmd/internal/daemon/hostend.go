@@ -16,13 +16,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/config"
 )
 
-// neededToTheEnd is what containers need until they have ended. Whatever makes the network, and firewalls, begin before
-// these and so end after them.
+// neededToTheEnd are the units that containers need until they have stopped. Network managers and firewalls stop after
+// these.
 const neededToTheEnd = "network.target network-online.target nss-lookup.target remote-fs.target firewalld.service"
 
-// endWithHost has systemd run `minictl daemon --halt` when the host goes down, before the network does. A unit of its own
-// does it, since containers outlive their daemon, and systemd knows nothing of them: it would wait for each, and kill it in
-// the end. It is made as it is needed, so a daemon that was started by hand has it, too.
+// endWithHost has systemd run `minictl daemon --halt` at shutdown, before the network goes down.
+//
+// That takes a separate unit, because containers outlive their daemon and systemd would wait for each and then kill it.
+// The unit is transient, so that a daemon started by hand has it too.
 func endWithHost(ctx context.Context, cfg config.Config, log *slog.Logger) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return // another init (sd_booted(3))
@@ -30,7 +31,7 @@ func endWithHost(ctx context.Context, cfg config.Config, log *slog.Logger) {
 
 	name := haltUnit(cfg.ExecRoot)
 	if exec.CommandContext(ctx, "systemctl", "is-active", "--quiet", name).Run() == nil {
-		return // an earlier daemon's, of the same folders
+		return // created by an earlier daemon
 	}
 
 	err := startHaltUnit(ctx, name, cfg.DataRoot)
@@ -42,7 +43,7 @@ func endWithHost(ctx context.Context, cfg config.Config, log *slog.Logger) {
 // defaultExecRoot is --exec-root's default.
 const defaultExecRoot = "/run/minictl"
 
-// haltUnit is the name of the unit for the daemon of that exec root.
+// haltUnit returns the unit's name for the daemon with that exec root.
 func haltUnit(execRoot string) string {
 	if execRoot == defaultExecRoot {
 		return "minictl-containers.service"
@@ -57,7 +58,7 @@ func startHaltUnit(ctx context.Context, name, dataRoot string) error {
 	}
 
 	cgroups, _ := os.ReadFile("/proc/self/cgroup") // without it the daemon may end first, which does no harm
-	// --no-block: it waits for the daemon's own unit, and that for us.
+	// --no-block, because the new unit waits for the daemon's own, which waits for this process.
 	cmd := exec.CommandContext(ctx, "systemd-run", "--quiet", "--no-block", "--collect", "--remain-after-exit", "--unit="+name,
 		"--description=containers of minictl, which end before the host's network does",
 		"--property=After="+neededToTheEnd+" "+ownUnit(string(cgroups)), "--property=RequiresMountsFor="+dataRoot,
@@ -68,14 +69,14 @@ func startHaltUnit(ctx context.Context, name, dataRoot string) error {
 	return nil
 }
 
-// forgetHost ends the unit when there is nothing left for it to end. Without systemd, or such a unit, there is nothing to do.
+// forgetHost stops the unit after a cleanup, if it exists.
 func forgetHost(ctx context.Context, execRoot string) {
 	if _, err := os.Stat("/run/systemd/system"); err == nil {
 		_ = exec.CommandContext(ctx, "systemctl", "stop", haltUnit(execRoot)).Run()
 	}
 }
 
-// haltCommand is how this daemon was started, with --halt, as systemd reads it (systemd.service(5), "Command lines").
+// haltCommand returns this daemon's command line with --halt, quoted for systemd (systemd.service(5), "Command lines").
 func haltCommand(args []string) (string, error) {
 	program, err := exec.LookPath(args[0])
 	if errors.Is(err, exec.ErrDot) {
@@ -95,8 +96,8 @@ func haltCommand(args []string) (string, error) {
 	return strings.Join(append(words, "--halt"), " "), nil
 }
 
-// ownUnit is the unit that a process with these lines in its /proc/PID/cgroup belongs to, a service or a login's scope: it
-// ends after the containers.
+// ownUnit returns the service or login scope named in a /proc/PID/cgroup file. That unit must stop after the
+// containers.
 func ownUnit(lines string) string {
 	for line := range strings.Lines(lines) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)

@@ -49,7 +49,7 @@ func closeAll(listeners []net.Listener) error {
 	return errors.Join(errs...)
 }
 
-// opener opens one host after the other.
+// opener opens the listeners of one --host at a time.
 type opener struct {
 	cfg config.Config
 	tls *tls.Config // nil: plain text
@@ -80,7 +80,7 @@ func (o opener) secure(l net.Listener) net.Listener {
 	return l
 }
 
-// inherited takes the sockets over that systemd opened (sd_listen_fds(3)): those of a name, or all.
+// inherited returns the sockets passed by systemd (sd_listen_fds(3)): those with a name, or all.
 func (o opener) inherited(name string) ([]net.Listener, error) {
 	byName, err := activation.ListenersWithNames()
 	if err != nil {
@@ -111,8 +111,8 @@ func (o opener) inherited(name string) ([]net.Listener, error) {
 	return out, nil
 }
 
-// listenUnix opens root:GROUP 0660. A socket nobody listens on is what a killed daemon left: it is replaced. The
-// folder lock has ruled out a live daemon of the same folders; one of others is asked before its socket is taken.
+// listenUnix opens a socket owned by root:GROUP with mode 0660. It replaces a stale socket left by a killed daemon.
+// A daemon with other directories may use the same path, so it is dialled first.
 func listenUnix(path, group string, log *slog.Logger) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err

@@ -12,11 +12,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/config"
 )
 
-// folderLock keeps a second daemon off the same folders. The kernel drops it with the process, however that ends.
-type folderLock struct{ files []*os.File }
+// dirLock keeps a second daemon out of the same directories. The kernel releases it when the process ends.
+type dirLock struct{ files []*os.File }
 
-func acquire(cfg config.Config) (*folderLock, error) {
-	l := &folderLock{}
+func acquire(cfg config.Config) (*dirLock, error) {
+	l := &dirLock{}
 	for _, dir := range []string{cfg.DataRoot, cfg.ExecRoot} {
 		if err := notDockers(dir); err != nil {
 			return nil, errors.Join(err, l.release())
@@ -33,8 +33,8 @@ func acquire(cfg config.Config) (*folderLock, error) {
 	return l, nil
 }
 
-// notDockers refuses docker's own folders, which its daemon.json may name: what nobody here knows in them would be removed,
-// and that is docker's containers.
+// notDockers refuses docker's own directories, which a copied daemon.json may name. The sweep would remove docker's
+// containers.
 func notDockers(dir string) error {
 	for _, mark := range []string{"engine-id", "network/files", "libnetwork", "runtime-runc"} {
 		if _, err := os.Stat(filepath.Join(dir, mark)); err == nil {
@@ -69,7 +69,7 @@ func lockFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// ownedError says whose the folders are.
+// ownedError names the daemon that holds the lock.
 type ownedError struct {
 	pid int
 	dir string
@@ -79,7 +79,7 @@ func (e *ownedError) Error() string {
 	return fmt.Sprintf("another minictl daemon, pid %d, owns %s: stop it, or give this one its own --data-root and --exec-root", e.pid, e.dir)
 }
 
-func (l *folderLock) release() error {
+func (l *dirLock) release() error {
 	var errs []error
 	for _, f := range l.files {
 		errs = append(errs, f.Close())

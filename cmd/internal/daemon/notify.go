@@ -9,10 +9,10 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/cmd/internal/engine"
+	"github.com/minictl/minictl/cmd/internal/config"
 )
 
-// notify tells systemd, if it started us, what state we are in (sd_notify(3)).
+// notify reports the daemon's state to systemd, if systemd started it (sd_notify(3)).
 func notify(log *slog.Logger, state string) {
 	if _, err := sd.SdNotify(false, state); err != nil {
 		log.Warn("tell systemd", "state", state, "err", err)
@@ -20,7 +20,7 @@ func notify(log *slog.Logger, state string) {
 }
 
 // reloadOnHangup reads the configuration again at every SIGHUP until ctx ends.
-func reloadOnHangup(ctx context.Context, log *slog.Logger, hangup <-chan os.Signal, reload func() (engine.Live, error), apply func(engine.Live)) {
+func reloadOnHangup(ctx context.Context, log *slog.Logger, hangup <-chan os.Signal, reload func() (config.Live, error), apply func(config.Live)) {
 	for {
 		select {
 		case <-ctx.Done():

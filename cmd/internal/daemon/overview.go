@@ -17,7 +17,7 @@ import (
 func tellOthers(root string, ready *atomic.Pointer[parts]) *overview.Teller {
 	return &overview.Teller{Root: root, Engine: func() (overview.Engine, error) {
 		if p := ready.Load(); p != nil {
-			return p.engine, nil
+			return containersWithInfo{p.host.Engine, p.host.System}, nil
 		}
 		return nil, cluster.ErrStarting
 	}}
@@ -26,7 +26,7 @@ func tellOthers(root string, ready *atomic.Pointer[parts]) *overview.Teller {
 // newOverview asks all members, this host among them.
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
-		Cluster: d.engine, Services: d.services, Found: d.survey.Findings, Changed: d.seen,
+		Cluster: viewOf(d.host), Services: d.services, Found: d.survey.Findings, Changed: d.seen,
 		Ask: func(ctx context.Context, node string) (overview.Facts, error) {
 			r, err := d.cluster.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {

@@ -9,44 +9,31 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/engine"
-	"github.com/minictl/minictl/cmd/internal/images"
+	"github.com/minictl/minictl/cmd/internal/background"
+	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
-	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
-	"github.com/minictl/minictl/cmd/internal/volumes"
 )
 
-// wakeup wakes one goroutine that has to look at something again.
-type wakeup chan struct{}
-
-func newWakeup() wakeup { return make(wakeup, 1) }
-
-func (s wakeup) send() {
-	select {
-	case s <- struct{}{}:
-	default: // it will look anyway
-	}
-}
-
-// lead has this host decide about the cluster's services while it leads. members is sent when a host comes, goes or dies.
-func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, e *engine.Engine, members wakeup, log *slog.Logger) error {
+// lead runs the services' orchestrator whenever this host is the leader. members is sent when a host joins, leaves or
+// fails.
+func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.Host, members background.Wakeup, log *slog.Logger) error {
 	nodes, err := cluster.WatchNodes(ctx, cl.Store())
 	if err != nil {
 		return err
 	}
 	g.Go(func() error {
 		for range nodes {
-			members.send()
+			members.Send()
 		}
 		return nil
 	})
 
 	l := leader.New(leader.Config{
-		Log: log, Store: cl.Store(), Node: func() string { return string(cl.Self().ID) }, NodesChanged: members, Addresses: e.Leases(),
+		Log: log, Store: cl.Store(), Node: func() string { return string(cl.Self().ID) }, NodesChanged: members, Addresses: h.Leases,
 		Leads: func() bool { id, led := cl.Leader(); return led && id == cl.Self().ID },
 		Nodes: func(ctx context.Context) ([]swarm.Node, error) {
-			nodes, err := e.NodeList(ctx, nil)
+			nodes, err := h.Members.NodeList(ctx, nil)
 			return withoutDaemon(nodes, cl.Standing().Shown), err
 		},
 	})
@@ -54,7 +41,7 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, e *engine
 	return nil
 }
 
-// withoutDaemon tells the hosts that are down from those that miss their daemon only, whose containers run.
+// withoutDaemon marks as unknown, rather than down, the hosts that lack only their daemon: their containers still run.
 func withoutDaemon(nodes []swarm.Node, shown []cluster.NodeID) []swarm.Node {
 	for i, n := range nodes {
 		if n.Status.State == swarm.NodeStateDown && slices.Contains(shown, cluster.NodeID(n.ID)) {
@@ -64,12 +51,20 @@ func withoutDaemon(nodes []swarm.Node, shown []cluster.NodeID) []swarm.Node {
 	return nodes
 }
 
-// runTasks has this host run the tasks that are given to it.
-func runTasks(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, e *engine.Engine, i *images.Images, v *volumes.Volumes, f files.Tasks, log *slog.Logger) {
+// runTasks runs the tasks that are assigned to this host.
+func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
+	cl, h := d.cluster, d.host
 	a := agent.New(agent.Config{
-		Log: log, Store: cl.Store(), Node: func() string { return string(cl.Self().ID) },
-		Containers: e, Images: i, Volumes: v, Balancer: e, Ports: e, Files: f,
-		Led: func() bool { return cl.Standing().Decides },
+		Log:        d.log,
+		Store:      cl.Store(),
+		Node:       func() string { return string(cl.Self().ID) },
+		Containers: containersWithEvents{h.Engine, h.Events},
+		Images:     d.images,
+		Volumes:    d.volumes,
+		Balancer:   h.Serving,
+		Ports:      h.Ingress,
+		Files:      taskFiles(cl, d.cfg.ExecRoot),
+		Led:        func() bool { return cl.Standing().Decides },
 	})
 	g.Go(func() error { return a.Run(ctx) })
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/config"
 )
 
-// clusterStore is the external store of --cluster-store, if there is one.
+// clusterStore returns the external store of --cluster-store, or nil.
 func clusterStore(cfg config.Config) *cluster.External {
 	if cfg.ClusterStore == "" {
 		return nil

@@ -8,19 +8,19 @@ import (
 	"sync/atomic"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/engine"
+	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/images"
 	"github.com/minictl/minictl/cmd/internal/overview"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 )
 
-// parts are what the cluster calls, once they are there.
+// parts are what the cluster calls back into, once they are built.
 type parts struct {
-	engine *engine.Engine
+	host   *host.Host
 	images *images.Images
 }
 
-// streams are what members can read of this host: more, and once its parts are there, what they have.
+// streams returns what other members can read from this host. Those in more work before the parts are built.
 func streams(ready *atomic.Pointer[parts], told *overview.Teller, more map[string]cluster.StreamFunc) map[string]cluster.StreamFunc {
 	late := func(serve func(*images.Images, context.Context, json.RawMessage) (io.ReadCloser, error)) cluster.StreamFunc {
 		return func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
@@ -37,7 +37,7 @@ func streams(ready *atomic.Pointer[parts], told *overview.Teller, more map[strin
 		overview.Stream:    told.Serve,
 		logs.Stream: logs.Serve(func() (logs.Host, error) {
 			if p := ready.Load(); p != nil {
-				return p.engine, nil
+				return p.host.Engine, nil
 			}
 			return nil, cluster.ErrStarting
 		}),

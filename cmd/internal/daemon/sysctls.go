@@ -16,10 +16,10 @@ import (
 	"github.com/minictl/minictl/netdriver/overlay"
 )
 
-// sysctlFile keeps, below the exec root, what the host's settings were before the first daemon since boot changed them.
+// sysctlFile, below the exec root, holds the host's settings from before the first daemon since boot.
 const sysctlFile = "sysctls.json"
 
-// rememberSysctls writes the file unless it is there: what an earlier daemon found is the truth.
+// rememberSysctls writes the file unless an earlier daemon has.
 func rememberSysctls(execRoot string) error {
 	path := filepath.Join(execRoot, sysctlFile)
 	if _, err := os.Stat(path); err == nil {
@@ -50,7 +50,7 @@ func rememberSysctls(execRoot string) error {
 	return os.Rename(tmp, path)
 }
 
-// restoreSysctls puts them back; what lets containers out, forwarding, only where nobody else may need it.
+// restoreSysctls writes the remembered settings back. Forwarding is optional, since other programs may need it by now.
 func restoreSysctls(execRoot string, forwarding bool) error {
 	b, err := os.ReadFile(filepath.Join(execRoot, sysctlFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -17,15 +17,16 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/advertise"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/config"
 	"github.com/minictl/minictl/cmd/internal/doctor/survey"
-	"github.com/minictl/minictl/cmd/internal/engine"
 	"github.com/minictl/minictl/cmd/internal/feed"
+	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/netdriver/firewall"
 )
 
-// witnessFlags are the daemon's that mean something without containers.
+// witnessFlags returns the daemon's flags that apply without containers.
 func witnessFlags() []string {
 	return []string{"config-file", "host", "group", "data-root", "exec-root", "pidfile", "debug", "log-level", "log-format", "node-name"}
 }
@@ -81,7 +82,7 @@ func WitnessCommand(version string) *cobra.Command {
 	return cmd
 }
 
-// runWitness is a witness's life.
+// runWitness runs a witness until ctx ends.
 func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequest, log *slog.Logger) (err error) {
 	lock, err := acquire(cfg)
 	if err != nil {
@@ -89,14 +90,14 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
 
-	members := newWakeup()
-	fw := firewall.New(log) // reads others' rules, and has none of its own
+	members := background.NewWakeup()
+	fw := firewall.New(log) // only reads other programs' rules
 	defer fw.Close()
 
 	look := survey.New(log.With("component", "doctor"), fw)
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, MembersChanged: members.send, Streams: look.Streams(),
+		Addresses: advertise.Host{}, MembersChanged: members.Send, Streams: look.Streams(),
 	})
 	if err != nil {
 		return err
@@ -109,29 +110,37 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer func() { err = errors.Join(err, own.Close()) }()
 
-	e, err := engine.New(engine.Config{Root: cfg.DataRoot, ExecRoot: cfg.ExecRoot, NodeName: cfg.NodeName, Version: cfg.Version, Log: log, Events: feed.New(), State: own, Cluster: cl, Witness: true})
+	h, err := host.New(host.Config{
+		Log:      log,
+		Root:     cfg.DataRoot,
+		ExecRoot: cfg.ExecRoot,
+		NodeName: cfg.NodeName,
+		Version:  cfg.Version,
+		Events:   feed.New(),
+		State:    own,
+		Cluster:  cl,
+		Witness:  true,
+	})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, e.Close()) }()
+	defer h.Close()
 
 	if join.Remote == "" && !cl.Clustered() {
 		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a member, prints both")
 	}
-	if err := e.WitnessJoin(ctx, join); err != nil {
+	if err := h.RunWitness(ctx, join); err != nil {
 		return err
 	}
 
 	look.Use(cl, nil)
-	return serveWitness(ctx, cfg, cl, e, look, members, log)
+	return serveWitness(ctx, cfg, cl, h, look, members, log)
 }
 
-func serveWitness(ctx context.Context, cfg config.Config, cl *cluster.Cluster, e *engine.Engine, look *survey.Survey, members wakeup, log *slog.Logger) error {
-	web := log.With("component", "api")
-	handler := api.New(api.Config{
-		Log: web, Container: e, Exec: e, Network: e, Files: e, System: e, Cluster: e,
-		Doctor: look, Witness: e.WitnessWords, Explain: e.Explain,
-	})
+func serveWitness(ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, members background.Wakeup, log *slog.Logger) error {
+	backends := apiOf(h, look, log)
+	backends.Witness = h.Members.WitnessNotice
+	handler := api.New(backends)
 
 	listeners, err := listen(cfg, log)
 	if err != nil {
@@ -145,10 +154,10 @@ func serveWitness(ctx context.Context, cfg config.Config, cl *cluster.Cluster, e
 	log.Info("ready", "hosts", fmt.Sprint(cfg.Hosts), "node", cfg.NodeName, "version", cfg.Version, "witness", true)
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range listeners {
-		g.Go(func() error { return api.Serve(gctx, web, l, handler) })
+		g.Go(func() error { return api.Serve(gctx, backends.Log, l, handler) })
 	}
 
-	if err := lead(gctx, g, cl, e, members, log); err != nil {
+	if err := lead(gctx, g, cl, h, members, log); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
 

@@ -13,20 +13,20 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// ContainerChanges lists what a container changed in its image's files. What every start makes for its mounts is no
-// change.
+// ContainerChanges lists a container's changes to its image's files, without the mount points that every start creates.
 func (e *Engine) ContainerChanges(ctx context.Context, ref string) ([]mobycontainer.FilesystemChange, error) {
-	b, err := e.find(ref)
+	ctr, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return nil, err
 	}
 
-	changes, err := e.rt.Changes(ctx, b.id, madeForMounts)
+	changes, err := e.cfg.Files.Changes(ctx, ctr.ID, madeForMounts)
 	if err != nil {
 		return nil, err
 	}
@@ -45,24 +45,24 @@ func (e *Engine) ContainerChanges(ctx context.Context, ref string) ([]mobycontai
 	return out, nil
 }
 
-// madeForMounts are the mount points that runc makes in any container.
+// madeForMounts reports whether a path is one of the mount points that runc creates in every container.
 func madeForMounts(path string) bool {
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	return slices.Contains([]string{"dev", "proc", "sys"}, first) || slices.Contains([]string{"/etc/hosts", "/etc/hostname", "/etc/resolv.conf"}, path)
 }
 
-// ContainerCommit makes an image of a container. Its processes stand still meanwhile, unless told otherwise.
+// ContainerCommit creates an image from a container, which is paused meanwhile if o.Pause is set.
 func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOptions) (_ string, err error) {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return "", err
 	}
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	c.Op.Lock()
+	defer c.Op.Unlock()
 
-	spec, st := b.specCopy(), b.statusCopy()
-	if b.removed {
+	spec, st := c.Spec(), c.Status()
+	if c.Removed() {
 		return "", apierror.NotFound("No such container: %s", ref)
 	}
 
@@ -72,39 +72,37 @@ func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOp
 	}
 
 	if o.Pause && st.State == mobycontainer.StateRunning {
-		resume, err := b.freeze(ctx)
+		resume, err := freeze(ctx, c)
 		if err != nil {
 			return "", err
 		}
 		defer resume()
 	}
 
-	id, err := e.rt.Commit(ctx, b.id, spec.ImageID, ctrd.CommitOptions{
+	id, err := e.cfg.Files.Commit(ctx, c.ID, spec.ImageID, ctrd.CommitOptions{
 		Name: o.Ref, Author: o.Author, Comment: o.Comment, CreatedBy: strings.Join(spec.Config.Cmd, " "), Config: config,
 	})
 	if err != nil {
 		return "", err
 	}
 
-	e.event(b, events.ActionCommit, "comment", o.Comment, "imageID", id, "imageRef", o.Ref)
+	e.event(c, events.ActionCommit, "comment", o.Comment, "imageID", id, "imageRef", o.Ref)
 	return id, nil
 }
 
-// freeze stops all processes of a running container for a moment; one that has ended needs none of it.
-func (b *box) freeze(ctx context.Context) (resume func(), err error) {
-	b.mu.Lock()
-	task := b.task
-	b.mu.Unlock()
+// freeze pauses a running container until resume is called. It does nothing for one that has exited.
+func freeze(ctx context.Context, c *inventory.Container) (resume func(), err error) {
+	task := c.Task()
 	if task == nil {
 		return func() {}, nil
 	}
 	if err := task.Pause(ctx); err != nil {
-		return nil, fmt.Errorf("pause container %s: %w", b.id[:12], err)
+		return nil, fmt.Errorf("pause container %s: %w", c.ID[:12], err)
 	}
 	return func() { _ = task.Resume(context.WithoutCancel(ctx)) }, nil
 }
 
-// commitConfig is what the client gives, filled up with the container's own, changed as the client says.
+// commitConfig returns the client's configuration, completed from the container's, with the changes applied.
 func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspec.DockerOCIImageConfig, error) {
 	base := imageConfig(own)
 	if given != nil {
@@ -128,7 +126,7 @@ func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspe
 	return base, nil
 }
 
-// imageConfig is the part of a container's configuration that an image can hold.
+// imageConfig returns the part of a container's configuration that an image can hold.
 func imageConfig(c *mobycontainer.Config) dockerspec.DockerOCIImageConfig {
 	out := dockerspec.DockerOCIImageConfig{
 		ImageConfig: ocispec.ImageConfig{

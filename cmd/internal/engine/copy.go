@@ -15,18 +15,19 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/tree"
 )
 
 // ContainerStatPath describes one path of a container.
 func (e *Engine) ContainerStatPath(ctx context.Context, ref, path string) (mobycontainer.PathStat, error) {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return mobycontainer.PathStat{}, err
 	}
 	var out mobycontainer.PathStat
-	err = e.files(ctx, b, func(root *tree.Root) (err error) {
+	err = e.files(ctx, c, func(root *tree.Root) (err error) {
 		out, err = statPath(root, ref, path)
 		return err
 	})
@@ -41,7 +42,7 @@ func statPath(root *tree.Root, ref, path string) (mobycontainer.PathStat, error)
 	return mobycontainer.PathStat{Name: s.Name, Size: s.Size, Mode: s.Mode, Mtime: s.Mtime, LinkTarget: s.LinkTarget}, nil
 }
 
-// pathError is docker's for a path that leads nowhere; a path that is nonsense is the client's fault too.
+// pathError returns docker's error for a missing or invalid path.
 func pathError(err error, ref, path string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -52,15 +53,15 @@ func pathError(err error, ref, path string) error {
 	return err
 }
 
-// ContainerArchive writes a path of a container as a tar to what begin gives, which is called once the path is found.
+// ContainerArchive writes a path of a container as a tar archive. Once the path is found, it calls begin for the writer.
 func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin func(mobycontainer.PathStat) io.Writer) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
 	clean := tree.Clean(path)
-	err = e.files(ctx, b, func(root *tree.Root) error {
+	err = e.files(ctx, c, func(root *tree.Root) error {
 		st, err := statPath(root, ref, path)
 		if err != nil {
 			return err
@@ -68,27 +69,27 @@ func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin f
 		return root.Pack(ctx, begin(st), clean, tree.PackOptions{Name: tree.ArchiveName(clean)})
 	})
 	if err == nil {
-		e.event(b, events.ActionArchivePath)
+		e.event(c, events.ActionArchivePath)
 	}
 	return err
 }
 
-// ContainerExtract lays a tar down in a folder of a container.
+// ContainerExtract unpacks a tar archive into a directory of a container.
 func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.ExtractOptions, r io.Reader) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
 	unpack := tree.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
 	if o.CopyUIDGID {
-		if unpack.Owner, err = e.owner(ctx, b); err != nil {
+		if unpack.Owner, err = e.owner(ctx, c); err != nil {
 			return err
 		}
 	}
 
-	err = e.files(ctx, b, func(root *tree.Root) error {
-		// A link as last part is followed, hence the slash: what is filled is the folder it leads to.
+	err = e.files(ctx, c, func(root *tree.Root) error {
+		// The trailing slash follows a final symlink: the archive goes into the directory that it points to.
 		if _, err := root.Stat(tree.Clean(path + "/")); err != nil {
 			if errors.Is(err, unix.ENOTDIR) {
 				return tree.ErrNotDirectory
@@ -101,20 +102,20 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 		return apierror.Forbidden("container rootfs or the mounted volume is marked read-only: %v", err)
 	}
 	if err == nil {
-		e.event(b, events.ActionExtractToDir)
+		e.event(c, events.ActionExtractToDir)
 	}
 	return err
 }
 
-// owner is whom the container runs as, nil when it does not say.
-func (e *Engine) owner(ctx context.Context, b *box) (*tree.Owner, error) {
-	spec := b.specCopy()
+// owner returns the container's user, or nil if it has none set.
+func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*tree.Owner, error) {
+	spec := c.Spec()
 	if spec.Config.User == "" {
 		return nil, nil
 	}
-	if !b.statusCopy().Running() {
-		b.op.Lock() // its root is mounted for a moment, which a start must not do at the same time
-		defer b.op.Unlock()
+	if !c.Status().Running() {
+		c.Op.Lock() // its root is mounted for a moment, which a start must not do at the same time
+		defer c.Op.Unlock()
 	}
 	u, _, err := e.user(ctx, &spec)
 	if err != nil {
@@ -123,39 +124,39 @@ func (e *Engine) owner(ctx context.Context, b *box) (*tree.Owner, error) {
 	return &tree.Owner{UID: int(u.UID), GID: int(u.GID)}, nil
 }
 
-// files opens a container's root for the call of fn: what the process sees when it runs, else its layer with the mounts
-// it would get. A container that does not run cannot be started meanwhile.
-func (e *Engine) files(ctx context.Context, b *box, fn func(*tree.Root) error) error {
-	if st := b.statusCopy(); st.Running() {
-		err := e.rt.ProcessFiles(b.id, st.Pid, fn)
+// files calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
+// A stopped container cannot be started meanwhile.
+func (e *Engine) files(ctx context.Context, c *inventory.Container, fn func(*tree.Root) error) error {
+	if st := c.Status(); st.Running() {
+		err := e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
 		if !errdefs.IsUnavailable(err) {
 			return err
 		}
-		// It ended just now. What cleans up after it needs the lock that is taken below, so wait for that first.
-		if ended, werr := b.waitGone(ctx, nil); werr != nil || !ended {
+		// The container has just exited. Its cleanup needs the lock taken below, so wait for that first.
+		if ended, werr := c.WaitGone(ctx, nil); werr != nil || !ended {
 			return errors.Join(err, werr)
 		}
 	}
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	c.Op.Lock()
+	defer c.Op.Unlock()
 
-	spec, st := b.specCopy(), b.statusCopy()
+	spec, st := c.Spec(), c.Status()
 	switch {
-	case b.removed:
-		return apierror.NotFound("No such container: %s", b.id)
+	case c.Removed():
+		return apierror.NotFound("No such container: %s", c.ID)
 	case st.Running():
-		return e.rt.ProcessFiles(b.id, st.Pid, fn)
+		return e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
 	}
 
 	binds, err := e.bindsOf(&spec)
 	if err != nil {
 		return err
 	}
-	return e.rt.StoppedFiles(ctx, b.id, binds, spec.HostConfig.ReadonlyRootfs, fn)
+	return e.cfg.Files.StoppedFiles(ctx, c.ID, binds, spec.HostConfig.ReadonlyRootfs, fn)
 }
 
-// bindsOf are the mounts with content of their own that a start would make.
+// bindsOf returns the bind mounts that a start would make.
 func (e *Engine) bindsOf(s *container.Spec) ([]specs.Mount, error) {
 	mounts, err := e.userMounts(s)
 	if err != nil {
@@ -166,17 +167,17 @@ func (e *Engine) bindsOf(s *container.Spec) ([]specs.Mount, error) {
 
 // ContainerExport writes a container's whole root file system as a tar.
 func (e *Engine) ContainerExport(ctx context.Context, ref string, w io.Writer) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
-	if !b.statusCopy().Running() {
-		b.op.Lock()
-		defer b.op.Unlock()
+	if !c.Status().Running() {
+		c.Op.Lock()
+		defer c.Op.Unlock()
 	}
-	if err := e.rt.Export(ctx, b.id, w); err != nil {
+	if err := e.cfg.Files.Export(ctx, c.ID, w); err != nil {
 		return err
 	}
-	e.event(b, events.ActionExport)
+	e.event(c, events.ActionExport)
 	return nil
 }

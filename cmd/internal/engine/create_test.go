@@ -1,4 +1,4 @@
-package engine
+package engine_test
 
 import (
 	"context"
@@ -13,17 +13,37 @@ import (
 
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/image"
 )
 
+// A rename that had to wait for a removal must not claim the new name for a container that is gone.
+func TestRenameOfAContainerThatIsRemovedMeanwhile(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "old")
+	ctr.MarkRemoved() // as a client sees it that found the container and then waited for its lock
+	if err := h.Engine.ContainerRename(t.Context(), "old", "new"); !errdefs.IsNotFound(err) {
+		t.Errorf("rename: %v", err)
+	}
+	if ctr, err := h.Containers.Find("new"); !errdefs.IsNotFound(err) {
+		t.Errorf("found %v, %v", ctr, err)
+	}
+}
+
 // slowRuntime takes its time to make a container, and fails.
 type slowRuntime struct {
-	Runtime
+	host.Runtime
 	making, fail chan struct{}
 }
 
-func (r *slowRuntime) Image(context.Context, string) (image.Image, error) {
+// anyImage has an image of every name.
+type anyImage struct{}
+
+func (anyImage) Images(context.Context) ([]image.Image, error) { return nil, nil }
+
+func (anyImage) Image(context.Context, string) (image.Image, error) {
 	return image.Image{ID: "sha256:1", Config: ocispec.Image{Config: ocispec.ImageConfig{Cmd: []string{"sh"}}}}, nil
 }
 
@@ -39,26 +59,26 @@ func (r *slowRuntime) OCIRuntimes(context.Context) []ctrd.OCIRuntime { return ni
 
 // A container is found by its name before all of it is there: whoever does so waits, and learns what has become of it.
 func TestContainerThatIsBeingMade(t *testing.T) {
-	e := newHost(t, memstore.New(), "a")
+	h := hosttest.New(t, memstore.New(), "a")
 	rt := &slowRuntime{making: make(chan struct{}), fail: make(chan struct{})}
-	e.rt = rt
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Runtime, cfg.Images = rt, anyImage{} })
 	made := make(chan error, 1)
 	go func() {
-		_, err := e.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}})
+		_, err := h.Engine.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}})
 		made <- err
 	}()
 
 	<-rt.making
-	b, err := e.find("web")
+	ctr, err := h.Containers.Find("web")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.op.TryLock() {
+	if ctr.Op.TryLock() {
 		t.Error("a step may begin on half a container")
-		b.op.Unlock()
+		ctr.Op.Unlock()
 	}
 
-	removed, err := e.ContainerWait(t.Context(), "web", mobycontainer.WaitConditionRemoved)
+	removed, err := h.Engine.ContainerWait(t.Context(), "web", mobycontainer.WaitConditionRemoved)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,22 +90,22 @@ func TestContainerThatIsBeingMade(t *testing.T) {
 	if len(removed) != 1 {
 		t.Error("who waits for its end waits for ever")
 	}
-	if _, err := e.ContainerStart(t.Context(), "web"); !errdefs.IsNotFound(err) {
+	if _, err := h.Engine.ContainerStart(t.Context(), "web"); !errdefs.IsNotFound(err) {
 		t.Errorf("start: %v", err)
 	}
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	ctr.Op.Lock()
+	defer ctr.Op.Unlock()
 
-	if !b.removed {
+	if !ctr.Removed() {
 		t.Error("who had found it before does not know that it is no more")
 	}
 }
 
 // TestRefusedAtCreate: what can never start is refused before anything is there, and not as missing: clients would pull.
 func TestRefusedAtCreate(t *testing.T) {
-	e := newHost(t, memstore.New(), "a")
-	e.rt = &slowRuntime{}
+	e := hosttest.New(t, memstore.New(), "a")
+	e.Reconfigure(t, func(cfg *host.Config) { cfg.Runtime, cfg.Images = &slowRuntime{}, anyImage{} })
 	bind := func(source string) []mount.Mount {
 		return []mount.Mount{{Type: mount.TypeBind, Source: source, Target: "/b"}}
 	}
@@ -104,13 +124,13 @@ func TestRefusedAtCreate(t *testing.T) {
 		"invalid CPU shares (-1): value must be a positive integer":      {Resources: mobycontainer.Resources{CPUShares: -1}},
 		"invalid volume specification: 'a:b:c:d': want [SOURCE:]TARGET[": {Binds: []string{"a:b:c:d"}},
 	} {
-		_, err := e.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}, HostConfig: h})
+		_, err := e.Engine.ContainerCreate(t.Context(), "web", api.CreateOptions{}, mobycontainer.CreateRequest{Config: &mobycontainer.Config{Image: "busybox"}, HostConfig: h})
 		if !errdefs.IsInvalidArgument(err) || errdefs.IsNotFound(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
 
-	if left := e.all(); len(left) > 0 {
+	if left := e.Containers.All(); len(left) > 0 {
 		t.Errorf("%d containers left", len(left))
 	}
 }

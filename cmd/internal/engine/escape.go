@@ -11,10 +11,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// defaultEscape is what users know from docker.
+// defaultEscape are docker's default detach keys.
 const defaultEscape = "ctrl-p,ctrl-q"
 
-// escapeKeys reads the detach keys that a client asks for. It is asked before there is a stream to leave.
+// escapeKeys parses a client's detach keys.
 func escapeKeys(keys string) ([]byte, error) {
 	if keys == "" {
 		keys = defaultEscape
@@ -26,8 +26,7 @@ func escapeKeys(keys string) ([]byte, error) {
 	return escape, nil
 }
 
-// escapable lets a client on a terminal leave by typing the detach keys: the stream closes, left is called, the process goes
-// on.
+// escapable lets a client on a terminal detach by typing keys: the stream closes, left is called, and the process goes on.
 func escapable(s api.Stream, tty bool, keys []byte, left func()) api.Stream {
 	if !tty {
 		return s
@@ -35,8 +34,7 @@ func escapable(s api.Stream, tty bool, keys []byte, left func()) api.Stream {
 	return &escapeStream{Stream: s, keys: keys, left: sync.OnceFunc(left)}
 }
 
-// escapeStream watches what is typed. Keys that may be the beginning of the sequence wait until it is clear whether they
-// are.
+// escapeStream scans the input for the detach keys. It holds back input that may be their beginning.
 type escapeStream struct {
 	api.Stream
 	keys []byte
@@ -44,7 +42,7 @@ type escapeStream struct {
 	left func()
 }
 
-// Write types; the detach keys close the stream.
+// Write passes input on, or closes the stream at the detach keys.
 func (s *escapeStream) Write(p []byte) (int, error) {
 	pass, held, detach := scanEscape(s.keys, slices.Concat(s.held, p))
 	s.held = held
@@ -60,7 +58,7 @@ func (s *escapeStream) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// scanEscape splits what was typed into what goes on, what may be the start of the keys, and whether they were typed.
+// scanEscape splits input into what to pass on and what may begin the keys, and reports whether the keys were typed.
 func scanEscape(keys, typed []byte) (pass, held []byte, detach bool) {
 	if i := bytes.Index(typed, keys); i >= 0 {
 		return typed[:i], nil, true

@@ -10,7 +10,8 @@ type typedAt struct {
 }
 
 func (s *typedAt) Write(p []byte) (int, error) { s.got += string(p); return len(p), nil }
-func (s *typedAt) Close() error                { s.closed = true; return nil }
+
+func (s *typedAt) Close() error { s.closed = true; return nil }
 
 // TestEscape: the keys leave once, also when they come apart, and go nowhere themselves.
 func TestEscape(t *testing.T) {
@@ -35,5 +36,21 @@ func TestEscape(t *testing.T) {
 	}
 	if s := escapable(to, false, keys, func() {}); s != to {
 		t.Errorf("without a terminal: %v", s)
+	}
+}
+
+func TestScanEscape(t *testing.T) {
+	keys := []byte{16, 17}
+	for _, c := range []struct {
+		typed, pass, held string
+		detach            bool
+	}{
+		{"abc", "abc", "", false}, {"ab\x10", "ab", "\x10", false}, {"\x10\x11", "", "", true}, {"ab\x10\x11cd", "ab", "", true},
+		{"\x10a", "\x10a", "", false}, {"\x10\x10", "\x10", "\x10", false}, {"", "", "", false},
+	} {
+		pass, held, detach := scanEscape(keys, []byte(c.typed))
+		if string(pass) != c.pass || string(held) != c.held || detach != c.detach {
+			t.Errorf("%q: %q %q %t", c.typed, pass, held, detach)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -9,32 +8,14 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/catalog"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Events gives past events since a time, then live ones until ctx ends or the until time has come.
-func (e *Engine) Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error) {
-	send, err := e.events.Listen(since, until, f)
-	if err != nil {
-		return nil, err
-	}
-	out := make(chan events.Message)
-	e.spawn(func() {
-		defer close(out)
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(e.ctx, cancel)()
-		send(ctx, out)
-	})
-	return out, nil
-}
-
-// event says what happened to a container.
-func (e *Engine) event(b *box, action events.Action, more ...string) {
-	spec := b.specCopy()
-	e.events.Publish(containerEvent(&spec, action, more...))
+// event publishes a container event. more are attributes, as pairs of key and value.
+func (e *Engine) event(c *inventory.Container, action events.Action, more ...string) {
+	spec := c.Spec()
+	e.cfg.Events.Publish(containerEvent(&spec, action, more...))
 }
 
 func containerEvent(spec *container.Spec, action events.Action, more ...string) events.Message {
@@ -45,20 +26,14 @@ func containerEvent(spec *container.Spec, action events.Action, more ...string) 
 	return events.Message{Type: events.ContainerEventType, Action: action, Actor: events.Actor{ID: spec.ID, Attributes: attrs}}
 }
 
-// addPairs adds key after key with the value behind it.
+// addPairs adds alternating keys and values to attrs.
 func addPairs(attrs map[string]string, pairs []string) {
 	for p := range slices.Chunk(pairs, 2) {
 		attrs[p[0]] = p[1]
 	}
 }
 
-func (e *Engine) networkEvent(n *catalog.Network, action events.Action, more ...string) {
-	attrs := map[string]string{"name": n.Name, "type": n.Driver}
-	addPairs(attrs, more)
-	e.events.Publish(events.Message{Type: events.NetworkEventType, Action: action, Actor: events.Actor{ID: n.ID, Attributes: attrs}})
-}
-
 func exitAttr(code int) []string { return []string{"exitCode", strconv.Itoa(code)} }
 
-// ranFor is how long a container ran, in whole seconds.
+// ranFor returns how long a container ran, in whole seconds.
 func ranFor(start, end time.Time) string { return strconv.Itoa(int(max(end.Sub(start), 0).Seconds())) }

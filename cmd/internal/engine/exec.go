@@ -12,30 +12,31 @@ import (
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/exitcode"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
-// execFailed is the exit code of an exec that never came to its command: docker's.
+// execFailed is docker's exit code for an exec whose command never started.
 const execFailed = 126
 
-// execKept is how long an exec can be inspected after its end: docker's least.
+// execKept is how long an exec can be inspected after its exit; docker keeps it at least as long.
 const execKept = 5 * time.Minute
 
-// execution is one exec: asked for, then perhaps started, then ended.
+// execution is one exec: created, running or exited.
 type execution struct {
 	id, containerID string
 	req             mobycontainer.ExecCreateRequest
-	keys            []byte // that detach its client
+	keys            []byte // the client's detach keys
 
 	mu      sync.Mutex
 	started bool
@@ -48,7 +49,7 @@ type execution struct {
 
 // ExecCreate prepares a command in a running container.
 func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.ExecCreateRequest) (string, error) {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return "", err
 	}
@@ -62,20 +63,20 @@ func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.Exe
 		return "", err
 	}
 
-	switch st := b.statusCopy(); {
+	switch st := c.Status(); {
 	case st.State == mobycontainer.StatePaused:
 		return "", apierror.Conflict("container %s is paused, unpause the container before exec", ref)
 	case !st.Running():
-		return "", apierror.Conflict("container %s is not running", b.id)
+		return "", apierror.Conflict("container %s is not running", c.ID)
 	}
 
-	x := &execution{id: state.NewID(), containerID: b.id, req: req, keys: keys}
+	x := &execution{id: state.NewID(), containerID: c.ID, req: req, keys: keys}
 	e.mu.Lock()
 	maps.DeleteFunc(e.execs, func(_ string, old *execution) bool { return old.endedBefore(time.Now().Add(-execKept)) })
 	e.execs[x.id] = x
 	e.mu.Unlock()
 
-	e.event(b, events.Action("exec_create: "+strings.Join(req.Cmd, " ")), "execID", x.id)
+	e.event(c, events.Action("exec_create: "+strings.Join(req.Cmd, " ")), "execID", x.id)
 	return x.id, nil
 }
 
@@ -104,14 +105,14 @@ func (e *Engine) dropExecs(containerID string) {
 	}
 }
 
-// ExecStart runs it.
+// ExecStart runs a created exec.
 func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.ExecStartRequest) (api.Stream, error) {
 	x, err := e.findExec(id)
 	if err != nil {
 		return nil, err
 	}
 
-	b, err := e.find(x.containerID)
+	c, err := e.cfg.Containers.Find(x.containerID)
 	if err != nil {
 		return nil, err
 	}
@@ -125,16 +126,13 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 	x.started = true
 	x.mu.Unlock()
 
-	b.mu.Lock()
-	task := b.task
-	b.mu.Unlock()
-
+	task := c.Task()
 	if task == nil {
 		x.end(execFailed)
-		return nil, apierror.Conflict("container %s is not running", b.id)
+		return nil, apierror.Conflict("container %s is not running", c.ID)
 	}
 
-	p, err := e.process(b, x, req)
+	p, err := e.process(c, x, req)
 	if err != nil {
 		x.end(execFailed)
 		return nil, err
@@ -149,13 +147,13 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 
 	proc, err := task.Exec(ctx, id, p, opts)
 	if err != nil {
-		x.end(startExitCode(err))
+		x.end(exitcode.Of(err))
 		return nil, execError(err)
 	}
 
 	exit := proc.Wait()
 	if err := proc.Start(ctx); err != nil {
-		x.end(startExitCode(err))
+		x.end(exitcode.Of(err))
 		derr := proc.Delete(ctx)
 		if errdefs.IsNotFound(derr) {
 			derr = nil
@@ -167,22 +165,22 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 	x.proc, x.running, x.pid = proc, true, proc.Pid()
 	x.mu.Unlock()
 
-	e.event(b, events.Action("exec_start: "+strings.Join(x.req.Cmd, " ")), "execID", id)
+	e.event(c, events.Action("exec_start: "+strings.Join(x.req.Cmd, " ")), "execID", id)
 	ended := make(chan struct{})
-	e.spawn(func() { e.watchExec(ctx, b, x, exit, ended) })
+	e.cfg.Background.Go(func() { e.watchExec(ctx, c, x, exit, ended) })
 	if req.Detach {
 		return nil, nil
 	}
 
-	left := func() { e.event(b, events.ActionExecDetach, "execID", id) }
+	left := func() { e.event(c, events.ActionExecDetach, "execID", id) }
 	return escapable(&execStream{Stream: proc.Stream(), ended: ended, closed: make(chan struct{})}, x.req.Tty, x.keys, left), nil
 }
 
-// execError words a failed exec as docker does: what the command line got wrong is the client's fault.
+// execError returns docker's error for a failed exec. A bad command is the client's fault.
 func execError(err error) error {
 	const words = "OCI runtime exec failed: "
 	text := words + strings.TrimPrefix(err.Error(), words)
-	if startExitCode(err) != 128 {
+	if exitcode.Of(err) != 128 {
 		return apierror.Invalid("%s", text)
 	}
 	return apierror.New(err, "%s", text)
@@ -200,21 +198,21 @@ func (x *execution) endedBefore(t time.Time) bool {
 	return x.code != nil && x.ended.Before(t)
 }
 
-func (e *Engine) watchExec(ctx context.Context, b *box, x *execution, exit <-chan ctrd.ExitStatus, ended chan struct{}) {
+func (e *Engine) watchExec(ctx context.Context, c *inventory.Container, x *execution, exit <-chan ctrd.ExitStatus, ended chan struct{}) {
 	select {
 	case st := <-exit:
 		x.end(int(st.Code))
-		close(ended) // no client waits for the clearing up
+		close(ended) // clients need not wait for the cleanup
 		if err := x.proc.Delete(ctx); err != nil && !errdefs.IsNotFound(err) {
-			e.log.Debug("delete exec", "container", b.id, "err", err)
+			e.cfg.Log.Debug("delete exec", "container", c.ID, "err", err)
 		}
-		e.event(b, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(int(st.Code)))
-	case <-e.ctx.Done():
+		e.event(c, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(int(st.Code)))
+	case <-e.cfg.Background.Context().Done():
 		close(ended)
 	}
 }
 
-// execStream reads as ended only when the exit code is known: clients ask for it the moment the stream closes.
+// execStream delays EOF until the exit code is known, because clients ask for it as soon as the stream closes.
 type execStream struct {
 	ctrd.Stream
 	ended  <-chan struct{}
@@ -222,7 +220,7 @@ type execStream struct {
 	once   sync.Once
 }
 
-// Read gives output.
+// Read reads the command's output.
 func (s *execStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
 	if err != nil && n == 0 {
@@ -240,9 +238,9 @@ func (s *execStream) Close() error {
 	return s.Stream.Close()
 }
 
-// process is what runc runs.
-func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartRequest) (*specs.Process, error) {
-	spec, status := b.specCopy(), b.statusCopy()
+// process returns the OCI process of an exec.
+func (e *Engine) process(c *inventory.Container, x *execution, req mobycontainer.ExecStartRequest) (*specs.Process, error) {
+	spec, status := c.Spec(), c.Status()
 	var files userFiles
 	asked := x.req.User
 	if asked == "" {
@@ -252,7 +250,7 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 	if oci.NeedsFiles(asked, spec.HostConfig.GroupAdd) || asked == "" {
 		var err error
 		if files, err = readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root")); errors.Is(err, fs.ErrNotExist) {
-			return nil, apierror.Conflict("container %s is not running", b.id) // it has ended a moment ago
+			return nil, apierror.Conflict("container %s is not running", c.ID) // it has just exited
 		} else if err != nil {
 			return nil, fmt.Errorf("look up user: %w", err)
 		}
@@ -263,9 +261,9 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 		return nil, err
 	}
 
-	linked, err := e.linked(&spec)
+	linked, err := e.cfg.Names.WithLinkEnv(&spec)
 	if err != nil {
-		linked = &spec // the other one has ended since
+		linked = &spec // a linked container has stopped since
 	}
 
 	p, err := oci.Exec(linked, oci.ExecWish{
@@ -286,7 +284,7 @@ func (e *Engine) process(b *box, x *execution, req mobycontainer.ExecStartReques
 	return p, nil
 }
 
-// ExecInspect tells how it is going.
+// ExecInspect returns the state of an exec.
 func (e *Engine) ExecInspect(_ context.Context, id string) (mobycontainer.ExecInspectResponse, error) {
 	x, err := e.findExec(id)
 	if err != nil {
@@ -303,7 +301,7 @@ func (e *Engine) ExecInspect(_ context.Context, id string) (mobycontainer.ExecIn
 	}, nil
 }
 
-// ExecResize sets its terminal's size.
+// ExecResize sets the size of an exec's terminal.
 func (e *Engine) ExecResize(ctx context.Context, id string, height, width uint32) error {
 	x, err := e.findExec(id)
 	if err != nil {
@@ -318,5 +316,5 @@ func (e *Engine) ExecResize(ctx context.Context, id string, height, width uint32
 	if err := proc.Resize(ctx, height, width); !errdefs.IsNotFound(err) {
 		return err
 	}
-	return apierror.Conflict("exec %s is not running", id) // no more
+	return apierror.Conflict("exec %s is not running", id) // it has exited
 }

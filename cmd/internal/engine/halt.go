@@ -2,31 +2,32 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 )
 
-// Halt ends all containers because the host goes down: each by its own stop signal and within its own time, side by side.
-// No user has stopped them, so those that their restart policy wants come back with the next daemon. From now on nothing
-// starts. Whoever calls Halt has ended the API before.
+// Halt stops all containers in parallel because the host is shutting down, each with its own signal and timeout.
+// Their restart policies bring them back with the next daemon. Nothing starts afterwards; the API must be closed already.
 func (e *Engine) Halt(ctx context.Context) error {
 	e.halting.Store(true)
 
 	var g errgroup.Group
-	for _, b := range e.all() {
+	for _, c := range e.cfg.Containers.All() {
 		g.Go(func() error {
-			b.op.Lock() // a start that is under way comes to its end first
-			running := b.statusCopy().Running()
-			b.op.Unlock()
+			c.Op.Lock() // wait for a start in progress
+			running := c.Status().Running()
+			c.Op.Unlock()
 
 			if !running {
 				return nil
 			}
-			if err := e.halt(ctx, b, "", nil); err != nil {
-				return fmt.Errorf("end container %s: %w", b.id[:12], err)
+			if err := e.stop(ctx, c, "", nil); err != nil {
+				return fmt.Errorf("end container %s: %w", c.ID[:12], err)
 			}
 			return nil
 		})
@@ -34,9 +35,27 @@ func (e *Engine) Halt(ctx context.Context) error {
 	return g.Wait()
 }
 
-// stoppedByUser keeps a container's restart policy from starting it again, unless it is the host that ends it.
-func (e *Engine) stoppedByUser(b *box) {
+// stoppedByUser disables a container's restart policy, unless the host is shutting down.
+func (e *Engine) stoppedByUser(c *inventory.Container) {
 	if !e.halting.Load() {
-		e.update(b, func(s *state.Status) { s.ManuallyStopped = true })
+		c.Update(func(s *state.Status) { s.ManuallyStopped = true })
 	}
+}
+
+// parallelStops bounds how many containers StopAll stops at once.
+const parallelStops = 32
+
+// StopAll stops containers in parallel, since each may take its whole timeout. A failure does not stop the others.
+func (e *Engine) StopAll(ctx context.Context, containers []*inventory.Container) error {
+	errs := make([]error, len(containers))
+	var g errgroup.Group
+	g.SetLimit(parallelStops)
+	for i, c := range containers {
+		g.Go(func() error {
+			errs[i] = e.stop(ctx, c, "", nil)
+			return nil
+		})
+	}
+	_ = g.Wait() // errs has every error, not just the first
+	return errors.Join(errs...)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/cmd/internal/undo"
 	"github.com/minictl/minictl/runtime/container"
@@ -27,46 +28,17 @@ const probeOutput = 4096
 // probeFailed is docker's exit code for a probe that could not run or took too long.
 const probeFailed = -1
 
-// monitor is one container's health check while that runs.
-type monitor struct {
-	mu   sync.Mutex
-	stop context.CancelFunc
-}
-
-// start ends an earlier round and gives the context of a new one.
-func (m *monitor) start(ctx context.Context) context.Context {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.stop != nil {
-		m.stop()
-	}
-	ctx, m.stop = context.WithCancel(ctx)
-	return ctx
-}
-
-// end gives false when no check ran.
-func (m *monitor) end() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.stop == nil {
-		return false
-	}
-	m.stop()
-	m.stop = nil
-	return true
-}
-
-// monitorHealth begins to probe a running container that has a health check. A fresh run begins as "starting"; one that
-// was taken up or unpaused goes on with the health it had.
-func (e *Engine) monitorHealth(b *box, task *ctrd.Task, fresh bool) {
-	spec := b.specCopy()
+// monitorHealth starts a running container's health check, if it has one.
+// A fresh run begins as "starting"; a restored or unpaused container keeps its health.
+func (e *Engine) monitorHealth(c *inventory.Container, task *ctrd.Task, fresh bool) {
+	spec := c.Spec()
 	check := container.NewCheck(spec.Config)
 	if check == nil {
 		return
 	}
 
-	if fresh || b.statusCopy().Health == nil {
-		e.update(b, func(s *state.Status) {
+	if fresh || c.Status().Health == nil {
+		c.Update(func(s *state.Status) {
 			h := mobycontainer.Health{Status: mobycontainer.Starting}
 			if s.Health != nil {
 				h.Log = s.Health.Log
@@ -75,21 +47,21 @@ func (e *Engine) monitorHealth(b *box, task *ctrd.Task, fresh bool) {
 		})
 	}
 
-	ctx := b.monitor.start(e.ctx)
-	e.spawn(func() {
-		watchHealth(ctx, check, b.statusCopy, func(ctx context.Context) mobycontainer.HealthcheckResult {
-			return e.probe(ctx, b, task, check)
-		}, func(r mobycontainer.HealthcheckResult) { e.probed(ctx, b, check, r) })
+	ctx := c.Monitor.Start(e.cfg.Background.Context())
+	e.cfg.Background.Go(func() {
+		watchHealth(ctx, check, c.Status, func(ctx context.Context) mobycontainer.HealthcheckResult {
+			return e.probe(ctx, c, task, check)
+		}, func(r mobycontainer.HealthcheckResult) { e.probed(ctx, c, check, r) })
 	})
 }
 
 // stopMonitor ends the check of a container that no longer runs. As with docker it counts as unhealthy from then on,
 // without an event.
-func (e *Engine) stopMonitor(b *box) {
-	if !b.monitor.end() {
+func (e *Engine) stopMonitor(c *inventory.Container) {
+	if !c.Monitor.Stop() {
 		return
 	}
-	e.update(b, func(s *state.Status) {
+	c.Update(func(s *state.Status) {
 		if s.Health != nil {
 			h := *s.Health
 			h.Status = mobycontainer.Unhealthy
@@ -125,35 +97,33 @@ func watchHealth(ctx context.Context, check *container.Check, status func() stat
 	}
 }
 
-// probed keeps a result. Only what changes the health is written to disk at once: a good container's probes would
-// otherwise keep the disk busy. The rest is written with the next change, or when the daemon ends.
-func (e *Engine) probed(ctx context.Context, b *box, check *container.Check, r mobycontainer.HealthcheckResult) {
+// probed records a probe's result.
+// Only a change of health is saved at once, or healthy containers would keep the disk busy. Other results are saved with the
+// next change, or when the daemon stops.
+func (e *Engine) probed(ctx context.Context, c *inventory.Container, check *container.Check, r mobycontainer.HealthcheckResult) {
 	var before, after mobycontainer.Health
-	b.mu.Lock()
-	if b.status.Health == nil || ctx.Err() != nil {
-		b.mu.Unlock()
-		return
-	}
-
-	before = *b.status.Health
-	after = check.Apply(before, r, b.status.StartedAt)
-	b.status.Health = &after
-	b.mu.Unlock()
+	c.Edit(func(s *state.Status) {
+		if s.Health != nil && ctx.Err() == nil {
+			before = *s.Health
+			after = check.Apply(before, r, s.StartedAt)
+			s.Health = &after
+		}
+	})
 	if before.Status == after.Status && before.FailingStreak == after.FailingStreak {
 		return
 	}
 
-	e.update(b, func(*state.Status) {})
+	c.Checkpoint()
 	if before.Status != after.Status {
-		e.event(b, events.Action(fmt.Sprintf("%s: %s", events.ActionHealthStatus, after.Status)))
+		e.event(c, events.Action(fmt.Sprintf("%s: %s", events.ActionHealthStatus, after.Status)))
 	}
 }
 
 // probe runs the check's command once in the container.
-func (e *Engine) probe(ctx context.Context, b *box, task *ctrd.Task, check *container.Check) mobycontainer.HealthcheckResult {
+func (e *Engine) probe(ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check) mobycontainer.HealthcheckResult {
 	r := mobycontainer.HealthcheckResult{Start: time.Now().UTC(), ExitCode: probeFailed}
 	out := &clippedBuffer{limit: probeOutput}
-	code, err := e.runProbe(ctx, b, task, check, out)
+	code, err := e.runProbe(ctx, c, task, check, out)
 	r.End, r.Output = time.Now().UTC(), out.String()
 	if err != nil {
 		r.Output = strings.TrimSuffix(err.Error()+": "+r.Output, ": ")
@@ -163,22 +133,22 @@ func (e *Engine) probe(ctx context.Context, b *box, task *ctrd.Task, check *cont
 	return r
 }
 
-func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *container.Check, out *clippedBuffer) (int, error) {
-	x := &execution{id: state.NewID(), containerID: b.id, req: mobycontainer.ExecCreateRequest{Cmd: check.Args}}
-	p, err := e.process(b, x, mobycontainer.ExecStartRequest{})
+func (e *Engine) runProbe(ctx context.Context, c *inventory.Container, task *ctrd.Task, check *container.Check, out *clippedBuffer) (int, error) {
+	x := &execution{id: state.NewID(), containerID: c.ID, req: mobycontainer.ExecCreateRequest{Cmd: check.Args}}
+	p, err := e.process(c, x, mobycontainer.ExecStartRequest{})
 	if err != nil {
 		return 0, err
 	}
 
 	command := strings.Join(check.Args, " ")
-	e.event(b, events.Action("exec_create: "+command), "execID", x.id)
+	e.event(c, events.Action("exec_create: "+command), "execID", x.id)
 	proc, err := task.Exec(ctx, x.id, p, ctrd.ExecOptions{Stdout: true, Stderr: true})
 	if err != nil {
 		return 0, execError(err)
 	}
 	defer func() {
 		if err := proc.Delete(context.WithoutCancel(ctx)); err != nil && !errdefs.IsNotFound(err) {
-			e.log.Debug("delete health probe", "container", b.id, "err", err)
+			e.cfg.Log.Debug("delete health probe", "container", c.ID, "err", err)
 		}
 	}()
 
@@ -198,18 +168,18 @@ func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *c
 		return 0, execError(err)
 	}
 
-	e.event(b, events.Action("exec_start: "+command), "execID", x.id)
+	e.event(c, events.Action("exec_start: "+command), "execID", x.id)
 	timer := time.NewTimer(check.Timeout)
 	defer timer.Stop()
 
 	select {
 	case st := <-exit:
-		select { // what the command left behind may hold on to its output
+		select { // a child of the command may keep its output open
 		case <-read:
 		case <-timer.C:
 		case <-ctx.Done():
 		}
-		e.event(b, events.ActionExecDie, append(exitAttr(int(st.Code)), "execID", x.id)...)
+		e.event(c, events.ActionExecDie, append(exitAttr(int(st.Code)), "execID", x.id)...)
 		return int(st.Code), nil
 	case <-timer.C:
 		err = apierror.Unavailable("Health check exceeded timeout (%v)", check.Timeout)
@@ -223,15 +193,15 @@ func (e *Engine) runProbe(ctx context.Context, b *box, task *ctrd.Task, check *c
 
 // endProbe kills a probe that took too long, or whose container has been stopped or paused.
 func (e *Engine) endProbe(proc *ctrd.Exec, exit <-chan ctrd.ExitStatus) {
-	ctx, cancel := undo.Detach(e.ctx)
+	ctx, cancel := undo.Detach(e.cfg.Background.Context())
 	defer cancel()
 	if proc.Kill(ctx, syscall.SIGKILL) != nil {
 		return // gone already, and its container may be as well
 	}
 	select {
 	case <-exit:
-	case <-time.After(time.Second): // one that hangs in the kernel, or is frozen, is left behind
-	case <-e.ctx.Done():
+	case <-time.After(time.Second): // give up on a probe that is frozen or hangs in the kernel
+	case <-e.cfg.Background.Context().Done():
 	}
 }
 
@@ -255,7 +225,7 @@ func (b *clippedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String is what was kept, with an ellipsis if there was more.
+// String returns the kept output, with an ellipsis if there was more.
 func (b *clippedBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -266,7 +236,7 @@ func (b *clippedBuffer) String() string {
 	return out
 }
 
-// healthSummary is the health as lists show it.
+// healthSummary returns the health as lists show it.
 func healthSummary(s *state.Status) *mobycontainer.HealthSummary {
 	if s.Health == nil {
 		return &mobycontainer.HealthSummary{Status: mobycontainer.NoHealthcheck}
@@ -274,11 +244,11 @@ func healthSummary(s *state.Status) *mobycontainer.HealthSummary {
 	return &mobycontainer.HealthSummary{Status: s.Health.Status, FailingStreak: s.Health.FailingStreak}
 }
 
-// keepHealth writes the results that are only in memory: the daemon ends.
-func (e *Engine) keepHealth() {
-	for _, b := range e.all() {
-		if b.statusCopy().Health != nil {
-			e.update(b, func(*state.Status) {})
+// SaveHealth saves the probes' results that are only in memory. The daemon calls it when it stops.
+func (e *Engine) SaveHealth() {
+	for _, c := range e.cfg.Containers.All() {
+		if c.Status().Health != nil {
+			c.Checkpoint()
 		}
 	}
 }

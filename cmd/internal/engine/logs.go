@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/filters"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/logs"
@@ -25,36 +26,36 @@ import (
 
 // ContainerLogs writes a container's output as the Engine API frames it: raw with a TTY, multiplexed without.
 func (e *Engine) ContainerLogs(ctx context.Context, ref string, o api.LogsOptions, w io.Writer) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
-	return e.writeLogs(ctx, b, o, framer{tty: b.specCopy().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}, w)
+	return e.writeLogs(ctx, c, o, framer{tty: c.Spec().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}, w)
 }
 
-// taskLabels tell on a container, and in its log's details, whose task it is: docker's CLI finds them there.
+// taskLabels identify a container's task. docker's CLI expects them in the details of each log line.
 var taskLabels = []string{object.LabelNode, object.LabelService, object.LabelTaskID}
 
 // TaskLogs writes the output of a container that belongs to a service's task, multiplexed also if it has a terminal. Each
 // piece of a long line begins with time and details, since other tasks' lines come between them.
 func (e *Engine) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
-	b, err := e.find(id)
+	c, err := e.cfg.Containers.Find(id)
 	if err != nil {
 		return err
 	}
 	f := framer{stamps: o.Timestamps, details: o.Details, task: map[string]string{}}
-	labels := b.specCopy().Config.Labels
+	labels := c.Spec().Config.Labels
 	for _, l := range taskLabels {
 		if labels[l] == "" {
 			return fmt.Errorf("container %s belongs to no service: %w", id, errdefs.ErrNotFound)
 		}
 		f.task[l] = labels[l]
 	}
-	return e.writeLogs(ctx, b, o, f, w)
+	return e.writeLogs(ctx, c, o, f, w)
 }
 
-func (e *Engine) writeLogs(ctx context.Context, b *box, o api.LogsOptions, f framer, w io.Writer) error {
-	spec := b.specCopy()
+func (e *Engine) writeLogs(ctx context.Context, c *inventory.Container, o api.LogsOptions, f framer, w io.Writer) error {
+	spec := c.Spec()
 	if !o.Stdout && !o.Stderr {
 		return apierror.Invalid("Bad parameters: you must choose at least one stream")
 	}
@@ -68,18 +69,16 @@ func (e *Engine) writeLogs(ctx context.Context, b *box, o api.LogsOptions, f fra
 		return err
 	}
 
-	b.mu.Lock()
-	opts.Done = b.gone
-	b.mu.Unlock()
+	opts.Done = c.Gone()
 
 	opts.Follow = o.Follow && opts.Done != nil
-	// Every write to the client is a system call here and one there, so lines go together as long as there are more.
+	// Lines are batched while more are ready: each write costs a system call on both ends.
 	out := bufio.NewWriterSize(w, logBuffer)
 	opts.Idle = func() { _ = out.Flush() } // the next write has the error too
 
-	for entry, err := range logs.Read(ctx, e.logDir(b.id), opts) {
+	for entry, err := range logs.Read(ctx, e.logDir(c.ID), opts) {
 		if err != nil {
-			_ = out.Flush() // what was read is the client's, and then the reason why there is no more
+			_ = out.Flush() // the client gets the lines read so far, then the error
 			return err
 		}
 		if entry.Stream == "stdout" && !o.Stdout || entry.Stream == "stderr" && !o.Stderr {
@@ -92,7 +91,7 @@ func (e *Engine) writeLogs(ctx context.Context, b *box, o api.LogsOptions, f fra
 	return out.Flush()
 }
 
-// logBuffer is how many bytes of log lines go to a client at once, if there are so many.
+// logBuffer is the most that is written to a client at once, in bytes.
 const logBuffer = 32 << 10
 
 func logOptions(o api.LogsOptions) (opts logs.Options, err error) {
@@ -116,15 +115,15 @@ func logOptions(o api.LogsOptions) (opts logs.Options, err error) {
 	return opts, nil
 }
 
-// framer puts lines into the form that clients take apart.
+// framer writes log entries in the Engine API's framing.
 type framer struct {
 	tty, stamps, details bool
-	goesOn               map[string]bool   // the stream's last piece had no end of its line
-	task                 map[string]string // details of every piece; nil: of no task
+	goesOn               map[string]bool   // by stream: the last entry was a partial line
+	task                 map[string]string // details added to every entry; nil if the container is not a task's
 }
 
-// write frames one line: stream number, three zeros, length, payload. Of a line in pieces only the first one begins with
-// time and details.
+// write writes one frame: stream number, three zeros, length, payload. Only the first piece of a long line gets time and
+// details.
 func (f *framer) write(w *bufio.Writer, entry logs.Entry) error {
 	line := entry.Line
 	if !f.goesOn[entry.Stream] {
@@ -166,7 +165,7 @@ func (f *framer) head(entry logs.Entry) []byte {
 	if f.task != nil {
 		attrs = maps.Clone(f.task)
 		for k, v := range entry.Attrs {
-			if _, ours := f.task[k]; !ours { // a container may say what it likes, not whose it is
+			if _, ours := f.task[k]; !ours { // a container's own attributes must not override the task's
 				attrs[k] = v
 			}
 		}

@@ -1,11 +1,17 @@
 package engine
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/minictl/minictl/cmd/internal/apierror"
@@ -16,15 +22,15 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// resolveMounts says what the new container gets mounted: what other containers have, over that what the flags ask for,
-// and volumes where the image wants them. Each volume has its name afterwards.
+// resolveMounts computes a new container's mounts: --volumes-from, then its own flags, then the image's volumes. It names
+// anonymous volumes.
 func (e *Engine) resolveMounts(s *container.Spec) error {
-	wished, err := container.Mounts(s.HostConfig, e.cfg.Root, e.cfg.ExecRoot)
+	requested, err := container.Mounts(s.HostConfig, e.cfg.Root, e.cfg.ExecRoot)
 	if err != nil {
 		return err
 	}
 
-	for _, m := range wished {
+	for _, m := range requested {
 		if m.Type == mount.TypeBind && !m.Create {
 			if err := missingSource(m); err != nil {
 				return err
@@ -38,14 +44,14 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 		if err != nil {
 			return err
 		}
-		other, err := e.find(ref)
+		other, err := e.cfg.Containers.Find(ref)
 		if err != nil {
 			return apierror.Invalid("%v", err) // a 404 would make clients pull the image
 		}
-		inherited = container.Overlay(inherited, container.Inherit(other.specCopy().Mounts, readOnly))
+		inherited = container.Overlay(inherited, container.Inherit(other.Spec().Mounts, readOnly))
 	}
 
-	mounts := container.Overlay(inherited, wished)
+	mounts := container.Overlay(inherited, requested)
 	anonymous, err := container.Anonymous(s.Config, s.HostConfig, mounts)
 	if err != nil {
 		return err
@@ -67,10 +73,10 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 	return nil
 }
 
-// userMounts are the binds, volumes, tmpfs and the three files of a container, outer ones first.
+// userMounts returns a container's binds, volumes, tmpfs and files in /etc, outer ones first.
 func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	mounts := oci.Tmpfs(s.HostConfig)
-	etc, err := e.etcFiles(s)
+	etc, err := e.cfg.Names.Mounts(s)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +101,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	return append(mounts, etc...), nil // inside whatever the user has mounted at /etc
 }
 
-// mountPoints are the mounts in docker's form.
+// mountPoints returns the mounts in docker's form.
 func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 	out := []mobycontainer.MountPoint{}
 	for _, m := range s.Mounts {
@@ -114,4 +120,75 @@ func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 		}
 	}
 	return out
+}
+
+// prepareBind creates a missing source directory for -v, as docker does, and refuses it for --mount.
+func (e *Engine) prepareBind(b *container.Mount) error {
+	if b.Create {
+		if err := makeSource(b.Source); err != nil {
+			return fmt.Errorf("bind %s: %w", b.Source, err)
+		}
+	} else if err := missingSource(*b); err != nil {
+		return err
+	}
+
+	err := checkPropagation(*b)
+	if err != nil && b.Propagation == "rslave" && b.Shows(e.cfg.Root, e.cfg.ExecRoot) {
+		b.Propagation, err = "rprivate", nil // the host shares no mounts, and the user asked for no propagation
+	}
+	return err
+}
+
+// makeSource creates a directory if the path does not exist.
+func makeSource(path string) error {
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.MkdirAll(path, 0o755)
+}
+
+// missingSource refuses a bind whose source does not exist.
+func missingSource(b container.Mount) error {
+	_, err := os.Stat(b.Source)
+	if errors.Is(err, fs.ErrNotExist) {
+		return apierror.Invalid("invalid mount config for type \"bind\": bind source path does not exist: %s", b.Source)
+	}
+	if err != nil {
+		return apierror.Invalid("invalid mount config for type \"bind\": %v", err)
+	}
+	return nil
+}
+
+// checkPropagation refuses a propagation that the kernel would silently ignore, because the source's mount is not shared.
+func checkPropagation(b container.Mount) error {
+	shared, slave := strings.HasSuffix(b.Propagation, "shared"), strings.HasSuffix(b.Propagation, "slave")
+	if !shared && !slave {
+		return nil
+	}
+
+	source, err := filepath.EvalSymlinks(b.Source)
+	if err != nil {
+		return fmt.Errorf("bind %s: %w", b.Source, err)
+	}
+
+	all, err := mountinfo.GetMounts(mountinfo.ParentsFilter(source))
+	if err != nil {
+		return fmt.Errorf("bind %s: %w", b.Source, err)
+	}
+
+	var on *mountinfo.Info // the innermost
+	for _, m := range all {
+		if on == nil || len(m.Mountpoint) >= len(on.Mountpoint) {
+			on = m
+		}
+	}
+
+	switch {
+	case on == nil || strings.Contains(on.Optional, "shared:"):
+	case shared:
+		return apierror.Invalid("path %s is mounted on %s but it is not a shared mount", b.Source, on.Mountpoint)
+	case !strings.Contains(on.Optional, "master:"):
+		return apierror.Invalid("path %s is mounted on %s but it is not a shared or slave mount", b.Source, on.Mountpoint)
+	}
+	return nil
 }

@@ -14,8 +14,8 @@ import (
 // runcByType is another of docker's names for runc.
 const runcByType = "io.containerd.runc.v2"
 
-// pickOCI puts this host's OCI runtime into a configuration that leaves it open, and refuses one that is not here. A host without any
-// may make containers all the same: their start says what to install.
+// pickOCI sets the default OCI runtime if h names none, and refuses one that is not installed.
+// A host without any may still create containers: their start says what to install.
 func pickOCI(h *mobycontainer.HostConfig, have []ctrd.OCIRuntime) error {
 	if len(have) == 0 {
 		return nil
@@ -31,9 +31,9 @@ func pickOCI(h *mobycontainer.HostConfig, have []ctrd.OCIRuntime) error {
 	return nil
 }
 
-// defaultOCI is the one of containers that do not ask for any; none has no name.
-func (e *Engine) defaultOCI(have []ctrd.OCIRuntime) ctrd.OCIRuntime {
-	if i := slices.Index(ociNames(have), ociName(e.live().Containers.Runtime)); i >= 0 {
+// DefaultRuntime returns the OCI runtime of containers that name none, or the zero value if none is installed.
+func (e *Engine) DefaultRuntime(have []ctrd.OCIRuntime) ctrd.OCIRuntime {
+	if i := slices.Index(ociNames(have), ociName(e.cfg.Defaults().Runtime)); i >= 0 {
 		return have[i]
 	}
 	if len(have) == 0 {
@@ -42,8 +42,7 @@ func (e *Engine) defaultOCI(have []ctrd.OCIRuntime) ctrd.OCIRuntime {
 	return have[0]
 }
 
-// startOCI gives the OCI runtime for a start. A container outlives the one that it was made with: systems replace runc by
-// crun when they are upgraded.
+// startOCI returns the OCI runtime for a start. The container's own may be gone: system upgrades replace runc by crun.
 func startOCI(made string, have []ctrd.OCIRuntime) (name, warning string) {
 	name = ociName(made)
 	if name == "" || len(have) == 0 || slices.Contains(ociNames(have), name) {

@@ -8,102 +8,90 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
 // ContainerPause freezes all processes of a container.
 func (e *Engine) ContainerPause(ctx context.Context, ref string) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	c.Op.Lock()
+	defer c.Op.Unlock()
 
-	task, err := b.live(ref)
+	task, err := c.LiveTask(ref)
 	if err != nil {
 		return err
 	}
 
-	if b.statusCopy().State == mobycontainer.StatePaused {
+	if c.Status().State == mobycontainer.StatePaused {
 		return apierror.Conflict("container %s is already paused", ref)
 	}
 
-	e.stopMonitor(b) // a probe would freeze, too
+	e.stopMonitor(c) // a probe would freeze, too
 	if err := task.Pause(ctx); err != nil {
-		e.monitorHealth(b, task, false)
+		e.monitorHealth(c, task, false)
 		return fmt.Errorf("cannot pause container %s: %w", ref, err)
 	}
 
-	e.update(b, func(s *state.Status) { s.State = mobycontainer.StatePaused })
-	e.event(b, events.ActionPause)
+	c.Update(func(s *state.Status) { s.State = mobycontainer.StatePaused })
+	e.event(c, events.ActionPause)
 	return nil
 }
 
-// ContainerUnpause lets them go on.
+// ContainerUnpause resumes a paused container.
 func (e *Engine) ContainerUnpause(ctx context.Context, ref string) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	c.Op.Lock()
+	defer c.Op.Unlock()
 
-	task, err := b.live(ref)
+	task, err := c.LiveTask(ref)
 	if err != nil {
 		return err
 	}
 
-	if b.statusCopy().State != mobycontainer.StatePaused {
+	if c.Status().State != mobycontainer.StatePaused {
 		return apierror.Conflict("container %s is not paused", ref)
 	}
 	if err := task.Resume(ctx); err != nil {
 		return fmt.Errorf("cannot unpause container %s: %w", ref, err)
 	}
 
-	e.unpaused(b, task)
+	e.unpaused(c, task)
 	return nil
 }
 
-// unpaused makes it a fact that a container goes on.
-func (e *Engine) unpaused(b *box, task *ctrd.Task) {
-	e.update(b, func(s *state.Status) { s.State = mobycontainer.StateRunning })
-	e.monitorHealth(b, task, false)
-	e.event(b, events.ActionUnPause)
+// unpaused records that a container is running again.
+func (e *Engine) unpaused(c *inventory.Container, task *ctrd.Task) {
+	c.Update(func(s *state.Status) { s.State = mobycontainer.StateRunning })
+	e.monitorHealth(c, task, false)
+	e.event(c, events.ActionUnPause)
 }
 
-// thaw lets a frozen container act upon the signal that is to end it: until then the signal waits.
-func (e *Engine) thaw(ctx context.Context, b *box, task *ctrd.Task) {
-	if b.statusCopy().State != mobycontainer.StatePaused {
+// thaw resumes a paused container, which cannot act on its stop signal otherwise.
+func (e *Engine) thaw(ctx context.Context, c *inventory.Container, task *ctrd.Task) {
+	if c.Status().State != mobycontainer.StatePaused {
 		return
 	}
 	if err := task.Resume(ctx); err != nil {
-		e.log.Debug("unpause a container that is being stopped", "container", b.id, "err", err)
+		e.cfg.Log.Debug("unpause a container that is being stopped", "container", c.ID, "err", err)
 	}
 
-	b.mu.Lock()
-	paused := b.status.State == mobycontainer.StatePaused
+	var paused bool
+	c.Edit(func(s *state.Status) {
+		if paused = s.State == mobycontainer.StatePaused; paused {
+			s.State = mobycontainer.StateRunning
+		}
+	})
 	if paused {
-		b.status.State = mobycontainer.StateRunning
+		e.event(c, events.ActionUnPause)
 	}
-	b.mu.Unlock()
-	if paused {
-		e.event(b, events.ActionUnPause)
-	}
-}
-
-// live gives the task of a running container, or docker's sentence for one that does not run.
-func (b *box) live(ref string) (*ctrd.Task, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	switch {
-	case b.status.State == mobycontainer.StateRestarting:
-		return nil, apierror.Conflict("Container %s is restarting, wait until the container is running", ref)
-	case b.task == nil || !b.status.Running():
-		return nil, apierror.Conflict("container %s is not running", ref)
-	}
-	return b.task, nil
 }

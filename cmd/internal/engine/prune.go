@@ -20,23 +20,23 @@ func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontai
 		return report, err
 	}
 
-	for _, b := range e.all() {
-		spec, st := b.specCopy(), b.statusCopy()
+	for _, c := range e.cfg.Containers.All() {
+		spec, st := c.Spec(), c.Status()
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
 			continue
 		}
-		size, _ := e.rt.Usage(ctx, b.id) // one that is half removed has none
-		switch err := e.ContainerRemove(ctx, b.id, false, false); {
-		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // somebody was faster, or has started it
+		size, _ := e.cfg.Files.Usage(ctx, c.ID) // a half-removed container has no size
+		switch err := e.ContainerRemove(ctx, c.ID, false, false); {
+		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // removed or started meanwhile
 		case err != nil:
 			return report, err
 		default:
-			report.ContainersDeleted = append(report.ContainersDeleted, b.id)
+			report.ContainersDeleted = append(report.ContainersDeleted, c.ID)
 			report.SpaceReclaimed += uint64(max(size, 0))
 		}
 	}
 
-	e.events.Pruned(events.ContainerEventType, report.SpaceReclaimed)
+	e.cfg.Events.Pruned(events.ContainerEventType, report.SpaceReclaimed)
 	return report, nil
 }
 
@@ -44,13 +44,13 @@ func prunable(s mobycontainer.ContainerState) bool {
 	return s == mobycontainer.StateCreated || s == mobycontainer.StateExited || s == mobycontainer.StateDead
 }
 
-// containerSizes are what a container's own layer takes, and that together with its image's; -1 where it is not known.
+// containerSizes returns the size of a container's own layer, and that plus its image's; -1 if unknown.
 func (e *Engine) containerSizes(ctx context.Context, s *container.Spec) (own, whole int64) {
-	own, err := e.rt.Usage(ctx, s.ID)
+	own, err := e.cfg.Files.Usage(ctx, s.ID)
 	if err != nil {
 		return -1, -1
 	}
-	img, err := e.rt.Image(ctx, s.ImageID)
+	img, err := e.cfg.Images.Image(ctx, s.ImageID)
 	if err != nil {
 		return own, -1
 	}

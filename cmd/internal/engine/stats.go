@@ -10,27 +10,28 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/cgroup"
 )
 
-// statsInterval is docker's pace.
+// statsInterval is docker's time between two samples.
 const statsInterval = time.Second
 
-// ContainerStats hands out samples: one for oneShot, two taken an interval apart and shown as one when it does not
-// stream, else one per interval until ctx ends or send fails. Each carries the processor time of the one before. A
-// container that does not run has empty ones.
+// ContainerStats sends usage samples, each with the CPU time of the one before. A stopped container's are empty.
+// With stream it sends one per interval until ctx ends or send fails. Otherwise it sends one: at once for oneShot, else after
+// an interval.
 func (e *Engine) ContainerStats(ctx context.Context, ref string, stream, oneShot bool, send func(mobycontainer.StatsResponse) error) error {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(e.ctx, cancel)()
-	return sampled(ctx, stream, oneShot, func() (mobycontainer.StatsResponse, bool) { return e.sample(b) }, send)
+	defer context.AfterFunc(e.cfg.Background.Context(), cancel)()
+	return sampled(ctx, stream, oneShot, func() (mobycontainer.StatsResponse, bool) { return e.sample(c) }, send)
 }
 
-// sampled is ContainerStats' pace. take gives false once the container is removed.
+// sampled implements the timing of ContainerStats. take reports false once the container is removed.
 func sampled(ctx context.Context, stream, oneShot bool, take func() (mobycontainer.StatsResponse, bool), send func(mobycontainer.StatsResponse) error) error {
 	s, ok := take()
 	if oneShot || !ok || (!stream && s.Read.IsZero()) {
@@ -64,14 +65,11 @@ func sampled(ctx context.Context, stream, oneShot bool, take func() (mobycontain
 	}
 }
 
-// sample is one moment of a container.
-func (e *Engine) sample(b *box) (mobycontainer.StatsResponse, bool) {
-	b.mu.Lock()
-	s := mobycontainer.StatsResponse{ID: b.id, Name: "/" + b.spec.Name, OSType: "linux"}
-	task, pid, removed := b.task, b.status.Pid, b.removed
-	hostNet := b.spec.HostConfig.NetworkMode.IsHost()
-	b.mu.Unlock()
-	if removed {
+// sample reads a container's current usage.
+func (e *Engine) sample(c *inventory.Container) (mobycontainer.StatsResponse, bool) {
+	spec, task, pid := c.Spec(), c.Task(), c.Status().Pid
+	s := mobycontainer.StatsResponse{ID: c.ID, Name: "/" + spec.Name, OSType: "linux"}
+	if c.Removed() {
 		return s, false
 	}
 
@@ -85,15 +83,15 @@ func (e *Engine) sample(b *box) (mobycontainer.StatsResponse, bool) {
 	}
 
 	s.Read = time.Now().UTC()
-	fillStats(&s, used, memoryTotal())
+	fillStats(&s, used, e.cfg.MemoryTotal())
 	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
-	if !hostNet {
+	if !spec.HostConfig.NetworkMode.IsHost() {
 		s.Networks = interfaces(pid)
 	}
 	return s, true
 }
 
-// fillStats words a cgroup's counters as docker does. memory is the machine's: no limit is shown as all of it.
+// fillStats converts a cgroup's counters to docker's form. memory is the machine's, which is shown if there is no limit.
 func fillStats(s *mobycontainer.StatsResponse, used cgroup.Stats, memory int64) {
 	s.CPUStats.CPUUsage = mobycontainer.CPUUsage{
 		TotalUsage: used.CPU.Total, PercpuUsage: used.CPU.PerCPU, UsageInKernelmode: used.CPU.Kernel, UsageInUsermode: used.CPU.User,
@@ -126,7 +124,7 @@ func blkio(in []cgroup.IO) []mobycontainer.BlkioStatEntry {
 	return out
 }
 
-// systemCPU is the machine's processor time so far in nanoseconds, and how many processors it has (proc_stat(5)).
+// systemCPU returns the machine's total CPU time and its number of processors (proc_stat(5)).
 func systemCPU() (nanoseconds uint64, cpus uint32) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {

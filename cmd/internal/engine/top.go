@@ -22,7 +22,7 @@ var renamedPID = regexp.MustCompile(`(\S*)=\s*(PID\S*)|\bpid=`)
 
 // ContainerTop lists a container's processes as this host's ps shows them.
 func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontainer.TopResponse, error) {
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return mobycontainer.TopResponse{}, err
 	}
@@ -34,20 +34,18 @@ func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontai
 		return mobycontainer.TopResponse{}, apierror.Invalid("specifying %q is not allowed", m)
 	}
 
-	b.mu.Lock()
-	task, restarting := b.task, b.status.State == mobycontainer.StateRestarting
-	b.mu.Unlock()
+	task, restarting := c.Task(), c.Status().State == mobycontainer.StateRestarting
 
 	switch {
 	case restarting:
 		return mobycontainer.TopResponse{}, apierror.Conflict("Container %s is restarting, wait until the container is running", ref)
 	case task == nil:
-		return mobycontainer.TopResponse{}, apierror.Conflict("container %s is not running", b.id)
+		return mobycontainer.TopResponse{}, apierror.Conflict("container %s is not running", c.ID)
 	}
 
 	pids, err := task.Pids(ctx)
 	if err != nil {
-		return mobycontainer.TopResponse{}, fmt.Errorf("list processes of %s: %w", b.id[:12], err)
+		return mobycontainer.TopResponse{}, fmt.Errorf("list processes of %s: %w", c.ID[:12], err)
 	}
 
 	out, err := runPS(ctx, strings.Fields(args), pids)
@@ -57,7 +55,7 @@ func (e *Engine) ContainerTop(ctx context.Context, ref, args string) (mobycontai
 
 	top, err := parsePS(out, pids)
 	if err == nil {
-		e.event(b, events.ActionTop)
+		e.event(c, events.ActionTop)
 	}
 	return top, err
 }
@@ -118,7 +116,7 @@ func parsePS(out []byte, pids []int) (mobycontainer.TopResponse, error) {
 	return top, nil
 }
 
-// row gives the last column everything that is left: a command has spaces.
+// row joins the surplus fields into the last column, because a command contains spaces.
 func row(f []string, columns int) []string {
 	if len(f) <= columns {
 		return f

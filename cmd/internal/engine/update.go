@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/apierror"
-	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/oci"
@@ -22,7 +22,7 @@ import (
 // ContainerUpdate changes the limits and the restart policy of a container, at once if it runs. All or nothing.
 func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontainer.UpdateConfig) (mobycontainer.UpdateResponse, error) {
 	resp := mobycontainer.UpdateResponse{Warnings: []string{}}
-	b, err := e.find(ref)
+	c, err := e.cfg.Containers.Find(ref)
 	if err != nil {
 		return resp, err
 	}
@@ -31,15 +31,15 @@ func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontaine
 	}
 	resp.Warnings = append(resp.Warnings, oci.DropMissing(&u.Resources, e.cfg.Host)...)
 
-	b.op.Lock()
-	defer b.op.Unlock()
+	c.Op.Lock()
+	defer c.Op.Unlock()
 
-	if b.removed {
+	if c.Removed() {
 		return resp, apierror.NotFound("No such container: %s", ref)
 	}
 
 	// A copy: readers of the old one must not see it change.
-	h := *b.specCopy().HostConfig
+	h := *c.Spec().HostConfig
 	if h.Resources, err = container.UpdateResources(h.Resources, u.Resources); err != nil {
 		return resp, err
 	}
@@ -55,29 +55,27 @@ func (e *Engine) ContainerUpdate(ctx context.Context, ref string, u mobycontaine
 		h.RestartPolicy = u.RestartPolicy
 	}
 
-	if task, err := b.live(ref); err == nil {
-		if err := e.applyLimits(ctx, b, task, &h); err != nil {
+	if task, err := c.LiveTask(ref); err == nil {
+		if err := e.applyLimits(ctx, c, task, &h); err != nil {
 			return resp, err
 		}
 	}
 
-	b.mu.Lock()
-	b.spec.HostConfig = &h
-	b.mu.Unlock()
+	c.EditSpec(func(s *container.Spec) { s.HostConfig = &h })
 
-	e.update(b, func(*state.Status) {})
-	e.event(b, events.ActionUpdate)
+	c.Checkpoint()
+	e.event(c, events.ActionUpdate)
 	return resp, nil
 }
 
-// applyLimits gives a running container other limits, and the old ones again when the kernel refuses one of them.
-func (e *Engine) applyLimits(ctx context.Context, b *box, task *ctrd.Task, h *mobycontainer.HostConfig) error {
-	old := b.specCopy().HostConfig
+// applyLimits changes a running container's limits, and restores the old ones if the kernel refuses any.
+func (e *Engine) applyLimits(ctx context.Context, c *inventory.Container, task *ctrd.Task, h *mobycontainer.HostConfig) error {
+	old := c.Spec().HostConfig
 	if err := task.Update(ctx, oci.UpdatedResources(h, e.cfg.Host)); err != nil {
 		if uerr := task.Update(context.WithoutCancel(ctx), oci.UpdatedResources(old, e.cfg.Host)); uerr != nil {
-			e.log.Error("give a container its old limits again", "container", b.id, "err", uerr)
+			e.cfg.Log.Error("give a container its old limits again", "container", c.ID, "err", uerr)
 		}
-		return fmt.Errorf("cannot update container %s: %w", b.id, err)
+		return fmt.Errorf("cannot update container %s: %w", c.ID, err)
 	}
 	return nil
 }
@@ -124,7 +122,7 @@ func checkCPUs(r *mobycontainer.Resources) error {
 	return nil
 }
 
-// onlineCPUs are the numbers of the processors that run; nil when the kernel does not say.
+// onlineCPUs returns the numbers of the online processors, or nil if they are unknown.
 func onlineCPUs() []int {
 	b, err := os.ReadFile("/sys/devices/system/cpu/online")
 	if err != nil {
@@ -145,7 +143,7 @@ func showCPUs(list []int) string {
 	return strings.Join(out, ",")
 }
 
-// maxCPU bounds the numbers in a list, which would otherwise be an easy way to have much memory allocated.
+// maxCPU bounds the numbers in a list, and with them the memory that a request can allocate.
 const maxCPU = 8192
 
 // parseCPUList reads the kernel's list format, such as "0-3,7" (cpuset(7)).

@@ -17,10 +17,10 @@ import (
 	"github.com/minictl/minictl/runtime/oci"
 )
 
-// maxUserFile bounds how much of a container's passwd or group file is read: it is the container's to write.
+// maxUserFile bounds how much is read of passwd and group, which the container controls.
 const maxUserFile = 4 << 20
 
-// userFiles are the two files that names of users are looked up in.
+// userFiles are a container's /etc/passwd and /etc/group.
 type userFiles struct{ passwd, group []byte }
 
 // userCache keeps root's entry per image: most containers run as root, and mounting each one's root file system just to
@@ -30,7 +30,7 @@ type userCache struct {
 	files map[string]userFiles // by image ID
 }
 
-// user resolves whom the container's process runs as.
+// user resolves the user of a container's process, and its home directory.
 func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, string, error) {
 	asked, extra := s.Config.User, s.HostConfig.GroupAdd
 	e.users.mu.Lock()
@@ -38,7 +38,7 @@ func (e *Engine) user(ctx context.Context, s *container.Spec) (specs.User, strin
 	e.users.mu.Unlock()
 
 	if !ok || oci.NeedsFiles(asked, extra) {
-		err := e.rt.RootFS(ctx, s.ID, func(root string) (err error) {
+		err := e.cfg.Files.RootFS(ctx, s.ID, func(root string) (err error) {
 			files, err = readUserFiles(root)
 			return err
 		})
@@ -67,7 +67,7 @@ func readUserFiles(dir string) (userFiles, error) {
 	defer root.Close()
 
 	read := func(name string) ([]byte, error) {
-		f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe would wait for somebody who writes
+		f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // opening a FIFO would block
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
 		}

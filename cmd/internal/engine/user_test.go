@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A container controls its passwd. If that is a FIFO, reading it must not block the daemon (or this test).
 func TestUserFilesThatAreNone(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "etc"), 0o755); err != nil {
@@ -17,10 +19,20 @@ func TestUserFilesThatAreNone(t *testing.T) {
 	if err := unix.Mkfifo(filepath.Join(dir, "etc/passwd"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	read := make(chan error, 1)
-	go func() { _, err := readUserFiles(dir); read <- err }()
-	eventually(t, "a pipe is refused", func() bool { return len(read) == 1 })
-	if err := <-read; !errdefs.IsInvalidArgument(err) {
+
+	if _, err := readUserFiles(dir); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("err = %v", err)
+	}
+}
+
+// A symlink in a container cannot lead to the host's files.
+func TestUserFilesStayInside(t *testing.T) {
+	root := t.TempDir()
+	if err := errors.Join(os.Mkdir(filepath.Join(root, "etc"), 0o755), os.Symlink("/etc/passwd", filepath.Join(root, "etc/passwd"))); err != nil {
+		t.Fatal(err)
+	}
+
+	if u, err := readUserFiles(root); err == nil && len(u.passwd) > 0 {
+		t.Errorf("a container's link led to the host's passwd: %s", u.passwd)
 	}
 }

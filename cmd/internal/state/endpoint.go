@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/netdriver"
 )
 
@@ -75,4 +76,32 @@ func (e *Endpoint) ForDriver() netdriver.Endpoint {
 		d.Gateway6 = e.Gateway6
 	}
 	return d
+}
+
+// Record returns the endpoint as other hosts need it. network is the key of its network in the records.
+func (e *Endpoint) Record(network, containerID, name string) cluster.Record {
+	r := cluster.Record{ID: e.ID, Network: network, Container: containerID, Name: name, Names: e.Names, MAC: e.MAC}
+	if e.Address.IsValid() {
+		r.Address, r.PrefixLen = e.Address.Addr(), e.Address.Bits()
+	}
+	if e.Address6.IsValid() {
+		r.Address6, r.PrefixLen6 = e.Address6.Addr(), e.Address6.Bits()
+	}
+	return r
+}
+
+// Without returns the endpoints of all that are not among others.
+func Without(all, others []Endpoint) []Endpoint {
+	return slices.DeleteFunc(slices.Clone(all), func(e Endpoint) bool {
+		return slices.ContainsFunc(others, func(o Endpoint) bool { return o.ID == e.ID })
+	})
+}
+
+// Addrs returns an endpoint's addresses without their prefix lengths.
+func Addrs(prefixes []netip.Prefix) []netip.Addr {
+	var out []netip.Addr
+	for _, p := range prefixes {
+		out = append(out, p.Addr())
+	}
+	return out
 }

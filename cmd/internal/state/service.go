@@ -3,6 +3,8 @@ package state
 import (
 	"net/netip"
 	"slices"
+
+	"github.com/minictl/minictl/cluster"
 )
 
 // Service is a service as one of its containers answers for it. It is replaced, never changed in place.
@@ -43,3 +45,22 @@ type ServicePort struct {
 
 // OpensPorts reports whether the container serves a port that every host has.
 func (s *Service) OpensPorts() bool { return s != nil && len(s.Ports) > 0 }
+
+// NetworkIDs returns the networks on which the container serves. s may be nil.
+func (s *Service) NetworkIDs() (ids []string) {
+	if s != nil {
+		for _, n := range s.Networks {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// Record returns what other hosts must know of the service on a network, or nil if it is not served there.
+func (s *Service) Record(networkID string) *cluster.Service {
+	n, ok := s.On(networkID)
+	if !ok {
+		return nil
+	}
+	return &cluster.Service{ID: s.ID, Names: n.Names, VIP: n.VIP, VIP6: n.VIP6}
+}

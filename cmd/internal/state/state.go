@@ -253,3 +253,6 @@ func NewID() string {
 	rand.Read(b[:]) // never fails (crypto/rand)
 	return hex.EncodeToString(b[:])
 }
+
+// ShortID returns as much of an ID as users are shown.
+func ShortID(id string) string { return id[:min(12, len(id))] }

@@ -1,0 +1,68 @@
+package daemon
+
+import (
+	"log/slog"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/endpoints"
+	"github.com/minictl/minictl/cmd/internal/engine"
+	"github.com/minictl/minictl/cmd/internal/feed"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/members"
+	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/quorum"
+	"github.com/minictl/minictl/cmd/internal/sysinfo"
+)
+
+// Some consumers declare one interface whose methods are in two or three packages. These types join them, by embedding alone.
+type (
+	networkAPI struct {
+		*networks.Networks
+		*endpoints.Endpoints // connect and disconnect
+	}
+
+	systemAPI struct {
+		*sysinfo.System
+		*members.Members // the swarm's state
+		*feed.Feed
+	}
+
+	containersWithEvents struct {
+		*engine.Engine
+		*feed.Feed
+	}
+
+	containersWithInfo struct {
+		*engine.Engine
+		*sysinfo.System
+	}
+
+	doctorHost struct {
+		*engine.Engine
+		*networks.Networks
+	}
+
+	clusterView struct {
+		*members.Members
+		*networks.Networks
+		*quorum.Quorum
+	}
+)
+
+func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks, h.Quorum} }
+
+// apiOf returns the API's back ends that every host has, a witness too.
+func apiOf(h *host.Host, doctor *survey.Survey, log *slog.Logger) api.Config {
+	return api.Config{
+		Log:       log.With("component", "api"),
+		Container: h.Engine,
+		Exec:      h.Engine,
+		Files:     h.Engine,
+		Network:   networkAPI{h.Networks, h.Endpoints},
+		System:    systemAPI{h.System, h.Members, h.Events},
+		Cluster:   h.Members,
+		Doctor:    doctor,
+		Explain:   h.System.Explain,
+	}
+}

@@ -1,0 +1,261 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/boltfile"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/advertise"
+	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/failpoint"
+	"github.com/minictl/minictl/cmd/internal/feed"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/images"
+	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/volumes"
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/balance"
+	"github.com/minictl/minictl/netdriver/bare"
+	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/cni"
+	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/ipvlan"
+	"github.com/minictl/minictl/netdriver/macvlan"
+	"github.com/minictl/minictl/netdriver/mesh"
+	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/overlay"
+	"github.com/minictl/minictl/netdriver/portmap"
+	"github.com/minictl/minictl/netdriver/remote"
+	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/shim/embedded"
+)
+
+// build starts the parts, and takes over what an earlier daemon left.
+func (d *daemon) build(ctx context.Context) error {
+	rt, err := d.startRuntime(ctx)
+	if err != nil {
+		return err
+	}
+
+	fw := firewall.New(d.log)
+	d.onClose(func() error { fw.Close(); return nil })
+	d.survey = survey.New(d.log.With("component", "doctor"), fw)
+
+	if err := d.openCluster(ctx); err != nil {
+		return err
+	}
+	if err := d.buildHost(rt, fw); err != nil {
+		return err
+	}
+	if err := d.host.Restore(ctx); err != nil {
+		return err
+	}
+	if err := serveHost(d.cfg.HostDNS, d.resolver, d.host.Names.HostView); err != nil {
+		return err
+	}
+	d.buildImages(rt)
+
+	d.ready.Store(&parts{host: d.host, images: d.images})
+	d.host.MembersChanged() // catch up with the callbacks that were dropped
+	d.caughtUp.Store(true)
+	d.host.Names.Release()
+
+	rt.WarnOfEscapes()
+	d.survey.Use(d.cluster, doctorHost{d.host.Engine, d.host.Networks})
+	d.services = d.newServices()
+	return nil
+}
+
+// runtimeConfig says where this daemon's containers are.
+func runtimeConfig(cfg config.Config) ctrd.Config {
+	return ctrd.Config{
+		Root:         filepath.Join(cfg.DataRoot, "containerd"),
+		State:        filepath.Join(cfg.ExecRoot, "containerd"),
+		SocketDir:    filepath.Join(cfg.ExecRoot, "s"),
+		External:     cfg.Containerd,
+		CgroupParent: cgroupParent,
+	}
+}
+
+func (d *daemon) startRuntime(ctx context.Context) (*ctrd.Runtime, error) {
+	cfg := runtimeConfig(d.cfg)
+	cfg.Log, cfg.Shim, cfg.CheckDatabase = d.log, embedded.Unpack, boltfile.Check
+	cfg.Registries = func() image.Registries { return d.live.Load().Registries }
+
+	rt, err := ctrd.Start(ctx, cfg)
+	if err == nil {
+		d.onClose(rt.Close)
+	}
+	return rt, err
+}
+
+// openCluster opens the cluster. The host is built on the cluster, and the cluster calls back into the host, so callbacks do
+// nothing until d.ready is set.
+func (d *daemon) openCluster(ctx context.Context) (err error) {
+	d.cluster, err = cluster.Open(ctx, cluster.Config{
+		Log:       d.log,
+		Dir:       filepath.Join(d.cfg.DataRoot, "cluster"),
+		Name:      d.cfg.NodeName,
+		Version:   d.cfg.Version,
+		External:  clusterStore(d.cfg),
+		Addresses: advertise.Host{},
+		Step:      failpoint.Hit,
+		Streams:   streams(&d.ready, tellOthers(d.cfg.DataRoot, &d.ready), d.survey.Streams()),
+		Applies:   d.caughtUp.Load,
+		Applied: func(ctx context.Context, networks []string) error {
+			if p := d.ready.Load(); p != nil {
+				return p.host.DataPath.RecordsChanged(ctx, networks)
+			}
+			return nil
+		},
+		Yield: func(ctx context.Context, t store.Txn) (store.Revision, error) {
+			if p := d.ready.Load(); p != nil {
+				return p.host.Leases.Yield(ctx, t)
+			}
+			return 0, cluster.ErrStarting
+		},
+		MembersChanged: func() {
+			d.members.Send()
+			d.seen.Send()
+			if p := d.ready.Load(); p != nil {
+				p.host.MembersChanged()
+			}
+		},
+	})
+	if err == nil {
+		d.onClose(d.cluster.Close)
+	}
+	return err
+}
+
+func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) {
+	cfg := d.hostConfig()
+	cfg.Runtime, cfg.Files, cfg.Images = rt, rt, rt
+	d.addNetworking(&cfg, fw)
+
+	if cfg.Kernel, err = probeKernel(); err != nil {
+		d.log.Error("containers will start with --security-opt apparmor=unconfined only", "err", err)
+	}
+
+	if cfg.State, err = state.Open(filepath.Join(cfg.Root, "state.db")); err != nil {
+		return err
+	}
+	d.onClose(cfg.State.Close)
+
+	d.volumes = volumes.New(volumes.Config{
+		Log:    d.log.With("component", "volumes"),
+		Events: cfg.Events,
+		State:  cfg.State,
+		Dir:    filepath.Join(cfg.Root, "volumes"),
+		RootFS: rt.RootFS,
+	})
+	cfg.Volumes = d.volumes
+
+	if d.host, err = host.New(cfg); err != nil {
+		return err
+	}
+	d.onClose(func() error { d.host.Close(); return nil })
+	return nil
+}
+
+// hostConfig translates the daemon's settings.
+func (d *daemon) hostConfig() host.Config {
+	cfg, n := &d.cfg, &d.cfg.Networks
+	return host.Config{
+		Log:        d.log,
+		Root:       cfg.DataRoot,
+		ExecRoot:   cfg.ExecRoot,
+		NodeName:   cfg.NodeName,
+		Version:    cfg.Version,
+		Networks:   networks.Defaults{Bridge: n.Bridge, Options: n.Options, AddressPools: cfg.AddressPools, GatewayBridge: cfg.GatewayBridge},
+		DNS:        dnsd.ResolvOptions{Servers: n.Servers, Search: n.DNSSearch, Options: n.DNSOptions},
+		Relayed:    n.Proxy,
+		DefaultLog: cfg.Log,
+		Live:       func() config.Live { return *d.live.Load() },
+		Halting:    d.halting,
+		Events:     feed.New(),
+		Cluster:    d.cluster,
+		Init:       embedded.UnpackInit,
+	}
+}
+
+// addNetworking builds the resolver, the drivers and the other parts that work on the kernel's network.
+func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
+	d.resolver = dnsd.NewServer(d.log)
+	d.onClose(func() error { d.resolver.Close(); return nil })
+	balancer := balance.New(d.log)
+	d.onClose(func() error { balancer.Close(); return nil })
+
+	cfg.Resolver, cfg.Balancer = d.resolver, balancer
+	cfg.Firewall, cfg.Mesh, cfg.Ports = fw, mesh.New(fw), portmap.New()
+	cfg.Sandboxes, cfg.SetSysctl = sandboxes{}, sandboxes{}.SetSysctl
+
+	dir := filepath.Join(cfg.ExecRoot, "netns")
+	wires := wire.Config{Log: d.log, Sandboxes: dir}
+	cfg.Drivers = []netdriver.Driver{
+		bridge.New(bridge.Config{Log: d.log, Firewall: fw, Relay: relay(d.cfg.Networks, cfg.Ports)}),
+		bare.New(netdriver.TypeHost),
+		bare.New(netdriver.TypeNull),
+		macvlan.New(wires),
+		ipvlan.New(wires),
+		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit}),
+	}
+	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
+	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir})
+
+	cfg.Routes, cfg.Addresses = routes, addresses
+	cfg.WatchRoutes, cfg.WatchLinks = nl.WatchRoutes, nl.WatchLinks
+	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
+}
+
+func (d *daemon) buildImages(rt *ctrd.Runtime) {
+	d.images = images.New(images.Config{
+		Log:        d.log.With("component", "images"),
+		Events:     d.host.Events,
+		Dir:        d.cfg.DataRoot,
+		Store:      rt,
+		Archives:   rt,
+		Registries: rt,
+		Exchange:   rt,
+		Builder:    buildkit.New(d.cfg.BuildKit, rt),
+		Members:    d.cluster,
+		Users:      d.host.Containers.ImageUsers,
+		Hosts:      d.host.Names.BuildHosts,
+	})
+}
+
+// relay returns the proxy for connections that no rule can forward, or nil if it is disabled.
+func relay(n config.Networks, ports *portmap.Allocator) bridge.Relay {
+	if !n.Proxy {
+		return nil
+	}
+	return ports
+}
+
+// serveHost lets the host's own programs resolve containers' names.
+func serveHost(at string, resolver *dnsd.Server, view func() dnsd.View) error {
+	if at == "" {
+		return nil
+	}
+	udp, err := net.ListenPacket("udp", at)
+	if err != nil {
+		return fmt.Errorf("--host-dns %s: %w", at, err)
+	}
+	tcp, err := net.Listen("tcp", at)
+	if err != nil {
+		return errors.Join(fmt.Errorf("--host-dns %s: %w", at, err), udp.Close())
+	}
+	resolver.Add("the host", udp, tcp, view)
+	return nil
+}

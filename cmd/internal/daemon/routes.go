@@ -1,0 +1,57 @@
+package daemon
+
+import (
+	"net"
+	"net/netip"
+	"os"
+
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// routes returns the prefixes that this host has routes to, and its name servers, which may lie behind the default
+// route.
+func routes() ([]netip.Prefix, error) {
+	c, err := nl.Here()
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	out, err := c.Routes()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, path := range []string{"/etc/resolv.conf", dnsd.ResolvedPath} {
+		conf, _ := os.ReadFile(path) // a host without one has no server to lose
+		servers, _, _ := dnsd.ParseResolvConf(conf)
+		for _, s := range servers {
+			if a := s.Addr().Unmap(); !a.IsLoopback() && !a.IsLinkLocalUnicast() {
+				out = append(out, netip.PrefixFrom(a.WithZone(""), a.BitLen()))
+			}
+		}
+	}
+	return out, nil
+}
+
+// addresses returns this host's addresses by interface.
+func addresses() (map[string][]netip.Prefix, error) {
+	all, err := net.Interfaces()
+	if err != nil {
+		return nil, err
+	}
+
+	out := map[string][]netip.Prefix{}
+	for _, i := range all {
+		addrs, err := i.Addrs()
+		if err != nil {
+			continue // it went away meanwhile
+		}
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && !p.Addr().IsLinkLocalUnicast() {
+				out[i.Name] = append(out[i.Name], p)
+			}
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/minictl/minictl/cmd/internal/names"
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/sandbox"
+)
+
+// sandboxes implements host.Sandboxes with netdriver/sandbox.
+type sandboxes struct{}
+
+// Create makes a namespace.
+func (sandboxes) Create(ctx context.Context, path string) (netdriver.Sandbox, error) {
+	return sandbox.Create(ctx, path)
+}
+
+// Remove removes a namespace.
+func (sandboxes) Remove(path string) error { return sandbox.Remove(path) }
+
+// Unplug removes a namespace's interfaces.
+func (sandboxes) Unplug(path string) error { return sandbox.Unplug(path) }
+
+// List returns the namespaces in a directory.
+func (sandboxes) List(dir string) ([]string, error) { return sandbox.List(dir) }
+
+// SetSysctl writes a setting inside a namespace.
+func (sandboxes) SetSysctl(path, key, value string) error {
+	return sandbox.Do(path, func() error { return nl.SetSysctl(key, value) })
+}
+
+// Dial connects from inside a namespace.
+func (sandboxes) Dial(ctx context.Context, path, network, address string) (c net.Conn, err error) {
+	err = sandbox.Do(path, func() error {
+		c, err = new(net.Dialer).DialContext(ctx, network, address)
+		return err
+	})
+	return c, err
+}
+
+// OpenResolver opens sockets on 127.0.0.11 inside a namespace, and redirects port 53 of that address to them.
+// The kernel chooses their ports, because the container may want port 53 itself.
+func (sandboxes) OpenResolver(ctx context.Context, path string) (*names.Sockets, error) {
+	var r names.Sockets
+	err := sandbox.Do(path, func() (err error) {
+		var lc net.ListenConfig
+		if r.UDP, err = lc.ListenPacket(ctx, "udp4", dnsd.Address+":0"); err != nil {
+			return err
+		}
+		if r.TCP, err = lc.Listen(ctx, "tcp4", dnsd.Address+":0"); err != nil {
+			return errors.Join(err, r.UDP.Close())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listen in %s: %w", path, err)
+	}
+
+	udp, tcp := portOf(r.UDP.LocalAddr()), portOf(r.TCP.Addr())
+	if err := firewall.RedirectDNS(ctx, path, udp, tcp); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return &r, nil
+}
+
+func portOf(a net.Addr) uint16 { return netip.MustParseAddrPort(a.String()).Port() }

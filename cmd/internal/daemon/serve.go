@@ -1,0 +1,156 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	sd "github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/metrics"
+	"github.com/minictl/minictl/cmd/internal/overview"
+	"github.com/minictl/minictl/cmd/internal/page"
+	"github.com/minictl/minictl/cmd/internal/services/control"
+)
+
+func (d *daemon) serve(ctx context.Context) error {
+	h, o, keeper := d.host, d.newOverview(), control.NewKeeper(d.services, d.cluster)
+	webPage := page.New(d.page(o))
+
+	backends := apiOf(h, d.survey, d.log)
+	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{h.Members, keeper}
+	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
+	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.services, d.services, d.services, taskLogs(d.cluster)
+	handler := api.New(backends)
+
+	listeners, err := listen(d.cfg, d.log)
+	if err != nil {
+		return err
+	}
+
+	web := d.serveWeb(webPage)
+	if web != nil {
+		defer web.Close()
+	}
+
+	counts := metrics.NewCounts()
+	figures, err := d.serveMetrics(o, counts)
+	if err != nil {
+		return errors.Join(err, closeAll(listeners))
+	}
+	if figures != nil {
+		defer figures.Close()
+	}
+
+	if err := writePidfile(d.cfg.Pidfile); err != nil {
+		return errors.Join(err, closeAll(listeners))
+	}
+
+	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
+	g, gctx := errgroup.WithContext(ctx)
+	d.services.Events(gctx, h.Events.Publish)
+	for _, l := range listeners {
+		g.Go(func() error { return api.Serve(gctx, d.log.With("component", "api"), l, handler) })
+	}
+
+	g.Go(func() error {
+		reloadOnHangup(gctx, d.log, d.hangup, d.reload, func(l config.Live) { d.live.Store(&l) })
+		return nil
+	})
+
+	if figures != nil {
+		g.Go(func() error { return counts.Run(gctx, containersWithEvents{h.Engine, h.Events}) })
+	}
+
+	g.Go(func() error {
+		o.Run(gctx)
+		return nil
+	})
+
+	if err := lead(gctx, g, d.cluster, h, d.members, d.log); err != nil {
+		return errors.Join(err, closeAll(listeners))
+	}
+
+	d.runTasks(gctx, g)
+	g.Go(func() error {
+		d.survey.Run(gctx)
+		return nil
+	})
+
+	g.Go(func() error { return keeper.Run(gctx) })
+	notify(d.log, sd.SdNotifyReady)
+	context.AfterFunc(gctx, func() {
+		if halting(gctx) {
+			notify(d.log, "STATUS=Ending all containers") // unlike STOPPING, this starts no timeout in systemd
+			return
+		}
+		notify(d.log, sd.SdNotifyStopping)
+	})
+
+	err = g.Wait()
+	if halting(ctx) {
+		d.log.Info("ending all containers; they come back as their restart policies say")
+	} else {
+		d.log.Info("stopped; containers go on")
+	}
+	return errors.Join(err, removePidfile(d.cfg.Pidfile))
+}
+
+// serveWeb serves the read-only page on loopback. If its port is taken, the daemon warns and starts anyway.
+func (d *daemon) serveWeb(page http.Handler) *http.Server {
+	if d.cfg.Web == "" || d.cfg.Web == "off" {
+		return nil
+	}
+	l, err := net.Listen("tcp", d.cfg.Web)
+	if err != nil {
+		d.log.Warn("the web page is not served", "err", err)
+		return nil
+	}
+	srv := &http.Server{Handler: api.WebPage(page), ReadHeaderTimeout: 10 * time.Second}
+	go func() { _ = srv.Serve(l) }()
+	return srv
+}
+
+// serveMetrics serves --metrics-addr. It returns nil if that is not set.
+func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*http.Server, error) {
+	if d.cfg.Metrics == "" {
+		return nil, nil
+	}
+
+	l, err := net.Listen("tcp", d.cfg.Metrics)
+	if err != nil {
+		return nil, fmt.Errorf("serve --metrics-addr: %w", err)
+	}
+
+	version, err := d.host.System.Version(context.Background())
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+
+	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: metrics.Handler(metrics.Config{
+		Version: d.cfg.Version, Commit: version.GitCommit, Engine: d.host.System, Look: o.Look, Term: d.cluster.Term, DNS: d.resolver.Outcomes, Dropped: forged(), Counts: counts,
+	})}
+	go func() { _ = srv.Serve(l) }()
+	return srv, nil
+}
+
+func writePidfile(path string) error {
+	if path == "" {
+		return nil
+	}
+	return os.WriteFile(path, fmt.Appendf(nil, "%d\n", os.Getpid()), 0o644)
+}
+
+func removePidfile(path string) error {
+	if path == "" {
+		return nil
+	}
+	return os.Remove(path)
+}

@@ -1,0 +1,252 @@
+package host
+
+import (
+	"path/filepath"
+
+	"github.com/minictl/minictl/cmd/internal/catalog"
+	"github.com/minictl/minictl/cmd/internal/datapath"
+	"github.com/minictl/minictl/cmd/internal/endpoints"
+	"github.com/minictl/minictl/cmd/internal/engine"
+	"github.com/minictl/minictl/cmd/internal/ingress"
+	"github.com/minictl/minictl/cmd/internal/inventory"
+	"github.com/minictl/minictl/cmd/internal/leases"
+	"github.com/minictl/minictl/cmd/internal/members"
+	"github.com/minictl/minictl/cmd/internal/names"
+	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/ports"
+	"github.com/minictl/minictl/cmd/internal/publish"
+	"github.com/minictl/minictl/cmd/internal/quorum"
+	"github.com/minictl/minictl/cmd/internal/repair"
+	"github.com/minictl/minictl/cmd/internal/serving"
+	"github.com/minictl/minictl/cmd/internal/sysinfo"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// buildRecords builds what knows the containers, networks and addresses that exist.
+func (h *Host) buildRecords() (err error) {
+	cfg := &h.cfg
+	h.Containers = inventory.New(inventory.Config{Log: h.log("inventory"), State: cfg.State, Root: cfg.Root})
+	h.Quorum = quorum.New(h.log("quorum"), cfg.Cluster)
+	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Cluster: cfg.Cluster, Undecided: h.Quorum.Undecided})
+
+	h.Leases, err = leases.New(leases.Config{
+		Log:       h.log("leases"),
+		NodeName:  cfg.NodeName,
+		State:     cfg.State,
+		Networks:  h.Catalog,
+		Cluster:   cfg.Cluster,
+		Takeover:  cfg.Cluster,
+		Host:      leaseHost{h},
+		Undecided: h.Quorum.Undecided,
+		Witness:   cfg.Witness,
+	})
+	return err
+}
+
+// buildNetworks builds the networks, and the ports and names on them.
+func (h *Host) buildNetworks() {
+	cfg := &h.cfg
+	h.Networks = networks.New(networks.Config{
+		Log:        h.log("networks"),
+		NodeName:   cfg.NodeName,
+		HostID:     h.id,
+		Defaults:   cfg.Networks,
+		Background: h.background,
+		Events:     cfg.Events,
+		State:      cfg.State,
+		Catalog:    h.Catalog,
+		Leases:     h.Leases,
+		Containers: h.Containers,
+		Quorum:     h.Quorum,
+		Cluster:    cfg.Cluster,
+		Recovery:   cfg.Cluster,
+		Drivers:    cfg.Drivers,
+		Overlay:    cfg.Overlay,
+		Plugins:    cfg.Plugins,
+		Routes:     cfg.Routes,
+		Addresses:  cfg.Addresses,
+		SetSysctl:  cfg.SetSysctl,
+	})
+
+	h.Ports = ports.New(ports.Config{
+		Catalog:   h.Catalog,
+		Allocator: cfg.Ports,
+		IsPlugin:  h.Networks.IsPlugin,
+		Relayed:   cfg.Relayed,
+	})
+
+	h.Names = names.New(names.Config{
+		Log:            h.log("names"),
+		GatewayBridge:  cfg.Networks.GatewayBridge,
+		DNS:            cfg.DNS,
+		Defaults:       h.containerDefaults,
+		Background:     h.background,
+		Catalog:        h.Catalog,
+		Containers:     h.Containers,
+		Networks:       h.Networks,
+		Cluster:        cfg.Cluster,
+		Resolver:       cfg.Resolver,
+		Sandboxes:      cfg.Sandboxes,
+		WatchResolvers: cfg.WatchResolvers,
+	})
+}
+
+// buildEndpoints builds what makes containers and services reachable.
+func (h *Host) buildEndpoints() {
+	cfg := &h.cfg
+	h.Publisher = publish.New(publish.Config{
+		Log:         h.log("publish"),
+		Background:  h.background,
+		Containers:  h.Containers,
+		Cluster:     cfg.Cluster,
+		Names:       h.Names,
+		RecordKeyOf: h.Networks.RecordKeyOf,
+		InConflict:  h.Leases.InConflict,
+	})
+
+	h.Ingress = ingress.New(ingress.Config{
+		Log:        h.log("ingress"),
+		State:      cfg.State,
+		Catalog:    h.Catalog,
+		Leases:     h.Leases,
+		Containers: h.Containers,
+		Networks:   h.Networks,
+		Publisher:  h.Publisher,
+		Cluster:    cfg.Cluster,
+		Mesh:       cfg.Mesh,
+		Allocator:  cfg.Ports,
+		Relayed:    cfg.Relayed,
+	})
+
+	h.Serving = serving.New(serving.Config{
+		Log:        h.log("serving"),
+		Containers: h.Containers,
+		Publisher:  h.Publisher,
+		Ingress:    h.Ingress,
+		Cluster:    cfg.Cluster,
+		Balancer:   cfg.Balancer,
+		InConflict: h.Leases.InConflict,
+	})
+
+	h.Endpoints = endpoints.New(endpoints.Config{
+		Log:        h.log("endpoints"),
+		SandboxDir: filepath.Join(cfg.ExecRoot, "netns"),
+		Background: h.background,
+		Catalog:    h.Catalog,
+		Leases:     h.Leases,
+		Containers: h.Containers,
+		Networks:   h.Networks,
+		Ports:      h.Ports,
+		Names:      h.Names,
+		Publisher:  h.Publisher,
+		Serving:    h.Serving,
+		Sandboxes:  cfg.Sandboxes,
+		Balancer:   cfg.Balancer,
+	})
+}
+
+// buildUpkeep builds what follows the cluster and the kernel.
+func (h *Host) buildUpkeep() {
+	cfg := &h.cfg
+	h.DataPath = datapath.New(datapath.Config{
+		Log:         h.log("datapath"),
+		Witness:     cfg.Witness,
+		Catalog:     h.Catalog,
+		Networks:    h.Networks,
+		Names:       h.Names,
+		Serving:     h.Serving,
+		Ingress:     h.Ingress,
+		Cluster:     cfg.Cluster,
+		Overlay:     cfg.Overlay,
+		Firewall:    cfg.Firewall,
+		Routes:      cfg.Routes,
+		WatchRoutes: cfg.WatchRoutes,
+		WatchLinks:  cfg.WatchLinks,
+	})
+
+	h.Repairer = repair.New(repair.Config{
+		Log:               h.log("repair"),
+		Catalog:           h.Catalog,
+		Containers:        h.Containers,
+		Networks:          h.Networks,
+		Firewall:          cfg.Firewall,
+		Overlay:           cfg.Overlay,
+		Balancer:          cfg.Balancer,
+		Ingress:           h.Ingress,
+		UnlessTearingDown: h.Endpoints.UnlessTearingDown,
+		WatchRules:        cfg.WatchRules,
+		WatchLinks:        cfg.WatchLinks,
+	})
+}
+
+// buildCommands builds the back ends for containers, the cluster and the system.
+func (h *Host) buildCommands() {
+	cfg := &h.cfg
+	h.Engine = engine.New(engine.Config{
+		Log:         h.log("engine"),
+		Root:        cfg.Root,
+		ExecRoot:    cfg.ExecRoot,
+		NodeName:    cfg.NodeName,
+		Host:        cfg.Kernel,
+		DefaultLog:  cfg.DefaultLog,
+		Defaults:    h.containerDefaults,
+		Halting:     cfg.Halting,
+		Background:  h.background,
+		Events:      cfg.Events,
+		State:       cfg.State,
+		Containers:  h.Containers,
+		Volumes:     cfg.Volumes,
+		Leases:      h.Leases,
+		Ports:       h.Ports,
+		Names:       h.Names,
+		Endpoints:   h.Endpoints,
+		Runtime:     cfg.Runtime,
+		Files:       cfg.Files,
+		Images:      cfg.Images,
+		Init:        cfg.Init,
+		MemoryTotal: sysinfo.MemoryTotal,
+	})
+
+	h.Members = members.New(members.Config{
+		Witness:    cfg.Witness,
+		Cluster:    cfg.Cluster,
+		Membership: cfg.Cluster,
+		Health:     cfg.Cluster,
+		Recovery:   cfg.Cluster,
+		Trust:      cfg.Cluster,
+		Events:     cfg.Events,
+		Quorum:     h.Quorum,
+		Catalog:    h.Catalog,
+		Leases:     h.Leases,
+		Containers: h.Containers,
+		Networks:   h.Networks,
+		Publisher:  h.Publisher,
+		Ingress:    h.Ingress,
+		DataPath:   h.DataPath,
+		StopAll:    h.Engine.StopAll,
+		Repaired:   h.Repairer.Summary,
+	})
+
+	h.System = sysinfo.New(sysinfo.Config{
+		ID:             h.id,
+		NodeName:       cfg.NodeName,
+		Version:        cfg.Version,
+		Root:           cfg.Root,
+		LogDriver:      cfg.DefaultLog.Type,
+		Witness:        cfg.Witness,
+		Host:           cfg.Kernel,
+		Live:           cfg.Live,
+		Runtime:        cfg.Runtime,
+		Images:         cfg.Images,
+		Cluster:        cfg.Cluster,
+		Resolver:       cfg.Resolver,
+		Containers:     h.Containers,
+		Networks:       h.Networks,
+		Ingress:        h.Ingress,
+		Repairer:       h.Repairer,
+		Members:        h.Members,
+		DefaultRuntime: h.Engine.DefaultRuntime,
+	})
+}
+
+func (h *Host) containerDefaults() container.Defaults { return h.cfg.Live().Containers }

@@ -1,0 +1,182 @@
+// Package host assembles the packages that make up one host, and orders what concerns several of them: the restore after a
+// restart, and a change of members. It has no rules of its own, and gets the kernel, containerd and the cluster from package
+// daemon, or their fakes from package hosttest.
+package host
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/background"
+	"github.com/minictl/minictl/cmd/internal/catalog"
+	"github.com/minictl/minictl/cmd/internal/datapath"
+	"github.com/minictl/minictl/cmd/internal/endpoints"
+	"github.com/minictl/minictl/cmd/internal/engine"
+	"github.com/minictl/minictl/cmd/internal/feed"
+	"github.com/minictl/minictl/cmd/internal/ingress"
+	"github.com/minictl/minictl/cmd/internal/inventory"
+	"github.com/minictl/minictl/cmd/internal/leases"
+	"github.com/minictl/minictl/cmd/internal/members"
+	"github.com/minictl/minictl/cmd/internal/names"
+	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/ports"
+	"github.com/minictl/minictl/cmd/internal/publish"
+	"github.com/minictl/minictl/cmd/internal/quorum"
+	"github.com/minictl/minictl/cmd/internal/repair"
+	"github.com/minictl/minictl/cmd/internal/serving"
+	"github.com/minictl/minictl/cmd/internal/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/undo"
+)
+
+// Host is the assembled packages, each listed after those that it uses.
+type Host struct {
+	Events     *feed.Feed
+	Containers *inventory.Inventory
+	Quorum     *quorum.Quorum
+	Catalog    *catalog.Catalog
+	Leases     *leases.Leases
+	Networks   *networks.Networks
+	Ports      *ports.Ports
+	Names      *names.Names
+	Publisher  *publish.Publisher
+	Ingress    *ingress.Ingress
+	Serving    *serving.Serving
+	Endpoints  *endpoints.Endpoints
+	DataPath   *datapath.DataPath
+	Repairer   *repair.Repairer
+	Engine     *engine.Engine
+	Members    *members.Members
+	System     *sysinfo.System
+
+	cfg        Config
+	id         string
+	background *background.Group
+}
+
+// New assembles a host without containers. Restore or RunWitness must be called before it serves requests.
+func New(cfg Config) (*Host, error) {
+	id, err := cfg.State.Identity()
+	if err != nil {
+		return nil, err
+	}
+
+	h := &Host{Events: cfg.Events, cfg: cfg, id: id, background: background.NewGroup()}
+	if err := h.buildRecords(); err != nil {
+		h.background.Stop()
+		return nil, err
+	}
+
+	h.buildNetworks()
+	h.buildEndpoints()
+	h.buildUpkeep()
+	h.buildCommands()
+	return h, nil
+}
+
+// Restore takes over what an earlier daemon left, removes what belongs to nothing, and starts the background work.
+// The resolver holds queries back until Names.Release.
+func (h *Host) Restore(ctx context.Context) error {
+	if err := h.load(ctx); err != nil {
+		return err
+	}
+
+	h.Engine.Restore(ctx)
+	if err := h.Ingress.Restore(ctx); err != nil {
+		h.log("ingress").Error("restore services' ports", "err", err)
+	}
+
+	if err := h.sweep(ctx); err != nil {
+		return err
+	}
+
+	h.background.Loop(h.Leases.Run)
+	h.background.Loop(h.Members.Run)
+	h.background.Loop(h.DataPath.FollowRoutes)
+	h.background.Loop(h.DataPath.FollowMTU)
+	h.background.Loop(h.Repairer.Run)
+	h.background.Loop(h.Repairer.ShareConnections)
+	h.background.Loop(h.Names.Run)
+
+	h.Networks.Restored()
+	h.Engine.StartAtBoot()
+	h.background.Loop(h.Networks.RunPlugins)
+	h.background.Loop(h.Ingress.Run)
+	return nil
+}
+
+// load reads the stored networks, containers and volumes.
+func (h *Host) load(ctx context.Context) error {
+	if err := h.Networks.Load(); err != nil {
+		return err
+	}
+
+	h.cfg.Resolver.Hold()
+	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
+
+	// Before the containers are known: their rules for services must not be rewritten before they are adopted.
+	if err := h.DataPath.Apply(ctx); err != nil {
+		return err
+	}
+
+	if err := h.Containers.Load(); err != nil {
+		return err
+	}
+	if err := h.cfg.Volumes.Restore(h.Containers.Records()); err != nil {
+		return err
+	}
+	return h.Networks.Restore(ctx)
+}
+
+// sweep removes what a crash between creating something and recording it has left.
+func (h *Host) sweep(ctx context.Context) error {
+	h.Networks.SweepEndpoints(ctx) // while their sandboxes exist
+	h.Engine.Sweep(ctx)
+	h.Endpoints.SweepSandboxes()
+	h.Networks.Sweep(ctx)
+	if err := h.cfg.Firewall.Sync(ctx); err != nil {
+		return fmt.Errorf("write the firewall's rules: %w", err)
+	}
+
+	h.cfg.Volumes.Sweep(h.Containers.Exists)
+	h.Publisher.WithdrawStale(ctx, h.Ingress.Endpoint())
+	return nil
+}
+
+// RunWitness takes the place of Restore on a witness. It joins the cluster unless the host is a member already.
+func (h *Host) RunWitness(ctx context.Context, req api.ClusterJoinRequest) error {
+	if !h.Members.Clustered() {
+		if _, err := h.Members.ClusterJoin(ctx, req); err != nil {
+			return err
+		}
+	}
+
+	// After a recovery the others wait for its report, and it may know networks that they do not.
+	h.background.Loop(h.Leases.Run)
+	return nil
+}
+
+// MembersChanged is called when a member has joined, left or failed. With an external store that can be this host itself.
+func (h *Host) MembersChanged() {
+	h.Names.MembersChanged()
+	h.Leases.Wake()
+	h.Members.Changed()
+	h.Ingress.MembersChanged()
+	h.Networks.MembersChanged()
+
+	life := h.background.Context()
+	ctx, cancel := context.WithTimeout(life, undo.Timeout)
+	defer cancel()
+	if err := h.DataPath.Apply(ctx); err != nil && life.Err() == nil {
+		h.log("datapath").Error("follow the members", "err", err)
+	}
+}
+
+// Close stops the background work. Containers keep running, and the next daemon takes them over.
+func (h *Host) Close() {
+	h.background.Stop()
+	h.Engine.SaveHealth()
+}
+
+func (h *Host) log(component string) *slog.Logger { return h.cfg.Log.With("component", component) }

@@ -1,0 +1,53 @@
+package hosttest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Replica is one host's access to a shared store. It can lag, refuse a key, and be cut off.
+type Replica struct {
+	store.Store
+	Stale  []store.Pair // if not nil, what reads return that do not ask for fresh data
+	Refuse string       // a key that can be neither written nor deleted
+	cut    bool
+}
+
+// Cut freezes the replica. Writes and fresh reads fail from now on.
+func (r *Replica) Cut(t *testing.T) {
+	t.Helper()
+	var err error
+	if r.Stale, _, err = r.Store.Range(t.Context(), "", false); err != nil {
+		t.Fatal(err)
+	}
+	r.cut = true
+}
+
+// Range implements store.Store.
+func (r *Replica) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
+	if fresh && r.cut {
+		return nil, 0, errdefs.ErrUnavailable
+	}
+	if fresh || r.Stale == nil {
+		return r.Store.Range(ctx, prefix, fresh)
+	}
+	return slices.DeleteFunc(slices.Clone(r.Stale), func(p store.Pair) bool { return !strings.HasPrefix(p.Key, prefix) }), 1, nil
+}
+
+// Txn implements store.Store.
+func (r *Replica) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
+	if r.cut {
+		return 0, errdefs.ErrUnavailable
+	}
+	if slices.ContainsFunc(t.Then, func(op store.Op) bool { return r.Refuse != "" && op.Key == r.Refuse }) {
+		return 0, fmt.Errorf("write raft.db: %w", errdefs.ErrResourceExhausted)
+	}
+	return r.Store.Txn(ctx, t)
+}

@@ -1,0 +1,74 @@
+package networks
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// TestNetworkOfServices: who removes a service and then its network, as docker stack rm does, waits for the service's tasks
+// and is not refused; a service that is there, or a task that is to run on, keeps the network.
+func TestNetworkOfServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := memstore.New()
+		put := func(key string, v any) {
+			op, err := object.Put(key, v)
+			if err == nil {
+				_, err = st.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		remove := func(key string) {
+			if _, err := st.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Delete: true}}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		spec := swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: "net1"}}}
+		task := object.Task{ID: "task1", Service: "web", Node: "a", Spec: spec, Desired: swarm.TaskStateRunning}
+		put(object.KeyService+"web", object.Service{ID: "web", Spec: swarm.ServiceSpec{TaskTemplate: spec}})
+		put(object.KeyTask+"task1", task)
+
+		left := func() error { return awaitTasks(t.Context(), st, "net1") }
+		const refused = "rpc error: code = FailedPrecondition desc = network net1 is in use by "
+		if err := left(); !errdefs.IsInvalidArgument(err) || err.Error() != refused+"service web" {
+			t.Error(err)
+		}
+		put(object.KeyService+"web", object.Service{ID: "web"}) // an update takes it off the network
+		if err := left(); !errdefs.IsInvalidArgument(err) || err.Error() != refused+"task task1" {
+			t.Error(err)
+		}
+
+		remove(object.KeyService + "web")
+		if err := left(); !errdefs.IsInvalidArgument(err) || err.Error() != refused+"task task1" {
+			t.Errorf("a task that does not end: %v", err)
+		}
+
+		done := make(chan error, 1)
+		go func() { done <- left() }()
+		synctest.Wait()
+		select {
+		case err := <-done:
+			t.Errorf("before the task has ended: %v", err)
+		default:
+		}
+
+		put(object.KeyStatus+"task1", object.Status{Node: "a", State: swarm.TaskStateShutdown})
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		if err := awaitTasks(t.Context(), st, "net2"); err != nil {
+			t.Error(err)
+		}
+		st.Close()
+	})
+}

@@ -1,0 +1,102 @@
+package serving
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/inventory"
+	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/netdriver/balance"
+)
+
+// Balancer translates services' addresses to tasks' inside the sandbox at path; see netdriver/balance.
+type Balancer interface {
+	Set(ctx context.Context, path string, w balance.Wish) error
+}
+
+// parallelWrites is how many sandboxes are updated at once. The kernel mostly waits during an update.
+const parallelWrites = 8
+
+// UpdateNetworks updates the balancing rules of all local containers on some networks. Unchanged rules cost little.
+func (sv *Serving) UpdateNetworks(ctx context.Context, networks []string) error {
+	return sv.Update(ctx, slices.DeleteFunc(sv.cfg.Containers.All(), func(c *inventory.Container) bool {
+		return !slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return slices.Contains(networks, ep.NetworkID) })
+	})...)
+}
+
+// Update writes the balancing rules of some containers.
+func (sv *Serving) Update(ctx context.Context, containers ...*inventory.Container) error {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+
+	on := map[string]balance.Wish{} // by network ID
+	errs := make([]error, len(containers))
+	var g errgroup.Group
+	g.SetLimit(parallelWrites)
+
+	for i, c := range containers {
+		st := c.Status()
+		if st.SandboxPath == "" || c.Spec().HostConfig.NetworkMode.IsContainer() {
+			continue
+		}
+
+		desired := balance.Wish{}
+		for _, ep := range st.Endpoints {
+			if ep.Key == "" || !ep.OnCluster() {
+				continue
+			}
+			if on[ep.NetworkID] == nil {
+				on[ep.NetworkID] = sv.servicesOn(ep.NetworkID)
+			}
+			maps.Copy(desired, on[ep.NetworkID])
+		}
+
+		g.Go(func() error {
+			errs[i] = sv.cfg.Balancer.Set(ctx, st.SandboxPath, desired)
+			return nil
+		})
+	}
+
+	_ = g.Wait() // errs has every error, not just the first
+	return errors.Join(errs...)
+}
+
+// servicesOn returns the virtual IPs of a network's services, each with its ready tasks.
+// Local tasks are read from their containers, because their records are written only afterwards.
+func (sv *Serving) servicesOn(networkID string) balance.Wish {
+	w := balance.Wish{}
+	add := func(vip, backend netip.Addr) {
+		if vip.IsValid() && backend.IsValid() && !slices.Contains(w[vip], backend) {
+			w[vip] = append(w[vip], backend)
+		}
+	}
+
+	self := sv.cfg.Cluster.Self().ID
+	for _, r := range sv.cfg.Cluster.Records(networkID) {
+		if s := r.Service; s != nil && r.Alive && r.Owner != self {
+			add(s.VIP, r.Address)
+			add(s.VIP6, r.Address6)
+		}
+	}
+
+	for _, c := range sv.cfg.Containers.All() {
+		st := c.Status()
+		s, ok := st.Serves.On(networkID)
+		for _, ep := range st.Endpoints {
+			if ok && ep.NetworkID == networkID && !sv.cfg.InConflict(ep.ID) {
+				add(s.VIP, ep.Address.Addr())
+				add(s.VIP6, ep.Address6.Addr())
+			}
+		}
+	}
+
+	for _, backends := range w {
+		slices.SortFunc(backends, netip.Addr.Compare)
+	}
+	return w
+}

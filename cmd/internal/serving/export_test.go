@@ -1,0 +1,3 @@
+package serving
+
+var Served = served

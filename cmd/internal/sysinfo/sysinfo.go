@@ -1,0 +1,67 @@
+// Package sysinfo describes the daemon and its machine, for docker info, docker version and the metrics.
+package sysinfo
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/ingress"
+	"github.com/minictl/minictl/cmd/internal/inventory"
+	"github.com/minictl/minictl/cmd/internal/members"
+	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/repair"
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/oci"
+)
+
+// Runtime describes containerd.
+type Runtime interface {
+	Version() string
+	Snapshotter() string
+	OCIRuntimes(ctx context.Context) []ctrd.OCIRuntime
+}
+
+// Images lists this host's images.
+type Images interface {
+	Images(ctx context.Context) ([]image.Image, error)
+}
+
+// Cluster has the members and their leader.
+type Cluster interface {
+	Members() []cluster.Member
+	Leader() (cluster.NodeID, bool)
+}
+
+// Config is what a [System] is built from.
+type Config struct {
+	ID        string
+	NodeName  string
+	Version   string
+	Root      string // the data directory
+	LogDriver string // containers' default
+	Witness   bool   // this host only votes, and has no runtime
+	Host      oci.Host
+	Live      func() config.Live
+
+	Runtime    Runtime
+	Images     Images
+	Cluster    Cluster
+	Resolver   *dnsd.Server
+	Containers *inventory.Inventory
+	Networks   *networks.Networks
+	Ingress    *ingress.Ingress
+	Repairer   *repair.Repairer
+	Members    *members.Members
+
+	// DefaultRuntime picks the OCI runtime of containers that name none.
+	DefaultRuntime func(installed []ctrd.OCIRuntime) ctrd.OCIRuntime
+}
+
+// System describes one daemon.
+type System struct{ cfg Config }
+
+// New returns the System of a host.
+func New(cfg Config) *System { return &System{cfg: cfg} }
