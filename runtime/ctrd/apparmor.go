@@ -7,9 +7,9 @@ import (
 	support "github.com/containerd/containerd/v2/pkg/apparmor"
 )
 
-// LoadAppArmor loads the profile that containers run under unless told otherwise, containerd's template under our name,
-// and gives that, also when it fails: then containers that need it do not start, rather than run without. The name is empty
-// where the kernel has no AppArmor, or the machine no apparmor_parser.
+// LoadAppArmor loads containerd's default profile under name and returns the name. It returns the name on failure too,
+// so that containers fail to start rather than run unconfined. It returns "" if the host lacks AppArmor or
+// apparmor_parser.
 func LoadAppArmor(name string) (string, error) {
 	if !support.HostSupports() {
 		return "", nil

@@ -8,10 +8,10 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Blobs are the images' contents for a reader that knows nothing of namespaces.
+// Blobs returns the content store for readers that do not set a containerd namespace.
 func (r *Runtime) Blobs() content.Store { return blobStore{r.client.ContentStore(), r} }
 
-// blobStore puts our namespace into each call that reads; a caller's own is for another store.
+// blobStore overrides the namespace of every read: the caller's own belongs to another store.
 type blobStore struct {
 	content.Store
 	r *Runtime

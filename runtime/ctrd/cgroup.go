@@ -14,23 +14,22 @@ import (
 	"github.com/minictl/minictl/runtime/cgroup"
 )
 
-// cgroupRoot is where the hierarchies are mounted: v2 here, or v1 one below each name.
+// cgroupRoot is the mount point of cgroup v2, or the directory of the v1 hierarchies.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// cgroups removes parents of containers' cgroups, which runc makes and leaves.
+// cgroups removes the parents of containers' cgroups, which runc creates but never removes.
 type cgroups struct {
 	mu   sync.Mutex
 	made map[string]bool // parents that did not exist before we used them
 }
 
-// using is to be called before runc makes a cgroup at path; the result afterwards.
-// In between no daemon on this machine removes a parent: runc would fail between
-// making the parent and the child.
-func (c *cgroups) using(path string) (done func()) {
+// holdParents stops all daemons on this machine from removing parent cgroups until done is called. Hold it while runc
+// creates the cgroup at path, or the parent could vanish before the child exists.
+func (c *cgroups) holdParents(path string) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range parents(path) {
-		if len(dirs(p)) > 0 {
+		if len(cgroupDirs(p)) > 0 {
 			continue
 		}
 		if c.made == nil {
@@ -41,10 +40,9 @@ func (c *cgroups) using(path string) (done func()) {
 	return flockRoot(syscall.LOCK_SH)
 }
 
-// tidy removes the empty parents of path that are ours: below (or at) own, or
-// made for a container of this process. A parent that the user made stays. It
-// gives false when it could not try, since a container is being started.
-func (c *cgroups) tidy(path, own string) bool {
+// prune removes the empty parents of path that are at or below own, or that were created for one of our containers.
+// Parents created by the user stay. It returns false if it could not try because a container is starting.
+func (c *cgroups) prune(path, own string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -59,8 +57,8 @@ func (c *cgroups) tidy(path, own string) bool {
 		if !c.made[p] && p != own && !strings.HasPrefix(p, own+"/") {
 			return true
 		}
-		for _, d := range dirs(p) {
-			// EBUSY is the usual one: others still use it.
+		for _, d := range cgroupDirs(p) {
+			// Usually EBUSY: other containers still use the parent.
 			if err := syscall.Rmdir(d); err != nil && !errors.Is(err, syscall.ENOENT) {
 				return true
 			}
@@ -70,9 +68,9 @@ func (c *cgroups) tidy(path, own string) bool {
 	return true
 }
 
-// tidySoon is tidy, in the background where it has to wait.
-func (r *Runtime) tidySoon(path string) {
-	if r.cgroups.tidy(path, r.cfg.CgroupParent) {
+// pruneCgroups prunes the parents of path, retrying in the background while they are held.
+func (r *Runtime) pruneCgroups(path string) {
+	if r.cgroups.prune(path, r.cfg.CgroupParent) {
 		return
 	}
 
@@ -84,7 +82,7 @@ func (r *Runtime) tidySoon(path string) {
 			case <-r.life.Done():
 				return
 			case <-tick.C:
-				if r.cgroups.tidy(path, r.cfg.CgroupParent) {
+				if r.cgroups.prune(path, r.cfg.CgroupParent) {
 					return
 				}
 			}
@@ -92,9 +90,8 @@ func (r *Runtime) tidySoon(path string) {
 	})
 }
 
-// flockRoot locks the root directory of the hierarchies, which all daemons of a
-// machine share, whatever namespaces they live in. It gives nil when the lock is
-// not to be had at once and how has LOCK_NB; a lock that fails otherwise is none.
+// flockRoot locks cgroupRoot, which all daemons of a machine share regardless of their namespaces. It returns nil if
+// how has LOCK_NB and the lock is taken. Other failures are ignored.
 func flockRoot(how int) (unlock func()) {
 	f, err := os.Open(cgroupRoot)
 	if err != nil {
@@ -114,8 +111,8 @@ func flockRoot(how int) (unlock func()) {
 	return func() { f.Close() }
 }
 
-// parents are the ancestors of an absolute cgroup path, nearest first, without
-// the root. A relative or systemd path ("slice:prefix:name") has none of ours.
+// parents returns the ancestors of an absolute cgroup path, nearest first, without the root. It returns nil for
+// relative and systemd ("slice:prefix:name") paths.
 func parents(path string) []string {
 	if !strings.HasPrefix(path, "/") {
 		return nil
@@ -127,8 +124,8 @@ func parents(path string) []string {
 	return out
 }
 
-// dirs are the directories of one cgroup in all hierarchies.
-func dirs(path string) []string {
+// cgroupDirs returns the directories of a cgroup in all hierarchies.
+func cgroupDirs(path string) []string {
 	out, _ := filepath.Glob(filepath.Join(cgroupRoot, "*", path))
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
 		out = nil
@@ -144,8 +141,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// oomKilled reads the kernel's count of processes killed for want of memory. The
-// cgroup exists until the task is deleted, so the count is there at its exit.
+// oomKilled reports whether the kernel OOM-killed a process in the cgroup. The cgroup exists until the task is deleted,
+// so this works after the exit.
 func oomKilled(path string) bool {
 	if !strings.HasPrefix(path, "/") {
 		return false
@@ -155,15 +152,15 @@ func oomKilled(path string) bool {
 		filepath.Join(cgroupRoot, path, "memory.events"),                // v2
 		filepath.Join(cgroupRoot, "unified", path, "memory.events"),
 	} {
-		if b, err := os.ReadFile(file); err == nil && oomCount(b) {
+		if b, err := os.ReadFile(file); err == nil && hasOOMKill(b) {
 			return true
 		}
 	}
 	return false
 }
 
-// oomCount says whether a line "oom_kill N" has N > 0.
-func oomCount(b []byte) bool {
+// hasOOMKill reports whether b has a line "oom_kill N" with N > 0.
+func hasOOMKill(b []byte) bool {
 	for sc := bufio.NewScanner(bytes.NewReader(b)); sc.Scan(); {
 		if n, ok := strings.CutPrefix(sc.Text(), "oom_kill "); ok {
 			return n != "0"
@@ -172,7 +169,7 @@ func oomCount(b []byte) bool {
 	return false
 }
 
-// Stats is what the container has used so far; ErrNotExist's class once its cgroup is gone.
+// Stats returns the container's resource usage. The error wraps fs.ErrNotExist once its cgroup is gone.
 func (t *Task) Stats() (cgroup.Stats, error) {
 	return cgroup.Read(os.DirFS(cgroupRoot), t.cgroup)
 }

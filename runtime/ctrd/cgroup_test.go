@@ -31,7 +31,7 @@ func TestOOMCount(t *testing.T) {
 		"low 0\nhigh 0\nmax 9\noom 1\noom_group_kill 1\n": false,
 		"": false,
 	} {
-		if got := oomCount([]byte(text)); got != want {
+		if got := hasOOMKill([]byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
@@ -56,20 +56,20 @@ func TestForeignParentStays(t *testing.T) {
 	}
 
 	var c cgroups
-	c.using(h.Cgroup + "-foreign/x")()
-	c.tidy(h.Cgroup+"-foreign/x", h.Cgroup)
+	c.holdParents(h.Cgroup + "-foreign/x")()
+	c.prune(h.Cgroup+"-foreign/x", h.Cgroup)
 	if !exists(foreign) {
 		t.Error("a parent that existed before was removed")
 	}
 
-	done := c.using(h.Cgroup + "/x")
-	c.tidy(h.Cgroup+"/y", h.Cgroup)
+	done := c.holdParents(h.Cgroup + "/x")
+	c.prune(h.Cgroup+"/y", h.Cgroup)
 	if !exists(ours) {
 		t.Error("a parent was removed under a starting container")
 	}
 
 	done()
-	c.tidy(h.Cgroup+"/y", h.Cgroup)
+	c.prune(h.Cgroup+"/y", h.Cgroup)
 	if exists(ours) {
 		t.Error("our empty parent stays")
 	}

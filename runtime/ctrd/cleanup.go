@@ -9,12 +9,12 @@ import (
 	"slices"
 )
 
-// Running names the containers that a Runtime of cfg, gone by now, has left running: those with a shim, or with a
-// bundle and processes.
+// Running returns the containers that an earlier Runtime of cfg left running: those with a shim, or with a bundle and
+// processes.
 func Running(cfg Config) []string {
-	r := leftBy(cfg)
+	r := offline(cfg)
 	var out []string
-	for _, id := range r.known() {
+	for _, id := range r.leftovers() {
 		if len(r.shimsOf(id)) > 0 || len(cgroupProcesses(r.cgroupOf(id))) > 0 {
 			out = append(out, id)
 		}
@@ -22,22 +22,22 @@ func Running(cfg Config) []string {
 	return out
 }
 
-// CleanUp ends all processes that a Runtime of cfg, gone by now, has left, and removes their cgroups. It needs no
-// containerd: images and what else is below cfg.Root stay, what is mounted below cfg.State is the caller's to unmount.
+// CleanUp kills the processes that an earlier Runtime of cfg left and removes their cgroups, without starting
+// containerd. It leaves cfg.Root alone. The caller must unmount anything below cfg.State.
 func CleanUp(ctx context.Context, cfg Config) error {
-	r := leftBy(cfg)
+	r := offline(cfg)
 	var errs []error
-	for _, id := range r.known() {
+	for _, id := range r.leftovers() {
 		errs = append(errs, r.purge(ctx, id))
 	}
-	for _, d := range dirs(filepath.Join("/", r.cfg.CgroupParent)) {
+	for _, d := range cgroupDirs(filepath.Join("/", r.cfg.CgroupParent)) {
 		_ = os.Remove(d) // another daemon's containers may be in it
 	}
 	return errors.Join(errs...)
 }
 
-// leftBy is a Runtime that only looks.
-func leftBy(cfg Config) *Runtime {
+// offline returns a Runtime without containerd, good only for finding paths and processes.
+func offline(cfg Config) *Runtime {
 	if cfg.CgroupParent == "" {
 		cfg.CgroupParent = defaultCgroupParent
 	}
@@ -46,8 +46,8 @@ func leftBy(cfg Config) *Runtime {
 
 func (r *Runtime) cgroupOf(id string) string { return filepath.Join("/", r.cfg.CgroupParent, id) }
 
-// known are the containers that have a bundle or a shim.
-func (r *Runtime) known() []string {
+// leftovers returns the containers that have a bundle or a shim.
+func (r *Runtime) leftovers() []string {
 	bundles, _ := filepath.Glob(r.bundle("*")) // the pattern is well formed
 	var ids []string
 	for _, b := range bundles {

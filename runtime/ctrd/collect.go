@@ -9,14 +9,14 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// containerd removes a layer's files a moment after its record (plugins/gc). It forgets to when it ends in between, and
-// it overhears a removal that comes while it is at it, until the next change of anything. On a quiet host that can be
-// next week, so both are made up for here.
+// containerd's garbage collector (plugins/gc) deletes a layer's files shortly after its record. It misses a removal if
+// containerd exits in between, or if a collection is already running. The files then stay until the next metadata
+// change, which on a quiet host can take days. collect covers the first case, nudge the second.
 
-// nudgeAfter is how long after a removal containerd is sure to have collected, if it has heard of it.
+// nudgeAfter is the time within which containerd collects a removal that it has noticed.
 const nudgeAfter = 3 * time.Second
 
-// collect has containerd remove the files of all layers whose records are gone: it looks when one more goes.
+// collect makes containerd delete the files of all removed layers, by creating and removing one more.
 func collect(ctx context.Context, sn snapshots.Snapshotter) error {
 	const name = "minictl/collect"
 	if _, err := sn.Prepare(ctx, name, ""); err != nil && !errdefs.IsAlreadyExists(err) {
@@ -28,15 +28,15 @@ func collect(ctx context.Context, sn snapshots.Snapshotter) error {
 	return nil
 }
 
-// removedLayer has the nudge follow.
-func (r *Runtime) removedLayer() {
+// scheduleNudge asks for a nudge after a layer was removed.
+func (r *Runtime) scheduleNudge() {
 	select {
 	case r.removed <- struct{}{}:
-	default: // it will come anyway
+	default: // one is pending already
 	}
 }
 
-// nudge changes something of no meaning a while after the last removal: should that have been overheard, it is heard now.
+// nudge updates a dummy label some time after the last removal, to trigger a collection that containerd missed.
 func (r *Runtime) nudge() {
 	later := time.NewTimer(0)
 	<-later.C

@@ -21,16 +21,16 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// serials number what this process makes for a moment; together with the time they differ over restarts too.
+// serials generates names for temporary objects. The timestamp keeps them unique across restarts.
 type serials struct{ n atomic.Int64 }
 
 func (s *serials) next() string {
 	return strconv.FormatInt(time.Now().UnixNano(), 36) + "-" + strconv.FormatInt(s.n.Add(1), 36)
 }
 
-// CommitOptions are what an image made of a container gets.
+// CommitOptions describe an image that is created from a container.
 type CommitOptions struct {
-	// Name of the image; empty leaves it without one.
+	// Name may be empty for an unnamed image.
 	Name            string
 	Author, Comment string
 	// CreatedBy is the container's command, for the history.
@@ -39,7 +39,7 @@ type CommitOptions struct {
 	Config dockerspec.DockerOCIImageConfig
 }
 
-// Commit makes an image of a container's files on top of the image it was made from, and gives its ID.
+// Commit creates an image from a container's changes on top of its image, and returns the new ID.
 func (r *Runtime) Commit(ctx context.Context, id, imageID string, o CommitOptions) (string, error) {
 	name := ""
 	if o.Name != "" {
@@ -69,7 +69,7 @@ func (r *Runtime) Commit(ctx context.Context, id, imageID string, o CommitOption
 	c.Created, c.Author, c.Config = &now, o.Author, o.Config
 	c.RootFS.DiffIDs = append(slices.Clone(c.RootFS.DiffIDs), diffID)
 	c.History = append(slices.Clone(c.History), ocispec.History{Created: &now, CreatedBy: o.CreatedBy, Author: o.Author, Comment: o.Comment})
-	newID, err := r.stack(ctx, name, append(m.Layers, layer), c)
+	newID, err := r.createImage(ctx, name, append(m.Layers, layer), c)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
@@ -94,7 +94,7 @@ func (r *Runtime) parent(ctx context.Context, imageID string) (m ocispec.Manifes
 
 // diffLayer writes the container's own layer as a blob.
 func (r *Runtime) diffLayer(ctx context.Context, id string) (layer ocispec.Descriptor, diffID digest.Digest, err error) {
-	layer, err = rootfs.CreateDiff(ctx, id, r.layersOf(ctx, id), r.client.DiffService())
+	layer, err = rootfs.CreateDiff(ctx, id, r.snapshotterOf(ctx, id), r.client.DiffService())
 	if err != nil {
 		return layer, "", fmt.Errorf("compare with the image: %w", err)
 	}
@@ -109,8 +109,8 @@ func (r *Runtime) diffLayer(ctx context.Context, id string) (layer ocispec.Descr
 	return layer, diffID, nil
 }
 
-// stack writes configuration and manifest, unpacks what is new and names the image.
-func (r *Runtime) stack(ctx context.Context, name string, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage) (string, error) {
+// createImage writes the configuration and manifest, unpacks the new layers and names the image.
+func (r *Runtime) createImage(ctx context.Context, name string, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage) (string, error) {
 	config, err := r.writeJSON(ctx, ocispec.MediaTypeImageConfig, c)
 	if err != nil {
 		return "", err
@@ -139,7 +139,7 @@ func (r *Runtime) stack(ctx context.Context, name string, layers []ocispec.Descr
 	return id, err
 }
 
-// ociLayer is the OCI word for docker's: a manifest must not mix the two.
+// ociLayer maps a docker layer media type to OCI's: a manifest must not mix the two.
 func ociLayer(mediaType string) string {
 	switch mediaType {
 	case images.MediaTypeDockerSchema2Layer:
@@ -152,7 +152,7 @@ func ociLayer(mediaType string) string {
 	return mediaType
 }
 
-// Layers are the layers of an image in their order, the lowest first, with what each takes on disk.
+// Layers returns an image's layers and their disk usage, lowest first.
 func (r *Runtime) Layers(ctx context.Context, img rules.Image) ([]rules.Layer, error) {
 	sn := r.client.SnapshotService(r.snapshotter)
 	out := make([]rules.Layer, len(img.Config.RootFS.DiffIDs))
@@ -168,7 +168,7 @@ func (r *Runtime) Layers(ctx context.Context, img rules.Image) ([]rules.Layer, e
 	return out, nil
 }
 
-// LayersSize is what all layers of all images take on disk, in bytes; containers' own layers do not count.
+// LayersSize returns the disk usage of all image layers in bytes, excluding containers' writable layers.
 func (r *Runtime) LayersSize(ctx context.Context) (int64, error) {
 	ctx = r.ctx(ctx)
 	sn := r.client.SnapshotService(r.snapshotter)

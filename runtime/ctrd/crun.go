@@ -9,15 +9,15 @@ import (
 // notFound is crun's text for a command that the image lacks.
 const notFound = "executable file `([^`]*)` not found in \\$PATH: No such file or directory"
 
-// runcWords puts an error of crun's into runc's words, and leaves others as they are: by them docker's clients, and we, tell a command that is not there
-// from one that cannot be run, and both from a failure of the daemon's.
-func runcWords(err error) error {
+// asRuncError rewrites a crun error to runc's text and leaves other errors unchanged. The engine and docker's clients
+// match on that text to distinguish a missing command, a non-executable one and a daemon failure.
+func asRuncError(err error) error {
 	if err == nil {
 		return nil
 	}
 
 	text := regexp.MustCompile(notFound).ReplaceAllString(err.Error(), `exec: "$1": executable file not found in $$PATH`)
-	// A folder, to crun, is something that one is not permitted to run.
+	// crun reports a directory as "not permitted".
 	text = strings.ReplaceAll(text, "open executable: Operation not permitted", "open executable: Permission denied")
 	for _, e := range []syscall.Errno{syscall.ENOENT, syscall.EACCES, syscall.ENOTDIR, syscall.EISDIR, syscall.EINVAL} {
 		inC := strings.ToUpper(e.Error()[:1]) + e.Error()[1:]
@@ -26,7 +26,7 @@ func runcWords(err error) error {
 	return &reworded{text, err}
 }
 
-// reworded is an error in other words.
+// reworded wraps an error and replaces its text.
 type reworded struct {
 	text string
 	err  error

@@ -16,12 +16,12 @@ func TestRuncWords(t *testing.T) {
 		`runc: exec: "x": stat /x: no such file or directory`:                           `runc: exec: "x": stat /x: no such file or directory`,
 	} {
 		cause := errors.New(crun)
-		if got := runcWords(fmt.Errorf("OCI runtime create failed: %w", cause)); got.Error() != "OCI runtime create failed: "+want || !errors.Is(got, cause) {
+		if got := asRuncError(fmt.Errorf("OCI runtime create failed: %w", cause)); got.Error() != "OCI runtime create failed: "+want || !errors.Is(got, cause) {
 			t.Errorf("%s: %v", crun, got)
 		}
 	}
 
-	if runcWords(nil) != nil {
+	if asRuncError(nil) != nil {
 		t.Error("no error became one")
 	}
 }

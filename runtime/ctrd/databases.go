@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// index is a database of containerd's and the folders that it is the index of. Where it is missing or empty containerd
-// begins a new one, takes all there is for rubbish, and removes it.
+// index is a containerd database and the directories that it describes. If the database is missing or empty, containerd
+// starts a new one and garbage-collects everything in those directories.
 type index struct {
 	file string
 	of   []string
@@ -33,8 +33,8 @@ func indices() []index {
 	}
 }
 
-// checkDatabases looks at containerd's databases before containerd does, which panics on what it cannot make sense of,
-// and removes what a lost one knew of. check reads one through; nil: none is.
+// checkDatabases verifies containerd's databases before it starts: containerd panics on a corrupt one, and deletes the
+// data of a lost one. check validates a single file and may be nil.
 func checkDatabases(root string, check func(path string) error) error {
 	for _, i := range indices() {
 		file := filepath.Join(root, i.file)
@@ -76,7 +76,9 @@ func checkDatabases(root string, check func(path string) error) error {
 }
 
 func damaged(root, file string, cause error) error {
-	return fmt.Errorf("the file %s is damaged (%w). It says what images and layers there are: put it back from a backup. Or start without: "+
-		"minictl daemon --cleanup --force && mv %[3]s %[3]s.damaged; then containers that run are ended, all are listed still and have to be made "+
-		"again, images have to be pulled or loaded again, and what containers have written is below %[3]s.damaged/%[4]s/snapshots: %[5]w", file, cause, root, layersOverlay, errdefs.ErrDataLoss)
+	return fmt.Errorf("the file %s is damaged (%w). It says what images and layers there are: put it back from a backup. "+
+		"Or start without: minictl daemon --cleanup --force && mv %[3]s %[3]s.damaged; this kills running containers. "+
+		"All containers stay listed but must be recreated, and images must be pulled or loaded again. "+
+		"The containers' files remain below %[3]s.damaged/%[4]s/snapshots: %[5]w",
+		file, cause, root, layersOverlay, errdefs.ErrDataLoss)
 }

@@ -17,8 +17,8 @@ import (
 // system call can take arbitrarily long.
 const killTimeout = 10 * time.Second
 
-// Delete removes a stopped or never started task; its last output is in the log
-// by then. It gives the exit status even if the shim has been killed.
+// Delete removes a stopped or never started task. When it returns, all output is in the log. It returns the exit status
+// even if the shim was killed.
 func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 	ctx = t.rt.ctx(ctx)
 	req := &tasksapi.DeleteTaskRequest{ContainerID: t.id}
@@ -38,6 +38,7 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 			return ExitStatus{}, fmt.Errorf("delete task: %w", err)
 		}
 	}
+
 	// In the usual order, wait before delete, the status is known already.
 	if err == nil {
 		t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime()})
@@ -52,17 +53,18 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 	}
 }
 
-// forget removes what the shim may have left.
+// forget drops the task from the table and removes its socket and empty parent cgroups.
 func (t *Task) forget() {
 	t.rt.mu.Lock()
 	if t.rt.tasks[t.id] == t {
 		delete(t.rt.tasks, t.id)
 	}
 	t.rt.mu.Unlock()
+
 	if err := os.Remove(t.socket); err != nil && !errors.Is(err, os.ErrNotExist) {
-		t.rt.log.Warn("socket of a deleted task stays", "container", t.id, "err", err)
+		t.rt.log.Warn("cannot remove the socket of a deleted task", "container", t.id, "err", err)
 	}
-	t.rt.tidySoon(t.cgroup)
+	t.rt.pruneCgroups(t.cgroup)
 }
 
 // kill ends the process and waits for it.

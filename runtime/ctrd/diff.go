@@ -16,7 +16,7 @@ import (
 	continuity "github.com/containerd/continuity/fs"
 )
 
-// ChangeKind is what became of a file since the image, as docker's letters say it.
+// ChangeKind is the letter that docker diff prints for a change.
 type ChangeKind byte
 
 // The kinds of changes.
@@ -32,8 +32,8 @@ type Change struct {
 	Kind ChangeKind
 }
 
-// Changes lists what a container changed in its image's files, sorted by path. A folder stands in the list when it was
-// changed itself or when something in it was. What hide says true of, having been added, is left out.
+// Changes lists the files that differ from the container's image, and their parent directories, sorted by path. Added
+// paths for which hide returns true are omitted.
 func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string) bool) ([]Change, error) {
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
@@ -50,11 +50,11 @@ func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string)
 	if err != nil {
 		return nil, fmt.Errorf("compare with the image: %w", err)
 	}
-	return withFolders(found), nil
+	return withParents(found), nil
 }
 
-// withFolders adds the folders on the way to each change.
-func withFolders(found map[string]ChangeKind) []Change {
+// withParents adds the parent directories of each change and sorts the result.
+func withParents(found map[string]ChangeKind) []Change {
 	for _, p := range slices.Collect(maps.Keys(found)) {
 		for d := path.Dir(p); d != "/"; d = path.Dir(d) {
 			if _, ok := found[d]; !ok {
@@ -69,10 +69,10 @@ func withFolders(found map[string]ChangeKind) []Change {
 	return out
 }
 
-// compare looks into overlayfs's upper folder alone, where everything that changed is; other snapshotters have none, and
-// both trees are walked.
-func (r *Runtime) compare(ctx context.Context, id string, tell func(string, ChangeKind)) error {
-	sn := r.layersOf(ctx, id)
+// compare calls report for each change. With overlayfs it reads only the upper directory; otherwise it walks both
+// trees.
+func (r *Runtime) compare(ctx context.Context, id string, report func(string, ChangeKind)) error {
+	sn := r.snapshotterOf(ctx, id)
 	info, err := sn.Stat(ctx, id)
 	if err != nil {
 		return err
@@ -92,18 +92,18 @@ func (r *Runtime) compare(ctx context.Context, id string, tell func(string, Chan
 
 	return mount.WithReadonlyTempMount(ctx, below, func(lower string) error {
 		if upper := upperDir(mounts); upper != "" {
-			return upperChanges(ctx, lower, upper, tell)
+			return upperChanges(ctx, lower, upper, report)
 		}
 
 		return mount.WithReadonlyTempMount(ctx, mounts, func(upper string) error {
 			return continuity.Changes(ctx, lower, upper, func(k continuity.ChangeKind, p string, _ os.FileInfo, err error) error {
 				switch k {
 				case continuity.ChangeKindAdd:
-					tell(p, Added)
+					report(p, Added)
 				case continuity.ChangeKindModify:
-					tell(p, Changed)
+					report(p, Changed)
 				case continuity.ChangeKindDelete:
-					tell(p, Deleted)
+					report(p, Deleted)
 				}
 				return err
 			})
@@ -122,9 +122,9 @@ func upperDir(mounts []mount.Mount) string {
 	return ""
 }
 
-// upperChanges reads overlayfs's upper folder: a device 0:0 stands for what was deleted, the opaque mark for a folder
-// that was deleted and made again. The container may change it meanwhile; os.Root keeps its links from leading outside.
-func upperChanges(ctx context.Context, lower, upper string, tell func(string, ChangeKind)) error {
+// upperChanges reads overlayfs's upper directory. A 0:0 device marks a deleted file, and the opaque attribute a
+// recreated directory. The container may be writing concurrently, so os.Root keeps its symlinks from escaping.
+func upperChanges(ctx context.Context, lower, upper string, report func(string, ChangeKind)) error {
 	up, err := os.OpenRoot(upper)
 	if err != nil {
 		return err
@@ -154,16 +154,16 @@ func upperChanges(ctx context.Context, lower, upper string, tell func(string, Ch
 		switch {
 		case whiteout(now):
 			if missing == nil {
-				tell("/"+p, Deleted)
+				report("/"+p, Deleted)
 			}
 		case missing != nil:
-			tell("/"+p, Added)
+			report("/"+p, Added)
 		case !now.IsDir() || !before.IsDir() || attributes(now) != attributes(before):
-			tell("/"+p, Changed)
+			report("/"+p, Changed)
 		}
 
 		if now.IsDir() && missing == nil && before.IsDir() && opaque(path.Join(upper, p)) {
-			replaced(up, low, p, tell)
+			reportHidden(up, low, p, report)
 		}
 		return ctx.Err()
 	})
@@ -174,7 +174,7 @@ func whiteout(i fs.FileInfo) bool {
 	return ok && i.Mode()&fs.ModeCharDevice != 0 && st.Rdev == 0
 }
 
-// attributes are what of a folder is its own, not its entries'.
+// attributes returns the mode and owner, which unlike the times do not change with a directory's entries.
 func attributes(i fs.FileInfo) [3]uint32 {
 	st, ok := i.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -183,15 +183,16 @@ func attributes(i fs.FileInfo) [3]uint32 {
 	return [3]uint32{st.Mode, st.Uid, st.Gid}
 }
 
-// opaque reads overlayfs's mark. A path that has meanwhile become a link gives a wrong answer at most.
+// opaque reports whether overlayfs marked dir as opaque. If dir has become a symlink, the worst result is a wrong
+// answer.
 func opaque(dir string) bool {
 	buf := make([]byte, 1)
 	n, err := syscall.Getxattr(dir, "trusted.overlay.opaque", buf)
 	return err == nil && n == 1 && buf[0] == 'y'
 }
 
-// replaced tells what of a folder that was made anew is not there any more.
-func replaced(up, low *os.Root, dir string, tell func(string, ChangeKind)) {
+// reportHidden reports as deleted the lower entries that an opaque directory hides.
+func reportHidden(up, low *os.Root, dir string, report func(string, ChangeKind)) {
 	entries, err := fs.ReadDir(low.FS(), dir)
 	if err != nil {
 		return
@@ -199,7 +200,7 @@ func replaced(up, low *os.Root, dir string, tell func(string, ChangeKind)) {
 	for _, e := range entries {
 		p := path.Join(dir, e.Name())
 		if _, err := up.Lstat(p); errors.Is(err, fs.ErrNotExist) {
-			tell("/"+p, Deleted)
+			report("/"+p, Deleted)
 		}
 	}
 }

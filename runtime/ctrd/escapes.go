@@ -12,32 +12,32 @@ import (
 	"strings"
 )
 
-// safeRunc are runc's first releases without any of the holes that escapes knows.
+// safeRunc lists the first runc releases that fix every vulnerability that escapes checks.
 const safeRunc = "1.2.8, 1.3.3"
 
 // release is a version's three numbers.
 type release [3]int
 
-// escapes are the known holes of a runc by which a container's process gets at the host. Distributions mend them without
-// a new version, and say so in their package's changelog, which is read when it is needed.
+// escapes returns the CVEs of known container escapes in a runc version. Distributions backport fixes without changing
+// the version, so CVEs that the package's changelog names count as fixed.
 func escapes(version string, changelog func() string) []string {
 	var is release
 	if n, _ := fmt.Sscanf(version, "%d.%d.%d", &is[0], &is[1], &is[2]); n < len(is) {
-		return nil // somebody's own build
+		return nil // a custom build
 	}
 
 	var open []string
-	for _, hole := range []struct {
-		cve    string
-		mended []release // a release of each line that got it; later lines have had it from the start
+	for _, vuln := range []struct {
+		cve   string
+		fixed []release // the first fixed release of each branch; later branches were never affected
 	}{
 		{"CVE-2024-21626", []release{{1, 1, 12}}},
 		{"CVE-2025-31133", []release{{1, 2, 8}, {1, 3, 3}}},
 		{"CVE-2025-52565", []release{{1, 2, 8}, {1, 3, 3}}},
 		{"CVE-2025-52881", []release{{1, 2, 8}, {1, 3, 3}}},
 	} {
-		if !is.has(hole.mended) {
-			open = append(open, hole.cve)
+		if !is.has(vuln.fixed) {
+			open = append(open, vuln.cve)
 		}
 	}
 
@@ -55,7 +55,7 @@ func escapes(version string, changelog func() string) []string {
 	return left
 }
 
-// has reports whether a release has what came with the first of each line in since.
+// has reports whether r contains a fix, given the first fixed release of each branch.
 func (r release) has(since []release) bool {
 	for _, s := range since {
 		if r[0] == s[0] && r[1] == s[1] {
@@ -66,8 +66,8 @@ func (r release) has(since []release) bool {
 	return r[0] > last[0] || r[0] == last[0] && r[1] > last[1]
 }
 
-// changelog is that of the distribution's package which a runc is from; "" when it is from none, or the host keeps none.
-func changelog(ctx context.Context, path, says string) string {
+// changelog returns the changelog of the distribution package that owns the runc at path, or "" if there is none.
+func changelog(ctx context.Context, path, versionOutput string) string {
 	if text, err := exec.CommandContext(ctx, "rpm", "-q", "--changelog", "-f", path).Output(); err == nil {
 		return string(text)
 	}
@@ -81,15 +81,15 @@ func changelog(ctx context.Context, path, says string) string {
 		return ""
 	}
 	text, err := io.ReadAll(io.LimitReader(z, 1<<20))
-	if err != nil || !ofPackage(says, string(text)) {
+	if err != nil || !fromPackage(versionOutput, string(text)) {
 		return ""
 	}
 	return string(text)
 }
 
-// ofPackage reports whether what runc --version says names the version at the top of a Debian package's changelog,
-// "runc (1.1.5+ds1-1+deb12u1) bookworm-security; urgency=high": another runc may stand before the package's in PATH.
-func ofPackage(says, changelog string) bool {
+// fromPackage reports whether the output of runc --version contains the version at the top of a Debian changelog, such
+// as "runc (1.1.5+ds1-1+deb12u1) bookworm-security; urgency=high". Another runc may shadow the package's in PATH.
+func fromPackage(versionOutput, changelog string) bool {
 	top := regexp.MustCompile(`^\S+ \((?:\d+:)?([^)]+)\)`).FindStringSubmatch(changelog)
-	return top != nil && strings.Contains(says, top[1])
+	return top != nil && strings.Contains(versionOutput, top[1])
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestEscapes: a hole is open in releases before the mended ones, unless the distribution's changelog names it.
+// Releases before the fix are vulnerable, unless the distribution's changelog names the CVE.
 func TestEscapes(t *testing.T) {
 	const of2024, of2025 = "CVE-2024-21626", "CVE-2025-31133 CVE-2025-52565 CVE-2025-52881"
 	for _, c := range []struct{ version, changelog, want string }{
@@ -31,7 +31,7 @@ func TestEscapes(t *testing.T) {
 	}
 }
 
-// Another runc than the package's has nothing of what the package's changelog tells.
+// The package's changelog does not apply to a runc from elsewhere.
 func TestOfPackage(t *testing.T) {
 	const top = "runc (1.1.5+ds1-1+deb12u1) bookworm-security; urgency=high\n\n  * CVE-2024-21626\n"
 	for says, want := range map[string]bool{
@@ -39,11 +39,11 @@ func TestOfPackage(t *testing.T) {
 		"runc version 1.1.5\ncommit: v1.1.5-0-gf19387a6\n":      false,
 		"runc version 1.1.5+ds1\ncommit: 1.1.5+ds1-1\n":         false,
 	} {
-		if got := ofPackage(says, top); got != want {
+		if got := fromPackage(says, top); got != want {
 			t.Errorf("%q: %v", says, got)
 		}
 	}
-	if ofPackage("runc version 1.1.5", "") {
+	if fromPackage("runc version 1.1.5", "") {
 		t.Error("of a package without a changelog")
 	}
 }

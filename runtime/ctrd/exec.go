@@ -44,11 +44,11 @@ func (t *Task) Exec(ctx context.Context, execID string, p *specs.Process, o Exec
 	return &Exec{id: execID, task: t, process: process, stdio: stdio, exit: newExit()}, nil
 }
 
-// Start runs the process. An error's text is in runc's words.
+// Start runs the process. Errors use runc's text, also under crun.
 func (e *Exec) Start(ctx context.Context) error {
 	r := e.task.rt
 	e.stdio.start()
-	err := runcWords(e.process.Start(r.ctx(ctx)))
+	err := asRuncError(e.process.Start(r.ctx(ctx)))
 	e.stdio.opened()
 	if err != nil {
 		close(e.stdio.ready)
@@ -79,7 +79,7 @@ func (e *Exec) await(ctx context.Context) {
 	}
 
 	e.exit.set(ExitStatus{Code: code, At: at, Err: err})
-	e.stdio.exited(func() error {
+	e.stdio.drain(func() error {
 		ctx, cancel := context.WithTimeout(ctx, stdinTimeout)
 		defer cancel()
 		_, err := e.process.Status(ctx)
@@ -87,10 +87,10 @@ func (e *Exec) await(ctx context.Context) {
 	})
 }
 
-// Wait gives the exit status once, on a channel of the caller's own.
+// Wait returns a new channel that receives the exit status once.
 func (e *Exec) Wait() <-chan ExitStatus { return e.exit.wait() }
 
-// Stream is the process's stdio; there is one, so call it once.
+// Stream returns the process's stdio. Call it only once.
 func (e *Exec) Stream() Stream { return &execStream{e.stdio, e.closeStdin} }
 
 // closeStdin ends the input. The shim holds a write end of its own.
@@ -104,20 +104,18 @@ func (e *Exec) Resize(ctx context.Context, h, w uint32) error {
 	return e.process.Resize(e.task.rt.ctx(ctx), w, h)
 }
 
-// Pid is the process's, in the daemon's pid namespace; 0 before Start.
+// Pid returns the process ID in the daemon's pid namespace, or 0 before Start.
 func (e *Exec) Pid() int { return int(e.process.Pid()) }
 
-// Kill sends a signal; ErrNotFound when the process has ended.
+// Kill sends a signal. It returns ErrNotFound if the process has exited.
 func (e *Exec) Kill(ctx context.Context, sig syscall.Signal) error {
 	return e.process.Kill(e.task.rt.ctx(ctx), sig)
 }
 
-// Delete forgets an ended or never started process. What it wrote can still be
-// read from its stream.
+// Delete removes an exited or never started process. Its output remains readable from its stream.
 func (e *Exec) Delete(ctx context.Context) error {
 	done := make(chan error, 1)
-	// The shim waits up to 10 s for children that keep the output open; nobody
-	// needs to wait along.
+	// The shim waits up to 10 s for children that keep the output open. Do not block the caller that long.
 	go func() {
 		_, err := e.process.Delete(e.task.rt.ctx(context.WithoutCancel(ctx)))
 		done <- err

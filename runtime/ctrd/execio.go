@@ -15,9 +15,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/cio"
 )
 
-// lingerTime is how long an exec's output may stay silent after its end before
-// it counts as ended: children may hold it open for ever. It is dockerd's time; on
-// a machine that is busy the shim needs some of it to pass the last output on.
+// lingerTime is how long the output of an exited exec may be idle before it is closed: children can hold it open
+// forever. The value is dockerd's. On a busy machine the shim needs part of it to flush the last output.
 const lingerTime = 2 * time.Second
 
 // stdinTimeout bounds the wait for the shim to open its end of the input.
@@ -41,8 +40,7 @@ type execStdio struct {
 	once   sync.Once
 }
 
-// execOutput is one stream; number is docker's frame number, wanted says that
-// the client asked for it.
+// execOutput is one output stream, with docker's stream number and whether the client pings for it.
 type execOutput struct {
 	file   *os.File
 	number byte
@@ -53,7 +51,7 @@ func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
 	s := &execStdio{opts: o, cfg: cio.Config{Terminal: o.TTY}, ended: make(chan struct{}), ready: make(chan struct{})}
 	s.r, s.w = io.Pipe()
 	if !o.TTY && !o.Stdin && !o.Stdout && !o.Stderr {
-		// Detached. Without any name the shim would open /dev/null for reading only, and the process could not print.
+		// Detached. Given no path, the shim would open /dev/null read-only and the process's writes would fail.
 		s.cfg.Stdout, s.cfg.Stderr = os.DevNull, os.DevNull
 		return s, nil
 	}
@@ -67,8 +65,7 @@ func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
 		}
 	}()
 
-	// The shim cannot do with one of stdout and stderr: what is not wanted is read
-	// and dropped.
+	// The shim needs both stdout and stderr, so an unwanted stream is read and discarded.
 	if s.cfg.Stdout, err = s.output("stdout", 1, o.Stdout); err != nil {
 		return nil, err
 	}
@@ -174,16 +171,16 @@ func (s *execStdio) openStdin() error {
 	}
 }
 
-// The shim is asked so many times, with a pause after each answer, before silence counts as the end. The answers take as long as
-// the shim waits for the processor, so it has had its turns when the last one comes: for the output as well.
+// Before idle output is closed, the shim is pinged shimPings times with a pause after each reply. The replies prove
+// that the shim got CPU time, and so had the chance to flush its output.
 const (
-	lastAsks  = 20
-	lastPause = 5 * time.Millisecond
+	shimPings = 20
+	pingPause = 5 * time.Millisecond
 )
 
-// exited watches the output after the process's end: it is over when the FIFOs are, or when nothing comes although the reader
-// keeps up, and although the shim answers.
-func (s *execStdio) exited(ask func() error) {
+// drain waits for the end of the output after the process has exited. That is EOF on the FIFOs, or silence while the
+// reader keeps up and the shim responds to ping.
+func (s *execStdio) drain(ping func() error) {
 	tick := time.NewTicker(lingerTime)
 	defer tick.Stop()
 
@@ -194,14 +191,14 @@ func (s *execStdio) exited(ask func() error) {
 		case <-tick.C:
 		}
 
-		for asked := 0; asked < lastAsks && s.silent(moved); asked++ {
-			if err := ask(); err != nil {
-				break // there is no shim any more
+		for pings := 0; pings < shimPings && s.silent(moved); pings++ {
+			if err := ping(); err != nil {
+				break // the shim is gone
 			}
 			select {
 			case <-s.ended:
 				return
-			case <-time.After(lastPause):
+			case <-time.After(pingPause):
 			}
 		}
 
@@ -213,10 +210,10 @@ func (s *execStdio) exited(ask func() error) {
 	}
 }
 
-// silent reports whether nothing has come since so many reads, and nothing waits for the reader.
+// silent reports whether the read count is still moved and no pump is blocked on the reader.
 func (s *execStdio) silent(moved int64) bool { return s.moved.Load() == moved && s.inPipe.Load() == 0 }
 
-// closeStdin closes our end; only after ready.
+// closeStdin closes the write end of stdin. Call it only after ready is closed.
 func (s *execStdio) closeStdin() {
 	if s.stdin != nil {
 		s.stdin.Close()
@@ -254,7 +251,7 @@ func (e *execStream) Read(p []byte) (int, error) { return e.s.r.Read(p) }
 // Write implements io.Writer: the process's stdin. Before Start it waits.
 func (e *execStream) Write(p []byte) (int, error) {
 	if e.s.cfg.Stdin == "" {
-		return len(p), nil // not asked for: docker drops it
+		return len(p), nil // not pings for: docker drops it
 	}
 	<-e.s.ready
 	if e.s.stdin == nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What a shim passes on late, because the machine is busy, is not lost: it is asked before the output counts as ended.
+// Output that the shim of a busy machine delivers late is not lost.
 func TestLateOutput(t *testing.T) {
 	t.Parallel()
 	s, err := newExecStdio(t.TempDir(), ExecOptions{TTY: true, Stdout: true})
@@ -22,8 +22,8 @@ func TestLateOutput(t *testing.T) {
 	s.opened()
 
 	asked := 0
-	go s.exited(func() error {
-		if asked++; asked == lastAsks {
+	go s.drain(func() error {
+		if asked++; asked == shimPings {
 			_, _ = shim.WriteString("late")
 		}
 		return nil

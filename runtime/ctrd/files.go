@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/runtime/tree"
 )
 
-// ProcessFiles opens the root that a container's process sees, volumes, tmpfs and all, for the call of fn. The error is
-// errdefs.ErrUnavailable when the process ended meanwhile.
+// ProcessFiles calls fn with the root that a container's process sees, including volumes and tmpfs mounts. It returns
+// errdefs.ErrUnavailable if the process has exited.
 func (r *Runtime) ProcessFiles(id string, pid int, fn func(*tree.Root) error) error {
 	dir, err := processRoot(id, pid)
 	if err != nil {
@@ -29,8 +29,8 @@ func (r *Runtime) ProcessFiles(id string, pid int, fn func(*tree.Root) error) er
 	return fn(root)
 }
 
-// processRoot opens /proc/PID/root. The process's folder is opened first and asked whether it is the container's: its
-// number may have gone to another process, whose root could be the host's.
+// processRoot opens /proc/PID/root. It first pins /proc/PID and checks its cgroup, because the PID may have been reused
+// by a process whose root is the host's.
 func processRoot(id string, pid int) (*os.File, error) {
 	proc, err := os.Open("/proc/" + strconv.Itoa(pid))
 	if err != nil {
@@ -60,26 +60,26 @@ func processRoot(id string, pid int) (*os.File, error) {
 	return os.NewFile(uintptr(root), "root"), nil
 }
 
-// StoppedFiles mounts the root of a container that has no task, with binds on top, for the call of fn. Binds are made in
-// a mount namespace that ends with the call, so that nobody else sees them and a crash leaves none.
+// StoppedFiles calls fn with the root of a container that has no task, with binds mounted on top. The binds live in a
+// temporary mount namespace, so other processes do not see them and a crash leaks none.
 func (r *Runtime) StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error {
 	return r.RootFS(ctx, id, func(dir string) error {
 		done := make(chan error, 1)
-		go onSpareThread(func() error { return withBinds(dir, binds, readOnly, fn) }, done)
+		go onDisposableThread(func() error { return withBinds(dir, binds, readOnly, fn) }, done)
 		return <-done
 	})
 }
 
-// onSpareThread runs fn on a thread that ends with it. Never on the main thread, which cannot end and whose namespaces
-// /proc/self shows.
-func onSpareThread(fn func() error, done chan<- error) {
+// onDisposableThread runs fn on a thread that exits afterwards. It avoids the main thread, which cannot exit and whose
+// namespaces /proc/self shows.
+func onDisposableThread(fn func() error, done chan<- error) {
 	goruntime.LockOSThread() // never unlocked: the thread ends with this goroutine
 	if unix.Gettid() != unix.Getpid() {
 		done <- fn()
 		return
 	}
 	inner := make(chan error, 1)
-	go onSpareThread(fn, inner)
+	go onDisposableThread(fn, inner)
 	err := <-inner
 	goruntime.UnlockOSThread()
 	done <- err
@@ -110,7 +110,7 @@ func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*tree.Roo
 	return fn(root)
 }
 
-// bind puts one mount into the root; a source that is gone stays away.
+// bind mounts b into root. A missing source is skipped.
 func bind(root *tree.Root, b specs.Mount) error {
 	st, err := os.Stat(b.Source)
 	if errors.Is(err, os.ErrNotExist) {
@@ -135,7 +135,7 @@ func bind(root *tree.Root, b specs.Mount) error {
 		if o != "ro" {
 			continue
 		}
-		// The open path leads below the new mount; a fresh one leads to it.
+		// target still refers to the file under the new mount, so reopen the path.
 		top, err := root.Mountpoint(b.Destination, st.IsDir())
 		if err != nil {
 			return err
@@ -158,9 +158,9 @@ func (r *Runtime) Export(ctx context.Context, id string, w io.Writer) error {
 	})
 }
 
-// Usage is what a container's own layer takes on disk, in bytes.
+// Usage returns the disk usage of a container's writable layer, in bytes.
 func (r *Runtime) Usage(ctx context.Context, id string) (int64, error) {
-	u, err := r.layersOf(ctx, id).Usage(r.ctx(ctx), id)
+	u, err := r.snapshotterOf(ctx, id).Usage(r.ctx(ctx), id)
 	if err != nil {
 		return 0, fmt.Errorf("size of container: %w", err)
 	}

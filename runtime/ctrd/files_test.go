@@ -74,7 +74,7 @@ func TestUpperChanges(t *testing.T) {
 		{"/home", Changed}, {"/home/u", Changed}, {"/home/u/z", Changed}, {"/srv", Added}, {"/srv/new", Added}, {"/srv/new/file", Added},
 		{"/tofile", Changed}, {"/var", Changed}, {"/var/log", Changed}, {"/var/log/x", Deleted}, {"/var/log/y", Changed},
 	}
-	if got := withFolders(found); !reflect.DeepEqual(got, want) {
+	if got := withParents(found); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
 }

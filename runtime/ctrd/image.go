@@ -20,16 +20,16 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// An image record of containerd's is one name of an image. Ours always target a manifest of one platform, never an
-// index, so that what a name means does not depend on which other platforms' parts happen to be here. A record's name is
-// a normalized reference, or danglingPrefix and the image's ID when nothing else names it.
+// A containerd image record is one name of an image. Our records always target a single-platform manifest, never an
+// index, so that a name's meaning does not depend on which other platforms are stored. A record's name is a normalized
+// reference, or danglingPrefix plus the ID for an unnamed image.
 const (
 	danglingPrefix = "dangling@"
-	// labelRepoDigest on a record holds repository@digest as the registry told it at the pull; the digest may be an index's.
+	// labelRepoDigest holds the repository@digest that the registry reported. The digest may be that of an index.
 	labelRepoDigest = "minictl/repo-digest"
 )
 
-// anyPlatform takes every manifest, since our records target one only.
+// anyPlatform matches every manifest, since a record targets only one.
 type anyPlatform struct{ platforms.MatchComparer }
 
 // Match implements platforms.Matcher.
@@ -43,7 +43,7 @@ type record struct {
 	id string // digest of the image's configuration
 }
 
-// records lists every name, and what it names; those whose content is damaged are left out with a warning.
+// records returns all records, and their images by ID. Damaged images are logged and skipped.
 func (r *Runtime) records(ctx context.Context) ([]record, map[string]rules.Image, error) {
 	all, err := r.client.ImageService().List(ctx)
 	if err != nil {
@@ -123,7 +123,7 @@ func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rule
 	return img, nil
 }
 
-// imageSize is what the unpacked layers take; for layers that are not unpacked, their compressed size.
+// imageSize returns the disk usage of the layers, counting the compressed size of those that are not unpacked.
 func (r *Runtime) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.Image) int64 {
 	sn := r.client.SnapshotService(r.snapshotter)
 	var size int64
@@ -141,7 +141,7 @@ func (r *Runtime) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.I
 	return size
 }
 
-// readJSON reads a manifest, an index or a configuration. A hostile archive or registry may call gigabytes so.
+// readJSON decodes a manifest, index or configuration. It bounds the size, which comes from an untrusted source.
 func readJSON(ctx context.Context, cs content.Provider, d ocispec.Descriptor, v any) error {
 	if d.Size > maxDocument {
 		return fmt.Errorf("%s: %d bytes are too many for a manifest or a configuration: %w", d.Digest, d.Size, errdefs.ErrInvalidArgument)
@@ -159,10 +159,10 @@ func (r *Runtime) Images(ctx context.Context) ([]rules.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listed(byID), nil
+	return newestFirst(byID), nil
 }
 
-func listed(byID map[string]rules.Image) []rules.Image {
+func newestFirst(byID map[string]rules.Image) []rules.Image {
 	all := make([]rules.Image, 0, len(byID))
 	for _, i := range byID {
 		all = append(all, i)
@@ -173,8 +173,8 @@ func listed(byID map[string]rules.Image) []rules.Image {
 	return all
 }
 
-// Image finds an image by name, name:tag, name@digest, ID or prefix of an ID. The error for one that is not here is
-// docker's text and errdefs.ErrNotFound.
+// Image finds an image by name, name:tag, name@digest, ID or ID prefix. For a missing image it returns
+// errdefs.ErrNotFound with docker's text.
 func (r *Runtime) Image(ctx context.Context, ref string) (rules.Image, error) {
 	all, err := r.Images(ctx)
 	if err != nil {
@@ -184,7 +184,7 @@ func (r *Runtime) Image(ctx context.Context, ref string) (rules.Image, error) {
 	return img, err
 }
 
-// resolveImage is Image as containerd's client has it.
+// resolveImage is like Image, but returns containerd's handle.
 func (r *Runtime) resolveImage(ctx context.Context, ref string) (containerd.Image, error) {
 	ctx = r.ctx(ctx)
 	recs, byID, err := r.records(ctx)
@@ -192,7 +192,7 @@ func (r *Runtime) resolveImage(ctx context.Context, ref string) (containerd.Imag
 		return nil, err
 	}
 
-	img, _, err := rules.Find(listed(byID), ref)
+	img, _, err := rules.Find(newestFirst(byID), ref)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +205,7 @@ func (r *Runtime) resolveImage(ctx context.Context, ref string) (containerd.Imag
 	return nil, rules.NotFound(ref)
 }
 
-// Tag gives an image one more name; the name is taken from whichever image had it.
+// Tag adds a name to an image, taking it from any image that had it.
 func (r *Runtime) Tag(ctx context.Context, ref, target string) error {
 	name, err := rules.NewName(target)
 	if err != nil {
@@ -219,7 +219,8 @@ func (r *Runtime) Tag(ctx context.Context, ref, target string) error {
 	return err
 }
 
-// setName makes name mean target. The image that had the name stays, dangling, when it was its last one; its ID is given.
+// setName points name at target and returns the ID of the image that had the name before, if any. An image that loses
+// its last name is kept as dangling.
 func (r *Runtime) setName(ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string) (displaced string, err error) {
 	recs, _, err := r.records(ctx)
 	if err != nil {
@@ -267,7 +268,7 @@ func (r *Runtime) keepDangling(ctx context.Context, recs []record, last record) 
 	return nil
 }
 
-// dropDangling takes the stand-in name away from an image that has a real one again.
+// dropDangling removes the placeholder record of an image that has a name again.
 func (r *Runtime) dropDangling(ctx context.Context, recs []record, target ocispec.Descriptor) error {
 	for _, rec := range recs {
 		if rec.Target.Digest == target.Digest && strings.HasPrefix(rec.Name, danglingPrefix) {
@@ -279,7 +280,7 @@ func (r *Runtime) dropDangling(ctx context.Context, recs []record, target ocispe
 	return nil
 }
 
-// RemoveImage takes a name away or deletes an image, with docker's rules; inUse gives the containers made from an image.
+// RemoveImage untags or deletes an image by docker's rules. inUse returns the containers created from an image.
 func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []rules.User) ([]rules.Removed, error) {
 	ctx = r.ctx(ctx)
 	recs, byID, err := r.records(ctx)
@@ -287,7 +288,7 @@ func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse
 		return nil, err
 	}
 
-	plan, err := rules.PlanRemoval(listed(byID), ref, force, inUse)
+	plan, err := rules.PlanRemoval(newestFirst(byID), ref, force, inUse)
 	if err != nil {
 		return nil, err
 	}
@@ -314,11 +315,11 @@ func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse
 	return plan.Steps(), nil
 }
 
-// removeName does a removal's part for one of the image's names.
+// removeName applies a removal plan to one record.
 func (r *Runtime) removeName(ctx context.Context, rec record, plan rules.Removal, last bool) error {
 	is := r.client.ImageService()
 	if !plan.Delete && !slices.Contains(plan.Untag, rules.Familiar(rec.Name)) {
-		// The name stays. A digest is no name of its own, but a label beside one.
+		// The record stays, but may lose its digest, which is stored as a label.
 		if d := rec.Labels[labelRepoDigest]; d != "" && slices.Contains(plan.Untag, rules.Familiar(d)) {
 			_, err := is.Update(ctx, images.Image{Name: rec.Name, Target: rec.Target}, "labels")
 			return err
@@ -328,7 +329,7 @@ func (r *Runtime) removeName(ctx context.Context, rec record, plan rules.Removal
 
 	var opts []images.DeleteOpt
 	if plan.Delete && last {
-		// The answer says the image is deleted, so its disk space is free when it comes.
+		// The disk space must be free by the time the caller reports the deletion.
 		opts = append(opts, images.SynchronousDelete())
 	}
 

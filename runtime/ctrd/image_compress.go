@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/room"
 )
 
-// decompress gives an archive that may be compressed as it was before.
+// decompress returns the plain contents of a possibly compressed archive.
 func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	b := bufio.NewReader(in)
 	if _, err := b.Peek(1); err != nil {
@@ -28,21 +28,21 @@ func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	return out, err
 }
 
-// withRoom runs what writes images, and stops it before the disk is full. An external containerd has its images where it
-// likes; there the disk that is looked at is only most likely the right one.
-func (r *Runtime) withRoom(ctx context.Context, fn func(context.Context) error) error {
+// withSpaceGuard runs fn and cancels it before the disk fills up. An external containerd may keep its images on another
+// file system than the one that is watched.
+func (r *Runtime) withSpaceGuard(ctx context.Context, fn func(context.Context) error) error {
 	return room.Keep(ctx, r.disk, fn)
 }
 
-// until is a reader that ends with its context: what it feeds may not look at that. What it cannot read is the sender's
-// fault.
-type until struct {
+// contextReader fails once its context is done, for consumers that do not check it. It classifies read errors as
+// invalid input.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
 // Read implements io.Reader.
-func (u until) Read(b []byte) (int, error) {
+func (u contextReader) Read(b []byte) (int, error) {
 	if err := u.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -53,8 +53,9 @@ func (u until) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// strange names how a layer's blob is compressed if layers may not be: OCI's and docker's are plain, gzip or zstd.
-func strange(ctx context.Context, cs content.Provider, l ocispec.Descriptor) string {
+// unsupportedCompression returns a layer's compression format if it is not allowed, or "". Layers must be plain, gzip
+// or zstd.
+func unsupportedCompression(ctx context.Context, cs content.Provider, l ocispec.Descriptor) string {
 	ra, err := cs.ReaderAt(ctx, l)
 	if err != nil {
 		return ""

@@ -25,9 +25,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Load takes the images of an archive, docker save's or an OCI layout, plain or compressed. Of an image for several
-// platforms it takes the given one, or with an empty platform the one that suits this host best. It gives the names of
-// what it took, or the IDs of what had none, also when it fails after that.
+// Load loads the images of a docker save or OCI layout archive, which may be compressed. An empty platform selects the
+// best match for this host. It returns the names of the loaded images, or the IDs of unnamed ones, even on error.
 func (r *Runtime) Load(ctx context.Context, in io.Reader, platform string, p rules.Progress) (loaded []string, err error) {
 	match := anyOf()
 	if platform != "" {
@@ -44,7 +43,7 @@ func (r *Runtime) Load(ctx context.Context, in io.Reader, platform string, p rul
 	}
 	defer done(context.WithoutCancel(ctx))
 
-	err = r.withRoom(ctx, func(ctx context.Context) error {
+	err = r.withSpaceGuard(ctx, func(ctx context.Context) error {
 		loaded, err = r.load(ctx, in, match, p)
 		return err
 	})
@@ -82,7 +81,7 @@ func (r *Runtime) load(ctx context.Context, in io.Reader, match platforms.MatchC
 	return loaded, nil
 }
 
-// ingestArchive stores an archive's blobs and gives its index. The archive is checked on its way.
+// ingestArchive validates an archive while storing its blobs, and returns its index.
 func (r *Runtime) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Descriptor, error) {
 	flat, err := decompress(ctx, in)
 	if err != nil {
@@ -93,7 +92,7 @@ func (r *Runtime) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Desc
 	pr, pw := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
-		err := rules.CopyArchive(pw, until{ctx, flat})
+		err := rules.CopyArchive(pw, contextReader{ctx, flat})
 		pw.CloseWithError(err)
 		checked <- err
 	}()
@@ -109,19 +108,19 @@ func (r *Runtime) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Desc
 	return index, nil
 }
 
-// isAttestation tells a build's provenance from an image: both stand in an index's list of manifests.
+// isAttestation reports whether an index entry is build provenance rather than an image.
 func isAttestation(d ocispec.Descriptor) bool {
 	return d.Annotations["vnd.docker.reference.type"] != "" || d.Annotations[images.AnnotationManifestSubject] != ""
 }
 
-// loadOne gives the name that the archive had for the image, or its ID.
+// loadOne loads one image and returns its name in the archive, or else its ID.
 func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platforms.MatchComparer, p rules.Progress) (ref string, err error) {
-	m, err := pick(ctx, r.client.ContentStore(), d, match)
+	m, err := resolveManifest(ctx, r.client.ContentStore(), d, match)
 	if err != nil {
 		return "", err
 	}
 
-	if err := r.suits(ctx, m, match); err != nil {
+	if err := r.checkPlatform(ctx, m, match); err != nil {
 		return "", err
 	}
 
@@ -153,8 +152,8 @@ func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platf
 	return rules.Familiar(name), nil
 }
 
-// suits refuses an image for another platform than the wanted one.
-func (r *Runtime) suits(ctx context.Context, target ocispec.Descriptor, match platforms.MatchComparer) error {
+// checkPlatform rejects an image whose platform does not match.
+func (r *Runtime) checkPlatform(ctx context.Context, target ocispec.Descriptor, match platforms.MatchComparer) error {
 	img, err := r.describe(ctx, target)
 	if err != nil {
 		return err
@@ -165,8 +164,7 @@ func (r *Runtime) suits(ctx context.Context, target ocispec.Descriptor, match pl
 	return nil
 }
 
-// archiveName is the name an archive gives a manifest, normalized. The OCI annotation often holds a bare tag, which names
-// nothing.
+// archiveName returns a manifest's normalized name, or "". It ignores a bare tag, which the OCI annotation often holds.
 func archiveName(annotations map[string]string) string {
 	name := annotations[images.AnnotationImageName]
 	if name == "" {
@@ -193,14 +191,14 @@ func (r *Runtime) nameDangling(ctx context.Context, id string, m ocispec.Descrip
 	return err
 }
 
-// layerHooks are called as an image's layers go by, in order. Both may be nil.
+// layerHooks are called for each layer in order. Both may be nil.
 type layerHooks struct {
-	ready func(i int) error // before a layer is unpacked: waits until its blob is here
+	ready func(i int) error // before a layer is unpacked; blocks until its blob is stored
 	done  func(i int, l ocispec.Descriptor)
 }
 
-// assemble unpacks a manifest whose blobs are here (or come, see layerHooks) and ties them together so that containerd's
-// garbage collector keeps all as long as one name is left. It gives the image's ID.
+// assemble unpacks a manifest and returns the image's ID. It labels the blobs so that containerd's garbage collector
+// keeps them while the image has a name. Layers may still be arriving; see layerHooks.
 func (r *Runtime) assemble(ctx context.Context, target ocispec.Descriptor, h layerHooks) (string, error) {
 	cs := r.client.ContentStore()
 	var m ocispec.Manifest
@@ -222,7 +220,7 @@ func (r *Runtime) assemble(ctx context.Context, target ocispec.Descriptor, h lay
 	return m.Config.Digest.String(), nil
 }
 
-// unpack puts every layer onto the one below it in the snapshotter; those already there are left alone.
+// unpack applies the layers to the snapshotter in order, skipping those that it has.
 func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.Digest, h layerHooks) error {
 	if len(diffs) != len(m.Layers) {
 		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w", len(m.Layers), len(diffs), errdefs.ErrInvalidArgument)
@@ -240,7 +238,7 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 		layer := rootfs.Layer{Diff: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: diffs[i]}, Blob: l}
 		// Clipped, so that ChainID inside never writes over our list.
 		if _, err := rootfs.ApplyLayer(ctx, layer, slices.Clip(slices.Clone(chain)), sn, applier); err != nil {
-			if f := strange(ctx, r.client.ContentStore(), l); f != "" {
+			if f := unsupportedCompression(ctx, r.client.ContentStore(), l); f != "" {
 				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w", l.Digest, f, errdefs.ErrInvalidArgument)
 			}
 			return fmt.Errorf("unpack layer %s: %w", l.Digest, err)
@@ -290,7 +288,7 @@ func (r *Runtime) Import(ctx context.Context, in io.Reader, ref string, changes 
 	defer done(context.WithoutCancel(ctx))
 
 	var id string
-	err = r.withRoom(ctx, func(ctx context.Context) (err error) {
+	err = r.withSpaceGuard(ctx, func(ctx context.Context) (err error) {
 		id, err = r.importLayer(ctx, in, name, c)
 		return err
 	})
@@ -306,7 +304,7 @@ func (r *Runtime) Import(ctx context.Context, in io.Reader, ref string, changes 
 func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c ocispec.Image) (string, error) {
 	b := bufio.NewReader(in)
 	if _, err := b.Peek(1); errors.Is(err, io.EOF) {
-		b = bufio.NewReader(bytes.NewReader(make([]byte, 1024))) // nothing is an image without files: an empty tar
+		b = bufio.NewReader(bytes.NewReader(make([]byte, 1024))) // empty input means an image without files: an empty tar
 	}
 
 	flat, err := decompress(ctx, b)
@@ -315,7 +313,7 @@ func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c 
 	}
 	defer flat.Close()
 
-	layer, err := r.writeStream(ctx, ocispec.MediaTypeImageLayer, until{ctx, flat})
+	layer, err := r.writeStream(ctx, ocispec.MediaTypeImageLayer, contextReader{ctx, flat})
 	if err != nil {
 		return "", err
 	}
@@ -336,7 +334,7 @@ func (r *Runtime) importLayer(ctx context.Context, in io.Reader, name string, c 
 
 	id, err := r.assemble(ctx, m, layerHooks{})
 	if err != nil {
-		// Junk is found out only here, since a layer's bytes are looked at when it is unpacked.
+		// An invalid layer is detected only here, when it is unpacked.
 		return "", fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	if name == "" {

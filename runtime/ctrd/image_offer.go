@@ -17,11 +17,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// labelIndex on a manifest keeps the index that it was pulled by: another host that is asked for that one's digest can check
-// with it that this manifest is meant.
+// labelIndex on a manifest protects the index that it was pulled through. A host that requests the image by the index's
+// digest needs the index to verify the manifest.
 const labelIndex = "containerd.io/gc.ref.content.index"
 
-// Offer is what another host can have of this one's images under a name, or by a digest. The error for nothing is docker's.
+// Offer resolves a name or digest for another host. For a missing image it returns docker's error.
 func (r *Runtime) Offer(ctx context.Context, ref string) (rules.Offer, error) {
 	ctx = r.ctx(ctx)
 	name, err := rules.ParseName(ref)
@@ -51,7 +51,7 @@ func (r *Runtime) Offer(ctx context.Context, ref string) (rules.Offer, error) {
 	return rules.Offer{}, rules.NotFound(ref)
 }
 
-// rootOf is the index that a registry gave the image by, if it is here, or else the manifest.
+// rootOf returns the index that the image was pulled through if it is stored, or else the manifest.
 func (r *Runtime) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
 	_, d, _ := strings.Cut(rec.Labels[labelRepoDigest], "@")
 	cs := r.client.ContentStore()
@@ -68,7 +68,7 @@ func (r *Runtime) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
 	return root
 }
 
-// keepIndex ties the index that a manifest was pulled by to it.
+// keepIndex protects index from garbage collection for as long as manifest exists.
 func (r *Runtime) keepIndex(ctx context.Context, index, manifest ocispec.Descriptor) error {
 	if index.Digest == manifest.Digest {
 		return nil
@@ -80,7 +80,7 @@ func (r *Runtime) keepIndex(ctx context.Context, index, manifest ocispec.Descrip
 	return nil
 }
 
-// Blob reads a part of an image, from offset on.
+// Blob opens a blob at offset.
 func (r *Runtime) Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error) {
 	ra, err := r.client.ContentStore().ReaderAt(r.ctx(ctx), ocispec.Descriptor{Digest: d})
 	if err != nil {
@@ -98,30 +98,30 @@ type section struct {
 	io.Closer
 }
 
-// Take fetches an image from another host as Pull does from a registry: what is here already is not asked for, each blob is
-// checked by its digest, and what an interrupted attempt brought is used. A name with a digest means exactly that image.
-func (r *Runtime) Take(ctx context.Context, ref string, from rules.Source, p rules.Progress) error {
+// PullFrom is like Pull, but fetches from another host. It skips stored blobs, verifies digests and resumes interrupted
+// transfers. If ref has a digest, the source must match it.
+func (r *Runtime) PullFrom(ctx context.Context, ref string, from rules.Source, p rules.Progress) error {
 	return r.pull(ctx, ref, "", p, func(ctx context.Context, pl *pull) error {
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
-			return &distant{open: func(offset int64) (io.ReadCloser, error) { return from.Open(ctx, d.Digest, offset) }}, nil
+			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) { return from.Open(ctx, d.Digest, offset) }}, nil
 		})
 		pl.out.Status("Pulling from "+from.Name, tagOf(pl.name), 0, 0)
-		return pl.bring(ctx, from.Root)
+		return pl.fetchImage(ctx, from.Root)
 	})
 }
 
-// distant is a blob on another host, opened where the first read begins.
-type distant struct {
+// remoteBlob is a blob on another host, opened on the first read.
+type remoteBlob struct {
 	open func(offset int64) (io.ReadCloser, error)
 	at   int64
 	rc   io.ReadCloser
 }
 
 // Read implements io.Reader.
-func (d *distant) Read(b []byte) (int, error) {
+func (d *remoteBlob) Read(b []byte) (int, error) {
 	if d.rc == nil {
 		rc, err := d.open(d.at)
 		if err != nil {
@@ -132,8 +132,8 @@ func (d *distant) Read(b []byte) (int, error) {
 	return d.rc.Read(b)
 }
 
-// Seek implements io.Seeker, before the first read, so that a transfer goes on where it was cut.
-func (d *distant) Seek(offset int64, whence int) (int64, error) {
+// Seek implements io.Seeker for resuming a transfer. It works only before the first read.
+func (d *remoteBlob) Seek(offset int64, whence int) (int64, error) {
 	if d.rc != nil || whence != io.SeekStart {
 		return 0, errors.ErrUnsupported
 	}
@@ -142,7 +142,7 @@ func (d *distant) Seek(offset int64, whence int) (int64, error) {
 }
 
 // Close implements io.Closer.
-func (d *distant) Close() error {
+func (d *remoteBlob) Close() error {
 	if d.rc == nil {
 		return nil
 	}

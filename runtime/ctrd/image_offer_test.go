@@ -41,8 +41,8 @@ type broken struct{}
 
 func (broken) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
-// TestTake gives one host's images to another: of the second one only the layer that is missing.
-func TestTake(t *testing.T) {
+// TestPullFrom gives one host's images to another: of the second one only the layer that is missing.
+func TestPullFrom(t *testing.T) {
 	a, b := newHost(t).start(t), newHost(t).start(t)
 	ctx := t.Context()
 	one, two := tiny(t, runtime.GOARCH, []string{"shop:1"}, "base", "one"), tiny(t, runtime.GOARCH, []string{"shop:2"}, "base", "two")
@@ -59,7 +59,7 @@ func TestTake(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		return out, errors.Join(b.Take(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: src.open}, &out))
+		return out, errors.Join(b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: src.open}, &out))
 	}
 
 	if _, err := take("shop:1"); err != nil || len(src.all) != 4 { // manifest, configuration, two layers
@@ -97,19 +97,19 @@ func TestTake(t *testing.T) {
 		return io.NopCloser(strings.NewReader(strings.Repeat("x", int(offer.Root.Size)))), nil
 	}
 
-	if _, err := b.RemoveImage(ctx, "shop:1", true, nobody); err != nil {
+	if _, err := b.RemoveImage(ctx, "shop:1", true, noUsers); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, ref := range []string{byDigest, "shop:1"} {
-		if err := b.Take(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: forged}, new(lines)); err == nil {
+		if err := b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: forged}, new(lines)); err == nil {
 			t.Errorf("%s: something else was taken for it", ref)
 		}
 	}
 }
 
-// TestTakeByAnIndex: what a registry gave by an index's digest goes on to other hosts by it, and is checked with it.
-func TestTakeByAnIndex(t *testing.T) {
+// TestPullFromByIndex: what a registry gave by an index's digest goes on to other hosts by it, and is checked with it.
+func TestPullFromByIndex(t *testing.T) {
 	a, b := newHost(t).start(t), newHost(t).start(t)
 	ctx := t.Context()
 	reg := registry.Start(t, t.TempDir(), registry.Options{})
@@ -133,7 +133,7 @@ func TestTakeByAnIndex(t *testing.T) {
 	}
 
 	var out lines
-	if err := b.Take(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: a.Blob}, &out); err != nil {
+	if err := b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: a.Blob}, &out); err != nil {
 		t.Fatal(err)
 	}
 

@@ -21,14 +21,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Pull fetches an image from its registry and unpacks it, telling its progress in docker's words. platform is empty for
-// this host's; auth may be nil. What an interrupted pull brought is not fetched again.
+// Pull fetches an image from its registry and unpacks it, reporting progress as docker does. An empty platform means
+// this host's, and auth may be nil. An interrupted pull resumes where it stopped.
 func (r *Runtime) Pull(ctx context.Context, ref, platform string, auth *rules.Auth, p rules.Progress) error {
 	return r.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
 }
 
-// pull prepares an image's way here, and has bring take it.
-func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progress, bring func(context.Context, *pull) error) error {
+// pull sets up a lease and the disk space guard, then calls fetchImage.
+func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progress, fetchImage func(context.Context, *pull) error) error {
 	name, err := rules.ParseName(ref)
 	if err != nil {
 		return err
@@ -43,21 +43,21 @@ func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progre
 		match = platforms.Only(want)
 	}
 
-	ctx, done, err := r.keepForPull(r.ctx(ctx), name.String())
+	ctx, done, err := r.leasePull(r.ctx(ctx), name.String())
 	if err != nil {
 		return fmt.Errorf("pull image: %w", err)
 	}
 
-	pl := &pull{r: r, cs: r.client.ContentStore(), name: name, out: &oneAtATime{p: p}, match: match, want: want}
-	err = r.withRoom(ctx, func(ctx context.Context) error { return bring(ctx, pl) })
-	done(err == nil, pl.brought)
+	pl := &pull{r: r, cs: r.client.ContentStore(), name: name, out: &lockedProgress{p: p}, match: match, want: want}
+	err = r.withSpaceGuard(ctx, func(ctx context.Context) error { return fetchImage(ctx, pl) })
+	done(err == nil, pl.fetched)
 	if err != nil {
 		return pullError(name, err)
 	}
 	return nil
 }
 
-// pull is one image on its way.
+// pull is the state of one image download.
 type pull struct {
 	r       *Runtime
 	cs      content.Store
@@ -66,7 +66,7 @@ type pull struct {
 	match   platforms.MatchComparer
 	want    ocispec.Platform
 	fetcher remotes.Fetcher
-	brought bool // whether there may be layers worth keeping
+	fetched bool // whether there may be layers worth keeping
 }
 
 func (p *pull) run(ctx context.Context, auth *rules.Auth) error {
@@ -79,11 +79,11 @@ func (p *pull) run(ctx context.Context, auth *rules.Auth) error {
 		return err
 	}
 	p.out.Status("Pulling from "+reference.Path(p.name), tagOf(p.name), 0, 0)
-	return p.bring(ctx, root)
+	return p.fetchImage(ctx, root)
 }
 
-// bring fetches what root leads to for the wanted platform, and names it.
-func (p *pull) bring(ctx context.Context, root ocispec.Descriptor) error {
+// fetchImage fetches, unpacks and names the image that root has for the wanted platform.
+func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 	target, err := p.manifest(ctx, root)
 	if err != nil {
 		return err
@@ -131,13 +131,13 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 			return d, err
 		}
 		if !images.IsIndexType(d.MediaType) {
-			return d, p.rightPlatform(ctx, d)
+			return d, p.checkPlatform(ctx, d)
 		}
-		if depth > 2 { // an index of indexes is legal, a loop of them an attack
+		if depth > 2 { // nested indexes are legal, but must be bounded
 			return d, fmt.Errorf("index %s: nested too deep: %w", d.Digest, errdefs.ErrInvalidArgument)
 		}
 
-		next, err := choose(ctx, p.cs, d, p.match)
+		next, err := bestManifest(ctx, p.cs, d, p.match)
 		if errdefs.IsNotFound(err) {
 			return d, fmt.Errorf("no matching manifest for %s in the manifest list entries: %w", platforms.Format(p.want), errdefs.ErrNotFound)
 		}
@@ -148,9 +148,9 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 	}
 }
 
-// rightPlatform fetches the configuration and refuses an image for another platform than the asked for. An image that
-// does not say is taken at its name.
-func (p *pull) rightPlatform(ctx context.Context, d ocispec.Descriptor) error {
+// checkPlatform fetches the configuration and rejects an image for another platform. An image that states no
+// architecture is accepted.
+func (p *pull) checkPlatform(ctx context.Context, d ocispec.Descriptor) error {
 	var m ocispec.Manifest
 	if err := readJSON(ctx, p.cs, d, &m); err != nil {
 		return fmt.Errorf("read manifest: %w", err)
@@ -183,7 +183,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 		return "", fmt.Errorf("read manifest: %w", err)
 	}
 
-	p.brought = true
+	p.fetched = true
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(cmp.Or(p.r.cfg.Registries().Downloads, rules.Downloads) + 1) // one more: the goroutine that starts them
 	here := make([]chan struct{}, len(m.Layers))
@@ -225,14 +225,14 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 		},
 	})
 
-	// A failed download is the cause, whatever the unpacking made of it.
+	// A download error is the root cause of any unpack error.
 	if failed := g.Wait(); failed != nil {
 		return "", failed
 	}
 	return id, err
 }
 
-// layer brings one layer, or takes the one that is here under the pull's protection, and tells which.
+// layer downloads a layer, or adds a stored one to the pull's lease. It reports whether the layer was stored already.
 func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err error) {
 	short := rules.ShortID(l.Digest.String())
 	asked := false
@@ -242,10 +242,10 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 		if err != nil {
 			return nil, err
 		}
-		return &counter{ReadCloser: rc, total: d.Size, tell: func(n int64) { p.out.Status("Downloading", short, n, d.Size) }}, nil
+		return &counter{ReadCloser: rc, total: d.Size, report: func(n int64) { p.out.Status("Downloading", short, n, d.Size) }}, nil
 	})
 
-	err = persistently(ctx, func(text string) { p.out.Status(text, short, 0, 0) }, func() error {
+	err = retry(ctx, func(text string) { p.out.Status(text, short, 0, 0) }, func() error {
 		_, err := remotes.FetchHandler(p.cs, counted)(ctx, l)
 		return err
 	})
@@ -262,12 +262,12 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 	return !asked, nil
 }
 
-// counter tells how much of a download has come, ten times a second at most.
+// counter reports the progress of a transfer, at most ten times a second.
 type counter struct {
 	io.ReadCloser
 	n, total int64
 	last     time.Time
-	tell     func(n int64)
+	report   func(n int64)
 }
 
 // Read implements io.Reader.
@@ -276,12 +276,12 @@ func (c *counter) Read(b []byte) (int, error) {
 	c.n += int64(n)
 	if now := time.Now(); now.Sub(c.last) >= 100*time.Millisecond {
 		c.last = now
-		c.tell(c.n)
+		c.report(c.n)
 	}
 	return n, err
 }
 
-// Seek implements io.Seeker, so that a download goes on where it was cut: what is skipped is not asked for.
+// Seek implements io.Seeker, so that a transfer can resume.
 func (c *counter) Seek(offset int64, whence int) (int64, error) {
 	s, ok := c.ReadCloser.(io.Seeker)
 	if !ok {
@@ -294,33 +294,33 @@ func (c *counter) Seek(offset int64, whence int) (int64, error) {
 	return n, err
 }
 
-// oneAtATime lets several layers tell their progress.
-type oneAtATime struct {
+// lockedProgress makes a Progress safe for concurrent use.
+type lockedProgress struct {
 	mu sync.Mutex
 	p  rules.Progress
 }
 
 // Status implements rules.Progress.
-func (o *oneAtATime) Status(status, id string, current, total int64) {
+func (o *lockedProgress) Status(status, id string, current, total int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.p.Status(status, id, current, total)
 }
 
 // Stream implements rules.Progress.
-func (o *oneAtATime) Stream(text string) {
+func (o *lockedProgress) Stream(text string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.p.Stream(text)
 }
 
-// pick is the manifest that d is or leads to, among blobs that are all here.
-func pick(ctx context.Context, cs content.Provider, d ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
+// resolveManifest follows stored indexes from d down to a manifest.
+func resolveManifest(ctx context.Context, cs content.Provider, d ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
 	for range 3 {
 		if !images.IsIndexType(d.MediaType) {
 			return bare(d), nil
 		}
-		next, err := choose(ctx, cs, d, match)
+		next, err := bestManifest(ctx, cs, d, match)
 		if err != nil {
 			return d, err
 		}
@@ -329,8 +329,8 @@ func pick(ctx context.Context, cs content.Provider, d ocispec.Descriptor, match 
 	return d, fmt.Errorf("index %s: nested too deep: %w", d.Digest, errdefs.ErrInvalidArgument)
 }
 
-// choose is the best manifest of an index for a platform.
-func choose(ctx context.Context, cs content.Provider, index ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
+// bestManifest returns the entry of an index that best matches a platform.
+func bestManifest(ctx context.Context, cs content.Provider, index ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
 	var idx ocispec.Index
 	if err := readJSON(ctx, cs, index, &idx); err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("read index: %w", err)
@@ -357,7 +357,7 @@ func choose(ctx context.Context, cs content.Provider, index ocispec.Descriptor, 
 	return bare(found[0]), nil
 }
 
-// bare leaves of a descriptor what identifies the blob; annotations of an archive's index are names, which we keep elsewhere.
+// bare strips a descriptor's annotations. In an archive's index they hold names, which are stored as records instead.
 func bare(d ocispec.Descriptor) ocispec.Descriptor {
 	return ocispec.Descriptor{MediaType: d.MediaType, Digest: d.Digest, Size: d.Size, Platform: d.Platform}
 }

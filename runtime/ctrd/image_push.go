@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Push sends an image to the registry that its name names, telling its progress in docker's words. With all, every tag
-// of the repository goes. auth may be nil.
+// Push sends an image to its registry, reporting progress as docker does. If all is set, it pushes every tag of the
+// repository. auth may be nil.
 func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Auth, p rules.Progress) error {
 	name, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
@@ -43,10 +43,10 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 
 	tags := []string{rules.Familiar(reference.TagNameOnly(name).String())}
 	if all {
-		tags = slices.Sorted(maps.Keys(rules.Tags(listed(byID), reference.TrimNamed(name).String())))
+		tags = slices.Sorted(maps.Keys(rules.Tags(newestFirst(byID), reference.TrimNamed(name).String())))
 	}
 
-	out := &oneAtATime{p: p}
+	out := &lockedProgress{p: p}
 	pushed := false
 	for _, rec := range recs {
 		if !slices.Contains(tags, rules.Familiar(rec.Name)) {
@@ -71,7 +71,7 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 	return nil
 }
 
-// pushOne sends what one name means.
+// pushOne pushes one tag.
 func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out rules.Progress) error {
 	name, err := rules.ParseName(rec.Name)
 	if err != nil {
@@ -83,7 +83,7 @@ func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out
 		return pushError(name, err)
 	}
 
-	s := &push{cs: r.client.ContentStore(), to: pusher, out: out, atOnce: cmp.Or(r.cfg.Registries().Uploads, rules.Uploads)}
+	s := &push{cs: r.client.ContentStore(), to: pusher, out: out, concurrency: cmp.Or(r.cfg.Registries().Uploads, rules.Uploads)}
 	target := bare(rec.Target)
 	if err := s.image(ctx, target); err != nil {
 		return pushError(name, err)
@@ -92,23 +92,23 @@ func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
 	_, err = r.client.ImageService().Update(ctx, images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
-	if err != nil && !errdefs.IsNotFound(err) { // its name was taken away meanwhile
+	if err != nil && !errdefs.IsNotFound(err) { // untagged concurrently
 		return fmt.Errorf("keep digest of %s: %w", rules.Familiar(rec.Name), err)
 	}
 	return nil
 }
 
-// push is one image on its way out.
+// push is the state of one image upload.
 type push struct {
 	cs  content.Provider
 	to  remotes.Pusher
 	out rules.Progress
 
-	atOnce int // layers
+	concurrency int // maximum number of layers in flight
 }
 
-// image sends the layers side by side, then the configuration, and the manifest last: a registry takes one only when it
-// has all that it names.
+// image uploads the layers concurrently, then the configuration, then the manifest. A registry accepts a manifest only
+// once it has all referenced blobs.
 func (s *push) image(ctx context.Context, target ocispec.Descriptor) error {
 	var m ocispec.Manifest
 	if err := readJSON(ctx, s.cs, target, &m); err != nil {
@@ -120,7 +120,7 @@ func (s *push) image(ctx context.Context, target ocispec.Descriptor) error {
 	}
 
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(s.atOnce)
+	g.SetLimit(s.concurrency)
 	for _, l := range m.Layers {
 		g.Go(func() error { return s.layer(gctx, l) })
 	}
@@ -151,8 +151,8 @@ func (s *push) layer(ctx context.Context, l ocispec.Descriptor) error {
 	return nil
 }
 
-// blob sends one; errdefs.ErrAlreadyExists when the registry has it.
-func (s *push) blob(ctx context.Context, d ocispec.Descriptor, tell func(int64)) error {
+// blob uploads one blob. It returns errdefs.ErrAlreadyExists if the registry has it.
+func (s *push) blob(ctx context.Context, d ocispec.Descriptor, report func(int64)) error {
 	ra, err := s.cs.ReaderAt(ctx, d)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", d.Digest, err)
@@ -165,17 +165,17 @@ func (s *push) blob(ctx context.Context, d ocispec.Descriptor, tell func(int64))
 	}
 	defer w.Close()
 
-	// It is sent from the beginning again if the registry takes it and fails: the reader has to seek.
+	// The reader must seek, because a failed upload restarts from the beginning.
 	whole := struct {
 		*io.SectionReader
 		io.Closer
 	}{io.NewSectionReader(ra, 0, d.Size), ra}
-	return content.Copy(ctx, w, &counter{ReadCloser: whole, total: d.Size, tell: tell}, d.Size, d.Digest)
+	return content.Copy(ctx, w, &counter{ReadCloser: whole, total: d.Size, report: report}, d.Size, d.Digest)
 }
 
-// pushError turns a registry's refusal into docker's words.
+// pushError translates a registry error to docker's text.
 func pushError(name reference.Named, err error) error {
-	if refused(err) {
+	if isAuthError(err) {
 		return denied("push", name, err, errdefs.ErrPermissionDenied)
 	}
 	return fmt.Errorf("push %s: %w", reference.FamiliarString(name), withAdvice(reference.Domain(name), quote(err)))

@@ -27,11 +27,11 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// certsDirs hold a folder per registry (host or host:port) with docker's conventions: *.crt are further authorities, X.cert
-// with X.key is this host's own certificate.
+// certsDirs hold one directory per registry (host or host:port), laid out as in docker: *.crt are extra CAs, and X.cert
+// with X.key is a client certificate.
 var certsDirs = []string{"/etc/minictl/certs.d", "/etc/docker/certs.d"}
 
-// resolver speaks to the registry of one image.
+// resolver returns a resolver for the registry of name.
 func (r *Runtime) resolver(name reference.Named, auth *rules.Auth) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{
 		Headers: userAgent(),
@@ -48,7 +48,7 @@ func (r *Runtime) resolver(name reference.Named, auth *rules.Auth) remotes.Resol
 
 func userAgent() http.Header { return http.Header{"User-Agent": []string{"minictl"}} }
 
-// mirrors are asked before a registry is; only docker.io has some. They get no credentials: those are docker.io's.
+// mirrors returns the hosts to try before a registry. Only docker.io has mirrors, and they never get its credentials.
 func (r *Runtime) mirrors(host string) ([]docker.RegistryHost, error) {
 	if host != "docker.io" {
 		return nil, nil
@@ -71,8 +71,7 @@ func (r *Runtime) mirrors(host string) ([]docker.RegistryHost, error) {
 	return out, nil
 }
 
-// insecure tells whether a registry's certificate is not looked at: on loopback, as docker has it, and where the operator
-// said so.
+// insecure reports whether to skip certificate verification: for loopback, as in docker, and for --insecure-registry.
 func (r *Runtime) insecure(host string) (bool, error) {
 	local, err := docker.MatchLocalhost(host)
 	if err != nil {
@@ -81,7 +80,7 @@ func (r *Runtime) insecure(host string) (bool, error) {
 	return local || r.cfg.Registries().IsInsecure(host, lookup), nil
 }
 
-// lookup gives a registry's addresses; none when its name is not known, which the request itself will say.
+// lookup returns a registry's addresses, or nil on failure: the request itself will report the error.
 func lookup(name string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -92,8 +91,8 @@ func lookup(name string) []netip.Addr {
 	return found
 }
 
-// registryHost says how a registry is reached: by TLS with a certificate we trust; an insecure one by TLS with any
-// certificate or else by plain HTTP.
+// registryHost returns the connection settings of a registry. An insecure registry may use any certificate, or plain
+// HTTP.
 func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHost, error) {
 	insecure, err := r.insecure(host)
 	if err != nil {
@@ -108,7 +107,7 @@ func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHo
 	conf.InsecureSkipVerify = insecure
 	var transport http.RoundTripper = docker.DefaultHTTPTransport(conf)
 	if insecure {
-		transport = docker.NewHTTPFallback(hungUpOn{transport})
+		transport = docker.NewHTTPFallback(hangupFallback{transport})
 	}
 
 	client := &http.Client{Transport: transport}
@@ -128,12 +127,12 @@ func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHo
 	return h, nil
 }
 
-// hungUpOn takes a server that ends the connection at the first word of TLS for one without TLS, as it takes one that answers
-// in plain HTTP.
-type hungUpOn struct{ http.RoundTripper }
+// hangupFallback triggers the fallback to HTTP for servers that close the connection during the TLS handshake.
+// containerd falls back only if they reply in plain HTTP.
+type hangupFallback struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (t hungUpOn) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t hangupFallback) RoundTrip(r *http.Request) (*http.Response, error) {
 	var handshake atomic.Pointer[error]
 	trace := &httptrace.ClientTrace{TLSHandshakeDone: func(_ tls.ConnectionState, err error) { handshake.Store(&err) }}
 	resp, err := t.RoundTripper.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
@@ -144,7 +143,7 @@ func (t hungUpOn) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// registryTLS is what an operator laid down for a registry.
+// registryTLS loads the certificates that the operator installed for a registry.
 func registryTLS(dirs []string, host string) (*tls.Config, error) {
 	pool, err := authorities(dirs, host)
 	if err != nil {
@@ -186,7 +185,7 @@ func credentials(auth *rules.Auth) func(string) (string, string, error) {
 	}
 }
 
-// authorities are the system's plus those an operator laid down for this registry; nil means the system's alone.
+// authorities returns the system CAs plus those installed for a registry, or nil if none are installed.
 func authorities(dirs []string, host string) (*x509.CertPool, error) {
 	var files []string
 	for _, dir := range dirs {
@@ -214,14 +213,14 @@ func authorities(dirs []string, host string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// pullError turns a registry's refusal into docker's words; the class decides the HTTP status.
+// pullError translates a registry error to docker's text. The error class determines the HTTP status.
 func pullError(name reference.Named, err error) error {
 	familiar := reference.FamiliarString(name)
 	switch {
 	case errors.Is(err, docker.ErrInvalidAuthorization) && strings.Contains(err.Error(), "no basic auth credentials"):
 		// Without a class, as docker answers it: on a 401 its CLI would ask for a login in the middle of a script.
 		return fmt.Errorf("pull %s: no basic auth credentials", familiar)
-	case refused(err):
+	case isAuthError(err):
 		return denied("pull", name, err, errdefs.ErrNotFound)
 	case errdefs.IsNotFound(err) && strings.Contains(err.Error(), "matching manifest"),
 		errdefs.IsNotFound(err) && strings.Contains(err.Error(), "does not match the specified platform"):
@@ -232,7 +231,7 @@ func pullError(name reference.Named, err error) error {
 	return fmt.Errorf("pull %s: %w", familiar, withAdvice(reference.Domain(name), quote(err)))
 }
 
-// withAdvice says what to do about a registry that is not reached for want of trust.
+// withAdvice adds a remedy to TLS errors.
 func withAdvice(host string, err error) error {
 	var unknown x509.UnknownAuthorityError
 	switch {

@@ -19,19 +19,19 @@ import (
 const (
 	// labelPull on a lease names the image whose pull it protects.
 	labelPull = "minictl/pull"
-	// pullKept is how long the layers of a pull that did not end well wait for the next attempt.
-	pullKept = 24 * time.Hour
+	// pullRetention is how long the layers of a failed pull are kept for the next attempt.
+	pullRetention = 24 * time.Hour
 	// downloadAttempts is how often a layer is tried, docker's default.
 	downloadAttempts = 5
 )
 
-// unfinished knows which pulls' leases are in use, by ID. The others are leftovers, of this daemon or an earlier one.
-type unfinished struct {
+// activePulls is the set of lease IDs of running pulls. Any other pull lease was left by a failed pull.
+type activePulls struct {
 	mu     sync.Mutex
 	active map[string]bool
 }
 
-func (u *unfinished) begin(id string) {
+func (u *activePulls) begin(id string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.active == nil {
@@ -40,46 +40,45 @@ func (u *unfinished) begin(id string) {
 	u.active[id] = true
 }
 
-func (u *unfinished) end(id string) {
+func (u *activePulls) end(id string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.active, id)
 }
 
-func (u *unfinished) has(id string) bool {
+func (u *activePulls) has(id string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.active[id]
 }
 
-// keepForPull protects what a pull brings. The function it gives is called with the pull's outcome: a pull that brought
-// something and failed leaves it to the next attempt, also one after a crash; a pull that succeeded takes along what
-// earlier ones of the image left.
-func (r *Runtime) keepForPull(ctx context.Context, name string) (context.Context, func(succeeded, brought bool), error) {
+// leasePull creates a lease for a pull, and returns a function to call with the outcome. A failed pull that fetched
+// layers keeps its lease for the next attempt, as does a crash. A successful pull drops the leases of earlier attempts.
+func (r *Runtime) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
 	ls := r.client.LeasesService()
-	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullKept), leases.WithLabels(map[string]string{labelPull: name}))
+	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullRetention), leases.WithLabels(map[string]string{labelPull: name}))
 	if err != nil {
 		return ctx, nil, err
 	}
 
 	r.pulls.begin(l.ID)
-	return leases.WithLease(ctx, l.ID), func(succeeded, brought bool) {
+	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
 		r.pulls.end(l.ID)
 		var err error
 		switch {
 		case succeeded:
 			err = r.dropPulls(ctx, func(of string) bool { return of == name })
-		case !brought:
+		case !fetched:
 			err = ls.Delete(ctx, l)
 		}
 		if err != nil && !errdefs.IsNotFound(err) {
-			r.log.Warn("leftovers of a pull stay for a day", "image", name, "err", err)
+			r.log.Warn("cannot release the lease of a pull; it expires in a day", "image", name, "err", err)
 		}
 	}, nil
 }
 
-// dropPulls gives up what ended pulls of certain images left.
+// dropPulls deletes the inactive pull leases of the selected images.
 func (r *Runtime) dropPulls(ctx context.Context, of func(image string) bool, opts ...leases.DeleteOpt) error {
 	ls := r.client.LeasesService()
 	all, err := ls.List(ctx)
@@ -104,7 +103,7 @@ func (r *Runtime) dropPulls(ctx context.Context, of func(image string) bool, opt
 	return nil
 }
 
-// DropUnfinishedPulls frees the disk of what pulls that did not end well left for the next attempt.
+// DropUnfinishedPulls deletes the layers that failed pulls kept for the next attempt.
 func (r *Runtime) DropUnfinishedPulls(ctx context.Context) error {
 	if err := r.dropPulls(r.ctx(ctx), func(string) bool { return true }, leases.SynchronousDelete); err != nil {
 		return fmt.Errorf("drop unfinished pulls: %w", err)
@@ -112,8 +111,7 @@ func (r *Runtime) DropUnfinishedPulls(ctx context.Context) error {
 	return nil
 }
 
-// sweepLeases gives up what operations of a killed daemon protected, save what its pulls brought. A containerd of somebody
-// else's may have another daemon of ours at work: there they end by themselves after a day.
+// sweepLeases deletes the leases that a killed daemon left, except those of pulls.
 func (r *Runtime) sweepLeases(ctx context.Context) error {
 	if r.cfg.External != "" {
 		return nil
@@ -136,11 +134,11 @@ func (r *Runtime) sweepLeases(ctx context.Context) error {
 	return nil
 }
 
-// persistently tries a download again when the network or the registry was at fault, a second later each time.
-func persistently(ctx context.Context, tell func(string), try func() error) error {
+// retry repeats a download after transient errors, waiting one second longer each time.
+func retry(ctx context.Context, report func(string), try func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := try()
-		if err == nil || attempt == downloadAttempts || ctx.Err() != nil || !passing(err) {
+		if err == nil || attempt == downloadAttempts || ctx.Err() != nil || !transient(err) {
 			return err
 		}
 
@@ -149,7 +147,7 @@ func persistently(ctx context.Context, tell func(string), try func() error) erro
 			if left == 1 {
 				plural = ""
 			}
-			tell(fmt.Sprintf("Retrying in %d second%s", left, plural))
+			report(fmt.Sprintf("Retrying in %d second%s", left, plural))
 			select {
 			case <-ctx.Done():
 				return err
@@ -159,8 +157,8 @@ func persistently(ctx context.Context, tell func(string), try func() error) erro
 	}
 }
 
-// passing tells whether an error may be gone at the next attempt.
-func passing(err error) bool {
+// transient reports whether a retry may succeed.
+func transient(err error) bool {
 	var status remoteerrors.ErrUnexpectedStatus
 	if errors.As(err, &status) {
 		return status.StatusCode >= http.StatusInternalServerError || status.StatusCode == http.StatusTooManyRequests

@@ -63,7 +63,7 @@ func gated(t *testing.T, img bake.Image) (g *registry.Gate, name string, layers 
 }
 
 // A pull that is cut, and after it the daemon, goes on where it was: nothing that came is fetched again.
-func TestPullGoesOn(t *testing.T) {
+func TestPullResumes(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
 	const size, passes = 1 << 20, 300 << 10
@@ -92,7 +92,7 @@ func TestPullGoesOn(t *testing.T) {
 		}
 	}
 
-	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
+	if _, err := r.RemoveImage(t.Context(), name, false, noUsers); err != nil {
 		t.Fatal(err)
 	}
 	if b, l := stored(t, r); b != 0 || l != 0 {
@@ -100,7 +100,7 @@ func TestPullGoesOn(t *testing.T) {
 	}
 }
 
-func TestPullGoesOnAfterARestart(t *testing.T) {
+func TestPullResumesAfterRestart(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
 	g, name, layers := gated(t, random(t, 1000, 1<<20))
@@ -150,7 +150,7 @@ func TestPullGoesOnAfterARestart(t *testing.T) {
 		t.Errorf("%q", out)
 	}
 
-	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
+	if _, err := r.RemoveImage(t.Context(), name, false, noUsers); err != nil {
 		t.Fatal(err)
 	}
 	if b, l := stored(t, r); b != 0 || l != 0 {
@@ -280,7 +280,7 @@ func TestPullTheSameAtOnce(t *testing.T) {
 		}
 	}
 
-	if _, err := r.RemoveImage(t.Context(), name, false, nobody); err != nil {
+	if _, err := r.RemoveImage(t.Context(), name, false, noUsers); err != nil {
 		t.Fatal(err)
 	}
 	if b, l := stored(t, r); b != 0 || l != 0 {
@@ -288,7 +288,7 @@ func TestPullTheSameAtOnce(t *testing.T) {
 	}
 }
 
-func TestPassing(t *testing.T) {
+func TestTransient(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want bool
@@ -297,7 +297,7 @@ func TestPassing(t *testing.T) {
 		{remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusBadGateway}, true}, {remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusTooManyRequests}, true},
 		{remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusForbidden}, false}, {errors.New("unexpected commit digest"), false},
 	} {
-		if got := passing(fmt.Errorf("fetch: %w", c.err)); got != c.want {
+		if got := transient(fmt.Errorf("fetch: %w", c.err)); got != c.want {
 			t.Errorf("%v: %v, want %v", c.err, got, c.want)
 		}
 	}

@@ -11,15 +11,14 @@ import (
 	rules "github.com/minictl/minictl/runtime/image"
 )
 
-// Save writes images to w as one tar that is both an OCI layout and what docker save has always written. A reference
-// without a tag means every tag of its repository; an ID saves the image without a name. Nothing is written unless every
-// image is there.
+// Save writes images to w as one tar that is valid both as an OCI layout and in docker save's format. A reference
+// without a tag means all tags, and an ID saves the image unnamed. It writes nothing if any image is missing.
 func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
-	defer done(context.WithoutCancel(ctx)) // until then nothing is collected, also when somebody removes the image
+	defer done(context.WithoutCancel(ctx)) // the lease protects against concurrent removal
 
 	recs, byID, err := r.records(ctx)
 	if err != nil {
@@ -28,7 +27,7 @@ func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 
 	var opts []archive.ExportOpt
 	for _, ref := range refs {
-		more, err := saveOf(recs, listed(byID), ref)
+		more, err := exportOpts(recs, newestFirst(byID), ref)
 		if err != nil {
 			return err
 		}
@@ -41,8 +40,8 @@ func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 	return nil
 }
 
-// saveOf finds what one reference of the command line saves.
-func saveOf(recs []record, all []rules.Image, ref string) ([]archive.ExportOpt, error) {
+// exportOpts returns the manifests and names to export for one reference.
+func exportOpts(recs []record, all []rules.Image, ref string) ([]archive.ExportOpt, error) {
 	if names := rules.Tags(all, ref); len(names) > 0 {
 		var out []archive.ExportOpt
 		for _, rec := range recs {

@@ -16,7 +16,7 @@ import (
 	rules "github.com/minictl/minictl/runtime/image"
 )
 
-// maxTags bounds the tags of a repository that are pulled at one go.
+// maxTags bounds the number of tags that PullAll lists.
 const maxTags = 10000
 
 // PullAll is Pull for every tag of a repository.
@@ -44,7 +44,7 @@ func (r *Runtime) PullAll(ctx context.Context, repository, platform string, auth
 	return nil
 }
 
-// tags asks a registry for those of a repository, page by page.
+// tags lists a repository's tags, following pagination.
 func (r *Runtime) tags(ctx context.Context, name reference.Named, auth *rules.Auth) ([]string, error) {
 	h, err := r.registryHost(reference.Domain(name), auth)
 	if err != nil {
@@ -71,7 +71,7 @@ func (r *Runtime) tags(ctx context.Context, name reference.Named, auth *rules.Au
 	return all, nil
 }
 
-// tagsPage reads one page and where the next one is, nil after the last.
+// tagsPage returns one page of tags and the URL of the next page, or nil after the last.
 func tagsPage(ctx context.Context, h docker.RegistryHost, at *url.URL) (tags []string, next *url.URL, err error) {
 	resp, err := get(ctx, h, at.String())
 	if err != nil {
@@ -94,8 +94,8 @@ func tagsPage(ctx context.Context, h docker.RegistryHost, at *url.URL) (tags []s
 	return body.Tags, nextPage(at, resp.Header.Get("Link")), nil
 }
 
-// nextPage reads a header such as </v2/x/tags/list?last=b&n=100>; rel="next". It never leads to another host, which would
-// get our credentials.
+// nextPage parses a Link header such as </v2/x/tags/list?last=b&n=100>; rel="next". It ignores links to other hosts,
+// which would receive our credentials.
 func nextPage(at *url.URL, link string) *url.URL {
 	ref, rest, ok := strings.Cut(strings.TrimPrefix(link, "<"), ">")
 	if !ok || !strings.Contains(rest, "next") {
@@ -108,7 +108,7 @@ func nextPage(at *url.URL, link string) *url.URL {
 	return next
 }
 
-// get asks once more after a challenge.
+// get sends a GET request, and repeats it once after an authentication challenge.
 func get(ctx context.Context, h docker.RegistryHost, at string) (*http.Response, error) {
 	for last := false; ; last = true {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)

@@ -104,7 +104,7 @@ func stored(t testing.TB, r *Runtime) (blobs, layers int) {
 	return blobs, layers
 }
 
-func nobody(string) []rules.User { return nil }
+func noUsers(string) []rules.User { return nil }
 
 func TestLoadArchives(t *testing.T) {
 	r := newHost(t).start(t)
@@ -223,11 +223,11 @@ func TestTagAndRemove(t *testing.T) {
 	if err := r.Tag(ctx, "nix", "b"); err == nil || err.Error() != "No such image: nix:latest" || !errdefs.IsNotFound(err) {
 		t.Errorf("tag of nothing: %v", err)
 	}
-	if _, err := r.RemoveImage(ctx, id, false, nobody); !errdefs.IsConflict(err) {
+	if _, err := r.RemoveImage(ctx, id, false, noUsers); !errdefs.IsConflict(err) {
 		t.Errorf("remove by ID with two names: %v", err)
 	}
 
-	got, err := r.RemoveImage(ctx, "a:1", false, nobody)
+	got, err := r.RemoveImage(ctx, "a:1", false, noUsers)
 	if err != nil || fmt.Sprint(got) != "[{a:1 }]" {
 		t.Errorf("untag: %v, %v", got, err)
 	}
@@ -243,7 +243,7 @@ func TestTagAndRemove(t *testing.T) {
 	if l := shown(t, r); len(l) != 1 || l[id] != "" {
 		t.Errorf("the image in use does not stay: %v", l)
 	}
-	if got, err = r.RemoveImage(ctx, rules.ShortID(id), false, nobody); err != nil || fmt.Sprint(got) != "[{ "+id+"}]" {
+	if got, err = r.RemoveImage(ctx, rules.ShortID(id), false, noUsers); err != nil || fmt.Sprint(got) != "[{ "+id+"}]" {
 		t.Errorf("remove dangling: %v, %v", got, err)
 	}
 
@@ -256,7 +256,7 @@ func TestTagAndRemove(t *testing.T) {
 	if _, err := r.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"other:1"}, "two")), "", new(lines)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err = r.RemoveImage(ctx, "other:1", false, nobody); err != nil {
+	if _, err = r.RemoveImage(ctx, "other:1", false, noUsers); err != nil {
 		t.Fatal(err)
 	}
 

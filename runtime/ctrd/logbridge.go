@@ -19,6 +19,7 @@ func bridgeLogs(ctx context.Context, l *slog.Logger) (context.Context, *slogHook
 	if l.Enabled(ctx, slog.LevelDebug) {
 		hook.levels, level = logrus.AllLevels[:logrus.DebugLevel+1], logrus.DebugLevel
 	}
+
 	// Parts of containerd log without a context, through the package's global
 	// entry, so that one has to be set as well.
 	lr := log.L.Logger
@@ -33,7 +34,7 @@ func bridgeLogs(ctx context.Context, l *slog.Logger) (context.Context, *slogHook
 type slogHook struct {
 	log    *slog.Logger
 	levels []logrus.Level
-	closed atomic.Bool // parts of the server notice its end as an error
+	closed atomic.Bool // mutes the errors that the server logs during shutdown
 }
 
 // Levels implements logrus.Hook.
@@ -66,7 +67,7 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 	return nil
 }
 
-// harmless says that containerd gives a message a higher level than it has here.
+// harmless reports whether a containerd warning or error should be demoted to debug.
 func harmless(msg string) bool {
 	switch msg {
 	case "copy shim log", // the end of every shim's log

@@ -115,7 +115,7 @@ func (h host) start(t testing.TB) *Runtime {
 					t.Errorf("remove %s: %v", id, err)
 				}
 			}
-			if left := dirs(h.Cgroup); len(left) > 0 {
+			if left := cgroupDirs(h.Cgroup); len(left) > 0 {
 				t.Errorf("cgroups stay: %v", left)
 			}
 		}

@@ -13,22 +13,21 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// The programs that make containers as the OCI specification says. One of them is all that containers need besides our own;
-// the first that is there is the default.
+// The supported OCI runtimes. The first one installed is the default.
 const (
 	runc = "runc"
 	crun = "crun"
 )
 
-// OCIRuntime is one of them, as this host has it.
+// OCIRuntime is an installed OCI runtime.
 type OCIRuntime struct {
 	Name    string
 	Path    string
-	Version string   // such as "1.1.5+ds1"; "" when the program does not say
-	Escapes []string // the CVE numbers of known ways out of its containers
+	Version string   // such as "1.1.5+ds1"; "" if unknown
+	Escapes []string // CVEs of its known container escapes
 }
 
-// Warning says why to update the program; "" is the usual case.
+// Warning returns advice to update a vulnerable runtime, or "".
 func (o OCIRuntime) Warning() string {
 	if len(o.Escapes) == 0 {
 		return ""
@@ -36,7 +35,7 @@ func (o OCIRuntime) Warning() string {
 	return fmt.Sprintf("%s %s lets what runs in a container break out of it (%s): update it, to %s or newer", o.Name, o.Version, strings.Join(o.Escapes, ", "), safeRunc)
 }
 
-// OCIRuntimes are those that this host has, the default first.
+// OCIRuntimes returns the installed OCI runtimes, the default first.
 func (r *Runtime) OCIRuntimes(ctx context.Context) []OCIRuntime {
 	var out []OCIRuntime
 	for _, name := range []string{runc, crun} {
@@ -44,7 +43,7 @@ func (r *Runtime) OCIRuntimes(ctx context.Context) []OCIRuntime {
 		if err != nil {
 			continue
 		}
-		o, err := r.oci.ask(ctx, name, path)
+		o, err := r.oci.inspect(ctx, name, path)
 		if err != nil {
 			r.log.Debug("cannot ask the OCI runtime for its version", "runtime", name, "err", err)
 		}
@@ -53,7 +52,7 @@ func (r *Runtime) OCIRuntimes(ctx context.Context) []OCIRuntime {
 	return out
 }
 
-// ociRuntimes remembers what the programs have said, for as long as their files stay the same.
+// ociRuntimes caches each runtime's version until its binary changes.
 type ociRuntimes struct {
 	mu    sync.Mutex
 	known map[string]knownOCI // by path
@@ -61,10 +60,10 @@ type ociRuntimes struct {
 
 type knownOCI struct {
 	file fs.FileInfo
-	said OCIRuntime
+	info OCIRuntime
 }
 
-func (k *ociRuntimes) ask(ctx context.Context, name, path string) (OCIRuntime, error) {
+func (k *ociRuntimes) inspect(ctx context.Context, name, path string) (OCIRuntime, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -73,22 +72,22 @@ func (k *ociRuntimes) ask(ctx context.Context, name, path string) (OCIRuntime, e
 		return OCIRuntime{Name: name, Path: path}, err
 	}
 	if was, ok := k.known[path]; ok && os.SameFile(was.file, file) && was.file.ModTime().Equal(file.ModTime()) {
-		return was.said, nil
+		return was.info, nil
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
 	text, err := exec.CommandContext(ctx, path, "--version").Output()
-	said := OCIRuntime{Name: name, Path: path, Version: parseOCIVersion(name, string(text))}
+	info := OCIRuntime{Name: name, Path: path, Version: parseOCIVersion(name, string(text))}
 	if name == runc {
-		said.Escapes = escapes(said.Version, func() string { return changelog(ctx, path, string(text)) })
+		info.Escapes = escapes(info.Version, func() string { return changelog(ctx, path, string(text)) })
 	}
 
 	if k.known == nil {
 		k.known = map[string]knownOCI{}
 	}
-	k.known[path] = knownOCI{file, said}
-	return said, err
+	k.known[path] = knownOCI{file, info}
+	return info, err
 }
 
 // parseOCIVersion reads the first line of what --version prints, "runc version 1.1.5+ds1".
@@ -97,8 +96,8 @@ func parseOCIVersion(name, out string) string {
 	return strings.TrimSpace(strings.TrimPrefix(line, name+" version "))
 }
 
-// findOCI gives the program for a container that asks for name, or for none in particular. Without it containerd's text
-// would name the program as docker's clients expect the container's own command to be named: they would answer with 127.
+// findOCI returns the OCI runtime to use; an empty name selects the default. It checks that the runtime is installed,
+// because docker's clients would mistake containerd's error for a missing container command and exit with 127.
 func findOCI(name string) (string, error) {
 	asked := []string{name}
 	if name == "" {
@@ -115,8 +114,8 @@ func findOCI(name string) (string, error) {
 		strings.Join(asked, " or "), installAdvice(string(osRelease), name), errdefs.ErrUnavailable)
 }
 
-// installAdvice is the command that installs an OCI runtime on a system with this /etc/os-release (os-release(5)): the one
-// named, or the one that the system has for certain.
+// installAdvice returns the command that installs the named OCI runtime, or the distribution's usual one, given the
+// contents of os-release(5).
 func installAdvice(osRelease, name string) string {
 	fields := map[string]string{}
 	for line := range strings.Lines(osRelease) {
@@ -130,7 +129,7 @@ func installAdvice(osRelease, name string) string {
 		case "debian", "ubuntu":
 			command = "apt-get install"
 		case "fedora", "rhel", "centos":
-			command, usual = "dnf install", crun // from 10 on RHEL has no runc
+			command, usual = "dnf install", crun // RHEL 10 dropped runc
 		case "suse", "opensuse":
 			command = "zypper install"
 		case "alpine":
@@ -149,7 +148,7 @@ func installAdvice(osRelease, name string) string {
 	return ""
 }
 
-// WarnOfEscapes tells the log what info tells whoever asks.
+// WarnOfEscapes logs a warning for each vulnerable OCI runtime.
 func (r *Runtime) WarnOfEscapes() {
 	for _, o := range r.OCIRuntimes(r.life) {
 		if w := o.Warning(); w != "" {

@@ -20,17 +20,17 @@ import (
 	"github.com/minictl/minictl/runtime/cgroup"
 )
 
-// orphanTimeout bounds the wait for the end of what was killed.
+// orphanTimeout bounds the wait for killed processes to exit.
 const orphanTimeout = 5 * time.Second
 
-// inherited are the containers that were there when this Runtime started and have had no task since: only they can have
-// something left of an interrupted NewTask.
+// inherited is the set of containers that predate this Runtime and have had no task since. Only they can have leftovers
+// of an interrupted NewTask.
 type inherited struct {
 	mu  sync.Mutex
 	ids map[string]bool
 }
 
-// take tells whether id is one of them, once.
+// take removes id from the set and reports whether it was present.
 func (i *inherited) take(id string) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -39,7 +39,7 @@ func (i *inherited) take(id string) bool {
 	return was
 }
 
-// inherit remembers the containers of before.
+// inherit records the containers that exist at start-up.
 func (r *Runtime) inherit(ctx context.Context) error {
 	ids, err := r.Containers(ctx)
 	if err != nil {
@@ -54,20 +54,20 @@ func (r *Runtime) inherit(ctx context.Context) error {
 	return nil
 }
 
-// settle clears up after an interrupted NewTask of a container that has no task now.
-func (r *Runtime) settle(ctx context.Context, id string) error {
+// purgeInherited cleans up after an interrupted NewTask. The container must have no task.
+func (r *Runtime) purgeInherited(ctx context.Context, id string) error {
 	if !r.inherited.take(id) {
 		return nil
 	}
 	if err := r.purge(ctx, id); err != nil {
 		return fmt.Errorf("clear up after a killed daemon: %w", err)
 	}
-	r.tidySoon(filepath.Join("/", r.cfg.CgroupParent, id))
+	r.pruneCgroups(filepath.Join("/", r.cfg.CgroupParent, id))
 	return nil
 }
 
-// purge ends what a daemon that was killed in the middle of NewTask has left of a container that has no task: a shim that
-// nobody knows, a half-made process of runc's, and the cgroup of both.
+// purge removes what a daemon killed during NewTask leaves behind: an untracked shim, a half-created runc process, and
+// their cgroup.
 func (r *Runtime) purge(ctx context.Context, id string) error {
 	path := filepath.Join("/", r.cfg.CgroupParent, id)
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -76,7 +76,7 @@ func (r *Runtime) purge(ctx context.Context, id string) error {
 	for end := time.Now().Add(orphanTimeout); ; {
 		shims := r.shimsOf(id)
 		for _, pid := range shims {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // gone already: all the better
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited already
 		}
 
 		err := endCgroup(path)
@@ -96,7 +96,7 @@ func (r *Runtime) purge(ctx context.Context, id string) error {
 	}
 }
 
-// removeSockets removes what a killed shim listened on: our socket, and containerd's where that is in our folder.
+// removeSockets removes a killed shim's stdio socket and, with an embedded containerd, its task socket.
 func (r *Runtime) removeSockets(ctx context.Context, id string) error {
 	err := removeFile(r.socket(id))
 	if r.cfg.External != "" {
@@ -127,8 +127,7 @@ func (r *Runtime) shimsOf(id string) []int {
 	return out
 }
 
-// shims finds all shims by their command line, whose path is one of this Runtime's own: which container each serves, by
-// process ID.
+// shims maps the PIDs of this Runtime's shims to their container IDs. It recognizes them by their command line.
 func (r *Runtime) shims() map[int]string {
 	dir := []byte(filepath.Join(r.cfg.Root, "shims") + "/")
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is well formed
@@ -153,7 +152,7 @@ func (r *Runtime) shims() map[int]string {
 // cgroupProcesses lists the processes of a cgroup and of those below it, in every hierarchy.
 func cgroupProcesses(path string) []int {
 	var out []int
-	for _, d := range dirs(path) {
+	for _, d := range cgroupDirs(path) {
 		out = append(out, cgroup.Processes(d)...)
 	}
 
@@ -164,7 +163,7 @@ func cgroupProcesses(path string) []int {
 // endCgroup kills what is in a cgroup and below it, and removes it in every hierarchy; it fails while there are processes.
 func endCgroup(path string) error {
 	var errs []error
-	for _, d := range dirs(path) {
+	for _, d := range cgroupDirs(path) {
 		errs = append(errs, cgroup.End(d))
 	}
 	return errors.Join(errs...)

@@ -19,8 +19,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Login asks a registry whether it takes these credentials. The error for no is errdefs.ErrUnauthenticated. The token,
-// if the registry gave one, stands for the password from then on.
+// Login checks credentials against a registry. It returns errdefs.ErrUnauthenticated if they are rejected. A non-empty
+// token replaces the password in later requests.
 func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err error) {
 	host := rules.RegistryHost(auth.ServerAddress)
 	h, err := r.registryHost(host, &auth)
@@ -31,11 +31,11 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 		return "", errdefs.ErrInvalidArgument.WithMessage("a registry token is no login: give a user name and a password")
 	}
 
-	// Registries that are open to reading would take any credentials here, were it not for the challenge to them.
+	// The first request fetches the challenge, and the second answers it.
 	url := h.Scheme + "://" + h.Host + h.Path + "/"
 	var seen []*http.Response
 	for range 2 {
-		resp, err := ask(ctx, h, url)
+		resp, err := getBuffered(ctx, h, url)
 		if err != nil {
 			return "", loginError(url, withAdvice(host, err))
 		}
@@ -54,7 +54,7 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 		}
 
 		why := resp.Status
-		if text, own := words(remoteerrors.NewUnexpectedStatusErr(resp)); own {
+		if text, custom := registryMessage(remoteerrors.NewUnexpectedStatusErr(resp)); own {
 			why += ": " + text
 		}
 		return "", loginRefused(url, why)
@@ -66,11 +66,11 @@ func loginRefused(url, status string) error {
 	return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("login attempt to %s failed with status: %s", url, status))
 }
 
-// loginError gives a refusal its class: the token server's is one too.
+// loginError classifies a rejection by the registry or its token server as unauthenticated.
 func loginError(url string, err error) error {
-	if refused(err) || strings.Contains(err.Error(), "401") {
-		text, own := words(err)
-		if !own {
+	if isAuthError(err) || strings.Contains(err.Error(), "401") {
+		text, custom := registryMessage(err)
+		if !custom {
 			text = "unauthorized: incorrect username or password"
 		}
 		return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("Get %q: %s", url, text))
@@ -78,11 +78,11 @@ func loginError(url string, err error) error {
 	return fmt.Errorf("log in: %w", quote(err))
 }
 
-// maxReason is how much of a refusal is read, in bytes.
+// maxReason bounds how much of an error response is read, in bytes.
 const maxReason = 4096
 
-// ask does one request. What it brings is read, and can be read again.
-func ask(ctx context.Context, h docker.RegistryHost, url string) (*http.Response, error) {
+// getBuffered sends one GET request and buffers the response body.
+func getBuffered(ctx context.Context, h docker.RegistryHost, url string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
@@ -97,13 +97,13 @@ func ask(ctx context.Context, h docker.RegistryHost, url string) (*http.Response
 		return nil, err
 	}
 
-	said, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason))
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxReason))
 	err = resp.Body.Close()
-	resp.Body = io.NopCloser(bytes.NewReader(said))
+	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, err
 }
 
-// Distribution asks a registry what a name means there, without taking anything here.
+// Distribution resolves ref at its registry without storing anything.
 func (r *Runtime) Distribution(ctx context.Context, ref string, auth *rules.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
 	name, err := rules.ParseName(ref)
 	if err != nil {
@@ -129,9 +129,9 @@ func (r *Runtime) Distribution(ctx context.Context, ref string, auth *rules.Auth
 }
 
 func distributionError(name reference.Named, err error) error {
-	if refused(err) {
-		text, own := words(err)
-		if !own {
+	if isAuthError(err) {
+		text, custom := registryMessage(err)
+		if !custom {
 			text = "denied: requested access to the resource is denied"
 		}
 		return errdefs.ErrUnauthenticated.WithMessage(text)
@@ -139,7 +139,7 @@ func distributionError(name reference.Named, err error) error {
 	return pullError(name, err)
 }
 
-// platformsOf reads them of an index, or of the one image's configuration.
+// platformsOf returns the platforms listed in an index, or the platform of a single image.
 func platformsOf(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor) ([]ocispec.Platform, error) {
 	out := []ocispec.Platform{}
 	if images.IsIndexType(root.MediaType) {
@@ -173,7 +173,7 @@ func platformsOf(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor
 // maxDocument bounds a manifest, an index or a configuration, in bytes; registries take no manifest above 4 MB.
 const maxDocument = 8 << 20
 
-// fetchJSON reads a blob that is checked against its digest.
+// fetchJSON fetches a blob, verifies its digest and decodes it.
 func fetchJSON(ctx context.Context, f remotes.Fetcher, d ocispec.Descriptor, v any) error {
 	rc, err := f.Fetch(ctx, d)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// TestHungUpOn speaks plain HTTP to an insecure registry that ends the connection when it hears TLS.
-func TestHungUpOn(t *testing.T) {
+// TestHangupFallback speaks plain HTTP to an insecure registry that ends the connection when it hears TLS.
+func TestHangupFallback(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

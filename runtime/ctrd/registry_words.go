@@ -14,22 +14,22 @@ import (
 	"github.com/distribution/reference"
 )
 
-// refused tells whether a registry said no to who asked, not to what was asked.
-func refused(err error) bool {
+// isAuthError reports whether a registry rejected the caller's identity or permissions.
+func isAuthError(err error) bool {
 	status := statusOf(err)
 	return errors.Is(err, docker.ErrInvalidAuthorization) || errdefs.IsUnauthorized(err) || status == http.StatusUnauthorized || status == http.StatusForbidden
 }
 
-// statusOf is the HTTP status that an answer was refused with; 0 if there was none.
+// statusOf returns the HTTP status of a registry error, or 0.
 func statusOf(err error) int {
 	var status remoteerrors.ErrUnexpectedStatus
 	errors.As(err, &status)
 	return status.StatusCode
 }
 
-// words are what a registry, or its token server, says of the reason, in docker's form: "denied: your quota is used up".
-// own tells whether that is more than the code's usual message. Empty: it says nothing.
-func words(err error) (text string, own bool) {
+// registryMessage returns the reason that a registry or its token server sent, if any, in docker's form: "denied: your
+// quota is used up". custom reports whether it differs from the error code's standard message.
+func registryMessage(err error) (text string, custom bool) {
 	var status remoteerrors.ErrUnexpectedStatus
 	var body struct {
 		Errors  []struct{ Code, Message string }
@@ -43,11 +43,11 @@ func words(err error) (text string, own bool) {
 	for _, e := range body.Errors {
 		if e.Message != "" {
 			all = append(all, strings.ToLower(strings.ReplaceAll(e.Code, "_", " "))+": "+e.Message)
-			own = own || e.Message != docker.ParseErrorCode(e.Code).Message()
+			custom = custom || e.Message != docker.ParseErrorCode(e.Code).Message()
 		}
 	}
 	if len(all) == 0 && body.Details != "" {
-		all, own = []string{body.Details}, true
+		all, custom = []string{body.Details}, true
 	}
 
 	text = strings.Map(func(r rune) rune {
@@ -56,37 +56,37 @@ func words(err error) (text string, own bool) {
 		}
 		return r
 	}, strings.Join(all, "; "))
-	return text, own
+	return text, custom
 }
 
-// quoted is an error that is told in the registry's words.
+// quoted wraps an error and replaces its text with the registry's message.
 type quoted struct {
-	words string
+	message string
 	error
 }
 
 // Error implements error.
-func (q quoted) Error() string { return q.words }
+func (q quoted) Error() string { return q.message }
 
-// Unwrap gives the class.
+// Unwrap returns the underlying error, which carries the class.
 func (q quoted) Unwrap() error { return q.error }
 
-// quote has an error be told in the registry's words, if it gave any.
+// quote replaces an error's text with the registry's message, if there is one.
 func quote(err error) error {
-	if text, _ := words(err); text != "" {
+	if text, _ := registryMessage(err); text != "" {
 		return quoted{text, err}
 	}
 	return err
 }
 
-// denied is what becomes of a refusal. Registries say the same of a repository that is private and of one that does not exist,
-// so that docker advises a login; a reason of their own, such as a quota, is told alone.
+// denied builds the error for a rejected pull or push. Registries answer alike for private and missing repositories, so
+// docker advises a login. A custom reason, such as a quota, is reported without that advice.
 func denied(verb string, name reference.Named, err, class error) error {
-	text, own := words(err)
-	if own && statusOf(err) == http.StatusForbidden {
+	text, custom := registryMessage(err)
+	if custom && statusOf(err) == http.StatusForbidden {
 		return fmt.Errorf("%s %s: %w", verb, reference.FamiliarString(name), quoted{text, class})
 	}
-	if !own {
+	if !custom {
 		text = "denied: requested access to the resource is denied"
 	}
 	return fmt.Errorf("%s access denied for %s, repository does not exist or may require 'docker login': %s: %w", verb, reference.FamiliarName(name), text, class)

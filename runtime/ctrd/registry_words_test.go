@@ -12,8 +12,8 @@ import (
 	rules "github.com/minictl/minictl/runtime/image"
 )
 
-// TestRegistrysWords: what a registry gives as its reason is told, and only where it gives none docker's advice.
-func TestRegistrysWords(t *testing.T) {
+// TestRegistryMessages: what a registry gives as its reason is told, and only where it gives none docker's advice.
+func TestRegistryMessages(t *testing.T) {
 	r := newHost(t).start(t)
 	g, name, _ := gated(t, random(t, 1000))
 	if err := r.Pull(t.Context(), name, "", nil, new(lines)); err != nil {

@@ -21,7 +21,7 @@ import (
 // daemonEnv makes the test binary a daemon that can be killed: its value is a plan.
 const daemonEnv = "MINICTL_TEST_DAEMON"
 
-// plan is what the daemon starts before it says so and waits for its death.
+// plan is what the test daemon starts before it reports readiness and waits to be killed.
 type plan struct {
 	Host  host
 	Image string
@@ -59,8 +59,7 @@ func daemonMain() {
 
 func (h host) logDir(id string) string { return filepath.Join(h.Base, "log", id) }
 
-// startDaemon runs the plan in a process of its own and gives a function that
-// kills it with SIGKILL.
+// startDaemon runs the plan in a child process and returns a function that kills it with SIGKILL.
 func startDaemon(t *testing.T, p plan) (kill func()) {
 	t.Helper()
 	b, _ := json.Marshal(p)

@@ -1,5 +1,5 @@
-// Package ctrd runs containers through containerd: embedded in this process or,
-// by address, one that already runs. It is the only importer of containerd.
+// Package ctrd runs containers through containerd, either embedded in this process or external. Images are handled by
+// the subpackage imagestore.
 package ctrd
 
 import (
@@ -22,35 +22,33 @@ import (
 	"github.com/minictl/minictl/runtime/room"
 )
 
-// Namespace is the containerd namespace that holds everything of ours.
+// Namespace is minictl's containerd namespace.
 const Namespace = "minictl"
 
-// defaultCgroupParent is where containers' cgroups stand when Config does not say.
+// defaultCgroupParent is the default of Config.CgroupParent.
 const defaultCgroupParent = "/minictl"
 
-// Config says where a Runtime keeps its things. Two daemons on one machine
-// differ in all three directories.
+// Config configures a Runtime. Two daemons on one machine must differ in all three directories.
 type Config struct {
 	// Root keeps images, layers and metadata over reboots.
 	Root string
-	// State keeps what dies with a reboot: bundles and runc's records. It must
-	// outlive the daemon's process, as the containers do.
+	// State holds bundles and runc's records. Like the containers, it must outlive the daemon but not a reboot.
 	State string
 	// SocketDir holds the shims' unix sockets; at most 42 characters, since
 	// containerd appends a 64-character name and the kernel allows 108.
 	SocketDir string
 	// External is the address of a containerd that already runs; empty embeds one.
 	External string
-	// Shim unpacks the shim's binary below dir and gives its absolute path.
+	// Shim unpacks the shim's binary below dir and returns its absolute path.
 	Shim func(dir string) (path string, err error)
 	// CgroupParent is the daemon's own parent of the containers' cgroups
 	// (default /minictl): it is removed whenever it becomes empty.
 	CgroupParent string
-	// Registries gives those that are reached in a way of their own; it is asked each time. Nil: none.
+	// Registries returns the current registry settings. It may be nil.
 	Registries func() rules.Registries
-	// CheckDatabase reads a bbolt file through and says what is wrong with it. Nil: it is left to containerd to find out.
+	// CheckDatabase validates a bbolt file before containerd opens it. It may be nil.
 	CheckDatabase func(path string) error
-	// Log takes containerd's own messages as well.
+	// Log also receives containerd's messages.
 	Log *slog.Logger
 }
 
@@ -69,14 +67,14 @@ type Runtime struct {
 	inherited inherited
 	serial    serials
 	oci       ociRuntimes
-	pulls     unfinished
+	pulls     activePulls
 	mu        sync.Mutex
 	tasks     map[string]*Task // one live value per container, so that waits are shared
 
-	// life ends with Close; waits are the goroutines that wait for exits.
-	life  context.Context
-	die   context.CancelFunc
-	waits sync.WaitGroup
+	// life is cancelled by Close, which then waits for the goroutines in waits.
+	life   context.Context
+	cancel context.CancelFunc
+	waits  sync.WaitGroup
 	// removed tells nudge that a layer has been removed.
 	removed chan struct{}
 }
@@ -103,14 +101,14 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 	}
 
 	r := &Runtime{cfg: cfg, log: cfg.Log, disk: room.At(cfg.Root), tasks: map[string]*Task{}, removed: make(chan struct{}, 1)}
-	r.life, r.die = context.WithCancel(context.WithoutCancel(ctx))
+	r.life, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := r.open(ctx); err != nil {
 		_ = r.Close()
 		return nil, err
 	}
 
 	r.waits.Go(r.nudge)
-	r.waits.Go(func() { r.OCIRuntimes(r.life) }) // who asks later need not wait for the programs' answers
+	r.waits.Go(func() { r.OCIRuntimes(r.life) }) // warm the cache
 	return r, nil
 }
 
@@ -154,13 +152,13 @@ func (r *Runtime) ready(ctx context.Context) error {
 	defer cancel()
 
 	if r.server != nil {
-		r.version = tidyVersion(version.Version)
+		r.version = normalizeVersion(version.Version)
 	} else {
 		v, err := r.client.Version(ctx)
 		if err != nil {
 			return err
 		}
-		r.version = tidyVersion(v.Version)
+		r.version = normalizeVersion(v.Version)
 	}
 
 	err := r.client.NamespaceService().Create(r.ctx(ctx), Namespace, nil)
@@ -170,13 +168,13 @@ func (r *Runtime) ready(ctx context.Context) error {
 	return nil
 }
 
-// pickSnapshotter prefers overlayfs; native copies whole layers, but works on file systems that overlayfs refuses: older
-// ZFS, a live system's, a container's own.
+// pickSnapshotter prefers overlayfs. The native snapshotter copies whole layers, but works on file systems that
+// overlayfs rejects, such as older ZFS and overlayfs itself.
 func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 	const overlay, native = "overlayfs", "native"
 	var err error
 	if r.server != nil {
-		// containerd does not try it out: each container would fail at its mount.
+		// containerd does not check this, and every container would fail to mount.
 		err = overlayutils.Supported(filepath.Join(r.cfg.Root, layersOverlay))
 	} else {
 		err = r.client.SnapshotService(overlay).Walk(r.ctx(ctx), func(context.Context, snapshots.Info) error { return errStop })
@@ -189,11 +187,12 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 	return native
 }
 
-// Snapshotter is the name of what new containers' layers are kept by, "overlayfs" or "native".
+// Snapshotter returns the snapshotter of new containers: "overlayfs" or "native".
 func (r *Runtime) Snapshotter() string { return r.snapshotter }
 
-// layersOf is what keeps a container's own layer. The images may have moved to another file system since it was made.
-func (r *Runtime) layersOf(ctx context.Context, id string) snapshots.Snapshotter {
+// snapshotterOf returns the snapshotter that holds a container's writable layer. It differs from the current one if the
+// data root has moved to another file system.
+func (r *Runtime) snapshotterOf(ctx context.Context, id string) snapshots.Snapshotter {
 	name := r.snapshotter
 	if rec, err := r.client.ContainerService().Get(r.ctx(ctx), id); err == nil && rec.Snapshotter != "" {
 		name = rec.Snapshotter
@@ -208,13 +207,13 @@ func (r *Runtime) ctx(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(ctx, Namespace)
 }
 
-// Version is containerd's version, such as "v2.4.2".
+// Version returns containerd's version, such as "v2.4.2".
 func (r *Runtime) Version() string { return r.version }
 
-// Close lets go of containerd; the containers run on.
+// Close stops or disconnects from containerd. Containers keep running.
 func (r *Runtime) Close() error {
 	var err error
-	r.die()
+	r.cancel()
 	r.waits.Wait()
 	if r.client != nil {
 		err = r.client.Close()

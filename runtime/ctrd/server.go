@@ -37,11 +37,11 @@ type embedded struct {
 // collection that runs, and the process ends soon after anyway.
 const stopTimeout = 5 * time.Second
 
-// captureKey finds, in a plugin's context, the place for the in-memory client.
+// captureKey is the context key of the *embedded that receives the in-memory client.
 type captureKey struct{}
 
-// startEmbedded runs the server. The file lock comes first: containerd's
-// database would otherwise wait without a word for the other daemon to end.
+// startEmbedded runs the server. It takes the file lock first, because containerd would block silently on a database
+// that another daemon has open.
 func startEmbedded(ctx context.Context, cfg Config) (*embedded, error) {
 	lock, err := takeLock(filepath.Join(cfg.Root, "lock"))
 	if err != nil {
@@ -80,7 +80,7 @@ func takeLock(path string) (*os.File, error) {
 			path, strings.TrimSpace(string(holder[:n])), filepath.Dir(path), errdefs.ErrUnavailable)
 	}
 
-	// Who holds it is for the next one's error message only, so failing is fine.
+	// The PID only improves another daemon's error message, so errors are ignored.
 	_ = f.Truncate(0)
 	_, _ = fmt.Fprintf(f, "%d\n", os.Getpid())
 	return f, nil
@@ -96,7 +96,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 		return err
 	}
 
-	// containerd makes the folder with the first blob, and until then its collection fails, which walks it.
+	// containerd creates this directory with the first blob, and its garbage collection fails until then.
 	if err := os.MkdirAll(filepath.Join(cfg.Root, blobsDir), 0o755); err != nil {
 		return err
 	}
@@ -124,9 +124,8 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// registerCapture adds the plugin that hands the in-memory client out. The
-// registry is global and keeps it for the process's life, so a second start in
-// one process (tests) finds it there; which server it serves comes by context.
+// registerCapture registers the plugin that creates the in-memory client. The plugin registry is global, so the plugin
+// is registered once per process and finds its server in the context.
 func registerCapture() {
 	const id = "minictl"
 	for _, p := range registry.Graph(func(*plugin.Registration) bool { return false }) {
@@ -171,10 +170,9 @@ func serverConfig(cfg Config) *srvconfig.Config {
 			"io.containerd.server.v1.ttrpc": map[string]any{"address": sock + ".ttrpc"},
 			"io.containerd.shim.v1.manager": map[string]any{"socket_dir": filepath.Clean(cfg.SocketDir)},
 			"io.containerd.internal.v1.opt": map[string]any{"path": filepath.Join(cfg.Root, "opt")},
-			// By default the disk space of a removed container stays until a hundred
-			// other changes, for which containerd looks four times a second. The pause
-			// threshold makes that once in five seconds: 5 ms, its shortest collection,
-			// are a thousandth of them.
+			// By default a removed container's disk space is freed only after 100 other changes, which containerd polls
+			// for four times a second. The pause threshold slows that to once in 5 s (the shortest collection, 5 ms,
+			// divided by 0.001).
 			"io.containerd.gc.v1.scheduler":   map[string]any{"deletion_threshold": 1, "schedule_delay": "1s", "pause_threshold": 0.001},
 			"io.containerd.transfer.v1.local": map[string]any{"max_concurrent_downloads": 3},
 		},
@@ -188,8 +186,8 @@ func serverConfig(cfg Config) *srvconfig.Config {
 	}
 }
 
-// tidyVersion gives a version one form: builds differ in "v" and in suffixes.
-func tidyVersion(v string) string {
+// normalizeVersion adds the "v" prefix and strips build suffixes.
+func normalizeVersion(v string) string {
 	v, _, _ = strings.Cut(v, "+")
 	v, _, _ = strings.Cut(v, "~")
 	return "v" + strings.TrimPrefix(v, "v")

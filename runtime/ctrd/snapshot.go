@@ -105,13 +105,13 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 	case !errdefs.IsNotFound(err):
 		return fmt.Errorf("remove container: %w", err)
 	default:
-		if err := r.settle(ctx, id); err != nil {
+		if err := r.purgeInherited(ctx, id); err != nil {
 			return fmt.Errorf("remove container: %w", err)
 		}
 	}
 
 	ctx = r.ctx(ctx)
-	layers := r.layersOf(ctx, id)
+	layers := r.snapshotterOf(ctx, id)
 	if err := r.client.ContainerService().Delete(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container: %w", err)
 	}
@@ -120,25 +120,25 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 		return fmt.Errorf("remove container's layer: %w", err)
 	}
 
-	r.removedLayer()
+	r.scheduleNudge()
 	return nil
 }
 
-// RootFS mounts a container's root for the call of fn. The root of one that has a
-// task is mounted already, and mounting it twice would leave overlayfs confused.
+// RootFS calls fn with the container's mounted root. It reuses the mount of a container that has a task, because
+// overlayfs does not support mounting an upper directory twice.
 func (r *Runtime) RootFS(ctx context.Context, id string, fn func(root string) error) error {
 	ctx = r.ctx(ctx)
 	if live := r.liveRoot(ctx, id); live != "" {
 		return fn(live)
 	}
-	mounts, err := r.layersOf(ctx, id).Mounts(ctx, id)
+	mounts, err := r.snapshotterOf(ctx, id).Mounts(ctx, id)
 	if err != nil {
 		return fmt.Errorf("mount root of container: %w", err)
 	}
 	return mount.WithTempMount(ctx, mounts, fn)
 }
 
-// liveRoot is where the root of a container with a task is, "" without one.
+// liveRoot returns the mounted root of a container with a task, or "".
 func (r *Runtime) liveRoot(ctx context.Context, id string) string {
 	if r.server != nil {
 		path := filepath.Join(r.bundle(id), "rootfs")
@@ -148,8 +148,8 @@ func (r *Runtime) liveRoot(ctx context.Context, id string) string {
 		return ""
 	}
 
-	// Where an external containerd keeps its bundles is its own affair, and its
-	// mounts may be in another namespace; the process has them for certain.
+	// An external containerd's bundle directory is unknown and may be in another mount namespace, so use the process's
+	// root.
 	t, err := r.LoadTask(ctx, id)
 	if err != nil || t.Pid() == 0 {
 		return ""
@@ -166,8 +166,7 @@ func (r *Runtime) bundle(id string) string {
 	return filepath.Join(r.cfg.State, "io.containerd.runtime.v2.task", Namespace, id)
 }
 
-// sweep removes writable layers whose container is gone, which a crash between
-// the two leaves behind.
+// sweep removes what a crash leaves behind: writable layers without a container, exec FIFOs and leases.
 func (r *Runtime) sweep(ctx context.Context) error {
 	ctx = r.ctx(ctx)
 	ids, err := r.Containers(ctx)
@@ -193,9 +192,8 @@ func (r *Runtime) sweep(ctx context.Context) error {
 		_ = sn.Remove(ctx, name)
 	}
 
-	// Likewise what execs of a killed daemon left.
 	_ = os.RemoveAll(r.execDir())
-	defer r.removedLayer()
+	defer r.scheduleNudge()
 	return errors.Join(err, r.sweepLeases(ctx), collect(ctx, sn))
 }
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestRefusedByOverlayfs: on a file system that overlayfs does not write to, as overlayfs itself is one, containers run
-// all the same. One that was made there is removed with its layer when the images have moved to a better one.
+// Containers run on a file system that overlayfs rejects as upper directory, such as overlayfs itself. Their layers can
+// still be removed after the data root has moved to a supported one.
 func TestRefusedByOverlayfs(t *testing.T) {
 	h := newHost(t)
 	root := filepath.Join(h.Base, "root")
@@ -27,7 +27,7 @@ func TestRefusedByOverlayfs(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// Whoever on this machine looks into all mounts may be looking into this one.
+	// Detach, because another process may be scanning all mounts.
 	unmount := sync.OnceFunc(func() {
 		if err := syscall.Unmount(root, syscall.MNT_DETACH); err != nil {
 			t.Errorf("unmount: %v", err)

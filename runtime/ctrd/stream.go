@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
-// Stream is a process's stdio. Read gives raw bytes with a TTY, else docker's
-// multiplexed frames, and io.EOF after the last; Write is the process's stdin.
+// Stream is a process's stdio. Read returns raw bytes with a TTY, and docker's multiplexed frames without. Write goes
+// to the process's stdin.
 type Stream interface {
 	io.ReadWriteCloser
 	// CloseWrite ends the input towards the process.
@@ -35,8 +35,8 @@ func (t *Task) Attach(ctx context.Context, o AttachOptions) (Stream, error) {
 // attached is a Stream through the shim.
 type attached struct{ *wire.Conn }
 
-// Read implements io.Reader. A shim that closes with input unread resets the
-// connection, after all its output: that is the end, too.
+// Read implements io.Reader. A shim that exits with unread input resets the connection after its last output, so a
+// reset counts as EOF.
 func (a attached) Read(p []byte) (int, error) {
 	n, err := a.Conn.Read(p)
 	if errors.Is(err, syscall.ECONNRESET) {
@@ -45,13 +45,13 @@ func (a attached) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// StoreFDs keeps files in the container's shim, where they outlive the daemon;
-// none deletes. The caller's own stay open.
+// StoreFDs stores files in the container's shim, where they outlive the daemon. An empty list deletes the entry. The
+// caller's files stay open.
 func (t *Task) StoreFDs(ctx context.Context, name string, files []*os.File) error {
 	return wire.Put(ctx, t.socket, name, files)
 }
 
-// LoadFDs gives what StoreFDs stored, in its order; ErrNotFound if nothing is.
+// LoadFDs returns the files that StoreFDs stored, in order, or ErrNotFound.
 func (t *Task) LoadFDs(ctx context.Context, name string) ([]*os.File, error) {
 	return wire.Get(ctx, t.socket, name)
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
-// TaskOptions are what a start of a container may differ in.
+// TaskOptions configure one run of a container.
 type TaskOptions struct {
 	Spec   *specs.Spec
 	OCI    string // the name of an OCI runtime; "": the default
@@ -49,7 +49,7 @@ type ExitStatus struct {
 	// Code is the exit code, 128 + the signal's number for one killed.
 	Code uint32
 	At   time.Time
-	// OOM: the kernel killed a process of the container for want of memory.
+	// OOM is set if the kernel OOM-killed a process of the container.
 	OOM bool
 	// Err is set when the code is not the process's own: the shim was killed, or
 	// the runtime was closed while waiting.
@@ -67,8 +67,8 @@ type Task struct {
 	exit   exit
 }
 
-// NewTask runs "runc create": the container's namespaces exist, its process waits
-// for Start. The spec is the container's from then on.
+// NewTask runs "runc create": it creates the namespaces, and the process waits for Start. It stores o.Spec in the
+// container's record.
 func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task, error) {
 	ctx = r.ctx(ctx)
 	program, err := findOCI(o.OCI)
@@ -76,7 +76,7 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		return nil, err
 	}
 
-	if err := r.settle(ctx, id); err != nil {
+	if err := r.purgeInherited(ctx, id); err != nil {
 		return nil, err
 	}
 
@@ -100,23 +100,22 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce,
 	}
 	t.tty = o.TTY
-	done := r.cgroups.using(t.cgroup)
 
+	done := r.cgroups.holdParents(t.cgroup)
 	t.task, err = c.NewTask(ctx, func(string) (cio.IO, error) {
 		return fixedIO{cio.Config{Terminal: o.TTY, Stdout: stdio.URI()}}, nil
-	}, r.by(program))
-
+	}, r.withRuntime(program))
 	done()
 	if err != nil {
-		r.tidySoon(t.cgroup)
-		return nil, runcWords(err)
+		r.pruneCgroups(t.cgroup)
+		return nil, asRuncError(err)
 	}
 	return r.adopt(t), nil
 }
 
-// by has a task made by the present shim and an OCI runtime. The container's record cannot say so: what it was made with
-// stays in it, through upgrades too.
-func (r *Runtime) by(program string) containerd.NewTaskOpts {
+// withRuntime selects the current shim and an OCI runtime for a task. The runtime in the container's record is
+// immutable, and would be stale after an upgrade.
+func (r *Runtime) withRuntime(program string) containerd.NewTaskOpts {
 	return func(_ context.Context, _ *containerd.Client, info *containerd.TaskInfo) error {
 		info.RuntimePath = r.shim
 		info.Options = &options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program}
@@ -124,8 +123,7 @@ func (r *Runtime) by(program string) containerd.NewTaskOpts {
 	}
 }
 
-// LoadTask finds a container's task, after a restart of the daemon as well;
-// ErrNotFound if there is none.
+// LoadTask returns a container's task, including one that an earlier daemon started, or ErrNotFound.
 func (r *Runtime) LoadTask(ctx context.Context, id string) (*Task, error) {
 	r.mu.Lock()
 	t := r.tasks[id]
@@ -169,7 +167,7 @@ func (r *Runtime) socket(id string) string {
 	return filepath.Join(r.cfg.SocketDir, id[:min(16, len(id))]+".sock")
 }
 
-// adopt makes t the container's one task value and begins to wait for its end.
+// adopt registers t and starts waiting for its exit. If the container has a Task already, adopt returns that instead.
 func (r *Runtime) adopt(t *Task) *Task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,8 +179,7 @@ func (r *Runtime) adopt(t *Task) *Task {
 	return t
 }
 
-// await asks the shim for the exit status. The answer comes with the exit, and at
-// once for a process that ended before; events, which may be lost, play no part.
+// await blocks until the shim returns the exit status. It does not rely on events, which can be lost.
 func (t *Task) await(ctx context.Context) {
 	req := &tasksapi.WaitRequest{ContainerID: t.id}
 	retry := time.NewTicker(100 * time.Millisecond)
@@ -194,8 +191,8 @@ func (t *Task) await(ctx context.Context) {
 			t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: oomKilled(t.cgroup)})
 			return
 		}
-		// An external containerd may just be restarting, so ask until it says
-		// that there is no such task: its shim died, which takes the container along.
+		// An external containerd may be restarting, so retry until it reports that the task is gone. That means the
+		// shim died, and the container with it.
 		if errdefs.IsNotFound(errgrpc.ToNative(err)) {
 			t.exit.set(ExitStatus{Code: 128 + uint32(syscall.SIGKILL), At: time.Now(), Err: fmt.Errorf("the container's shim is gone: %w", err)})
 			return
@@ -210,14 +207,13 @@ func (t *Task) await(ctx context.Context) {
 	}
 }
 
-// Start lets the created process run. An error's text is in runc's words.
-func (t *Task) Start(ctx context.Context) error { return runcWords(t.task.Start(t.rt.ctx(ctx))) }
+// Start runs the created process. Errors use runc's text, also under crun.
+func (t *Task) Start(ctx context.Context) error { return asRuncError(t.task.Start(t.rt.ctx(ctx))) }
 
-// Pid is the process's, in the daemon's pid namespace.
+// Pid returns the process ID in the daemon's pid namespace.
 func (t *Task) Pid() int { return int(t.task.Pid()) }
 
-// Kill sends a signal to the process, or to all of the container's; ErrNotFound
-// when it has ended.
+// Kill signals the main process, or all of the container's processes. It returns ErrNotFound after the exit.
 func (t *Task) Kill(ctx context.Context, sig syscall.Signal, all bool) error {
 	var opts []containerd.KillOpts
 	if all {
@@ -226,8 +222,8 @@ func (t *Task) Kill(ctx context.Context, sig syscall.Signal, all bool) error {
 	return shimGone(t.task.Kill(t.rt.ctx(ctx), sig, opts...))
 }
 
-// shimGone makes ErrNotFound of a connection that the shim has closed: it ends right after its container, and a signal may
-// come in between. Only the text has come through containerd's own API.
+// shimGone maps a closed shim connection to ErrNotFound: the shim exits right after its container, and a signal can
+// race with that. containerd's API preserves only the error's text.
 func shimGone(err error) error {
 	if err != nil && strings.HasSuffix(err.Error(), ttrpc.ErrClosed.Error()) {
 		return fmt.Errorf("%w: %w", err, errdefs.ErrNotFound)
@@ -235,7 +231,7 @@ func shimGone(err error) error {
 	return err
 }
 
-// Wait gives the exit status once, on a channel of the caller's own.
+// Wait returns a new channel that receives the exit status once.
 func (t *Task) Wait() <-chan ExitStatus { return t.exit.wait() }
 
 // Resize sets the terminal's size in characters.
@@ -249,7 +245,7 @@ func (t *Task) Pause(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	// The shim has no class for a process that has just ended.
+	// The shim returns an unclassified error for a process that has just exited.
 	if s, serr := t.Status(ctx); serr == nil && s == string(containerd.Stopped) || errdefs.IsNotFound(serr) {
 		return fmt.Errorf("container is not running: %w", errdefs.ErrFailedPrecondition)
 	}
@@ -286,7 +282,7 @@ func (t *Task) Pids(ctx context.Context) ([]int, error) {
 	return pids, nil
 }
 
-// fixedIO gives containerd's client a configuration; the shim does the rest.
+// fixedIO is a cio.IO that only carries a configuration; the shim does the copying.
 type fixedIO struct{ cfg cio.Config }
 
 func (f fixedIO) Config() cio.Config { return f.cfg }
@@ -294,7 +290,7 @@ func (f fixedIO) Cancel()            {}
 func (f fixedIO) Wait()              {}
 func (f fixedIO) Close() error       { return nil }
 
-// withNetns gives a copy of the spec with the path of the network namespace set.
+// withNetns returns a copy of the spec with the network namespace path set.
 func withNetns(s *specs.Spec, path string) *specs.Spec {
 	out := *s
 	if out.Root == nil {
@@ -327,7 +323,7 @@ func withNetns(s *specs.Spec, path string) *specs.Spec {
 	return &out
 }
 
-// Exited tells whether the process has ended.
+// Exited reports whether the process has exited.
 func (t *Task) Exited() bool {
 	select {
 	case <-t.exit.done:

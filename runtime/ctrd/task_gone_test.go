@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/ttrpc"
 )
 
-// TestShimGone: a signal that comes as the shim ends finds nobody; it is no failure.
+// A signal that races with the shim's exit yields ErrNotFound.
 func TestShimGone(t *testing.T) {
 	if err := shimGone(nil); err != nil {
 		t.Errorf("no error: %v", err)

@@ -128,7 +128,7 @@ func TestStartErrors(t *testing.T) {
 	}
 
 	t.Log(err)
-	if left := dirs(h.Cgroup); len(left) > 0 {
+	if left := cgroupDirs(h.Cgroup); len(left) > 0 {
 		t.Errorf("cgroups stay after a failed start: %v", left)
 	}
 }

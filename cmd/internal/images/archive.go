@@ -15,11 +15,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// ImageLoad takes images from a docker or OCI archive; platform is empty for this host's, or any.
+// ImageLoad loads the images of a docker or OCI archive. An empty platform accepts any, preferring this host's.
 func (i *Images) ImageLoad(ctx context.Context, r io.Reader, platform string, p api.Progress) error {
 	loaded, err := i.cfg.Archives.Load(ctx, r, platform, p)
 	for _, ref := range loaded {
-		i.publishOf(ctx, ref, ref, events.ActionLoad)
+		i.publishFor(ctx, ref, ref, events.ActionLoad)
 	}
 	return err
 }
@@ -33,7 +33,7 @@ func (i *Images) ImageSave(ctx context.Context, refs []string, w io.Writer) erro
 		return err
 	}
 	for _, ref := range refs {
-		i.publishOf(ctx, ref, ref, events.ActionSave)
+		i.publishFor(ctx, ref, ref, events.ActionSave)
 	}
 	return nil
 }
@@ -44,11 +44,11 @@ func (i *Images) ImageImport(ctx context.Context, r io.Reader, ref string, chang
 	if err != nil {
 		return err
 	}
-	i.publishOf(ctx, id, cmp.Or(ref, id), events.ActionImport)
+	i.publishFor(ctx, id, cmp.Or(ref, id), events.ActionImport)
 	return nil
 }
 
-// ImageFetch opens what docker import names by its URL; a name without a scheme is plain HTTP's.
+// ImageFetch opens the URL given to docker import. The scheme defaults to http.
 func (i *Images) ImageFetch(ctx context.Context, from string, p api.Progress) (io.ReadCloser, error) {
 	if !strings.Contains(from, "://") {
 		from = "http://" + from

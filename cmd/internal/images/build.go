@@ -15,15 +15,16 @@ import (
 	"github.com/minictl/minictl/runtime/room"
 )
 
-// ImageBuild has an image built. The context is read to its end before the first line of progress goes out: many clients
-// read nothing until they have sent all.
+// ImageBuild builds an image. It spools the whole build context before it reports any progress, because many clients
+// read nothing until they have sent everything.
 func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p api.Progress) (string, error) {
 	spool, err := os.CreateTemp(i.cfg.Dir, "build-*")
 	if err != nil {
 		return "", fmt.Errorf("build: keep the context: %w", err)
 	}
 	defer spool.Close()
-	// Without a name the file goes with this process, however that ends.
+
+	// An unlinked file is freed however this process ends.
 	if err := os.Remove(spool.Name()); err != nil {
 		return "", fmt.Errorf("build: keep the context: %w", err)
 	}
@@ -42,6 +43,7 @@ func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p
 	if o.ExtraHosts, err = i.cfg.Hosts(o.ExtraHosts); err != nil {
 		return "", err
 	}
+
 	id, err := i.cfg.Builder.Build(ctx, o, spool, p)
 	if err != nil {
 		return "", err
@@ -49,8 +51,9 @@ func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p
 	if id == "" {
 		return "", errors.New("build: the builder did not say what it made")
 	}
+
 	for _, t := range o.Tags {
-		i.publishOf(ctx, id, image.Familiar(t), events.ActionTag)
+		i.publishFor(ctx, id, image.Familiar(t), events.ActionTag)
 	}
 	return id, nil
 }

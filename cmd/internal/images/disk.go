@@ -10,10 +10,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/filters"
 )
 
-// LayersSize returns what all images take on disk together, in bytes.
+// LayersSize returns the disk usage of all images, in bytes.
 func (i *Images) LayersSize(ctx context.Context) (int64, error) { return i.cfg.Store.LayersSize(ctx) }
 
-// ImageShares returns the bytes of each image, by ID, that others have as well.
+// ImageShares returns, by image ID, how many bytes each image shares with other images.
 func (i *Images) ImageShares(ctx context.Context) (map[string]int64, error) {
 	all, err := i.cfg.Store.Images(ctx)
 	if err != nil {
@@ -43,9 +43,9 @@ func (i *Images) ImageShares(ctx context.Context) (map[string]int64, error) {
 	return shared, nil
 }
 
-// ImageRemove takes a name from an image, and removes the image with its last name.
+// ImageRemove untags an image, and deletes it when its last name is gone.
 func (i *Images) ImageRemove(ctx context.Context, ref string, force, _ bool) ([]mobyimage.DeleteResponse, error) {
-	img, _ := i.cfg.Store.Image(ctx, ref) // for the events; whether there is one is found below
+	img, _ := i.cfg.Store.Image(ctx, ref) // for the events; RemoveImage reports a missing image
 	removed, err := i.cfg.Store.RemoveImage(ctx, ref, force, i.cfg.Users)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (i *Images) ImageRemove(ctx context.Context, ref string, force, _ bool) ([]
 	return out, nil
 }
 
-// ImagesPrune removes images that no container is made from: those without a name, or with dangling=false all.
+// ImagesPrune removes unused images: the untagged ones, or all of them with dangling=false.
 func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.PruneReport, error) {
 	report := mobyimage.PruneReport{ImagesDeleted: []mobyimage.DeleteResponse{}}
 	p, err := filters.NewPrune(f, "dangling")
@@ -91,7 +91,7 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 		if len(img.RepoTags) > 0 && unnamed || !p.Takes(img.Labels, img.Created) || len(i.cfg.Users(img.ID)) > 0 {
 			continue
 		}
-		// Forced, since all of its names are to go; nobody uses it.
+		// Force removes all of the image's names. No container uses it.
 		removed, err := i.ImageRemove(ctx, img.ID, true, true)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return report, err

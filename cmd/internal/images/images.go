@@ -1,5 +1,5 @@
-// Package images serves docker's commands about images: what this host has, what registries and other members of the
-// cluster give, and what is built.
+// Package images implements docker's image commands: listing, pulling from registries and cluster members, pushing,
+// loading, saving and building.
 package images
 
 import (
@@ -30,13 +30,13 @@ type Store interface {
 
 // Archives reads and writes images as files.
 type Archives interface {
-	// Load returns the names of the images that it took, or the IDs of those without one; also some beside an error.
+	// Load returns the names of the loaded images, or the IDs of unnamed ones. On error it returns those loaded so far.
 	Load(ctx context.Context, r io.Reader, platform string, p image.Progress) (loaded []string, err error)
 	Import(ctx context.Context, r io.Reader, ref string, changes []string, message, platform string, p image.Progress) (string, error)
 	Save(ctx context.Context, refs []string, w io.Writer) error
 }
 
-// Registries gives and takes images by the registries' protocol.
+// Registries talks to image registries.
 type Registries interface {
 	Pull(ctx context.Context, ref, platform string, auth *image.Auth, p image.Progress) error
 	PullAll(ctx context.Context, repository, platform string, auth *image.Auth, p image.Progress) error
@@ -46,11 +46,11 @@ type Registries interface {
 	Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error)
 }
 
-// Exchange gives images to other members, and takes them from there.
+// Exchange transfers images between cluster members.
 type Exchange interface {
 	Offer(ctx context.Context, ref string) (image.Offer, error)
 	Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error)
-	Take(ctx context.Context, ref string, from image.Source, p image.Progress) error
+	PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error
 }
 
 // Builder makes images out of Dockerfiles.
@@ -65,11 +65,11 @@ type Members interface {
 	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
 }
 
-// Config is what an [Images] is built of.
+// Config holds the dependencies of [Images].
 type Config struct {
 	Log    *slog.Logger
 	Events *feed.Feed
-	Dir    string // where a build's context is kept while it is read
+	Dir    string // where build contexts are spooled
 
 	Store      Store
 	Archives   Archives
@@ -96,7 +96,7 @@ var (
 // New returns the back end of a host's images.
 func New(cfg Config) *Images { return &Images{cfg} }
 
-// publish publishes an event about an image, called by a name or, when it has none any more, by its ID.
+// publish publishes an image event. For an unnamed image, name is its ID.
 func (i *Images) publish(id, name string, labels map[string]string, action events.Action) {
 	attrs := map[string]string{}
 	maps.Copy(attrs, labels)
@@ -104,11 +104,11 @@ func (i *Images) publish(id, name string, labels map[string]string, action event
 	i.cfg.Events.Publish(events.Message{Type: events.ImageEventType, Action: action, Actor: events.Actor{ID: id, Attributes: attrs}})
 }
 
-// publishOf is publish for an image that is here, found by any of its names.
-func (i *Images) publishOf(ctx context.Context, ref, name string, action events.Action) {
+// publishFor looks up the local image ref and publishes an event for it.
+func (i *Images) publishFor(ctx context.Context, ref, name string, action events.Action) {
 	img, err := i.cfg.Store.Image(ctx, ref)
 	if err != nil {
-		return // somebody removed it meanwhile, and that is an event of its own
+		return // removed concurrently, which has its own event
 	}
 	i.publish(img.ID, name, img.Config.Config.Labels, action)
 }

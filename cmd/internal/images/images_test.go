@@ -38,7 +38,7 @@ func TestDangling(t *testing.T) {
 		i              image.Image
 		wanted, others bool
 	}{{tagged, false, true}, {digested, true, true}, {bare, true, false}} {
-		if isDangling(c.i, true) != c.wanted || isDangling(c.i, false) != c.others {
+		if matchesDangling(c.i, true) != c.wanted || matchesDangling(c.i, false) != c.others {
 			t.Errorf("%v", c.i)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// ImageInspect is everything about one image.
+// ImageInspect returns the details of an image.
 func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.InspectResponse, error) {
 	img, err := i.cfg.Store.Image(ctx, ref)
 	if err != nil {
@@ -38,7 +38,7 @@ func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.Inspec
 	return r, nil
 }
 
-// ImageHistory lists the steps an image was made in, the last one first. Steps that made no layer take no space.
+// ImageHistory lists an image's build steps, newest first. Steps without a layer have size 0.
 func (i *Images) ImageHistory(ctx context.Context, ref string) ([]mobyimage.HistoryResponseItem, error) {
 	img, err := i.cfg.Store.Image(ctx, ref)
 	if err != nil {

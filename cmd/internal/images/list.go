@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// ImageList is docker images, newest first.
+// ImageList lists the images that match f, newest first.
 func (i *Images) ImageList(ctx context.Context, _ bool, f filters.Set) ([]mobyimage.Summary, error) {
 	if err := f.Only("reference", "label", "dangling", "before", "since", "until"); err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (i *Images) ImageList(ctx context.Context, _ bool, f filters.Set) ([]mobyim
 	slices.SortStableFunc(all, func(a, b image.Image) int { return b.Created.Compare(a.Created) })
 	out := []mobyimage.Summary{}
 	for _, img := range all {
-		if !span.Contains(img.Created) || !f.Labels("label", img.Config.Config.Labels) || dangling != nil && !isDangling(img, *dangling) {
+		if !span.Contains(img.Created) || !f.Labels("label", img.Config.Config.Labels) || dangling != nil && !matchesDangling(img, *dangling) {
 			continue
 		}
 		tags, digests := img.RepoTags, img.RepoDigests
@@ -55,7 +55,7 @@ func (i *Images) ImageList(ctx context.Context, _ bool, f filters.Set) ([]mobyim
 	return out, nil
 }
 
-// manifests is the one manifest that an image has here: of an image for several platforms only one is taken.
+// manifests summarizes an image's only local manifest: just one platform of a multi-platform image is stored.
 func manifests(img image.Image, users []image.User) []mobyimage.ManifestSummary {
 	m := mobyimage.ManifestSummary{
 		ID: img.Target.Digest.String(), Available: true, Kind: mobyimage.ManifestKindImage,
@@ -69,16 +69,16 @@ func manifests(img image.Image, users []image.User) []mobyimage.ManifestSummary 
 	return []mobyimage.ManifestSummary{m}
 }
 
-// isDangling reports whether an image is listed among those without a tag (wanted), or among the others. An image with
-// nothing but a digest is among both, as with docker.
-func isDangling(img image.Image, wanted bool) bool {
+// matchesDangling reports whether an image passes the filter dangling=wanted. As in docker, an image that has only a
+// digest passes both values.
+func matchesDangling(img image.Image, wanted bool) bool {
 	if wanted {
 		return len(img.RepoTags) == 0
 	}
 	return len(img.RepoTags)+len(img.RepoDigests) > 0
 }
 
-// span returns when the listed images were created.
+// span returns the range of creation times that the before, since and until filters allow.
 func (i *Images) span(ctx context.Context, f filters.Set) (s filters.Span, err error) {
 	for ref := range f["before"] {
 		img, err := i.cfg.Store.Image(ctx, ref)
@@ -103,8 +103,8 @@ func (i *Images) span(ctx context.Context, f filters.Set) (s filters.Span, err e
 	return s, nil
 }
 
-// matching returns those of an image's names that match one of the patterns, as docker images --filter reference does. The
-// digests that a repository is known by come with its tags.
+// matching returns the image's names that match a pattern of docker images --filter reference. A matching tag brings
+// its repository's digests along.
 func matching(img image.Image, patterns map[string]bool) (tags, digests []string) {
 	matches := func(n reference.Named) bool {
 		for p := range patterns {

@@ -22,13 +22,13 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// The names under which members ask each other for images.
+// Names of the streams over which members request images from each other.
 const (
-	StreamImage = "image" // what a host has under a name
+	StreamImage = "image" // resolves a reference to an offer
 	StreamBlob  = "image-blob"
 )
 
-// offerTimeout bounds how long members are asked whether they have an image.
+// offerTimeout bounds the wait for members' offers.
 const offerTimeout = 3 * time.Second
 
 type blobRequest struct {
@@ -36,7 +36,7 @@ type blobRequest struct {
 	Offset int64         `json:"offset,omitempty"`
 }
 
-// ServeImage answers a member with what this host has under a name.
+// ServeImage handles a member's StreamImage request.
 func (i *Images) ServeImage(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var ref string
 	if err := json.Unmarshal(request, &ref); err != nil {
@@ -51,7 +51,7 @@ func (i *Images) ServeImage(ctx context.Context, request json.RawMessage) (io.Re
 	return r, nil
 }
 
-// ServeBlob answers a member with a part of an image.
+// ServeBlob handles a member's StreamBlob request.
 func (i *Images) ServeBlob(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var r blobRequest
 	if err := json.Unmarshal(request, &r); err != nil {
@@ -63,14 +63,14 @@ func (i *Images) ServeBlob(ctx context.Context, request json.RawMessage) (io.Rea
 	return i.cfg.Exchange.Blob(ctx, r.Digest, r.Offset)
 }
 
-// offer is what a member has.
+// offer is an image offer and the member that made it.
 type offer struct {
 	image.Offer
 	node cluster.Node
 }
 
-// offers asks all live members, this host included, for an image. This host is the first of those that have it; the others
-// follow in random order, so that no single one serves all hosts.
+// offers asks all live members, including this host, for an image. This host's offer comes first. The rest are shuffled
+// to spread the load.
 func (i *Images) offers(ctx context.Context, ref string) []offer {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
@@ -84,7 +84,7 @@ func (i *Images) offers(ctx context.Context, ref string) []offer {
 			continue
 		}
 		wg.Go(func() {
-			o, err := i.ask(ctx, m.Node, ref)
+			o, err := i.requestOffer(ctx, m.Node, ref)
 			if err != nil {
 				i.cfg.Log.Debug("a member offers no image", "node", m.ID, "image", ref, "err", err)
 				return
@@ -103,7 +103,7 @@ func (i *Images) offers(ctx context.Context, ref string) []offer {
 	return out
 }
 
-func (i *Images) ask(ctx context.Context, n cluster.Node, ref string) (offer, error) {
+func (i *Images) requestOffer(ctx context.Context, n cluster.Node, ref string) (offer, error) {
 	r, err := i.cfg.Members.Stream(ctx, n.ID, StreamImage, ref)
 	if err != nil {
 		return offer{}, err
@@ -114,7 +114,7 @@ func (i *Images) ask(ctx context.Context, n cluster.Node, ref string) (offer, er
 	return o, err
 }
 
-// latest returns the offer that a tag stands for: that of the host where the image got the name last.
+// latest returns the most recently tagged offer, which defines what the tag means in the cluster.
 func latest(all []offer) (offer, bool) {
 	if len(all) == 0 {
 		return offer{}, false
@@ -122,9 +122,8 @@ func latest(all []offer) (offer, bool) {
 	return slices.MaxFunc(all, func(a, b offer) int { return a.Tagged.Compare(b.Tagged) }), true
 }
 
-// ResolveDigest returns which image a name means in the cluster, as name:tag@digest: the image that got the name last, on
-// whichever host. All hosts that run a service get that text, and so run the same image. The error is errdefs.ErrNotFound if
-// no live host has such an image.
+// ResolveDigest pins ref as name:tag@digest, so that all hosts of a service run the same image. If hosts disagree, the
+// most recently tagged image wins. It returns errdefs.ErrNotFound if no live host has the image.
 func (i *Images) ResolveDigest(ctx context.Context, ref string) (string, error) {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
@@ -145,17 +144,17 @@ func (i *Images) ResolveDigest(ctx context.Context, ref string) (string, error) 
 	return reference.FamiliarString(pinned), nil
 }
 
-// PullFromMembers fetches an image from a member that has it, and reports whether that succeeded. Layers that this host has
-// are not sent. An error beside false says why the members that have the image could not give it.
+// PullFromMembers fetches the missing layers of an image from a member, and reports whether it succeeded. The error is
+// nil if no member has the image.
 func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress) (found bool, err error) {
 	all := i.offers(ctx, ref)
-	if newest, ok := latest(all); ok { // of several images by one tag
+	if newest, ok := latest(all); ok { // hosts may have different images under one tag
 		all = slices.DeleteFunc(all, func(o offer) bool { return o.Root.Digest != newest.Root.Digest })
 	}
 
 	var errs []error
 	for _, o := range all {
-		err := i.cfg.Exchange.Take(ctx, ref, i.source(o), p)
+		err := i.cfg.Exchange.PullFrom(ctx, ref, i.source(o), p)
 		if err == nil {
 			i.publishPull(ctx, ref)
 			return true, nil
@@ -177,9 +176,8 @@ func (i *Images) source(o offer) image.Source {
 	}
 }
 
-// pullElsewhere asks the members for an image that its registry does not have, or that could not be reached. An image that is
-// already here stays as it is.
-func (i *Images) pullElsewhere(ctx context.Context, ref string, failed error, p api.Progress) error {
+// fallBackToMembers tries the members after a registry pull has failed. It never replaces a local image.
+func (i *Images) fallBackToMembers(ctx context.Context, ref string, failed error, p api.Progress) error {
 	if _, err := i.cfg.Store.Image(ctx, ref); !errdefs.IsNotFound(err) || ctx.Err() != nil {
 		return failed
 	}

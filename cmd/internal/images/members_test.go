@@ -26,7 +26,7 @@ type taker struct {
 	taken []string // what was tried, in order
 }
 
-func (r *taker) Take(_ context.Context, _ string, from image.Source, _ image.Progress) error {
+func (r *taker) PullFrom(_ context.Context, _ string, from image.Source, _ image.Progress) error {
 	r.taken = append(r.taken, from.Name+" "+from.Root.Digest.Encoded()[:4])
 	if !r.gives[from.Name] {
 		return errdefs.ErrUnavailable

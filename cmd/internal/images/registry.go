@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// ImagePull fetches an image from its registry; a name without tag or digest means all of the repository's tags. An image
-// that the registry does not give, and that this host does not have, is asked for among the members.
+// ImagePull fetches an image from its registry; a name without tag or digest means all tags. If that fails and the
+// image is not present locally, it falls back to the cluster's members.
 func (i *Images) ImagePull(ctx context.Context, ref, platform, registryAuth string, p api.Progress) error {
 	auth, err := image.ParseAuth(registryAuth)
 	if err != nil {
@@ -29,7 +29,7 @@ func (i *Images) ImagePull(ctx context.Context, ref, platform, registryAuth stri
 		if all || platform != "" {
 			return err
 		}
-		return i.pullElsewhere(ctx, ref, err, p)
+		return i.fallBackToMembers(ctx, ref, err, p)
 	}
 	i.publishPull(ctx, ref)
 	return nil
@@ -45,16 +45,16 @@ func (i *Images) publishPull(ctx context.Context, ref string) {
 	i.publish(image.Familiar(ref), image.Repository(ref), img.Config.Config.Labels, events.ActionPull)
 }
 
-// ImageTag gives an image one more name.
+// ImageTag adds a name to an image.
 func (i *Images) ImageTag(ctx context.Context, ref, target string) error {
 	if err := i.cfg.Store.Tag(ctx, ref, target); err != nil {
 		return err
 	}
-	i.publishOf(ctx, target, image.Familiar(target), events.ActionTag)
+	i.publishFor(ctx, target, image.Familiar(target), events.ActionTag)
 	return nil
 }
 
-// ImagePush sends an image to its registry; an empty tag sends all of the repository's.
+// ImagePush sends an image to its registry. An empty tag pushes all tags of the repository.
 func (i *Images) ImagePush(ctx context.Context, name, tag, registryAuth string, p api.Progress) error {
 	auth, err := image.ParseAuth(registryAuth)
 	if err != nil {
@@ -82,9 +82,8 @@ func (i *Images) RegistryLogin(ctx context.Context, a registry.AuthConfig) (regi
 	return registry.AuthResponse{Status: "Login Succeeded", IdentityToken: token}, nil
 }
 
-// DistributionInspect asks a registry what a name means there. If the registry does not answer, the name means the image
-// that the members have under it: clients ask before they make a service, and would warn of a tag that may differ between
-// hosts.
+// DistributionInspect resolves ref at its registry, or failing that among the members. Clients call it before they
+// create a service, and on failure warn that hosts may run different images.
 func (i *Images) DistributionInspect(ctx context.Context, ref, registryAuth string) (registry.DistributionInspect, error) {
 	auth, err := image.ParseAuth(registryAuth)
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// store names this host's images among a build's sources.
+// store is the name of the local image store among a build's OCI sources.
 const store = "minictl"
 
-// attrs are a build's wishes in the words of BuildKit's Dockerfile frontend, without the context that is sent.
+// attrs translates build options into attributes of BuildKit's Dockerfile frontend. Build adds the uploaded context.
 func attrs(o image.Build) map[string]string {
 	a := map[string]string{}
 	set := func(key, value string) {
@@ -62,9 +62,8 @@ func hosts(extra []string) []string {
 	return out
 }
 
-// localImages lets FROM and COPY --from find every image of this host under each of its names, for its own platform:
-// docker build has always begun with an image that is here before it asks a registry. The frontend reads those that a
-// Dockerfile names and no other.
+// localImages maps every local image name to a named context, because FROM and COPY --from prefer local images to a
+// registry in docker build. The frontend reads only those that the Dockerfile uses.
 func localImages(here []image.Image) map[string]string {
 	out := map[string]string{}
 	for _, i := range here {
@@ -76,7 +75,7 @@ func localImages(here []image.Image) map[string]string {
 	return out
 }
 
-// credentials answers the builder, which asks the registries.
+// credentials serves registry credentials to BuildKit.
 type credentials struct {
 	auth.UnimplementedAuthServer
 	by map[string]image.Auth

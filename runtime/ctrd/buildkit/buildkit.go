@@ -1,4 +1,4 @@
-// Package buildkit has a BuildKit daemon, which runs elsewhere, build images, and takes in what it made.
+// Package buildkit builds images on an external BuildKit daemon and loads the result into the local image store.
 package buildkit
 
 import (
@@ -25,31 +25,31 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// DefaultAddr is where BuildKit's own packages and units serve it.
-const DefaultAddr = "unix:///run/buildkit/buildkitd.sock"
+// defaultAddr is the socket that BuildKit's own packages and units listen on.
+const defaultAddr = "unix:///run/buildkit/buildkitd.sock"
 
-// answersIn bounds how long a BuildKit has to answer at all.
-const answersIn = 10 * time.Second
+// dialTimeout bounds the wait for BuildKit's first response.
+const dialTimeout = 10 * time.Second
 
-// Images is this host's store: what a build may begin with, and where its result goes.
+// Images is the local image store, which supplies base images and receives the result.
 type Images interface {
 	Images(ctx context.Context) ([]image.Image, error)
 	Load(ctx context.Context, in io.Reader, platform string, p image.Progress) ([]string, error)
-	// Blobs are the images' contents.
+	// Blobs returns the images' content store.
 	Blobs() content.Store
 }
 
-// Builder builds images. It dials its BuildKit for each build, so that one may come and go.
+// Builder builds images. It dials for each build, so BuildKit may be started and stopped at any time.
 type Builder struct {
-	where  image.BuildKit // an empty address: DefaultAddr if there is one
+	cfg    image.BuildKit
 	images Images
 }
 
-// New makes a builder. An empty address means DefaultAddr whenever its socket exists.
-func New(where image.BuildKit, images Images) *Builder { return &Builder{where: where, images: images} }
+// New returns a Builder. An empty address selects BuildKit's default socket.
+func New(cfg image.BuildKit, images Images) *Builder { return &Builder{cfg: cfg, images: images} }
 
-// Build has an image built from a context, a tar, and takes it in under its names. The error when there is no BuildKit
-// is errdefs.ErrNotImplemented; when the one that was named does not answer, errdefs.ErrUnavailable.
+// Build builds an image from a tar context and loads it under its tags. It returns errdefs.ErrNotImplemented if no
+// BuildKit is installed, and errdefs.ErrUnavailable if BuildKit does not respond.
 func (b *Builder) Build(ctx context.Context, o image.Build, tar io.Reader, p image.Progress) (id string, err error) {
 	c, err := b.dial(ctx)
 	if err != nil {
@@ -81,22 +81,22 @@ func (b *Builder) Build(ctx context.Context, o image.Build, tar io.Reader, p ima
 	return b.solve(ctx, c, opt, strings.Join(o.Tags, ","), p)
 }
 
-// dial makes sure that somebody answers.
+// dial connects to BuildKit and checks that it responds.
 func (b *Builder) dial(ctx context.Context) (*client.Client, error) {
-	addr := b.where.Addr
+	addr := b.cfg.Addr
 	if addr == "" {
-		addr = DefaultAddr
+		addr = defaultAddr
 		if u, err := url.Parse(addr); err != nil || !exists(u.Path) {
-			return nil, None(addr)
+			return nil, notInstalled(addr)
 		}
 	}
 
 	var opts []client.ClientOpt
-	if b.where.CA != "" {
-		opts = append(opts, client.WithServerConfig(b.where.ServerName, b.where.CA))
+	if b.cfg.CA != "" {
+		opts = append(opts, client.WithServerConfig(b.cfg.ServerName, b.cfg.CA))
 	}
-	if b.where.Cert != "" {
-		opts = append(opts, client.WithCredentials(b.where.Cert, b.where.Key))
+	if b.cfg.Cert != "" {
+		opts = append(opts, client.WithCredentials(b.cfg.Cert, b.cfg.Key))
 	}
 
 	c, err := client.New(ctx, addr, opts...)
@@ -104,17 +104,19 @@ func (b *Builder) dial(ctx context.Context) (*client.Client, error) {
 		return nil, fmt.Errorf("build: BuildKit at %s: %w: %w", addr, err, errdefs.ErrUnavailable)
 	}
 
-	ask, cancel := context.WithTimeout(ctx, answersIn)
+	ask, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 
 	if _, err := c.ListWorkers(ask); err != nil {
-		return nil, errors.Join(fmt.Errorf("build: BuildKit at %s does not answer: %s: start buildkitd, or name another with minictl daemon --buildkit: %w", addr, reason(err), errdefs.ErrUnavailable), c.Close())
+		err = fmt.Errorf("build: BuildKit at %s does not answer: %s: start buildkitd, or name another with minictl daemon --buildkit: %w",
+			addr, reason(err), errdefs.ErrUnavailable)
+		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// None is the refusal to build on a host without a BuildKit at addr.
-func None(addr string) error {
+// notInstalled returns the error for a host without a BuildKit at addr.
+func notInstalled(addr string) error {
 	return errdefs.ErrNotImplemented.WithMessage("building needs a BuildKit daemon, and none serves " + addr +
 		": start buildkitd on this host (or name one with \"minictl daemon --buildkit ADDR\"); or build elsewhere: \"docker buildx build -o type=docker . | minictl load\"")
 }
@@ -124,7 +126,7 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// solve runs the build and its three streams: progress out, the context in (by the session), the image in.
+// solve runs the build, relays its progress and loads the exported image.
 func (b *Builder) solve(ctx context.Context, c *client.Client, opt client.SolveOpt, names string, p image.Progress) (string, error) {
 	pr, pw := io.Pipe()
 	opt.Exports = []client.ExportEntry{{
@@ -138,16 +140,16 @@ func (b *Builder) solve(ctx context.Context, c *client.Client, opt client.SolveO
 	}
 
 	var g errgroup.Group
-	var refused error // why the image was not taken in
+	var loadErr error
 	g.Go(func() error {
-		_, refused = b.images.Load(ctx, pr, "", silent{})
-		pr.CloseWithError(refused)
+		_, loadErr = b.images.Load(ctx, pr, "", silent{})
+		pr.CloseWithError(loadErr)
 		return nil
 	})
 
 	lines := make(chan *client.SolveStatus)
 	g.Go(func() error {
-		// Until the channel closes, whatever becomes of ctx: Solve sends to it to the end.
+		// Drain the channel even if ctx is cancelled: Solve sends until it returns.
 		_, _ = display.UpdateFrom(context.WithoutCancel(ctx), lines)
 		return nil
 	})
@@ -161,17 +163,17 @@ func (b *Builder) solve(ctx context.Context, c *client.Client, opt client.SolveO
 
 	_ = g.Wait()
 	switch {
-	case err != nil && refused != nil && !errors.Is(refused, err) && strings.Contains(err.Error(), refused.Error()):
-		return "", fmt.Errorf("build: %w", refused)
+	case err != nil && loadErr != nil && !errors.Is(loadErr, err) && strings.Contains(err.Error(), loadErr.Error()):
+		return "", fmt.Errorf("build: %w", loadErr)
 	case err != nil:
 		return "", buildError(err)
-	case refused != nil:
-		return "", fmt.Errorf("build: %w", refused)
+	case loadErr != nil:
+		return "", fmt.Errorf("build: %w", loadErr)
 	}
 	return res.ExporterResponse[exptypes.ExporterImageConfigDigestKey], nil
 }
 
-// buildError is the builder's own words; a mistake in the Dockerfile is the user's, and not this daemon's failure.
+// buildError returns BuildKit's message without a prefix, since the cause is usually a mistake in the Dockerfile.
 func buildError(err error) error {
 	if status.Code(err) == codes.Unavailable {
 		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away: " + reason(err))
@@ -179,7 +181,7 @@ func buildError(err error) error {
 	return errors.New(reason(err))
 }
 
-// reason leaves gRPC's own words out of an error.
+// reason returns an error's message without gRPC's prefixes.
 func reason(err error) string {
 	text := err.Error()
 	if s, ok := status.FromError(err); ok && s.Message() != "" {
@@ -188,7 +190,7 @@ func reason(err error) string {
 	return strings.TrimPrefix(text, "failed to solve: ")
 }
 
-// streamWriter makes lines of progress of what the display prints.
+// streamWriter forwards the display's output as progress.
 type streamWriter struct{ p image.Progress }
 
 // Write implements io.Writer.
@@ -197,7 +199,7 @@ func (w streamWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// silent takes the taking-in's own progress: the build says what was made.
+// silent discards the progress of loading the result, which the build reports itself.
 type silent struct{}
 
 // Status implements image.Progress.
