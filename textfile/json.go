@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// JSON reads a decoded text, which has to hold one value, into a variable. What is wrong is told by line and cause.
+// JSON unmarshals a single value from decoded text. Errors name the line and the likely cause.
 func JSON(text []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	err := dec.Decode(into)
@@ -21,11 +21,11 @@ func JSON(text []byte, into any) error {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &syntax):
-		return fmt.Errorf("invalid JSON: %w", mistake(text, int(syntax.Offset)-1, err))
+		return fmt.Errorf("invalid JSON: %w", explainSyntax(text, int(syntax.Offset)-1, err))
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("invalid JSON: line %d: the text ends in the middle: a bracket or a quotation mark is missing", lineAt(text, len(bytes.TrimSpace(text))))
 	case errors.As(err, &kind):
-		return fmt.Errorf("invalid JSON: line %d: %s", lineAt(text, int(kind.Offset)), wanted(kind))
+		return fmt.Errorf("invalid JSON: line %d: %s", lineAt(text, int(kind.Offset)), typeMismatch(kind))
 	case err != nil:
 		return err
 	}
@@ -33,13 +33,13 @@ func JSON(text []byte, into any) error {
 	end := int(dec.InputOffset())
 	if rest := bytes.TrimLeft(text[end:], " \t\r\n"); len(rest) > 0 {
 		at := len(text) - len(rest)
-		return fmt.Errorf("invalid JSON: %w", mistake(text, at, fmt.Errorf("there is more after the end: %.20q", rest)))
+		return fmt.Errorf("invalid JSON: %w", explainSyntax(text, at, fmt.Errorf("there is more after the end: %.20q", rest)))
 	}
 	return nil
 }
 
-// wanted says a mistake of kind without the names of Go's types.
-func wanted(kind *json.UnmarshalTypeError) string {
+// typeMismatch describes a type error without Go's type names.
+func typeMismatch(kind *json.UnmarshalTypeError) string {
 	want := "another value"
 	switch kind.Type.Kind() {
 	case reflect.Map, reflect.Struct:
@@ -54,16 +54,15 @@ func wanted(kind *json.UnmarshalTypeError) string {
 		want = "a number"
 	}
 
-	said := fmt.Sprintf("want %s, not %s", want, strings.ReplaceAll(kind.Value, "array", "a list"))
+	msg := fmt.Sprintf("want %s, not %s", want, strings.ReplaceAll(kind.Value, "array", "a list"))
 	if kind.Field != "" {
-		said = kind.Field + ": " + said
+		msg = kind.Field + ": " + msg
 	}
-	return said
+	return msg
 }
 
-// Twice names the keys that stand in one object more than once, with their lines. Of those the last one holds, as everywhere
-// in Go.
-func Twice(text []byte) (out []string) {
+// DuplicateKeys returns a warning for each duplicate key in an object. As in encoding/json, the last value wins.
+func DuplicateKeys(text []byte) (out []string) {
 	type object struct {
 		lines map[string]int // nil for a list
 		value bool           // what comes next is a key's value
@@ -74,7 +73,7 @@ func Twice(text []byte) (out []string) {
 	for {
 		token, err := dec.Token()
 		if err != nil {
-			return out // JSON has said what is wrong
+			return out // syntax errors are reported by JSON
 		}
 		if token == json.Delim('}') || token == json.Delim(']') {
 			open = open[:len(open)-1]
@@ -102,8 +101,8 @@ func Twice(text []byte) (out []string) {
 	}
 }
 
-// mistake says what people mean by a character that cannot stand where it does.
-func mistake(text []byte, at int, err error) error {
+// explainSyntax adds the line and, for common mistakes, a hint to a syntax error.
+func explainSyntax(text []byte, at int, err error) error {
 	at = min(max(at, 0), len(text))
 	before := bytes.TrimRight(text[:at], " \t\r\n")
 	for at > 0 && at < len(text) && !utf8.RuneStart(text[at]) {
@@ -115,29 +114,29 @@ func mistake(text []byte, at int, err error) error {
 		last = before[len(before)-1]
 	}
 
-	line, says := lineAt(text, at), ""
+	line, hint := lineAt(text, at), ""
 	switch {
 	case r == '/' || r == '#':
-		says = "JSON has no comments"
+		hint = "JSON has no comments"
 	case (r == '}' || r == ']') && last == ',':
-		line, says = lineAt(text, len(before)), "the comma before the closing bracket is one too many"
+		line, hint = lineAt(text, len(before)), "the comma before the closing bracket is one too many"
 	case r == ',' && strings.IndexByte(",{[", last) >= 0:
-		says = "one comma is too many"
+		hint = "one comma is too many"
 	case strings.ContainsRune("“”„‟‘’'", r):
-		says = fmt.Sprintf("%c is no quotation mark here: want \"", r)
+		hint = fmt.Sprintf("%c is no quotation mark here: want \"", r)
 	case r == '\u00a0' || r == '\u200b' || r == '\ufeff' || r == '\u2003':
-		says = fmt.Sprintf("an invisible character (%U), as pages are copied with: type this line anew", r)
+		hint = fmt.Sprintf("an invisible character (%U), as pages are copied with: type this line anew", r)
 	case r == '"' && slices.Contains([]byte(`"}]el0123456789`), last):
-		line, says = lineAt(text, len(before)), "a comma is missing at the end of the line"
+		line, hint = lineAt(text, len(before)), "a comma is missing at the end of the line"
 	case r == '\n' && bytes.Count(text[bytes.LastIndexByte(text[:at], '\n')+1:at], []byte{'"'})%2 == 1:
-		says = "a quotation mark is missing"
+		hint = "a quotation mark is missing"
 	default:
 		return fmt.Errorf("line %d: %w", line, err)
 	}
-	return fmt.Errorf("line %d: %s (%w)", line, says, err)
+	return fmt.Errorf("line %d: %s (%w)", line, hint, err)
 }
 
-// lineAt is the number of the line that an offset is in.
+// lineAt returns the line number of an offset.
 func lineAt(text []byte, at int) int {
 	return bytes.Count(text[:min(max(at, 0), len(text))], []byte{'\n'}) + 1
 }

@@ -8,8 +8,7 @@ import (
 	"os"
 )
 
-// Authorities adds the certificates of a file to a pool. Beside PEM it takes the binary form (DER), in which Windows exports
-// them unless told otherwise.
+// Authorities adds the certificates in a file to a pool. It accepts PEM, and DER, which Windows exports by default.
 func Authorities(file string, to *x509.CertPool) error {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -43,17 +42,17 @@ func KeyPair(certFile, keyFile string) (pair tls.Certificate, err error) {
 		return pair, err
 	}
 	if pair, err = tls.X509KeyPair(cert, key); err != nil {
-		return pair, fmt.Errorf("certificate %s (%s) and key %s (%s): %w", certFile, holds(cert), keyFile, holds(key), err)
+		return pair, fmt.Errorf("certificate %s (%s) and key %s (%s): %w", certFile, describePEM(cert), keyFile, describePEM(key), err)
 	}
 	return pair, nil
 }
 
 func lacking(text []byte, want string) string {
-	return fmt.Sprintf("no %s in PEM: it has %s", want, holds(text))
+	return fmt.Sprintf("no %s in PEM: it has %s", want, describePEM(text))
 }
 
-// holds names what a PEM file begins with: people take one file for the other.
-func holds(text []byte) string {
+// describePEM names a file's first PEM block, to reveal a mix-up of key and certificate.
+func describePEM(text []byte) string {
 	if block, _ := pem.Decode(text); block != nil {
 		return "a " + block.Type
 	}

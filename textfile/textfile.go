@@ -1,5 +1,5 @@
-// Package textfile reads text as people save it: with a byte-order mark, in UTF-16, with the line ends of Windows. What
-// cannot be read is refused with the line and the cause.
+// Package textfile reads hand-edited files, which may have a byte-order mark, UTF-16 encoding or CRLF line ends. Errors
+// name the line and the cause.
 package textfile
 
 import (
@@ -12,14 +12,14 @@ import (
 	"unicode/utf8"
 )
 
-// What a text may begin with: the character U+FEFF in each encoding.
+// Byte-order marks: U+FEFF in each encoding.
 const (
 	markUTF8  = "\xef\xbb\xbf"
 	markUTF16 = "\xff\xfe" // little-endian, as Windows writes it
 	markBig   = "\xfe\xff"
 )
 
-// Read gives a file's text as Decode does. Errors name the file.
+// Read reads and decodes a file. Errors name the file.
 func Read(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -31,13 +31,13 @@ func Read(path string) ([]byte, error) {
 	return b, nil
 }
 
-// Decode gives a text in UTF-8, without a byte-order mark, its lines ending in a newline alone.
+// Decode converts text to UTF-8 with LF line ends and no byte-order mark.
 func Decode(b []byte) ([]byte, error) {
-	switch order := wide(b); {
+	switch order := utf16Order(b); {
 	case order != nil && len(b)%2 != 0:
 		return nil, errors.New("the text is in UTF-16 and ends in half a character: save it again, as UTF-8")
 	case order != nil:
-		b = narrow(b, order)
+		b = utf16ToUTF8(b, order)
 	}
 	b = bytes.TrimPrefix(b, []byte(markUTF8))
 
@@ -57,9 +57,9 @@ func Decode(b []byte) ([]byte, error) {
 	return bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), nil
 }
 
-// wide tells how UTF-16 is written in b; nil: b is not in UTF-16. Without a mark it is known by the zero byte beside the
-// first character, which no text in UTF-8 has.
-func wide(b []byte) binary.ByteOrder {
+// utf16Order returns the byte order if b is UTF-16, or nil. Without a byte-order mark, it relies on the zero byte of
+// the first character.
+func utf16Order(b []byte) binary.ByteOrder {
 	switch {
 	case bytes.HasPrefix(b, []byte(markUTF16)), len(b) > 1 && b[0] != 0 && b[1] == 0:
 		return binary.LittleEndian
@@ -69,7 +69,7 @@ func wide(b []byte) binary.ByteOrder {
 	return nil
 }
 
-func narrow(b []byte, order binary.ByteOrder) []byte {
+func utf16ToUTF8(b []byte, order binary.ByteOrder) []byte {
 	units := make([]uint16, len(b)/2)
 	for i := range units {
 		units[i] = order.Uint16(b[2*i:])

@@ -88,7 +88,7 @@ func TestTwice(t *testing.T) {
 		"{\"a\": 1,\n\"b\": {\"a\": [1], \"c\": 2,\n\"c\": 1},\n\"a\": {}}": `line 3: "c" stands in line 2 already: this one holds; line 4: "a" stands in line 1 already: this one holds`,
 		`{"a": 1, "a"`: `line 1: "a" stands in line 1 already: this one holds`,
 	} {
-		if got := strings.Join(Twice([]byte(text)), "; "); got != want {
+		if got := strings.Join(DuplicateKeys([]byte(text)), "; "); got != want {
 			t.Errorf("%s\n%s, want %s", text, got, want)
 		}
 	}
@@ -106,6 +106,6 @@ func FuzzJSON(f *testing.F) {
 		}
 		var v any
 		_ = JSON(text, &v)
-		Twice(text)
+		DuplicateKeys(text)
 	})
 }

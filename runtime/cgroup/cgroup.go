@@ -1,5 +1,5 @@
-// Package cgroup reads what the kernel counts for one cgroup, and ends one, in version 1's and version 2's files. The files
-// are described in the kernel's admin-guide/cgroup-v1 and admin-guide/cgroup-v2.rst.
+// Package cgroup reads a cgroup's statistics and destroys cgroups, for both v1 and v2. The files are described in the
+// kernel's admin-guide/cgroup-v1 and admin-guide/cgroup-v2.rst.
 package cgroup
 
 import (
@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// userHz is the unit of version 1's cpuacct.stat, in ticks per second: fixed towards programs (time(7)).
+// userHz is USER_HZ, the ticks per second of v1's cpuacct.stat. It is fixed for user space (time(7)).
 const userHz = 100
 
-// Stats is what one cgroup has used. Times are in nanoseconds, sizes in bytes.
+// Stats is a cgroup's resource usage. Times are in nanoseconds, sizes in bytes.
 type Stats struct {
 	V2      bool
 	CPU     CPU
@@ -27,10 +27,10 @@ type Stats struct {
 type CPU struct {
 	Total, User, Kernel          uint64
 	PerCPU                       []uint64 // version 1 only
-	Periods, Throttled, Withheld uint64   // of the quota: periods, those that ran out, and the time withheld
+	Periods, Throttled, Withheld uint64   // CFS quota: all periods, throttled periods, throttled time
 }
 
-// Memory is the memory controller's. Limit is the largest number when there is none.
+// Memory holds the memory controller's counters. Without a limit, Limit is the maximum value.
 type Memory struct {
 	Usage, Peak, Limit, Failures uint64
 	Detail                       map[string]uint64 // memory.stat
@@ -56,6 +56,7 @@ func Read(root fs.FS, name string) (Stats, error) {
 		}
 		return readV2(dir{root, name}), nil
 	}
+
 	in := func(controller string) dir { return dir{root, path.Join(controller, name)} }
 	if _, err := fs.Stat(root, in("memory").path); err != nil {
 		return Stats{}, fmt.Errorf("read cgroup: %w", err)
@@ -110,7 +111,7 @@ func readPids(d dir) Pids {
 	return p
 }
 
-// ioV1 reads lines such as "8:0 Read 4096"; the last, "Total 4096", is none.
+// ioV1 parses lines such as "8:0 Read 4096" and skips the final "Total 4096".
 func ioV1(text string) []IO {
 	var out []IO
 	for line := range strings.Lines(text) {
@@ -165,7 +166,7 @@ func device(s string) (major, minor uint64, ok bool) {
 	return major, minor, err1 == nil && err2 == nil
 }
 
-// dir is one cgroup's folder.
+// dir is one cgroup's directory.
 type dir struct {
 	root fs.FS
 	path string
@@ -174,7 +175,7 @@ type dir struct {
 func (d dir) text(file string) string {
 	b, err := fs.ReadFile(d.root, path.Join(d.path, file))
 	if err != nil {
-		return "" // the kernel has no such file: nothing is counted
+		return "" // a file that the kernel lacks counts as zero
 	}
 	return string(b)
 }
@@ -192,7 +193,7 @@ func (d dir) table(file string) map[string]uint64 {
 	return out
 }
 
-// number reads a count; "max" is the largest one.
+// number parses a counter; "max" is the maximum uint64.
 func number(s string) uint64 {
 	if s = strings.TrimSpace(s); s == "max" {
 		return 1<<64 - 1

@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// StaticAddress returns the address of a family that a user has chosen for an endpoint; invalid if there is none.
+// StaticAddress returns the IPv4 or IPv6 address that the user chose for an endpoint, or the zero Addr.
 func StaticAddress(set *network.EndpointSettings, v6 bool) netip.Addr {
 	switch {
 	case set == nil || set.IPAMConfig == nil:
@@ -17,7 +17,7 @@ func StaticAddress(set *network.EndpointSettings, v6 bool) netip.Addr {
 	return set.IPAMConfig.IPv4Address
 }
 
-// StaticAddresses returns those of both families, IPv4 first.
+// StaticAddresses returns the static addresses of both families, IPv4 first.
 func StaticAddresses(set *network.EndpointSettings) []netip.Addr {
 	var out []netip.Addr
 	for _, v6 := range []bool{false, true} {

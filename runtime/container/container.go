@@ -1,5 +1,5 @@
-// Package container says what a container is: its Spec (the wish, written by the API), its Status (the fact, written by
-// the engine) and the rules of its life. It knows neither containerd nor the kernel.
+// Package container defines a container's Spec (what the user requested), its Status (what the engine observed) and
+// docker's rules for both. It depends on neither containerd nor the kernel.
 package container
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// Spec is the wish for one container. It never changes once the container is made, its name and networks excepted.
+// Spec is the requested configuration of a container.
 type Spec struct {
 	ID       string    `json:"id"` // 64 hexadecimal digits
 	Name     string    `json:"name"`
@@ -28,23 +28,23 @@ type Spec struct {
 	// Config is the user's, with the image's defaults filled in.
 	Config     *container.Config     `json:"config"`
 	HostConfig *container.HostConfig `json:"hostConfig"`
-	// Networks are the wished endpoints by network name or ID, as the user wrote it. NetworkOrder gives their order.
+	// Networks are the requested endpoints, by network name or ID as the user wrote it. NetworkOrder orders the keys.
 	Networks     map[string]*network.EndpointSettings `json:"networks,omitempty"`
 	NetworkOrder []string                             `json:"networkOrder,omitempty"`
 	// Mounts are the binds and volumes; every volume has its name.
 	Mounts []Mount `json:"mounts,omitempty"`
 }
 
-// Short is the ID as tables show it.
+// Short returns the truncated ID.
 func (s *Spec) Short() string { return s.ID[:shortID] }
 
-// Hostname is the name the container calls itself.
+// Hostname returns the container's host name.
 func (s *Spec) Hostname() string { return s.Config.Hostname }
 
-// Args is the whole command: entrypoint and arguments.
+// Args returns the whole command: entrypoint and arguments.
 func (s *Spec) Args() []string { return slices.Concat(s.Config.Entrypoint, s.Config.Cmd) }
 
-// Status is what is true of a container now, its networks excepted.
+// Status is the observed state of a container, apart from its networks.
 type Status struct {
 	State      container.ContainerState `json:"state"`
 	Pid        int                      `json:"pid,omitempty"`
@@ -53,28 +53,28 @@ type Status struct {
 	Error      string                   `json:"error,omitempty"` // why the last start failed
 	StartedAt  time.Time                `json:"startedAt,omitzero"`
 	FinishedAt time.Time                `json:"finishedAt,omitzero"`
-	// ManuallyStopped tells a user's stop, or kill, from an exit.
+	// ManuallyStopped is set if a user stopped or killed the container.
 	ManuallyStopped bool `json:"manuallyStopped,omitempty"`
-	// RemoveVolumes says that the removal under way takes the anonymous volumes along.
+	// RemoveVolumes is set if the removal in progress includes the anonymous volumes.
 	RemoveVolumes bool `json:"removeVolumes,omitempty"`
-	// RestartCount is how often it was started by its restart policy since a user started it.
+	// RestartCount is the number of automatic restarts since a user last started the container.
 	RestartCount int `json:"restartCount,omitempty"`
-	// Health is the health check's latest; nil without one.
+	// Health is the latest state of the health check; nil without one.
 	Health *container.Health `json:"health,omitempty"`
-	// SandboxPath is the network namespace's file while one exists that this container owns.
+	// SandboxPath is the file of the container's own network namespace, while that exists.
 	SandboxPath string `json:"sandboxPath,omitempty"`
 }
 
-// Running tells whether there is a live process.
+// Running reports whether the container has a live process.
 func (s Status) Running() bool {
 	return s.State == container.StateRunning || s.State == container.StatePaused
 }
 
-// Active tells what docker calls running: there is a live process, or there will be one as soon as the back-off is over.
+// Active reports whether docker would call the container running, which includes the restart back-off.
 func (s Status) Active() bool { return s.Running() || s.State == container.StateRestarting }
 
-// Merge fills what the user left open from the image's configuration, by docker's rules: a given entrypoint drops the
-// image's command, environment variables are taken one by one, the rest where empty.
+// Merge fills unset fields from the image's configuration by docker's rules. A user's entrypoint discards the image's
+// command, and environment variables are merged by name.
 func Merge(user *container.Config, img ocispec.ImageConfig) {
 	if len(user.Entrypoint) == 0 {
 		if len(user.Cmd) == 0 {
@@ -148,7 +148,7 @@ func mergeEnv(img, user []string) []string {
 	return out
 }
 
-// Text is the STATUS column of docker ps.
+// Text returns the STATUS column of docker ps.
 func (s Status) Text(now time.Time) string {
 	switch s.State {
 	case container.StateCreated:

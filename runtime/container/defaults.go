@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// Defaults are what containers get that do not say, beside docker's own: the daemon's settings.
+// Defaults are the daemon's configured defaults for new containers.
 type Defaults struct {
 	Ulimits         []*container.Ulimit
 	ShmSize         int64 // bytes; 0: docker's
@@ -18,13 +18,13 @@ type Defaults struct {
 	Runtime         string // OCI; "": the host's
 	Init            bool
 	NoNewPrivileges bool
-	Seccomp         string // as Security has it
+	Seccomp         string // like Security.Seccomp
 	StopTimeout     *int   // seconds
-	// HostGateway is what host-gateway means in --add-host; none: the host as the container's network has it.
+	// HostGateway replaces host-gateway in --add-host. If empty, the host's address on the container's network is used.
 	HostGateway []netip.Addr
 }
 
-// Fill puts in what a wish leaves open.
+// Fill applies the defaults to unset fields.
 func (d Defaults) Fill(c *container.Config, h *container.HostConfig) {
 	for _, u := range d.Ulimits {
 		if !slices.ContainsFunc(h.Ulimits, func(own *container.Ulimit) bool { return own != nil && own.Name == u.Name }) {
@@ -57,20 +57,20 @@ func orElse[T comparable](own *T, def T) {
 
 // fillSecurity leaves a privileged container without a seccomp profile, as docker does.
 func (d Defaults) fillSecurity(h *container.HostConfig) {
-	says := func(what string) bool {
+	hasOpt := func(what string) bool {
 		return slices.ContainsFunc(h.SecurityOpt, func(o string) bool {
 			return o == what || strings.HasPrefix(o, what+"=") || strings.HasPrefix(o, what+":")
 		})
 	}
-	if d.NoNewPrivileges && !says("no-new-privileges") {
+	if d.NoNewPrivileges && !hasOpt("no-new-privileges") {
 		h.SecurityOpt = append(h.SecurityOpt, "no-new-privileges")
 	}
-	if d.Seccomp != "" && !h.Privileged && !says("seccomp") {
+	if d.Seccomp != "" && !h.Privileged && !hasOpt("seccomp") {
 		h.SecurityOpt = append(h.SecurityOpt, "seccomp="+d.Seccomp)
 	}
 }
 
-// Hosts puts the addresses of HostGateway, if there are any, in the place of host-gateway.
+// Hosts replaces host-gateway in --add-host entries with the addresses of HostGateway, if any.
 func (d Defaults) Hosts(entries []string) (out []string) {
 	if len(d.HostGateway) == 0 {
 		return entries
@@ -88,23 +88,23 @@ func (d Defaults) Hosts(entries []string) (out []string) {
 	return out
 }
 
-// Check refuses what no container could have.
+// Check validates the defaults.
 func (d Defaults) Check() error {
 	if err := validateUlimits(d.Ulimits); err != nil {
 		return err
 	}
 	if d.IPC != "" && d.IPC != container.IPCModePrivate && d.IPC != container.IPCModeShareable {
-		return refused("IPC mode %q is not supported as default value; use \"shareable\" or \"private\"", d.IPC)
+		return invalidf("IPC mode %q is not supported as default value; use \"shareable\" or \"private\"", d.IPC)
 	}
 	if d.Cgroupns != "" && !d.Cgroupns.IsPrivate() && !d.Cgroupns.IsHost() {
-		return refused("cgroup namespace mode %q is not supported as default value; use \"host\" or \"private\"", d.Cgroupns)
+		return invalidf("cgroup namespace mode %q is not supported as default value; use \"host\" or \"private\"", d.Cgroupns)
 	}
 
 	if !knownRuntime(d.Runtime) {
-		return refused("default-runtime: %s is not supported; use \"runc\" or \"crun\"", d.Runtime)
+		return invalidf("default-runtime: %s is not supported; use \"runc\" or \"crun\"", d.Runtime)
 	}
 	if d.ShmSize < 0 || d.StopTimeout != nil && *d.StopTimeout < 0 {
-		return refused("a size or a time is below 0")
+		return invalidf("default-shm-size and default-stop-timeout cannot be negative")
 	}
 	return nil
 }

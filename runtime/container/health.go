@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// Docker's defaults for what a health check leaves open.
+// Docker's health check defaults.
 const (
 	healthInterval      = 30 * time.Second
 	healthTimeout       = 30 * time.Second
@@ -21,14 +21,14 @@ const (
 	healthResults = 5
 )
 
-// Check is a health check with nothing left open.
+// Check is a health check with all defaults applied.
 type Check struct {
 	Args                                          []string
 	Interval, Timeout, StartPeriod, StartInterval time.Duration
 	Retries                                       int
 }
 
-// NewCheck gives a container's health check; nil when it has none or disables its image's.
+// NewCheck returns a container's health check, or nil if it has none or disables its image's.
 func NewCheck(c *container.Config) *Check {
 	h := c.Healthcheck
 	if h == nil || len(h.Test) < 2 {
@@ -62,8 +62,8 @@ func orDefault(d, otherwise time.Duration) time.Duration {
 	return d
 }
 
-// Next is how long to wait for the next probe of a container that has run for a time: within the start period, until a
-// probe succeeds, they come at the start interval.
+// Next returns the delay before the next probe, given how long the container has run. StartInterval applies during the
+// start period, until a probe succeeds.
 func (k *Check) Next(status container.HealthStatus, ran time.Duration) time.Duration {
 	if status == container.Starting && ran < k.StartPeriod {
 		return k.StartInterval
@@ -71,12 +71,13 @@ func (k *Check) Next(status container.HealthStatus, ran time.Duration) time.Dura
 	return k.Interval
 }
 
-// Apply adds one result. A failure within the start period, before the first success, counts for nothing.
+// Apply records one result. Failures during the start period do not count before the first success.
 func (k *Check) Apply(h container.Health, r container.HealthcheckResult, started time.Time) container.Health {
 	h.Log = append(slices.Clone(h.Log), &r)
 	if n := len(h.Log); n > healthResults {
 		h.Log = h.Log[n-healthResults:]
 	}
+
 	switch {
 	case r.ExitCode == 0:
 		h.Status, h.FailingStreak = container.Healthy, 0
@@ -89,7 +90,7 @@ func (k *Check) Apply(h container.Health, r container.HealthcheckResult, started
 	return h
 }
 
-// MergeHealth fills what the user left open of a health check from the image's.
+// MergeHealth fills unset health check fields from the image's.
 func MergeHealth(user *container.Config, img *dockerspec.HealthcheckConfig) {
 	if img == nil {
 		return
@@ -110,7 +111,7 @@ func MergeHealth(user *container.Config, img *dockerspec.HealthcheckConfig) {
 	}
 }
 
-// validateHealth words its refusals as docker does.
+// validateHealth validates a health check, with docker's error texts.
 func validateHealth(h *container.HealthConfig) error {
 	if h == nil {
 		return nil
@@ -121,12 +122,12 @@ func validateHealth(h *container.HealthConfig) error {
 		value time.Duration
 	}{{"Interval", h.Interval}, {"Timeout", h.Timeout}, {"StartPeriod", h.StartPeriod}, {"StartInterval", h.StartInterval}} {
 		if d.value != 0 && d.value < time.Millisecond {
-			return refused("%s in Healthcheck cannot be less than 1ms", d.name)
+			return invalidf("%s in Healthcheck cannot be less than 1ms", d.name)
 		}
 	}
 
 	if h.Retries < 0 {
-		return refused("Retries in Healthcheck cannot be negative")
+		return invalidf("Retries in Healthcheck cannot be negative")
 	}
 	if len(h.Test) == 0 || h.Test[0] == "NONE" {
 		return nil

@@ -11,16 +11,15 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// Link is a container on the default bridge as --link shows it to another one, by variables: what there was before networks
-// had names.
+// Link is the target of a legacy --link on the default bridge, which is described by environment variables.
 type Link struct {
-	Name    string // /web/db: the container that links, and what it calls the other
+	Name    string // /web/db: the linking container, then its alias for the target
 	Address netip.Addr
-	Ports   []network.Port // that the other one exposes
-	Env     []string       // its own
+	Ports   []network.Port // exposed by the target
+	Env     []string       // the target's environment
 }
 
-// Environment are docker's variables for the link, all with its alias in front.
+// Environment returns docker's variables for the link, each prefixed with the alias.
 func (l *Link) Environment() []string {
 	alias := strings.ReplaceAll(strings.ToUpper(path.Base(l.Name)), "-", "_")
 	var out []string
@@ -46,7 +45,7 @@ func (l *Link) Environment() []string {
 		for last+1 < len(ports) && ports[last+1].Proto() == ports[first].Proto() && ports[last+1].Num() == ports[last].Num()+1 {
 			last++
 		}
-		if last > first+1 { // docker's rule: two are no range
+		if last > first+1 { // in docker a range has at least three ports
 			set(of(ports[first])+"_START", "%s", url(ports[first]))
 			set(of(ports[first])+"_PORT_START", "%d", ports[first].Num())
 			set(of(ports[last])+"_END", "%s", url(ports[last]))

@@ -19,8 +19,8 @@ import (
 	"github.com/minictl/minictl/runtime/logs/syslog"
 )
 
-// The log drivers. All that keep something do so in one form; they differ in their options and in when they rotate. What goes to
-// the journal or to syslog is kept here as well, so that logs can show it.
+// The log drivers. They share one file format, and differ in their options and rotation. journald and syslog also keep
+// a local copy for the logs command.
 const (
 	LogJSON     = "json-file"
 	LogLocal    = "local"
@@ -29,17 +29,17 @@ const (
 	LogNone     = "none"
 )
 
-// LogDrivers are their names, sorted.
+// LogDrivers returns the names of the log drivers, sorted.
 func LogDrivers() []string { return []string{LogJournald, LogJSON, LogLocal, LogNone, LogSyslog} }
 
-// What docker's local driver does unless told otherwise: 5 files of 20 MB.
+// Defaults of docker's local driver: 5 files of 20 MB.
 const (
 	localMaxSize  = 20e6
 	localMaxFiles = 5
 )
 
-// nonBlocking is the mode in which a container never waits for its log: docker's buffer then is of a megabyte. The most
-// is a bound of ours: the buffer is the shim's memory.
+// In non-blocking mode a container never waits for its log. The default buffer size is docker's. The maximum is ours,
+// because the buffer is in the shim's memory.
 const (
 	nonBlocking   = "non-blocking"
 	defaultBuffer = 1e6
@@ -61,7 +61,7 @@ type Log struct {
 	Attrs map[string]string
 }
 
-// NewLog reads the log options of a container.
+// NewLog parses a container's log options.
 func NewLog(s *Spec) (Log, error) {
 	c := &s.HostConfig.LogConfig
 	l := Log{None: c.Type == LogNone}
@@ -73,7 +73,7 @@ func NewLog(s *Spec) (Log, error) {
 	}
 
 	if c.Type == LogJournald || c.Type == LogSyslog {
-		return l, l.outside(s)
+		return l, l.forwarding(s)
 	}
 	if err := l.limits(c.Config); err != nil {
 		return l, err
@@ -131,7 +131,7 @@ func (l *Log) compression(c *container.LogConfig) (err error) {
 	return fmt.Errorf("compress cannot be true when max-file is less than 2 or max-size is not set: %w", errdefs.ErrInvalidArgument)
 }
 
-// logAttrs are the labels and variables that --log-opt names, and the tag.
+// logAttrs returns the tag, and the labels and variables that --log-opt selects.
 func logAttrs(s *Spec, o map[string]string) (map[string]string, error) {
 	attrs := map[string]string{}
 	env := map[string]string{}
@@ -186,43 +186,43 @@ func pickAttrs(to, all map[string]string, list, pattern string) error {
 // shortID is the length of an ID as tables show it, in characters.
 const shortID = 12
 
-// tagged is what a tag's template can show: docker's names.
-type tagged struct{ spec *Spec }
+// tagContext is the data of a tag template. Its method names are docker's.
+type tagContext struct{ spec *Spec }
 
-// ID is the short ID.
-func (t tagged) ID() string { return t.spec.Short() }
+// ID returns the container's short ID.
+func (t tagContext) ID() string { return t.spec.Short() }
 
-// FullID is the whole one.
-func (t tagged) FullID() string { return t.spec.ID }
+// FullID returns the container's full ID.
+func (t tagContext) FullID() string { return t.spec.ID }
 
-// ContainerID is the whole one too.
-func (t tagged) ContainerID() string { return t.spec.ID }
+// ContainerID is the same as FullID.
+func (t tagContext) ContainerID() string { return t.spec.ID }
 
-// Name is the container's.
-func (t tagged) Name() string { return t.spec.Name }
+// Name returns the container's name.
+func (t tagContext) Name() string { return t.spec.Name }
 
-// ContainerName is the name with its slash.
-func (t tagged) ContainerName() string { return "/" + t.spec.Name }
+// ContainerName returns the name with a leading slash.
+func (t tagContext) ContainerName() string { return "/" + t.spec.Name }
 
-// ImageName is as the user wrote it.
-func (t tagged) ImageName() string { return t.spec.Image }
+// ImageName returns the image reference as the user wrote it.
+func (t tagContext) ImageName() string { return t.spec.Image }
 
-// ImageFullID is the image's ID.
-func (t tagged) ImageFullID() string { return t.spec.ImageID }
+// ImageFullID returns the image's full ID.
+func (t tagContext) ImageFullID() string { return t.spec.ImageID }
 
-// ImageID is its short form.
-func (t tagged) ImageID() string {
+// ImageID returns the image's short ID.
+func (t tagContext) ImageID() string {
 	id := strings.TrimPrefix(t.spec.ImageID, "sha256:")
 	return id[:min(shortID, len(id))]
 }
 
-// Command is the whole command line.
-func (t tagged) Command() string { return strings.Join(t.spec.Args(), " ") }
+// Command returns the whole command line.
+func (t tagContext) Command() string { return strings.Join(t.spec.Args(), " ") }
 
-// DaemonName is what docker's daemon calls itself.
-func (t tagged) DaemonName() string { return "docker" }
+// DaemonName returns the same name as in docker.
+func (t tagContext) DaemonName() string { return "docker" }
 
-// maxTag bounds a tag's template and what comes of it, in bytes: it is a client's to write and ours to run.
+// maxTag bounds a tag template and its output, in bytes, because the template is client input.
 const maxTag = 1024
 
 func logTag(s *Spec, format string) (string, error) {
@@ -239,7 +239,7 @@ func logTag(s *Spec, format string) (string, error) {
 	}
 
 	var out bytes.Buffer
-	if err := t.Execute(&out, tagged{s}); err != nil {
+	if err := t.Execute(&out, tagContext{s}); err != nil {
 		return "", err
 	}
 	if out.Len() > maxTag {
@@ -248,7 +248,7 @@ func logTag(s *Spec, format string) (string, error) {
 	return out.String(), nil
 }
 
-// pad is docker's, with a bound.
+// pad is docker's template function, with a bound.
 func pad(text string, before, after int) (string, error) {
 	if before < 0 || after < 0 || before > maxTag || after > maxTag {
 		return "", fmt.Errorf("pad by %d and %d: want 0 to %d", before, after, maxTag)
@@ -259,7 +259,7 @@ func pad(text string, before, after int) (string, error) {
 	return strings.Repeat(" ", before) + text + strings.Repeat(" ", after), nil
 }
 
-// validateLog refuses options that the driver does not know, in docker's words.
+// validateLog rejects options that the driver does not know, with docker's error texts.
 func validateLog(c *container.LogConfig) error {
 	known := []string{"mode", "max-buffer-size"}
 	attrs := []string{"labels", "labels-regex", "env", "env-regex", "tag"}
@@ -276,7 +276,7 @@ func validateLog(c *container.LogConfig) error {
 	case LogNone:
 		known = nil
 	default:
-		return nil // refused by name
+		return nil // Unsupported reports unknown drivers
 	}
 
 	for _, k := range slices.Sorted(maps.Keys(c.Config)) {
@@ -297,7 +297,7 @@ func validateLog(c *container.LogConfig) error {
 	return nil
 }
 
-// CheckLog refuses what no container could have as its log's settings.
+// CheckLog validates a log configuration independently of any container.
 func CheckLog(c container.LogConfig) error {
 	var unknown names
 	if unknown.log(&c); len(unknown) > 0 {
@@ -310,8 +310,7 @@ func CheckLog(c container.LogConfig) error {
 	return err
 }
 
-// DefaultLog fills in what a container does not say about its log: the driver, and that driver's options. Options of
-// another driver than the container's are not for it.
+// DefaultLog applies the default log driver. The default options apply only if the container uses that driver.
 func DefaultLog(c *container.LogConfig, def container.LogConfig) {
 	def.Type = orJSON(def.Type)
 	if c.Type == "" {
@@ -332,7 +331,7 @@ func orJSON(driver string) string {
 	return driver
 }
 
-// log names what no driver here does.
+// log adds an unknown log driver.
 func (n *names) log(c *container.LogConfig) {
 	n.add(c.Type != "" && !slices.Contains(LogDrivers(), c.Type), "--log-driver "+c.Type)
 }

@@ -12,16 +12,17 @@ import (
 	"github.com/moby/moby/api/types/mount"
 )
 
-// ReadOnlyBelow is how far a read-only mount reaches: docker's bind-recursive. Empty means as far as the kernel can.
+// ReadOnlyBelow controls whether read-only applies to submounts (docker's bind-recursive). Empty means yes, if the
+// kernel supports it.
 type ReadOnlyBelow string
 
-// The other two answers.
+// The explicit values of ReadOnlyBelow.
 const (
-	ReadOnlyNever  ReadOnlyBelow = "non-recursive" // what is mounted below stays writable
-	ReadOnlyForced ReadOnlyBelow = "forced"        // an error where the kernel can't
+	ReadOnlyNever  ReadOnlyBelow = "non-recursive" // submounts stay writable
+	ReadOnlyForced ReadOnlyBelow = "forced"        // fail if the kernel lacks support
 )
 
-// validateMounts refuses mounts that contradict themselves, in docker's words.
+// validateMounts rejects inconsistent mounts, with docker's error texts.
 func validateMounts(h *container.HostConfig) error {
 	for target, options := range h.Tmpfs {
 		if !path.IsAbs(target) {
@@ -77,7 +78,7 @@ func checkMount(m *mount.Mount) error {
 		}
 	case mount.TypeTmpfs:
 		return checkTmpfs(m)
-	case mount.TypeImage, mount.TypeCluster: // Unsupported's to refuse
+	case mount.TypeImage, mount.TypeCluster: // reported by Unsupported
 	default:
 		return errors.New("mount type unknown")
 	}
@@ -108,7 +109,7 @@ func checkBind(m *mount.Mount) error {
 	return nil
 }
 
-// checkTmpfs lets the options through that docker does: exec and noexec.
+// checkTmpfs allows the same options as docker: exec and noexec.
 func checkTmpfs(m *mount.Mount) error {
 	if m.Source != "" {
 		return extraField("Source")
@@ -124,7 +125,8 @@ func checkTmpfs(m *mount.Mount) error {
 	return nil
 }
 
-// checkTmpfsOptions refuses what no tmpfs knows (mount(8), tmpfs(5)): the kernel's own refusal, at the start, names nothing.
+// checkTmpfsOptions rejects unknown options (mount(8), tmpfs(5)). The kernel would fail only at start, without naming
+// the option.
 func checkTmpfsOptions(options string) error {
 	if options == "" {
 		return nil

@@ -19,28 +19,28 @@ type Mount struct {
 	Source   string     `json:"source,omitempty"` // of the bind: a path on the host
 	Target   string     `json:"target"`           // cleaned, absolute
 	ReadOnly bool       `json:"readOnly,omitempty"`
-	// Propagation is a bind's: rprivate and its kin.
+	// Propagation is a bind's propagation mode, such as rprivate.
 	Propagation string `json:"propagation,omitempty"`
 	Mode        string `json:"mode,omitempty"` // -v's options as inspect shows them
-	// NonRecursive binds what is at the source alone, and not what is mounted below it.
+	// NonRecursive binds the source without its submounts.
 	NonRecursive bool `json:"nonRecursive,omitempty"`
-	// ReadOnlyBelow says whether what is mounted below the source of a read-only mount is read-only as well.
+	// ReadOnlyBelow controls whether ReadOnly applies to submounts.
 	ReadOnlyBelow ReadOnlyBelow `json:"readOnlyBelow,omitempty"`
-	// Create asks for a missing source to be made as a folder: docker's rule for -v, not for --mount.
+	// Create makes a missing source a directory, as docker does for -v but not for --mount.
 	Create bool `json:"create,omitempty"`
-	NoCopy bool `json:"noCopy,omitempty"` // the image's content is not for an empty volume
-	// Anonymous says that nobody named the volume: it goes with the last container that is removed together with its
-	// volumes.
+	NoCopy bool `json:"noCopy,omitempty"` // do not populate an empty volume from the image
+	// Anonymous marks a volume with a generated name. Removing its last container with --volumes removes it.
 	Anonymous bool `json:"anonymous,omitempty"`
 
-	// Labels and Options are for the volume if it is made for this container.
+	// Labels and Options apply if the volume has to be created.
 	Labels  map[string]string `json:"labels,omitempty"`
 	Options map[string]string `json:"options,omitempty"`
 }
 
-// Mounts are the binds and volumes that -v and --mount ask for. A volume without a name is still without one. dirs are the
-// daemon's own folders: a bind that shows them follows the host's mounts unless it says otherwise, since a private copy would
-// keep the file systems of removed containers mounted.
+// Mounts parses -v and --mount. Anonymous volumes are not named yet.
+//
+// dirs are the daemon's directories. A bind that overlaps them defaults to rslave, because a private copy would keep
+// the file systems of removed containers mounted.
 func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 	var out []Mount
 	for _, v := range h.Binds {
@@ -73,7 +73,7 @@ func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 	return out, nil
 }
 
-// Shows reports whether a bind's source holds one of the folders, or lies in one.
+// Shows reports whether a bind's source contains one of dirs, or lies inside one.
 func (m *Mount) Shows(dirs ...string) bool {
 	within := func(inner, outer string) bool {
 		return inner == outer || strings.HasPrefix(inner, strings.TrimSuffix(outer, "/")+"/")
@@ -82,7 +82,7 @@ func (m *Mount) Shows(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, source) || within(source, dir) })
 }
 
-// tmpfsTargets are where the container gets a tmpfs.
+// tmpfsTargets returns the container's tmpfs mount points.
 func tmpfsTargets(h *container.HostConfig) map[string]bool {
 	out := map[string]bool{}
 	for t := range h.Tmpfs {
@@ -96,7 +96,7 @@ func tmpfsTargets(h *container.HostConfig) map[string]bool {
 	return out
 }
 
-// check cleans the target, and refuses what cannot be mounted.
+// check validates the mount, cleans its target and adds the target to seen.
 func (m *Mount) check(seen map[string]bool) error {
 	switch {
 	case m.Type == mount.TypeBind && !path.IsAbs(m.Source):
@@ -140,7 +140,7 @@ func fromMount(w mount.Mount) Mount {
 	return m
 }
 
-// FlattenReadOnly leaves writable what is mounted below the sources of read-only binds that do not say.
+// FlattenReadOnly makes read-only binds non-recursive by default.
 func FlattenReadOnly(mounts []Mount) {
 	for i := range mounts {
 		if m := &mounts[i]; m.Type == mount.TypeBind && m.ReadOnly && m.ReadOnlyBelow == "" {
@@ -152,8 +152,8 @@ func FlattenReadOnly(mounts []Mount) {
 // volumeMode is what docker shows as the mode of a volume for which none was given.
 const volumeMode = "z"
 
-// parseVolume reads -v's forms, TARGET for a volume without a name and NAME-OR-PATH:TARGET[:OPTIONS]; only a path begins with
-// a slash.
+// parseVolume parses -v: TARGET for an anonymous volume, or SOURCE:TARGET[:OPTIONS]. A SOURCE with a leading slash is a
+// host path, any other a volume name.
 func parseVolume(v string) (Mount, error) {
 	f := strings.Split(v, ":")
 	if len(f) == 1 && f[0] != "" {
@@ -215,8 +215,8 @@ func VolumesFrom(v string) (ref string, readOnly bool, err error) {
 	return ref, readOnly, nil
 }
 
-// Inherit are another container's mounts as --volumes-from takes them: what was read-only there stays so, and nothing is
-// copied into a volume again.
+// Inherit returns another container's mounts for --volumes-from. Read-only mounts stay read-only, and volumes are not
+// populated again.
 func Inherit(from []Mount, readOnly bool) []Mount {
 	out := slices.Clone(from)
 	for i := range out {
@@ -226,7 +226,7 @@ func Inherit(from []Mount, readOnly bool) []Mount {
 	return out
 }
 
-// Overlay puts mounts over others: of two with one target the later counts.
+// Overlay merges two lists of mounts. For equal targets the later mount wins.
 func Overlay(under, over []Mount) []Mount {
 	out := slices.Clone(under)
 	for _, m := range over {
@@ -236,7 +236,7 @@ func Overlay(under, over []Mount) []Mount {
 	return out
 }
 
-// Anonymous are the volumes that -v TARGET and the image ask for and that nothing else is mounted at, sorted.
+// Anonymous returns the sorted anonymous volumes of -v TARGET and of the image, except for targets already in use.
 func Anonymous(c *container.Config, h *container.HostConfig, have []Mount) ([]Mount, error) {
 	taken := tmpfsTargets(h)
 	for _, m := range have {
@@ -246,7 +246,7 @@ func Anonymous(c *container.Config, h *container.HostConfig, have []Mount) ([]Mo
 	var out []Mount
 	for _, t := range slices.Sorted(maps.Keys(c.Volumes)) {
 		if path.IsAbs(t) && taken[path.Clean(t)] {
-			continue // docker's rule: the image often asks for what the user has mounted
+			continue // as in docker, the user's mount overrides the image's VOLUME
 		}
 		m := Mount{Type: mount.TypeVolume, Target: t, Anonymous: true}
 		if err := m.check(taken); err != nil {

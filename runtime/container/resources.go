@@ -10,16 +10,17 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// minMemory is docker's least memory limit in bytes: what runc itself needs to start a process.
+// minMemory is docker's minimum memory limit in bytes, which runc needs to start a process.
 const minMemory = 6 << 20
 
-// refused words a refusal as docker does, capitals included: clients match on the text.
-func refused(format string, a ...any) error {
+// invalidf returns an invalid-argument error. Callers keep docker's texts, capitals included, because clients match on
+// them.
+func invalidf(format string, a ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, a...), errdefs.ErrInvalidArgument)
 }
 
-// ValidateResources refuses limits that contradict themselves, in docker's words. What depends on the machine, such as
-// the number of its CPUs, is the engine's to check.
+// ValidateResources rejects inconsistent limits, with docker's error texts. The engine checks those that depend on the
+// machine, such as the CPU count.
 func ValidateResources(r *container.Resources) error {
 	for _, c := range []struct {
 		bad  bool
@@ -37,27 +38,27 @@ func ValidateResources(r *container.Resources) error {
 		{r.CPUQuota > 0 && r.CPUQuota < 1000, "CPU cfs quota can not be less than 1ms (i.e. 1000)"},
 	} {
 		if c.bad {
-			return refused("%s", c.text)
+			return invalidf("%s", c.text)
 		}
 	}
 
 	if slices.Contains(r.Ulimits, nil) {
-		return refused("invalid ulimit: null")
+		return invalidf("invalid ulimit: null")
 	}
 	if s := r.MemorySwappiness; s != nil && (*s < -1 || *s > 100) {
-		return refused("Invalid value: %d, valid memory swappiness range is 0-100", *s)
+		return invalidf("Invalid value: %d, valid memory swappiness range is 0-100", *s)
 	}
 	return validateUlimits(r.Ulimits)
 }
 
-// FillResources sets what docker derives from other limits: as much swap as memory.
+// FillResources applies docker's default of as much swap as memory.
 func FillResources(r *container.Resources) {
 	if r.Memory > 0 && r.MemorySwap == 0 {
 		r.MemorySwap = r.Memory + min(r.Memory, math.MaxInt64-r.Memory)
 	}
 }
 
-// UpdateResources gives the limits that hold after an update, which names only what shall change; zero means: as before.
+// UpdateResources returns the limits after an update. Zero fields of change keep their current value.
 func UpdateResources(now, change container.Resources) (container.Resources, error) {
 	if err := conflictingUpdate(now, change); err != nil {
 		return now, err
@@ -75,10 +76,10 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 	set(&now.CPUPeriod, change.CPUPeriod)
 	set(&now.CPUQuota, change.CPUQuota)
 	set(&now.NanoCPUs, change.NanoCPUs)
+
 	if change.CpusetCpus != "" {
 		now.CpusetCpus = change.CpusetCpus
 	}
-
 	if change.CpusetMems != "" {
 		now.CpusetMems = change.CpusetMems
 	}
@@ -86,7 +87,7 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 		now.BlkioWeight = change.BlkioWeight
 	}
 	if change.PidsLimit != nil {
-		limit := max(*change.PidsLimit, 0) // a negative one says the same as 0: none
+		limit := max(*change.PidsLimit, 0) // negative and 0 both mean unlimited
 		now.PidsLimit = &limit
 	}
 
@@ -94,7 +95,7 @@ func UpdateResources(now, change container.Resources) (container.Resources, erro
 	return now, ValidateResources(&now)
 }
 
-// conflictingUpdate refuses the changes that only make sense together with another, as docker does.
+// conflictingUpdate rejects changes that conflict with the current limits, as docker does.
 func conflictingUpdate(now, change container.Resources) error {
 	for _, c := range []struct {
 		bad  bool
@@ -108,13 +109,13 @@ func conflictingUpdate(now, change container.Resources) error {
 			"Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time"},
 	} {
 		if c.bad {
-			return refused("%s", c.text)
+			return invalidf("%s", c.text)
 		}
 	}
 	return nil
 }
 
-// validateModes refuses namespaces' modes that mean nothing.
+// validateModes validates the namespace modes, umask, shm size and OOM score.
 func validateModes(h *container.HostConfig) error {
 	switch {
 	case !h.IpcMode.Valid():
@@ -126,20 +127,20 @@ func validateModes(h *container.HostConfig) error {
 	case !h.CgroupnsMode.Valid():
 		return fmt.Errorf("invalid cgroup namespace mode: %s: %w", h.CgroupnsMode, errdefs.ErrInvalidArgument)
 	case h.Umask != nil && *h.Umask > 0o777:
-		return refused("invalid umask %#o: want at most 0777", *h.Umask)
+		return invalidf("invalid umask %#o: want at most 0777", *h.Umask)
 	case h.ShmSize < 0:
-		return refused("SHM size can not be less than 0")
+		return invalidf("SHM size can not be less than 0")
 	case h.OomScoreAdj < -1000 || h.OomScoreAdj > 1000:
-		return refused("Invalid value %d, range for oom score adj is [-1000, 1000]", h.OomScoreAdj)
+		return invalidf("Invalid value %d, range for oom score adj is [-1000, 1000]", h.OomScoreAdj)
 	}
 	return nil
 }
 
-// ValidateShared refuses what a container cannot have of its own since its namespace is another's, in docker's words. It
-// judges the user's wishes alone: the image's are not yet merged in.
+// ValidateShared rejects settings that conflict with a shared namespace, with docker's error texts. Call it before the
+// image's configuration is merged in.
 func ValidateShared(c *container.Config, h *container.HostConfig) error {
 	if h.UTSMode.IsHost() && c.Hostname != "" {
-		return refused("conflicting options: hostname and the UTS mode")
+		return invalidf("conflicting options: hostname and the UTS mode")
 	}
 	if !h.NetworkMode.IsContainer() {
 		return nil
@@ -157,7 +158,7 @@ func ValidateShared(c *container.Config, h *container.HostConfig) error {
 		{len(c.ExposedPorts) > 0, "port exposing and the container type network mode"},
 	} {
 		if x.given {
-			return refused("conflicting options: %s", x.what)
+			return invalidf("conflicting options: %s", x.what)
 		}
 	}
 	return nil

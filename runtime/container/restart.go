@@ -6,38 +6,37 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// Docker's back-off between automatic starts: it doubles from the first to the last, and begins anew once a container has
-// run long enough to count as working.
+// Docker's restart back-off doubles from minDelay to maxDelay, and resets once a container has run for resetAfter.
 const (
-	firstDelay = 100 * time.Millisecond
-	lastDelay  = time.Minute
-	worksAfter = 10 * time.Second
+	minDelay   = 100 * time.Millisecond
+	maxDelay   = time.Minute
+	resetAfter = 10 * time.Second
 )
 
-// NextDelay is how long to wait before the next automatic start: before is the previous wait, 0 for none, and ran is how
-// long the container lasted.
+// NextDelay returns the next restart back-off, given the previous one (or 0) and how long the container ran.
 func NextDelay(before, ran time.Duration) time.Duration {
-	if before == 0 || ran >= worksAfter {
-		return firstDelay
+	if before == 0 || ran >= resetAfter {
+		return minDelay
 	}
-	return min(2*before, lastDelay)
+	return min(2*before, maxDelay)
 }
 
-// StartsAgain tells whether a container that has just ended starts again by itself. A user's stop is always respected.
+// StartsAgain reports whether the restart policy restarts a container that has just exited. It never overrides a user's
+// stop.
 func StartsAgain(p container.RestartPolicy, s *Status) bool {
-	return !s.ManuallyStopped && wants(p, s)
+	return !s.ManuallyStopped && policyRestarts(p, s)
 }
 
-// StartsAtBoot tells whether a container that does not run starts when the daemon does. A policy of always is stronger
-// than a stop of before: that is what tells it from unless-stopped. One that was never started is left alone.
+// StartsAtBoot reports whether a stopped container starts with the daemon. Unlike unless-stopped, always overrides an
+// earlier manual stop. A container that never ran is not started.
 func StartsAtBoot(p container.RestartPolicy, s *Status) bool {
 	if s.StartedAt.IsZero() || s.ManuallyStopped && !p.IsAlways() {
 		return false
 	}
-	return wants(p, s)
+	return policyRestarts(p, s)
 }
 
-func wants(p container.RestartPolicy, s *Status) bool {
+func policyRestarts(p container.RestartPolicy, s *Status) bool {
 	switch {
 	case p.IsAlways(), p.IsUnlessStopped():
 		return true

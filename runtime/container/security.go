@@ -8,10 +8,10 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Unconfined is the word for no seccomp profile and for no AppArmor profile.
+// Unconfined disables the seccomp or AppArmor profile.
 const Unconfined = "unconfined"
 
-// Security is what --security-opt asks for.
+// Security is the parsed form of --security-opt.
 type Security struct {
 	NoNewPrivileges bool
 	// Seccomp is empty for the default profile, Unconfined for none, else a profile's text in docker's form.
@@ -22,7 +22,7 @@ type Security struct {
 	WritableCgroups bool
 }
 
-// NewSecurity reads the options, with docker's refusals. Labels are SELinux's, and not looked at here.
+// NewSecurity parses the options, with docker's error texts. It ignores SELinux labels.
 func NewSecurity(opts []string) (Security, error) {
 	var s Security
 	for _, o := range opts {
@@ -61,7 +61,7 @@ func (s *Security) set(kind, value string) (err error) {
 	return err
 }
 
-// cutSecurityOpt splits at the equals sign, or at the colon of before Docker 1.11.
+// cutSecurityOpt splits at the equals sign, or at the colon that Docker used before 1.11.
 func cutSecurityOpt(o string) (kind, value string, ok bool) {
 	if strings.Contains(o, "=") {
 		return strings.Cut(o, "=")

@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 )
 
-// Unsupported names the wishes that minictl cannot honour, as the flags users know, or as the API's fields where there is
-// no flag. A wish is refused rather than ignored: a limit that silently does not hold is worse than none.
+// Unsupported lists the requested options that minictl does not implement, by flag, or by API field if there is no
+// flag. They are rejected rather than ignored: a limit that silently does not hold is worse than none.
 func Unsupported(c *container.Config, h *container.HostConfig) []string {
 	var out names
 	out.add(h.VolumeDriver != "" && h.VolumeDriver != "local", "--volume-driver "+h.VolumeDriver)
@@ -33,7 +33,7 @@ func Unsupported(c *container.Config, h *container.HostConfig) []string {
 	return out
 }
 
-// knownRuntime reports whether a name is that of an OCI runtime which minictl works with, whether or not the host has it.
+// knownRuntime reports whether name is a supported OCI runtime, installed or not.
 func knownRuntime(name string) bool {
 	return slices.Contains([]string{"", "runc", "io.containerd.runc.v2", "crun"}, name)
 }
@@ -59,13 +59,14 @@ func (n *names) resources(r *container.Resources) {
 	n.add(r.IOMaximumBandwidth != 0, "--io-maxbandwidth")
 }
 
-// FixedResources names what an update asks to change and cannot: docker's own update leaves these alone.
+// FixedResources lists the flags in an update that cannot change after creation. Docker silently ignores them.
 func FixedResources(r *container.Resources) []string {
 	var out names
 	out.resources(r)
 	out.add(r.CgroupParent != "", "--cgroup-parent")
 	out.add(len(r.BlkioWeightDevice) > 0, "--blkio-weight-device")
-	out.add(len(r.BlkioDeviceReadBps)+len(r.BlkioDeviceWriteBps)+len(r.BlkioDeviceReadIOps)+len(r.BlkioDeviceWriteIOps) > 0, "--device-read-bps and its kin")
+	throttles := len(r.BlkioDeviceReadBps) + len(r.BlkioDeviceWriteBps) + len(r.BlkioDeviceReadIOps) + len(r.BlkioDeviceWriteIOps)
+	out.add(throttles > 0, "--device-read-bps and related flags")
 	out.add(len(r.Devices) > 0, "--device")
 	out.add(len(r.DeviceCgroupRules) > 0, "--device-cgroup-rule")
 	out.add(r.MemorySwappiness != nil && *r.MemorySwappiness >= 0, "--memory-swappiness")

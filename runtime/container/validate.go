@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// Validate refuses what can never work, with docker's status.
+// Validate rejects a configuration that is invalid on any host, with docker's error classes.
 func Validate(c *container.Config, h *container.HostConfig) error {
 	if err := container.ValidateRestartPolicy(h.RestartPolicy); err != nil {
 		return fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
@@ -22,17 +22,16 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if c.WorkingDir != "" && !path.IsAbs(c.WorkingDir) {
 		return fmt.Errorf("the working directory '%s' is invalid, it needs to be an absolute path: %w", c.WorkingDir, errdefs.ErrInvalidArgument)
 	}
-
 	if len(c.Hostname) > 64 {
 		return fmt.Errorf("invalid hostname %q: longer than the kernel's 64 characters: %w", c.Hostname, errdefs.ErrInvalidArgument)
 	}
+
 	if err := ValidateResources(&h.Resources); err != nil {
 		return err
 	}
 	if err := validateModes(h); err != nil {
 		return err
 	}
-
 	if _, err := NewSecurity(h.SecurityOpt); err != nil {
 		return err
 	}
@@ -42,7 +41,6 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if err := validateLog(&h.LogConfig); err != nil {
 		return err
 	}
-
 	if err := validateHealth(c.Healthcheck); err != nil {
 		return err
 	}
@@ -59,7 +57,7 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	return nil
 }
 
-// ValidName tells whether a container may be called so (docker's rule).
+// ValidName reports whether name is a valid container name in docker.
 func ValidName(name string) bool {
 	if len(name) < 2 || len(name) > 255 {
 		return false

@@ -13,8 +13,7 @@ import (
 // hostGateway stands for the host's own address in --add-host.
 const hostGateway = "host-gateway"
 
-// validateValues refuses single values that no container can have; behind this point they would be found only at its start
-// or its stop.
+// validateValues rejects invalid values that would otherwise fail only when the container starts or stops.
 func validateValues(c *container.Config, h *container.HostConfig) error {
 	if c.StopSignal != "" {
 		if _, err := ParseSignal(c.StopSignal); err != nil {
@@ -22,17 +21,17 @@ func validateValues(c *container.Config, h *container.HostConfig) error {
 		}
 	}
 	if !h.UTSMode.Valid() {
-		return refused("invalid UTS mode: %s", h.UTSMode)
+		return invalidf("invalid UTS mode: %s", h.UTSMode)
 	}
 
 	for target := range h.Tmpfs {
 		if !path.IsAbs(target) {
-			return refused("invalid mount path: '%s' mount path must be absolute", target)
+			return invalidf("invalid mount path: '%s' mount path must be absolute", target)
 		}
 	}
 
 	if _, ok := h.Annotations[""]; ok {
-		return refused("invalid Annotations: the empty string is not permitted as an annotation key")
+		return invalidf("invalid Annotations: the empty string is not permitted as an annotation key")
 	}
 
 	for _, entry := range h.ExtraHosts {
@@ -43,14 +42,14 @@ func validateValues(c *container.Config, h *container.HostConfig) error {
 	return nil
 }
 
-// ParseSignal reads a signal's name or number. A number that no signal has is refused here; the kernel would do it later.
+// ParseSignal parses a signal's name or number, and checks its range.
 func ParseSignal(text string) (syscall.Signal, error) {
 	s, err := signal.ParseSignal(text)
 	if err != nil {
-		return 0, refused("%v", err)
+		return 0, invalidf("%v", err)
 	}
 	if s < 1 || s > lastSignal {
-		return 0, refused("invalid signal: %s", text)
+		return 0, invalidf("invalid signal: %s", text)
 	}
 	return s, nil
 }
@@ -58,11 +57,11 @@ func ParseSignal(text string) (syscall.Signal, error) {
 // lastSignal is the kernel's SIGRTMAX.
 const lastSignal = 64
 
-// validateExtraHost takes name:address; the address may be in brackets.
+// validateExtraHost checks name:address. The address may be in brackets.
 func validateExtraHost(entry string) error {
 	name, addr, ok := strings.Cut(entry, ":")
 	if !ok || name == "" || strings.ContainsAny(name, " \t\r\n") {
-		return refused("bad format for add-host: %q", entry)
+		return invalidf("bad format for add-host: %q", entry)
 	}
 	if addr == hostGateway {
 		return nil
@@ -71,7 +70,7 @@ func validateExtraHost(entry string) error {
 		addr = strings.TrimSuffix(inner, "]")
 	}
 	if _, err := netip.ParseAddr(addr); err != nil {
-		return refused("invalid IP address in add-host: %q", addr)
+		return invalidf("invalid IP address in add-host: %q", addr)
 	}
 	return nil
 }

@@ -164,7 +164,7 @@ func cgroupProcesses(path string) []int {
 func endCgroup(path string) error {
 	var errs []error
 	for _, d := range cgroupDirs(path) {
-		errs = append(errs, cgroup.End(d))
+		errs = append(errs, cgroup.Destroy(d))
 	}
 	return errors.Join(errs...)
 }

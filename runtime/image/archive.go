@@ -11,9 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// CopyArchive copies an image archive (docker save's, or an OCI layout; a plain tar), refusing at once one whose entries
-// lead out of it: absolute names, "..", links to such. Nothing unpacks these entries as files, but an archive that tries
-// is hostile or broken, and the next reader of it may be less careful.
+// CopyArchive copies an uncompressed image archive, and fails at the first entry that escapes it through an absolute
+// name, ".." or a link. The entries are never extracted here, but such an archive is hostile or broken.
 func CopyArchive(w io.Writer, r io.Reader) error {
 	tr, tw := tar.NewReader(r), tar.NewWriter(w)
 	for {
@@ -52,7 +51,7 @@ func checkEntry(h *tar.Header) error {
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeDir, tar.TypeXGlobalHeader:
 		return nil
-	case tar.TypeSymlink: // relative to its own folder; old versions of docker save link equal layers
+	case tar.TypeSymlink: // relative to its directory; old versions of docker save link identical layers
 		if path.IsAbs(h.Linkname) || !inside(path.Join(path.Dir(h.Name), h.Linkname)) {
 			return fmt.Errorf("image archive: link %q to %q leads out of the archive: %w", h.Name, h.Linkname, errdefs.ErrInvalidArgument)
 		}
@@ -63,7 +62,7 @@ func checkEntry(h *tar.Header) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("image archive: entry %q is neither file, folder nor link: %w", h.Name, errdefs.ErrInvalidArgument)
+	return fmt.Errorf("image archive: entry %q is neither file, directory nor link: %w", h.Name, errdefs.ErrInvalidArgument)
 }
 
 func inside(name string) bool {

@@ -1,6 +1,6 @@
 package image
 
-// Build is what a user wants built: docker build's flags, without the context itself.
+// Build holds the options of docker build, without the context.
 type Build struct {
 	// Tags are the new image's names, normalized; none leaves it dangling.
 	Tags []string
@@ -10,17 +10,17 @@ type Build struct {
 	Target string
 	// Remote is a git repository or an archive's URL that the builder fetches as the context; empty: the context is sent.
 	Remote string
-	// Args are the build arguments. They were given a value all.
+	// Args are the build arguments that have a value.
 	Args map[string]string
 	// Labels are put on the image.
 	Labels map[string]string
 	// NoCache runs every step again.
 	NoCache bool
-	// Pull asks registries for images of FROM that are on this host already.
+	// Pull fetches base images from their registries even if they are present locally.
 	Pull bool
 	// Platform is os/arch[/variant]; empty is the builder's own.
 	Platform string
-	// Network is what RUN steps reach: empty for the builder's own, host or none.
+	// Network is the network mode of RUN steps: host, none, or empty for the builder's default.
 	Network string
 	// ExtraHosts are name:address, for the /etc/hosts of RUN steps.
 	ExtraHosts []string
@@ -28,7 +28,7 @@ type Build struct {
 	ShmSize int64
 	// Ulimits are name=soft:hard, for RUN steps.
 	Ulimits []string
-	// CacheFrom are images whose layers may stand for steps.
+	// CacheFrom are images to use as cache sources.
 	CacheFrom []string
 	// Auth holds the credentials of registries by their address.
 	Auth map[string]Auth

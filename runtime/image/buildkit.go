@@ -7,22 +7,22 @@ import (
 	"strings"
 )
 
-// BuildKit says where a BuildKit daemon is and how it is reached. The certificates are files, in PEM.
+// BuildKit holds the connection settings of a BuildKit daemon. Certificates and keys are paths of PEM files.
 type BuildKit struct {
-	Addr       string // unix:///path or tcp://host:port; empty for the usual socket, if it is there
-	CA         string // of the authority that the server's certificate is of; empty: no TLS
-	Cert, Key  string // this client's own certificate, if the server wants one
-	ServerName string // what the server's certificate says, if not the host of Addr
+	Addr       string // unix:///path or tcp://host:port; empty for the default socket
+	CA         string // verifies the server; empty disables TLS
+	Cert, Key  string // optional client certificate
+	ServerName string // expected in the server's certificate; defaults to the host of Addr
 }
 
-// Check refuses what cannot be reached so.
+// Check validates the settings.
 func (b BuildKit) Check() error {
 	tls := b.CA + b.Cert + b.Key + b.ServerName
 	switch {
 	case b.Addr != "" && !strings.HasPrefix(b.Addr, "unix:///") && !strings.HasPrefix(b.Addr, "tcp://"):
 		return fmt.Errorf("--buildkit %q: want unix:///path or tcp://host:port", b.Addr)
 	case tls != "" && !strings.HasPrefix(b.Addr, "tcp://"):
-		return errors.New("--buildkit-tlscacert and its kin go with --buildkit tcp://host:port")
+		return errors.New("--buildkit-tlscacert and the other TLS flags go with --buildkit tcp://host:port")
 	case tls != "" && b.CA == "":
 		return errors.New("--buildkit-tlscert, --buildkit-tlskey and --buildkit-tlsservername go with --buildkit-tlscacert")
 	case (b.Cert == "") != (b.Key == ""):

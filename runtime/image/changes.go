@@ -32,7 +32,7 @@ func Change(c *ocispec.ImageConfig, changes []string) error {
 	return nil
 }
 
-// change knows which instructions expand variables: all but the commands, which have a shell for that.
+// change applies one instruction. All expand variables except CMD and ENTRYPOINT, which leave that to the shell.
 func change(c *ocispec.ImageConfig, word, rest string) (err error) {
 	env := environment(c.Env)
 	switch word {

@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// environment is what a Dockerfile's instruction expands variables by: NAME=VALUE, those of the instructions before it.
+// environment holds the NAME=VALUE pairs that earlier instructions set, for variable expansion.
 type environment []string
 
 func (env environment) value(name string) (string, bool) {
@@ -22,7 +22,7 @@ func (env environment) value(name string) (string, bool) {
 	return "", false
 }
 
-// defaultPath is the PATH of a container whose image says nothing.
+// defaultPath is the PATH of a container whose image sets none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // eachPair reads k=v pairs, where quotes and backslashes keep blanks together, or the older form "k rest of the line".
@@ -54,7 +54,7 @@ func (env environment) eachPair(text string, set func(k, v string)) error {
 	return nil
 }
 
-// words cuts at blanks outside quotes, each word expanded. Text without a blank is one word.
+// words splits text at unquoted blanks and expands each word.
 func (env environment) words(text string) ([]string, error) {
 	var out []string
 	l := lexer{env: env, rest: text}
@@ -71,19 +71,19 @@ func (env environment) words(text string) ([]string, error) {
 	}
 }
 
-// expand takes quotes and backslashes away and puts variables' values in.
+// expand removes quoting and substitutes variables.
 func (env environment) expand(text string) (string, error) {
 	l := lexer{env: env, rest: text}
 	return l.until("")
 }
 
-// lexer reads a text by a Dockerfile's rules, which are the shell's but for what is refused.
+// lexer implements Dockerfile quoting and substitution, a subset of the shell's.
 type lexer struct {
 	env  environment
 	rest string
 }
 
-// until reads up to the first of the ends that is not quoted, and leaves that to be read.
+// until reads up to, but not including, the first unquoted byte of ends.
 func (l *lexer) until(ends string) (string, error) {
 	var out strings.Builder
 	for l.rest != "" && !strings.ContainsRune(ends, rune(l.rest[0])) {
@@ -110,7 +110,7 @@ func (l *lexer) until(ends string) (string, error) {
 	return out.String(), nil
 }
 
-// next reads one byte; nothing at the end.
+// next consumes one byte. It returns "" at the end.
 func (l *lexer) next() string {
 	if l.rest == "" {
 		return ""
@@ -122,7 +122,7 @@ func (l *lexer) next() string {
 
 var errQuote = fmt.Errorf("unexpected end of statement while looking for matching quote: %w", errdefs.ErrInvalidArgument)
 
-// single reads up to the second quote, where nothing has a meaning.
+// single reads a single-quoted string, which has no escapes.
 func (l *lexer) single() (string, error) {
 	text, rest, ok := strings.Cut(l.rest[1:], "'")
 	if !ok {
@@ -132,8 +132,7 @@ func (l *lexer) single() (string, error) {
 	return text, nil
 }
 
-// double reads up to the second quote. A backslash takes the meaning of a quote, a dollar and a backslash; before anything
-// else it stands for itself.
+// double reads a double-quoted string. A backslash escapes only a quote, a dollar sign or a backslash.
 func (l *lexer) double() (string, error) {
 	var out strings.Builder
 	l.rest = l.rest[1:]
@@ -157,7 +156,7 @@ func (l *lexer) double() (string, error) {
 	return "", errQuote
 }
 
-// variable reads $NAME, ${NAME} and the shell's forms with a word for what is or is not set.
+// variable reads $NAME, ${NAME} and ${NAME:-word} with the modifiers -, + and ?.
 func (l *lexer) variable() (string, error) {
 	l.rest = l.rest[1:]
 	braces := strings.HasPrefix(l.rest, "{")
@@ -179,7 +178,7 @@ func (l *lexer) variable() (string, error) {
 		return value, nil
 	}
 
-	if strings.HasPrefix(l.rest, ":") { // an empty value counts as none
+	if strings.HasPrefix(l.rest, ":") { // an empty value counts as unset
 		l.rest = l.rest[1:]
 		set = value != ""
 	}

@@ -1,5 +1,5 @@
-// Package image holds docker's rules about images: how names are read and shown, which image a user means, what may be
-// removed, what an import's changes do, which archives are refused. It knows neither containerd nor the network.
+// Package image implements docker's rules for images: parsing and resolving references, planning removals, applying
+// --change and validating archives. It depends on neither containerd nor the network.
 package image
 
 import (
@@ -24,19 +24,19 @@ type Image struct {
 	RepoTags []string
 	// RepoDigests name it by the digest a registry knows it by (busybox@sha256:…), sorted; none if it was never pulled.
 	RepoDigests []string
-	// Created is when it was built, zero when it does not say.
+	// Created is the build time, or zero if unknown.
 	Created time.Time
-	// Tagged is when it was last given a name here, zero when it never was.
+	// Tagged is when the image was last tagged on this host, or zero.
 	Tagged time.Time
-	// Size is what its unpacked layers take on disk, in bytes.
+	// Size is the disk usage of the unpacked layers, in bytes.
 	Size int64
 	// Config is the OCI image configuration: command, environment, exposed ports, labels, platform, history.
 	Config ocispec.Image
-	// Docker is what docker adds to that: the health check, the shell.
+	// Docker holds docker's extensions to Config, such as the health check and the shell.
 	Docker dockerspec.DockerOCIImageConfigExt
 	// Target describes its manifest.
 	Target ocispec.Descriptor
-	// Content is what its manifest, configuration and layers take as they came, most often compressed, in bytes.
+	// Content is the size of the manifest, the configuration and the (usually compressed) layer blobs, in bytes.
 	Content int64
 	// Labels are the configuration's, never nil.
 	Labels map[string]string
@@ -44,11 +44,11 @@ type Image struct {
 
 // Layer is one layer of an image.
 type Layer struct {
-	Chain string // digest of the layer and all those below it: the same for images that share them
-	Size  int64  // what it takes on disk, in bytes
+	Chain string // chain ID: the digest of this layer and all below it
+	Size  int64  // disk usage in bytes
 }
 
-// Progress takes one line of a long operation's progress.
+// Progress receives the progress of a long operation.
 type Progress interface {
 	// Status is a line such as ("Pulling fs layer", "4abcf2066143", 0, 0); bytes, total 0 means unknown.
 	Status(status, id string, current, total int64)
@@ -62,7 +62,7 @@ type Removed struct {
 	Deleted  string // an ID
 }
 
-// Auth is what a client gave for a registry, in the X-Registry-Auth header's words.
+// Auth holds registry credentials, in the format of the X-Registry-Auth header.
 type Auth struct {
 	Username      string `json:"username"`
 	Password      string `json:"password"`
@@ -93,8 +93,8 @@ func ParseAuth(header string) (*Auth, error) {
 	return &a, nil
 }
 
-// ParseAuths reads an X-Registry-Config header, base64url JSON of credentials by their registry's address, which a build
-// may need any of. Empty text means none.
+// ParseAuths parses a build's X-Registry-Config header, base64url JSON of credentials by registry address. The header
+// may be empty.
 func ParseAuths(header string) (map[string]Auth, error) {
 	js, err := decodeHeader(header)
 	if err != nil || len(js) == 0 {
@@ -105,7 +105,7 @@ func ParseAuths(header string) (map[string]Auth, error) {
 		return nil, fmt.Errorf("read registry credentials: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
-	// Some are kept under a whole URL. Where there is one under the bare host as well, that is the newer.
+	// Keys may be URLs. An entry under the bare host is newer, and wins.
 	out := map[string]Auth{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		host := RegistryHost(key)
@@ -116,10 +116,10 @@ func ParseAuths(header string) (map[string]Auth, error) {
 	return out, nil
 }
 
-// hub is what docker login has always called docker.io.
+// hub is the address under which docker login stores docker.io's credentials.
 const hub = "https://index.docker.io/v1/"
 
-// RegistryHost is the host, with its port if any, that credentials are for: they may be kept under a URL.
+// RegistryHost normalizes a server address, which may be a URL, to host[:port].
 func RegistryHost(server string) string {
 	if server == "" || server == hub || server == "docker.io" || server == "index.docker.io" || server == "registry-1.docker.io" {
 		return "docker.io"
@@ -132,7 +132,7 @@ func RegistryHost(server string) string {
 	return host
 }
 
-// decodeHeader takes every way in which clients write base64.
+// decodeHeader accepts both base64 alphabets, with or without padding.
 func decodeHeader(header string) ([]byte, error) {
 	text := strings.TrimRight(strings.NewReplacer("+", "-", "/", "_").Replace(header), "=")
 	js, err := base64.RawURLEncoding.DecodeString(text)
@@ -142,7 +142,7 @@ func decodeHeader(header string) ([]byte, error) {
 	return js, nil
 }
 
-// ShortID is what docker shows of an ID or digest: the first twelve hex digits.
+// ShortID returns the first twelve hex digits of an ID or digest.
 func ShortID(id string) string {
 	_, hex, ok := strings.Cut(id, ":")
 	if !ok {

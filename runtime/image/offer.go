@@ -9,11 +9,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Offer is what a host has under a name.
+// Offer describes an image that a host can serve to other hosts.
 type Offer struct {
 	// Root is the image's manifest, or the index by whose digest a registry knows it.
 	Root ocispec.Descriptor `json:"root"`
-	// Tagged is when it was given that name there; zero if it was asked for by its digest.
+	// Tagged is when that host tagged the image; zero if it was requested by digest.
 	Tagged time.Time `json:"tagged,omitzero"`
 }
 

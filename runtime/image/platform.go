@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/platforms"
 )
 
-// CheckPlatform refuses an image that is for another platform than the wanted one, such as linux/arm64: errdefs.ErrNotFound,
-// so that clients pull the wanted one. An image that does not say is taken at its name, and an empty wish is none.
+// CheckPlatform returns errdefs.ErrNotFound if an image is not for the wanted platform, which makes clients pull the
+// right one. It accepts an empty want, and an image that states no architecture.
 func CheckPlatform(i Image, ref, want string) error {
 	if want == "" {
 		return nil
@@ -25,7 +25,7 @@ func CheckPlatform(i Image, ref, want string) error {
 		ref, platforms.Format(has), platforms.Format(p), errdefs.ErrNotFound)
 }
 
-// ForeignPlatform is docker's warning about an image that this host cannot run by itself; empty for all others.
+// ForeignPlatform returns docker's warning if this host cannot run an image natively, or "".
 func ForeignPlatform(i Image) string {
 	has, host := i.Config.Platform, platforms.DefaultSpec()
 	if has.Architecture == "" || platforms.Only(host).Match(platforms.Normalize(has)) {

@@ -16,27 +16,27 @@ import (
 func ParseName(name string) (reference.Named, error) {
 	n, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", docker(err), errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("%s: %w", dockerText(err), errdefs.ErrInvalidArgument)
 	}
 	if d, ok := n.(reference.Digested); ok {
 		c, err := reference.WithDigest(reference.TrimNamed(n), d.Digest())
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", docker(err), errdefs.ErrInvalidArgument)
+			return nil, fmt.Errorf("%s: %w", dockerText(err), errdefs.ErrInvalidArgument)
 		}
 		return c, nil
 	}
 	return reference.TagNameOnly(n), nil
 }
 
-// docker gives the parser's error in the words docker's clients print and scripts look for.
-func docker(err error) string {
+// dockerText returns docker's text for a parse error, which scripts match on.
+func dockerText(err error) string {
 	if errors.Is(err, reference.ErrReferenceInvalidFormat) {
 		return reference.ErrReferenceInvalidFormat.Error()
 	}
 	return err.Error()
 }
 
-// Normalize is ParseName's text, the form under which images are stored.
+// Normalize returns ParseName's result as a string, the form under which images are stored.
 func Normalize(name string) (string, error) {
 	n, err := ParseName(name)
 	if err != nil {
@@ -45,7 +45,7 @@ func Normalize(name string) (string, error) {
 	return n.String(), nil
 }
 
-// NewName is the stored form of a name that an image is given: one that can be told from an image's ID.
+// NewName normalizes a name for tagging. It rejects digests, and names that could be mistaken for an ID.
 func NewName(name string) (string, error) {
 	n, err := ParseName(name)
 	if err != nil {
@@ -60,7 +60,7 @@ func NewName(name string) (string, error) {
 	return n.String(), nil
 }
 
-// Familiar is a stored name as docker shows it; text that is no name comes back as it is.
+// Familiar returns docker's short form of a name. An invalid name is returned unchanged.
 func Familiar(name string) string {
 	n, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
@@ -69,7 +69,7 @@ func Familiar(name string) string {
 	return reference.FamiliarString(n)
 }
 
-// Repository is the part of a familiar name before the tag or digest.
+// Repository returns a name's short form without tag or digest.
 func Repository(name string) string {
 	n, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
@@ -78,7 +78,7 @@ func Repository(name string) string {
 	return reference.FamiliarName(n)
 }
 
-// NotFound is docker's error for an image that is not here.
+// NotFound returns docker's error for a missing image.
 func NotFound(ref string) error {
 	text := ref
 	if n, err := reference.ParseNormalizedNamed(ref); err == nil {
@@ -93,10 +93,10 @@ type notFound struct{ ref string }
 func (e notFound) Error() string { return "No such image: " + e.ref }
 func (e notFound) Unwrap() error { return errdefs.ErrNotFound }
 
-// Find is the image that ref means: a full ID, else a name, else an unambiguous prefix of an ID, in docker's order. byID
-// tells that it was an ID or a prefix of one.
+// Find resolves ref in docker's order: as a full ID, a name, then a unique ID prefix. byID reports whether it matched
+// an ID or a prefix.
 //
-// An ambiguous prefix counts as not found, as with docker: it may well be the name of an image nobody has pulled yet.
+// As in docker, an ambiguous prefix counts as not found, since it may be the name of an image that is not pulled yet.
 func Find(all []Image, ref string) (img Image, byID bool, err error) {
 	hex := strings.TrimPrefix(ref, "sha256:")
 	if len(hex) == 64 && isHex(hex) {
@@ -139,8 +139,8 @@ func isHex(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// Tags are the names that a reference without tag or digest stands for where a whole repository is meant, in docker's
-// short form; none for a reference that says more, or that names an image by ID.
+// Tags returns the images of the repository ref by their short names. It returns nil if ref has a tag or digest, or is
+// an ID.
 func Tags(all []Image, ref string) map[string]Image {
 	n, err := reference.ParseNormalizedNamed(ref)
 	if err != nil || !reference.IsNameOnly(n) {

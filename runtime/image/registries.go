@@ -11,14 +11,14 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Registries say which registries are reached otherwise than by TLS with a certificate this host trusts.
+// Registries holds the daemon's registry settings.
 type Registries struct {
-	// Insecure are registries (host or host:port) and networks (CIDR) of registries whose certificate is not checked, and
-	// to which plain HTTP is spoken where they have no TLS. Loopback always is.
+	// Insecure lists registries (host, host:port or CIDR) that may use an unverified certificate or plain HTTP.
+	// Loopback is always insecure.
 	Insecure []string
-	// Mirrors are URLs, such as https://mirror.example, that are asked for docker.io's images before docker.io is.
+	// Mirrors are URLs, such as https://mirror.example, that are tried before docker.io.
 	Mirrors []string
-	// Downloads and Uploads are how many layers of one image come and go at the same time; 0 is docker's default.
+	// Downloads and Uploads limit the concurrent layer transfers per image; 0 is docker's default.
 	Downloads, Uploads int
 }
 
@@ -28,7 +28,7 @@ const (
 	Uploads   = 5
 )
 
-// DropSchemes takes http:// and https:// off insecure registries, which people write there, and tells of each.
+// DropSchemes strips http:// and https:// from insecure registries, a common mistake, and returns a warning for each.
 func (r *Registries) DropSchemes() (notes []string) {
 	for i, e := range r.Insecure {
 		scheme, host, _ := strings.Cut(e, "://")
@@ -41,7 +41,7 @@ func (r *Registries) DropSchemes() (notes []string) {
 	return notes
 }
 
-// Check refuses entries that mean nothing; the class is errdefs.ErrInvalidArgument.
+// Check returns errdefs.ErrInvalidArgument for invalid settings.
 func (r Registries) Check() error {
 	if r.Downloads < 0 || r.Uploads < 0 {
 		return fmt.Errorf("layers at the same time: %d down, %d up: want 1 or more: %w", r.Downloads, r.Uploads, errdefs.ErrInvalidArgument)
@@ -67,7 +67,7 @@ func (r Registries) Check() error {
 	return nil
 }
 
-// Mirror reads one of Mirrors.
+// Mirror parses an entry of Mirrors.
 func Mirror(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -82,8 +82,8 @@ func Mirror(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// IsInsecure tells whether a registry, host or host:port, is in the list, by its name or by one of its addresses. lookup
-// finds those of a name, and is asked only when the list holds networks.
+// IsInsecure reports whether host[:port] matches Insecure by name or address. It calls lookup only if the list has a
+// CIDR.
 func (r Registries) IsInsecure(host string, lookup func(name string) []netip.Addr) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {
@@ -95,17 +95,17 @@ func (r Registries) IsInsecure(host string, lookup func(name string) []netip.Add
 	}
 
 	var addrs []netip.Addr
-	asked := false
+	resolved := false
 	for _, e := range r.Insecure {
 		network, err := netip.ParsePrefix(e)
 		if err != nil {
 			continue
 		}
 		if a, err := netip.ParseAddr(name); err == nil {
-			addrs, asked = []netip.Addr{a}, true
+			addrs, resolved = []netip.Addr{a}, true
 		}
-		if !asked {
-			addrs, asked = lookup(name), true
+		if !resolved {
+			addrs, resolved = lookup(name), true
 		}
 		if slices.ContainsFunc(addrs, func(a netip.Addr) bool { return network.Contains(a.Unmap()) }) {
 			return true

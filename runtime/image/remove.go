@@ -8,14 +8,14 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Removal is what removing an image comes to.
+// Removal is the plan for removing an image.
 type Removal struct {
 	Image  Image
-	Untag  []string // names to take away, docker's short form
-	Delete bool     // nothing names it any more: the image itself goes
+	Untag  []string // names to remove, in docker's short form
+	Delete bool     // also delete the image itself
 }
 
-// Steps are the removal as the API answers it.
+// Steps returns the removal as the API reports it.
 func (r Removal) Steps() []Removed {
 	var out []Removed
 	for _, n := range r.Untag {
@@ -33,7 +33,7 @@ type User struct {
 	Running bool // or paused, or about to be started again
 }
 
-// running finds one that runs.
+// running returns the first running container.
 func running(users []User) (User, bool) {
 	i := slices.IndexFunc(users, func(u User) bool { return u.Running })
 	if i < 0 {
@@ -48,8 +48,8 @@ type conflict string
 func (c conflict) Error() string { return string(c) }
 func (c conflict) Unwrap() error { return errdefs.ErrConflict }
 
-// PlanRemoval decides, with docker's rules, what "rmi ref" does. inUse gives the containers made from an image.
-// A name that is not the last one is only taken away; the image goes with its last name, or by ID.
+// PlanRemoval plans "rmi ref" by docker's rules. inUse returns the containers created from an image. The image is
+// deleted if ref is its ID or its last name; otherwise it is only untagged.
 func PlanRemoval(all []Image, ref string, force bool, inUse func(id string) []User) (Removal, error) {
 	img, byID, err := Find(all, ref)
 	if err != nil {
@@ -90,7 +90,7 @@ func removeByName(img Image, ref string, force bool, users []User) (Removal, err
 	repo := Repository(gone[0])
 	tagsLeft := slices.ContainsFunc(img.RepoTags, func(t string) bool { return t != gone[0] && Repository(t) == repo })
 	if !tagsLeft {
-		// Digests come with a pull of a tag; without a tag of their repository they would keep the image for nobody.
+		// Pulling a tag adds a digest. Remove it with the repository's last tag, or it would keep the image alive.
 		for _, d := range img.RepoDigests {
 			if d != gone[0] && Repository(d) == repo && !strings.Contains(gone[0], "@") {
 				gone = append(gone, d)
@@ -99,11 +99,11 @@ func removeByName(img Image, ref string, force bool, users []User) (Removal, err
 	}
 
 	left := len(img.RepoTags) + len(img.RepoDigests) - len(gone)
-	// With force and a container on it, only the name goes: the image stays, dangling, until the container does.
+	// Forcing the removal of an image that is in use only untags it.
 	return Removal{Image: img, Untag: gone, Delete: left == 0 && len(users) == 0}, nil
 }
 
-// oneReference tells whether an image has one name at most; the digests its repository knows it by do not count.
+// oneReference reports whether an image has at most one name, not counting digests of the same repository.
 func oneReference(img Image) bool {
 	if len(img.RepoTags) > 1 {
 		return false

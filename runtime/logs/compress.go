@@ -15,11 +15,11 @@ import (
 // gzSuffix ends the names of rotated files that are compressed.
 const gzSuffix = ".gz"
 
-// fileID is a log file's identity, which it keeps when it is renamed and when it is compressed. An inode's number alone
-// may come again as soon as the file is gone.
+// fileID identifies a log file across renames and compression. The inode number alone is not enough, because it is
+// reused.
 type fileID struct {
 	inode uint64
-	born  int64 // ns since 1970; 0 where the file system does not know
+	born  int64 // birth time in Unix ns; 0 if the file system has none
 }
 
 func identify(f *os.File) (fileID, error) {
@@ -72,8 +72,9 @@ func compress(path string) (err error) {
 	return os.Remove(path)
 }
 
-// tidy removes what a crash during compress can leave: half a compressed file, or both forms of one.
-func tidy(dir string) error {
+// removeLeftovers cleans up after a crash during compress: a partial compressed file, or the original beside a complete
+// one.
+func removeLeftovers(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -97,19 +98,19 @@ func tidy(dir string) error {
 	return nil
 }
 
-// openLog opens one file of a log, in the form that it has now.
+// openLog opens a log file or its compressed form.
 func openLog(path string) (*cursor, error) {
 	f, err := os.Open(path)
-	packed := false
+	compressed := false
 	if errors.Is(err, os.ErrNotExist) {
-		packed = true
+		compressed = true
 		f, err = os.Open(path + gzSuffix)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	c := &cursor{f: f, packed: packed}
+	c := &cursor{f: f, compressed: compressed}
 	if c.info, err = f.Stat(); err == nil {
 		c.size = c.info.Size()
 		c.id, err = c.identify()
@@ -122,7 +123,7 @@ func openLog(path string) (*cursor, error) {
 }
 
 func (c *cursor) identify() (id fileID, err error) {
-	if !c.packed {
+	if !c.compressed {
 		return identify(c.f)
 	}
 	zip, err := gzip.NewReader(io.NewSectionReader(c.f, 0, c.info.Size()))
@@ -130,14 +131,14 @@ func (c *cursor) identify() (id fileID, err error) {
 		return id, fmt.Errorf("read %s: %w", c.f.Name(), err)
 	}
 	if _, err := fmt.Sscanf(zip.Comment, "%d/%d", &id.inode, &id.born); err != nil {
-		return id, fmt.Errorf("read %s: it does not say of which file it was made: %w", c.f.Name(), err)
+		return id, fmt.Errorf("read %s: no file ID in the gzip header: %w", c.f.Name(), err)
 	}
 	return id, nil
 }
 
-// unpack makes a compressed file readable at any offset: in a temporary file without a name.
+// unpack decompresses the file into an unlinked temporary file, for random access.
 func (c *cursor) unpack() error {
-	if !c.packed {
+	if !c.compressed {
 		return nil
 	}
 
@@ -158,6 +159,6 @@ func (c *cursor) unpack() error {
 	}
 
 	c.f.Close()
-	c.f, c.size, c.packed = plain, size, false
+	c.f, c.size, c.compressed = plain, size, false
 	return nil
 }

@@ -55,12 +55,12 @@ func TestCompressed(t *testing.T) {
 	}
 
 	// A crash between the rename and the removal, and one before.
-	packed, err := os.ReadFile(filepath.Join(dir, "json.log.1.gz"))
+	compressed, err := os.ReadFile(filepath.Join(dir, "json.log.1.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for name, content := range map[string][]byte{"json.log.2": []byte("both forms\n"), "json.log.3.gz.tmp": packed[:10]} {
+	for name, content := range map[string][]byte{"json.log.2": []byte("both forms\n"), "json.log.3.gz.tmp": compressed[:10]} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -10,18 +10,18 @@ import (
 // cursor reads one file line by line. It only ever moves past whole lines, so a
 // half-written last one is read again when it is complete.
 type cursor struct {
-	f      *os.File
-	packed bool // f is compressed still
-	info   os.FileInfo
-	id     fileID
-	size   int64  // when it was opened, unpacked
-	off    int64  // file offset of buf[0]
-	buf    []byte // read, not given out
+	f          *os.File
+	compressed bool // f is still compressed
+	info       os.FileInfo
+	id         fileID
+	size       int64  // uncompressed size at the time of opening
+	off        int64  // file offset of buf[0]
+	buf        []byte // read but not yet returned
 }
 
 const readSize = 32 << 10
 
-// next gives the next whole line without its newline; nil at the end of what is there.
+// next returns the next complete line without its newline, or nil if there is none yet.
 func (c *cursor) next() ([]byte, error) {
 	if err := c.unpack(); err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (c *cursor) next() ([]byte, error) {
 			return line, nil
 		}
 
-		if len(c.buf) > maxEncoded { // no log of ours: skip it
+		if len(c.buf) > maxEncoded { // too long for an entry: skip it
 			c.off += int64(len(c.buf))
 			c.buf = c.buf[:0]
 		}
@@ -54,7 +54,7 @@ func (c *cursor) next() ([]byte, error) {
 			continue
 		}
 
-		// The writer may take a half line back (disk full): forget it.
+		// Discard the partial line: the writer truncates it if the disk is full.
 		c.buf = nil
 		if errors.Is(err, io.EOF) {
 			return nil, nil
@@ -70,8 +70,7 @@ type tail struct {
 	started map[string]bool // streams whose newer entries were seen
 }
 
-// scan goes backwards through a file. When the tail begins in it, the cursor is
-// put there and done is true.
+// scan reads a file backwards. If the tail starts in this file, scan moves the cursor there and returns true.
 func (t *tail) scan(c *cursor) (done bool, err error) {
 	if err := c.unpack(); err != nil {
 		return false, err
@@ -109,8 +108,8 @@ func (t *tail) scan(c *cursor) (done bool, err error) {
 	return false, nil
 }
 
-// begins says whether a new line is met, going backwards: an entry without a
-// newline belongs to the one after it, unless it is its stream's last.
+// begins reports whether an entry, read backwards, counts as another line. A partial entry belongs to the following
+// one, unless it is the last of its stream.
 func (t *tail) begins(line []byte) bool {
 	e, err := decode(line)
 	if err != nil {
@@ -124,7 +123,7 @@ func (t *tail) begins(line []byte) bool {
 	return first || !e.Partial()
 }
 
-// lineEnd is the offset behind the last newline in the first size bytes of f; 0 if none.
+// lineEnd returns the offset after the last newline in the first size bytes of f, or 0.
 func lineEnd(f *os.File, size int64) (int64, error) {
 	buf := make([]byte, 4<<10)
 	for size > 0 {

@@ -1,9 +1,7 @@
-// Package logs writes and reads a container's output as JSON lines in the form
-// of docker's json-file driver.
+// Package logs writes and reads a container's output as JSON lines, in the format of docker's json-file driver.
 //
-// A directory holds json.log, the file being written, and json.log.1 (newest)
-// to json.log.N (oldest) after rotation, with .gz behind it once compressed. One process writes (the shim), any
-// number read.
+// A directory holds the current file json.log, and the rotated files json.log.1 (newest) to json.log.N (oldest), with
+// the suffix .gz once compressed. The shim is the only writer; there may be any number of readers.
 package logs
 
 import (
@@ -44,10 +42,10 @@ type Entry struct {
 	Attrs map[string]string
 }
 
-// Partial says that Line has no newline of its own.
+// Partial reports whether Line lacks a trailing newline.
 func (e Entry) Partial() bool { return !bytes.HasSuffix(e.Line, []byte{'\n'}) }
 
-// record is an Entry as the file has it.
+// record is the JSON form of an Entry.
 type record struct {
 	Log    string            `json:"log"`
 	Stream string            `json:"stream"`
@@ -85,8 +83,7 @@ func appendEntry(dst []byte, e Entry) []byte {
 	return append(dst, "\"}\n"...)
 }
 
-// appendString appends b as a JSON string. Bytes that are no UTF-8 become the
-// replacement character, as docker has it.
+// appendString appends b as a JSON string. As in docker, invalid UTF-8 becomes the replacement character.
 func appendString(dst, b []byte) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(dst, '"')

@@ -435,9 +435,9 @@ func TestEndlessLog(t *testing.T) {
 		size   int
 		stops  bool
 	}{
-		{"long", Limits{}, short, true},
-		{"short", Limits{}, short / 2, false},
-		{"rotated", Limits{MaxSize: 2 * short, MaxFiles: 2}, short, false},
+		{"long", Limits{}, smallLog, true},
+		{"short", Limits{}, smallLog / 2, false},
+		{"rotated", Limits{MaxSize: 2 * smallLog, MaxFiles: 2}, smallLog, false},
 	} {
 		dir, free := t.TempDir(), uint64(1<<20)
 		w := newWriter(t, dir, c.limits)
@@ -447,7 +447,7 @@ func TestEndlessLog(t *testing.T) {
 		}
 
 		free = 1 << 10
-		for range 2 * lookEvery / len(line) {
+		for range 2 * checkEvery / len(line) {
 			w.Write(Stdout, line, t0)
 		}
 

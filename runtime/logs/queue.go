@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Queue is a Writer behind a buffer: who writes never waits for the disk. What does not fit is dropped by the line and
-// reported in the log, as a full disk is.
+// Queue buffers writes to a Writer, so that callers never wait for the disk. Lines that do not fit are dropped, and
+// their number is reported in the log.
 type Queue struct {
 	w   *Writer
 	max int // bytes
 
-	mu     sync.Mutex
-	chunks []chunk
-	size   int // of the chunks, in bytes
-	lost   int // lines
-	lanes  map[string]*lane
-	closed bool
-	wake   chan struct{}
-	done   chan struct{}
+	mu      sync.Mutex
+	chunks  []chunk
+	size    int // of the chunks, in bytes
+	lost    int // lines
+	streams map[string]*lineState
+	closed  bool
+	wake    chan struct{}
+	done    chan struct{}
 }
 
 type chunk struct {
@@ -29,30 +29,30 @@ type chunk struct {
 	at   time.Time
 }
 
-// lane is where one stream stands.
-type lane struct {
+// lineState tracks the unfinished line of one stream.
+type lineState struct {
 	open     bool // in the middle of a line that is queued
 	skipping bool // in the middle of one that is dropped
 }
 
 var errFull = errors.New("the buffer was full")
 
-// NewQueue takes w over: Close closes it. max is in bytes.
+// NewQueue returns a Queue of max bytes that owns w.
 func NewQueue(w *Writer, max int) *Queue {
-	q := &Queue{w: w, max: max, lanes: map[string]*lane{}, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	q := &Queue{w: w, max: max, streams: map[string]*lineState{}, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	go q.run() // until Close, which waits for it
 	return q
 }
 
-// Write takes bytes as they come from a stream, and returns at once.
+// Write queues output of the named stream without blocking.
 func (q *Queue) Write(name string, p []byte, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	l := q.lanes[name]
+	l := q.streams[name]
 	if l == nil {
-		l = &lane{}
-		q.lanes[name] = l
+		l = &lineState{}
+		q.streams[name] = l
 	}
 
 	if p = q.skip(l, p); len(p) == 0 || q.closed {
@@ -60,7 +60,7 @@ func (q *Queue) Write(name string, p []byte, now time.Time) {
 	}
 
 	if q.size > 0 && q.size+len(p) > q.max {
-		if l.open { // its rest is lost: what follows is another line
+		if l.open { // terminate the queued line, whose rest is lost
 			q.push(chunk{name, []byte{'\n'}, now})
 		}
 		q.lost += bytes.Count(p, []byte{'\n'})
@@ -72,8 +72,8 @@ func (q *Queue) Write(name string, p []byte, now time.Time) {
 	l.open = p[len(p)-1] != '\n'
 }
 
-// skip drops what belongs to a line that is dropped.
-func (q *Queue) skip(l *lane, p []byte) []byte {
+// skip discards the remainder of a dropped line.
+func (q *Queue) skip(l *lineState, p []byte) []byte {
 	if !l.skipping {
 		return p
 	}
@@ -109,12 +109,13 @@ func (q *Queue) run() {
 	}
 }
 
-// drain writes what is queued now, then how much did not fit behind it. False when there was nothing.
+// drain writes the queued chunks and records the lines dropped after them. It reports whether there was any work.
 func (q *Queue) drain() bool {
 	q.mu.Lock()
 	chunks, lost := q.chunks, q.lost
 	q.chunks, q.lost = nil, 0
 	q.mu.Unlock()
+
 	for _, c := range chunks {
 		q.w.Write(c.name, c.text, c.at)
 		q.mu.Lock()

@@ -19,18 +19,16 @@ type Options struct {
 	Since, Until time.Time
 	// Tail is the number of last lines to begin with: negative all, 0 none.
 	Tail int
-	// Follow goes on with what is written after the call.
+	// Follow keeps reading as entries are written.
 	Follow bool
-	// Done, when closed, says that nothing more will be written: a follower
-	// reads to the end and stops. Nil: it follows until the context ends.
+	// Done is closed when the writer has finished; a follower then reads to the end and stops. It may be nil.
 	Done <-chan struct{}
-	// Idle, if set, is called whenever a follower has given all there is and is
-	// about to wait. Who collects entries hands them on then.
+	// Idle, if set, is called before a follower waits for more entries, so that the caller can flush.
 	Idle func()
 }
 
-// Read gives the entries of the log in dir, oldest first. A missing directory is
-// an empty log. It ends without an error when the context does.
+// Read yields the entries of the log in dir, oldest first. A missing directory is an empty log. Cancelling ctx ends the
+// sequence without an error.
 func Read(ctx context.Context, dir string, o Options) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		r := &reader{dir: dir, opts: o}
@@ -51,7 +49,7 @@ type reader struct {
 var errStop = errors.New("reader stopped")
 
 func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
-	// The watch comes before the first look, so that no write falls in between.
+	// Watch before the first read, so that no write is missed.
 	var wake *waker
 	if r.opts.Follow {
 		wake = newWaker(r.dir, r.opts.Until)
@@ -63,7 +61,7 @@ func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
 	}
 
 	for {
-		// Asked before reading: what was written before Done closed is read below.
+		// Check before reading, so that the last drain sees everything written before Done was closed.
 		last := !r.opts.Follow || wake.over(r.opts.Done)
 		err := r.drain(ctx, yield)
 		if errors.Is(err, errStop) {
@@ -125,8 +123,7 @@ func (r *reader) drain(ctx context.Context, yield func(Entry, error) bool) error
 			if err != nil || n == 0 {
 				return err
 			}
-			// A newer file exists, so the present one is complete only now:
-			// what came between its last read and the rotation is still in it.
+			// A newer file exists. Read the current one once more, for entries written just before the rotation.
 			continue
 		}
 
@@ -176,17 +173,17 @@ func (r *reader) close() {
 	}
 }
 
-// A rotation renames file by file, which a reader may walk into: it looks again, this often and after this long. A gap
-// that stays is a crash's, and is passed over.
+// A reader that races with the renames of a rotation retries. A gap in the numbers that persists was left by a crash,
+// and is ignored.
 const (
-	lookAgain = 300
-	lookPause = time.Millisecond
+	openRetries    = 300
+	openRetryDelay = time.Millisecond
 )
 
-// openNewer opens the files of a log that are newer than cur (nil: all), oldest first, as they are between two rotations.
+// openNewer opens a consistent set of the files newer than cur, oldest first. If cur is nil it opens all.
 func openNewer(dir string, cur *cursor) ([]*cursor, error) {
 	for try := 0; ; try++ {
-		last := try == lookAgain
+		last := try == openRetries
 		found, settled, err := openOnce(dir, cur)
 		if err != nil || settled || last {
 			return found, err
@@ -194,12 +191,12 @@ func openNewer(dir string, cur *cursor) ([]*cursor, error) {
 		for _, c := range found {
 			c.f.Close()
 		}
-		<-time.After(lookPause)
+		<-time.After(openRetryDelay)
 	}
 }
 
-// openOnce opens them as they are now, and tells whether no rotation went on meanwhile: the numbers have no gap, and each
-// name still leads to the file that was opened.
+// openOnce is one attempt of openNewer. settled reports that no rotation interfered: the numbers have no gap, and each
+// name still refers to the opened file.
 func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error) {
 	numbers, err := rotated(dir)
 	if err != nil {
@@ -237,7 +234,7 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 	return found, settled, nil
 }
 
-// rotated gives the numbers of a log's files, newest (0) first.
+// rotated returns the numbers of a log's files, newest (0) first.
 func rotated(dir string) ([]int, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -249,7 +246,8 @@ func rotated(dir string) ([]int, error) {
 		rest, ok := strings.CutPrefix(e.Name(), fileName)
 		n := 0
 		if ok && rest != "" {
-			if n, err = strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(rest, "."), gzSuffix)); err != nil || numbered(n) != strings.TrimSuffix(e.Name(), gzSuffix) {
+			n, err = strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(rest, "."), gzSuffix))
+			if err != nil || numbered(n) != strings.TrimSuffix(e.Name(), gzSuffix) {
 				continue
 			}
 		}
@@ -259,5 +257,5 @@ func rotated(dir string) ([]int, error) {
 	}
 
 	slices.Sort(out)
-	return slices.Compact(out), nil // a file is there in both forms for a moment
+	return slices.Compact(out), nil // during compression a file exists in both forms
 }

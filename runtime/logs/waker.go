@@ -11,7 +11,7 @@ import (
 // yet, or the user's inotify instances (128 by default) are used up.
 const pollInterval = 100 * time.Millisecond
 
-// waker tells a follower when to look again.
+// waker wakes a follower when the log may have grown.
 type waker struct {
 	watch *fsnotify.Watcher
 	poll  *time.Ticker
@@ -38,7 +38,7 @@ func newWaker(dir string, until time.Time) *waker {
 	return w
 }
 
-// over says that this is the last look.
+// over reports whether the follower must stop after the next read.
 func (w *waker) over(done <-chan struct{}) bool {
 	select {
 	case <-done:
@@ -48,12 +48,11 @@ func (w *waker) over(done <-chan struct{}) bool {
 	}
 }
 
-// wait returns when there may be more to read, or when the end has come; false
-// when the context ended.
+// wait blocks until there may be more to read, or following is over. It returns false if ctx is done.
 func (w *waker) wait(ctx context.Context, done <-chan struct{}) bool {
 	var (
 		events <-chan fsnotify.Event
-		errs   <-chan error // overflow: look, too
+		errs   <-chan error // an overflow also means new data
 		tick   <-chan time.Time
 		end    <-chan time.Time
 	)

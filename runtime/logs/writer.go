@@ -19,14 +19,14 @@ import (
 // a prompt appears at once.
 const partialDelay = 100 * time.Millisecond
 
-// Limits say when a log is rotated.
+// Limits control log rotation.
 type Limits struct {
 	// MaxSize is the size in bytes at which the file is rotated; 0: never.
 	MaxSize int64
 	// MaxFiles is how many files are kept, the current one included; less than 2
 	// means that rotation empties the file.
 	MaxFiles int
-	// Compress says that all files but the current one are compressed.
+	// Compress enables gzip for rotated files.
 	Compress bool
 }
 
@@ -38,33 +38,32 @@ type Writer struct {
 	limits Limits
 	attrs  map[string]string // of every entry
 
-	mu      sync.Mutex
-	file    *os.File
-	size    int64 // up to the end of the last whole entry
-	disk    room.FileSystem
-	look    int64 // the size at which the disk is looked at again
-	dropped int
-	noted   bool // the encoded entries begin with a report of dropped ones
-	cause   error
-	buf     []byte
-	streams map[string]*stream
-	closed  bool
+	mu        sync.Mutex
+	file      *os.File
+	size      int64 // up to the end of the last whole entry
+	disk      room.FileSystem
+	nextCheck int64 // the size at which to check the free space again
+	dropped   int
+	noted     bool // buf starts with a notice about dropped entries
+	cause     error
+	buf       []byte
+	streams   map[string]*stream
+	closed    bool
 
-	packing sync.WaitGroup // the compression of the newest rotated file
+	compressing sync.WaitGroup // the compression of the newest rotated file
 
-	sink Sink // nil: none
-	deaf bool // sink did not take the last entry
+	sink     Sink // nil: none
+	sinkDown bool // the last Send failed
 }
 
-// Sink is a place outside that a log goes to as well.
+// Sink is an external destination of a log.
 type Sink interface {
-	// Send takes one line; a partial one has no newline of its own.
+	// Send sends one line. A partial line has no trailing newline.
 	Send(at time.Time, fromStderr, partial bool, line []byte) error
 	Close() error
 }
 
-// NewForwarder sends entries to a sink, and keeps them in dir as NewWriter does; with an empty dir nothing is kept. Close closes the
-// sink, too.
+// NewForwarder is like NewWriter, but also sends entries to a sink, which it owns. If dir is empty, it writes no files.
 func NewForwarder(dir string, l Limits, attrs map[string]string, to Sink) (w *Writer, err error) {
 	w = &Writer{attrs: attrs, streams: map[string]*stream{}}
 	if dir != "" {
@@ -81,7 +80,7 @@ type stream struct {
 	name  string
 	held  []byte // start of a line
 	since time.Time
-	timer *time.Timer // writes held out if nothing follows
+	timer *time.Timer // flushes held if the line is not completed
 }
 
 // NewWriter opens the log in dir, which is made if absent. An entry that a
@@ -90,7 +89,7 @@ func NewWriter(dir string, l Limits, attrs map[string]string) (*Writer, error) {
 	if err := os.MkdirAll(dir, 0o710); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	if err := tidy(dir); err != nil {
+	if err := removeLeftovers(dir); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 
@@ -132,8 +131,8 @@ func (w *Writer) repair() error {
 	return w.file.Truncate(end)
 }
 
-// Write takes bytes as they come from a stream. Whole lines are in the file when
-// it returns; the start of a line follows within 100 ms.
+// Write appends output of the named stream. Complete lines are in the file when it returns, and a partial line within
+// partialDelay.
 func (w *Writer) Write(name string, p []byte, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -187,7 +186,7 @@ func cut(p []byte, n int) (line, rest []byte) {
 	return p[:n], p[n:]
 }
 
-// runeEnd is the length of b without a character that is cut in half at its end.
+// runeEnd returns the length of b without a trailing incomplete UTF-8 sequence.
 func runeEnd(b []byte) int {
 	for i := len(b) - 1; i >= 0 && i > len(b)-utf8.UTFMax; i-- {
 		if utf8.RuneStart(b[i]) {
@@ -209,20 +208,19 @@ func (w *Writer) flush(s *stream, n int) {
 	s.held = s.held[:copy(s.held, s.held[n:])]
 }
 
-// flushHeld writes the start of a line that nothing followed.
+// flushHeld writes a partial line after partialDelay.
 func (w *Writer) flushHeld(s *stream) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
 		return
 	}
-	// A character may be cut at a read's border; its rest comes with the next.
+	// A read may split a character; hold its first bytes back.
 	w.flush(s, runeEnd(s.held))
 	w.commit()
 }
 
-// append encodes an entry behind those of the same Write, so that a burst of
-// short lines is one system call.
+// append encodes an entry into buf, so that a burst of short lines takes one system call.
 func (w *Writer) append(e Entry) {
 	lost := w.forward(e)
 	if w.file == nil {
@@ -231,7 +229,8 @@ func (w *Writer) append(e Entry) {
 
 	w.note(e.Time)
 	if lost != nil {
-		w.buf = appendEntry(w.buf, Entry{Time: e.Time, Stream: Stderr, Line: fmt.Appendf(nil, "minictl: from here on the log is kept on this host only: %v\n", lost)})
+		text := fmt.Appendf(nil, "minictl: from here on the log is kept on this host only: %v\n", lost)
+		w.buf = appendEntry(w.buf, Entry{Time: e.Time, Stream: Stderr, Line: text})
 	}
 
 	start := len(w.buf)
@@ -249,15 +248,15 @@ func (w *Writer) append(e Entry) {
 	}
 }
 
-// forward sends an entry outside. The first one that does not arrive gives the reason.
+// forward sends an entry to the sink. Of consecutive failures it returns only the first.
 func (w *Writer) forward(e Entry) error {
 	if w.sink == nil {
 		return nil
 	}
 	err := w.sink.Send(e.Time, e.Stream == Stderr, e.Partial(), e.Line)
-	news := err != nil && !w.deaf
-	w.deaf = err != nil
-	if !news {
+	first := err != nil && !w.sinkDown
+	w.sinkDown = err != nil
+	if !first {
 		return nil
 	}
 	return err
@@ -293,7 +292,7 @@ func (w *Writer) commit() {
 
 	n, err := w.file.Write(w.buf)
 	whole := n
-	if err != nil { // half an entry would spoil the next: take it back
+	if err != nil { // a partial entry would corrupt the next one
 		whole = bytes.LastIndexByte(w.buf[:n], '\n') + 1
 		if whole < n {
 			_ = w.file.Truncate(w.size + int64(whole))
@@ -309,7 +308,7 @@ func (w *Writer) commit() {
 	}
 }
 
-// drop gives up the encoded entries from an offset on.
+// drop counts the entries in buf[from:] as lost.
 func (w *Writer) drop(from int, err error) {
 	w.dropped += bytes.Count(w.buf[from:], []byte{'\n'})
 	if w.noted {
@@ -322,7 +321,7 @@ func (w *Writer) drop(from int, err error) {
 	w.cause = err
 }
 
-// lose counts entries that somebody else had to drop.
+// lose counts entries that a Queue dropped.
 func (w *Writer) lose(n int, cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -333,7 +332,7 @@ func (w *Writer) lose(n int, cause error) {
 // rotate moves json.log to json.log.1 and so on. A reader keeps its open file,
 // which is complete by then.
 func (w *Writer) rotate() error {
-	w.packing.Wait()
+	w.compressing.Wait()
 	if err := w.shift(); err != nil {
 		return err
 	}
@@ -342,14 +341,14 @@ func (w *Writer) rotate() error {
 		return err
 	}
 	if w.limits.Compress && w.limits.MaxFiles > 1 {
-		w.packing.Go(func() {
-			_ = compress(filepath.Join(w.dir, numbered(1))) // it is as readable as it was
+		w.compressing.Go(func() {
+			_ = compress(filepath.Join(w.dir, numbered(1))) // on failure the plain file stays
 		})
 	}
 	return old.Close()
 }
 
-// shift gives each file the next name; the last one goes.
+// shift renumbers the files and removes the oldest.
 func (w *Writer) shift() error {
 	last := max(w.limits.MaxFiles-1, 0)
 	for _, suffix := range []string{"", gzSuffix} {
@@ -367,7 +366,7 @@ func (w *Writer) shift() error {
 	return nil
 }
 
-// Path is the file that a log's newest entries are in.
+// Path returns the current file of the log in dir.
 func Path(dir string) string { return filepath.Join(dir, fileName) }
 
 // numbered is the name of the i-th file, 0 being the current one.
@@ -402,8 +401,8 @@ func (w *Writer) Close() error {
 	}
 
 	w.commit()
-	w.note(time.Now()) // nothing follows that would bring it
+	w.note(time.Now()) // no later entry will carry the notice
 	w.commit()
-	w.packing.Wait()
+	w.compressing.Wait()
 	return errors.Join(append(errs, w.file.Close())...)
 }

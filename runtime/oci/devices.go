@@ -24,7 +24,7 @@ func nodes(devices []Device) []specs.LinuxDevice {
 	return out
 }
 
-// deviceRules adds what --device and --device-cgroup-rule open. A privileged container may use everything anyway.
+// deviceRules appends the rules for --device and --device-cgroup-rule. A privileged container needs none.
 func deviceRules(rules []specs.LinuxDeviceCgroup, h *mobycontainer.HostConfig, devices []Device) ([]specs.LinuxDeviceCgroup, error) {
 	if h.Privileged {
 		return rules, nil
@@ -60,7 +60,7 @@ func parseDeviceRule(text string) (specs.LinuxDeviceCgroup, error) {
 	return specs.LinuxDeviceCgroup{Allow: true, Type: f[1], Major: number(f[2]), Minor: number(f[3]), Access: f[4]}, nil
 }
 
-// ValidateDevices refuses rules and permissions that no kernel knows.
+// ValidateDevices checks the syntax of device rules and permissions.
 func ValidateDevices(h *mobycontainer.HostConfig) error {
 	for _, text := range h.DeviceCgroupRules {
 		if _, err := parseDeviceRule(text); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// ValidateHost refuses what this machine cannot honour and nobody should run without. Limits that its kernel lacks are
-// dropped with a warning instead: see [DropMissing].
+// ValidateHost rejects security options that this host cannot enforce, and invalid block I/O limits. Limits that the
+// kernel lacks only cause a warning; see [DropMissing].
 func ValidateHost(h *mobycontainer.HostConfig, host Host) error {
 	sec, err := container.NewSecurity(h.SecurityOpt)
 	if err != nil {
@@ -36,7 +36,7 @@ const weightRange = "Range of blkio weight is from 10 to 1000"
 // shmSize is docker's default size of /dev/shm in bytes.
 const shmSize = 64 << 20
 
-// Fill puts in what the wish leaves open, so that inspect shows it, as docker's does.
+// Fill sets docker's defaults explicitly, so that inspect shows them.
 func Fill(h *mobycontainer.HostConfig, host Host) {
 	if h.ShmSize == 0 {
 		h.ShmSize = shmSize
@@ -52,26 +52,26 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 			h.CgroupnsMode = mobycontainer.CgroupnsModePrivate
 		}
 	}
+
 	if s := h.MemorySwappiness; s != nil && *s < 0 {
 		h.MemorySwappiness = nil
 	}
-
 	if p := h.PidsLimit; p != nil && *p <= 0 {
 		h.PidsLimit = nil
 	}
+
 	if h.Privileged {
 		return
 	}
 	if h.MaskedPaths == nil {
 		h.MaskedPaths = maskedPaths()
 	}
-
 	if h.ReadonlyPaths == nil {
 		h.ReadonlyPaths = readonlyPaths()
 	}
 }
 
-// Warnings are docker's about wishes that do not do what one may think.
+// Warnings returns docker's warnings about settings with surprising effects.
 func Warnings(h *mobycontainer.HostConfig) []string {
 	out := []string{}
 	if h.OomKillDisable != nil && *h.OomKillDisable && h.Memory == 0 {
@@ -83,9 +83,9 @@ func Warnings(h *mobycontainer.HostConfig) []string {
 	return out
 }
 
-// validateBlockIO knows docker's bounds, in docker's words.
+// validateBlockIO checks docker's bounds, with docker's error texts.
 func validateBlockIO(r *mobycontainer.Resources) error {
-	bad := func(w uint16) bool { return w < 10 || w > 1000 }
+	bad := func(weight uint16) bool { return weight < 10 || weight > 1000 }
 	if r.BlkioWeight != 0 && bad(r.BlkioWeight) {
 		return fmt.Errorf("%s: %w", weightRange, errdefs.ErrInvalidArgument)
 	}
@@ -107,7 +107,7 @@ func validateBlockIO(r *mobycontainer.Resources) error {
 	return nil
 }
 
-// BlockDevices are the paths of the devices that have limits of their own.
+// BlockDevices returns the paths of the devices that have per-device limits.
 func BlockDevices(r *mobycontainer.Resources) []string {
 	paths := map[string]bool{}
 	for _, d := range r.BlkioWeightDevice {
@@ -121,12 +121,12 @@ func BlockDevices(r *mobycontainer.Resources) []string {
 	return slices.Sorted(maps.Keys(paths))
 }
 
-// throttles are the four lists, in the order of specs.LinuxBlockIO.
+// throttles returns the four throttle lists, in the order of specs.LinuxBlockIO.
 func throttles(r *mobycontainer.Resources) [4][]*blkiodev.ThrottleDevice {
 	return [4][]*blkiodev.ThrottleDevice{r.BlkioDeviceReadBps, r.BlkioDeviceWriteBps, r.BlkioDeviceReadIOps, r.BlkioDeviceWriteIOps}
 }
 
-// blockIO are the limits on block devices; nil without any.
+// blockIO returns the block I/O limits, or nil if there are none.
 func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIODevice) *specs.LinuxBlockIO {
 	b := &specs.LinuxBlockIO{}
 	given := h.BlkioWeight > 0 || len(h.BlkioWeightDevice) > 0
@@ -152,17 +152,17 @@ func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIOD
 	return b
 }
 
-// cgroupPath is below --cgroup-parent's path where there is one.
-func cgroupPath(w *Wish) string {
-	parent := w.Host.CgroupParent
-	if p := w.Spec.HostConfig.CgroupParent; p != "" {
+// cgroupPath returns the container's cgroup, below --cgroup-parent if that is set.
+func cgroupPath(in *Wish) string {
+	parent := in.Host.CgroupParent
+	if p := in.Spec.HostConfig.CgroupParent; p != "" {
 		parent = path.Clean("/" + p)
 	}
-	return path.Join(parent, w.Spec.ID)
+	return path.Join(parent, in.Spec.ID)
 }
 
-// sysctls are docker's: in a network namespace of its own any user may open any port and send pings. The NIS domain name
-// has a setting and no field. What the user asks for wins.
+// sysctls returns docker's defaults, overridden by the user's. In a private network namespace any user may bind any
+// port and ping. The NIS domain name is a sysctl because the spec has no field for it.
 func sysctls(c *mobycontainer.Config, h *mobycontainer.HostConfig, ownNet bool) map[string]string {
 	out := map[string]string{}
 	if ownNet {

@@ -19,13 +19,12 @@ const (
 	FlagMemorySwap        = "--memory-swap"
 )
 
-// DropMissing clears the limits that this machine's kernel has no means for and returns docker's warning about each: a
-// container that runs with one limit fewer is worth more than one that does not start. Which kernel it is may change
-// between a container's creation and its start.
+// DropMissing clears the limits that the kernel does not support, so that the container still starts, and returns
+// docker's warning for each. It runs at each start too, because the kernel may have changed since creation.
 func DropMissing(r *mobycontainer.Resources, host Host) []string {
 	var warnings []string
-	drop := func(flag string, asked bool, warning string, clearLimit func()) {
-		if asked && slices.Contains(host.Missing, flag) {
+	drop := func(flag string, requested bool, warning string, clearLimit func()) {
+		if requested && slices.Contains(host.Missing, flag) {
 			clearLimit()
 			warnings = append(warnings, "Your kernel does not support "+warning)
 		}
@@ -44,23 +43,18 @@ func DropMissing(r *mobycontainer.Resources, host Host) []string {
 	drop(FlagBlkioWeight, r.BlkioWeight != 0,
 		"Block I/O weight or the cgroup is not mounted. Weight discarded.",
 		func() { r.BlkioWeight = 0 })
-
 	drop(FlagBlkioWeightDevice, len(r.BlkioWeightDevice) > 0,
 		"Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.",
 		func() { r.BlkioWeightDevice = nil })
-
 	drop(FlagDeviceReadBps, len(r.BlkioDeviceReadBps) > 0,
 		"BPS Block I/O read limit or the cgroup is not mounted. Block I/O BPS read limit discarded.",
 		func() { r.BlkioDeviceReadBps = nil })
-
 	drop(FlagDeviceWriteBps, len(r.BlkioDeviceWriteBps) > 0,
 		"BPS Block I/O write limit or the cgroup is not mounted. Block I/O BPS write limit discarded.",
 		func() { r.BlkioDeviceWriteBps = nil })
-
 	drop(FlagDeviceReadIOps, len(r.BlkioDeviceReadIOps) > 0,
 		"IOPS Block read limit or the cgroup is not mounted. Block I/O IOPS read limit discarded.",
 		func() { r.BlkioDeviceReadIOps = nil })
-
 	drop(FlagDeviceWriteIOps, len(r.BlkioDeviceWriteIOps) > 0,
 		"IOPS Block write limit or the cgroup is not mounted. Block I/O IOPS write limit discarded.",
 		func() { r.BlkioDeviceWriteIOps = nil })

@@ -15,8 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Bind mounts a folder or file of the host, which a volume's is too. Read-only reaches as deep as asked for, or as the
-// kernel can.
+// Bind returns the OCI mount for a bind or volume. Read-only is recursive if m allows it and the kernel supports it.
 func Bind(m container.Mount, source string, host Host) (specs.Mount, error) {
 	propagation := m.Propagation
 	if propagation == "" {
@@ -46,8 +45,8 @@ func Bind(m container.Mount, source string, host Host) (specs.Mount, error) {
 	return out, nil
 }
 
-// rootPropagation is what the container's root must be for its mounts' propagation to have any effect (docker's rule):
-// runc would cut them off from the host's.
+// rootPropagation returns the root propagation that the mounts need, by docker's rule. Without it runc would detach
+// them from the host's mounts.
 func rootPropagation(mounts []specs.Mount) string {
 	out := ""
 	for _, m := range mounts {
@@ -63,13 +62,13 @@ func rootPropagation(mounts []specs.Mount) string {
 	return out
 }
 
-// SortMounts puts outer folders before what is mounted inside them, and leaves the order alone otherwise.
+// SortMounts stably sorts parent directories before the mounts inside them.
 func SortMounts(mounts []specs.Mount) {
 	depth := func(m specs.Mount) int { return strings.Count(strings.TrimRight(path.Clean(m.Destination), "/"), "/") }
 	slices.SortStableFunc(mounts, func(a, b specs.Mount) int { return depth(a) - depth(b) })
 }
 
-// Tmpfs are the --tmpfs and --mount type=tmpfs wishes.
+// Tmpfs returns the mounts for --tmpfs and --mount type=tmpfs.
 func Tmpfs(h *mobycontainer.HostConfig) []specs.Mount {
 	var out []specs.Mount
 	for target, opts := range h.Tmpfs {
@@ -79,8 +78,8 @@ func Tmpfs(h *mobycontainer.HostConfig) []specs.Mount {
 		}
 		out = append(out, specs.Mount{Type: "tmpfs", Source: "tmpfs", Destination: target, Options: o})
 	}
-
 	slices.SortFunc(out, func(a, b specs.Mount) int { return strings.Compare(a.Destination, b.Destination) })
+
 	for _, m := range h.Mounts {
 		if m.Type != mount.TypeTmpfs {
 			continue

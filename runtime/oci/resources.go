@@ -22,7 +22,7 @@ func resources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
 			if swap == 0 { // docker's default: as much swap as memory
 				swap = 2 * h.Memory
 			}
-			if !slices.Contains(host.Missing, FlagMemorySwap) { // runc would fail for want of the file
+			if !slices.Contains(host.Missing, FlagMemorySwap) { // runc would fail on the missing control file
 				m.Swap = &swap
 			}
 		}
@@ -44,10 +44,10 @@ func resources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
 	return r
 }
 
-// UpdatedResources are the limits of a running container alone: its devices stay as they are.
+// UpdatedResources returns the limits to apply to a running container. Device rules are left unchanged.
 func UpdatedResources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
-	wished := *h
-	h = &wished
+	clone := *h
+	h = &clone
 	DropMissing(&h.Resources, host)
 
 	r := resources(h, host)
@@ -81,7 +81,7 @@ func cpu(h *mobycontainer.HostConfig) *specs.LinuxCPU {
 	return c
 }
 
-// devices is the device cgroup's list: all closed, then what every container may use (devices.rst; docker's list).
+// devices returns docker's default device cgroup rules: deny all, then allow the standard devices (devices.rst).
 func devices(h *mobycontainer.HostConfig) []specs.LinuxDeviceCgroup {
 	if h.Privileged {
 		return []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
@@ -101,7 +101,8 @@ func devices(h *mobycontainer.HostConfig) []specs.LinuxDeviceCgroup {
 	allow("c", -1, -1, "m")
 	allow("b", -1, -1, "m")
 
-	for _, n := range [][2]int64{{1, 3}, {1, 5}, {1, 7}, {1, 8}, {1, 9}, {5, 0}, {5, 1}, {5, 2}} { // null zero full random urandom tty console ptmx
+	// null, zero, full, random, urandom, tty, console, ptmx
+	for _, n := range [][2]int64{{1, 3}, {1, 5}, {1, 7}, {1, 8}, {1, 9}, {5, 0}, {5, 1}, {5, 2}} {
 		allow("c", n[0], n[1], "rwm")
 	}
 
@@ -124,8 +125,8 @@ func rlimits(h *mobycontainer.HostConfig, own map[string]specs.POSIXRlimit) (out
 	return out, warnings
 }
 
-// bound keeps the capabilities that the machine has. Only a privileged container asks for everything there is, so only
-// for a named one is its absence worth a word.
+// bound drops the capabilities that the host lacks. It warns about each, unless the container is privileged and so did
+// not name them.
 func bound(caps, have []string, privileged bool) (out, warnings []string) {
 	if have == nil {
 		return caps, nil

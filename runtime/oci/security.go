@@ -32,7 +32,8 @@ func allCapabilities() []string {
 		"CAP_CHECKPOINT_RESTORE")
 }
 
-// capabilities are docker's default set with what was added and dropped; names with or without CAP_, in any case.
+// capabilities applies --cap-add and --cap-drop to docker's default set. Names are case-insensitive, and CAP_ is
+// optional.
 func capabilities(h *mobycontainer.HostConfig) ([]string, error) {
 	if h.Privileged {
 		return allCapabilities(), nil
@@ -79,8 +80,8 @@ func capabilityNames(names []string) ([]string, error) {
 	return out, nil
 }
 
-// security closes what docker closes: kernel files, and system calls by its default seccomp profile. A privileged
-// container has a profile only if one was given.
+// security sets docker's masked paths, read-only paths and seccomp profile. A privileged container gets only an
+// explicit profile.
 func security(s *specs.Spec, h *mobycontainer.HostConfig, sec container.Security, host Host) error {
 	var err error
 	if h.Privileged {
@@ -111,8 +112,9 @@ func security(s *specs.Spec, h *mobycontainer.HostConfig, sec container.Security
 	return nil
 }
 
-// defaultProfile is docker's. Each architecture in it makes the filter longer, which runc compiles anew for every process: the
-// one for x32 is a third of that. Where the kernel runs no programs of it, a call in its way ends the process.
+// defaultProfile returns docker's seccomp profile without the architectures that the kernel cannot run. runc compiles
+// the filter for every process, and x32 alone is a third of it. A system call of an omitted architecture kills the
+// process.
 func defaultProfile(s *specs.Spec, host Host) (*specs.LinuxSeccomp, error) {
 	p, err := seccomp.GetDefaultProfile(s)
 	if err != nil {
@@ -130,7 +132,7 @@ func maskedPaths() []string {
 	}, thermalPaths("/sys/devices/system/cpu")...)
 }
 
-// thermalPaths count how often each processor grew too hot, which tells a container what others compute on it.
+// thermalPaths returns the CPUs' throttle counters, which are a side channel between containers.
 func thermalPaths(cpus string) []string {
 	paths, _ := filepath.Glob(filepath.Join(cpus, "cpu*", "thermal_throttle")) // only a bad pattern fails
 	return paths
@@ -148,7 +150,7 @@ func loadProfile(text string, s *specs.Spec) (*specs.LinuxSeccomp, error) {
 	return p, nil
 }
 
-// ValidateSeccomp refuses a profile that cannot be read.
+// ValidateSeccomp rejects a profile that cannot be parsed.
 func ValidateSeccomp(sec container.Security) error {
 	if sec.Seccomp == "" || sec.Seccomp == container.Unconfined {
 		return nil
@@ -157,7 +159,7 @@ func ValidateSeccomp(sec container.Security) error {
 	return err
 }
 
-// AppArmor is the profile that a container's processes run under; empty where the kernel has none.
+// AppArmor returns a container's profile, or "" if the host lacks AppArmor.
 func AppArmor(h *mobycontainer.HostConfig, sec container.Security, host Host) string {
 	switch {
 	case host.AppArmor == "":
@@ -170,7 +172,7 @@ func AppArmor(h *mobycontainer.HostConfig, sec container.Security, host Host) st
 	return host.AppArmor
 }
 
-// CapabilityNames gives the names of the bits in a capability set, by the numbers of linux/capability.h.
+// CapabilityNames returns the names of the bits in a capability set, numbered as in linux/capability.h.
 func CapabilityNames(bits uint64) []string {
 	byNumber := []string{
 		"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_DAC_READ_SEARCH", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_SETGID", "CAP_SETUID",

@@ -1,5 +1,5 @@
-// Package oci turns a container's Spec into the OCI runtime specification that runc executes. It is pure: whatever comes
-// from the machine is handed in.
+// Package oci turns a container's Spec into the OCI runtime specification that runc executes. Callers pass in the
+// machine's properties as a Host.
 package oci
 
 import (
@@ -19,57 +19,58 @@ import (
 // version is the runtime-spec version stated in every bundle. runc 1.1 and crun 1.8 both refuse newer ones.
 const version = "1.0.2"
 
-// Host is what the specification depends on besides the container.
+// Host holds the properties of the machine that the specification depends on.
 type Host struct {
-	Rlimits      map[string]specs.POSIXRlimit // the daemon's own: no container may exceed the hard limits without CAP_SYS_RESOURCE
-	Capabilities []string                     // the daemon's bounding set: runc refuses to give what the machine lacks
+	Rlimits      map[string]specs.POSIXRlimit // the daemon's; exceeding the hard limits needs CAP_SYS_RESOURCE
+	Capabilities []string                     // the daemon's bounding set; runc fails on any other capability
 	CgroupParent string                       // path below each controller's root
 	CgroupV2     bool
-	// Missing are the limits that this machine's kernel has no means for, as the flags users know.
+	// Missing lists the flags of the limits that the kernel does not support.
 	Missing []string
-	// NotRun are architectures whose programs the kernel refuses.
+	// NotRun lists the architectures whose programs the kernel cannot run.
 	NotRun []specs.Arch
 	// AppArmor is the profile that containers get by default; empty: the kernel has no AppArmor.
 	AppArmor string
-	// RecursiveReadOnly: the kernel can make what is mounted below a mount read-only too (mount_setattr(2), Linux 5.12).
+	// RecursiveReadOnly is set if the kernel can make submounts read-only (mount_setattr(2), Linux 5.12).
 	RecursiveReadOnly bool
 }
 
-// Wish is one container's process as it should be.
+// Wish is a container's Spec together with everything that the engine resolved for one run.
 type Wish struct {
 	Spec   *container.Spec
 	User   specs.User
 	Home   string        // of that user; empty: no HOME is set
 	Netns  string        // network namespace file; empty: the host's
 	Mounts []specs.Mount // binds, in the order given
-	// Devices are the host's that it is given, on top of those every container has.
+	// Devices are host devices to add to the standard ones.
 	Devices []Device
-	// BlockDevices are the numbers of those that have limits, by path.
+	// BlockDevices maps the paths of devices with I/O limits to their numbers.
 	BlockDevices map[string]specs.LinuxBlockIODevice
-	PIDNS        string // another container's pid namespace file; empty: as the modes say
+	PIDNS        string // another container's pid namespace file; empty: follow the mode
 	IPCNS        string // likewise
-	ShmDir       string // host folder that is its /dev/shm; empty: a tmpfs of its own
+	ShmDir       string // host directory to mount at /dev/shm; empty: a private tmpfs
 	Init         string // host path of the init that runs the command; empty: the command is pid 1 itself
 	Host         Host
 }
 
-// Build makes the specification. Warnings tell what had to be clamped to what this machine can give.
-func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
-	c := w.Spec.Config
-	wished := *w.Spec.HostConfig
-	h := &wished
-	dropped := DropMissing(&h.Resources, w.Host)
+// Build returns the runtime specification, and a warning for each setting that was reduced to fit this machine.
+func Build(in Wish) (s *specs.Spec, warnings []string, err error) {
+	c := in.Spec.Config
+	clone := *in.Spec.HostConfig
+	h := &clone
+	dropped := DropMissing(&h.Resources, in.Host)
 
-	args := w.Spec.Args()
+	args := in.Spec.Args()
 	if len(args) == 0 {
 		return nil, nil, fmt.Errorf("no command specified: neither the image nor the command line gives one: %w", errdefs.ErrInvalidArgument)
 	}
+
 	caps, err := capabilities(h)
 	if err != nil {
 		return nil, nil, err
 	}
-	caps, unavailable := bound(caps, w.Host.Capabilities, h.Privileged)
-	rlimits, clamped := rlimits(h, w.Host.Rlimits)
+	caps, unavailable := bound(caps, in.Host.Capabilities, h.Privileged)
+	rlimits, clamped := rlimits(h, in.Host.Rlimits)
 	warnings = slices.Concat(dropped, unavailable, clamped)
 
 	cwd := c.WorkingDir
@@ -77,7 +78,7 @@ func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
 		cwd = "/"
 	}
 
-	if w.Init != "" {
+	if in.Init != "" {
 		args = append([]string{initPath, "--"}, args...)
 	}
 
@@ -86,37 +87,37 @@ func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
 		return nil, nil, err
 	}
 
-	limits := resources(h, w.Host)
-	limits.BlockIO = blockIO(h, w.BlockDevices)
-	if limits.Devices, err = deviceRules(limits.Devices, h, w.Devices); err != nil {
+	limits := resources(h, in.Host)
+	limits.BlockIO = blockIO(h, in.BlockDevices)
+	if limits.Devices, err = deviceRules(limits.Devices, h, in.Devices); err != nil {
 		return nil, nil, err
 	}
 
 	s = &specs.Spec{
 		Version:  version,
-		Hostname: w.Spec.Hostname(),
+		Hostname: in.Spec.Hostname(),
 		Root:     &specs.Root{Path: "rootfs", Readonly: h.ReadonlyRootfs},
 		Process: &specs.Process{
 			Terminal: c.Tty,
-			User:     w.User,
+			User:     in.User,
 			Args:     args,
-			Env:      Env(c, w.Home, c.Env),
+			Env:      Env(c, in.Home, c.Env),
 			Cwd:      cwd,
 			Capabilities: &specs.LinuxCapabilities{
 				Bounding: caps, Effective: caps, Permitted: caps,
 			},
 			Rlimits:         rlimits,
-			OOMScoreAdj:     &h.OomScoreAdj, // 0 as well: the shim's own, which the daemon's is behind, is no container's
+			OOMScoreAdj:     &h.OomScoreAdj, // set 0 too, or the container would inherit the shim's score
 			NoNewPrivileges: sec.NoNewPrivileges,
-			ApparmorProfile: AppArmor(h, sec, w.Host),
+			ApparmorProfile: AppArmor(h, sec, in.Host),
 		},
 		Annotations: h.Annotations,
 		Linux: &specs.Linux{
-			CgroupsPath: cgroupPath(&w),
-			Namespaces:  namespaces(h, &w),
+			CgroupsPath: cgroupPath(&in),
+			Namespaces:  namespaces(h, &in),
 			Resources:   limits,
-			Devices:     nodes(w.Devices),
-			Sysctl:      sysctls(c, h, w.Netns != ""),
+			Devices:     nodes(in.Devices),
+			Sysctl:      sysctls(c, h, in.Netns != ""),
 		},
 	}
 
@@ -128,33 +129,34 @@ func Build(w Wish) (s *specs.Spec, warnings []string, err error) {
 	}
 
 	s.Process.User.Umask = h.Umask
-	s.Mounts = append(defaultMounts(h, sec, w.ShmDir), w.Mounts...)
-	s.Linux.RootfsPropagation = rootPropagation(w.Mounts)
-	if w.Init != "" {
-		s.Mounts = append(s.Mounts, specs.Mount{Destination: initPath, Type: "bind", Source: w.Init, Options: []string{"bind", "ro"}})
+	s.Mounts = append(defaultMounts(h, sec, in.ShmDir), in.Mounts...)
+	s.Linux.RootfsPropagation = rootPropagation(in.Mounts)
+	if in.Init != "" {
+		s.Mounts = append(s.Mounts, specs.Mount{Destination: initPath, Type: "bind", Source: in.Init, Options: []string{"bind", "ro"}})
 	}
-	if err := security(s, h, sec, w.Host); err != nil {
+	if err := security(s, h, sec, in.Host); err != nil {
 		return nil, nil, err
 	}
 	return s, warnings, nil
 }
 
-// Env is the process's environment: docker's PATH, HOSTNAME, TERM with a terminal, HOME, then what was asked for, which wins.
-func Env(c *mobycontainer.Config, home string, asked []string) []string {
+// Env returns a process's environment: docker's PATH, HOSTNAME, TERM (with a terminal) and HOME, overridden by
+// requested.
+func Env(c *mobycontainer.Config, home string, requested []string) []string {
 	env := []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOSTNAME=" + c.Hostname}
 	if c.Tty {
 		env = append(env, "TERM=xterm")
 	}
-	env = SetEnv(env, asked)
+	env = SetEnv(env, requested)
 	if home != "" && !slices.ContainsFunc(env, func(kv string) bool { return strings.HasPrefix(kv, "HOME=") }) {
 		env = append(env, "HOME="+home)
 	}
 	return env
 }
 
-// SetEnv lets each variable of asked replace or join env. A bare name takes a variable out: docker's rule.
-func SetEnv(env, asked []string) []string {
-	for _, kv := range asked {
+// SetEnv merges requested into env. As in docker, a name without "=" unsets the variable.
+func SetEnv(env, requested []string) []string {
+	for _, kv := range requested {
 		k, _, set := strings.Cut(kv, "=")
 		if !set {
 			env = slices.DeleteFunc(env, func(e string) bool { return strings.HasPrefix(e, k+"=") })
@@ -170,24 +172,24 @@ func SetEnv(env, asked []string) []string {
 	return env
 }
 
-func namespaces(h *mobycontainer.HostConfig, w *Wish) []specs.LinuxNamespace {
+func namespaces(h *mobycontainer.HostConfig, in *Wish) []specs.LinuxNamespace {
 	ns := []specs.LinuxNamespace{{Type: specs.MountNamespace}}
 	if !h.PidMode.IsHost() {
-		ns = append(ns, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: w.PIDNS})
+		ns = append(ns, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: in.PIDNS})
 	}
 	if !h.IpcMode.IsHost() {
-		ns = append(ns, specs.LinuxNamespace{Type: specs.IPCNamespace, Path: w.IPCNS})
+		ns = append(ns, specs.LinuxNamespace{Type: specs.IPCNamespace, Path: in.IPCNS})
 	}
 	if !h.UTSMode.IsHost() {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.UTSNamespace})
 	}
 
-	if w.Netns != "" {
-		ns = append(ns, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: w.Netns})
+	if in.Netns != "" {
+		ns = append(ns, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: in.Netns})
 	}
 
 	// docker's default: a cgroup namespace of its own on v2, the host's on v1.
-	if h.CgroupnsMode.IsPrivate() || w.Host.CgroupV2 && !h.CgroupnsMode.IsHost() {
+	if h.CgroupnsMode.IsPrivate() || in.Host.CgroupV2 && !h.CgroupnsMode.IsHost() {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.CgroupNamespace})
 	}
 	return ns
@@ -231,7 +233,7 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 	return m
 }
 
-// ExecWish is one more process in a running container.
+// ExecWish describes an additional process in a running container.
 type ExecWish struct {
 	Args, Env []string
 	Cwd       string
@@ -243,24 +245,25 @@ type ExecWish struct {
 	Privileged bool
 }
 
-// Exec is that process with what it inherits from its container: environment, folder, capabilities, limits.
-func Exec(s *container.Spec, w ExecWish) (*specs.Process, error) {
+// Exec returns the process of an exec, which inherits the container's environment, working directory, capabilities and
+// limits.
+func Exec(s *container.Spec, in ExecWish) (*specs.Process, error) {
 	caps, err := capabilities(s.HostConfig)
 	if err != nil {
 		return nil, err
 	}
-	if w.Privileged {
+	if in.Privileged {
 		caps = allCapabilities()
 	}
 
-	caps, _ = bound(caps, w.Host.Capabilities, s.HostConfig.Privileged)
+	caps, _ = bound(caps, in.Host.Capabilities, s.HostConfig.Privileged)
 	sec, err := container.NewSecurity(s.HostConfig.SecurityOpt)
 	if err != nil {
 		return nil, err
 	}
 
-	limits, _ := rlimits(s.HostConfig, w.Host.Rlimits)
-	cwd := w.Cwd
+	limits, _ := rlimits(s.HostConfig, in.Host.Rlimits)
+	cwd := in.Cwd
 	if cwd == "" {
 		cwd = s.Config.WorkingDir
 	}
@@ -269,16 +272,16 @@ func Exec(s *container.Spec, w ExecWish) (*specs.Process, error) {
 	}
 
 	c := *s.Config
-	c.Tty = w.TTY
-	user := w.User
+	c.Tty = in.TTY
+	user := in.User
 	user.Umask = s.HostConfig.Umask
 
 	return &specs.Process{
-		Terminal: w.TTY, User: user, Args: w.Args, Cwd: cwd, Rlimits: limits,
-		Env:             Env(&c, w.Home, SetEnv(slices.Clone(c.Env), w.Env)),
+		Terminal: in.TTY, User: user, Args: in.Args, Cwd: cwd, Rlimits: limits,
+		Env:             Env(&c, in.Home, SetEnv(slices.Clone(c.Env), in.Env)),
 		Capabilities:    &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps},
 		OOMScoreAdj:     &s.HostConfig.OomScoreAdj,
 		NoNewPrivileges: sec.NoNewPrivileges,
-		ApparmorProfile: AppArmor(s.HostConfig, sec, w.Host),
+		ApparmorProfile: AppArmor(s.HostConfig, sec, in.Host),
 	}, nil
 }

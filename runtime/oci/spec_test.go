@@ -187,30 +187,30 @@ func TestUser(t *testing.T) {
 	passwd := []byte("root:x:0:0:root:/root:/bin/sh\nwww:x:33:34:www:/var/www:/bin/sh\n")
 	group := []byte("root:x:0:\nextra:x:50:www\nops:x:60:\n")
 	for _, c := range []struct {
-		asked string
-		extra []string
-		want  specs.User
-		home  string
-		bad   bool
+		requested string
+		extra     []string
+		want      specs.User
+		home      string
+		bad       bool
 	}{
-		{asked: "", want: specs.User{AdditionalGids: []uint32{0}}, home: "/root"},
-		{asked: "www", want: specs.User{UID: 33, GID: 34, AdditionalGids: []uint32{34, 50}}, home: "/var/www"},
-		{asked: "www:ops", want: specs.User{UID: 33, GID: 60, AdditionalGids: []uint32{60}}, home: "/var/www"},
-		{asked: "7:8", want: specs.User{UID: 7, GID: 8, AdditionalGids: []uint32{8}}, home: "/"},
-		{asked: "7:8", extra: []string{"8"}, want: specs.User{UID: 7, GID: 8, AdditionalGids: []uint32{8}}, home: "/"},
-		{asked: "7", extra: []string{"ops", "70"}, want: specs.User{UID: 7, AdditionalGids: []uint32{0, 60, 70}}, home: "/"},
-		{asked: "nobody-here", bad: true},
+		{requested: "", want: specs.User{AdditionalGids: []uint32{0}}, home: "/root"},
+		{requested: "www", want: specs.User{UID: 33, GID: 34, AdditionalGids: []uint32{34, 50}}, home: "/var/www"},
+		{requested: "www:ops", want: specs.User{UID: 33, GID: 60, AdditionalGids: []uint32{60}}, home: "/var/www"},
+		{requested: "7:8", want: specs.User{UID: 7, GID: 8, AdditionalGids: []uint32{8}}, home: "/"},
+		{requested: "7:8", extra: []string{"8"}, want: specs.User{UID: 7, GID: 8, AdditionalGids: []uint32{8}}, home: "/"},
+		{requested: "7", extra: []string{"ops", "70"}, want: specs.User{UID: 7, AdditionalGids: []uint32{0, 60, 70}}, home: "/"},
+		{requested: "nobody-here", bad: true},
 	} {
-		got, home, err := User(c.asked, passwd, group, c.extra)
+		got, home, err := User(c.requested, passwd, group, c.extra)
 		if c.bad {
 			if !errdefs.IsInvalidArgument(err) {
-				t.Errorf("%s: %v", c.asked, err)
+				t.Errorf("%s: %v", c.requested, err)
 			}
 			continue
 		}
 		slices.Sort(got.AdditionalGids)
 		if err != nil || got.UID != c.want.UID || got.GID != c.want.GID || !slices.Equal(got.AdditionalGids, c.want.AdditionalGids) || home != c.home {
-			t.Errorf("%q: %+v home %s, %v", c.asked, got, home, err)
+			t.Errorf("%q: %+v home %s, %v", c.requested, got, home, err)
 		}
 	}
 }

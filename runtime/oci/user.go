@@ -11,13 +11,13 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// User resolves what -u says against the container's own passwd and group files (either may be nil: numbers and the
-// empty user, which is root, need none). It also gives the user's home folder.
-func User(asked string, passwd, group []byte, extra []string) (specs.User, string, error) {
+// User resolves -u against the container's passwd and group files, and also returns the home directory. The files may
+// be nil for numeric IDs and for the empty user, which is root.
+func User(requested string, passwd, group []byte, extra []string) (specs.User, string, error) {
 	defaults := &user.ExecUser{Home: "/"}
-	u, err := user.GetExecUser(asked, defaults, bytes.NewReader(passwd), bytes.NewReader(group))
+	u, err := user.GetExecUser(requested, defaults, bytes.NewReader(passwd), bytes.NewReader(group))
 	if err != nil {
-		name, _, _ := strings.Cut(asked, ":")
+		name, _, _ := strings.Cut(requested, ":")
 		return specs.User{}, "", fmt.Errorf("unable to find user %s: no matching entries in passwd file: %w", name, errdefs.ErrInvalidArgument)
 	}
 
@@ -44,10 +44,10 @@ func User(asked string, passwd, group []byte, extra []string) (specs.User, strin
 	return out, home, nil
 }
 
-// NeedsFiles tells whether User must see the container's files: a name has to be looked up.
-func NeedsFiles(asked string, extra []string) bool {
+// NeedsFiles reports whether User has to look up a name in the container's files.
+func NeedsFiles(requested string, extra []string) bool {
 	numeric := func(s string) bool { return strings.Trim(s, "0123456789") == "" }
-	u, g, _ := strings.Cut(asked, ":")
+	u, g, _ := strings.Cut(requested, ":")
 	if !numeric(u) || !numeric(g) {
 		return true
 	}

@@ -1,5 +1,4 @@
-// Package plain reads streams that are compressed. How is told by their first bytes, as docker does it: a client need not
-// say.
+// Package plain decompresses streams. Like docker, it detects the format from the first bytes.
 package plain
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// What the formats begin with: RFC 1952, RFC 8878 (section 3.1.1), bzip2's and xz's own descriptions.
+// Magic numbers, from RFC 1952, RFC 8878 (section 3.1.1) and the bzip2 and xz formats.
 const (
 	magicGzip  = "\x1f\x8b"
 	magicBzip2 = "BZh"
@@ -26,14 +25,14 @@ const (
 	magicXz    = "\xfd7zXZ\x00"
 )
 
-// What a stream's own header may ask for as memory, in bytes. The windows of `xz -9` (64 MiB, and a little) and of
-// `zstd --ultra -22` (128 MiB) are below.
+// Limits on the memory that a stream's header may demand. They admit `xz -9` (just over 64 MiB) and `zstd --ultra -22`
+// (128 MiB).
 const (
 	maxZstdWindow = 128 << 20
 	maxXzMemory   = "128MiB"
 )
 
-// Format names how what begins with head is compressed: gzip, bzip2, zstd or xz; empty is not at all.
+// Format returns the compression of data that starts with head: gzip, bzip2, zstd, xz, or "" for none.
 func Format(head []byte) string {
 	for magic, name := range map[string]string{magicGzip: "gzip", magicBzip2: "bzip2", magicZstd: "zstd", magicXz: "xz"} {
 		if bytes.HasPrefix(head, []byte(magic)) {
@@ -43,11 +42,11 @@ func Format(head []byte) string {
 	return ""
 }
 
-// Open gives what is in a stream, which may be compressed with gzip, bzip2, zstd or xz. For xz the program of that name
-// is run, as docker does; ctx ends it. The reader must be closed.
+// Open returns the decompressed contents of a possibly compressed stream. For xz it runs the xz program, as docker
+// does, until ctx is done. The caller must close the reader.
 func Open(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	b := bufio.NewReader(in)
-	head, _ := b.Peek(len(magicXz)) // what is too short is not compressed
+	head, _ := b.Peek(len(magicXz)) // a shorter stream is not compressed
 	switch Format(head) {
 	case "gzip":
 		return gzip.NewReader(b)
@@ -65,7 +64,7 @@ func Open(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	return io.NopCloser(b), nil
 }
 
-// openXz runs xz, which keeps to a bound of memory whatever the stream says; no package in Go does.
+// openXz runs xz, which unlike the Go packages can enforce a memory limit.
 func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	program, err := exec.LookPath("xz")
 	if err != nil {
@@ -74,11 +73,11 @@ func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, program, "--decompress", "--stdout", "--quiet", "--threads=1", "--memlimit-decompress="+maxXzMemory)
-	var said bytes.Buffer
-	cmd.Stdin, cmd.Stderr = in, &said
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stderr = in, &stderr
 	out, to := io.Pipe()
 	cmd.Stdout = to
-	cmd.WaitDelay = time.Second // the sender may be silent when the program has ended
+	cmd.WaitDelay = time.Second // reading from in may block after xz has exited
 
 	if err := cmd.Start(); err != nil {
 		cancel()
@@ -90,14 +89,14 @@ func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 		defer close(x.ended)
 		err := cmd.Wait()
 		if err != nil {
-			err = fmt.Errorf("xz: %w: %s", err, bytes.TrimSpace(said.Bytes()))
+			err = fmt.Errorf("xz: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
 		}
 		to.CloseWithError(err)
 	}()
 	return x, nil
 }
 
-// xz is a program that decompresses.
+// xz reads the output of an xz process.
 type xz struct {
 	*io.PipeReader
 	cancel context.CancelFunc

@@ -19,8 +19,7 @@ const (
 	notFound  = 127
 )
 
-// Main runs args, with an optional "--" before them, and gives the program's exit code: 128 + the signal's number for one
-// that a signal ended.
+// Main runs args, after an optional "--", and returns the program's exit code, or 128 plus the signal that killed it.
 func Main(args []string) int {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
@@ -37,7 +36,7 @@ func Main(args []string) int {
 		return fail(err, cannotRun)
 	}
 
-	// Before the program: what it sends at once is not lost, and no child's end either.
+	// Subscribe before starting the program, so that no early signal or SIGCHLD is lost.
 	signals := make(chan os.Signal, 128)
 	signal.Notify(signals)
 	pid, err := start(path, args)
@@ -48,13 +47,13 @@ func Main(args []string) int {
 	for s := range signals {
 		sig, ok := s.(syscall.Signal)
 		switch {
-		case !ok || sig == syscall.SIGURG: // Go's scheduler sends itself that one all the time
+		case !ok || sig == syscall.SIGURG: // the Go runtime uses SIGURG for preemption
 		case sig == syscall.SIGCHLD:
 			if code, ended := reap(pid); ended {
 				return code
 			}
 		default:
-			_ = syscall.Kill(pid, sig) // it has ended: its SIGCHLD is on the way
+			_ = syscall.Kill(pid, sig) // if it has exited, SIGCHLD follows
 		}
 	}
 	return cannotRun // the channel is never closed
@@ -75,7 +74,7 @@ func start(path string, args []string) (int, error) {
 	})
 }
 
-// reap collects whoever has ended: signals coalesce, so one may stand for many.
+// reap waits for all exited children, since one SIGCHLD may stand for several.
 func reap(main int) (code int, ended bool) {
 	for {
 		var st syscall.WaitStatus

@@ -17,10 +17,11 @@ import (
 // cgroupRoot is where every hierarchy is mounted.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// expectMove is called when runc, in a moment, will move a process into the container's cgroup. The first move in a while
-// waits for an RCU grace period, some 10 ms in which nothing else goes on (kernel, admin-guide/cgroup-v2.rst on
-// favordynmods); moves that follow within about as long do not. So that wait is taken now, beside runc's own start, by a
-// move that changes nothing: ours to where we are. Where it cannot be done all goes as well, only later.
+// expectMove speeds up runc's imminent move of a process into the container's cgroup.
+//
+// The first cgroup migration after a pause waits about 10 ms for an RCU grace period; those right after it do not (see
+// favordynmods in the kernel's admin-guide/cgroup-v2.rst). A no-op migration of the shim takes that wait in parallel
+// with runc's start-up. Failure only costs time.
 func expectMove(ctx context.Context) {
 	procs, err := ownProcs()
 	if err == nil {
@@ -31,7 +32,7 @@ func expectMove(ctx context.Context) {
 	}
 }
 
-// stay moves this process to the cgroup that it is in. The second time is free, and makes the effect last.
+// stay moves this process into its current cgroup. The second write is free, and extends the effect.
 func stay(procs string) error {
 	for range 2 {
 		if err := os.WriteFile(procs, []byte("0"), 0); err != nil { // 0 is the writer itself
@@ -41,7 +42,7 @@ func stay(procs string) error {
 	return nil
 }
 
-// ownProcs is the cgroup.procs of a cgroup that this process is in, in any of the hierarchies: they share the lock.
+// ownProcs returns the cgroup.procs file of this process. Any hierarchy will do, since they share the migration lock.
 func ownProcs() (string, error) {
 	text, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -49,7 +50,7 @@ func ownProcs() (string, error) {
 	}
 	self := []byte(strconv.Itoa(os.Getpid()))
 	for _, file := range procsFiles(string(text)) {
-		// Only the list itself proves that a path of ours means the same cgroup below this mount.
+		// Check the membership: the path may name a different cgroup under this mount.
 		list, err := os.ReadFile(file)
 		if err == nil && slices.ContainsFunc(bytes.Fields(list), func(pid []byte) bool { return bytes.Equal(pid, self) }) {
 			return file, nil
@@ -58,8 +59,8 @@ func ownProcs() (string, error) {
 	return "", fmt.Errorf("find the own cgroup below %s: %w", cgroupRoot, fs.ErrNotExist)
 }
 
-// procsFiles are the places to look at for a process with these lines in its /proc/PID/cgroup (cgroups(7)):
-// "hierarchy:controllers:path", both first fields being "0" and "" for version 2.
+// procsFiles returns the candidate cgroup.procs files for the lines of /proc/PID/cgroup. A line is
+// "hierarchy:controllers:path", or "0::path" for v2 (cgroups(7)).
 func procsFiles(lines string) []string {
 	var out []string
 	for line := range strings.Lines(lines) {

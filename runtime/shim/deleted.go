@@ -13,10 +13,10 @@ import (
 	"github.com/containerd/containerd/v2/pkg/shim"
 )
 
-// deletedFile, in the bundle, holds the exit status of a task that its shim has deleted in good order.
+// deletedFile, in the bundle, holds the exit status of a task that was deleted cleanly.
 const deletedFile = "deleted.json"
 
-// noteDeleted writes it.
+// noteDeleted writes deletedFile.
 func noteDeleted(bundle string, r *taskapi.DeleteResponse) error {
 	b, err := json.Marshal(shim.StopStatus{Pid: int(r.Pid), ExitStatus: int(r.ExitStatus), ExitedAt: r.ExitedAt.AsTime()})
 	if err != nil {
@@ -25,17 +25,17 @@ func noteDeleted(bundle string, r *taskapi.DeleteResponse) error {
 	return os.WriteFile(filepath.Join(bundle, deletedFile), b, 0o600)
 }
 
-// tidyManager answers containerd's "delete", which follows every shim's end, however it came about. After one in good
-// order there is nothing to clear up, and asking runc would cost two more processes.
-type tidyManager struct{ shim.Shim }
+// fastManager avoids needless runc calls. containerd runs "delete" after every shim exit, which costs two extra
+// processes although a clean exit leaves nothing to remove.
+type fastManager struct{ shim.Shim }
 
-// Info answers containerd's question about mounts, of which this shim does none itself, without asking runc: there may be none.
-func (m tidyManager) Info(context.Context, io.Reader) (*types.RuntimeInfo, error) {
+// Info tells containerd that the shim handles no mounts itself. It does not query runc, which may not be installed.
+func (m fastManager) Info(context.Context, io.Reader) (*types.RuntimeInfo, error) {
 	return &types.RuntimeInfo{Name: m.Name()}, nil
 }
 
-// Stop gives the exit status, and clears up after a shim that died.
-func (m tidyManager) Stop(ctx context.Context, id string) (shim.StopStatus, error) {
+// Stop returns the recorded exit status, or cleans up after a shim that died.
+func (m fastManager) Stop(ctx context.Context, id string) (shim.StopStatus, error) {
 	cwd, err := os.Getwd()
 	if err != nil {
 		return shim.StopStatus{}, err

@@ -37,8 +37,8 @@ type client struct {
 
 func newHub(raw bool) *hub { return &hub{raw: raw, clients: map[*client]struct{}{}} }
 
-// admit answers a client and attaches it, in one step: its first byte of output comes after the answer, and output made
-// after the answer is not lost. When the output has already ended, it gets its end at once.
+// admit atomically replies to a client and attaches it, so that no output precedes the reply and none after it is lost.
+// If the output has ended, the client gets EOF immediately.
 func (h *hub) admit(c *client, answer func() error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -60,8 +60,8 @@ func (h *hub) remove(c *client) {
 	c.finish()
 }
 
-// send writes a chunk to all clients that want its stream. The chunk begins with
-// frameHeader bytes of room.
+// send writes a chunk to the clients that want its stream. The chunk's first frameHeader bytes are reserved for the
+// header.
 func (h *hub) send(stream string, chunk []byte) {
 	number := byte(1)
 	if stream == logs.Stderr {
@@ -107,8 +107,8 @@ func (h *hub) end() {
 	clear(h.clients)
 }
 
-// cut closes the connections of clients that do not read, so that writes to them return.
-func (h *hub) cut() {
+// unblock makes writes to the attached clients fail, including blocked ones.
+func (h *hub) unblock() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for c := range h.clients {
@@ -116,8 +116,8 @@ func (h *hub) cut() {
 	}
 }
 
-// sweep removes clients that have closed their connection for good. One that only
-// ended its input still reads, and reading cannot tell the two apart; poll can.
+// sweep removes disconnected clients. It uses poll, because a read cannot distinguish them from half-closed clients,
+// which still read.
 func (h *hub) sweep() {
 	h.mu.Lock()
 	var dead []*client

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// openTimeout bounds the wait for containerd's part to open its end of the input.
+// openTimeout bounds the wait for the runc task service to open its end of stdin.
 const openTimeout = 5 * time.Second
 
 // input is the container's stdin, shared by its clients.
@@ -22,10 +22,8 @@ type input struct {
 	once sync.Once
 }
 
-// open opens the write end. Containerd's part opens its read end in the
-// background, after Create has returned: bytes written, or an end made, before
-// that would be lost with the FIFO's last open end. A FIFO without a reader
-// refuses to be opened for writing, which is how to find out.
+// open opens the FIFO's write end. The runc task service opens the read end asynchronously after Create, and data or
+// EOF sent before that would be lost. A non-blocking open fails with ENXIO until there is a reader.
 func (in *input) open() error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -49,8 +47,8 @@ func (in *input) copyFrom(r io.Reader) {
 	for {
 		n, err := r.Read(buf)
 		if n > 0 {
-			// A container that closed its stdin, or exited, drops the rest, as with
-			// docker, but the client's end still counts.
+			// As in docker, discard input after the container has closed stdin, but keep reading to see the client's
+			// EOF.
 			_, _ = in.write(buf[:n])
 		}
 		if err != nil {
@@ -77,7 +75,7 @@ func (in *input) finish() {
 	})
 }
 
-// shut closes the write end, also under a blocked write.
+// shut closes the write end without taking mu, which interrupts a blocked write.
 func (in *input) shut() {
 	if f := in.file; f != nil {
 		f.Close()

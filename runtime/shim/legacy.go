@@ -16,9 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Before 2.3, containerd started a shim with flags alone and expected its address
-// as text; the packages used here know the newer protocol only. A system's own
-// containerd (--containerd) is often an old one, so both are answered.
+// Before 2.3, containerd started a shim with flags alone and expected its address as text. The imported packages
+// implement only the newer protocol. An external containerd (--containerd) is often old, so the shim supports both.
 
 // call is a shim's command line.
 type call struct {
@@ -27,8 +26,7 @@ type call struct {
 	action                 string
 }
 
-// parseCall reads containerd's command line; ok is false when it has flags of
-// some later version, which the newer protocol is left to judge.
+// parseCall parses containerd's command line. ok is false for unknown flags, which are left to the newer protocol.
 func parseCall(args []string) (c call, ok bool) {
 	fs := flag.NewFlagSet("shim", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
@@ -44,15 +42,14 @@ func parseCall(args []string) (c call, ok bool) {
 	return c, err == nil
 }
 
-// modern says whether input is the newer protocol's message for this call. Runtime
-// options, which older versions send, may decode as one by chance.
+// modern reports whether input is the newer protocol's message for this call. It compares the IDs, because the runtime
+// options that older versions send may decode by chance.
 func (c call) modern(input []byte) bool {
 	var p bootapi.BootstrapParams
 	return len(input) > 0 && proto.Unmarshal(input, &p) == nil && p.InstanceID == c.id && p.Namespace == c.namespace
 }
 
-// startLegacy answers a "start" of the older protocol. When the call is anything
-// else it does nothing, with stdin as it was.
+// startLegacy handles a "start" of the older protocol. For any other call it returns false and leaves stdin readable.
 func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 	c, ok := parseCall(args)
 	if !ok || c.action != "start" {
@@ -64,7 +61,7 @@ func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 		return true, fmt.Errorf("read stdin: %w", err)
 	}
 	if c.modern(input) {
-		return false, giveBack(input)
+		return false, restoreStdin(input)
 	}
 
 	params := &bootapi.BootstrapParams{
@@ -89,8 +86,8 @@ func startLegacy(m shim.Shim, args []string) (done bool, err error) {
 	return true, err
 }
 
-// giveBack makes input readable from stdin again.
-func giveBack(input []byte) error {
+// restoreStdin makes input readable from stdin again.
+func restoreStdin(input []byte) error {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return err

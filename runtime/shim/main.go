@@ -1,6 +1,5 @@
-// Package shim is a container's shim: containerd's own for runc, which here also
-// keeps the container's stdio, its log, and file descriptors that shall outlive
-// the daemon.
+// Package shim implements the per-container shim. It wraps containerd's runc shim, and adds the container's stdio, its
+// log, and a store for file descriptors that must outlive the daemon.
 package shim
 
 import (
@@ -20,11 +19,10 @@ import (
 	"github.com/containerd/plugin/registry"
 )
 
-// A shim idles, and there is one per container: from settleTime after its start on, gcPercent trades CPU for memory. Most
-// of what it ever allocates is garbage of the start, which is collected once, then; a container that has ended by then does
-// not wait for any of it.
+// There is one mostly idle shim per container, so after settleTime it trades CPU for memory with gcPercent. Its
+// start-up garbage is collected only then, so that short-lived containers never wait for a collection.
 const (
-	startPercent = 100 // Go's own: none of it before the heap has 4 MB
+	startPercent = 100 // Go's default: no collection below a 4 MB heap
 	gcPercent    = 20
 	settleTime   = 2 * time.Second
 )
@@ -41,7 +39,7 @@ func Main() {
 		InitFn:   newTaskService,
 	})
 
-	m := tidyManager{manager.NewShimManager("io.containerd.runc.v2")}
+	m := fastManager{manager.NewShimManager("io.containerd.runc.v2")}
 	if done, err := startLegacy(m, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -53,8 +51,8 @@ func Main() {
 
 func newTaskService(ic *plugin.InitContext) (any, error) {
 	debug.SetGCPercent(startPercent) // containerd's 40 has been set already
-	// For runc, a Go program that does one thing after another for a few milliseconds: threads that look for more to do
-	// cost it, and all that starts beside it, a tenth of its time.
+	// This is inherited by runc, which is sequential and short-lived. Spinning scheduler threads would cost it, and
+	// anything starting beside it, a tenth of its time.
 	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
 		return nil, err
 	}
@@ -81,8 +79,7 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	return &service{TTRPCTaskService: t}, nil
 }
 
-// publisher sends events to whoever listens there. Our daemon does not depend on
-// them (it asks the shim), so that one which is down is no error to be logged.
+// publisher ignores errors. The daemon may be down, and queries the shim rather than relying on events.
 type publisher struct{ shim.Publisher }
 
 // Publish implements events.Publisher.

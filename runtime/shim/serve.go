@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
-// requestTimeout bounds how long a connection may take to say what it wants.
+// requestTimeout bounds the wait for a connection's request.
 const requestTimeout = 5 * time.Second
 
 func (s *stdio) accept() {
@@ -44,7 +44,7 @@ func (s *stdio) serve(c *net.UnixConn) {
 	}
 }
 
-// attach is the container's stdio for one client until both directions end.
+// attach serves the container's stdio to one client until the output ends or the client is gone.
 func (s *stdio) attach(c *net.UnixConn, r wire.Request) {
 	cl := &client{conn: c, stdout: r.Stdout, stderr: r.Stderr, gone: make(chan struct{})}
 	s.hub.sweep()
@@ -68,7 +68,7 @@ func (s *stdio) attach(c *net.UnixConn, r wire.Request) {
 	}
 }
 
-// readClient takes a client's bytes: the container's input, or nothing.
+// readClient copies a client's input to the container's stdin, or discards it.
 func (s *stdio) readClient(c *net.UnixConn, stdin bool) {
 	if s.input == nil || !stdin {
 		_, _ = discard(c)
@@ -82,7 +82,7 @@ func (s *stdio) readClient(c *net.UnixConn, stdin bool) {
 	}
 }
 
-// discard reads and forgets, to notice that a client has closed.
+// discard reads until the client closes.
 func discard(c *net.UnixConn) (n int64, err error) {
 	var buf [512]byte
 	for err == nil {

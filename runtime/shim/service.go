@@ -14,13 +14,13 @@ import (
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
-// service is runc's task service with the stdio in our own hands.
+// service wraps the runc task service and takes over the container's stdio.
 type service struct {
 	taskapi.TTRPCTaskService
 
 	mu     sync.Mutex
-	stdio  *stdio // of the one container; nil when its stdout is not of our scheme
-	bundle string // its folder, containerd's
+	stdio  *stdio // nil unless stdout is a wire URI
+	bundle string // the container's bundle directory
 }
 
 // RegisterTTRPC implements containerd's shim.TTRPCService.
@@ -30,7 +30,7 @@ func (s *service) RegisterTTRPC(srv *ttrpc.Server) error {
 	return nil
 }
 
-// Create puts FIFOs of the bundle in the place of our URI.
+// Create replaces the wire URI with FIFOs in the bundle.
 func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
 	go expectMove(ctx)
 	opts, ours, err := wire.ParseURI(r.Stdout)
@@ -43,8 +43,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 
 	id := r.ID
 	io, err := openStdio(r.Bundle, opts, func() {
-		// The write end that containerd's part holds open goes as well, or the
-		// container would never see the end of its input.
+		// Close the task service's write end too, or the container would never see EOF.
 		_, _ = s.TTRPCTaskService.CloseIO(context.Background(), &taskapi.CloseIORequest{ID: id, Stdin: true})
 	})
 	if err != nil {
@@ -62,7 +61,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	}
 
 	if io.input != nil {
-		// Failing here leaves a container that cannot be talked to, but runs.
+		// On failure the container runs without input.
 		if err := io.input.open(); err != nil {
 			log.G(ctx).WithError(err).Warn("open stdin")
 		}
@@ -74,7 +73,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	return resp, nil
 }
 
-// Start is containerd's; only an exec brings a process into the cgroup.
+// Start starts a process. Only an exec moves one into the cgroup at this point.
 func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.StartResponse, error) {
 	if r.ExecID != "" {
 		go expectMove(ctx)
@@ -82,8 +81,7 @@ func (s *service) Start(ctx context.Context, r *taskapi.StartRequest) (*taskapi.
 	return s.TTRPCTaskService.Start(ctx, r)
 }
 
-// Delete waits, bounded, until the container's last byte is in the log. It does
-// so before containerd's part closes the pipes with what is left in them.
+// Delete drains the container's output into the log, for a bounded time, before the task service closes the pipes.
 func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskapi.DeleteResponse, error) {
 	s.mu.Lock()
 	io, bundle := s.stdio, s.bundle
@@ -99,7 +97,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 	resp, err := s.TTRPCTaskService.Delete(ctx, r)
 	if err == nil {
 		io.close()
-		// Without the note there is only more to do for containerd's clearing up.
+		// Without the file, containerd's clean-up is only slower.
 		if err := noteDeleted(bundle, resp); err != nil {
 			log.G(ctx).WithError(err).Warn("note deletion")
 		}
@@ -107,10 +105,8 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 	return resp, err
 }
 
-// Pids names the main process even when it has exited. A starting containerd
-// takes a shim without processes for leaked and deletes it, and with it the exit
-// status of every container that ended while the daemon was down; this way the
-// task stays, stopped, until the daemon has asked and deletes it.
+// Pids includes the main process even after it has exited. At start-up containerd deletes shims without processes as
+// leaked, which would lose the exit status of containers that exited while the daemon was down.
 func (s *service) Pids(ctx context.Context, r *taskapi.PidsRequest) (*taskapi.PidsResponse, error) {
 	resp, err := s.TTRPCTaskService.Pids(ctx, r)
 	if err == nil && len(resp.Processes) > 0 {

@@ -18,9 +18,8 @@ import (
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
-// stdio is everything around one container's standard streams: the FIFOs that
-// containerd's part of the shim copies to and from, the log, the attached
-// clients, and the socket by which they come.
+// stdio manages one container's standard streams: the FIFOs to the runc task service, the log, and the socket with its
+// attached clients.
 type stdio struct {
 	opts     wire.Stdio
 	bundle   string
@@ -31,7 +30,7 @@ type stdio struct {
 	input    *input // nil: no stdin
 
 	out  []output
-	keep []*os.File // ends that hold the FIFOs open until containerd's part has its own
+	keep []*os.File // hold the FIFOs open until the task service has opened them
 
 	output    sync.WaitGroup // the pumps
 	accepting sync.WaitGroup
@@ -67,7 +66,7 @@ func openLog(o wire.Stdio) (logWriter, error) {
 	return w, nil
 }
 
-// openSink reaches the program outside that a log goes to; nil: none.
+// openSink connects to the external log destination. It returns nil if there is none.
 func openSink(o map[string]string) (logs.Sink, error) {
 	switch o["driver"] {
 	case "":
@@ -86,15 +85,14 @@ func openSink(o map[string]string) (logs.Sink, error) {
 	return nil, fmt.Errorf("this shim knows no log driver %s", o["driver"])
 }
 
-// Output ends with the last process that holds the pipes, and with --pid=host that
-// may be one that never ends, so drain is bounded: two drainIdle in which nothing
-// moves, drainRounds of them in all.
+// Output ends when the last process closes the pipes, which with --pid=host may be never. So drain stops after two idle
+// periods of drainIdle, or after drainRounds periods in total.
 const (
 	drainIdle   = time.Second
 	drainRounds = 10
 )
 
-// output is one stream on its way from the FIFO.
+// output is the read end of one stream's FIFO.
 type output struct {
 	name string
 	file *os.File
@@ -140,7 +138,7 @@ func openStdio(bundle string, o wire.Stdio, closeStdin func()) (_ *stdio, err er
 	return s, s.listen()
 }
 
-// openFIFO makes a FIFO and opens both ends, without waiting for anybody.
+// openFIFO creates a FIFO and opens both ends without blocking.
 func openFIFO(path string) (rd, wr *os.File, err error) {
 	if err := makeFIFO(path); err != nil {
 		return nil, nil, err
@@ -175,7 +173,7 @@ func (s *stdio) listen() error {
 	return os.Chmod(s.opts.Socket, 0o600)
 }
 
-// paths are the FIFOs for containerd's part.
+// paths returns the FIFO paths for the task service.
 func (s *stdio) paths() (stdin, stdout, stderr string) {
 	if s.opts.Stdin {
 		stdin = filepath.Join(s.bundle, "stdin")
@@ -198,8 +196,7 @@ func (s *stdio) start() {
 	}()
 }
 
-// opened is called when containerd's part has opened its ends of the output: from
-// then on the end of a stream is the end of its last writer.
+// opened closes our write ends once the task service has its own, so that readers see EOF when it closes them.
 func (s *stdio) opened() {
 	for _, f := range s.keep {
 		f.Close()
@@ -227,8 +224,8 @@ func (s *stdio) pump(o output) {
 	}
 }
 
-// drain waits until the streams have ended, as long as something moves. When
-// nothing does, it first lets go of clients that do not read: the log is worth more.
+// drain waits for the streams to end while they make progress. When they stall, it first drops the clients, because the
+// log matters more.
 func (s *stdio) drain() {
 	done := make(chan struct{})
 	go func() { s.output.Wait(); close(done) }()
@@ -246,16 +243,16 @@ func (s *stdio) drain() {
 		if now != moved {
 			idle = 0
 		} else if idle++; idle == 1 {
-			s.hub.cut()
+			s.hub.unblock()
 		}
 		moved = now
 	}
 }
 
-// close ends everything.
+// close releases all resources.
 func (s *stdio) close() {
 	s.opened()
-	s.hub.cut()
+	s.hub.unblock()
 	for _, o := range s.out {
 		o.file.Close()
 	}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// create makes an entry at its place, which is free.
+// create creates an entry at pl, where nothing exists.
 func (u *unpacker) create(pl place, h *tar.Header, body io.Reader) error {
 	mode := uint32(h.Mode & 0o7777)
 	device := unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))
@@ -41,7 +41,7 @@ func (u *unpacker) create(pl place, h *tar.Header, body io.Reader) error {
 	return u.attributes(pl, h)
 }
 
-// file writes a new file: it must not be there, so whatever somebody puts in its place meanwhile is not written to.
+// file creates a file with O_EXCL, so that it never writes to one that was put there concurrently.
 func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 	fd, err := unix.Openat(pl.dir, pl.base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -59,16 +59,16 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 	return u.attributes(pl, h)
 }
 
-// fill tells a broken archive from a disk that is full.
+// fill copies an entry's body, and classifies a truncated archive as invalid input.
 func fill(f *os.File, h *tar.Header, body io.Reader) error {
 	n, err := io.Copy(f, body)
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && n != h.Size {
-		return bad(io.ErrUnexpectedEOF)
+		return badArchive(io.ErrUnexpectedEOF)
 	}
 	return err
 }
 
-// overwrite gives a file that something is mounted on new content; owner and mode are the mount's.
+// overwrite replaces the contents of a bind-mounted file, keeping its owner and mode.
 func (u *unpacker) overwrite(pl place, h *tar.Header, body io.Reader) error {
 	fd, err := unix.Openat(pl.dir, pl.base, unix.O_WRONLY|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -79,7 +79,7 @@ func (u *unpacker) overwrite(pl place, h *tar.Header, body io.Reader) error {
 	return errors.Join(err, f.Close())
 }
 
-// link makes one more name for a file that is in the folder already; its name counts from there, as tar has it.
+// link creates a hard link. As in tar, its target is relative to the extraction directory.
 func (u *unpacker) link(pl place, h *tar.Header) error {
 	name, err := inside(h.Linkname)
 	if err != nil {
@@ -116,39 +116,39 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 		return unix.UtimesNanoAt(pl.dir, pl.base, times(h), unix.AT_SYMLINK_NOFOLLOW)
 	}
 
-	if err := unix.Chmod(self(fd), uint32(h.Mode&0o7777)); err != nil {
+	if err := unix.Chmod(fdPath(fd), uint32(h.Mode&0o7777)); err != nil {
 		return err
 	}
 
 	if v := h.PAXRecords[xattrKey]; v != "" && h.Typeflag == tar.TypeReg && !u.o.NoChown {
-		if err := unix.Setxattr(self(fd), capability, []byte(v), 0); err != nil && !errors.Is(err, unix.ENOTSUP) {
+		if err := unix.Setxattr(fdPath(fd), capability, []byte(v), 0); err != nil && !errors.Is(err, unix.ENOTSUP) {
 			return err
 		}
 	}
-	return unix.UtimesNanoAt(unix.AT_FDCWD, self(fd), times(h), 0)
+	return unix.UtimesNanoAt(unix.AT_FDCWD, fdPath(fd), times(h), 0)
 }
 
-// times are the entry's; one that says nothing gets the zero of Unix, as with docker. A time the kernel cannot hold
-// becomes the nearest one that every file system takes.
+// times returns the entry's times, clamped to a range that file systems accept. As in docker, a missing time becomes
+// the Unix epoch.
 func times(h *tar.Header) []unix.Timespec {
-	const last = 1<<33 - 1 // ext4's end, in the year 2446 or so
+	const last = 1<<33 - 1 // within ext4's range
 	sec := min(max(h.ModTime.Unix(), 0), last)
 	ts := unix.Timespec{Sec: sec, Nsec: int64(h.ModTime.Nanosecond())}
 	return []unix.Timespec{ts, ts}
 }
 
-// finish sets the folders' times, the innermost last made first. One that is gone needs none.
+// finish sets the directories' times in reverse order of creation, skipping those that are gone.
 func (u *unpacker) finish() error {
-	for i := len(u.folders) - 1; i >= 0; i-- {
-		h := u.folders[i]
+	for i := len(u.dirs) - 1; i >= 0; i-- {
+		h := u.dirs[i]
 		fd, err := u.root.open(u.top+"/"+h.Name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW)
 		if err != nil {
 			continue
 		}
-		err = unix.UtimesNanoAt(unix.AT_FDCWD, self(fd), times(h), 0)
+		err = unix.UtimesNanoAt(unix.AT_FDCWD, fdPath(fd), times(h), 0)
 		_ = unix.Close(fd)
 		if err != nil {
-			return at(h.Name, err)
+			return withPath(h.Name, err)
 		}
 	}
 	return nil

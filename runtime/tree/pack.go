@@ -22,18 +22,17 @@ const (
 	xattrKey   = "SCHILY.xattr." + capability
 )
 
-// PackOptions say how an archive is made.
+// PackOptions configure Pack.
 type PackOptions struct {
-	// Name stands in the archive for the packed path; its entries follow below it. Empty leaves the name out altogether,
-	// and the folder itself: the archive of a whole root file system.
+	// Name is the archive's name for the packed path. If it is empty, only the directory's contents are packed, as for
+	// a root file system.
 	Name string
-	// OneMount leaves out what is below other mounts.
+	// OneMount omits the contents of other mounts.
 	OneMount bool
 }
 
-// Pack writes p and all below it to w as a tar. A link is packed, never followed, unless p ends in a slash. Sockets are
-// left out, since nothing could be made of them. What changes meanwhile is packed as it is when its turn comes; what
-// goes away is left out.
+// Pack writes p and everything below it to w as a tar. Symlinks are not followed, unless p ends in a slash. Sockets are
+// omitted. The archive is not a snapshot: files that are removed concurrently are skipped.
 func (r *Root) Pack(ctx context.Context, w io.Writer, p string, o PackOptions) error {
 	fd, err := r.open(p, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
@@ -56,11 +55,11 @@ type inode struct{ dev, ino uint64 }
 type packer struct {
 	ctx   context.Context
 	tw    *tar.Writer
-	seen  map[inode]string // files with several names, by the first one
+	seen  map[inode]string // first name of each hard-linked file
 	mount uint64           // the one mount to stay on; 0: any
 }
 
-// entry packs what fd, a mere path, is open on.
+// entry packs the file of the O_PATH descriptor fd.
 func (p *packer) entry(fd int, name string) error {
 	if err := p.ctx.Err(); err != nil {
 		return err
@@ -68,29 +67,29 @@ func (p *packer) entry(fd int, name string) error {
 
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return at(name, err)
+		return withPath(name, err)
 	}
 
 	h, err := p.header(fd, &st, name)
 	if h == nil || err != nil {
-		return at(name, err)
+		return withPath(name, err)
 	}
 
 	switch h.Typeflag {
 	case tar.TypeDir:
 		if name != "" {
 			if err := p.tw.WriteHeader(h); err != nil {
-				return at(name, err)
+				return withPath(name, err)
 			}
 		}
-		return p.folder(fd, name)
+		return p.directory(fd, name)
 	case tar.TypeReg:
-		return at(name, p.file(fd, h))
+		return withPath(name, p.file(fd, h))
 	}
-	return at(name, p.tw.WriteHeader(h))
+	return withPath(name, p.tw.WriteHeader(h))
 }
 
-// header describes a file; nil leaves it out.
+// header returns a file's tar header, or nil to skip it.
 func (p *packer) header(fd int, st *unix.Stat_t, name string) (*tar.Header, error) {
 	h := &tar.Header{
 		Name: name, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Unix()), Format: tar.FormatPAX,
@@ -134,10 +133,10 @@ func (p *packer) header(fd int, st *unix.Stat_t, name string) (*tar.Header, erro
 	return h, nil
 }
 
-// xattr adds the file's capabilities, if it has any and the file system knows of such.
+// xattr adds the file's capabilities, if any.
 func (p *packer) xattr(fd int, h *tar.Header) {
 	buf := make([]byte, 256) // the kernel's own form takes 24 bytes at most
-	if n, err := unix.Getxattr(self(fd), capability, buf); err == nil && n > 0 {
+	if n, err := unix.Getxattr(fdPath(fd), capability, buf); err == nil && n > 0 {
 		h.PAXRecords = map[string]string{xattrKey: string(buf[:n])}
 	}
 }
@@ -183,21 +182,21 @@ func (zeros) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// folder packs what is in a folder, in the order of names, so that two archives of the same tree are equal.
-func (p *packer) folder(fd int, name string) error {
+// directory packs a directory's entries sorted by name, so that archives are reproducible.
+func (p *packer) directory(fd int, name string) error {
 	if p.mount != 0 && mountID(fd) != p.mount {
-		return nil // another mount: its mount point stands in the archive, empty
+		return nil // another mount: keep only its empty mount point
 	}
 
 	dir, err := reopen(fd)
 	if err != nil {
-		return at(name, err)
+		return withPath(name, err)
 	}
 	defer dir.Close()
 
 	names, err := dir.Readdirnames(-1)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return at(name, err)
+		return withPath(name, err)
 	}
 
 	slices.Sort(names)
@@ -215,13 +214,13 @@ func (p *packer) child(dir *os.File, base, name string) error {
 		return nil // gone meanwhile
 	}
 	if err != nil {
-		return at(name, err)
+		return withPath(name, err)
 	}
 	defer unix.Close(fd)
 	return p.entry(fd, name)
 }
 
-// join keeps what path.Join would clean away: "./x" and "/x" tell a client what it asked for.
+// join is like path.Join, but preserves a leading "./", which is significant to clients.
 func join(dir, base string) string {
 	if dir == "" || strings.HasSuffix(dir, "/") {
 		return dir + base
@@ -229,6 +228,6 @@ func join(dir, base string) string {
 	return dir + "/" + base
 }
 
-// ArchiveName is the name that docker gives a path in its archive: the last part as it was asked for, so that a link's
-// own name is kept where it was followed. p is clean, see Clean.
+// ArchiveName returns docker's name for p in an archive: its last element, even if that is a followed symlink. p must
+// come from Clean.
 func ArchiveName(p string) string { return path.Base(p) }

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Rename gives the archive with another name for its top entry and so for all below it; hard links within are renamed
-// too. What is not below from stays as it is. The reader must be closed.
+// Rename returns the archive with the path prefix from replaced by to, also in hard link targets. The caller must close
+// the reader.
 func Rename(in io.Reader, from, to string) io.ReadCloser {
 	r, w := io.Pipe()
 	go func() { _ = w.CloseWithError(rename(in, w, from, to)) }()
@@ -24,7 +24,7 @@ func rename(in io.Reader, out io.Writer, from, to string) error {
 			return tw.Close()
 		}
 		if err != nil {
-			return bad(err)
+			return badArchive(err)
 		}
 
 		h.Name = renamed(h.Name, from, to)
@@ -40,7 +40,7 @@ func rename(in io.Reader, out io.Writer, from, to string) error {
 	}
 }
 
-// renamed keeps the slash at a folder's end. In an archive of "." or "/" everything is below the top.
+// renamed preserves a directory's trailing slash. A from of "." or "/" matches every entry.
 func renamed(name, from, to string) string {
 	clean, top := path.Clean("/"+name), path.Clean("/"+from)
 	rest, ok := strings.CutPrefix(clean, strings.TrimSuffix(top, "/")+"/")

@@ -1,9 +1,8 @@
-// Package tree packs and unpacks the files below one directory, a container's root say, and never leaves it: every path
-// is resolved by the kernel with openat2's RESOLVE_IN_ROOT, so that neither links, "..", /proc's magic links nor a
-// process that renames folders meanwhile lead outside.
+// Package tree packs and unpacks files confined to one directory, such as a container's root. The kernel resolves every
+// path with openat2's RESOLVE_IN_ROOT, so symlinks, "..", /proc's magic links and concurrent renames cannot escape.
 //
-// Paths are slash-separated and count from the root, with or without a leading slash. An absolute link inside means the
-// root too, as it does for the container's own processes.
+// Paths are relative to the root, with or without a leading slash. Absolute symlinks resolve against the root, as they
+// do inside the container.
 package tree
 
 import (
@@ -19,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Root is a directory that no path leads out of.
+// Root is a directory that paths cannot escape.
 type Root struct {
 	dir *os.File
 	fd  int
 }
 
-// Open opens a directory of the caller's own as a root; a link as its last part is followed.
+// Open opens a trusted path as a Root, following symlinks.
 func Open(dir string) (*Root, error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -34,17 +33,17 @@ func Open(dir string) (*Root, error) {
 	return From(os.NewFile(uintptr(fd), dir)), nil
 }
 
-// From makes a root of an open directory, which it owns from then on.
+// From returns a Root that takes ownership of dir.
 func From(dir *os.File) *Root { return &Root{dir: dir, fd: int(dir.Fd())} }
 
-// Close gives the directory back.
+// Close closes the directory.
 func (r *Root) Close() error { return r.dir.Close() }
 
-// tries bounds how often a look-up is repeated that the kernel gave up on, because a rename elsewhere on the machine
-// made it unsure whether ".." would lead outside (openat2(2), EAGAIN).
+// tries bounds the retries of openat2(2), which fails with EAGAIN if a rename anywhere on the machine races with
+// resolving "..".
 const tries = 1000
 
-// Openat2 is the system call, repeated while the kernel is unsure: how says what may not lead outside.
+// Openat2 calls openat2(2), retrying on EAGAIN and EINTR.
 func Openat2(dir int, path string, how unix.OpenHow) (int, error) {
 	for range tries {
 		fd, err := unix.Openat2(dir, path, &how)
@@ -66,17 +65,17 @@ func (r *Root) open(p string, flags int) (int, error) {
 	return fd, nil
 }
 
-// Stat is what is known of a path without reading it.
+// Stat describes a file.
 type Stat struct {
 	Name  string // the path's last part, "." and "/" included
 	Size  int64  // in bytes
 	Mode  fs.FileMode
 	Mtime time.Time
-	// LinkTarget is where a link leads in the end, as a path from the root; empty for anything else. It need not exist.
+	// LinkTarget is a symlink's fully resolved path within the root, which need not exist. It is empty for other files.
 	LinkTarget string
 }
 
-// Stat describes p. A link as its last part is described itself, unless a slash follows it.
+// Stat describes p. It follows a final symlink only if p ends in a slash.
 func (r *Root) Stat(p string) (Stat, error) {
 	fd, err := r.open(p, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
@@ -97,7 +96,7 @@ func (r *Root) Stat(p string) (Stat, error) {
 // maxLinks is the kernel's own bound on links in one look-up (path_resolution(7)).
 const maxLinks = 40
 
-// follow finds where p leads, part by part. The answer is for showing and for asking again: opening it is the kernel's.
+// follow resolves the symlinks in p. The result is informational; opening it goes through openat2 again.
 func (r *Root) follow(p string) string {
 	done, rest := "/", strings.Split(p, "/")
 	for links := 0; len(rest) > 0 && links < maxLinks; {
@@ -127,7 +126,7 @@ func (r *Root) readlink(p string) (string, error) {
 	return readlinkFD(fd)
 }
 
-// readlinkFD reads a link that is open itself (readlinkat(2), empty path).
+// readlinkFD reads the symlink of an O_PATH descriptor.
 func readlinkFD(fd int) (string, error) {
 	buf := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(fd, "", buf)
@@ -166,19 +165,19 @@ func fileMode(m uint32) fs.FileMode {
 	return mode
 }
 
-// self is the path by which an open file can be opened anew: it leads to that very file, whatever its name means now.
-func self(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
+// fdPath returns a path that refers to the open file itself, even after a rename.
+func fdPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// reopen opens for reading what was opened as a mere path. Nonblocking, so that a pipe without a writer is no trap.
+// reopen opens an O_PATH descriptor for reading. O_NONBLOCK keeps a FIFO without a writer from blocking.
 func reopen(fd int) (*os.File, error) {
-	n, err := unix.Open(self(fd), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	n, err := unix.Open(fdPath(fd), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	return os.NewFile(uintptr(n), self(fd)), nil
+	return os.NewFile(uintptr(n), fdPath(fd)), nil
 }
 
-// mountID tells one mount from another (statx(2)); 0 where the kernel does not say.
+// mountID returns a file's mount ID (statx(2)), or 0 if unavailable.
 func mountID(fd int) uint64 {
 	var st unix.Statx_t
 	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_MNT_ID, &st) != nil || st.Mask&unix.STATX_MNT_ID == 0 {
@@ -187,20 +186,20 @@ func mountID(fd int) uint64 {
 	return st.Mnt_id
 }
 
-// at names a path in an error.
-func at(p string, err error) error {
+// withPath prefixes a non-nil error with a path.
+func withPath(p string, err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", p, err)
 }
 
-// Mountpoint opens p for something to be mounted on, as a mere path. What is missing is made: folders, and at the end a
-// folder or an empty file.
-func (r *Root) Mountpoint(p string, folder bool) (*os.File, error) {
+// Mountpoint opens p with O_PATH as a mount target. If p is missing, it is created with its parents, as a directory or
+// an empty file.
+func (r *Root) Mountpoint(p string, isDir bool) (*os.File, error) {
 	fd, err := r.open(p, unix.O_PATH)
 	if errors.Is(err, unix.ENOENT) {
-		fd, err = r.make(p, folder)
+		fd, err = r.make(p, isDir)
 	}
 	if err != nil {
 		return nil, err
@@ -208,45 +207,45 @@ func (r *Root) Mountpoint(p string, folder bool) (*os.File, error) {
 	return os.NewFile(uintptr(fd), p), nil
 }
 
-func (r *Root) make(p string, folder bool) (int, error) {
+func (r *Root) make(p string, isDir bool) (int, error) {
 	p = path.Clean("/" + p)
-	dir, err := r.folder("/", path.Dir(p)[1:])
+	dir, err := r.directory("/", path.Dir(p)[1:])
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(dir)
 
-	if folder {
+	if isDir {
 		err = unix.Mkdirat(dir, path.Base(p), 0o755)
 	} else {
 		err = unix.Mknodat(dir, path.Base(p), unix.S_IFREG|0o644, 0)
 	}
 	if err != nil && !errors.Is(err, unix.EEXIST) {
-		return -1, at(p, err)
+		return -1, withPath(p, err)
 	}
 	return unix.Openat(dir, path.Base(p), unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }
 
-// folder opens the folder dir below top; missing ones below top are made.
-func (r *Root) folder(top, dir string) (int, error) {
+// directory opens dir below top, creating it and its parents as needed.
+func (r *Root) directory(top, dir string) (int, error) {
 	fd, err := r.open(top+"/"+dir, unix.O_PATH|unix.O_DIRECTORY)
 	if !errors.Is(err, unix.ENOENT) || dir == "." || dir == "" {
 		return fd, err
 	}
-	above, err := r.folder(top, path.Dir(dir))
+	above, err := r.directory(top, path.Dir(dir))
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(above)
 	if err := unix.Mkdirat(above, path.Base(dir), 0o755); err != nil && !errors.Is(err, unix.EEXIST) {
-		return -1, at(dir, err)
+		return -1, withPath(dir, err)
 	}
 	fd, err = unix.Openat(above, path.Base(dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	return fd, at(dir, err)
+	return fd, withPath(dir, err)
 }
 
-// Clean gives a path as docker's clients mean it: absolute, without "..", which counts by the text and not by links, but
-// with the slash or the "/." at its end that tells a folder's content from the folder.
+// Clean makes p absolute and cleans it lexically. It preserves a trailing "/" or "/.", by which docker's clients
+// distinguish a directory's contents from the directory.
 func Clean(p string) string {
 	clean := path.Clean("/" + p)
 	switch {

@@ -20,22 +20,21 @@ import (
 // Owner is a user and group by number.
 type Owner struct{ UID, GID int }
 
-// UnpackOptions say how an archive is laid down.
+// UnpackOptions configure Unpack.
 type UnpackOptions struct {
-	// KeepKind refuses to put a file in a folder's place and the other way round; without it the old one goes.
+	// KeepKind forbids replacing a directory with a file, or a file with a directory.
 	KeepKind bool
-	// Owner gets everything, instead of the numbers in the archive.
+	// Owner overrides the owners in the archive.
 	Owner *Owner
-	// NoChown leaves everything to whoever unpacks.
+	// NoChown leaves all files owned by the current user.
 	NoChown bool
 }
 
-// ErrNotDirectory is the refusal to unpack into what is not a folder; it is docker's text.
+// ErrNotDirectory is docker's error for a destination that is not a directory.
 var ErrNotDirectory = errdefs.ErrInvalidArgument.WithMessage("extraction point is not a directory")
 
-// Unpack lays a tar, plain or compressed (see package plain), down in the folder p. What stands at an entry's place is
-// replaced, a folder kept and filled. What would fill the disk is stopped (see package room). An entry whose name leads out of p is refused; links that are there already are
-// followed as the container's processes would, within the root.
+// Unpack extracts a possibly compressed tar into the directory p. It replaces existing files and merges directories. It
+// rejects entry names that escape p, and stops before the disk is full. Existing symlinks are followed within the root.
 func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptions) error {
 	fd, err := r.open(p, unix.O_PATH|unix.O_DIRECTORY)
 	if errors.Is(err, unix.ENOTDIR) {
@@ -51,7 +50,7 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 		return err
 	}
 	if err != nil {
-		return bad(err)
+		return badArchive(err)
 	}
 	defer flat.Close()
 	return room.Keep(ctx, room.Of(fd), func(ctx context.Context) error { return r.unpack(ctx, flat, p, o) })
@@ -69,7 +68,7 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 			return u.finish()
 		}
 		if err != nil {
-			return bad(err)
+			return badArchive(err)
 		}
 		if err := u.entry(h, interruptible{ctx, tr}); err != nil {
 			return err
@@ -77,14 +76,16 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 	}
 }
 
-// bad marks an archive that cannot be read.
-func bad(err error) error { return fmt.Errorf("read archive: %w: %w", err, errdefs.ErrInvalidArgument) }
+// badArchive classifies a read error as invalid input.
+func badArchive(err error) error {
+	return fmt.Errorf("read archive: %w: %w", err, errdefs.ErrInvalidArgument)
+}
 
 type unpacker struct {
-	root    *Root
-	top     string
-	o       UnpackOptions
-	folders []*tar.Header // their times are set last: filling a folder changes them
+	root *Root
+	top  string
+	o    UnpackOptions
+	dirs []*tar.Header // their times are set last, because adding entries changes them
 }
 
 // inside cleans an entry's or a hard link's name; it fails for one that leads out of the archive.
@@ -96,8 +97,7 @@ func inside(name string) (string, error) {
 	return clean, nil
 }
 
-// place is an entry's folder, open, and its name in there. The folder is somewhere below the root for certain, and the
-// name is one part, so nothing done with the two can lead outside.
+// place is an open directory inside the root and a single path element, so operations on it cannot escape.
 type place struct {
 	dir  int
 	base string
@@ -112,11 +112,11 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if name == "." { // the folder itself: only what is in it is asked for
+	if name == "." { // leave the destination's own attributes alone
 		return nil
 	}
 
-	dir, err := u.root.folder(u.top, path.Dir(name))
+	dir, err := u.root.directory(u.top, path.Dir(name))
 	if err != nil {
 		return err
 	}
@@ -128,66 +128,66 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 		return err
 	}
 	if there == mountPoint {
-		return at(h.Name, u.overwrite(pl, h, body))
+		return withPath(h.Name, u.overwrite(pl, h, body))
 	}
 
 	if err := u.create(pl, h, body); err != nil {
-		return at(h.Name, err)
+		return withPath(h.Name, err)
 	}
 	if h.Typeflag == tar.TypeDir {
-		u.folders = append(u.folders, h)
+		u.dirs = append(u.dirs, h)
 	}
 	return nil
 }
 
-// What clear found.
+// found is the result of clear.
 type found int
 
 const (
-	free       found = iota // nothing is in the way (any more)
+	free       found = iota // the name is available
 	done                    // nothing is left to do
-	mountPoint              // a file that something is mounted on
+	mountPoint              // the name is a bind-mounted file
 )
 
-// clear makes room for an entry.
+// clear removes whatever is in the way of an entry.
 func (u *unpacker) clear(pl place, h *tar.Header) (found, error) {
 	fd, err := unix.Openat(pl.dir, pl.base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return free, nil
 	}
 	if err != nil {
-		return free, at(h.Name, err)
+		return free, withPath(h.Name, err)
 	}
 	defer unix.Close(fd)
 
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return free, at(h.Name, err)
+		return free, withPath(h.Name, err)
 	}
 
 	isDir, wantDir := st.Mode&unix.S_IFMT == unix.S_IFDIR, h.Typeflag == tar.TypeDir
 	switch {
 	case isDir && wantDir:
-		u.folders = append(u.folders, h)
-		return done, at(h.Name, u.attributes(pl, h))
+		u.dirs = append(u.dirs, h)
+		return done, withPath(h.Name, u.attributes(pl, h))
 	case u.o.KeepKind && isDir:
 		return free, fmt.Errorf("cannot overwrite directory %q with non-directory %q: %w", path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
 	case u.o.KeepKind && wantDir:
 		return free, fmt.Errorf("cannot overwrite non-directory %q with directory %q: %w", path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
 	}
 
-	// Unlinking a mount point of another mount namespace works, and takes the mount away: /etc/hosts would lose its content
-	// for good. A file is written to instead.
+	// Unlinking a mount point of another mount namespace detaches the mount, which would break /etc/hosts. Overwrite
+	// the file in place instead.
 	if mountID(fd) != mountID(pl.dir) {
 		if h.Typeflag == tar.TypeReg && st.Mode&unix.S_IFMT == unix.S_IFREG {
 			return mountPoint, nil
 		}
-		return free, at(h.Name, unix.EBUSY)
+		return free, withPath(h.Name, unix.EBUSY)
 	}
-	return free, at(h.Name, removeAll(pl))
+	return free, withPath(h.Name, removeAll(pl))
 }
 
-// removeAll removes a file or a folder with all in it, but nothing that is mounted there.
+// removeAll removes a file or directory tree. It fails at mount points.
 func removeAll(pl place) error {
 	err := unix.Unlinkat(pl.dir, pl.base, 0)
 	if err == nil || errors.Is(err, unix.ENOENT) || !errors.Is(err, unix.EISDIR) {

@@ -16,12 +16,11 @@ import (
 	"github.com/minictl/minictl/runtime/tree"
 )
 
-// Fill copies the folder that a container's root has at target into an empty volume: content, owners, modes, times,
-// extended attributes, and the folder's own. A volume that holds anything, and a root without that folder, change
-// nothing. Links are copied, never followed, but for those on the way to target, which lead where they lead inside the
-// container. The volume must be mounted.
+// Fill copies the directory target of a container's root into an empty, mounted volume, with owners, modes, times and
+// extended attributes. It does nothing if the volume is not empty or target is missing. Symlinks in target resolve
+// within root; those below it are copied.
 //
-// A plain volume gets its content all at once at the end, so that a daemon that dies meanwhile leaves it empty.
+// A volume without options is filled through a staging directory, so that a crash during the copy leaves it empty.
 func (l *Local) Fill(ctx context.Context, v *Volume, root, target string) error {
 	if empty, err := l.Empty(v.Name); err != nil || !empty {
 		return err
@@ -39,8 +38,8 @@ func (l *Local) Fill(ctx context.Context, v *Volume, root, target string) error 
 	}
 	defer dst.Close()
 
-	if w, _ := parse(v.Options); w != nil { // another file system: nothing can be moved there
-		err = copyTree(ctx, src, dst, w.onServer())
+	if m, _ := parse(v.Options); m != nil { // rename cannot cross file systems
+		err = copyTree(ctx, src, dst, m.remote())
 	} else {
 		err = l.fillPlain(ctx, v.Name, src, dst)
 	}
@@ -73,7 +72,7 @@ func (l *Local) fillPlain(ctx context.Context, name string, src, dst *os.File) (
 	}
 
 	for _, n := range names {
-		// A container that runs with the volume may have made one of the same name meanwhile: that one stays.
+		// Keep files that a running container created in the meantime.
 		err := unix.Renameat2(fd(from), n.Name(), fd(dst), n.Name(), unix.RENAME_NOREPLACE)
 		if err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("move %s: %w", n.Name(), err)
@@ -84,8 +83,8 @@ func (l *Local) fillPlain(ctx context.Context, name string, src, dst *os.File) (
 
 func fd(f *os.File) int { return int(f.Fd()) }
 
-// openBelow opens the folder at target as a process whose root is root would: a link to /etc leads to the root's own
-// etc, and no number of dots leads out (openat2's RESOLVE_IN_ROOT). It gives nil if there is none.
+// openBelow opens the directory target, resolved within root (openat2's RESOLVE_IN_ROOT). It returns nil if target does
+// not exist.
 func openBelow(root, target string) (*os.File, error) {
 	at, err := os.Open(root)
 	if err != nil {
@@ -111,26 +110,26 @@ func openBelow(root, target string) (*os.File, error) {
 // inode names a file with several links.
 type inode struct{ dev, ino uint64 }
 
-// copier copies one tree. Every step names one entry of an open folder and follows no link, so that a container that
-// changes the target meanwhile cannot lead it elsewhere.
+// copier copies one tree. It works relative to open directories and follows no symlinks, so that a container cannot
+// redirect it by changing the destination.
 type copier struct {
 	ctx   context.Context
 	root  *os.File         // of the copy
-	lax   bool             // its server may not let root be root: what it refuses stays as it is
-	links map[inode]string // files with several links: where in the copy
+	lax   bool             // ignore EPERM on attributes: a file server may squash root
+	links map[inode]string // first copied path of each hard-linked file
 }
 
-// copyTree copies the content and the attributes of the folder src to the folder dst; see copier for lax.
+// copyTree copies the contents and attributes of the directory src to dst. See copier for lax.
 func copyTree(ctx context.Context, src, dst *os.File, lax bool) error {
 	c := &copier{ctx: ctx, root: dst, lax: lax, links: map[inode]string{}}
-	if err := c.folder(src, dst, "."); err != nil {
+	if err := c.directory(src, dst, "."); err != nil {
 		return err
 	}
 	return copyAttributes(src, dst, lax)
 }
 
-// folder copies what is in src; rel is where dst is below the copy's root.
-func (c *copier) folder(src, dst *os.File, rel string) error {
+// directory copies the entries of src. rel is the path of dst within the copy.
+func (c *copier) directory(src, dst *os.File, rel string) error {
 	names, err := src.Readdirnames(-1)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", rel, err)
@@ -163,7 +162,7 @@ func (c *copier) entry(src, dst *os.File, name, rel string) error {
 
 	switch kind {
 	case unix.S_IFDIR:
-		return c.subfolder(src, dst, name, rel)
+		return c.subdirectory(src, dst, name, rel)
 	case unix.S_IFREG:
 		return c.file(src, dst, name)
 	case unix.S_IFLNK:
@@ -176,7 +175,7 @@ func (c *copier) entry(src, dst *os.File, name, rel string) error {
 	return special(dst, name, &st)
 }
 
-func (c *copier) subfolder(src, dst *os.File, name, rel string) error {
+func (c *copier) subdirectory(src, dst *os.File, name, rel string) error {
 	if err := unix.Mkdirat(fd(dst), name, 0o700); err != nil {
 		return err
 	}
@@ -193,7 +192,7 @@ func (c *copier) subfolder(src, dst *os.File, name, rel string) error {
 	}
 	defer to.Close()
 
-	if err := c.folder(from, to, rel); err != nil {
+	if err := c.directory(from, to, rel); err != nil {
 		return err
 	}
 	return copyAttributes(from, to, c.lax)
@@ -213,7 +212,7 @@ func (c *copier) file(src, dst *os.File, name string) error {
 	return errors.Join(err, copyAttributes(from, to, c.lax), to.Close())
 }
 
-// link makes one more name of a file that is copied already, found again without following links.
+// link hard-links a file that was copied earlier, without following symlinks.
 func (c *copier) link(first string, dst *os.File, name string) error {
 	n, err := tree.Openat2(fd(c.root), path.Dir(first), unix.OpenHow{
 		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
@@ -225,7 +224,7 @@ func (c *copier) link(first string, dst *os.File, name string) error {
 	return unix.Linkat(n, path.Base(first), fd(dst), name, 0)
 }
 
-// openAt opens one entry of a folder, never through a link.
+// openAt opens a directory entry without following symlinks.
 func openAt(dir *os.File, name string, flags int) (*os.File, error) {
 	n, err := unix.Openat(fd(dir), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -244,12 +243,12 @@ func symlink(src, dst *os.File, name string, st *unix.Stat_t, lax bool) error {
 		return err
 	}
 	return errors.Join(
-		pardon(unix.Fchownat(fd(dst), name, int(st.Uid), int(st.Gid), unix.AT_SYMLINK_NOFOLLOW), lax),
-		pardon(unix.UtimesNanoAt(fd(dst), name, []unix.Timespec{st.Atim, st.Mtim}, unix.AT_SYMLINK_NOFOLLOW), lax),
+		ignoreEPERM(unix.Fchownat(fd(dst), name, int(st.Uid), int(st.Gid), unix.AT_SYMLINK_NOFOLLOW), lax),
+		ignoreEPERM(unix.UtimesNanoAt(fd(dst), name, []unix.Timespec{st.Atim, st.Mtim}, unix.AT_SYMLINK_NOFOLLOW), lax),
 	)
 }
 
-// special gives a device, pipe or socket its owner, mode and time, by a handle that is the node itself.
+// special sets the owner, mode and times of a device, FIFO or socket, through an O_PATH descriptor.
 func special(dst *os.File, name string, st *unix.Stat_t) error {
 	node, err := openAt(dst, name, unix.O_PATH)
 	if err != nil {
@@ -272,29 +271,29 @@ func copyAttributes(src, dst *os.File, lax bool) error {
 		return err
 	}
 
-	if err := pardon(unix.Fchown(fd(dst), int(st.Uid), int(st.Gid)), lax); err != nil {
+	if err := ignoreEPERM(unix.Fchown(fd(dst), int(st.Uid), int(st.Gid)), lax); err != nil {
 		return err
 	}
-	if err := pardon(unix.Fchmod(fd(dst), st.Mode&0o7777), lax); err != nil {
+	if err := ignoreEPERM(unix.Fchmod(fd(dst), st.Mode&0o7777), lax); err != nil {
 		return err
 	}
-	if err := pardon(copyXattrs(src, dst), lax); err != nil {
+	if err := ignoreEPERM(copyXattrs(src, dst), lax); err != nil {
 		return err
 	}
 
-	// By the file's own handle: a name in between could be another file by now.
-	return pardon(unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd(dst)), []unix.Timespec{st.Atim, st.Mtim}, 0), lax)
+	// Use the descriptor, since the name may refer to another file by now.
+	return ignoreEPERM(unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd(dst)), []unix.Timespec{st.Atim, st.Mtim}, 0), lax)
 }
 
-// pardon passes over a refusal where that is asked for.
-func pardon(err error, lax bool) error {
+// ignoreEPERM drops EPERM if lax is set.
+func ignoreEPERM(err error, lax bool) error {
 	if lax && errors.Is(err, unix.EPERM) {
 		return nil
 	}
 	return err
 }
 
-// copyXattrs leaves out what the target's file system does not take.
+// copyXattrs copies the extended attributes that the destination supports.
 func copyXattrs(src, dst *os.File) error {
 	size, err := unix.Flistxattr(fd(src), nil)
 	if errors.Is(err, unix.ENOTSUP) || err == nil && size == 0 {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountFlags are the words of mount(8) that are flags of mount(2): what is set, and what is taken back.
+// mountFlags maps mount(8) options to the mount(2) flags that they set or clear.
 var mountFlags = map[string]struct {
 	flag  uintptr
 	clear bool
@@ -26,25 +26,25 @@ var mountFlags = map[string]struct {
 	"relatime": {unix.MS_RELATIME, false}, "strictatime": {unix.MS_STRICTATIME, false},
 	"sync": {unix.MS_SYNCHRONOUS, false}, "async": {unix.MS_SYNCHRONOUS, true},
 	"bind": {unix.MS_BIND, false}, "rbind": {unix.MS_BIND | unix.MS_REC, false},
-	// Of fstab(5), for who mounts all of it at boot.
+	// These matter only in fstab(5).
 	"_netdev": {}, "nofail": {}, "auto": {}, "noauto": {},
 }
 
-// wish is one mount as mount(2) takes it.
-type wish struct {
+// mountSpec holds the arguments of mount(2).
+type mountSpec struct {
 	source, kind, data string
 	flags              uintptr
 }
 
-// CheckOptions refuses options that the driver does not know or that make no whole (errdefs.ErrInvalidArgument, docker's
-// words), and those it cannot honour (errdefs.ErrNotImplemented).
+// CheckOptions returns errdefs.ErrInvalidArgument, with docker's text, for unknown or incomplete options, and
+// errdefs.ErrNotImplemented for unsupported ones.
 func CheckOptions(o map[string]string) error {
 	_, err := parse(o)
 	return err
 }
 
-// parse turns type, device and o into a mount; nil without any.
-func parse(o map[string]string) (*wish, error) {
+// parse turns the options type, device and o into a mount. It returns nil if there are no options.
+func parse(o map[string]string) (*mountSpec, error) {
 	if len(o) == 0 {
 		return nil, nil
 	}
@@ -65,64 +65,64 @@ func parse(o map[string]string) (*wish, error) {
 		}
 	}
 
-	w := &wish{source: o["device"], kind: o["type"]}
+	m := &mountSpec{source: o["device"], kind: o["type"]}
 	var data []string
 	for word := range strings.SplitSeq(o["o"], ",") {
 		f, ok := mountFlags[word]
 		switch {
-		case word == "" && !w.smb(): // there a password's comma is written twice
+		case word == "" && !m.smb(): // SMB escapes a comma in a password by doubling it
 		case !ok:
 			data = append(data, word)
 		case f.clear:
-			w.flags &^= f.flag
+			m.flags &^= f.flag
 		default:
-			w.flags |= f.flag
+			m.flags |= f.flag
 		}
 	}
 
-	w.data = strings.Join(data, ",")
-	return w, w.check()
+	m.data = strings.Join(data, ",")
+	return m, m.check()
 }
 
-// check leaves this host's own folders and memory, and what other machines share.
-func (w *wish) check() error {
+// check accepts binds, tmpfs, NFS and SMB.
+func (m *mountSpec) check() error {
 	switch {
-	case w.flags&unix.MS_BIND != 0:
-		if !path.IsAbs(w.source) {
-			return fmt.Errorf("invalid option: \"device\": %q is not an absolute path: %w", w.source, errdefs.ErrInvalidArgument)
+	case m.flags&unix.MS_BIND != 0:
+		if !path.IsAbs(m.source) {
+			return fmt.Errorf("invalid option: \"device\": %q is not an absolute path: %w", m.source, errdefs.ErrInvalidArgument)
 		}
-		if w.data != "" {
-			return fmt.Errorf("invalid option: \"o\": a bind takes no %q: %w", w.data, errdefs.ErrInvalidArgument)
+		if m.data != "" {
+			return fmt.Errorf("invalid option: \"o\": a bind takes no %q: %w", m.data, errdefs.ErrInvalidArgument)
 		}
-		w.kind = "none"
+		m.kind = "none"
 		return nil
-	case w.kind == "tmpfs":
+	case m.kind == "tmpfs":
 		return nil
-	case w.onServer():
-		if w.server() == "" {
-			return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=addr=SERVER: %w", w.kind, errdefs.ErrInvalidArgument)
+	case m.remote():
+		if m.server() == "" {
+			return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=addr=SERVER: %w", m.kind, errdefs.ErrInvalidArgument)
 		}
 		return nil
-	case w.kind == "none" || w.kind == "bind":
-		return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=bind: %w", w.kind, errdefs.ErrInvalidArgument)
+	case m.kind == "none" || m.kind == "bind":
+		return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=bind: %w", m.kind, errdefs.ErrInvalidArgument)
 	}
-	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/folder:/folder: %w", w.kind, errdefs.ErrNotImplemented)
+	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/folder:/folder: %w", m.kind, errdefs.ErrNotImplemented)
 }
 
-// Fills tells whether an image's content can be put into it when a container is made: not into a tmpfs, which begins anew
-// with each first use, nor into what is mounted read-only.
+// Fills reports whether the volume can be populated from an image. Read-only mounts cannot, and a tmpfs loses its
+// contents when it is unmounted.
 func (v *Volume) Fills() bool {
-	w, err := parse(v.Options)
-	return err == nil && (w == nil || w.kind != "tmpfs" && w.flags&unix.MS_RDONLY == 0)
+	m, err := parse(v.Options)
+	return err == nil && (m == nil || m.kind != "tmpfs" && m.flags&unix.MS_RDONLY == 0)
 }
 
-// Mount mounts what the volume's options ask for; nil when that is done already or there are none.
+// Mount mounts the file system that the volume's options describe, if any. It is idempotent.
 func (l *Local) Mount(v *Volume) error {
-	w, err := parse(v.Options)
+	m, err := parse(v.Options)
 	if err != nil {
 		return fmt.Errorf("error while mounting volume '%s': %w", l.Path(v.Name), err)
 	}
-	if w == nil {
+	if m == nil {
 		return nil
 	}
 
@@ -131,32 +131,32 @@ func (l *Local) Mount(v *Volume) error {
 		return err
 	}
 
-	if w.onServer() {
-		located, err := w.locate()
+	if m.remote() {
+		resolved, err := m.resolve()
 		if err != nil {
 			return fmt.Errorf("error while mounting volume '%s': %w", at, err)
 		}
-		w = &located
+		m = &resolved
 	}
 
-	err = unix.Mount(w.source, at, w.kind, w.flags, w.data)
-	if err != nil && w.onServer() {
-		err = w.reason(err)
+	err = unix.Mount(m.source, at, m.kind, m.flags, m.data)
+	if err != nil && m.remote() {
+		err = m.explain(err)
 	}
-	if err == nil && w.flags&unix.MS_BIND != 0 && w.flags&^uintptr(unix.MS_BIND|unix.MS_REC) != 0 {
-		// A new bind has its source's flags, whatever is asked: the kernel wants a second call.
-		err = unix.Mount("", at, "", w.flags&^unix.MS_REC|unix.MS_REMOUNT, "")
+	if err == nil && m.flags&unix.MS_BIND != 0 && m.flags&^uintptr(unix.MS_BIND|unix.MS_REC) != 0 {
+		// A new bind inherits its source's flags; changing them takes a remount.
+		err = unix.Mount("", at, "", m.flags&^unix.MS_REC|unix.MS_REMOUNT, "")
 		if err != nil {
 			_ = unix.Unmount(at, unix.MNT_DETACH)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("error while mounting volume '%s': failed to mount local volume: mount %s:%s, flags: 0x%x, data: %s: %w", at, w.source, at, w.flags, w.shown(), err)
+		return fmt.Errorf("error while mounting volume '%s': failed to mount local volume: mount %s:%s, flags: 0x%x, data: %s: %w", at, m.source, at, m.flags, m.redacted(), err)
 	}
 	return nil
 }
 
-// Unmount takes Mount back; nil when there is nothing to take back.
+// Unmount reverses Mount. It is idempotent.
 func (l *Local) Unmount(v *Volume) error {
 	if len(v.Options) == 0 {
 		return nil
@@ -165,7 +165,7 @@ func (l *Local) Unmount(v *Volume) error {
 	if on, err := mountinfo.Mounted(at); err != nil || !on {
 		return ignoreGone(err)
 	}
-	// Something of the host's may stand in it, such as a shell; the containers that used it are gone.
+	// Detach, because a host process such as a shell may keep the mount busy.
 	if err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
 		return fmt.Errorf("unmount volume %s: %w", v.Name, err)
 	}

@@ -1,5 +1,5 @@
-// Package volume keeps named folders for containers, as docker's local volume driver does: what may be asked of one, its
-// folder on this host, what is mounted there, and the image's content that a new one begins with.
+// Package volume implements docker's local volume driver: it validates options, manages the volumes' directories and
+// mounts, and populates new volumes from images.
 package volume
 
 import (
@@ -20,13 +20,13 @@ import (
 // Driver is the one driver's name.
 const Driver = "local"
 
-// AnonymousLabel marks a volume that nobody named: docker's own, which prune looks for.
+// AnonymousLabel is docker's label for volumes with a generated name.
 const AnonymousLabel = "com.docker.volume.anonymous"
 
 // nameChars is how docker writes the rule in its messages.
 const nameChars = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
 
-// dataDir is the folder that containers see, and fillDir the one in which an image's content is gathered before.
+// dataDir is the directory that containers see. fillDir stages an image's contents during Fill.
 const (
 	dataDir = "_data"
 	fillDir = "_fill"
@@ -37,26 +37,27 @@ type Volume struct {
 	Name    string            `json:"name"`
 	Created time.Time         `json:"created"`
 	Labels  map[string]string `json:"labels,omitempty"`
-	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain folder
-	// For is the container that is being created with it: should it never be, the volume goes, too.
+	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
+	// For is the container that the volume was created for. If that container's creation is interrupted, the volume is
+	// removed.
 	For string `json:"for,omitempty"`
-	// Removing says that its content is being removed: whoever finds it so finishes that.
+	// Removing is set during removal, so that the next daemon can finish it.
 	Removing bool `json:"removing,omitempty"`
 }
 
-// Anonymous tells whether nobody named it.
+// Anonymous reports whether the volume's name was generated.
 func (v *Volume) Anonymous() bool {
 	_, ok := v.Labels[AnonymousLabel]
 	return ok
 }
 
-// CheckName refuses what cannot be a volume's name, in docker's words (errdefs.ErrInvalidArgument).
+// CheckName returns errdefs.ErrInvalidArgument, with docker's text, for an invalid volume name.
 func CheckName(name string) error {
 	if len(name) == 1 {
 		return fmt.Errorf("volume name is too short, names should be at least two alphanumeric characters: %w", errdefs.ErrInvalidArgument)
 	}
 
-	ok := len(name) <= 255 // the kernel's limit for a folder's name
+	ok := len(name) <= 255 // NAME_MAX
 	for i, r := range name {
 		alnum := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 		ok = ok && (alnum || i > 0 && strings.ContainsRune("_.-", r))
@@ -72,18 +73,18 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Local keeps volumes below one folder: <dir>/<name>/_data.
+// Local stores volumes at <dir>/<name>/_data.
 type Local struct{ dir string }
 
 // NewLocal keeps volumes below dir, which need not exist yet.
 func NewLocal(dir string) *Local { return &Local{dir} }
 
-// Path is the folder that containers see.
+// Path returns the directory that containers see.
 func (l *Local) Path(name string) string { return filepath.Join(l.dir, name, dataDir) }
 
-// Ensure makes the volume's folder. One that exists is left as it is; made says that it did not.
+// Ensure creates the volume's directory if it is missing, and reports whether it did.
 func (l *Local) Ensure(name string) (made bool, err error) {
-	// Nobody but root looks past the name: what is below may be anybody's, readable or not.
+	// Only root may list the parent directory.
 	if err := os.MkdirAll(filepath.Join(l.dir, name), 0o701); err != nil {
 		return false, fmt.Errorf("make volume %s: %w", name, err)
 	}
@@ -94,12 +95,12 @@ func (l *Local) Ensure(name string) (made bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("make volume %s: %w", name, err)
 	}
-	// The daemon's umask is not the volume's affair.
+	// Override the daemon's umask.
 	return true, os.Chmod(l.Path(name), 0o755)
 }
 
-// Remove unmounts what Mount mounted and removes the folder with all its content; nil if it is absent. It removes
-// nothing while anything else is mounted below: that is not the volume's to lose.
+// Remove unmounts and deletes a volume. It is idempotent. It fails if anything else is mounted inside, so that it never
+// deletes foreign data.
 func (l *Local) Remove(v *Volume) error {
 	if err := l.Unmount(v); err != nil {
 		return fmt.Errorf("remove %s: %w", v.Name, err)
@@ -120,7 +121,7 @@ func (l *Local) Remove(v *Volume) error {
 	return nil
 }
 
-// Tidy removes what a copy that was cut off has gathered.
+// Tidy removes the staging directory of an interrupted Fill.
 func (l *Local) Tidy(name string) error {
 	if err := os.RemoveAll(filepath.Join(l.dir, name, fillDir)); err != nil {
 		return fmt.Errorf("tidy volume %s: %w", name, err)
@@ -128,7 +129,7 @@ func (l *Local) Tidy(name string) error {
 	return nil
 }
 
-// Empty tells whether there is nothing in the volume yet.
+// Empty reports whether the volume has no entries.
 func (l *Local) Empty(name string) (bool, error) {
 	f, err := os.Open(l.Path(name))
 	if err != nil {
@@ -142,10 +143,10 @@ func (l *Local) Empty(name string) (bool, error) {
 	return false, err
 }
 
-// Usage sums the sizes of the volume's files in bytes, hard links once: docker's figure. What another machine shares is not
-// gone through: -1, docker's word for unknown.
+// Usage returns the total size of the volume's files in bytes, counting hard links once, as docker does. It returns -1
+// (unknown) for a network file system.
 func (l *Local) Usage(v *Volume) (size int64, err error) {
-	if w, err := parse(v.Options); err == nil && w != nil && w.onServer() {
+	if m, err := parse(v.Options); err == nil && m != nil && m.remote() {
 		return -1, nil
 	}
 
@@ -175,7 +176,7 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 	return size, err
 }
 
-// ignoreGone passes over what a running container removed meanwhile.
+// ignoreGone ignores files that were removed concurrently.
 func ignoreGone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -84,7 +84,7 @@ func FuzzOptions(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if bind := w.flags&unix.MS_BIND != 0; bind && (w.data != "" || !strings.HasPrefix(w.source, "/")) || !bind && w.kind != "tmpfs" && !w.onServer() {
+		if bind := w.flags&unix.MS_BIND != 0; bind && (w.data != "" || !strings.HasPrefix(w.source, "/")) || !bind && w.kind != "tmpfs" && !w.remote() {
 			t.Errorf("%q %q %q: %+v", kind, device, o, w)
 		}
 	})
@@ -103,8 +103,8 @@ func TestServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := w.at(netip.MustParseAddr("192.0.2.7")); w.server() != tt.server || got.data != tt.data || got.source != tt.device || strings.Contains(got.shown(), "=x") {
-			t.Errorf("%+v: server %q, %+v, shown %s", tt, w.server(), got, got.shown())
+		if got := w.withAddr(netip.MustParseAddr("192.0.2.7")); w.server() != tt.server || got.data != tt.data || got.source != tt.device || strings.Contains(got.redacted(), "=x") {
+			t.Errorf("%+v: server %q, %+v, shown %s", tt, w.server(), got, got.redacted())
 		}
 	}
 }

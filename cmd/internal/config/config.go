@@ -1,4 +1,4 @@
-// Package config is the daemon's settings: flags and a file in, one checked struct out.
+// Package config parses and validates the daemon's flags and configuration file.
 package config
 
 import (
@@ -24,23 +24,23 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Version is this release's.
+// Version is the release version.
 const Version = version.Version
 
-// maxLinkName is the longest name a network interface can have (IFNAMSIZ less the closing zero).
+// maxLinkName is the longest name of a network interface: IFNAMSIZ without the trailing NUL.
 const maxLinkName = 15
 
-// Folder is where the daemon's configuration and certificates are looked for.
+// Folder is the default directory of the daemon's configuration and certificates.
 const Folder = "/etc/minictl"
 
-// Config is what a daemon is told. Flags are named as dockerd's where dockerd has one.
+// Config holds the daemon's settings. Flags have dockerd's names where dockerd has an equivalent.
 type Config struct {
 	File          string   // the configuration file
 	Hosts         []string // where the API is served
 	Group         string   // who may use the unix sockets besides root
 	TLS           TLS      // for tcp:// hosts
-	DataRoot      string   // what survives a reboot
-	ExecRoot      string   // what does not
+	DataRoot      string   // persistent data
+	ExecRoot      string   // runtime state, lost on reboot
 	Pidfile       string
 	Debug         bool
 	LogLevel      string   // debug, info, warn, error or fatal
@@ -48,7 +48,7 @@ type Config struct {
 	Labels        []string // key=value, about this host
 	NodeName      string
 	GatewayBridge string
-	AddressPools  []ipam.Block // where this host's own networks get their subnets; none of a family: docker's
+	AddressPools  []ipam.Block // subnets for local networks; docker's default for a family without any
 	Networks      Networks
 	Containerd    string // address of an existing containerd; empty: the embedded one
 	Metrics       string // address of /metrics; empty: none
@@ -56,18 +56,18 @@ type Config struct {
 	Registries    image.Registries
 	Proxies       Proxies
 	Containers    Containers
-	Log           mobycontainer.LogConfig // how the output of containers is kept that say nothing about it
-	BuildKit      image.BuildKit          // address of the BuildKit that builds; empty: the usual socket, if it is there
+	Log           mobycontainer.LogConfig // default log driver and options of containers
+	BuildKit      image.BuildKit
 
 	HostDNS string // address and port of the resolver for the host itself; empty: none
 
-	ClusterStore     string // address of the external store that decides; empty: the cluster's hosts do
+	ClusterStore     string // address of the external store; empty: the built-in raft
 	ClusterStoreOpts map[string]string
 	ClusterAdvertise string        // this host's address or interface for a cluster with an external store
-	Store            external.Spec // ClusterStore and its options, read by complete
+	Store            external.Spec // parsed from ClusterStore and its options by complete
 
 	Version string
-	Notes   []string // what the user should know of the file: what has no effect, and why
+	Notes   []string // warnings about the file, such as keys without effect
 }
 
 // Flags binds the settings to flags.
@@ -76,15 +76,18 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	f.StringArrayVarP(&c.Hosts, "host", "H", nil, "where to serve the API: unix://, tcp:// or fd:// (default unix:///run/minictl/minictl.sock)")
 	f.StringVarP(&c.Group, "group", "G", "minictl", "group that may use the unix sockets")
 	c.TLS.flags(f)
-	f.StringVar(&c.DataRoot, "data-root", "/var/lib/minictl", "folder for images, containers and state")
-	f.StringVar(&c.ExecRoot, "exec-root", "/run/minictl", "folder for what a reboot empties")
+
+	f.StringVar(&c.DataRoot, "data-root", "/var/lib/minictl", "directory for images, containers and state")
+	f.StringVar(&c.ExecRoot, "exec-root", "/run/minictl", "directory for runtime state, which a reboot clears")
 	f.StringVarP(&c.Pidfile, "pidfile", "p", "", "write the daemon's process ID there")
+
 	f.BoolVarP(&c.Debug, "debug", "D", false, "log every step")
-	f.StringVarP(&c.LogLevel, "log-level", "l", "info", "least weight of what is logged: debug, info, warn, error or fatal")
+	f.StringVarP(&c.LogLevel, "log-level", "l", "info", "minimum log level: debug, info, warn, error or fatal")
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")
-	f.StringVar(&c.Log.Type, "log-driver", container.LogJSON, "how containers' output is kept unless they say: json-file, local, journald, syslog or none")
+	f.StringVar(&c.Log.Type, "log-driver", container.LogJSON, "default log driver of containers: json-file, local, journald, syslog or none")
 	c.Log.Config = map[string]string{}
-	f.Var(opts.NewMapOpts(c.Log.Config, nil), "log-opt", "KEY=VALUE, options of --log-driver for containers that do not say, such as max-size=10m")
+	f.Var(opts.NewMapOpts(c.Log.Config, nil), "log-opt", "KEY=VALUE, default options of --log-driver, such as max-size=10m")
+
 	f.StringArrayVar(&c.Labels, "label", nil, "KEY=VALUE about this host, shown by info")
 	f.StringVar(&c.NodeName, "node-name", "", "this host's name in its cluster (default: the host name)")
 	f.StringVar(&c.GatewayBridge, "gateway-bridge", "mini_gwbridge", "name of the bridge that leads overlay containers outside")
@@ -92,18 +95,22 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	c.Networks.flags(f)
 	c.Containers.flags(f)
 	f.StringVar(&c.Containerd, "containerd", "", "address of an existing containerd (default: one runs inside the daemon)")
-	f.StringVar(&c.ClusterStore, "cluster-store", "", "an external store that decides for the cluster: etcd://, consul:// or zk://HOST[:PORT][,...][/PATH]")
+
+	f.StringVar(&c.ClusterStore, "cluster-store", "", "external store for the cluster's state: etcd://, consul:// or zk://HOST[:PORT][,...][/PATH]")
 	c.ClusterStoreOpts = map[string]string{}
 	f.Var(opts.NewMapOpts(c.ClusterStoreOpts, nil), "cluster-store-opt", "kv.cacertfile, kv.certfile, kv.keyfile=FILE (TLS), kv.path=PATH or kv.token=TOKEN (Consul)")
 	f.StringVar(&c.ClusterAdvertise, "cluster-advertise", "", "with --cluster-store: address or interface that other hosts reach this one by, [:PORT] if not 7946")
+
 	f.StringVar(&c.HostDNS, "host-dns", "", "address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
-	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve figures for Prometheus on, at /metrics (default: none)")
+	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve Prometheus metrics on, at /metrics (default: none)")
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
+
 	f.StringVar(&c.BuildKit.Addr, "buildkit", "", "address of the BuildKit that builds images, unix:// or tcp:// (default unix:///run/buildkit/buildkitd.sock if it exists)")
-	f.StringVar(&c.BuildKit.CA, "buildkit-tlscacert", "", "reach that BuildKit by TLS, with a certificate of this authority")
-	f.StringVar(&c.BuildKit.Cert, "buildkit-tlscert", "", "the daemon's own certificate for it")
-	f.StringVar(&c.BuildKit.Key, "buildkit-tlskey", "", "and its key")
-	f.StringVar(&c.BuildKit.ServerName, "buildkit-tlsservername", "", "name in that BuildKit's certificate, if not its address")
+	f.StringVar(&c.BuildKit.CA, "buildkit-tlscacert", "", "CA certificate to verify BuildKit with; enables TLS")
+	f.StringVar(&c.BuildKit.Cert, "buildkit-tlscert", "", "client certificate for BuildKit")
+	f.StringVar(&c.BuildKit.Key, "buildkit-tlskey", "", "client key for BuildKit")
+	f.StringVar(&c.BuildKit.ServerName, "buildkit-tlsservername", "", "name in BuildKit's certificate (default: its address)")
+
 	f.StringArrayVar(&c.Registries.Insecure, "insecure-registry", nil, "registry (host[:port] or CIDR) to reach without checking its certificate, or by plain HTTP")
 	f.StringArrayVar(&c.Registries.Mirrors, "registry-mirror", nil, "URL to ask for docker.io's images first")
 	f.IntVar(&c.Registries.Downloads, "max-concurrent-downloads", image.Downloads, "layers of an image that are pulled at the same time")
@@ -111,16 +118,16 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	c.Proxies.flags(f)
 }
 
-// Load makes the settings of flags that have been parsed into c and of the file, and checks them.
+// Load merges the configuration file into the parsed flags and validates the result.
 func (c *Config) Load(f *pflag.FlagSet) error {
 	if err := c.readFile(f); err != nil {
 		return err
 	}
-	c.TLS.given(f)
+	c.TLS.recordSet(f)
 	return c.complete()
 }
 
-// complete fills in what was left open and refuses what can't work.
+// complete applies defaults and validates the settings.
 func (c *Config) complete() error {
 	if c.HostDNS != "" {
 		at, err := hostDNS(c.HostDNS)
@@ -204,14 +211,14 @@ func (c *Config) complete() error {
 	return c.checkHosts()
 }
 
-// listenable tells whether an address is HOST:PORT with a port that there can be.
+// listenable reports whether addr is HOST:PORT with a valid port.
 func listenable(addr string) bool {
 	_, port, err := net.SplitHostPort(addr)
 	_, wrong := strconv.ParseUint(port, 10, 16)
 	return err == nil && wrong == nil
 }
 
-// Level is the least weight of what is logged.
+// Level returns the minimum log level.
 func (c Config) Level() (slog.Level, error) {
 	if c.Debug {
 		return slog.LevelDebug, nil
@@ -223,13 +230,13 @@ func (c Config) Level() (slog.Level, error) {
 		return slog.LevelInfo, nil
 	case "warn", "warning":
 		return slog.LevelWarn, nil
-	case "error", "fatal", "panic": // what ends the daemon is an error, too
+	case "error", "fatal", "panic": // slog has no level above error
 		return slog.LevelError, nil
 	}
 	return 0, fmt.Errorf("--log-level %q: want debug, info, warn, error or fatal", c.LogLevel)
 }
 
-// Fixed names the settings in which next differs from c and which a running daemon does not change.
+// Fixed lists the settings that differ in next but cannot be reloaded without a restart.
 func (c Config) Fixed(next Config) []string {
 	var out []string
 	for name, same := range map[string]bool{
@@ -252,7 +259,7 @@ func (c Config) Fixed(next Config) []string {
 	return out
 }
 
-// completeStore reads --cluster-store, and refuses what would have no effect without it.
+// completeStore parses --cluster-store, and rejects the flags that depend on it if it is unset.
 func (c *Config) completeStore() (err error) {
 	if c.ClusterStore == "" {
 		if c.ClusterAdvertise != "" || len(c.ClusterStoreOpts) > 0 {

@@ -214,7 +214,7 @@ func FuzzFile(f *testing.F) {
 			return
 		}
 
-		c.TLS.given(fs)
+		c.TLS.recordSet(fs)
 		if c.complete() != nil {
 			return
 		}

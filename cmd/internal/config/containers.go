@@ -17,10 +17,10 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// stopTimeout is docker's, in seconds.
+// stopTimeout is docker's default, in seconds.
 const stopTimeout = 10
 
-// Containers are the settings of containers that do not say, dockerd's. They can change while the daemon runs.
+// Containers holds dockerd's flags for container defaults. They can be reloaded.
 type Containers struct {
 	ulimits     ulimits
 	shmSize     opts.MemBytes
@@ -34,25 +34,25 @@ type Containers struct {
 	stopTimeout int
 	hostGateway []string
 
-	Defaults container.Defaults // made of the above by complete
+	Defaults container.Defaults // set by complete
 }
 
 func (c *Containers) flags(f *pflag.FlagSet) {
 	c.ulimits = ulimits{}
-	f.Var(c.ulimits, "default-ulimit", "NAME=SOFT[:HARD], limit of containers that do not say, such as nofile=65536")
-	f.Var(&c.shmSize, "default-shm-size", "size of their /dev/shm (default 64m)")
-	f.StringVar(&c.ipc, "default-ipc-mode", "", "their --ipc: private or shareable (default private)")
-	f.StringVar(&c.cgroupns, "default-cgroupns-mode", "", "their --cgroupns: private or host (default: private, with cgroup v1 host)")
-	f.StringVar(&c.parent, "cgroup-parent", "", "their --cgroup-parent (default minictl)")
-	f.StringVar(&c.runtime, "default-runtime", "", "their --runtime: runc or crun (default: the one that is installed, of both runc)")
-	f.BoolVar(&c.init, "init", false, "run an init in them that reaps processes")
-	f.BoolVar(&c.noNew, "no-new-privileges", false, "their processes cannot gain privileges")
-	f.StringVar(&c.seccomp, "seccomp-profile", "builtin", "their seccomp profile: a file, builtin or unconfined")
-	f.IntVar(&c.stopTimeout, "default-stop-timeout", stopTimeout, "seconds that they have to stop before they are killed")
-	f.StringArrayVar(&c.hostGateway, "host-gateway-ip", nil, "what host-gateway means in their --add-host (default: the host as their network has it)")
+	f.Var(c.ulimits, "default-ulimit", "NAME=SOFT[:HARD], default ulimit of containers, such as nofile=65536")
+	f.Var(&c.shmSize, "default-shm-size", "size of containers' /dev/shm (default 64m)")
+	f.StringVar(&c.ipc, "default-ipc-mode", "", "IPC mode of containers: private or shareable (default private)")
+	f.StringVar(&c.cgroupns, "default-cgroupns-mode", "", "cgroup namespace of containers: private or host (default: private; host on cgroup v1)")
+	f.StringVar(&c.parent, "cgroup-parent", "", "parent cgroup of containers (default minictl)")
+	f.StringVar(&c.runtime, "default-runtime", "", "OCI runtime of containers: runc or crun (default: runc if installed, else crun)")
+	f.BoolVar(&c.init, "init", false, "run an init in containers that reaps processes")
+	f.BoolVar(&c.noNew, "no-new-privileges", false, "prevent containers' processes from gaining privileges")
+	f.StringVar(&c.seccomp, "seccomp-profile", "builtin", "seccomp profile of containers: a file, builtin or unconfined")
+	f.IntVar(&c.stopTimeout, "default-stop-timeout", stopTimeout, "seconds that containers have to stop before they are killed")
+	f.StringArrayVar(&c.hostGateway, "host-gateway-ip", nil, "address of host-gateway in --add-host (default: the host's address on the container's network)")
 }
 
-// complete reads what was given, and refuses what no container could have.
+// complete parses and validates the flags.
 func (c *Containers) complete() error {
 	d := container.Defaults{
 		Ulimits: c.ulimits.sorted(), ShmSize: c.shmSize.Value(), IPC: mobycontainer.IpcMode(c.ipc), Cgroupns: mobycontainer.CgroupnsMode(c.cgroupns),
@@ -96,13 +96,13 @@ func (c *Containers) complete() error {
 // ulimits is the value of --default-ulimit: limits by name.
 type ulimits map[string]*mobycontainer.Ulimit
 
-// Type is ulimits.
+// Type implements pflag.Value.
 func (ulimits) Type() string { return "ulimits" }
 
-// String shows the limits.
+// String implements pflag.Value.
 func (u ulimits) String() string { return fmt.Sprint(u.GetSlice()) }
 
-// GetSlice gives the limits as Set takes them.
+// GetSlice returns the limits in the syntax of Set.
 func (u ulimits) GetSlice() (out []string) {
 	for _, l := range u.sorted() {
 		out = append(out, l.String())
@@ -117,7 +117,7 @@ func (u ulimits) sorted() (out []*mobycontainer.Ulimit) {
 	return out
 }
 
-// Set adds one.
+// Set adds a limit.
 func (u ulimits) Set(text string) error {
 	l, err := units.ParseUlimit(text)
 	if err != nil {
@@ -127,7 +127,7 @@ func (u ulimits) Set(text string) error {
 	return nil
 }
 
-// setJSON gives the flag a file's object: dockerd's, of limits by name.
+// setJSON parses dockerd's object of limits by name.
 func (u ulimits) setJSON(value json.RawMessage) error {
 	var all map[string]*struct {
 		Name string
@@ -135,7 +135,7 @@ func (u ulimits) setJSON(value json.RawMessage) error {
 		Hard int64
 	}
 
-	if err := strict(value, &all, `an object such as {"nofile": {"Name": "nofile", "Soft": 1024, "Hard": 65536}}`); err != nil {
+	if err := decodeStrict(value, &all, `an object such as {"nofile": {"Name": "nofile", "Soft": 1024, "Hard": 65536}}`); err != nil {
 		return err
 	}
 

@@ -10,93 +10,93 @@ import (
 	"strings"
 )
 
-// foreign is a setting of dockerd's that has no flag here, since there is nothing to set.
-type foreign struct {
-	is   any    // how it is here; it gives the kind, too
-	so   string // a regular expression of further values that ask for the same
-	here string // what holds here whatever is asked for; empty: who asks for something else is refused
+// fixedSetting is a dockerd setting that is not configurable in minictl.
+type fixedSetting struct {
+	value      any    // minictl's value, which also defines the JSON type
+	equivalent string // regular expression of equivalent values
+	reason     string // why other values are ignored; if empty, they are rejected
 }
 
-// dockerd are its settings that have no flag here. docs/configuration.md has a line for each.
-func dockerd() map[string]foreign {
+// dockerd returns dockerd's keys that have no flag in minictl. docs/configuration.md lists them.
+func dockerd() map[string]fixedSetting {
 	const (
 		always  = ".*"
 		cgroups = "containers' cgroups are made below minictl/ without systemd"
 		spaces  = "everything is in containerd's namespace minictl"
 	)
 
-	return map[string]foreign{
-		"allow-direct-routing":             {is: false},
-		"allow-nondistributable-artifacts": {is: []string{}, so: always},
-		"api-cors-header":                  {is: ""},
-		"apparmor-profile":                 {is: ""},
-		"authorization-plugins":            {is: []string{}},
-		"bridge":                           {is: ""},
-		"bridge-accept-fwmark":             {is: ""},
-		"builder":                          {is: object{}, here: "BuildKit keeps its cache as its own configuration says"},
-		"cdi-spec-dirs":                    {is: []string{}, here: "containers cannot ask for CDI devices"},
-		"containerd-namespace":             {is: "minictl", here: spaces},
-		"containerd-plugin-namespace":      {is: "minictl", here: spaces},
-		"containerd-plugins-namespace":     {is: "minictl", here: spaces},
-		"cpu-rt-period":                    {is: 0},
-		"cpu-rt-runtime":                   {is: 0},
-		"cri-containerd":                   {is: false},
-		"default-gateway":                  {is: ""},
-		"default-gateway-v6":               {is: ""},
-		"deprecated-key-path":              {is: "", so: always},
-		"disable-legacy-registry":          {is: true},
-		"exec-opts":                        {is: []string{}, so: `native\.cgroupdriver=cgroupfs`, here: cgroups},
-		"experimental":                     {is: false, here: "there are no experimental features"},
-		"extension-config":                 {is: object{}},
-		"extension-dirs":                   {is: []string{}},
-		"features":                         {is: object{}, so: "(buildkit|containerd-snapshotter)=true", here: "features cannot be switched; images are containerd's, builds are BuildKit's"},
-		"firewall-backend":                 {is: "nftables", here: "packet rules are written with nftables"},
-		"init-path":                        {is: "", here: "the init of containers is minictl's own"},
-		"ip-forward-no-drop":               {is: true, here: "the host's policy for forwarded packets stays as it is"},
-		"live-restore":                     {is: true, here: "containers go on while the daemon is away"},
-		"max-download-attempts":            {is: 5, here: "an interrupted pull goes on where it was when it is asked for again"},
-		"min-api-version":                  {is: "1.24", here: "clients from API 1.24 on are answered"},
-		"network-control-plane-mtu":        {is: 1500, here: "what hosts tell each other fits any MTU"},
-		"network-diagnostic-port":          {is: 0},
-		"node-generic-resources":           {is: []string{}},
-		"nri-opts":                         {is: object{}, so: "enable=false"},
-		"oom-score-adjust":                 {is: 0, here: "OOMScoreAdjust= in the daemon's systemd unit says it"},
-		"raw-logs":                         {is: true, so: always},
-		"restart":                          {is: true, here: "each container has a restart policy of its own"},
-		"rootless":                         {is: false},
-		"runtimes":                         {is: object{}, so: "(runc|crun)=.*", here: "containers run with runc or crun; one that asks for another runtime is refused"},
-		"selinux-enabled":                  {is: false},
-		"shutdown-timeout":                 {is: 15, here: "containers go on while the daemon is away"},
-		"storage-driver":                   {is: "overlayfs", so: "overlay2?"},
-		"storage-opts":                     {is: []string{}, so: `overlay2\.override_kernel_check=.*`},
-		"swarm-default-advertise-addr":     {is: "", here: "say it to minictl cluster init --advertise-addr"},
-		"userland-proxy-path":              {is: "", here: "the daemon itself relays what no rule can lead"},
-		"userns-remap":                     {is: ""},
+	return map[string]fixedSetting{
+		"allow-direct-routing":             {value: false},
+		"allow-nondistributable-artifacts": {value: []string{}, equivalent: always},
+		"api-cors-header":                  {value: ""},
+		"apparmor-profile":                 {value: ""},
+		"authorization-plugins":            {value: []string{}},
+		"bridge":                           {value: ""},
+		"bridge-accept-fwmark":             {value: ""},
+		"builder":                          {value: object{}, reason: "BuildKit keeps its cache as its own configuration says"},
+		"cdi-spec-dirs":                    {value: []string{}, reason: "containers cannot ask for CDI devices"},
+		"containerd-namespace":             {value: "minictl", reason: spaces},
+		"containerd-plugin-namespace":      {value: "minictl", reason: spaces},
+		"containerd-plugins-namespace":     {value: "minictl", reason: spaces},
+		"cpu-rt-period":                    {value: 0},
+		"cpu-rt-runtime":                   {value: 0},
+		"cri-containerd":                   {value: false},
+		"default-gateway":                  {value: ""},
+		"default-gateway-v6":               {value: ""},
+		"deprecated-key-path":              {value: "", equivalent: always},
+		"disable-legacy-registry":          {value: true},
+		"exec-opts":                        {value: []string{}, equivalent: `native\.cgroupdriver=cgroupfs`, reason: cgroups},
+		"experimental":                     {value: false, reason: "there are no experimental features"},
+		"extension-config":                 {value: object{}},
+		"extension-dirs":                   {value: []string{}},
+		"features":                         {value: object{}, equivalent: "(buildkit|containerd-snapshotter)=true", reason: "features cannot be switched; images are containerd's, builds are BuildKit's"},
+		"firewall-backend":                 {value: "nftables", reason: "packet rules are written with nftables"},
+		"init-path":                        {value: "", reason: "the init of containers is minictl's own"},
+		"ip-forward-no-drop":               {value: true, reason: "the host's policy for forwarded packets stays as it is"},
+		"live-restore":                     {value: true, reason: "containers go on while the daemon is away"},
+		"max-download-attempts":            {value: 5, reason: "an interrupted pull goes on where it was when it is asked for again"},
+		"min-api-version":                  {value: "1.24", reason: "clients from API 1.24 on are answered"},
+		"network-control-plane-mtu":        {value: 1500, reason: "what hosts tell each other fits any MTU"},
+		"network-diagnostic-port":          {value: 0},
+		"node-generic-resources":           {value: []string{}},
+		"nri-opts":                         {value: object{}, equivalent: "enable=false"},
+		"oom-score-adjust":                 {value: 0, reason: "OOMScoreAdjust= in the daemon's systemd unit says it"},
+		"raw-logs":                         {value: true, equivalent: always},
+		"restart":                          {value: true, reason: "each container has a restart policy of its own"},
+		"rootless":                         {value: false},
+		"runtimes":                         {value: object{}, equivalent: "(runc|crun)=.*", reason: "containers run with runc or crun; one that asks for another runtime is refused"},
+		"selinux-enabled":                  {value: false},
+		"shutdown-timeout":                 {value: 15, reason: "containers go on while the daemon is away"},
+		"storage-driver":                   {value: "overlayfs", equivalent: "overlay2?"},
+		"storage-opts":                     {value: []string{}, equivalent: `overlay2\.override_kernel_check=.*`},
+		"swarm-default-advertise-addr":     {value: "", reason: "say it to minictl cluster init --advertise-addr"},
+		"userland-proxy-path":              {value: "", reason: "the daemon itself relays what no rule can lead"},
+		"userns-remap":                     {value: ""},
 	}
 }
 
 type object = map[string]any
 
-// read looks at what the file says: a note is what the user should know, an error that it cannot be had.
-func (s foreign) read(key string, value json.RawMessage) (note string, err error) {
-	wish := reflect.New(reflect.TypeOf(s.is))
-	if err := strict(value, wish.Interface(), kindOf(s.is)); err != nil {
+// read checks the file's value. It returns a warning if the value is ignored, and an error if it is rejected.
+func (s fixedSetting) read(key string, value json.RawMessage) (note string, err error) {
+	decoded := reflect.New(reflect.TypeOf(s.value))
+	if err := decodeStrict(value, decoded.Interface(), kindOf(s.value)); err != nil {
 		return "", err
 	}
-	asked := wish.Elem().Interface()
+	requested := decoded.Elem().Interface()
 
-	so := regexp.MustCompile("^(" + s.so + ")$")
-	odd := slices.DeleteFunc(words(asked), func(w string) bool { return w == "" || s.so != "" && so.MatchString(w) })
+	equivalent := regexp.MustCompile("^(" + s.equivalent + ")$")
+	differing := slices.DeleteFunc(words(requested), func(w string) bool { return w == "" || s.equivalent != "" && equivalent.MatchString(w) })
 	switch {
-	case reflect.DeepEqual(asked, s.is), len(odd) == 0:
+	case reflect.DeepEqual(requested, s.value), len(differing) == 0:
 		return "", nil
-	case s.here != "":
-		return fmt.Sprintf("%s %s has no effect: %s", key, strings.Join(odd, ", "), s.here), nil
+	case s.reason != "":
+		return fmt.Sprintf("%s %s has no effect: %s", key, strings.Join(differing, ", "), s.reason), nil
 	}
-	return "", fmt.Errorf("%s is not supported", strings.Join(odd, ", "))
+	return "", fmt.Errorf("%s is not supported", strings.Join(differing, ", "))
 }
 
-// words are what a value consists of: a list's entries, an object's as KEY=VALUE, or the value itself.
+// words flattens a value into list entries, KEY=VALUE pairs, or the scalar itself.
 func words(value any) (out []string) {
 	switch v := value.(type) {
 	case []string:
@@ -111,7 +111,7 @@ func words(value any) (out []string) {
 	return []string{fmt.Sprint(value)}
 }
 
-// kindOf says what a value has to look like.
+// kindOf describes a value's JSON type for error messages.
 func kindOf(value any) string {
 	switch value.(type) {
 	case bool:

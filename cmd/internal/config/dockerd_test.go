@@ -115,7 +115,7 @@ func TestDocumentedKeys(t *testing.T) {
 	for _, key := range Keys(f) {
 		var kind, def string
 		if s, ok := dockerd()[key]; ok {
-			kind, def = fmt.Sprintf("%T", s.is), fmt.Sprint(s.is)
+			kind, def = fmt.Sprintf("%T", s.value), fmt.Sprint(s.value)
 		} else {
 			flag := flagOf(key, f)
 			kind, def = flag.Value.Type(), flag.DefValue

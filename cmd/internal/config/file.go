@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// readFile sets every flag that the file has a key for. Only a file that was asked for has to be there.
+// readFile applies the configuration file to the flags. The file may be missing unless --config-file was given.
 func (c *Config) readFile(f *pflag.FlagSet) error {
 	text, err := textfile.Read(c.File)
 	if errors.Is(err, fs.ErrNotExist) && !f.Changed("config-file") {
@@ -31,22 +31,22 @@ func (c *Config) readFile(f *pflag.FlagSet) error {
 	return nil
 }
 
-// apply sets the flags that the JSON object text has keys for, and gives what the user should know of the others. A key that
-// is nothing to dockerd either is refused by name, and so is one whose flag stands on the command line as well: dockerd's rules.
+// apply sets flags from a JSON object, and returns warnings about ignored keys. Like dockerd, it rejects unknown keys
+// and keys that are also on the command line.
 func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 	if len(bytes.TrimSpace(text)) == 0 {
-		return nil, nil // an empty file says nothing
+		return nil, nil
 	}
 	keys := map[string]json.RawMessage{}
 	if err := textfile.JSON(text, &keys); err != nil {
 		return nil, err
 	}
-	notes = textfile.Twice(text)
+	notes = textfile.DuplicateKeys(text)
 	if err := flatten(keys); err != nil {
 		return nil, err
 	}
 
-	var unknown, meant, twice, refused []string
+	var unknown, suggestions, twice, refused []string
 	flags := map[string]*pflag.Flag{}
 	others := dockerd()
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -64,7 +64,7 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 		case flag == nil:
 			unknown = append(unknown, key)
 			if near := typo.Nearest(key, Keys(f)); near != "" {
-				meant = append(meant, near)
+				suggestions = append(suggestions, near)
 			}
 		case flag.Changed:
 			twice = append(twice, fmt.Sprintf("%s: (from flag: %s, from file: %s)", key, flag.Value, bytes.TrimSpace(keys[key])))
@@ -74,8 +74,8 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 	}
 
 	switch {
-	case len(meant) > 0:
-		return nil, fmt.Errorf("the following directives don't match any configuration option: %s: did you mean %s?", strings.Join(unknown, ", "), strings.Join(meant, ", "))
+	case len(suggestions) > 0:
+		return nil, fmt.Errorf("the following directives don't match any configuration option: %s: did you mean %s?", strings.Join(unknown, ", "), strings.Join(suggestions, ", "))
 	case len(unknown) > 0:
 		return nil, fmt.Errorf("the following directives don't match any configuration option: %s", strings.Join(unknown, ", "))
 	case len(twice) > 0:
@@ -92,12 +92,11 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 	return notes, nil
 }
 
-// flatten brings into one form what dockerd takes in two: proxies may stand in an object of their own, and host-gateway-ip is
-// host-gateway-ips with one address.
+// flatten normalizes dockerd's alternative forms: the nested proxies object and the singular host-gateway-ip.
 func flatten(keys map[string]json.RawMessage) error {
 	if inner, ok := keys["proxies"]; ok {
 		var proxies map[string]json.RawMessage
-		if err := strict(inner, &proxies, "an object of http-proxy, https-proxy and no-proxy"); err != nil {
+		if err := decodeStrict(inner, &proxies, "an object of http-proxy, https-proxy and no-proxy"); err != nil {
 			return fmt.Errorf("proxies: %w", err)
 		}
 		delete(keys, "proxies")
@@ -114,7 +113,7 @@ func flatten(keys map[string]json.RawMessage) error {
 	return nil
 }
 
-// plural are the flags that may be given many times: their keys have another name, as dockerd's.
+// plural maps repeatable flags to their keys, which are plural as in dockerd.
 func plural() map[string]string {
 	out := map[string]string{"insecure-registry": "insecure-registries"}
 	for _, flag := range []string{
@@ -126,7 +125,7 @@ func plural() map[string]string {
 	return out
 }
 
-// keyOf is the file's key for a flag. Flags that say what to do now, or where the file is, have none.
+// keyOf returns a flag's key in the file, or "" for flags that exist only on the command line.
 func keyOf(flag string) string {
 	switch flag {
 	case "config-file", "validate", "cleanup", "force", "purge", "help":
@@ -148,7 +147,7 @@ func flagOf(key string, f *pflag.FlagSet) (found *pflag.Flag) {
 	return found
 }
 
-// Keys are all that a file can have.
+// Keys returns all valid keys of the file, sorted.
 func Keys(f *pflag.FlagSet) []string {
 	out := slices.Collect(maps.Keys(dockerd()))
 	f.VisitAll(func(flag *pflag.Flag) {
@@ -163,12 +162,12 @@ func Keys(f *pflag.FlagSet) []string {
 // fromFile marks the flags that the file has set.
 const fromFile = "minictl_from_file"
 
-// fromJSON is a flag's value that is an object or a list of objects in the file.
+// fromJSON is implemented by flag values whose form in the file is an object or a list of objects.
 type fromJSON interface {
 	setJSON(value json.RawMessage) error
 }
 
-// set gives a flag the file's value, which has to be of the flag's own kind: "true" is no boolean.
+// set assigns the file's value to a flag. The JSON type must match: "true" is not a boolean.
 func set(flag *pflag.Flag, value json.RawMessage) error {
 	var err error
 	if own, ok := flag.Value.(fromJSON); ok {
@@ -186,25 +185,25 @@ func setPlain(flag *pflag.Flag, value json.RawMessage) error {
 	switch flag.Value.Type() {
 	case "bool":
 		var b bool
-		if err := strict(value, &b, "true or false"); err != nil {
+		if err := decodeStrict(value, &b, "true or false"); err != nil {
 			return err
 		}
 		return flag.Value.Set(fmt.Sprint(b))
 	case "int":
 		var n int
-		if err := strict(value, &n, "a number"); err != nil {
+		if err := decodeStrict(value, &n, "a number"); err != nil {
 			return err
 		}
 		return flag.Value.Set(fmt.Sprint(n))
 	case "stringArray":
 		var list []string
-		if err := strict(value, &list, "a list of strings"); err != nil {
+		if err := decodeStrict(value, &list, "a list of strings"); err != nil {
 			return err
 		}
 		return flag.Value.(pflag.SliceValue).Replace(list)
 	case "map":
 		var values map[string]string
-		if err := strict(value, &values, "an object of strings"); err != nil {
+		if err := decodeStrict(value, &values, "an object of strings"); err != nil {
 			return err
 		}
 		var errs []error
@@ -215,21 +214,21 @@ func setPlain(flag *pflag.Flag, value json.RawMessage) error {
 	}
 
 	var s string
-	if err := strict(value, &s, "a string"); err != nil {
+	if err := decodeStrict(value, &s, "a string"); err != nil {
 		return err
 	}
 	return flag.Value.Set(s)
 }
 
-func strict(value json.RawMessage, into any, want string) error {
+func decodeStrict(value json.RawMessage, into any, want string) error {
 	if json.Unmarshal(value, into) != nil || bytes.Equal(bytes.TrimSpace(value), []byte("null")) {
 		return fmt.Errorf("want %s, not %s", want, value)
 	}
 	return nil
 }
 
-// said tells whether a flag was given, on the command line or in the file.
-func said(f *pflag.FlagSet, name string) bool {
+// isSet reports whether a flag was given on the command line or in the file.
+func isSet(f *pflag.FlagSet, name string) bool {
 	flag := f.Lookup(name)
 	if flag == nil {
 		return false

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// hostDNS reads --host-dns: an address of this host alone, port 53 unless it says another.
+// hostDNS parses --host-dns: a loopback address with an optional port, 53 by default.
 func hostDNS(text string) (string, error) {
 	at, err := netip.ParseAddrPort(text)
 	if err != nil {

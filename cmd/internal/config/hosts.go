@@ -17,12 +17,12 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// TLS says how tcp:// hosts are secured.
+// TLS holds the TLS settings of tcp:// hosts.
 type TLS struct {
 	On, Verify    bool
 	CA, Cert, Key string // files
-	// What was said, on the command line or in the file: an explicit no is a decision, silence is not.
-	onSaid, verifySaid bool
+	// Whether the flags were given: an explicit false opts out of protection, the default does not.
+	onSet, verifySet bool
 }
 
 func (t *TLS) flags(f *pflag.FlagSet) {
@@ -33,12 +33,14 @@ func (t *TLS) flags(f *pflag.FlagSet) {
 	f.StringVar(&t.Key, "tlskey", filepath.Join(Folder, "key.pem"), "path to TLS key file")
 }
 
-func (t *TLS) given(f *pflag.FlagSet) { t.onSaid, t.verifySaid = said(f, "tls"), said(f, "tlsverify") }
+func (t *TLS) recordSet(f *pflag.FlagSet) {
+	t.onSet, t.verifySet = isSet(f, "tls"), isSet(f, "tlsverify")
+}
 
-// used is dockerd's rule: --tlsverify in any form asks for TLS.
-func (t TLS) used() bool { return t.On || t.Verify || t.verifySaid }
+// used reports whether TLS is enabled. As in dockerd, even --tlsverify=false enables it.
+func (t TLS) used() bool { return t.On || t.Verify || t.verifySet }
 
-// Server is the settings for tcp:// hosts; nil is plain text.
+// Server returns the TLS configuration for tcp:// hosts, or nil for plain text.
 func (t TLS) Server() (*tls.Config, error) {
 	if !t.used() {
 		return nil, nil
@@ -59,7 +61,7 @@ func (t TLS) Server() (*tls.Config, error) {
 	return c, nil
 }
 
-// Ports of tcp:// hosts that name none: docker's.
+// Docker's default ports for tcp:// hosts.
 const (
 	plainPort = "2375"
 	tlsPort   = "2376"
@@ -71,10 +73,10 @@ type Host struct {
 	Addr  string // path, host:port, or the sockets' name; empty is all of them
 }
 
-// String is the URL.
+// String returns the host as a URL.
 func (h Host) String() string { return h.Proto + "://" + h.Addr }
 
-// Listeners are the hosts, parsed. complete has checked them.
+// Listeners returns the parsed hosts.
 func (c Config) Listeners() ([]Host, error) {
 	var out []Host
 	for _, text := range c.Hosts {
@@ -121,7 +123,7 @@ func parseHost(text string, secured bool) (Host, error) {
 	return h, errors.New("want unix:///PATH, tcp://ADDRESS:PORT or fd://")
 }
 
-// checkHosts refuses what would hand this host to the network: whoever reaches the API is root here.
+// checkHosts rejects unprotected tcp:// hosts, because access to the API is root access.
 func (c *Config) checkHosts() error {
 	hosts, err := c.Listeners()
 	if err != nil {
@@ -138,15 +140,15 @@ func (c *Config) checkHosts() error {
 	return nil
 }
 
-// Protects refuses an address that others can reach, unless clients have to show a certificate or the user has said
-// that they need not.
+// Protects returns an error for a non-loopback address, unless client certificates are required or the user has opted
+// out.
 func (t TLS) Protects(addr string) error {
 	host, _, _ := net.SplitHostPort(addr)
 	if a, err := netip.ParseAddr(host); host == "localhost" || err == nil && a.IsLoopback() {
 		return nil
 	}
 	switch {
-	case t.Verify, t.verifySaid, t.onSaid && !t.On:
+	case t.Verify, t.verifySet, t.onSet && !t.On:
 		return nil
 	case t.On:
 		return errors.New("whoever reaches it is root on this host: add --tlsverify, or say --tlsverify=false if that is meant")

@@ -23,41 +23,43 @@ type Networks struct {
 	FixedCIDR, FixedCIDR6        string // where its containers' addresses come from
 	MTU                          int    // bytes; 0: the driver's
 	ICC, Masquerade              bool
-	HostIP                       string // the host address of its containers' ports that name none
-	Proxy                        bool   // ports are relayed where no rule can lead
+	HostIP                       string // default host address of its published ports
+	Proxy                        bool   // proxy the ports that NAT cannot forward
 	IPTables, IP6Tables, Forward bool
 
-	Options    networkOptions // of user-defined networks, unless they say, by driver
+	Options    networkOptions // defaults of user-defined networks, by driver
 	DNS        []string
 	DNSSearch  []string
 	DNSOptions []string
 
-	Bridge  network.CreateRequest // the default bridge, made of the above by complete
-	Servers []netip.Addr          // DNS, read
+	Bridge  network.CreateRequest // the default bridge; set by complete
+	Servers []netip.Addr          // DNS, parsed
 }
 
 func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.IPv6, "ipv6", false, "IPv6 on the default bridge, with a unique local subnet unless --bip6 or --fixed-cidr-v6 gives one")
 	f.StringVar(&n.BIP, "bip", "", "address and prefix length of the default bridge, such as 192.168.5.1/24")
-	f.StringVar(&n.BIP6, "bip6", "", "the same for IPv6")
-	f.StringVar(&n.FixedCIDR, "fixed-cidr", "", "where the default bridge's containers get their IPv4 addresses")
-	f.StringVar(&n.FixedCIDR6, "fixed-cidr-v6", "", "where they get their IPv6 addresses")
+	f.StringVar(&n.BIP6, "bip6", "", "IPv6 address and prefix length of the default bridge")
+	f.StringVar(&n.FixedCIDR, "fixed-cidr", "", "IPv4 range for containers on the default bridge")
+	f.StringVar(&n.FixedCIDR6, "fixed-cidr-v6", "", "IPv6 range for containers on the default bridge")
 	f.IntVar(&n.MTU, "mtu", 0, "MTU of the default bridge in bytes (default 1500)")
 	f.BoolVar(&n.ICC, "icc", true, "containers on the default bridge reach each other")
-	f.BoolVar(&n.Masquerade, "ip-masq", true, "what leaves the default bridge gets the host's address")
-	f.StringVar(&n.HostIP, "ip", "", "host address of the default bridge's published ports that name none (default: every address)")
-	f.BoolVar(&n.Proxy, "userland-proxy", true, "relay published ports where no rule can lead: on ::1, and by IPv6 to containers without it")
+	f.BoolVar(&n.Masquerade, "ip-masq", true, "masquerade traffic that leaves the default bridge")
+	f.StringVar(&n.HostIP, "ip", "", "host address for published ports on the default bridge (default: every address)")
+
+	f.BoolVar(&n.Proxy, "userland-proxy", true, "proxy published ports that NAT cannot forward: on ::1, and from IPv6 to IPv4-only containers")
 	f.BoolVar(&n.IPTables, "iptables", true, "write packet rules; cannot be switched off")
 	f.BoolVar(&n.IP6Tables, "ip6tables", true, "write packet rules for IPv6; cannot be switched off")
 	f.BoolVar(&n.Forward, "ip-forward", true, "switch the host's forwarding on; cannot be switched off")
+
 	n.Options = networkOptions{}
-	f.Var(n.Options, "default-network-opt", "DRIVER=KEY=VALUE, options of user-defined networks that do not say, such as bridge=com.docker.network.driver.mtu=1400")
-	f.StringArrayVar(&n.DNS, "dns", nil, "server that containers ask which say none (default: the host's)")
-	f.StringArrayVar(&n.DNSSearch, "dns-search", nil, "search domain of containers that say none (default: the host's)")
-	f.StringArrayVar(&n.DNSOptions, "dns-opt", nil, "resolver option of containers that say none (default: the host's)")
+	f.Var(n.Options, "default-network-opt", "DRIVER=KEY=VALUE, default options of user-defined networks, such as bridge=com.docker.network.driver.mtu=1400")
+	f.StringArrayVar(&n.DNS, "dns", nil, "DNS server of containers (default: the host's)")
+	f.StringArrayVar(&n.DNSSearch, "dns-search", nil, "DNS search domain of containers (default: the host's)")
+	f.StringArrayVar(&n.DNSOptions, "dns-opt", nil, "resolver option of containers (default: the host's)")
 }
 
-// complete reads what was given and refuses what cannot be.
+// complete parses and validates the flags.
 func (n *Networks) complete() error {
 	for flag, on := range map[string]bool{"--iptables": n.IPTables, "--ip6tables": n.IP6Tables, "--ip-forward": n.Forward} {
 		if !on {
@@ -102,7 +104,7 @@ func (n *Networks) complete() error {
 	return n.bridgeOptions()
 }
 
-// bridgeOptions makes options of the settings that are not the driver's own.
+// bridgeOptions turns the non-default settings into options of the bridge driver.
 func (n *Networks) bridgeOptions() error {
 	set := map[string]string{}
 	if n.MTU != 0 {
@@ -169,13 +171,13 @@ func subnet(bip, address, cidr, fixed string, v6 bool) (c network.IPAMConfig, er
 // networkOptions is the value of --default-network-opt: options by driver.
 type networkOptions map[string]map[string]string
 
-// Type is networkOptions.
+// Type implements pflag.Value.
 func (networkOptions) Type() string { return "networkOptions" }
 
-// String shows the options.
+// String implements pflag.Value.
 func (o networkOptions) String() string { return strings.Join(o.GetSlice(), " ") }
 
-// GetSlice gives the options as Set takes them.
+// GetSlice returns the options in the syntax of Set.
 func (o networkOptions) GetSlice() (out []string) {
 	for _, driver := range slices.Sorted(maps.Keys(o)) {
 		for _, key := range slices.Sorted(maps.Keys(o[driver])) {
@@ -185,7 +187,7 @@ func (o networkOptions) GetSlice() (out []string) {
 	return out
 }
 
-// Set adds one.
+// Set adds an option.
 func (o networkOptions) Set(text string) error {
 	driver, option, _ := strings.Cut(text, "=")
 	key, value, ok := strings.Cut(option, "=")
@@ -199,10 +201,10 @@ func (o networkOptions) Set(text string) error {
 	return nil
 }
 
-// setJSON gives the flag a file's object: dockerd's, of options by driver.
+// setJSON parses dockerd's object of options by driver.
 func (o networkOptions) setJSON(value json.RawMessage) error {
 	var all map[string]map[string]string
-	if err := strict(value, &all, `an object such as {"bridge": {"com.docker.network.driver.mtu": "1400"}}`); err != nil {
+	if err := decodeStrict(value, &all, `an object such as {"bridge": {"com.docker.network.driver.mtu": "1400"}}`); err != nil {
 		return err
 	}
 	for driver, options := range all {

@@ -13,10 +13,10 @@ import (
 // pools is the value of --default-address-pool: base=PREFIX,size=BITS, as dockerd's.
 type pools struct{ to *[]ipam.Block }
 
-// Type is pools.
+// Type implements pflag.Value.
 func (pools) Type() string { return "pools" }
 
-// String shows the pools.
+// String implements pflag.Value.
 func (p pools) String() string {
 	if p.to == nil {
 		return ""
@@ -24,7 +24,7 @@ func (p pools) String() string {
 	return strings.Join(p.GetSlice(), " ")
 }
 
-// GetSlice gives the pools as Set takes them.
+// GetSlice returns the pools in the syntax of Set.
 func (p pools) GetSlice() (out []string) {
 	for _, b := range *p.to {
 		out = append(out, fmt.Sprintf("base=%s,size=%d", b.Base, b.Size))
@@ -32,7 +32,7 @@ func (p pools) GetSlice() (out []string) {
 	return out
 }
 
-// Set adds one.
+// Set adds a pool.
 func (p pools) Set(text string) error {
 	var b ipam.Block
 	for field := range strings.SplitSeq(text, ",") {
@@ -66,13 +66,13 @@ func (p pools) Set(text string) error {
 	return nil
 }
 
-// setJSON gives the flag a file's list: dockerd's objects of base and size.
+// setJSON parses dockerd's list of objects with base and size.
 func (p pools) setJSON(value json.RawMessage) error {
 	var list []struct {
 		Base string `json:"base"`
 		Size int    `json:"size"`
 	}
-	if err := strict(value, &list, `a list of objects such as {"base": "10.10.0.0/16", "size": 24}`); err != nil {
+	if err := decodeStrict(value, &list, `a list of objects such as {"base": "10.10.0.0/16", "size": 24}`); err != nil {
 		return err
 	}
 	for _, b := range list {

@@ -8,16 +8,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Proxies are what the daemon reaches registries through.
+// Proxies holds the daemon's HTTP proxy settings.
 type Proxies struct{ HTTP, HTTPS, No string }
 
 func (p *Proxies) flags(f *pflag.FlagSet) {
 	f.StringVar(&p.HTTP, "http-proxy", "", "URL of the proxy for http:// (default: $HTTP_PROXY)")
 	f.StringVar(&p.HTTPS, "https-proxy", "", "URL of the proxy for https:// (default: $HTTPS_PROXY)")
-	f.StringVar(&p.No, "no-proxy", "", "hosts and networks that are reached without, separated by commas (default: $NO_PROXY)")
+	f.StringVar(&p.No, "no-proxy", "", "comma-separated hosts and networks that bypass the proxy (default: $NO_PROXY)")
 }
 
-// Use puts the proxies into this process's environment, where everything that speaks HTTP looks for them, once.
+// Use exports the settings to the process's environment. Call it early: net/http reads the variables only once.
 func (p Proxies) Use() error {
 	var errs []error
 	for name, value := range map[string]string{"HTTP_PROXY": p.HTTP, "HTTPS_PROXY": p.HTTPS, "NO_PROXY": p.No} {

@@ -16,11 +16,12 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// VolumeCreate makes a volume, or returns the one that has the name: docker's rule.
+// VolumeCreate creates a volume. As in docker, it returns an existing volume of that name.
 func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) (mobyvolume.Volume, error) {
 	if req.ClusterVolumeSpec != nil {
 		return mobyvolume.Volume{}, apierror.Unsupported("minictl does not support cluster volumes; a volume belongs to one host")
 	}
+
 	want := volume.Volume{Name: req.Name, Created: time.Now().UTC(), Labels: req.Labels, Options: req.DriverOpts}
 	if want.Name == "" {
 		want.Name, want.Labels = state.NewID(), anonymousLabels(req.Labels)
@@ -39,7 +40,7 @@ func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) 
 	return v.view(e), nil
 }
 
-// Check refuses the name and options of a volume that cannot be made.
+// Check validates a volume's name and options.
 func Check(name string, options map[string]string) error {
 	if err := volume.CheckName(name); err != nil {
 		return err
@@ -64,7 +65,7 @@ func (v *Volumes) view(e *entry) mobyvolume.Volume {
 	}
 }
 
-// VolumeInspect is one volume. Volumes have no IDs: only the whole name finds one.
+// VolumeInspect returns a volume by its exact name.
 func (v *Volumes) VolumeInspect(_ context.Context, name string) (mobyvolume.Volume, error) {
 	e := v.find(name)
 	if e == nil {
@@ -73,7 +74,7 @@ func (v *Volumes) VolumeInspect(_ context.Context, name string) (mobyvolume.Volu
 	return v.view(e), nil
 }
 
-// VolumeList is docker volume ls.
+// VolumeList lists the volumes that match f.
 func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Volume, error) {
 	if err := f.Only("name", "driver", "label", "dangling"); err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Vol
 	return out, nil
 }
 
-// VolumeUsage lists all volumes with what they take on disk, -1 where that is not known.
+// VolumeUsage lists all volumes with their disk usage, or -1 where that is unknown.
 func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	out := []mobyvolume.Volume{}
 	for _, e := range v.all() {
@@ -103,7 +104,7 @@ func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 		size, err := v.local.Usage(&e.Volume)
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
-			size = -1 // docker's word for unknown
+			size = -1 // unknown
 		}
 		view.UsageData = &mobyvolume.UsageData{RefCount: int64(len(v.usersOf(e))), Size: size}
 		out = append(out, view)
@@ -111,8 +112,7 @@ func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	return out, nil
 }
 
-// VolumeRemove removes a volume that no container names, and with it all its content. With force, a volume that does not
-// exist is no error.
+// VolumeRemove deletes an unused volume and its contents. With force, a missing volume is not an error.
 func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error {
 	e := v.find(name)
 	if e == nil {
@@ -121,7 +121,8 @@ func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error
 		}
 		return notFound(name)
 	}
-	// A volume in use is refused at once, and not after a copy into it has ended.
+
+	// Check before locking, so that the error does not wait for a running copy.
 	if users := v.usersOf(e); len(users) > 0 {
 		return inUse(name, users)
 	}
@@ -131,8 +132,7 @@ func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error
 	return v.remove(e)
 }
 
-// VolumePrune removes the volumes that no container names: the anonymous ones, or with the filter all also those with a name
-// of a user's choice.
+// VolumePrune removes unused anonymous volumes, or all unused volumes with the filter all.
 func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.PruneReport, error) {
 	r := mobyvolume.PruneReport{VolumesDeleted: []string{}}
 	if err := f.Only("all", "label", "label!"); err != nil {
@@ -157,7 +157,7 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		}
 
 		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) {
-			continue // a container has come to use it
+			continue // a container started using it
 		} else if err != nil {
 			return r, err
 		}

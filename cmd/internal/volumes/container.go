@@ -23,7 +23,7 @@ func mountsOf(s *container.Spec) []container.Mount {
 	return slices.DeleteFunc(slices.Clone(s.Mounts), func(m container.Mount) bool { return m.Type != mount.TypeVolume })
 }
 
-// Take makes a new container a user of its volumes, and makes the volumes that do not exist.
+// Take registers a new container as a user of its volumes, creating those that do not exist.
 func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
 	for _, m := range mountsOf(s) {
 		want := volume.Volume{Name: m.Name, Created: time.Now().UTC(), Labels: m.Labels, Options: m.Options}
@@ -40,15 +40,15 @@ func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
 			v.release(e, s.ID)
 			if made {
 				v.discard(e)
-				v.outlive(e, s.ID) // somebody else uses it by now
+				v.clearCreator(e, s.ID) // in case another container uses it by now
 			}
 		})
 	}
 	return nil
 }
 
-// Drop ends a removed container's use of its volumes. With anonymous, those of its anonymous volumes that nobody else uses are
-// removed.
+// Drop unregisters a removed container from its volumes. If anonymous is set, it removes the container's anonymous
+// volumes that have no other user.
 func (v *Volumes) Drop(s *container.Spec, anonymous bool) {
 	for _, m := range mountsOf(s) {
 		e := v.find(m.Name)
@@ -60,7 +60,7 @@ func (v *Volumes) Drop(s *container.Spec, anonymous bool) {
 			v.discard(e)
 			continue
 		}
-		v.outlive(e, s.ID)
+		v.clearCreator(e, s.ID)
 	}
 }
 
@@ -70,7 +70,7 @@ func (v *Volumes) release(e *entry, user string) {
 	delete(e.users, user)
 }
 
-// discard removes a volume unless somebody uses it.
+// discard removes a volume unless it is in use.
 func (v *Volumes) discard(e *entry) {
 	e.op.Lock()
 	defer e.op.Unlock()
@@ -79,24 +79,25 @@ func (v *Volumes) discard(e *entry) {
 	}
 }
 
-// outlive makes a volume outlive the container that it was made for.
-func (v *Volumes) outlive(e *entry, container string) {
+// clearCreator clears a volume's For field, so that Sweep keeps the volume after that container is gone.
+func (v *Volumes) clearCreator(e *entry, container string) {
 	e.op.Lock()
 	defer e.op.Unlock()
-	if e.For != container || e.outlives || e.gone {
+	if e.For != container || e.creatorCleared || e.gone {
 		return
 	}
+
 	record := e.Volume
 	record.For = ""
 	if err := v.cfg.State.Put(state.Volumes, e.Name, record); err != nil {
 		v.cfg.Log.Error("keep a volume without its first container", "volume", e.Name, "err", err)
 	}
-	e.outlives = true
+	e.creatorCleared = true
 }
 
-// Fill copies into a new container's empty volumes what its image has at their places.
+// Fill populates a new container's empty volumes from its image.
 func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
-	// Mounting the container's root costs more than asking whether anything is to be copied.
+	// Check first, because mounting the container's root is expensive.
 	empty := slices.DeleteFunc(mountsOf(s), func(m container.Mount) bool { return m.NoCopy || !v.fillable(m.Name) })
 	if len(empty) == 0 {
 		return nil
@@ -117,7 +118,7 @@ func (v *Volumes) fillable(name string) bool {
 		return false
 	}
 	empty, err := v.local.Empty(name)
-	return err != nil || empty || len(e.Options) > 0 // with options, the folder says nothing until it is mounted
+	return err != nil || empty || len(e.Options) > 0 // a volume with options must be mounted to find out
 }
 
 func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) error {
@@ -134,7 +135,7 @@ func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) erro
 	return errors.Join(err, v.unmountUnused(e))
 }
 
-// Mount makes a container's volumes ready for a start. Unmount takes that back, also when it has failed half-way.
+// Mount mounts a container's volumes for a run. Call Unmount afterwards, even if Mount fails.
 func (v *Volumes) Mount(s *container.Spec) error {
 	for _, m := range mountsOf(s) {
 		e := v.find(m.Name)
@@ -191,7 +192,7 @@ func (v *Volumes) unmount(e *entry, container string) {
 	v.publish(e.Name, events.ActionUnmount, map[string]string{"container": container})
 }
 
-// unmountUnused takes back the mount that a volume's options ask for, once no running container has it. e.op must be held.
+// unmountUnused unmounts a volume if no running container uses it. e.op must be held.
 func (v *Volumes) unmountUnused(e *entry) error {
 	v.mu.Lock()
 	used := len(e.mounted) > 0

@@ -39,15 +39,14 @@ func (v *Volumes) Sweep(exists func(container string) bool) {
 		err := v.sweep(e, exists)
 		e.op.Unlock()
 		if err != nil {
-			v.cfg.Log.Error("take up a volume", "volume", e.Name, "err", err)
+			v.cfg.Log.Error("restore volume", "volume", e.Name, "err", err)
 		}
 	}
 }
 
-// sweep removes, tidies, unmounts or makes again. e.op must be held.
+// sweep brings one volume in line with its record. e.op must be held.
 func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
-	// A volume loses the note of the container that it was made for when that one is removed. With the note and without the
-	// container, the container was never finished.
+	// Removing a container clears For. If For names a missing container, its creation was interrupted.
 	if e.Removing || e.For != "" && !exists(e.For) {
 		if err := v.remove(e); !errdefs.IsConflict(err) {
 			return err
@@ -56,7 +55,7 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 
 	made, err := v.local.Ensure(e.Name)
 	if made {
-		v.cfg.Log.Warn("a volume's folder was missing and is made anew, empty", "volume", e.Name)
+		v.cfg.Log.Warn("a volume's directory was missing; recreated it empty", "volume", e.Name)
 	}
 	if err := errors.Join(err, v.local.Tidy(e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

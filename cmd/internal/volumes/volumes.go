@@ -1,7 +1,7 @@
-// Package volumes serves docker's commands about volumes, and gives containers the volumes that they name.
+// Package volumes implements docker's volume commands, and tracks which containers use which volumes.
 //
-// A volume is used by every container that names it, running or not, and mounted by those that run. It cannot be removed
-// while it is used.
+// A volume is used by every container that references it, running or not, and cannot be removed while in use. It is
+// mounted only for running containers.
 package volumes
 
 import (
@@ -21,17 +21,17 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Config is what a [Volumes] is built of.
+// Config holds the dependencies of [Volumes].
 type Config struct {
 	Log    *slog.Logger
 	Events *feed.Feed
 	State  *state.DB
-	Dir    string // where the volumes' folders are
+	Dir    string // parent directory of the volumes
 	// RootFS calls fn with the root of a container that does not run.
 	RootFS func(ctx context.Context, container string, fn func(root string) error) error
 }
 
-// Volumes are this host's. Locks are taken in the order entry.op, Volumes.mu.
+// Volumes manages this host's volumes. The lock order is entry.op, then Volumes.mu.
 type Volumes struct {
 	cfg   Config
 	local *volume.Local
@@ -46,14 +46,14 @@ var _ api.VolumeBackend = (*Volumes)(nil)
 type entry struct {
 	volume.Volume // never changes
 
-	op       sync.Mutex      // one step (make, fill, mount, unmount, remove) at a time
-	users    map[string]bool // containers that name it, running or not
-	mounted  map[string]bool // those of them that run
-	outlives bool            // the container that it was made for; guarded by op
-	gone     bool            // removed, being removed, or never made; written with both locks held
+	op             sync.Mutex      // serializes create, fill, mount, unmount and remove
+	users          map[string]bool // containers that reference it
+	mounted        map[string]bool // users that are running
+	creatorCleared bool            // For is cleared in the stored record; guarded by op
+	gone           bool            // removed, being removed, or never made; written with both locks held
 }
 
-// New returns a host's volumes. Restore reads those that there are.
+// New returns an empty Volumes. Call Restore to load the existing ones.
 func New(cfg Config) *Volumes {
 	return &Volumes{cfg: cfg, local: volume.NewLocal(cfg.Dir), byName: map[string]*entry{}}
 }
@@ -62,7 +62,7 @@ func newEntry(v volume.Volume) *entry {
 	return &entry{Volume: v, users: map[string]bool{}, mounted: map[string]bool{}}
 }
 
-// Path returns the folder that holds a volume's content.
+// Path returns the directory that holds a volume's contents.
 func (v *Volumes) Path(name string) string { return v.local.Path(name) }
 
 // find returns a volume by its whole name; nil if there is none.
@@ -101,15 +101,15 @@ func (v *Volumes) usersOf(e *entry) []string {
 	return out
 }
 
-// obtain returns the volume of that name, made if there is none. It makes user (empty: nobody) one of the volume's users before
-// anybody can remove it.
+// obtain returns the named volume, creating it if necessary. It atomically adds user, unless empty, so that the volume
+// cannot be removed in between.
 func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, err error) {
 	for {
 		v.mu.Lock()
 		e := v.byName[want.Name]
 		if made = e == nil; made {
 			e = newEntry(want)
-			e.op.Lock() // nobody else knows it yet
+			e.op.Lock() // cannot block: e is not shared yet
 			v.byName[want.Name] = e
 		}
 		if user != "" {
@@ -122,7 +122,8 @@ func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, 
 			e.op.Unlock()
 			return e, true, err
 		}
-		e.op.Lock() // until the volume is made or removed
+
+		e.op.Lock() // wait for a concurrent create or remove
 		gone := e.gone
 		e.op.Unlock()
 		if !gone {
@@ -131,7 +132,8 @@ func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, 
 	}
 }
 
-// make writes the record before it makes the folder: what is on the disk always has a name. e.op must be held.
+// make writes the record before it creates the directory, so that a crash leaves no orphaned directory. e.op must be
+// held.
 func (v *Volumes) make(e *entry) error {
 	err := v.cfg.State.Add(state.Volumes, e.Name, e.Volume)
 	if err == nil {
@@ -196,7 +198,7 @@ func inUse(name string, users []string) error {
 	return apierror.Conflict("remove %s: volume is in use - [%s]", name, strings.Join(users, ", "))
 }
 
-// publish publishes an event about a volume; attrs, which may be nil, is kept.
+// publish publishes a volume event. It takes ownership of attrs, which may be nil.
 func (v *Volumes) publish(name string, action events.Action, attrs map[string]string) {
 	if attrs == nil {
 		attrs = map[string]string{}

@@ -10,13 +10,13 @@ import (
 	"github.com/coreos/go-systemd/v22/journal"
 )
 
-// Writer sends lines with fields that say whose they are.
+// Writer sends lines to the journal, with fields that identify the container.
 type Writer struct {
 	fields map[string]string
 	send   func(message string, priority journal.Priority, fields map[string]string) error
 }
 
-// Open looks whether there is a journal.
+// Open returns a Writer, or an error if the host has no journal.
 func Open(fields map[string]string) (*Writer, error) {
 	if !journal.Enabled() {
 		return nil, errors.New("journald is not enabled on this host")
@@ -39,5 +39,5 @@ func (w *Writer) Send(at time.Time, fromStderr, partial bool, line []byte) error
 	return w.send(strings.TrimSuffix(string(line), "\n"), priority, fields)
 }
 
-// Close does nothing: the socket is the process's.
+// Close does nothing, because the journal socket is shared by the process.
 func (*Writer) Close() error { return nil }

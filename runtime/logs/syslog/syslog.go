@@ -1,4 +1,4 @@
-// Package syslog sends a container's output to a syslog server, in the forms and by the options of docker's driver.
+// Package syslog sends a container's output to a syslog server, with the formats and options of docker's driver.
 package syslog
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// The options, docker's.
+// Docker's option names.
 const (
 	optAddress  = "syslog-address"
 	optFacility = "syslog-facility"
@@ -29,7 +29,7 @@ const (
 	optSkip     = "syslog-tls-skip-verify"
 )
 
-// Options are the names of all.
+// Options returns the names of all options.
 func Options() []string {
 	return []string{optAddress, optFacility, optFormat, optCA, optCert, optKey, optSkip}
 }
@@ -40,16 +40,16 @@ const (
 	severityInfo  = 6
 )
 
-// What a silent or dead server costs a container: its output waits that long, and then goes on without for a while.
+// An unresponsive server blocks a container's output for ioTimeout. Lines are then dropped for retryDelay.
 const (
-	patience = 5 * time.Second
-	pause    = 10 * time.Second
+	ioTimeout  = 5 * time.Second
+	retryDelay = 10 * time.Second
 )
 
-// secure is TCP with TLS.
-const secure = "tcp+tls"
+// schemeTLS is TCP with TLS.
+const schemeTLS = "tcp+tls"
 
-// Config is where messages go, and how they look.
+// Config holds the destination and format of messages.
 type Config struct {
 	network, address string // empty: this host's own syslog
 	facility         int
@@ -83,7 +83,7 @@ func Parse(o map[string]string) (c Config, err error) {
 	switch u.Scheme {
 	case "unix", "unixgram":
 		c.address = u.Path
-	case "udp", "tcp", secure:
+	case "udp", "tcp", schemeTLS:
 		if u.Hostname() == "" {
 			return c, fmt.Errorf("%s %q names no host", optAddress, o[optAddress])
 		}
@@ -102,14 +102,14 @@ func facilities() []string {
 	}
 }
 
-// Writer sends messages to one server, and finds it again when it was away. It belongs to one goroutine.
+// Writer sends messages to one server, and reconnects after failures. It is not safe for concurrent use.
 type Writer struct {
 	c         Config
 	tag, host string
 	tls       *tls.Config
 	conn      net.Conn
-	away      error     // why the last message did not arrive
-	again     time.Time // when the server is looked for again
+	lastErr   error     // why the last message failed
+	retryAt   time.Time // when to reconnect
 }
 
 // Dial connects.
@@ -119,15 +119,15 @@ func Dial(c Config, tag string) (*Writer, error) {
 	if w.host, err = os.Hostname(); err != nil {
 		return nil, err
 	}
-	if c.network == secure {
-		if w.tls, err = trust(c.tls); err != nil {
+	if c.network == schemeTLS {
+		if w.tls, err = tlsConfig(c.tls); err != nil {
 			return nil, err
 		}
 	}
 	return w, w.connect()
 }
 
-func trust(o map[string]string) (*tls.Config, error) {
+func tlsConfig(o map[string]string) (*tls.Config, error) {
 	_, skip := o[optSkip] // whatever its value is, as with docker
 	t := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: skip}
 	if ca := o[optCA]; ca != "" {
@@ -148,7 +148,7 @@ func trust(o map[string]string) (*tls.Config, error) {
 }
 
 func (w *Writer) connect() (err error) {
-	d := &net.Dialer{Timeout: patience}
+	d := &net.Dialer{Timeout: ioTimeout}
 	switch w.c.network {
 	case "":
 		for _, path := range []string{"/dev/log", "/var/run/syslog", "/var/run/log"} {
@@ -159,48 +159,48 @@ func (w *Writer) connect() (err error) {
 			}
 		}
 		return errors.New("there is no syslog on this host: install one, or name a server with " + optAddress)
-	case secure:
+	case schemeTLS:
 		w.conn, err = tls.DialWithDialer(d, "tcp", w.c.address, w.tls)
 	default:
 		w.conn, err = d.Dial(w.c.network, w.c.address)
 	}
 	if err != nil {
-		w.conn = nil // and no typed nil
+		w.conn = nil // avoid a typed nil
 		return fmt.Errorf("reach syslog: %w", err)
 	}
 	return nil
 }
 
-// Send sends one line. While the server is away lines are lost, and the error says why.
+// Send sends one line. While the server is unreachable, it drops the line and returns the cause.
 func (w *Writer) Send(at time.Time, fromStderr, _ bool, line []byte) error {
-	if w.away != nil && at.Before(w.again) {
-		return w.away
+	if w.lastErr != nil && at.Before(w.retryAt) {
+		return w.lastErr
 	}
 	text := []byte(w.message(at, fromStderr, strings.TrimSuffix(string(line), "\n")))
 
-	w.away = nil
-	for range 2 { // a connection that the server has ended is noticed by the first message
+	w.lastErr = nil
+	for range 2 { // a connection closed by the server is detected only by writing to it
 		if w.conn == nil {
-			if w.away = w.connect(); w.away != nil {
+			if w.lastErr = w.connect(); w.lastErr != nil {
 				break
 			}
 		}
-		w.away = errors.Join(w.conn.SetWriteDeadline(time.Now().Add(patience)))
-		if w.away == nil {
-			_, w.away = w.conn.Write(text)
+		w.lastErr = errors.Join(w.conn.SetWriteDeadline(time.Now().Add(ioTimeout)))
+		if w.lastErr == nil {
+			_, w.lastErr = w.conn.Write(text)
 		}
-		if w.away == nil {
+		if w.lastErr == nil {
 			return nil
 		}
 		_ = w.conn.Close()
 		w.conn = nil
 	}
 
-	w.again = at.Add(pause)
-	return w.away
+	w.retryAt = at.Add(retryDelay)
+	return w.lastErr
 }
 
-// message is what docker's driver sends, to the letter.
+// message formats a line exactly as docker's driver does.
 func (w *Writer) message(at time.Time, fromStderr bool, line string) string {
 	priority, pid := w.c.facility<<3|severityInfo, os.Getpid()
 	if fromStderr {
@@ -219,7 +219,7 @@ func (w *Writer) message(at time.Time, fromStderr bool, line string) string {
 			stamp = at.Format("2006-01-02T15:04:05.000000Z07:00")
 		}
 		out = fmt.Sprintf("<%d>1 %s %s %s %d %s - %s\n", priority, stamp, w.host, w.tag, pid, w.tag, line)
-		if w.c.network == secure { // RFC 5425, section 4.3
+		if w.c.network == schemeTLS { // RFC 5425, section 4.3
 			out = fmt.Sprintf("%d %s", len(out), out)
 		}
 	}

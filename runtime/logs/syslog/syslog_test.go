@@ -155,10 +155,10 @@ func TestAway(t *testing.T) {
 		t.Error("nobody listens, and no error")
 	}
 	listen(t, "unixgram", path, nil, got)
-	if err := w.Send(now.Add(pause/2), true, false, []byte("lost\n")); err == nil {
+	if err := w.Send(now.Add(retryDelay/2), true, false, []byte("lost\n")); err == nil {
 		t.Error("the server was looked for at once")
 	}
-	if err := w.Send(now.Add(pause), true, false, []byte("back\n")); err != nil {
+	if err := w.Send(now.Add(retryDelay), true, false, []byte("back\n")); err != nil {
 		t.Fatal(err)
 	}
 	if heard := <-got; !strings.HasPrefix(heard, "<27>") || !strings.HasSuffix(heard, ": back\n") {

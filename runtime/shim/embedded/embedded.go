@@ -17,18 +17,17 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// The patterns also match the .txt files, so that the package compiles without the .gz ones, which make lays over it.
+// The patterns also match the .txt placeholders, so that the package compiles without the .gz files that make adds.
 //
 //go:embed shim.* init.*
 var files embed.FS
 
-// Unpack writes the shim below dir and gives its path. The name is that of the
-// content: running containers keep the path of the shim they were started with
-// and need it to be deleted, so an upgrade must not overwrite it.
+// Unpack writes the shim below dir and returns its path. The name includes a content hash, so that an upgrade does not
+// overwrite the shim that running containers need for their deletion.
 func Unpack(dir string) (string, error) { return unpackFile("shim", dir, 0o700) }
 
-// UnpackInit writes the init below dir and gives its path. Containers' users run
-// it, so everybody may.
+// UnpackInit writes the init below dir and returns its path. It is world-executable, because containers run it as any
+// user.
 func UnpackInit(dir string) (string, error) { return unpackFile("init", dir, 0o755) }
 
 func unpackFile(name, dir string, mode os.FileMode) (string, error) {
@@ -42,7 +41,7 @@ func unpackFile(name, dir string, mode os.FileMode) (string, error) {
 	return unpack(gz, dir, name, mode)
 }
 
-// copyItself puts the running program, which go alone has built, in the place of those that it does not carry.
+// copyItself installs the running program as the shim or init. A plain go build embeds neither.
 func copyItself(program, name, dir string, mode os.FileMode) (string, error) {
 	if name == "init" && needsLibraries(program) {
 		return "", fmt.Errorf("--init: this minictl needs the C library, which images may lack: "+
@@ -55,11 +54,11 @@ func copyItself(program, name, dir string, mode os.FileMode) (string, error) {
 	return place(text, bytes.NewReader(text), dir, name, mode)
 }
 
-// needsLibraries reports whether the kernel starts a program by way of a dynamic linker.
+// needsLibraries reports whether a program is dynamically linked.
 func needsLibraries(program string) bool {
 	f, err := elf.Open(program)
 	if err != nil {
-		return false // whoever runs it says what is wrong
+		return false // running it will report the problem
 	}
 	defer f.Close()
 	for _, p := range f.Progs {
@@ -78,7 +77,7 @@ func unpack(gz []byte, dir, name string, mode os.FileMode) (string, error) {
 	return place(gz, z, dir, name, mode)
 }
 
-// place writes a program below dir, under a name made of its identity, unless it is there.
+// place writes a program below dir, named by the hash of identity, unless it exists.
 func place(identity []byte, program io.Reader, dir, name string, mode os.FileMode) (string, error) {
 	path := filepath.Join(dir, fmt.Sprintf("minictl-%s-%.16x", name, sha256.Sum256(identity)))
 	if _, err := os.Stat(path); err == nil {

@@ -20,10 +20,10 @@ const timeout = 5 * time.Second
 // Conn is an attached connection.
 type Conn struct {
 	*net.UnixConn
-	r *bufio.Reader // what came behind the reply
+	r *bufio.Reader // may hold output that followed the reply
 }
 
-// Read gives the container's output: raw with a TTY, else docker's frames.
+// Read reads the container's output: raw with a TTY, else in docker's frames.
 func (c *Conn) Read(p []byte) (int, error) { return c.r.Read(p) }
 
 // Attach connects to a container's stdio. From its return on no output is missed.
@@ -74,8 +74,7 @@ func Put(ctx context.Context, socket, name string, files []*os.File) error {
 	return nil
 }
 
-// Get gives duplicates of the files kept under a name, in the order of Put;
-// ErrNotFound if there are none.
+// Get returns duplicates of the files stored under name, in order, or ErrNotFound.
 func Get(ctx context.Context, socket, name string) ([]*os.File, error) {
 	c, err := dial(ctx, socket)
 	if err != nil {

@@ -27,11 +27,11 @@ const (
 	maxFDs  = 253
 )
 
-// Request is what a connection asks.
+// Request is the first message on a connection.
 type Request struct {
 	Op   string `json:"op"`
 	Name string `json:"name,omitempty"` // put, get
-	FDs  int    `json:"fds,omitempty"`  // put: how many come along
+	FDs  int    `json:"fds,omitempty"`  // put: number of attached descriptors
 	// attach: which streams the client wants.
 	Stdin  bool `json:"stdin,omitempty"`
 	Stdout bool `json:"stdout,omitempty"`
@@ -41,12 +41,12 @@ type Request struct {
 // Reply answers a Request.
 type Reply struct {
 	Error string `json:"error,omitempty"`
-	// NotFound: the error is that nothing is stored under the name.
+	// NotFound is set if nothing is stored under the name.
 	NotFound bool `json:"not_found,omitempty"`
-	FDs      int  `json:"fds,omitempty"` // get: how many come along
+	FDs      int  `json:"fds,omitempty"` // get: number of attached descriptors
 }
 
-// parseRequest checks what came from outside.
+// parseRequest decodes and validates a request.
 func parseRequest(line []byte) (Request, error) {
 	var r Request
 	if err := json.Unmarshal(line, &r); err != nil {
@@ -63,8 +63,7 @@ func parseRequest(line []byte) (Request, error) {
 	return r, nil
 }
 
-// ReadRequest reads the one request of a connection with its descriptors, which
-// the caller owns then. It reads nothing behind the line.
+// ReadRequest reads a connection's request, and nothing past it. The caller owns the returned files.
 func ReadRequest(c *net.UnixConn) (Request, []*os.File, error) {
 	line, files, err := readLine(c)
 	if err != nil {

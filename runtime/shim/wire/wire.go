@@ -1,8 +1,8 @@
-// Package wire is the language between the daemon and a container's shim: the
-// URI that describes the container's stdio, and the requests on its socket.
+// Package wire defines the protocol between the daemon and a container's shim: the URI that describes the container's
+// stdio, and the requests on the shim's socket.
 //
-// The socket takes one request per connection: a line of JSON, answered by a
-// line of JSON. After an attach, raw bytes follow in both directions.
+// Each connection carries one request and one reply, both a line of JSON. After an attach, raw bytes follow in both
+// directions.
 package wire
 
 import (
@@ -16,8 +16,8 @@ import (
 // Scheme is the URI scheme of the stdout that makes the shim own the stdio.
 const Scheme = "minictl"
 
-// MaxSocket is the longest socket path we use; the kernel's limit is 107.
-const MaxSocket = 100
+// maxSocket is the longest socket path we use; the kernel's limit is 107.
+const maxSocket = 100
 
 // Stdio describes a container's standard streams to its shim.
 type Stdio struct {
@@ -36,13 +36,13 @@ type Stdio struct {
 	Buffer int
 	// Attrs are kept with each line of the log.
 	Attrs map[string]string
-	// TTY: one raw output stream instead of frames.
+	// TTY selects one raw output stream instead of frames.
 	TTY bool
-	// Stdin: the container's input is open. StdinOnce: and ends with the first client's.
+	// Stdin opens the container's input. StdinOnce closes it when the first client's input ends.
 	Stdin, StdinOnce bool
 }
 
-// URI is s as the stdout of containerd's task request.
+// URI encodes s for the stdout field of containerd's task request.
 func (s Stdio) URI() string {
 	q := url.Values{"socket": {s.Socket}}
 	if s.MaxSize > 0 {
@@ -76,7 +76,7 @@ func (s Stdio) URI() string {
 func ParseURI(uri string) (s Stdio, ok bool, err error) {
 	u, err := url.Parse(uri)
 	if err != nil || u.Scheme != Scheme {
-		return Stdio{}, false, nil //nolint:nilerr // any other URI is somebody else's
+		return Stdio{}, false, nil //nolint:nilerr // other URIs are left to containerd
 	}
 
 	q := u.Query()
@@ -84,8 +84,8 @@ func ParseURI(uri string) (s Stdio, ok bool, err error) {
 		Socket: q.Get("socket"), LogDir: u.Path,
 		Compress: q.Has("compress"), TTY: q.Has("tty"), Stdin: q.Has("stdin"), StdinOnce: q.Has("stdin-once"),
 	}
-	if !filepath.IsAbs(s.Socket) || len(s.Socket) > MaxSocket {
-		return Stdio{}, true, fmt.Errorf("stdio socket %q: need an absolute path of at most %d characters", s.Socket, MaxSocket)
+	if !filepath.IsAbs(s.Socket) || len(s.Socket) > maxSocket {
+		return Stdio{}, true, fmt.Errorf("stdio socket %q: need an absolute path of at most %d characters", s.Socket, maxSocket)
 	}
 
 	if s.LogDir != "" && !filepath.IsAbs(s.LogDir) {

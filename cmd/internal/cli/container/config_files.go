@@ -112,7 +112,7 @@ func parseSecurityOpt(opt string) (string, error) {
 	if err := textfile.JSON(profile, new(map[string]any)); err != nil {
 		return "", fmt.Errorf("seccomp profile (%s): %w", value, err)
 	}
-	if twice := textfile.Twice(profile); len(twice) > 0 {
+	if twice := textfile.DuplicateKeys(profile); len(twice) > 0 {
 		return "", fmt.Errorf("seccomp profile (%s): %s", value, strings.Join(twice, "; "))
 	}
 

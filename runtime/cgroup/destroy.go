@@ -11,14 +11,14 @@ import (
 	"syscall"
 )
 
-// Processes lists the processes of a cgroup and of all below it: containers make cgroups of their own, as docker and
-// systemd do when they run in one. dir is the cgroup's folder in one hierarchy.
+// Processes lists the processes of a cgroup and its descendants, which docker or systemd create inside a container. dir
+// is the cgroup's directory in one hierarchy.
 func Processes(dir string) []int {
 	var out []int
 	for _, d := range tree(dir) {
 		b, err := os.ReadFile(filepath.Join(d, "cgroup.procs"))
 		if err != nil {
-			continue // gone, or one of threads, whose processes are listed above it
+			continue // removed, or a threaded cgroup, whose processes its parent lists
 		}
 
 		for f := range strings.FieldsSeq(string(b)) {
@@ -31,9 +31,9 @@ func Processes(dir string) []int {
 	return out
 }
 
-// End kills the processes of a cgroup and of all below it, and removes these cgroups. Processes need a moment to go: until
-// then it fails, and is to be called again.
-func End(dir string) error {
+// Destroy kills the processes of a cgroup and its descendants, and removes those cgroups. It fails until the processes
+// have exited, so callers retry.
+func Destroy(dir string) error {
 	kill(dir)
 
 	var errs []error
@@ -45,23 +45,23 @@ func End(dir string) error {
 	return errors.Join(errs...)
 }
 
-// kill leaves it to the kernel to end them all at once, where it can (version 2, Linux 5.14).
+// kill uses cgroup.kill where it exists (v2, Linux 5.14), and signals each process otherwise.
 func kill(dir string) {
 	if err := write(filepath.Join(dir, "cgroup.kill"), "1"); err == nil {
 		return
 	}
 
 	for _, pid := range Processes(dir) {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // gone already: all the better
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited already
 	}
 
-	// In version 1 what is frozen does not even die.
+	// In v1 a frozen process does not die until it is thawed.
 	for _, d := range tree(dir) {
 		_ = write(filepath.Join(d, "freezer.state"), "THAWED")
 	}
 }
 
-// write writes to a file of the kernel's, and never makes one.
+// write writes to an existing control file.
 func write(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -72,14 +72,14 @@ func write(path, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// tree is a cgroup and all below it, the innermost first.
+// tree returns a cgroup and its descendants, innermost first.
 func tree(dir string) []string {
 	var out []string
 	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
 			out = append(out, path)
 		}
-		return nil // one that has just gone is none
+		return nil // skip cgroups that were removed concurrently
 	})
 
 	slices.Reverse(out)

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/cgroup"
 )
 
-// TestEnd looks at the order only: what the kernel does is e2e.TestDaemonCleanup's.
-func TestEnd(t *testing.T) {
+// TestDestroy looks at the order only: what the kernel does is e2e.TestDaemonCleanup's.
+func TestDestroy(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "c")
 	inner := filepath.Join(dir, "init", "a.service")
 	if err := os.MkdirAll(inner, 0o755); err != nil {
@@ -34,13 +34,13 @@ func TestEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := cgroup.End(dir); err != nil {
+	if err := cgroup.Destroy(dir); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("ended, and there: %v", err)
 	}
-	if err := cgroup.End(dir); err != nil {
+	if err := cgroup.Destroy(dir); err != nil {
 		t.Errorf("one that is gone: %v", err)
 	}
 }

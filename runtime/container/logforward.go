@@ -12,13 +12,13 @@ import (
 	"github.com/minictl/minictl/runtime/logs/syslog"
 )
 
-// cacheOptions are docker's, of what is kept here of a log that goes to a program outside.
+// cacheOptions returns docker's options for the local copy of a forwarded log.
 func cacheOptions() []string {
 	return []string{"cache-disabled", "cache-max-size", "cache-max-file", "cache-compress"}
 }
 
-// outside reads the options of the drivers that hand lines on.
-func (l *Log) outside(s *Spec) (err error) {
+// forwarding parses the options of the journald and syslog drivers.
+func (l *Log) forwarding(s *Spec) (err error) {
 	c := s.HostConfig.LogConfig
 	if v, ok := c.Config["cache-disabled"]; ok {
 		if l.None, err = strconv.ParseBool(v); err != nil {
@@ -26,22 +26,22 @@ func (l *Log) outside(s *Spec) (err error) {
 		}
 	}
 
-	kept := c
-	kept.Config = map[string]string{"mode": c.Config["mode"]}
+	cache := c
+	cache.Config = map[string]string{"mode": c.Config["mode"]}
 	if v, ok := c.Config["max-buffer-size"]; ok {
-		kept.Config["max-buffer-size"] = v
+		cache.Config["max-buffer-size"] = v
 	}
 
 	for _, name := range []string{"max-size", "max-file", "compress"} {
 		if v, ok := c.Config["cache-"+name]; ok {
-			kept.Config[name] = v
+			cache.Config[name] = v
 		}
 	}
 
-	if err := l.limits(kept.Config); err != nil {
+	if err := l.limits(cache.Config); err != nil {
 		return err
 	}
-	if err := l.compression(&kept); err != nil {
+	if err := l.compression(&cache); err != nil {
 		return err
 	}
 
@@ -49,13 +49,13 @@ func (l *Log) outside(s *Spec) (err error) {
 	if tagged == nil {
 		tagged = map[string]string{}
 	}
-	tagged["tag"] = cmp.Or(tagged["tag"], "{{.ID}}") // docker's
+	tagged["tag"] = cmp.Or(tagged["tag"], "{{.ID}}") // docker's default
 	if l.Attrs, err = logAttrs(s, tagged); err != nil {
 		return err
 	}
 	tag := l.Attrs["tag"]
 	if c.Config["tag"] == "" {
-		delete(l.Attrs, "tag") // nobody asked for it in logs --details
+		delete(l.Attrs, "tag") // logs --details shows only an explicit tag
 	}
 
 	if c.Type == LogJournald {
@@ -70,7 +70,7 @@ func (l *Log) outside(s *Spec) (err error) {
 	return nil
 }
 
-// journalFields are those that docker's driver gives each line, and what the user chose of labels and variables.
+// journalFields returns the fields of docker's journald driver, plus the selected labels and variables.
 func journalFields(s *Spec, tag string, attrs map[string]string) map[string]string {
 	out := map[string]string{}
 	for k, v := range attrs {
@@ -85,7 +85,7 @@ func journalFields(s *Spec, tag string, attrs map[string]string) map[string]stri
 	return out
 }
 
-// fieldName turns a label's name into a field's: capitals, digits and underscores, of which none at its beginning.
+// fieldName converts a label to a journal field name: capitals, digits and non-leading underscores.
 func fieldName(name string) string {
 	return strings.TrimLeft(strings.Map(func(r rune) rune {
 		if r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {

@@ -1,0 +1,112 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// remote reports whether the mount is a network file system.
+func (m *mountSpec) remote() bool { return m.nfs() || m.smb() }
+func (m *mountSpec) nfs() bool    { return m.kind == "nfs" || m.kind == "nfs4" }
+func (m *mountSpec) smb() bool    { return m.kind == "cifs" || m.kind == "smb3" }
+
+func isServer(word string) bool {
+	return strings.HasPrefix(word, "addr=") || strings.HasPrefix(word, "ip=")
+}
+
+// server returns the server's name or address, from addr in o or else from the device.
+func (m *mountSpec) server() string {
+	words := strings.Split(m.data, ",")
+	if i := slices.IndexFunc(words, isServer); i >= 0 {
+		_, host, _ := strings.Cut(words[i], "=")
+		return host
+	}
+	if m.nfs() { // HOST:/path
+		host, _, _ := strings.Cut(m.source, ":/")
+		return strings.Trim(host, "[]")
+	}
+	share := strings.TrimLeft(strings.ReplaceAll(m.source, `\`, "/"), "/") // //HOST/share
+	host, _, _ := strings.Cut(share, "/")
+	return host
+}
+
+// withAddr returns the mount with a numeric server address, which the kernel requires.
+func (m mountSpec) withAddr(server netip.Addr) mountSpec {
+	words := slices.DeleteFunc(strings.Split(m.data, ","), isServer)
+	if m.data == "" {
+		words = nil
+	}
+	m.data = strings.Join(append(words, "addr="+server.String()), ",")
+	return m
+}
+
+// lookupTimeout bounds the DNS lookup of a server.
+const lookupTimeout = 10 * time.Second
+
+// resolve looks up the server, whose address may change between mounts. Like docker, it prefers IPv4.
+func (m mountSpec) resolve() (mountSpec, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", m.server())
+	if err != nil {
+		return m, fmt.Errorf("error resolving passed in network volume address: %w", err)
+	}
+	for i, a := range found {
+		found[i] = a.Unmap()
+	}
+	return m.withAddr(found[max(0, slices.IndexFunc(found, netip.Addr.Is4))]), nil
+}
+
+// redacted returns the mount data with passwords masked.
+func (m *mountSpec) redacted() string {
+	words := strings.Split(m.data, ",")
+	for i, word := range words {
+		if k, _, ok := strings.Cut(word, "="); ok && (k == "password" || k == "pass") {
+			words[i] = k + "=********"
+		}
+	}
+	return strings.Join(words, ",")
+}
+
+// explain adds the file system's own message to an EINVAL from mount(2), by repeating the mount through fsopen(2).
+func (m *mountSpec) explain(mountErr error) error {
+	if !errors.Is(mountErr, unix.EINVAL) {
+		return mountErr
+	}
+
+	fs, err := unix.Fsopen(m.kind, unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return mountErr
+	}
+	defer unix.Close(fs)
+
+	err = unix.FsconfigSetString(fs, "source", m.source)
+	for word := range strings.SplitSeq(m.data, ",") {
+		if err != nil {
+			break
+		}
+		if k, v, ok := strings.Cut(word, "="); ok {
+			err = unix.FsconfigSetString(fs, k, v)
+		} else {
+			err = unix.FsconfigSetFlag(fs, k)
+		}
+	}
+	if err == nil {
+		_ = unix.FsconfigCreate(fs)
+	}
+
+	msg := make([]byte, 1024)
+	n, err := unix.Read(fs, msg) // "e nfs: Unknown parameter 'x'"
+	if err != nil || n < 3 {
+		return mountErr
+	}
+	return fmt.Errorf("%w (%s)", mountErr, strings.TrimSpace(string(msg[2:n])))
+}
