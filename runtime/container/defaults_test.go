@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// TestDefaults gives the daemon's settings to a container that says nothing, and not to one that says all.
+// The daemon's defaults apply only to unset fields.
 func TestDefaults(t *testing.T) {
 	d := Defaults{
 		Ulimits: []*container.Ulimit{{Name: "nofile", Soft: 1, Hard: 2}, {Name: "nproc", Soft: 3, Hard: 4}}, ShmSize: 5, IPC: "shareable", Cgroupns: "private",

@@ -41,7 +41,7 @@ type broken struct{}
 
 func (broken) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
-// TestPullFrom gives one host's images to another: of the second one only the layer that is missing.
+// TestPullFrom transfers two images between hosts. The second transfer skips the shared layer.
 func TestPullFrom(t *testing.T) {
 	a, b := newHost(t).start(t), newHost(t).start(t)
 	ctx := t.Context()
@@ -87,7 +87,7 @@ func TestPullFrom(t *testing.T) {
 		t.Errorf("no such image: %v", err)
 	}
 
-	// A host that says one thing and gives another.
+	// A host whose blobs do not match its offer.
 	offer, err := a.Offer(ctx, "shop:1")
 	if err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ func TestPushAgain(t *testing.T) {
 	}
 }
 
-// uploads tells whether a request brings a blob.
+// uploads reports whether a request uploads a blob.
 func uploads(r *http.Request) bool {
 	return r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/blobs/uploads/")
 }

@@ -197,7 +197,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	}
 }
 
-// What an operation of a killed daemon protected, other than a pull, is nobody's at the next start.
+// The leases of a killed daemon, except those of pulls, are deleted at the next start.
 func TestLeftoversOfACrash(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
@@ -223,7 +223,7 @@ func TestLeftoversOfACrash(t *testing.T) {
 	}
 }
 
-// Layers come side by side, three at a time.
+// Layers are downloaded three at a time.
 func TestPullIsParallel(t *testing.T) {
 	r := newHost(t).start(t)
 	g, name, layers := gated(t, random(t, 1001, 1002, 1003, 1004, 1005))
@@ -303,7 +303,7 @@ func TestTransient(t *testing.T) {
 	}
 }
 
-// A registry that asks for a certificate gets the one that lies in its folder.
+// A registry that asks for a client certificate gets the one in its directory.
 func TestClientCertificate(t *testing.T) {
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, r.TLS.PeerCertificates[0].Subject.CommonName)

@@ -164,7 +164,7 @@ func TestLoadArchives(t *testing.T) {
 	}
 }
 
-// The size that a hostile archive gives a manifest is not taken as memory.
+// A manifest's declared size is not allocated unchecked.
 func TestReadJSONIsBounded(t *testing.T) {
 	var v any
 	err := readJSON(t.Context(), nil, ocispec.Descriptor{Size: 1 << 40}, &v)
@@ -377,7 +377,7 @@ func TestPull(t *testing.T) {
 	}
 }
 
-// matching gives the lines that hold a text, each once.
+// matching yields the distinct lines that end in text.
 func matching(l lines, text string) func(func(string) bool) {
 	seen := map[string]bool{}
 	return func(yield func(string) bool) {

@@ -131,7 +131,7 @@ func (w testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// busybox imports busybox and gives the image's ID.
+// busybox imports busybox and returns the image's ID.
 func busybox(t testing.TB, r *Runtime) string {
 	t.Helper()
 	archive, id := busyboxArchive(t)

@@ -54,7 +54,7 @@ func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err
 		}
 
 		why := resp.Status
-		if text, custom := registryMessage(remoteerrors.NewUnexpectedStatusErr(resp)); own {
+		if text, custom := registryMessage(remoteerrors.NewUnexpectedStatusErr(resp)); custom {
 			why += ": " + text
 		}
 		return "", loginRefused(url, why)

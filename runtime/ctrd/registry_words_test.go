@@ -12,7 +12,7 @@ import (
 	rules "github.com/minictl/minictl/runtime/image"
 )
 
-// TestRegistryMessages: what a registry gives as its reason is told, and only where it gives none docker's advice.
+// Errors carry the registry's own reason, and docker's advice only if there is none.
 func TestRegistryMessages(t *testing.T) {
 	r := newHost(t).start(t)
 	g, name, _ := gated(t, random(t, 1000))

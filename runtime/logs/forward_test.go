@@ -25,7 +25,7 @@ func (o *outside) Send(_ time.Time, fromStderr, partial bool, line []byte) error
 
 func (o *outside) Close() error { o.closed = true; return nil }
 
-// TestForwarder sends a log outside and keeps it here, with a word about the time in which nobody took it.
+// A forwarded log is also kept locally, with a notice when the sink fails.
 func TestForwarder(t *testing.T) {
 	dir, to, now := t.TempDir(), &outside{}, time.Now()
 	w, err := NewForwarder(dir, Limits{}, nil, to)

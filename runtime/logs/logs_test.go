@@ -194,7 +194,7 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestIdle: a follower tells when it has given all there is, and only then.
+// A follower calls Idle exactly when it has caught up.
 func TestIdle(t *testing.T) {
 	dir := t.TempDir()
 	w := newWriter(t, dir, Limits{})

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRace swaps a folder for a link that leads out, and back, as fast as it can, while archives come and go through it:
+// TestRace swaps a directory for a link that leads out, and back, as fast as it can, while archives come and go through it:
 // what docker's cp was once led astray by.
 func TestRace(t *testing.T) {
 	w := newWorld(t)

@@ -64,7 +64,7 @@ func (w *world) unharmed() {
 	}
 }
 
-// packed gives the entries of an archive as "name type link content".
+// packed returns the entries of an archive as "name type link content".
 func packed(t testing.TB, r *Root, p string, o PackOptions) []string {
 	t.Helper()
 	var b bytes.Buffer

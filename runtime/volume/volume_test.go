@@ -275,7 +275,7 @@ chmod 2770 sub; chown 1000:1000 sub; touch -h -d @1000000000 file abs pipe sub
 chmod 1711 .; chown 7:8 .; touch -d @1100000000 .
 cd ..; ln -s /data/sub link; ln -s ../../../../../../../data/sub climb; echo root > etc/passwd`
 
-// shape lists everything about a folder's content.
+// shape lists everything about a directory's content.
 const shape = `find . -printf '%y %m %U:%G %n %T@ %s %p -> %l\n' | sort -k 7; stat -c '%t,%T' null; cmp file twin && stat -c %i file twin sub/twin | uniq | wc -l`
 
 func sh(t *testing.T, dir, script string) string {
@@ -289,7 +289,7 @@ func sh(t *testing.T, dir, script string) string {
 	return string(out)
 }
 
-// normal leaves out what a copy on another file system may not keep: the sizes of folders.
+// normal leaves out what a copy on another file system may not keep: the sizes of directories.
 func normal(s string) string {
 	var out []string
 	for line := range strings.Lines(s) {

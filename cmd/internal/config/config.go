@@ -30,8 +30,8 @@ const Version = version.Version
 // maxLinkName is the longest name of a network interface: IFNAMSIZ without the trailing NUL.
 const maxLinkName = 15
 
-// Folder is the default directory of the daemon's configuration and certificates.
-const Folder = "/etc/minictl"
+// configDir is the default directory of the daemon's configuration and certificates.
+const configDir = "/etc/minictl"
 
 // Config holds the daemon's settings. Flags have dockerd's names where dockerd has an equivalent.
 type Config struct {
@@ -72,7 +72,7 @@ type Config struct {
 
 // Flags binds the settings to flags.
 func (c *Config) Flags(f *pflag.FlagSet) {
-	f.StringVar(&c.File, "config-file", filepath.Join(Folder, "daemon.json"), "configuration file: JSON, its keys are these flags' names (lists in the plural: hosts, labels, log-opts)")
+	f.StringVar(&c.File, "config-file", filepath.Join(configDir, "daemon.json"), "configuration file: JSON, its keys are these flags' names (lists in the plural: hosts, labels, log-opts)")
 	f.StringArrayVarP(&c.Hosts, "host", "H", nil, "where to serve the API: unix://, tcp:// or fd:// (default unix:///run/minictl/minictl.sock)")
 	f.StringVarP(&c.Group, "group", "G", "minictl", "group that may use the unix sockets")
 	c.TLS.flags(f)

@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// TestForeignFiles reads files that were written for docker's daemon, and tells what in them has no effect.
+// Files written for dockerd are accepted, with a warning for each key that has no effect.
 func TestForeignFiles(t *testing.T) {
 	for _, c := range []struct{ name, file, notes string }{
 		{"a server's", `{"live-restore": true, "storage-driver": "overlay2", "experimental": false, "features": {"buildkit": true}, "max-concurrent-downloads": 3,
@@ -59,7 +59,7 @@ func TestSavedFiles(t *testing.T) {
 	}
 }
 
-// TestContainerDefaults makes the daemon's wishes for containers out of dockerd's settings, by file and by flag alike.
+// The file and the flags yield the same container defaults.
 func TestContainerDefaults(t *testing.T) {
 	for file, args := range map[string]string{
 		`{"default-ulimits": {"nofile": {"Name": "nofile", "Hard": 64000, "Soft": 32000}, "nproc": {"Soft": 5, "Hard": 6}}, "default-shm-size": "128M", "default-ipc-mode": "shareable",

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestDefaultBridge makes the wish for the default bridge out of dockerd's flags, by file and by flag alike.
+// The file and the flags yield the same default bridge.
 func TestDefaultBridge(t *testing.T) {
 	for _, c := range []struct{ file, args, want string }{
 		{`{}`, "", `{}`},

@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/testing/disk"
 )
 
-// endless gives a page with each tick: what is written between two looks at the disk comes out of what stays free.
+// endless yields one page per tick, because data written between two polls of the disk comes out of the reserve.
 type endless struct {
 	tick  <-chan time.Time
 	given int
@@ -28,7 +28,7 @@ func (e *endless) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestBuildOfTooMuch: a context that does not fit leaves free what has to stay so, and then all it has taken.
+// An oversized build context does not use up the disk's reserve, and is freed afterwards.
 func TestBuildOfTooMuch(t *testing.T) {
 	images := New(Config{Dir: t.TempDir()})
 	disk.Failing(t, images.cfg.Dir, "256m")

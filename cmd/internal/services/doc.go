@@ -1,18 +1,21 @@
-// Package services is the map of what makes services out of containers. It holds no code but a test, which has all of it work
-// together in simulated clusters.
+// Package services documents the packages that implement replicated services. It has no code of its own, only tests
+// that run them together in simulated clusters.
 //
-//	object       what the store keeps: services, tasks, secrets, configs, and who writes what
-//	control      docker's API of them: checks what users ask for, in docker's words, and writes it down
-//	schedule     which host a task goes to; pure
-//	orchestrate  which tasks there have to be: replicas, updates, restarts, jobs; pure
-//	leader       the loop that has the two decide, on the host that leads, and writes down what they say
-//	agent        runs the tasks of this host as containers, and tells how they are
+//	object       the stored objects (services, tasks, secrets, configs) and who may write them
+//	control      docker's API for those objects: validates requests and writes them to the store
+//	schedule     chooses a task's host; pure
+//	orchestrate  plans the tasks: replicas, updates, restarts, jobs; pure
+//	leader       runs the planner on the cluster's leader and commits its changes
+//	agent        runs this host's tasks as containers and reports their status
+//	files        mounts secrets and configs into a task's container
+//	template     expands placeholders such as {{.Task.Slot}}
+//	logs         merges the logs of tasks from all hosts
 //
-// The journey of `service create`: control writes service/ID. The leader's loop sees it and asks orchestrate, which wants
-// three tasks and has schedule find their hosts; one transaction writes them. Each host's agent sees the tasks that are
-// its own, has the engine make the containers, and tells their states. When a container is healthy, the agent has all live
-// hosts lead the service's name, address and ports to it; only when each has acknowledged that does the task count as running.
+// On `service create`, control writes service/ID. The leader sees the key and calls orchestrate, which creates the
+// tasks and has schedule place them. One transaction commits them. Each agent creates the containers of its own tasks.
+// Once a container is healthy, the agent adds it to the service's DNS name, address and ports on all live hosts. The
+// task counts as running only after they have acknowledged that.
 //
-// An update goes the same way back: a task that is to end is first taken out of names, addresses and ports on all live
-// hosts, then its open connections may end, and then comes the stop signal. That is why it loses no request.
+// Stopping a task reverses this. It is withdrawn from all live hosts, its connections drain, and only then does it get
+// the stop signal. That is why an update loses no requests.
 package services

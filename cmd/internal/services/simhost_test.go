@@ -52,7 +52,7 @@ type host struct {
 type box struct {
 	container.InspectResponse
 	addr netip.Addr
-	deaf []string // hosts that may not have heard that nobody is to be led here any more
+	deaf []string // hosts that may have missed the withdrawal
 }
 
 func newHost(s *simulation, index int, dir string) *host {
@@ -66,7 +66,7 @@ func newHost(s *simulation, index int, dir string) *host {
 	return h
 }
 
-// boot gives the machine power, and starts the daemon, if it has none.
+// boot powers the machine on and starts its daemon, unless that runs.
 func (h *host) boot() {
 	if h.up() {
 		return
@@ -189,7 +189,7 @@ func (h *host) forgetEnded(ctx context.Context) {
 	h.publish(ctx, nil, gone)
 }
 
-// publish tells the others about containers as the engine does: it waits for those that are slow, for a while.
+// publish announces containers as the engine does, with a bounded wait for slow hosts.
 func (h *host) publish(ctx context.Context, put []cluster.Record, del []string) (missing []string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -214,7 +214,7 @@ func (h *host) record(id string) cluster.Record {
 	}
 }
 
-// set changes a container, and tells of it.
+// set changes a container and emits an event.
 func (h *host) set(ref string, state container.ContainerState, code int) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

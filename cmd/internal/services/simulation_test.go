@@ -64,25 +64,25 @@ func TestSimulation(t *testing.T) {
 }
 
 type simulation struct {
-	t     *testing.T
-	rng   *rand.Rand
-	net   *memnet.Net
-	hosts []*host
-	side  uint64 // bits of the hosts on one side of a cut; 0: there is none
+	t         *testing.T
+	rng       *rand.Rand
+	net       *memnet.Net
+	hosts     []*host
+	partition uint64 // bit set of the hosts in one partition; 0: not partitioned
 
-	secret string         // ID
-	wishes map[string]int // replicas of services, by name, as a user was last told; -1: nobody knows
-	did    map[string]int
-	whole  time.Duration // the longest that it took after healing
+	secret  string         // ID
+	desired map[string]int // last acknowledged replica count by service name; -1: unknown
+	did     map[string]int
+	whole   time.Duration // the longest that it took after healing
 
 	mu sync.Mutex
-	// over are the containers that were told to stop, with the hosts (names) that must lead nobody there.
+	// over holds the stopping containers, with the names of the hosts that must not route to them.
 	over map[string][]string
 }
 
 func simulate(t *testing.T, dir string, seed uint64, hosts, rounds int) {
 	s := &simulation{
-		t: t, rng: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(), wishes: map[string]int{}, did: map[string]int{}, over: map[string][]string{},
+		t: t, rng: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(), desired: map[string]int{}, did: map[string]int{}, over: map[string][]string{},
 	}
 	defer s.close()
 	for i := range hosts {
@@ -149,17 +149,17 @@ func (s *simulation) log(host int) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("host", host+1)
 }
 
-// round changes services before, while and after something breaks, looks at each side, heals, and looks again.
+// round changes services before, during and after a fault. It checks each partition, heals, and checks again.
 func (s *simulation) round() {
 	s.use()
 	hurt := s.harm()
 	s.use()
-	if err := s.eventually(s.sidesWhole); err != nil {
+	if err := s.eventually(s.checkPartitions); err != nil {
 		s.t.Errorf("after %s: %v", hurt, err)
 	}
 
 	s.note("healings", s.hosts[0])
-	s.side = 0
+	s.partition = 0
 	s.cut(nil)
 	for _, h := range s.hosts {
 		h.boot()
@@ -191,18 +191,18 @@ func (s *simulation) eventually(ok func() error) error {
 	}
 }
 
-// cut has links be as side says, but for those that are down for another reason.
+// cut sets the links according to the partition, except those that are down for another reason.
 func (s *simulation) cut(also func(a, b *host) bool) {
 	s.net.Change(func(cuts map[memnet.Link]bool) {
 		for i, a := range s.hosts {
 			for j, b := range s.hosts {
-				cuts[memnet.Link{a.addr.Addr(), b.addr.Addr()}] = s.side>>i&1 != s.side>>j&1 || also != nil && a != b && also(a, b)
+				cuts[memnet.Link{a.addr.Addr(), b.addr.Addr()}] = s.partition>>i&1 != s.partition>>j&1 || also != nil && a != b && also(a, b)
 			}
 		}
 	})
 }
 
-// harm breaks one thing, and gives it a name.
+// harm injects one fault and returns its name.
 func (s *simulation) harm() string {
 	h := s.hosts[s.rng.IntN(len(s.hosts))]
 	what := ""
@@ -226,19 +226,19 @@ func (s *simulation) harm() string {
 	return what
 }
 
-// note counts what is done, and tells when.
+// note counts and logs an action.
 func (s *simulation) note(what string, h *host) {
 	s.did[what]++
-	s.t.Logf("%s %s (%s, sides %b)", time.Now().Format("04:05.000"), what, h.cfg.Name, s.side)
+	s.t.Logf("%s %s (%s, sides %b)", time.Now().Format("04:05.000"), what, h.cfg.Name, s.partition)
 }
 
-// part cuts the hosts into two sides.
+// part splits the hosts into two partitions.
 func (s *simulation) part() {
-	s.side = 1 + s.rng.Uint64N(1<<len(s.hosts)-2)
+	s.partition = 1 + s.rng.Uint64N(1<<len(s.hosts)-2)
 	s.cut(nil)
 }
 
-// takeOver is what an operator does on the side where nobody decides.
+// takeOver is what an operator does in the partition without a quorum.
 func (s *simulation) takeOver() {
 	_ = s.eventually(func() error {
 		for _, h := range s.hosts {
@@ -248,8 +248,8 @@ func (s *simulation) takeOver() {
 		}
 		return errors.New("all have a leader")
 	})
-	for name := range s.wishes { // one of the two sides will be given up
-		s.wishes[name] = -1
+	for name := range s.desired { // one partition will be abandoned
+		s.desired[name] = -1
 	}
 }
 
@@ -277,9 +277,9 @@ func (s *simulation) use() {
 			what, want = "refusals", -1
 		}
 		s.note(what, h)
-		s.wishes[name] = want
-		if len(s.sides()) > 1 {
-			s.wishes[name] = -1
+		s.desired[name] = want
+		if len(s.partitions()) > 1 {
+			s.desired[name] = -1
 		}
 	}
 }
@@ -311,7 +311,7 @@ func (s *simulation) drain(ctx context.Context, h *host) {
 
 const drained = string(swarm.NodeAvailabilityDrain)
 
-// change makes a service, or changes it, and gives how many replicas it is to have.
+// change creates or updates a service, and returns its desired replica count.
 func (s *simulation) change(ctx context.Context, h *host, name string, replicas, choice int) (what string, want int, err error) {
 	now, err := h.control.ServiceInspect(ctx, name, false)
 	if err != nil {
@@ -383,22 +383,22 @@ func (s *simulation) ask(h *host) {
 	}
 }
 
-// sides are the hosts that have power and reach each other.
-func (s *simulation) sides() [][]*host {
+// partitions returns the groups of running hosts that reach each other.
+func (s *simulation) partitions() [][]*host {
 	var out [2][]*host
 	for i, h := range s.hosts {
 		if !h.off {
-			out[s.side>>i&1] = append(out[s.side>>i&1], h)
+			out[s.partition>>i&1] = append(out[s.partition>>i&1], h)
 		}
 	}
-	return slices.DeleteFunc(out[:], func(side []*host) bool { return len(side) == 0 })
+	return slices.DeleteFunc(out[:], func(partition []*host) bool { return len(partition) == 0 })
 }
 
-// sidesWhole looks at each side where somebody decides.
-func (s *simulation) sidesWhole() error {
+// checkPartitions checks each partition that has a leader.
+func (s *simulation) checkPartitions() error {
 	var errs []error
-	for _, side := range s.sides() {
-		i := slices.IndexFunc(side, func(h *host) bool {
+	for _, partition := range s.partitions() {
+		i := slices.IndexFunc(partition, func(h *host) bool {
 			if !h.up() {
 				return false
 			}
@@ -410,9 +410,9 @@ func (s *simulation) sidesWhole() error {
 		}
 
 		// A host without a daemon runs its replicas on, and is believed to for a while.
-		err := s.replicas(side[i], side)
-		if err != nil && s.replicas(side[i], slices.DeleteFunc(slices.Clone(side), func(h *host) bool { return !h.up() })) != nil {
-			errs = append(errs, fmt.Errorf("the side of %s: %w", side[i].cfg.Name, err))
+		err := s.replicas(partition[i], partition)
+		if err != nil && s.replicas(partition[i], slices.DeleteFunc(slices.Clone(partition), func(h *host) bool { return !h.up() })) != nil {
+			errs = append(errs, fmt.Errorf("the side of %s: %w", partition[i].cfg.Name, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -481,7 +481,7 @@ func (h *host) running() (out []container.InspectResponse) {
 	return out
 }
 
-// healed wants one cluster. An operator has those on a side of their own join the first host's again.
+// healed expects a single cluster. As an operator would, it makes split-off hosts rejoin the first host.
 func (s *simulation) healed() error {
 	first := s.hosts[0].cluster
 	leader, _ := first.Leader()
@@ -518,7 +518,7 @@ func (s *simulation) settled() error {
 		}
 	}
 
-	for name, want := range s.wishes {
+	for name, want := range s.desired {
 		if want >= 0 && have[name] != want {
 			errs = append(errs, fmt.Errorf("%s is to have %d replicas, a user was told %d", name, have[name], want))
 		}
@@ -575,7 +575,7 @@ func (h *host) secrets() error {
 	for _, c := range h.running() {
 		need = append(need, c.Config.Labels[object.LabelTaskID])
 	}
-	for _, task := range h.files().Laid() {
+	for _, task := range h.files().List() {
 		if !slices.Contains(need, task) {
 			return fmt.Errorf("%s has the secrets of task %s, which does not run there", h.cfg.Name, task)
 		}
@@ -583,7 +583,7 @@ func (h *host) secrets() error {
 	return nil
 }
 
-// String tells how each host sees the cluster, and what it runs.
+// String describes each host's view of the cluster and its containers.
 func (s *simulation) String() string {
 	var b strings.Builder
 	for _, h := range s.hosts {

@@ -74,7 +74,7 @@ func TestUse(t *testing.T) {
 		t.Error(err)
 	}
 
-	// A failed create takes back what it made and nobody else uses.
+	// A failed create removes the volumes that it created, unless another container uses them.
 	undone.Run(t.Context())
 	if got := names(t, v, nil); got != "anon both" {
 		t.Errorf("after the undo: %s", got)
@@ -145,8 +145,8 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// TestRaces makes, uses and removes one name from many sides: a volume that somebody uses is never removed, and no
-// user is left without its folder.
+// TestRaces creates, uses and removes one volume concurrently. A volume in use is never removed, and always has its
+// directory.
 func TestRaces(t *testing.T) {
 	v := open(t, t.TempDir())
 	var wg sync.WaitGroup

@@ -87,7 +87,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// listen takes one message, and gives the address.
+// listen accepts one message, and returns its own address.
 func listen(t *testing.T, network, address string, secured *tls.Config, got chan<- string) string {
 	t.Helper()
 	if network == "udp" || network == "unixgram" {

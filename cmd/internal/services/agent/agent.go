@@ -1,9 +1,7 @@
-// Package agent runs the tasks that the cluster's leader has given to this host: it has the engine make their containers,
-// and tells the cluster how they are.
+// Package agent runs the tasks that the leader assigned to this host as containers, and reports their status.
 //
-// Each task has a runner, a goroutine that compares what the task is to be with what its container is, does the next thing
-// (see next), and looks again when either changes. A runner that is new, because the daemon is, goes on with the container
-// that it finds.
+// Each task has a runner: a goroutine that compares the desired state with the container, takes one action (see next),
+// and repeats when either changes. After a daemon restart, runners adopt the existing containers.
 package agent
 
 import (
@@ -26,10 +24,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// askAgain is after what time the cluster is asked again when nobody has answered.
-const askAgain = 500 * time.Millisecond
+// readRetry is the delay before a failed read from the leader is retried.
+const readRetry = 500 * time.Millisecond
 
-// Containers is the engine, as far as containers go.
+// Containers is the part of the engine that manages containers.
 type Containers interface {
 	ContainerCreate(ctx context.Context, name string, o api.CreateOptions, req container.CreateRequest) (container.CreateResponse, error)
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
@@ -40,22 +38,22 @@ type Containers interface {
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 }
 
-// Images is where images come from.
+// Images finds and pulls images.
 type Images interface {
 	ImageInspect(ctx context.Context, ref string) (image.InspectResponse, error)
-	// PullFromMembers reports whether a host of the cluster gave the image.
+	// PullFromMembers reports whether the image was pulled from a cluster member.
 	PullFromMembers(ctx context.Context, ref string, p api.Progress) (found bool, err error)
 	ImagePull(ctx context.Context, ref, platform, registryAuth string, p api.Progress) error
 }
 
-// Balancer has all hosts of the cluster lead a service's names, addresses and ports to one more container, or to one less.
-// Both return when every live host does so; missing are those that have not said that they do.
+// Balancer adds a container to, or removes it from, its service's names, addresses and ports on all hosts. Both methods
+// wait for the live hosts, and return those that did not acknowledge.
 type Balancer interface {
 	Serve(ctx context.Context, containerID string, t *object.Task) (missing []string, err error)
 	Withdraw(ctx context.Context, containerID string) (missing []string, err error)
 }
 
-// Config is what an Agent works with.
+// Config holds the dependencies of an Agent.
 type Config struct {
 	Log        *slog.Logger
 	Store      store.Store
@@ -65,13 +63,13 @@ type Config struct {
 	Volumes    Volumes
 	Balancer   Balancer
 	Ports      Ports
-	// Files fills in tasks' templates, and has their secrets and configs.
+	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks
-	// Led reports whether somebody decides in the cluster: while nobody does, a container that ends is started again here.
+	// Led reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	Led func() bool
 }
 
-// Agent is this host's part in services.
+// Agent runs the tasks of one host.
 type Agent struct {
 	cfg      Config
 	log      *slog.Logger
@@ -82,20 +80,20 @@ type Agent struct {
 	wg      sync.WaitGroup
 }
 
-// New returns an agent. Run it.
+// New returns an Agent. Call Run to start it.
 func New(cfg Config) *Agent {
 	return &Agent{
 		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, reporter: newReporter(cfg.Store, cfg.Log),
 	}
 }
 
-// Run works until ctx ends. The containers go on; the next agent takes them up.
+// Run manages tasks until ctx is done. It leaves the containers running for the next Agent to adopt.
 func (a *Agent) Run(ctx context.Context) error {
 	defer a.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	news, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.ContainerEventType): true}})
+	containerEvents, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.ContainerEventType): true}})
 	if err != nil {
 		return fmt.Errorf("follow containers: %w", err)
 	}
@@ -111,7 +109,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 
 	a.wg.Go(func() { a.reporter.run(ctx) })
-	a.wg.Go(func() { a.tellVolumes(ctx) })
+	a.wg.Go(func() { a.reportVolumes(ctx) })
 	a.wg.Go(func() { a.followPorts(ctx) })
 
 	compare := time.NewTicker(compareEvery)
@@ -131,12 +129,12 @@ func (a *Agent) Run(ctx context.Context) error {
 			a.assign(ctx, view, changed, found)
 			if first {
 				first = false
-				leftover := maps.Clone(found) // assign goes on reading the other
+				leftover := maps.Clone(found) // assign keeps reading found
 				a.wg.Go(func() { a.sweep(ctx, leftover) })
 			}
 		case <-compare.C:
 			a.reporter.compare(view.Tasks)
-		case m, open := <-news:
+		case m, open := <-containerEvents:
 			if !open {
 				return nil
 			}
@@ -147,7 +145,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// containers are this host's containers that belong to tasks, by task.
+// containers returns the IDs of this host's task containers, by task ID.
 func (a *Agent) containers(ctx context.Context) (map[string]string, error) {
 	list, err := a.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {object.LabelTaskID: true}}})
 	if err != nil {
@@ -160,7 +158,7 @@ func (a *Agent) containers(ctx context.Context) (map[string]string, error) {
 	return found, nil
 }
 
-// assign gives changed tasks to their runners, and starts runners for new ones of this host.
+// assign passes changed tasks to their runners, and starts runners for this host's new tasks.
 func (a *Agent) assign(ctx context.Context, view *object.View, changed []string, found map[string]string) {
 	self := a.cfg.Node()
 	a.mu.Lock()
@@ -172,7 +170,7 @@ func (a *Agent) assign(ctx context.Context, view *object.View, changed []string,
 		switch {
 		case r != nil && mine:
 			r.set(t)
-		case r != nil: // forgotten, or this host is another node now
+		case r != nil: // the task was deleted, or this host has a new node ID
 			r.set(nil)
 		case mine:
 			r = newRunner(a, t, found[id])
@@ -197,31 +195,31 @@ func (a *Agent) wake(task string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r := a.runners[task]; r != nil {
-		r.look()
+		r.wake()
 	}
 }
 
-// ask reads what the cluster has decided last, however long it takes until somebody answers. The error is ctx's.
-func (a *Agent) ask(ctx context.Context, prefix string) ([]store.Pair, error) {
+// readFresh reads a prefix from the leader, retrying until it succeeds or ctx is done.
+func (a *Agent) readFresh(ctx context.Context, prefix string) ([]store.Pair, error) {
 	for {
 		pairs, _, err := a.cfg.Store.Range(ctx, prefix, true)
 		if err == nil {
 			return pairs, nil
 		}
-		a.log.Debug("nobody says which tasks there are", "err", err)
+		a.log.Debug("cannot read tasks from the leader", "err", err)
 		select {
-		case <-time.After(askAgain):
+		case <-time.After(readRetry):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// sweep removes the containers that were found at the start and whose tasks the cluster has forgotten meanwhile. It asks
-// who decides: what this host has not heard of is not forgotten.
+// sweep removes the containers and files of tasks that were deleted while the daemon was down. It reads from the
+// leader, because the local replica may merely be behind.
 func (a *Agent) sweep(ctx context.Context, found map[string]string) {
-	laid := a.cfg.Files.Laid()
-	pairs, err := a.ask(ctx, object.KeyTask)
+	withFiles := a.cfg.Files.List()
+	pairs, err := a.readFresh(ctx, object.KeyTask)
 	if err != nil {
 		return
 	}
@@ -233,18 +231,18 @@ func (a *Agent) sweep(ctx context.Context, found map[string]string) {
 
 	maps.DeleteFunc(found, func(task, _ string) bool { return known[task] })
 	for _, task := range slices.Sorted(maps.Keys(found)) {
-		a.log.Info("remove the container of a forgotten task", "task", task, "container", found[task])
+		a.log.Info("remove the container of a deleted task", "task", task, "container", found[task])
 		if err := a.cfg.Containers.ContainerRemove(ctx, found[task], true, true); err != nil {
-			a.log.Error("remove the container of a forgotten task", "task", task, "err", err)
+			a.log.Error("remove the container of a deleted task", "task", task, "err", err)
 		}
 	}
 
-	for _, task := range slices.DeleteFunc(laid, func(task string) bool { return known[task] }) {
+	for _, task := range slices.DeleteFunc(withFiles, func(task string) bool { return known[task] }) {
 		a.removeFiles(task)
 	}
 }
 
-// removeFiles ends a task's secrets and configs.
+// removeFiles removes a task's secrets and configs.
 func (a *Agent) removeFiles(task string) {
 	if err := a.cfg.Files.Remove(task); err != nil {
 		a.log.Error("remove a task's secrets and configs", "task", task, "err", err)

@@ -40,8 +40,8 @@ func (h *host) did(format string, args ...any) {
 	h.deeds = append(h.deeds, fmt.Sprintf(format, args...))
 }
 
-// tell is an event; callers hold mu.
-func (h *host) tell(c *container.InspectResponse) {
+// report is an event; callers hold mu.
+func (h *host) report(c *container.InspectResponse) {
 	for _, l := range h.listeners {
 		l <- events.Message{Type: events.ContainerEventType, Actor: events.Actor{ID: c.ID, Attributes: c.Config.Labels}}
 	}
@@ -92,7 +92,7 @@ func (h *host) ContainerStart(_ context.Context, ref string) ([]string, error) {
 func (h *host) set(ref string, state container.ContainerState, code int) {
 	c := h.containers[ref]
 	c.State.Status, c.State.ExitCode = state, code
-	h.tell(c)
+	h.report(c)
 }
 
 // exits ends a container by itself.
@@ -274,19 +274,18 @@ func TestClosedPorts(t *testing.T) {
 			for i := range closed {
 				closed[i].Node = "host1"
 			}
-			if told, err := object.ClosedPorts(t.Context(), r.store); err != nil || !slices.Equal(told, closed) {
-				t.Errorf("told %v, %v, want %v", told, err, closed)
+			if reported, err := object.ClosedPorts(t.Context(), r.store); err != nil || !slices.Equal(reported, closed) {
+				t.Errorf("told %v, %v, want %v", reported, err, closed)
 			}
 		}
 	})
 }
 
-// Nobody is led to a process that is gone before it listens, and it never counts as running: the task that it was to replace would
-// end. The engine has not heard of the end yet.
+// A process that exits before it listens gets no traffic and never counts as running, which would stop its predecessor.
 func TestEndsBeforeItListens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.task(swarm.TaskStateRunning, swarm.NetworkAttachmentConfig{Target: "shop"}) // its pid is 0: nobody's
+		r.task(swarm.TaskStateRunning, swarm.NetworkAttachmentConfig{Target: "shop"}) // its pid is 0, which does not exist
 		r.is(swarm.TaskStateStarting, "create "+it, "start "+it)
 		r.exits(it, 3)
 		r.is(swarm.TaskStateFailed)
@@ -325,7 +324,7 @@ func TestDoesNotStart(t *testing.T) {
 	})
 }
 
-// While nobody decides in the cluster, a task that ends is started again where it was; with a leader that is the leader's.
+// Without a leader the agent restarts an exited task in place. With one it leaves that to the leader.
 func TestNobodyDecides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -342,13 +341,13 @@ func TestNobodyDecides(t *testing.T) {
 	})
 }
 
-// deaf is a store that nobody answers for.
-type deaf struct {
+// unresponsive is a store whose leader does not respond.
+type unresponsive struct {
 	store.Store
 	is atomic.Bool
 }
 
-func (s *deaf) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
+func (s *unresponsive) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
 	if fresh && s.is.Load() {
 		<-ctx.Done()
 		return nil, 0, ctx.Err()
@@ -356,12 +355,12 @@ func (s *deaf) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pa
 	return s.Store.Range(ctx, prefix, fresh)
 }
 
-// A host that was cut off a moment ago still thinks that somebody decides.
+// A newly partitioned host still believes that it has a leader.
 func TestJustCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.end()
-		s := &deaf{Store: r.store}
+		s := &unresponsive{Store: r.store}
 		r.store = s
 		r.begin()
 		r.task(swarm.TaskStateRunning)

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// fetch gets a task's image if it is not here: from a host of the cluster that has it, or else from its registry.
+// fetch pulls a task's image if it is missing, from a cluster member or else from its registry.
 func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 	if t.Spec.ContainerSpec == nil {
 		return errNoSpec
@@ -43,13 +43,13 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 	return nil
 }
 
-// quiet is a pull's progress that nobody watches.
+// quiet discards pull progress.
 type quiet struct{}
 
 func (quiet) Status(string, string, int64, int64) {}
 func (quiet) Stream(string)                       {}
 
-// service returns a service, or nil if it has gone.
+// service returns a service, or nil if it does not exist.
 func (a *Agent) service(ctx context.Context, id string) (*object.Service, error) {
 	p, ok, err := store.Get(ctx, a.cfg.Store, object.KeyService+id, false)
 	if err != nil || !ok {
@@ -62,7 +62,7 @@ func (a *Agent) service(ctx context.Context, id string) (*object.Service, error)
 	return s, nil
 }
 
-// monitor is how long an update of a service watches a new task.
+// monitor returns how long an update of the service monitors a new task.
 func (a *Agent) monitor(ctx context.Context, id string) time.Duration {
 	s, err := a.service(ctx, id)
 	if err != nil || s == nil || s.Spec.UpdateConfig == nil || s.Spec.UpdateConfig.Monitor == 0 {
@@ -71,14 +71,14 @@ func (a *Agent) monitor(ctx context.Context, id string) time.Duration {
 	return s.Spec.UpdateConfig.Monitor
 }
 
-// has reports whether a service is there.
-func (a *Agent) has(ctx context.Context, id string) bool {
+// serviceExists reports whether the local replica has the service.
+func (a *Agent) serviceExists(ctx context.Context, id string) bool {
 	s, err := a.service(ctx, id)
 	return err == nil && s != nil
 }
 
-// reached is where a container is reached: on the cluster's networks, and by ports of this host.
-func (a *Agent) reached(id string) ([]object.Attached, []swarm.PortConfig) {
+// endpoints returns a container's network attachments and host ports.
+func (a *Agent) endpoints(id string) ([]object.Attached, []swarm.PortConfig) {
 	c, err := a.cfg.Containers.ContainerInspect(context.Background(), id, false)
 	if err != nil || c.NetworkSettings == nil {
 		return nil, nil

@@ -9,12 +9,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Ports knows which services' ports are not open on this host.
+// Ports lists the ingress ports that this host could not open.
 type Ports interface {
 	ClosedPorts() []object.ClosedPort
 }
 
-// followPorts keeps the cluster informed of them.
+// followPorts periodically reports the closed ports to the store.
 func (a *Agent) followPorts(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
@@ -24,13 +24,13 @@ func (a *Agent) followPorts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := a.tellPorts(ctx); err != nil {
-			a.log.Debug("ports that are not open are told later", "err", err)
+		if err := a.reportPorts(ctx); err != nil {
+			a.log.Debug("cannot report closed ports; will retry", "err", err)
 		}
 	}
 }
 
-func (a *Agent) tellPorts(ctx context.Context) error {
+func (a *Agent) reportPorts(ctx context.Context) error {
 	op := store.Op{Key: object.KeyPorts + a.cfg.Node(), Delete: true}
 	known, _, err := store.Get(ctx, a.cfg.Store, op.Key, false)
 	if err != nil {

@@ -11,63 +11,64 @@ import (
 )
 
 const (
-	// reportAgain is how long a report waits that nobody has taken.
-	reportAgain = 500 * time.Millisecond
-	// compareEvery is how often what the cluster knows is compared with what it was told.
+	// reportRetry is the delay before a failed report is retried.
+	reportRetry = 500 * time.Millisecond
+	// compareEvery is how often the store is checked for lost reports.
 	compareEvery = 2 * time.Second
 )
 
-// reporter writes down how the tasks are: the latest of each, all of one moment in one transaction, as often as it takes.
+// reporter writes task statuses to the store. It batches the latest status of each task, and retries until the write
+// succeeds.
 type reporter struct {
 	store store.Store
 	log   *slog.Logger
 
-	news  chan struct{}
-	mu    sync.Mutex
-	fresh map[string]object.Status // to be written
-	told  map[string]object.Status // the last of each task
-	lost  map[string]bool          // tasks of which the cluster knew less when that was last compared
+	wakeup   chan struct{}
+	mu       sync.Mutex
+	pending  map[string]object.Status // not yet written
+	reported map[string]object.Status // the latest status of each task
+	lost     map[string]bool          // tasks whose stored status lagged at the last comparison
 }
 
 func newReporter(s store.Store, log *slog.Logger) *reporter {
-	return &reporter{store: s, log: log, news: make(chan struct{}, 1), fresh: map[string]object.Status{}, told: map[string]object.Status{}}
+	return &reporter{store: s, log: log, wakeup: make(chan struct{}, 1), pending: map[string]object.Status{}, reported: map[string]object.Status{}}
 }
 
 func (r *reporter) put(task string, st object.Status) {
 	r.mu.Lock()
-	r.fresh[task], r.told[task] = st, st
+	r.pending[task], r.reported[task] = st, st
 	r.mu.Unlock()
 	r.wake()
 }
 
 func (r *reporter) wake() {
 	select {
-	case r.news <- struct{}{}:
-	default: // it will look anyway
+	case r.wakeup <- struct{}{}:
+	default: // a wake-up is pending
 	}
 }
 
-// forget ends what put began.
+// forget stops tracking a task.
 func (r *reporter) forget(task string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.told, task)
+	delete(r.reported, task)
 }
 
-// compare tells again what the cluster has lost: who takes it over may not have heard of it, and a side that is given up takes
-// along what it was told. What is on its way is not lost, so that counts which is missing twice.
+// compare resends statuses that the store lost in a takeover or with an abandoned partition. A status must be missing
+// twice in a row, since it may still be in flight.
 func (r *reporter) compare(known map[string]*object.Task) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.lost
 	r.lost = map[string]bool{}
-	for id, st := range r.told {
+	for id, st := range r.reported {
 		if t := known[id]; t == nil || object.Rank(t.Status.State) >= object.Rank(st.State) {
 			continue
 		}
 		r.lost[id] = true
 		if before[id] {
-			r.fresh[id] = st
+			r.pending[id] = st
 			r.wake()
 		}
 	}
@@ -78,30 +79,30 @@ func (r *reporter) run(ctx context.Context) {
 	defer again.Stop()
 	for {
 		select {
-		case <-r.news:
+		case <-r.wakeup:
 		case <-again.C:
 		case <-ctx.Done():
 			return
 		}
 		if err := r.flush(ctx); err != nil {
-			r.log.Debug("tasks' states are told later", "err", err)
-			again.Reset(reportAgain)
+			r.log.Debug("cannot report task statuses; will retry", "err", err)
+			again.Reset(reportRetry)
 		}
 	}
 }
 
-// flush writes what is fresh. What is told meanwhile is fresher than what it writes, and stays.
+// flush writes the pending statuses. On failure it requeues those that have not been superseded.
 func (r *reporter) flush(ctx context.Context) error {
 	r.mu.Lock()
-	told := r.fresh
-	r.fresh = map[string]object.Status{}
+	reported := r.pending
+	r.pending = map[string]object.Status{}
 	r.mu.Unlock()
-	if len(told) == 0 {
+	if len(reported) == 0 {
 		return nil
 	}
 
 	var t store.Txn
-	for id, st := range told {
+	for id, st := range reported {
 		op, err := object.Put(object.KeyStatus+id, st)
 		if err != nil {
 			return err
@@ -112,9 +113,9 @@ func (r *reporter) flush(ctx context.Context) error {
 	if _, err := r.store.Txn(ctx, t); err != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		for id, st := range told {
-			if _, fresher := r.fresh[id]; !fresher {
-				r.fresh[id] = st
+		for id, st := range reported {
+			if _, superseded := r.pending[id]; !superseded {
+				r.pending[id] = st
 			}
 		}
 		return err

@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// removeTimeout bounds the removal of a container whose task is forgotten, which goes on when the daemon ends.
+// removeTimeout bounds the removal of a deleted task's container, which continues during shutdown.
 const removeTimeout = time.Minute
 
 // answerTimeout is how long a leader may take to answer before it counts as lost.
@@ -29,26 +29,26 @@ const answerTimeout = 5 * time.Second
 // defaultDelay is how long docker waits before it starts a task's successor.
 const defaultDelay = object.DefaultDelay
 
-// runner makes one task's container what the task says.
+// runner reconciles one task's container with the task.
 type runner struct {
 	a  *Agent
 	id string
 
-	news chan struct{} // look again
+	wakeup chan struct{} // the task or the container changed
 
 	mu     sync.Mutex
-	task   *object.Task // the latest; nil: forgotten
-	cancel func()       // ends the work under way if the task is not wanted any more
+	task   *object.Task // nil once deleted
+	cancel func()       // aborts the current step when the task is no longer wanted
 
 	// Only run uses what follows.
 	container string        // ID
-	told      object.Status // what the cluster knows or is being told
+	reported  object.Status // the last status passed to the reporter
 	served    bool
-	why       string // why the container was ended
+	why       string // why the runner stopped the container
 }
 
 func newRunner(a *Agent, t *object.Task, container string) *runner {
-	return &runner{a: a, id: t.ID, task: t, container: container, told: t.Status, news: make(chan struct{}, 1)}
+	return &runner{a: a, id: t.ID, task: t, container: container, reported: t.Status, wakeup: make(chan struct{}, 1)}
 }
 
 // set replaces the task.
@@ -59,18 +59,18 @@ func (r *runner) set(t *object.Task) {
 		r.cancel()
 	}
 	r.mu.Unlock()
-	r.look()
+	r.wake()
 }
 
-// look has the runner compare again.
-func (r *runner) look() {
+// wake makes the runner reconcile again.
+func (r *runner) wake() {
 	select {
-	case r.news <- struct{}{}:
-	default: // it will anyway
+	case r.wakeup <- struct{}{}:
+	default: // a wake-up is pending
 	}
 }
 
-// begin returns the task, and the context of the work that follows from it.
+// begin returns the current task, and a context that set cancels if the task stops being wanted.
 func (r *runner) begin(ctx context.Context) (*object.Task, context.Context, context.CancelFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,12 +82,12 @@ func (r *runner) begin(ctx context.Context) (*object.Task, context.Context, cont
 	return r.task, ctx, cancel
 }
 
-// run goes on until the task is forgotten and its container is gone.
+// run reconciles until the task is deleted and its container removed.
 func (r *runner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		t, work, cancel := r.begin(ctx)
 		if t == nil {
-			gone := r.forgotten(work)
+			gone := r.confirmDeleted(work)
 			cancel()
 			if gone {
 				r.remove(ctx)
@@ -102,34 +102,34 @@ func (r *runner) run(ctx context.Context) {
 		}
 
 		select {
-		case <-r.news:
+		case <-r.wakeup:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// step compares once, and does what follows. It reports whether there may be more to do at once.
+// step takes one action. It reports whether to step again without waiting for a change.
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	now := *t
-	now.Status = r.told
-	f, err := r.facts(ctx)
+	now.Status = r.reported
+	o, err := r.observe(ctx)
 	if err != nil {
-		r.a.log.Error("look at a task's container", "task", r.id, "container", r.container, "err", err)
+		r.a.log.Error("inspect a task's container", "task", r.id, "container", r.container, "err", err)
 		return false
 	}
 
-	deed, st := next(&now, f)
-	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.goOn(ctx, &now, f) {
+	action, st := next(&now, o)
+	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o) {
 		return true
 	}
 
-	r.tell(t, f, st)
-	if now.Status = r.told; now.Ended() {
-		r.a.removeFiles(r.id) // its container is kept for a while, and needs no secrets for that
+	r.report(t, o, st)
+	if now.Status = r.reported; now.Ended() {
+		r.a.removeFiles(r.id) // the exited container is kept, but no longer needs its secrets
 	}
 
-	switch deed {
-	case rest:
+	switch action {
+	case idle:
 		return false
 	case prepare:
 		err = r.prepare(ctx, t)
@@ -139,43 +139,43 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 			err = fmt.Errorf("starting container failed: %w", err)
 		}
 	case serve:
-		return r.serve(ctx, t, f)
+		return r.serve(ctx, t, o)
 	case stop:
-		err = r.stop(ctx, t, f)
+		err = r.stop(ctx, t, o)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.fail(t, f, deed, err)
+		r.fail(t, o, action, err)
 	}
 	return true
 }
 
-// facts looks at the container.
-func (r *runner) facts(ctx context.Context) (facts, error) {
+// observe inspects the container.
+func (r *runner) observe(ctx context.Context) (observed, error) {
 	if r.container == "" {
-		return facts{}, nil
+		return observed{}, nil
 	}
 
 	c, err := r.a.cfg.Containers.ContainerInspect(ctx, r.container, false)
 	if errdefs.IsNotFound(err) {
-		return facts{}, nil
+		return observed{}, nil
 	}
 	if err != nil {
-		return facts{}, err
+		return observed{}, err
 	}
 
-	f := facts{
+	o := observed{
 		id: c.ID, state: c.State.Status, pid: c.State.Pid, exit: c.State.ExitCode, why: r.why, served: r.served,
 	}
 	if h := c.State.Health; h != nil {
-		f.health = h.Status
+		o.health = h.Status
 	}
-	if f.alive() && f.health == container.Unhealthy {
+	if o.alive() && o.health == container.Unhealthy {
 		r.why = "dockerexec: unhealthy container"
 	}
-	return f, nil
+	return o, nil
 }
 
-// prepare gets the image and makes the container.
+// prepare pulls the image and creates the container.
 func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 	if err := r.a.fetch(ctx, t); err != nil {
 		return err
@@ -193,34 +193,36 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 	return nil
 }
 
-// serve has all hosts lead to the container. One that does not answer is led there as soon as it does, and nobody waits.
-// Without a health check a container is ready when it listens, or has run for so long that it needs no server. One that ends
-// before is never ready: serve reports false, and the engine's word of the end is what the runner goes on with.
-func (r *runner) serve(ctx context.Context, t *object.Task, f facts) (again bool) {
-	if f.health == "" && r.told.State != swarm.TaskStateRunning && isolated(t) && reachable(t) {
-		if !awaitServer(ctx, f.pid, ingress(t.Endpoint.Ports), r.a.monitor(ctx, t.Service)) {
+// serve adds the container to load balancing on all hosts. Unresponsive hosts catch up later.
+//
+// Without a health check, serve first waits until the container listens, or has run long enough to assume that it never
+// will. If the container exits meanwhile, serve returns false and the runner waits for the exit event.
+func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
+	if o.health == "" && r.reported.State != swarm.TaskStateRunning && isolated(t) && reachable(t) {
+		if !awaitServer(ctx, o.pid, ingress(t.Endpoint.Ports), r.a.monitor(ctx, t.Service)) {
 			return false
 		}
 	}
+
 	missing, err := r.a.cfg.Balancer.Serve(ctx, r.container, t)
 	if errdefs.IsConflict(err) {
-		return true // it has ended meanwhile
+		return true // the container has exited
 	}
 	if err != nil || len(missing) > 0 {
-		r.a.log.Warn("not all hosts lead to a task yet", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
+		r.a.log.Warn("some hosts do not route to a task yet", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
 	}
 	r.served = ctx.Err() == nil
 	return true
 }
 
-// stop takes the container out of all hosts' balancing, lets its connections end, and ends it. What shall go because its
-// service has gone has nobody to wait for.
-func (r *runner) stop(ctx context.Context, t *object.Task, f facts) error {
+// stop withdraws the container from load balancing, drains its connections and stops it. It skips the drain if the
+// service was removed or the container is unhealthy.
+func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	if missing, err := r.a.cfg.Balancer.Withdraw(ctx, r.container); err != nil || len(missing) > 0 {
-		r.a.log.Warn("a task ends that some hosts may still lead to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
+		r.a.log.Warn("stopping a task that some hosts may still route to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
 	}
-	if r.served && isolated(t) && r.a.has(ctx, t.Service) && r.why == "" {
-		drain(ctx, f.pid, t.Grace())
+	if r.served && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
+		drain(ctx, o.pid, t.Grace())
 	}
 	r.served = false
 
@@ -231,23 +233,23 @@ func (r *runner) stop(ctx context.Context, t *object.Task, f facts) error {
 	return err
 }
 
-// isolated reports whether a task's connections are told from its host's.
+// isolated reports whether a task has its own network namespace, so that its sockets can be identified.
 func isolated(t *object.Task) bool { return networkMode(t) != network.NetworkHost }
 
-// reachable reports whether others are led to a task.
+// reachable reports whether a task can receive load-balanced traffic.
 func reachable(t *object.Task) bool {
 	return len(t.Spec.Networks) > 0 || len(ingress(t.Endpoint.Ports)) > 0
 }
 
-// ingress are the ports that all hosts lead to a task.
+// ingress returns the ports that are published on all hosts.
 func ingress(ports []swarm.PortConfig) []swarm.PortConfig {
 	return slices.DeleteFunc(slices.Clone(ports), func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost })
 }
 
-// forgotten asks the cluster whether it has no such task for this host any more. When a host joins again, its replica of the
-// store begins empty, and knows of no task at first.
-func (r *runner) forgotten(ctx context.Context) bool {
-	pairs, err := r.a.ask(ctx, object.KeyTask+r.id)
+// confirmDeleted reports whether the leader agrees that the task is no longer assigned to this host. The local replica
+// is not enough, because it starts empty after a rejoin.
+func (r *runner) confirmDeleted(ctx context.Context) bool {
+	pairs, err := r.a.readFresh(ctx, object.KeyTask+r.id)
 	if err != nil {
 		return false
 	}
@@ -257,14 +259,14 @@ func (r *runner) forgotten(ctx context.Context) bool {
 	})
 }
 
-// remove removes the container of a task that is forgotten.
+// remove removes the container of a deleted task.
 func (r *runner) remove(ctx context.Context) {
 	if r.container == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
-	_, _ = r.a.cfg.Balancer.Withdraw(ctx, r.container) // it goes anyway
+	_, _ = r.a.cfg.Balancer.Withdraw(ctx, r.container) // best effort
 	err := r.a.cfg.Containers.ContainerRemove(ctx, r.container, true, true)
 	if err != nil && !errdefs.IsNotFound(err) {
 		r.a.log.Error("remove a task's container", "task", r.id, "container", r.container, "err", err)
@@ -272,10 +274,10 @@ func (r *runner) remove(ctx context.Context) {
 	r.a.removeFiles(r.id)
 }
 
-// goOn starts a container again that has ended while nobody in the cluster could decide on another one. It reports whether
-// there is no end to tell of.
-func (r *runner) goOn(ctx context.Context, t *object.Task, f facts) bool {
-	if f.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, f.exit) || r.led(ctx) {
+// restartLocally restarts an exited container while there is no leader to replace its task. It returns true if the exit
+// must not be reported.
+func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed) bool {
+	if o.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, o.exit) || r.leaderResponds(ctx) {
 		return false
 	}
 
@@ -288,18 +290,18 @@ func (r *runner) goOn(ctx context.Context, t *object.Task, f facts) bool {
 		return true
 	}
 
-	if r.led(ctx) {
+	if r.leaderResponds(ctx) {
 		return false
 	}
 
-	r.a.log.Info("nobody decides in the cluster: start a task's container again", "task", r.id, "service", t.Name)
+	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
 	r.served, r.why = false, ""
 	_, err := r.a.cfg.Containers.ContainerStart(ctx, r.container)
 	return err == nil
 }
 
-// led reports whether somebody decides, who answers now: a host that has just been cut off does not know it yet.
-func (r *runner) led(ctx context.Context) bool {
+// leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.
+func (r *runner) leaderResponds(ctx context.Context) bool {
 	if !r.a.cfg.Led() {
 		return false
 	}
@@ -309,7 +311,7 @@ func (r *runner) led(ctx context.Context) bool {
 	return err == nil
 }
 
-// restarts reports whether a policy wants another run after one that ended so.
+// restarts reports whether a policy restarts a task after the given exit code.
 func restarts(p *swarm.RestartPolicy, exit int) bool {
 	if p == nil {
 		return true
@@ -330,9 +332,10 @@ func delay(p *swarm.RestartPolicy) time.Duration {
 	return *p.Delay
 }
 
-// fail tells that the task has come to nothing. Docker rejects what it cannot prepare; what it cannot run has failed.
-func (r *runner) fail(t *object.Task, f facts, during deed, err error) {
-	st := failed(r.told.Message, api.Sentence(err))
+// fail reports a failed action. As in docker, a task that cannot be prepared is rejected, and one that cannot start has
+// failed.
+func (r *runner) fail(t *object.Task, o observed, during action, err error) {
+	st := failed(r.reported.Message, api.Sentence(err))
 	if during == prepare {
 		st.State = swarm.TaskStateRejected
 	}
@@ -340,25 +343,25 @@ func (r *runner) fail(t *object.Task, f facts, during deed, err error) {
 		r.a.log.Error("stop a task", "task", r.id, "service", t.Name, "err", err)
 		return
 	}
-	r.tell(t, f, st)
+	r.report(t, o, st)
 }
 
-// tell reports a state that is further than the last one.
-func (r *runner) tell(t *object.Task, f facts, st object.Status) {
-	if object.Rank(st.State) <= object.Rank(r.told.State) {
+// report sends a status to the reporter if it advances the task's state.
+func (r *runner) report(t *object.Task, o observed, st object.Status) {
+	if object.Rank(st.State) <= object.Rank(r.reported.State) {
 		return
 	}
 	st.Node, st.Time = t.Node, time.Now().UTC()
-	st.Container, st.PID, st.ExitCode = r.container, f.pid, f.exit
-	st.Networks, st.Ports = r.told.Networks, r.told.Ports
-	st.Started = r.told.Started
+	st.Container, st.PID, st.ExitCode = r.container, o.pid, o.exit
+	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
+	st.Started = r.reported.Started
 	if st.State == swarm.TaskStateRunning {
-		st.Networks, st.Ports = r.a.reached(r.container)
+		st.Networks, st.Ports = r.a.endpoints(r.container)
 		st.Started = st.Time
 	}
-	r.told = st
+	r.reported = st
 	r.a.reporter.put(r.id, st)
 }
 
-// errNoSpec is for tasks that are no containers; the API makes none.
+// errNoSpec rejects a task without a container spec, which the API never creates.
 var errNoSpec = errors.New("only containers can be tasks")

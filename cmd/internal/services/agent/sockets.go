@@ -15,15 +15,15 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// listenPause is how often a container is looked at that shall listen.
+// listenPause is the interval at which awaitServer polls.
 const listenPause = 20 * time.Millisecond
 
-// firstPort is how long a container may take to open the first of its ports if some are published: who is led there earlier is
-// refused, and big programs take their time.
+// firstPort is how long a container with published ports may take to open any port. Large programs start slowly, and
+// would refuse the connections routed to them earlier.
 const firstPort = time.Minute
 
-// awaitServer waits until the container of process pid is ready for those who are led to it, by the given ports or its address. It
-// reports false if the process has ended.
+// awaitServer waits until the container of process pid is ready for traffic. It returns false if the process has
+// exited.
 func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit time.Duration) (runs bool) {
 	tick := time.NewTicker(listenPause)
 	defer tick.Stop()
@@ -44,32 +44,33 @@ func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit t
 	}
 }
 
-// ready reports whether a container is ready that has run for some time: it listens on the wished ports, or on any if there are none.
-// After limit it need not, since some have no server, and some are given more ports than they use.
-func ready(open map[port]bool, wished []swarm.PortConfig, ran, limit time.Duration) bool {
-	if len(open) == 0 && len(wished) > 0 {
+// ready reports whether a container listens on all wanted ports, or on any port if none are wanted. After limit it is
+// ready regardless, since it may have no server or use only some of its ports.
+func ready(open map[port]bool, wanted []swarm.PortConfig, ran, limit time.Duration) bool {
+	if len(open) == 0 && len(wanted) > 0 {
 		limit = max(limit, firstPort)
 	}
-	return ran >= limit || listens(open, wished)
+	return ran >= limit || listens(open, wanted)
 }
 
-// listens reports whether all wished ports are open.
-func listens(open map[port]bool, wished []swarm.PortConfig) bool {
-	for _, p := range wished {
-		if !open[port{cmp.Or(p.Protocol, network.TCP), p.TargetPort}] && p.Protocol != network.SCTP { // which has no table of its own kind
+// listens reports whether all wanted ports are open.
+func listens(open map[port]bool, wanted []swarm.PortConfig) bool {
+	for _, p := range wanted {
+		// SCTP sockets are not listed like those of TCP and UDP, so they count as open.
+		if !open[port{cmp.Or(p.Protocol, network.TCP), p.TargetPort}] && p.Protocol != network.SCTP {
 			return false
 		}
 	}
-	return len(open) > 0 || len(wished) > 0
+	return len(open) > 0 || len(wanted) > 0
 }
 
-// port is one that others can reach.
+// port is a listening port.
 type port struct {
 	proto  network.IPProtocol
 	number uint32
 }
 
-// servers are the ports that are open in a process's network namespace, those for itself alone left out.
+// servers returns the non-loopback listening ports in a process's network namespace.
 func servers(pid int) (map[port]bool, error) {
 	open := map[port]bool{}
 	for proto, state := range map[network.IPProtocol]string{network.TCP: listening, network.UDP: bound} {
@@ -86,11 +87,11 @@ func servers(pid int) (map[port]bool, error) {
 	return open, nil
 }
 
-// drainPause is how often the connections are counted. The first count comes after one pause: what was on its way when the
-// last host stopped leading here has arrived by then.
+// drainPause is the interval at which drain counts connections. It also waits once before the first count, for
+// connections that were in flight during the withdrawal.
 const drainPause = 100 * time.Millisecond
 
-// drain waits until nobody is connected to what listens in the container of process pid, or until limit is over.
+// drain waits up to limit for the inbound connections of pid's container to close.
 func drain(ctx context.Context, pid int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -108,7 +109,7 @@ func drain(ctx context.Context, pid int, limit time.Duration) {
 	}
 }
 
-// clients counts the TCP connections from elsewhere to what listens in a process's network namespace.
+// clients counts the inbound, non-loopback TCP connections in a process's network namespace.
 func clients(pid int) (int, error) {
 	var c count
 	if err := sockets(pid, "tcp", c.add); err != nil {
@@ -117,7 +118,7 @@ func clients(pid int) (int, error) {
 	return c.clients(), nil
 }
 
-// count tells the clients among connections from those that the container itself has made.
+// count separates inbound connections from outbound ones, by whether their local port is listening.
 type count struct {
 	servers map[string]bool
 	peers   map[string]int
@@ -154,8 +155,8 @@ const (
 // socket is a line of /proc/net/tcp and the like, in its hexadecimal digits.
 type socket struct{ local, localPort, remote, state string }
 
-// sockets tells of each socket of both families in a process's network namespace.
-func sockets(pid int, proto string, tell func(socket)) error {
+// sockets calls visit for each IPv4 and IPv6 socket in a process's network namespace.
+func sockets(pid int, proto string, visit func(socket)) error {
 	for _, family := range []string{proto, proto + "6"} {
 		f, err := os.Open(fmt.Sprintf("/proc/%d/net/%s", pid, family))
 		if os.IsNotExist(err) && family != proto {
@@ -164,7 +165,7 @@ func sockets(pid int, proto string, tell func(socket)) error {
 		if err != nil {
 			return err
 		}
-		err = readSockets(f, tell)
+		err = readSockets(f, visit)
 		_ = f.Close()
 		if err != nil {
 			return err
@@ -173,7 +174,7 @@ func sockets(pid int, proto string, tell func(socket)) error {
 	return nil
 }
 
-func readSockets(r io.Reader, tell func(socket)) error {
+func readSockets(r io.Reader, visit func(socket)) error {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
@@ -183,13 +184,13 @@ func readSockets(r io.Reader, tell func(socket)) error {
 		local, localPort, ok := strings.Cut(fields[1], ":")
 		remote, _, also := strings.Cut(fields[2], ":")
 		if ok && also { // not the heading
-			tell(socket{local, localPort, remote, fields[3]})
+			visit(socket{local, localPort, remote, fields[3]})
 		}
 	}
 	return lines.Err()
 }
 
-// loopback reports whether an address, as the kernel prints it word by word, is the container itself.
+// loopback reports whether an address in /proc/net's little-endian hex form is a loopback address.
 func loopback(ip string) bool {
 	const mapped = "0000000000000000FFFF0000"
 	ip = strings.TrimPrefix(ip, mapped)

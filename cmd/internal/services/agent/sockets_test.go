@@ -63,7 +63,7 @@ func TestListens(t *testing.T) {
 
 	for _, c := range []struct {
 		open   map[port]bool
-		wished []swarm.PortConfig
+		wanted []swarm.PortConfig
 		want   bool
 	}{
 		{nil, nil, false},
@@ -73,8 +73,8 @@ func TestListens(t *testing.T) {
 		{map[port]bool{tcp: true}, wish(tcp, udp), false},
 		{map[port]bool{tcp: true, udp: true}, wish(tcp, udp), true},
 	} {
-		if got := listens(c.open, c.wished); got != c.want {
-			t.Errorf("open %v, wished %v: %v", c.open, c.wished, got)
+		if got := listens(c.open, c.wanted); got != c.want {
+			t.Errorf("open %v, wished %v: %v", c.open, c.wanted, got)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestReady(t *testing.T) {
 	const limit = 5 * time.Second
 	for _, c := range []struct {
 		open   map[port]bool
-		wished []swarm.PortConfig
+		wanted []swarm.PortConfig
 		ran    time.Duration
 		want   bool
 	}{
@@ -99,8 +99,8 @@ func TestReady(t *testing.T) {
 		{nil, nil, time.Second, false},
 		{nil, nil, limit, true},
 	} {
-		if got := ready(c.open, c.wished, c.ran, limit); got != c.want {
-			t.Errorf("open %v, wished %v, after %v: %v", c.open, c.wished, c.ran, got)
+		if got := ready(c.open, c.wanted, c.ran, limit); got != c.want {
+			t.Errorf("open %v, wished %v, after %v: %v", c.open, c.wanted, c.ran, got)
 		}
 	}
 }

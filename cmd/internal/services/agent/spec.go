@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// request is what the engine is asked to make of a task, as docker's own agent asks.
+// request translates a task into a container create request, as docker's agent does.
 func request(t *object.Task) container.CreateRequest {
 	spec := t.Spec.ContainerSpec
 	return container.CreateRequest{Config: config(t, spec), HostConfig: hostConfig(t, spec), NetworkingConfig: networks(t)}
@@ -70,7 +70,7 @@ func hostConfig(t *object.Task, spec *swarm.ContainerSpec) *container.HostConfig
 	return h
 }
 
-// resources are a task's limits. What it has reserved is the scheduler's business alone.
+// resources returns a task's limits. Reservations matter only to the scheduler.
 func resources(r *swarm.ResourceRequirements) container.Resources {
 	var out container.Resources
 	if r == nil {
@@ -143,8 +143,7 @@ func securityOpts(p *swarm.Privileges) []string {
 	return out
 }
 
-// hostPorts are the ports that are published on the task's own host alone. Those of all hosts lead to the task when it is
-// served.
+// hostPorts returns the bindings of host-mode ports. The Balancer handles ingress ports.
 func hostPorts(ports []swarm.PortConfig) network.PortMap {
 	out := network.PortMap{}
 	for _, p := range ports {
@@ -153,7 +152,7 @@ func hostPorts(ports []swarm.PortConfig) network.PortMap {
 		}
 		port, ok := network.PortFrom(uint16(p.TargetPort), cmp.Or(p.Protocol, network.TCP))
 		if !ok {
-			continue // the API takes none such
+			continue // rejected by the API
 		}
 		b := network.PortBinding{}
 		if p.PublishedPort != 0 {
@@ -172,8 +171,8 @@ func networkMode(t *object.Task) container.NetworkMode {
 	return container.NetworkMode(t.Spec.Networks[0].Target)
 }
 
-// networks joins the container to the task's networks. The service's names and aliases are not the container's own: they
-// lead to all replicas, when these are served.
+// networks returns the container's endpoints. It omits the service's names and aliases, which the Balancer registers
+// for all replicas.
 func networks(t *object.Task) *network.NetworkingConfig {
 	out := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{}}
 	for _, n := range t.Spec.Networks {
@@ -184,7 +183,7 @@ func networks(t *object.Task) *network.NetworkingConfig {
 	return out
 }
 
-// attached are the container's addresses on the cluster's networks, for those who list tasks.
+// attached returns the container's addresses by network.
 func attached(c *container.NetworkSettings) []object.Attached {
 	var out []object.Attached
 	for _, key := range slices.Sorted(maps.Keys(c.Networks)) {
@@ -202,7 +201,7 @@ func attached(c *container.NetworkSettings) []object.Attached {
 	return out
 }
 
-// published are the ports of this host that lead to the container.
+// published returns the host ports that are bound to the container.
 func published(ports network.PortMap) []swarm.PortConfig {
 	var out []swarm.PortConfig
 	for port, bindings := range ports {
@@ -215,5 +214,5 @@ func published(ports network.PortMap) []swarm.PortConfig {
 		}
 	}
 	slices.SortFunc(out, swarm.PortConfig.Compare)
-	return slices.Compact(out) // a binding of each family
+	return slices.Compact(out) // IPv4 and IPv6 yield the same entry
 }

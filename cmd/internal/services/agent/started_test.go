@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Whether a task ended soon after it came up decides on an update: the end is told with the start.
+// The final status includes the start time, which an update needs to detect early failures.
 func TestStarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -9,90 +9,89 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// deed is what a runner does next about its task's container.
-type deed int
+// action is a runner's next step.
+type action int
 
 const (
-	rest    deed = iota // until the task or the container changes
-	prepare             // get the image, make the container
+	idle    action = iota // wait until the task or the container changes
+	prepare               // pull the image, create the container
 	start
-	serve // have all hosts lead traffic to it
-	stop  // have no host lead traffic to it, let its connections end, end it
+	serve // add it to load balancing
+	stop  // withdraw it from load balancing, drain it, stop it
 )
 
-// facts are what is true of a task's container.
-type facts struct {
+// observed is the state of a task's container.
+type observed struct {
 	id     string // empty: there is none
 	state  container.ContainerState
 	health container.HealthStatus
 	pid    int
 	exit   int
-	why    string // the last start failed, or the container was ended for this
+	why    string // why the runner stopped the container
 	served bool
 }
 
 // alive reports whether there is a process.
-func (f facts) alive() bool {
-	return f.state == container.StateRunning || f.state == container.StatePaused
+func (o observed) alive() bool {
+	return o.state == container.StateRunning || o.state == container.StatePaused
 }
 
-// next compares what a task is to be with what its container is. It returns what to do now, and what to tell: the task's
-// state before the deed, in docker's words. An empty state is nothing new.
-func next(t *object.Task, f facts) (deed, object.Status) {
+// next compares a task's desired state with its container. It returns the action to take, and the status to report
+// before taking it, if any.
+func next(t *object.Task, o observed) (action, object.Status) {
 	switch {
 	case t.Ended():
-		return rest, object.Status{}
+		return idle, object.Status{}
 	case !t.Wanted():
-		return end(f)
-	case f.id == "" && t.Status.Container != "":
-		return rest, failed("", "the container was removed")
-	case f.id == "":
-		return prepare, said(swarm.TaskStatePreparing, "preparing")
-	case f.alive():
-		return keep(f)
-	case f.state == container.StateExited:
-		return rest, exited(f)
+		return end(o)
+	case o.id == "" && t.Status.Container != "":
+		return idle, failed("", "the container was removed")
+	case o.id == "":
+		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
+	case o.alive():
+		return keep(o)
+	case o.state == container.StateExited:
+		return idle, exited(o)
 	case t.Desired == swarm.TaskStateReady:
-		return rest, said(swarm.TaskStateReady, "prepared")
+		return idle, newStatus(swarm.TaskStateReady, "prepared")
 	}
-	return start, said(swarm.TaskStateStarting, "starting")
+	return start, newStatus(swarm.TaskStateStarting, "starting")
 }
 
-// end is what is left to do for a task that shall not run any more.
-func end(f facts) (deed, object.Status) {
-	if f.alive() {
+// end handles a task that is no longer wanted.
+func end(o observed) (action, object.Status) {
+	if o.alive() {
 		return stop, object.Status{}
 	}
-	return rest, said(swarm.TaskStateShutdown, "shutdown")
+	return idle, newStatus(swarm.TaskStateShutdown, "shutdown")
 }
 
-// keep looks after a container that runs. It counts as running when everybody leads traffic to it, and that begins when it
-// is healthy.
-func keep(f facts) (deed, object.Status) {
+// keep handles a live container. The task is running once the container is healthy and load-balanced.
+func keep(o observed) (action, object.Status) {
 	switch {
-	case f.health == container.Unhealthy:
+	case o.health == container.Unhealthy:
 		return stop, object.Status{}
-	case f.health == container.Starting:
-		return rest, said(swarm.TaskStateStarting, "starting")
-	case !f.served:
-		return serve, said(swarm.TaskStateStarting, "starting")
+	case o.health == container.Starting:
+		return idle, newStatus(swarm.TaskStateStarting, "starting")
+	case !o.served:
+		return serve, newStatus(swarm.TaskStateStarting, "starting")
 	}
-	return rest, said(swarm.TaskStateRunning, "started")
+	return idle, newStatus(swarm.TaskStateRunning, "started")
 }
 
-// exited words a container's end as docker does.
-func exited(f facts) object.Status {
-	if f.exit == 0 && f.why == "" {
-		return said(swarm.TaskStateComplete, "finished")
+// exited returns docker's status for an exited container.
+func exited(o observed) object.Status {
+	if o.exit == 0 && o.why == "" {
+		return newStatus(swarm.TaskStateComplete, "finished")
 	}
-	text := fmt.Sprintf("task: non-zero exit (%d)", f.exit)
-	if f.why != "" {
-		text += ": " + f.why
+	text := fmt.Sprintf("task: non-zero exit (%d)", o.exit)
+	if o.why != "" {
+		text += ": " + o.why
 	}
 	return failed("started", text)
 }
 
-func said(state swarm.TaskState, message string) object.Status {
+func newStatus(state swarm.TaskState, message string) object.Status {
 	return object.Status{State: state, Message: message}
 }
 

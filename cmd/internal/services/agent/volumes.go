@@ -20,20 +20,20 @@ type Volumes interface {
 	VolumeList(ctx context.Context, f api.Filters) ([]volume.Volume, error)
 }
 
-// tellVolumes keeps the cluster informed of which named volumes lie here: a task that has written to one comes back to it.
-func (a *Agent) tellVolumes(ctx context.Context) {
-	news, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.VolumeEventType): true}})
+// reportVolumes keeps this host's named volumes in the store, so that tasks are scheduled where their data is.
+func (a *Agent) reportVolumes(ctx context.Context) {
+	volumeEvents, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.VolumeEventType): true}})
 	if err != nil {
 		return // ctx is over
 	}
 
-	told := []string{}
+	reported := []string{}
 	again := time.NewTimer(0)
 	defer again.Stop()
 
 	for {
 		select {
-		case _, open := <-news:
+		case _, open := <-volumeEvents:
 			if !open {
 				return
 			}
@@ -49,7 +49,7 @@ func (a *Agent) tellVolumes(ctx context.Context) {
 		}
 
 		here := named(all)
-		if slices.Equal(here, told) {
+		if slices.Equal(here, reported) {
 			continue
 		}
 
@@ -58,17 +58,17 @@ func (a *Agent) tellVolumes(ctx context.Context) {
 			_, err = a.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{op}})
 		}
 		if err != nil {
-			again.Reset(reportAgain)
+			again.Reset(reportRetry)
 			continue
 		}
-		told = here
+		reported = here
 	}
 }
 
-// anonymous is the form of names that nobody chose.
+// anonymous matches generated volume names.
 var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// named are the names of the volumes whose content is on this host and will be looked for again.
+// named returns the sorted names of the non-anonymous volumes that store their data on this host.
 func named(all []volume.Volume) []string {
 	out := []string{}
 	for _, v := range all {
@@ -80,5 +80,5 @@ func named(all []volume.Volume) []string {
 	return out
 }
 
-// volumeLocal is the driver of volumes that are folders of the host.
+// volumeLocal is the name of the local volume driver.
 const volumeLocal = "local"

@@ -31,7 +31,7 @@ var (
 	objectName = regexp.MustCompile(`^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$`)
 )
 
-// check refuses a spec that docker's managers refuse, whatever else there is in the cluster. The order is theirs.
+// check validates a spec on its own, with the same errors in the same order as docker's managers.
 func check(s *swarm.ServiceSpec) error {
 	for _, part := range []func(*swarm.ServiceSpec) error{checkName, checkTask, checkMode, checkUpdate, checkEndpoint, checkHostNetwork} {
 		if err := part(s); err != nil {
@@ -43,10 +43,10 @@ func check(s *swarm.ServiceSpec) error {
 
 func checkName(s *swarm.ServiceSpec) error {
 	if !dnsName.MatchString(s.Name) {
-		return refuse(invalidArgument, "name must be valid as a DNS name component")
+		return rpcError(invalidArgument, "name must be valid as a DNS name component")
 	}
 	if len(s.Name) > maxServiceName {
-		return refuse(invalidArgument, "name must be %d characters or fewer", maxServiceName)
+		return rpcError(invalidArgument, "name must be %d characters or fewer", maxServiceName)
 	}
 	return nil
 }
@@ -68,16 +68,16 @@ func checkTask(s *swarm.ServiceSpec) error {
 
 	if r := t.RestartPolicy; r != nil {
 		if r.Delay != nil && *r.Delay < 0 {
-			return refuse(invalidArgument, "TaskSpec: restart-delay cannot be negative")
+			return rpcError(invalidArgument, "TaskSpec: restart-delay cannot be negative")
 		}
 		if r.Window != nil && *r.Window < 0 {
-			return refuse(invalidArgument, "TaskSpec: restart-window cannot be negative")
+			return rpcError(invalidArgument, "TaskSpec: restart-window cannot be negative")
 		}
 	}
 
 	if t.Placement != nil {
 		if _, err := schedule.ParseConstraints(t.Placement.Constraints); err != nil {
-			return refuse(unknown, "%v", err) // docker's managers give it no class
+			return rpcError(unknown, "%v", err) // docker's managers give it no class
 		}
 	}
 	if err := checkSecretReferences(t.ContainerSpec.Secrets); err != nil {
@@ -92,10 +92,10 @@ func checkTask(s *swarm.ServiceSpec) error {
 
 func checkResources(cpus, memory int64) error {
 	if cpus != 0 && cpus < minNanoCPUs {
-		return refuse(invalidArgument, "invalid cpu value %g: Must be at least %g", float64(cpus)/1e9, minNanoCPUs/1e9)
+		return rpcError(invalidArgument, "invalid cpu value %g: Must be at least %g", float64(cpus)/1e9, minNanoCPUs/1e9)
 	}
 	if memory != 0 && memory < minMemory {
-		return refuse(invalidArgument, "invalid memory value %d: Must be at least 4MiB", memory)
+		return rpcError(invalidArgument, "invalid memory value %d: Must be at least 4MiB", memory)
 	}
 	return nil
 }
@@ -105,14 +105,14 @@ func checkSecretReferences(refs []*swarm.SecretReference) error {
 	for _, r := range refs {
 		switch {
 		case r == nil || r.SecretID == "" || r.SecretName == "":
-			return refuse(invalidArgument, "malformed secret reference")
+			return rpcError(invalidArgument, "malformed secret reference")
 		case r.File == nil:
-			return refuse(invalidArgument, "malformed secret reference, no target provided")
+			return rpcError(invalidArgument, "malformed secret reference, no target provided")
 		case r.File.Name == "":
-			return refuse(invalidArgument, "malformed file secret reference, invalid target file name provided")
+			return rpcError(invalidArgument, "malformed file secret reference, invalid target file name provided")
 		}
 		if other, taken := targets[r.File.Name]; taken {
-			return refuse(invalidArgument, "secret references '%s' and '%s' have a conflicting target: '%s'", other, r.SecretName, r.File.Name)
+			return rpcError(invalidArgument, "secret references '%s' and '%s' have a conflicting target: '%s'", other, r.SecretName, r.File.Name)
 		}
 		targets[r.File.Name] = r.SecretName
 	}
@@ -123,42 +123,42 @@ func checkConfigReferences(c *swarm.ContainerSpec) error {
 	targets, runtime := map[string]string{}, map[string]bool{"": true}
 	for _, r := range c.Configs {
 		if r.ConfigID == "" || r.ConfigName == "" {
-			return refuse(invalidArgument, "malformed config reference")
+			return rpcError(invalidArgument, "malformed config reference")
 		}
 		if r.File == nil {
 			runtime[r.ConfigID] = true
 			continue
 		}
 		if r.File.Name == "" {
-			return refuse(invalidArgument, "malformed file config reference, invalid target file name provided")
+			return rpcError(invalidArgument, "malformed file config reference, invalid target file name provided")
 		}
 		if other, taken := targets[r.File.Name]; taken {
-			return refuse(invalidArgument, "config references '%s' and '%s' have a conflicting target: '%s'", other, r.ConfigName, r.File.Name)
+			return rpcError(invalidArgument, "config references '%s' and '%s' have a conflicting target: '%s'", other, r.ConfigName, r.File.Name)
 		}
 		targets[r.File.Name] = r.ConfigName
 	}
 
 	if p := c.Privileges; p != nil && p.CredentialSpec != nil && !runtime[p.CredentialSpec.Config] {
-		return refuse(invalidArgument, "CredentialSpec references config '%s', but that config isn't in config references with RuntimeTarget", p.CredentialSpec.Config)
+		return rpcError(invalidArgument, "CredentialSpec references config '%s', but that config isn't in config references with RuntimeTarget", p.CredentialSpec.Config)
 	}
 	return nil
 }
 
 func checkContainer(c *swarm.ContainerSpec) error {
 	if err := template.Check(c); err != nil {
-		return refuse(invalidArgument, "%v", err)
+		return rpcError(invalidArgument, "%v", err)
 	}
 	if c.Image == "" {
-		return refuse(invalidArgument, "ContainerSpec: image reference must be provided")
+		return rpcError(invalidArgument, "ContainerSpec: image reference must be provided")
 	}
 	if _, err := reference.ParseNormalizedNamed(c.Image); err != nil {
-		return refuse(invalidArgument, "ContainerSpec: %q is not a valid repository/tag", c.Image)
+		return rpcError(invalidArgument, "ContainerSpec: %q is not a valid repository/tag", c.Image)
 	}
 
 	targets := map[string]bool{}
 	for _, m := range c.Mounts {
 		if targets[m.Target] {
-			return refuse(invalidArgument, "ContainerSpec: duplicate mount point: %s", m.Target)
+			return rpcError(invalidArgument, "ContainerSpec: duplicate mount point: %s", m.Target)
 		}
 		targets[m.Target] = true
 		if m.Type == mount.TypeCluster || m.Type == mount.TypeNamedPipe {
@@ -178,12 +178,12 @@ func checkHealth(h *container.HealthConfig) error {
 		value time.Duration
 	}{{"Interval", h.Interval}, {"Timeout", h.Timeout}, {"StartPeriod", h.StartPeriod}, {"StartInterval", h.StartInterval}} {
 		if d.value != 0 && d.value < minDuration {
-			return refuse(invalidArgument, "ContainerSpec: %s in HealthConfig cannot be less than %s", d.name, minDuration)
+			return rpcError(invalidArgument, "ContainerSpec: %s in HealthConfig cannot be less than %s", d.name, minDuration)
 		}
 	}
 
 	if h.Retries < 0 {
-		return refuse(invalidArgument, "ContainerSpec: Retries in HealthConfig cannot be negative")
+		return rpcError(invalidArgument, "ContainerSpec: Retries in HealthConfig cannot be negative")
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func checkHealth(h *container.HealthConfig) error {
 func checkMode(s *swarm.ServiceSpec) error {
 	if r := s.Mode.Replicated; r != nil {
 		if int64(*r.Replicas) < 0 {
-			return refuse(invalidArgument, "Number of replicas must be non-negative")
+			return rpcError(invalidArgument, "Number of replicas must be non-negative")
 		}
 		if *r.Replicas > maxTasks {
 			return tooMany("replicas", *r.Replicas)
@@ -200,10 +200,10 @@ func checkMode(s *swarm.ServiceSpec) error {
 
 	if j := s.Mode.ReplicatedJob; j != nil {
 		if int64(*j.MaxConcurrent) < 0 {
-			return refuse(invalidArgument, "Maximum concurrent jobs must not be negative")
+			return rpcError(invalidArgument, "Maximum concurrent jobs must not be negative")
 		}
 		if int64(*j.TotalCompletions) < 0 {
-			return refuse(invalidArgument, "Total completed jobs must not be negative")
+			return rpcError(invalidArgument, "Total completed jobs must not be negative")
 		}
 		if most := max(*j.MaxConcurrent, *j.TotalCompletions); most > maxTasks {
 			return tooMany("tasks", most)
@@ -212,12 +212,12 @@ func checkMode(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// tooMany refuses a slip of the finger, or an attempt: each task takes room in every host's memory before it has a host.
+// tooMany rejects an excessive task count. Even unscheduled tasks take memory on every host.
 func tooMany(what string, n uint64) error {
-	return refuse(invalidArgument, "a service can have %d %s at most, not %d", maxTasks, what, n)
+	return rpcError(invalidArgument, "a service can have %d %s at most, not %d", maxTasks, what, n)
 }
 
-// isJob tells whether the service's tasks are to come to an end.
+// isJob reports whether the service's tasks run to completion.
 func isJob(s *swarm.ServiceSpec) bool { return s.Mode.ReplicatedJob != nil || s.Mode.GlobalJob != nil }
 
 func checkUpdate(s *swarm.ServiceSpec) error {
@@ -226,18 +226,18 @@ func checkUpdate(s *swarm.ServiceSpec) error {
 	case u == nil:
 		return nil
 	case isJob(s):
-		return refuse(invalidArgument, "Jobs may not have an update config")
+		return rpcError(invalidArgument, "Jobs may not have an update config")
 	case u.Delay < 0:
-		return refuse(invalidArgument, "TaskSpec: update-delay cannot be negative")
+		return rpcError(invalidArgument, "TaskSpec: update-delay cannot be negative")
 	case u.Monitor < 0:
-		return refuse(invalidArgument, "TaskSpec: update-monitor cannot be negative")
+		return rpcError(invalidArgument, "TaskSpec: update-monitor cannot be negative")
 	case u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1:
-		return refuse(invalidArgument, "TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1")
+		return rpcError(invalidArgument, "TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1")
 	}
 	return nil
 }
 
-// port is what two services cannot both have on all hosts.
+// port identifies a published port.
 type port struct {
 	protocol  network.IPProtocol
 	published uint32
@@ -253,31 +253,33 @@ func checkEndpoint(s *swarm.ServiceSpec) error {
 	seen := map[port]bool{}
 	for _, p := range s.EndpointSpec.Ports {
 		if s.EndpointSpec.Mode == swarm.ResolutionModeDNSRR && p.PublishMode == swarm.PortConfigPublishModeIngress {
-			return refuse(invalidArgument, "EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
+			return rpcError(invalidArgument, "EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
 		}
 		if p.PublishedPort == 0 {
 			continue
 		}
 		if seen[portOf(p)] {
-			return refuse(invalidArgument, "EndpointSpec: duplicate published ports provided")
+			return rpcError(invalidArgument, "EndpointSpec: duplicate published ports provided")
 		}
 		seen[portOf(p)] = true
 	}
 	return nil
 }
 
-// checkHostNetwork refuses what a container on its host's own network cannot have. Docker takes such a service, whose tasks never
-// run.
+// checkHostNetwork rejects settings that conflict with the host network. Docker accepts such a service, but its tasks
+// never run.
 func checkHostNetwork(s *swarm.ServiceSpec) error {
 	on := s.TaskTemplate.Networks
 	if !slices.ContainsFunc(on, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }) {
 		return nil
 	}
 	if len(on) > 1 {
-		return refuse(invalidArgument, "service %s is on its hosts' own network, and so can be on no other: leave out --network host, or the others", s.Name)
+		return rpcError(invalidArgument, "service %s is on its hosts' own network, and so can be on no other: leave out --network host, or the others", s.Name)
 	}
-	if e := s.EndpointSpec; e != nil && slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeIngress }) {
-		return refuse(invalidArgument, "service %s is on its hosts' own network, where it opens its ports itself: leave out --publish", s.Name)
+
+	isIngress := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeIngress }
+	if e := s.EndpointSpec; e != nil && slices.ContainsFunc(e.Ports, isIngress) {
+		return rpcError(invalidArgument, "service %s is on its hosts' own network, where it opens its ports itself: leave out --publish", s.Name)
 	}
 	return nil
 }

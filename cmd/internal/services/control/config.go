@@ -14,10 +14,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxConfig is what a config's data must be smaller than, in bytes.
+// maxConfig is the exclusive size limit of a config, in bytes.
 const maxConfig = 1000 << 10
 
-// ConfigList are the configs that pass the filters.
+// ConfigList lists the configs that match f.
 func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config, error) {
 	if err := f.Only("name", "id", "label"); err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config
 
 	out := []swarm.Config{}
 	for _, s := range all {
-		if called(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
+		if matchesNameOrID(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
 			out = append(out, configView(s))
 		}
 	}
@@ -39,7 +39,7 @@ func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config
 	return out, nil
 }
 
-// ConfigInspect is one config.
+// ConfigInspect returns a config.
 func (c *Control) ConfigInspect(ctx context.Context, ref string) (swarm.Config, error) {
 	s, err := configKind.one(ctx, c, ref)
 	if err != nil {
@@ -48,18 +48,18 @@ func (c *Control) ConfigInspect(ctx context.Context, ref string) (swarm.Config, 
 	return configView(s), nil
 }
 
-// ConfigCreate keeps a config.
+// ConfigCreate stores a new config.
 func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
 	if err := checkObject(spec.Annotations); err != nil {
 		return "", err
 	}
 	if len(spec.Data) == 0 || len(spec.Data) >= maxConfig {
-		return "", refuse(invalidArgument, "config data must be larger than 0 and less than %d bytes", maxConfig)
+		return "", rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", maxConfig)
 	}
 
 	now := time.Now().UTC()
 	s := &object.Config{ID: object.NewID(), Created: now, Updated: now, Spec: spec}
-	_, err = c.decide(ctx, "create config "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err = c.commit(ctx, "create config "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		if err := configKind.nameFree(ctx, c, spec.Name, fresh); err != nil {
 			return store.Txn{}, err
 		}
@@ -76,10 +76,10 @@ func (c *Control) ConfigUpdate(ctx context.Context, ref string, version uint64, 
 		return err
 	}
 	if s.Spec.Name != spec.Name || spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
-		return refuse(invalidArgument, "only updates to Labels are allowed")
+		return rpcError(invalidArgument, "only updates to Labels are allowed")
 	}
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
-	s.Spec.Data = nil // it stays where it is
+	s.Spec.Data = nil // stored under its own key
 	return c.relabel(ctx, "update config "+s.Spec.Name, object.KeyConfig+s.ID, version, s)
 }
 

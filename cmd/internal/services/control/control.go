@@ -1,5 +1,5 @@
-// Package control is docker's API of services, tasks, secrets and configs: it checks what users ask for, in docker's
-// words, and writes it to the cluster's store. What is made of it is decided elsewhere; any host may run this.
+// Package control implements docker's API for services, tasks, secrets and configs. It validates requests, with
+// docker's error texts, and writes them to the cluster's store for the leader to act on. It runs on every host.
 package control
 
 import (
@@ -16,50 +16,50 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Cluster is what has to be known of the hosts and their networks.
+// Cluster provides the cluster's nodes, networks and leadership.
 type Cluster interface {
-	// ServiceNetworks calls look with all networks that can be named here, those of this host alone included, and once more
-	// with the latest if it misses one.
+	// ServiceNetworks calls look with all local and cluster networks. If look misses one, it is called again with fresh
+	// data.
 	ServiceNetworks(ctx context.Context, look func(all []Network) error) error
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
-	// Deciding gives a context that ends as soon as it is clear that nobody decides.
+	// Deciding returns a context that is cancelled once the cluster is known to have no leader.
 	Deciding(ctx context.Context) (context.Context, context.CancelFunc)
-	// Undecided tells who is missing when nobody could decide on what was wished, and what to do.
+	// Undecided explains an operation that failed for lack of a quorum: which hosts are missing, and what to do.
 	Undecided(what string, err error) error
-	// Clustered tells whether this host is a member of a cluster that others may join.
+	// Clustered reports whether this host is a member of a cluster that others may join.
 	Clustered() bool
-	// Synced waits, for a while, until the live hosts have what was just decided.
+	// Synced waits, for a bounded time, until the live hosts have applied the latest write.
 	Synced(ctx context.Context) error
 }
 
-// Network is one that a user may name.
+// Network is a network that a spec can reference.
 type Network struct {
 	swarm.Network
-	Global bool       // of all hosts, and services can be on it
-	There  store.Cond // holds as long as the network is there
+	Global bool       // cluster-wide, and so usable by services
+	There  store.Cond // holds while the network exists
 }
 
-// Addresses finds the addresses by which all tasks of a service are reached.
+// Addresses allocates the virtual IPs of services.
 type Addresses interface {
-	// ServiceAddresses are the service's on a network, with the subnets' lengths: the same ones as long as it is there. They are
-	// taken by the transaction, which is to be written together with the service.
+	// ServiceAddresses returns a service's stable virtual IPs on a network, and the transaction that claims them. The
+	// caller must commit it together with the service.
 	ServiceAddresses(ctx context.Context, networkID, serviceID, name string) (addrs []netip.Prefix, take store.Txn, err error)
 }
 
-// Sealer encrypts what must not lie open in the store.
+// Sealer encrypts secrets for the store.
 type Sealer interface {
 	Seal(plain []byte) ([]byte, error)
 	Open(sealed []byte) ([]byte, error)
 }
 
-// Images knows what the hosts of the cluster call their images.
+// Images resolves image references within the cluster.
 type Images interface {
-	// ResolveDigest gives a name with the digest of the image that it means now; an error if no host has one.
+	// ResolveDigest pins ref to its current digest. It fails if no host has the image.
 	ResolveDigest(ctx context.Context, ref string) (string, error)
 }
 
-// Config is what a Control is made of. All is needed.
+// Config holds the dependencies of a Control. All are required.
 type Config struct {
 	Store     store.Store
 	Cluster   Cluster
@@ -69,18 +69,18 @@ type Config struct {
 	Log       *slog.Logger
 }
 
-// Control answers the API's requests. It keeps nothing itself.
+// Control is the stateless API back end.
 type Control struct{ Config }
 
-// New gives a Control.
+// New returns a Control.
 func New(cfg Config) *Control { return &Control{cfg} }
 
-// attempts is how often a change is tried that others' changes come before.
+// attempts bounds the retries after conflicting writes.
 const attempts = 100
 
-// decide has a change written that depends on all services, secrets and configs: plan is called again when one of them has
-// changed meanwhile. It looks at this host's replica first, and asks for the latest state before it refuses anything.
-func (c *Control) decide(ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error)) (store.Revision, error) {
+// commit writes the transaction that plan returns, and replans if any service, secret or config changed concurrently.
+// The first attempt reads the local replica. An error from plan is returned only after a fresh read confirms it.
+func (c *Control) commit(ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error)) (store.Revision, error) {
 	ctx, cancel := c.Cluster.Deciding(ctx)
 	defer cancel()
 
@@ -90,6 +90,7 @@ func (c *Control) decide(ctx context.Context, what string, plan func(ctx context
 		if err != nil {
 			return 0, c.Cluster.Undecided(what, err)
 		}
+
 		txn, err := plan(ctx, fresh)
 		if err != nil && !fresh {
 			continue
@@ -97,6 +98,7 @@ func (c *Control) decide(ctx context.Context, what string, plan func(ctx context
 		if err != nil {
 			return 0, err
 		}
+
 		txn.If = append(txn.If, store.Cond{Key: object.KeyNames, Rev: names.Rev})
 		txn.Then = append(txn.Then, store.Op{Key: object.KeyNames, Value: []byte(time.Now().UTC().Format(time.RFC3339Nano))})
 

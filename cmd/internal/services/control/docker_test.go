@@ -65,7 +65,7 @@ func (taskLogs) Write(_ context.Context, service, task string, _ api.LogsOptions
 	return err
 }
 
-// serve gives the stock docker client the API with these services.
+// serve serves the API and returns a stock docker client for it.
 func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) (string, int)) {
 	t.Helper()
 	bin, err := exec.LookPath("docker")

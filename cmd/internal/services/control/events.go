@@ -12,31 +12,31 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Events says what happens to services, secrets and configs, on every host, until ctx ends. A daemon that starts says nothing
-// about those it finds, nor does a host that joins or leaves.
-func (c *Control) Events(ctx context.Context, say func(events.Message)) {
+// Events publishes changes of services, secrets and configs until ctx is done. It skips the objects that exist at
+// start-up, and those that come or go because this host joins or leaves a cluster.
+func (c *Control) Events(ctx context.Context, publish func(events.Message)) {
 	follow(ctx, c, object.KeyService, func(old, now *object.Service) {
 		if now == nil {
-			say(event(events.ServiceEventType, events.ActionRemove, old.ID, old.Spec.Name, nil))
+			publish(event(events.ServiceEventType, events.ActionRemove, old.ID, old.Spec.Name, nil))
 		} else if old == nil {
-			say(event(events.ServiceEventType, events.ActionCreate, now.ID, now.Spec.Name, nil))
+			publish(event(events.ServiceEventType, events.ActionCreate, now.ID, now.Spec.Name, nil))
 		} else {
-			say(event(events.ServiceEventType, events.ActionUpdate, now.ID, now.Spec.Name, changes(old, now)))
+			publish(event(events.ServiceEventType, events.ActionUpdate, now.ID, now.Spec.Name, changes(old, now)))
 		}
 	})
 
 	follow(ctx, c, object.KeySecret, func(old, now *object.Secret) {
 		s, action := either(old, now)
-		say(event(events.SecretEventType, action, s.ID, s.Spec.Name, nil))
+		publish(event(events.SecretEventType, action, s.ID, s.Spec.Name, nil))
 	})
 
 	follow(ctx, c, object.KeyConfig, func(old, now *object.Config) {
 		s, action := either(old, now)
-		say(event(events.ConfigEventType, action, s.ID, s.Spec.Name, nil))
+		publish(event(events.ConfigEventType, action, s.ID, s.Spec.Name, nil))
 	})
 }
 
-// either gives the object as it is, or was, and what has happened to it.
+// either returns whichever version of an object exists, and the event action.
 func either[T any](old, now *T) (*T, events.Action) {
 	switch {
 	case now == nil:
@@ -47,9 +47,8 @@ func either[T any](old, now *T) (*T, events.Action) {
 	return now, events.ActionUpdate
 }
 
-// follow calls tell for each object below a prefix that is new, has changed or has gone, until ctx ends. When it returns it
-// knows those that there are.
-func follow[T any](ctx context.Context, c *Control, prefix string, tell func(old, now *T)) {
+// follow loads the objects below prefix, then calls notify in the background for each change until ctx is done.
+func follow[T any](ctx context.Context, c *Control, prefix string, notify func(old, now *T)) {
 	changes, err := c.Store.Watch(ctx, prefix)
 	if err != nil {
 		return // the cluster is closed
@@ -57,7 +56,7 @@ func follow[T any](ctx context.Context, c *Control, prefix string, tell func(old
 
 	known := map[string]*T{}
 	for _, ev := range <-changes {
-		keep(known, ev)
+		track(known, ev)
 	}
 
 	member := c.Cluster.Clustered()
@@ -66,16 +65,16 @@ func follow[T any](ctx context.Context, c *Control, prefix string, tell func(old
 			was := member
 			member = c.Cluster.Clustered()
 			for _, ev := range batch {
-				if old, now := keep(known, ev); was && member && (old != nil || now != nil) {
-					tell(old, now)
+				if old, now := track(known, ev); was && member && (old != nil || now != nil) {
+					notify(old, now)
 				}
 			}
 		}
 	}()
 }
 
-// keep brings up to date what is known of an object, and gives it as it was and as it is.
-func keep[T any](known map[string]*T, ev store.Event) (old, now *T) {
+// track applies an event to known, and returns the object's old and new versions.
+func track[T any](known map[string]*T, ev store.Event) (old, now *T) {
 	old = known[ev.Pair.Key]
 	delete(known, ev.Pair.Key)
 	if ev.Deleted {
@@ -83,13 +82,13 @@ func keep[T any](known map[string]*T, ev store.Event) (old, now *T) {
 	}
 	now = new(T)
 	if json.Unmarshal(ev.Pair.Value, now) != nil {
-		return nil, nil // whoever asks for it is told
+		return nil, nil // reads of the object report the error
 	}
 	known[ev.Pair.Key] = now
 	return old, now
 }
 
-// changes are an update's attributes, docker's.
+// changes returns docker's attributes of an update event.
 func changes(old, now *object.Service) map[string]string {
 	out := map[string]string{}
 	differ := func(what, from, to string) {

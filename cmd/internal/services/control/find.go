@@ -4,7 +4,7 @@ import (
 	"strings"
 )
 
-// find resolves what a user calls an object: full ID, then full name, then the beginning of an ID.
+// find resolves ref as a full ID, then as a full name, then as an ID prefix.
 func find[T any](noun string, all []T, ref string, id, name func(T) string) (found T, err error) {
 	for _, fits := range []func(T) bool{
 		func(v T) bool { return id(v) == ref },

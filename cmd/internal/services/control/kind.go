@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// kind is one of the kinds of objects that the API has: all are read, found and referred to in the same way.
+// kind implements listing and lookup for one object type.
 type kind[T any] struct {
 	noun     string
 	read     func(ctx context.Context, s store.Store, fresh bool) ([]*T, error)
@@ -31,7 +31,7 @@ var (
 	}
 )
 
-// all are the objects that there are.
+// all returns all objects of the kind.
 func (k kind[T]) all(ctx context.Context, c *Control, fresh bool) ([]*T, error) {
 	all, err := k.read(ctx, c.Store, fresh)
 	if err != nil {
@@ -40,7 +40,7 @@ func (k kind[T]) all(ctx context.Context, c *Control, fresh bool) ([]*T, error) 
 	return all, nil
 }
 
-// one is the object that a user means.
+// one finds an object in the local replica.
 func (k kind[T]) one(ctx context.Context, c *Control, ref string) (*T, error) {
 	all, err := k.all(ctx, c, false)
 	if err != nil {
@@ -51,20 +51,20 @@ func (k kind[T]) one(ctx context.Context, c *Control, ref string) (*T, error) {
 
 func (k kind[T]) among(all []*T, ref string) (*T, error) { return find(k.noun, all, ref, k.id, k.name) }
 
-// nameFree refuses a name that another object has, also in other letters.
+// nameFree rejects a name that is in use, ignoring case.
 func (k kind[T]) nameFree(ctx context.Context, c *Control, name string, fresh bool) error {
 	all, err := k.all(ctx, c, fresh)
 	if err == nil && slices.ContainsFunc(all, func(v *T) bool { return strings.EqualFold(k.name(v), name) }) {
-		err = refuse(alreadyExists, "%s %s already exists", k.noun, name)
+		err = rpcError(alreadyExists, "%s %s already exists", k.noun, name)
 	}
 	return err
 }
 
-// referred is how a service's spec refers to an object: by both.
-type referred struct{ id, name string }
+// objectRef is a spec's reference to an object. Both fields must match.
+type objectRef struct{ id, name string }
 
-// there refuses references to what does not exist.
-func (k kind[T]) there(ctx context.Context, c *Control, refs []referred, fresh bool) error {
+// checkExist rejects references to missing objects.
+func (k kind[T]) checkExist(ctx context.Context, c *Control, refs []objectRef, fresh bool) error {
 	if len(refs) == 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (k kind[T]) there(ctx context.Context, c *Control, refs []referred, fresh b
 	}
 	var missing []string
 	for _, r := range refs {
-		if !slices.ContainsFunc(all, func(v *T) bool { return r == referred{k.id(v), k.name(v)} }) {
+		if !slices.ContainsFunc(all, func(v *T) bool { return r == objectRef{k.id(v), k.name(v)} }) {
 			missing = append(missing, r.name)
 		}
 	}
@@ -83,7 +83,7 @@ func (k kind[T]) there(ctx context.Context, c *Control, refs []referred, fresh b
 	case 0:
 		return nil
 	case 1:
-		return refuse(invalidArgument, "%s not found: %s", k.noun, missing[0])
+		return rpcError(invalidArgument, "%s not found: %s", k.noun, missing[0])
 	}
-	return refuse(invalidArgument, "%ss not found: %s", k.noun, strings.Join(missing, ", "))
+	return rpcError(invalidArgument, "%ss not found: %s", k.noun, strings.Join(missing, ", "))
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Ports that are chosen for services that publish one and do not say which.
+// The range of automatically assigned ingress ports.
 const (
 	firstPort = 30000
 	lastPort  = 32767
 )
 
-// held are a service's published ports: those of its spec, and those that were chosen.
+// held returns a service's published ports, both requested and assigned.
 func held(s *object.Service) []swarm.PortConfig {
 	ports := append([]swarm.PortConfig(nil), s.Endpoint.Ports...)
 	if s.Spec.EndpointSpec != nil {
@@ -26,8 +26,8 @@ func held(s *object.Service) []swarm.PortConfig {
 	return ports
 }
 
-// portsFree refuses a port that another service has on all hosts, or that is asked for on all hosts and another has on its
-// own. On different hosts several services may have one port.
+// portsFree rejects ports that conflict with other services. An ingress port conflicts with any other use. Host-mode
+// ports may be shared, since the tasks can run on different hosts.
 func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 	asked := map[port]swarm.PortConfigPublishMode{}
 	for _, p := range ports {
@@ -42,16 +42,16 @@ func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 			switch {
 			case !wanted:
 			case p.PublishMode == swarm.PortConfigPublishModeIngress:
-				return refuse(invalidArgument, "port '%d' is already in use by service '%s' (%s) as an ingress port", p.PublishedPort, o.Spec.Name, o.ID)
+				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as an ingress port", p.PublishedPort, o.Spec.Name, o.ID)
 			case mode == swarm.PortConfigPublishModeIngress:
-				return refuse(invalidArgument, "port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort, o.Spec.Name, o.ID)
+				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort, o.Spec.Name, o.ID)
 			}
 		}
 	}
 	return nil
 }
 
-// choosePorts gives the published ports with numbers for those that were left open. A port keeps the number that it had.
+// choosePorts assigns numbers to the ingress ports that have none, reusing earlier assignments.
 func choosePorts(ports, before []swarm.PortConfig, others []*object.Service) ([]swarm.PortConfig, error) {
 	taken := map[port]bool{}
 	for _, o := range others {
@@ -67,7 +67,7 @@ func choosePorts(ports, before []swarm.PortConfig, others []*object.Service) ([]
 	for i := range out {
 		if p := &out[i]; p.PublishedPort == 0 && p.PublishMode == swarm.PortConfigPublishModeIngress {
 			if p.PublishedPort = openPort(*p, before, taken); p.PublishedPort == 0 {
-				return nil, refuse(invalidArgument, "all ports from %d to %d are in use", firstPort, lastPort)
+				return nil, rpcError(invalidArgument, "all ports from %d to %d are in use", firstPort, lastPort)
 			}
 			taken[portOf(*p)] = true
 		}
@@ -75,7 +75,7 @@ func choosePorts(ports, before []swarm.PortConfig, others []*object.Service) ([]
 	return out, nil
 }
 
-// openPort is the number that the port had before, or else the first that is free; 0: there is none.
+// openPort returns the port's previous number, or else the first free one, or 0 if none is left.
 func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool) uint32 {
 	for _, b := range before {
 		same := b
@@ -92,15 +92,15 @@ func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool
 	return 0
 }
 
-// closedPorts say, by task (ID), on which hosts ports of its service are not open, and why. The task that says it is the one there, or else
-// the service's oldest: docker has no other place for it.
+// closedPorts returns, by task ID, messages about ingress ports that a host could not open. Docker's API has no field
+// for this, so it appears as the error of the service's task on that host, or else of its oldest task.
 func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[string]string, error) {
 	closed, err := object.ClosedPorts(ctx, c.Store)
 	if err != nil {
 		return nil, c.Cluster.Undecided("read services' ports", err)
 	}
 
-	said := map[string][]string{}
+	messages := map[string][]string{}
 	for _, p := range closed {
 		runs := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool {
 			return t.Name != p.Service || !t.Wanted() || t.Ended()
@@ -118,11 +118,11 @@ func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[st
 		if n, err := c.Cluster.NodeInspect(ctx, p.Node); err == nil {
 			host = n.Description.Hostname
 		}
-		said[by.ID] = append(said[by.ID], fmt.Sprintf("port %s is not open on %s: %s", p.Port, host, p.Why))
+		messages[by.ID] = append(messages[by.ID], fmt.Sprintf("port %s is not open on %s: %s", p.Port, host, p.Why))
 	}
 
 	out := map[string]string{}
-	for id, all := range said {
+	for id, all := range messages {
 		out[id] = strings.Join(all, "; ")
 	}
 	return out, nil

@@ -15,10 +15,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxSecret is what a secret's data must be smaller than, in bytes.
+// maxSecret is the exclusive size limit of a secret, in bytes.
 const maxSecret = 500 << 10
 
-// SecretList are the secrets that pass the filters, without their data.
+// SecretList lists the secrets that match f, without their data.
 func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret, error) {
 	if err := f.Only("names", "name", "id", "label"); err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret
 
 	out := []swarm.Secret{}
 	for _, s := range all {
-		if called(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
+		if matchesNameOrID(f, s.ID, s.Spec.Name) && labelled(f, s.Spec.Labels) {
 			out = append(out, secretView(s))
 		}
 	}
@@ -40,9 +40,9 @@ func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret
 	return out, nil
 }
 
-// called tells whether a secret or config is one of those asked for. Unlike everywhere else, one of a name, the beginning of
-// one and the beginning of an ID is enough.
-func called(f api.Filters, id, name string) bool {
+// matchesNameOrID reports whether a secret or config passes the names, name and id filters. Unlike other filters, they
+// are combined with OR.
+func matchesNameOrID(f api.Filters, id, name string) bool {
 	asked := false
 	for key, fits := range map[string]func(v string) bool{
 		"names": func(v string) bool { return v == name },
@@ -59,7 +59,7 @@ func called(f api.Filters, id, name string) bool {
 	return !asked
 }
 
-// SecretInspect is one secret, without its data.
+// SecretInspect returns a secret without its data.
 func (c *Control) SecretInspect(ctx context.Context, ref string) (swarm.Secret, error) {
 	s, err := secretKind.one(ctx, c, ref)
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Control) SecretInspect(ctx context.Context, ref string) (swarm.Secret, 
 	return secretView(s), nil
 }
 
-// SecretCreate keeps a secret, sealed.
+// SecretCreate encrypts and stores a new secret.
 func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
 	if err := checkObject(spec.Annotations); err != nil {
 		return "", err
@@ -77,7 +77,7 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 		return "", unsupported("secret drivers are not supported; give the secret its data")
 	}
 	if len(spec.Data) == 0 || len(spec.Data) >= maxSecret {
-		return "", refuse(invalidArgument, "secret data must be larger than 0 and less than %d bytes", maxSecret)
+		return "", rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", maxSecret)
 	}
 	sealed, err := c.Sealer.Seal(spec.Data)
 	if err != nil {
@@ -87,7 +87,7 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	now := time.Now().UTC()
 	s := &object.Secret{ID: object.NewID(), Created: now, Updated: now, Spec: spec, Sealed: sealed}
 	s.Spec.Data = nil
-	_, err = c.decide(ctx, "create secret "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err = c.commit(ctx, "create secret "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		if err := secretKind.nameFree(ctx, c, spec.Name, fresh); err != nil {
 			return store.Txn{}, err
 		}
@@ -97,7 +97,7 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	return s.ID, err
 }
 
-// SecretUpdate changes a secret's labels. Who deploys a stack again sends the data with them, and it must be the same.
+// SecretUpdate changes a secret's labels. A repeated stack deploy also sends the data, which must be unchanged.
 func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, spec swarm.SecretSpec) error {
 	s, err := secretKind.one(ctx, c, ref)
 	if err != nil {
@@ -114,16 +114,16 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	}
 
 	if !same {
-		return refuse(invalidArgument, "only updates to Labels are allowed")
+		return rpcError(invalidArgument, "only updates to Labels are allowed")
 	}
 
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	return c.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
 }
 
-// relabel writes an object whose labels have changed, if it is still the one that the client has seen.
+// relabel writes an object with new labels, if version is still current.
 func (c *Control) relabel(ctx context.Context, what, key string, version uint64, v any) error {
-	_, err := c.decide(ctx, what, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err := c.commit(ctx, what, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		now, _, err := store.Get(ctx, c.Store, key, fresh)
 		if err != nil {
 			return store.Txn{}, c.Cluster.Undecided(what, err)
@@ -148,9 +148,9 @@ func (c *Control) SecretRemove(ctx context.Context, ref string) error {
 	})
 }
 
-// removeUnused removes a secret or config unless services use it; a spec that one had before does not count.
+// removeUnused removes a secret or config unless a service's current spec uses it.
 func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more []store.Op, uses func(*swarm.ContainerSpec) bool) error {
-	_, err := c.decide(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err := c.commit(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		services, err := serviceKind.all(ctx, c, fresh)
 		if err != nil {
 			return store.Txn{}, err
@@ -169,7 +169,7 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 				services = "service"
 			}
 			slices.Sort(users)
-			return store.Txn{}, refuse(invalidArgument, "%s '%s' is in use by the following %s: %s", noun, name, services, strings.Join(users, ", "))
+			return store.Txn{}, rpcError(invalidArgument, "%s '%s' is in use by the following %s: %s", noun, name, services, strings.Join(users, ", "))
 		}
 		return store.Txn{Then: append([]store.Op{{Key: key, Delete: true}}, more...)}, nil
 	})
@@ -178,10 +178,10 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 
 func checkObject(a swarm.Annotations) error {
 	if a.Name == "" {
-		return refuse(invalidArgument, "name must be provided")
+		return rpcError(invalidArgument, "name must be provided")
 	}
 	if len(a.Name) > maxObjectName || !objectName.MatchString(a.Name) {
-		return refuse(invalidArgument, "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
+		return rpcError(invalidArgument, "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
 	}
 	return nil
 }
@@ -194,17 +194,17 @@ func secretView(s *object.Secret) swarm.Secret {
 	return v
 }
 
-// referencesHold refuses secrets and configs that do not exist.
-func (c *Control) referencesHold(ctx context.Context, spec *swarm.ContainerSpec, fresh bool) error {
-	var secrets, configs []referred
+// checkReferences rejects references to missing secrets and configs.
+func (c *Control) checkReferences(ctx context.Context, spec *swarm.ContainerSpec, fresh bool) error {
+	var secrets, configs []objectRef
 	for _, r := range spec.Secrets {
-		secrets = append(secrets, referred{r.SecretID, r.SecretName})
+		secrets = append(secrets, objectRef{r.SecretID, r.SecretName})
 	}
 	for _, r := range spec.Configs {
-		configs = append(configs, referred{r.ConfigID, r.ConfigName})
+		configs = append(configs, objectRef{r.ConfigID, r.ConfigName})
 	}
-	if err := secretKind.there(ctx, c, secrets, fresh); err != nil {
+	if err := secretKind.checkExist(ctx, c, secrets, fresh); err != nil {
 		return err
 	}
-	return configKind.there(ctx, c, configs, fresh)
+	return configKind.checkExist(ctx, c, configs, fresh)
 }

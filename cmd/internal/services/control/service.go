@@ -17,15 +17,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// ServiceCreate makes a service. Its tasks follow when the leader has seen it.
+// ServiceCreate stores a new service. The leader creates its tasks asynchronously.
 func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
-	there, err := c.prepare(ctx, &spec)
+	conds, err := c.prepare(ctx, &spec)
 	if err == nil {
 		err = check(&spec)
 	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
+
 	c.pin(ctx, &spec, nil)
 	now := time.Now().UTC()
 	s := &object.Service{ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth}
@@ -33,16 +34,16 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		s.Job = &swarm.JobStatus{LastExecution: now}
 	}
 
-	if err := c.add(ctx, s, there); err != nil {
+	if err := c.add(ctx, s, conds); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
 	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: warnings(&spec)}, nil
 }
 
-// add writes a new service down, if it clashes with no other.
-func (c *Control) add(ctx context.Context, s *object.Service, there []store.Cond) error {
+// add stores a new service unless it conflicts with another.
+func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond) error {
 	name := s.Spec.Name
-	_, err := c.decide(ctx, "create service "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err := c.commit(ctx, "create service "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		others, err := serviceKind.all(ctx, c, fresh)
 		if err != nil {
 			return store.Txn{}, err
@@ -51,16 +52,16 @@ func (c *Control) add(ctx context.Context, s *object.Service, there []store.Cond
 			return store.Txn{}, err
 		}
 		if slices.ContainsFunc(others, func(o *object.Service) bool { return strings.EqualFold(o.Spec.Name, name) }) {
-			return store.Txn{}, refuse(alreadyExists, "name conflicts with an existing object: service %s already exists", name)
+			return store.Txn{}, rpcError(alreadyExists, "name conflicts with an existing object: service %s already exists", name)
 		}
-		return c.write(ctx, s, nil, others, there)
+		return c.write(ctx, s, nil, others, conds)
 	})
 	return err
 }
 
-// ServiceUpdate gives a service another spec, if version is still that of the one there is.
+// ServiceUpdate replaces a service's spec, if version is still current.
 func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceUpdateResponse, error) {
-	there, err := c.prepare(ctx, &spec)
+	conds, err := c.prepare(ctx, &spec)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
@@ -85,7 +86,7 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 
 	next := &object.Service{}
 	replaces := false
-	_, err = c.decide(ctx, "update service "+was.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err = c.commit(ctx, "update service "+was.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		others, err := serviceKind.all(ctx, c, fresh)
 		if err != nil {
 			return store.Txn{}, err
@@ -97,18 +98,18 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 		was = others[i]
 		others = slices.Delete(others, i, i+1)
 
-		wish := change{spec: spec, auth: auth}
+		requested := change{spec: spec, auth: auth}
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
-				return store.Txn{}, refuse(failedPrecondition, "service %s does not have a previous spec", was.ID)
+				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			wish = change{spec: *was.Previous, auth: was.PreviousAuth, undo: true}
-			if there, err = c.networks(ctx, &wish.spec); err != nil {
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, rollback: true}
+			if conds, err = c.networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
 			}
 		}
 
-		next, replaces = wish.of(was, time.Now().UTC())
+		next, replaces = requested.apply(was, time.Now().UTC())
 		if err := c.fits(ctx, next, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
@@ -119,7 +120,7 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 		if uint64(was.Rev) != version {
 			return store.Txn{}, outOfSequence()
 		}
-		return c.write(ctx, next, was, others, there)
+		return c.write(ctx, next, was, others, conds)
 	})
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
@@ -132,16 +133,16 @@ func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64,
 	return r, nil
 }
 
-// change is what a service is to become.
+// change is a requested update or rollback.
 type change struct {
-	spec swarm.ServiceSpec
-	auth string
-	undo bool // the spec is the previous one
+	spec     swarm.ServiceSpec
+	auth     string
+	rollback bool // spec is the previous spec
 }
 
-// of gives the service with its new spec, and whether tasks have to be replaced. How far the update is begins anew in the
-// same write: a client that waits would take the last one's end for this one's.
-func (c change) of(was *object.Service, now time.Time) (next *object.Service, replaces bool) {
+// apply returns the updated service, and whether its tasks must be replaced. It resets the update status in the same
+// write, so that a waiting client does not mistake the previous update's completion for this one's.
+func (c change) apply(was *object.Service, now time.Time) (next *object.Service, replaces bool) {
 	s := *was
 	s.Spec, s.Auth = c.spec, c.auth
 	s.Previous, s.PreviousAuth = &was.Spec, was.Auth
@@ -150,9 +151,9 @@ func (c change) of(was *object.Service, now time.Time) (next *object.Service, re
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}
 	}
 
-	replaces = !alike(was.Spec.TaskTemplate, s.Spec.TaskTemplate) || !alike(was.Spec.EndpointSpec, s.Spec.EndpointSpec)
+	replaces = !sameJSON(was.Spec.TaskTemplate, s.Spec.TaskTemplate) || !sameJSON(was.Spec.EndpointSpec, s.Spec.EndpointSpec)
 	switch {
-	case c.undo:
+	case c.rollback:
 		s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: "manually requested rollback"}
 	case was.Job == nil && (replaces || unfinished(was.Update)):
 		s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress"}
@@ -162,30 +163,30 @@ func (c change) of(was *object.Service, now time.Time) (next *object.Service, re
 	return &s, replaces
 }
 
-// unfinished tells whether an update has left tasks of an older spec.
+// unfinished reports whether an update has left tasks of an older spec.
 func unfinished(u *swarm.UpdateStatus) bool {
 	return u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted
 }
 
-// alike compares as clients see it: what is empty is left out.
-func alike(a, b any) bool {
+// sameJSON compares two values by their JSON, which omits empty fields.
+func sameJSON(a, b any) bool {
 	x, err := json.Marshal(a)
 	y, err2 := json.Marshal(b)
 	return err == nil && err2 == nil && bytes.Equal(x, y)
 }
 
-// sameKind refuses what only a new service can have.
+// sameKind rejects changes of a service's mode or name.
 func sameKind(was, now *swarm.ServiceSpec) error {
 	if mode(was) != mode(now) {
-		return refuse(unimplemented, "service mode change is not allowed")
+		return rpcError(unimplemented, "service mode change is not allowed")
 	}
 	if was.Name != now.Name {
-		return refuse(unimplemented, "renaming services is not supported")
+		return rpcError(unimplemented, "renaming services is not supported")
 	}
 	return nil
 }
 
-// mode is docker's word for how many tasks there have to be.
+// mode returns docker's name for a service's mode.
 func mode(s *swarm.ServiceSpec) string {
 	switch {
 	case s.Mode.Global != nil:
@@ -198,7 +199,7 @@ func mode(s *swarm.ServiceSpec) string {
 	return "replicated"
 }
 
-// authOf is the registry's credentials after an update, which stay if it brings none.
+// authOf returns the registry credentials after an update. They are kept unless the update supplies new ones.
 func authOf(was *object.Service, o api.ServiceOptions) (string, error) {
 	switch {
 	case o.RegistryAuth != "":
@@ -223,7 +224,7 @@ func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
 		return invalid("service %s is %s: only the replicas of a replicated service can be spread again", s.Spec.Name, mode(&s.Spec))
 	}
 
-	_, err = c.decide(ctx, "rebalance service "+s.Spec.Name, func(ctx context.Context, _ bool) (store.Txn, error) {
+	_, err = c.commit(ctx, "rebalance service "+s.Spec.Name, func(ctx context.Context, _ bool) (store.Txn, error) {
 		now, err := serviceKind.one(ctx, c, s.ID)
 		if err != nil {
 			return store.Txn{}, err
@@ -236,19 +237,20 @@ func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
 	return err
 }
 
-// ServiceRemove removes a service. Its tasks are marked in the same write, so that who removes their network next can tell.
+// ServiceRemove removes a service. It marks the tasks for removal in the same write, so that an immediate network
+// removal can see that they are ending.
 func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 	s, err := serviceKind.one(ctx, c, ref)
 	if err != nil {
 		return err
 	}
 
-	_, err = c.decide(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		now, there, err := store.Get(ctx, c.Store, object.KeyService+s.ID, fresh)
+	_, err = c.commit(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		now, exists, err := store.Get(ctx, c.Store, object.KeyService+s.ID, fresh)
 		if err != nil {
 			return store.Txn{}, c.Cluster.Undecided("remove service "+s.Spec.Name, err)
 		}
-		if !there {
+		if !exists {
 			return store.Txn{}, notFound("service", ref)
 		}
 		tasks, err := object.Tasks(ctx, c.Store, fresh)
@@ -282,18 +284,18 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 	return err
 }
 
-// prepare makes a posted spec one that can be kept, and gives the condition that its networks are there.
+// prepare normalises a spec, and returns the conditions that its networks still exist.
 func (c *Control) prepare(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
-	there, err := c.networks(ctx, spec)
+	conds, err := c.networks(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
-	return there, normalise(spec)
+	return conds, normalise(spec)
 }
 
-// pin makes a tag the image that it means now, so that all tasks have the same, also those that are made when the tag means
-// another. Clients do so with a registry's; a name that no host has stays, for the hosts to ask a registry. One that the service
-// had before stays, too, or a mere change of labels would replace its tasks.
+// pin resolves the image's tag to a digest, so that all tasks run the same image even if the tag moves. Clients do this
+// themselves for registry images. A name that no host has is left for the hosts to pull. An unchanged name is not
+// pinned either, or a label change would replace all tasks.
 func (c *Control) pin(ctx context.Context, spec, was *swarm.ServiceSpec) {
 	s := spec.TaskTemplate.ContainerSpec
 	if was != nil && was.TaskTemplate.ContainerSpec != nil && was.TaskTemplate.ContainerSpec.Image == s.Image {
@@ -304,16 +306,16 @@ func (c *Control) pin(ctx context.Context, spec, was *swarm.ServiceSpec) {
 	}
 }
 
-// networks puts IDs in place of the networks' names.
+// networks replaces network names with IDs, and returns the conditions that those networks still exist.
 func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
 	if len(spec.TaskTemplate.Networks) == 0 {
 		return nil, nil
 	}
 
-	var there []store.Cond
+	var conds []store.Cond
 	on := slices.Clone(spec.TaskTemplate.Networks)
 	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
-		there = nil
+		conds = nil
 		for i, asked := range spec.TaskTemplate.Networks {
 			n, err := pickNetwork(all, asked.Target)
 			if err != nil {
@@ -321,17 +323,17 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 			}
 			on[i].Target = n.ID
 			if n.Global {
-				there = append(there, n.There)
+				conds = append(conds, n.There)
 			}
 		}
 		return nil
 	})
 	if isNotFound(err) {
-		err = unclassed("%s", err.Error()) // docker's status for it, here alone
+		err = unclassed("%s", err.Error()) // docker answers 500 here, not 404
 	}
 
 	spec.TaskTemplate.Networks = on
-	return there, err
+	return conds, err
 }
 
 func pickNetwork(all []Network, ref string) (Network, error) {
@@ -351,19 +353,19 @@ func pickNetwork(all []Network, ref string) (Network, error) {
 	}
 
 	if n, err := find("network", local, ref, id, name); err == nil {
-		if n.Spec.Name == network.NetworkHost { // each host has one, by an ID of its own
+		if n.Spec.Name == network.NetworkHost { // its ID differs on each host
 			n.ID = network.NetworkHost
 			return n, nil
 		}
 		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.", n.Spec.Name)
 	}
-	if ref == "ingress" { // docker's own; here every host has the ports without one
-		return n, refuse(invalidArgument, "Service cannot be explicitly attached to the ingress network %q", ref)
+	if ref == "ingress" { // minictl has no ingress network, but keeps docker's error
+		return n, rpcError(invalidArgument, "Service cannot be explicitly attached to the ingress network %q", ref)
 	}
 	return n, err
 }
 
-// networksOf are the IDs of the cluster's networks that a service's tasks are on.
+// networksOf returns the IDs of a service's cluster networks.
 func networksOf(s *swarm.ServiceSpec) (ids []string) {
 	for _, n := range s.TaskTemplate.Networks {
 		if n.Target != network.NetworkHost {
@@ -373,18 +375,19 @@ func networksOf(s *swarm.ServiceSpec) (ids []string) {
 	return ids
 }
 
-// fits refuses a service that cannot be beside the others, or refers to what is not there.
+// fits rejects port conflicts with other services, and references to missing secrets and configs.
 func (c *Control) fits(ctx context.Context, s *object.Service, others []*object.Service, fresh bool) error {
 	if s.Spec.EndpointSpec != nil {
 		if err := portsFree(s.Spec.EndpointSpec.Ports, others); err != nil {
 			return err
 		}
 	}
-	return c.referencesHold(ctx, s.Spec.TaskTemplate.ContainerSpec, fresh)
+	return c.checkReferences(ctx, s.Spec.TaskTemplate.ContainerSpec, fresh)
 }
 
-// write chooses the service's ports and addresses, and gives the transaction that writes it down. was is nil for a new one.
-func (c *Control) write(ctx context.Context, s, was *object.Service, others []*object.Service, there []store.Cond) (store.Txn, error) {
+// write assigns the service's ports and virtual IPs, and returns the transaction that stores it. was is nil for a new
+// service.
+func (c *Control) write(ctx context.Context, s, was *object.Service, others []*object.Service, conds []store.Cond) (store.Txn, error) {
 	var ports []swarm.PortConfig
 	if was != nil {
 		ports = was.Endpoint.Ports
@@ -399,7 +402,7 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 		}
 	}
 
-	txn := store.Txn{If: slices.Clone(there)}
+	txn := store.Txn{If: slices.Clone(conds)}
 	if e.Spec.Mode == swarm.ResolutionModeVIP {
 		for _, id := range networksOf(&s.Spec) {
 			addrs, take, err := c.Addresses.ServiceAddresses(ctx, id, s.ID, s.Spec.Name)

@@ -159,7 +159,7 @@ func TestJobRunsAgain(t *testing.T) {
 	}
 }
 
-// TestWarning: only who will lose requests is told how not to.
+// Only services that would drop requests get the warning.
 func TestWarning(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*swarm.ServiceSpec)
@@ -340,7 +340,7 @@ func TestEvents(t *testing.T) {
 		t.Helper()
 		select {
 		case m := <-heard:
-			if got := string(m.Type) + " " + string(m.Action) + " " + m.Scope; got != want+" swarm" || !alike(m.Actor.Attributes, attrs) {
+			if got := string(m.Type) + " " + string(m.Action) + " " + m.Scope; got != want+" swarm" || !sameJSON(m.Actor.Attributes, attrs) {
 				t.Errorf("%s %v, want %s %v", got, m.Actor.Attributes, want, attrs)
 			}
 		case <-time.After(5 * time.Second):

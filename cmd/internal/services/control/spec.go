@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -11,11 +12,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// normalise fills in what docker's engine fills in before it keeps a spec, and refuses what it has no word for. All else
-// comes back as it was posted, since clients send it back.
+// normalise applies the defaults that docker's engine stores, and rejects unknown enum values. Everything else stays as
+// posted, because clients send the spec back.
 func normalise(s *swarm.ServiceSpec) error {
 	if s.Name == "" {
-		s.Name = someName()
+		s.Name = randomName()
 	}
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
@@ -51,7 +52,9 @@ func normaliseRuntime(s *swarm.ServiceSpec) error {
 
 	if r := t.RestartPolicy; r != nil {
 		r.Condition = cmp.Or(r.Condition, swarm.RestartPolicyConditionAny)
-		if !slices.Contains([]swarm.RestartPolicyCondition{swarm.RestartPolicyConditionAny, swarm.RestartPolicyConditionNone, swarm.RestartPolicyConditionOnFailure}, r.Condition) {
+		switch r.Condition {
+		case swarm.RestartPolicyConditionAny, swarm.RestartPolicyConditionNone, swarm.RestartPolicyConditionOnFailure:
+		default:
 			return invalid("invalid RestartCondition: %q", r.Condition)
 		}
 	}
@@ -121,7 +124,10 @@ func normaliseUpdate(u *swarm.UpdateConfig) error {
 	}
 	u.FailureAction = cmp.Or(u.FailureAction, swarm.UpdateFailureActionPause)
 	u.Order = cmp.Or(u.Order, swarm.UpdateOrderStopFirst)
-	if !slices.Contains([]swarm.FailureAction{swarm.UpdateFailureActionPause, swarm.UpdateFailureActionContinue, swarm.UpdateFailureActionRollback}, u.FailureAction) {
+
+	switch u.FailureAction {
+	case swarm.UpdateFailureActionPause, swarm.UpdateFailureActionContinue, swarm.UpdateFailureActionRollback:
+	default:
 		return invalid("unrecognized update failure action %s", u.FailureAction)
 	}
 	if u.Order != swarm.UpdateOrderStopFirst && u.Order != swarm.UpdateOrderStartFirst {
@@ -130,7 +136,7 @@ func normaliseUpdate(u *swarm.UpdateConfig) error {
 	return nil
 }
 
-// Mounts that docker's swarm has words for.
+// The mount types and propagation modes that swarm accepts.
 var (
 	mountTypes   = []mount.Type{"", mount.TypeBind, mount.TypeVolume, mount.TypeTmpfs, mount.TypeNamedPipe, mount.TypeCluster}
 	propagations = []mount.Propagation{"", mount.PropagationRPrivate, mount.PropagationPrivate, mount.PropagationRShared,
@@ -158,9 +164,9 @@ func normaliseContainer(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-// someName is for a service that was given none: two words, as docker's users expect.
-func someName() string {
+// randomName returns a docker-style name for an unnamed service.
+func randomName() string {
 	left := []string{"amber", "bold", "brisk", "calm", "clever", "eager", "gentle", "happy", "keen", "lively", "merry", "nimble", "proud", "quiet", "swift", "witty"}
 	right := []string{"anchor", "badger", "beacon", "birch", "comet", "coral", "falcon", "finch", "heron", "lynx", "maple", "otter", "raven", "river", "sparrow", "willow"}
-	return left[rand.IntN(len(left))] + "_" + right[rand.IntN(len(right))] + string(rune('0'+rand.IntN(10))) + string(rune('0'+rand.IntN(10)))
+	return fmt.Sprintf("%s_%s%02d", left[rand.IntN(len(left))], right[rand.IntN(len(right))], rand.IntN(100))
 }

@@ -17,7 +17,7 @@ import (
 // upToDate is the filter by which docker's client waits for an update.
 const upToDate = "_up-to-date"
 
-// TaskList are the tasks that pass the filters. Services and nodes in these are found as everywhere.
+// TaskList lists the tasks that match f. The service and node filters accept an ID, a name or an ID prefix.
 func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error) {
 	if err := f.Only("name", "id", "label", "service", "node", "desired-state", upToDate, "runtime"); err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 		return nil, err
 	}
 
-	wish, err := c.taskWish(ctx, f, services)
+	filter, err := c.taskFilter(ctx, f, services)
 	if err != nil {
 		return nil, err
 	}
@@ -38,22 +38,22 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 		return nil, err
 	}
 
-	around, err := c.around(ctx, tasks)
+	details, err := c.details(ctx, tasks)
 	if err != nil {
 		return nil, err
 	}
 
 	out := []swarm.Task{}
 	for _, t := range tasks {
-		if wish.fits(t) {
-			out = append(out, around.view(t))
+		if filter.fits(t) {
+			out = append(out, details.view(t))
 		}
 	}
 	slices.SortFunc(out, func(a, b swarm.Task) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
 }
 
-// TaskInspect is one task, by its ID, its container's name or the beginning of the ID.
+// TaskInspect returns a task by ID, container name or ID prefix.
 func (c *Control) TaskInspect(ctx context.Context, ref string) (swarm.Task, error) {
 	tasks, err := taskKind.all(ctx, c, false)
 	if err != nil {
@@ -63,19 +63,19 @@ func (c *Control) TaskInspect(ctx context.Context, ref string) (swarm.Task, erro
 	if err != nil {
 		return swarm.Task{}, err
 	}
-	around, err := c.around(ctx, tasks)
-	return around.view(t), err
+	details, err := c.details(ctx, tasks)
+	return details.view(t), err
 }
 
-// taskWish is what tasks are asked for.
-type taskWish struct {
+// taskFilter is a filter set with its service and node references resolved.
+type taskFilter struct {
 	api.Filters
 	services, nodes []string                   // IDs; nil: any
-	current         map[string]*object.Service // only tasks of these services' present specs; nil: all tasks
+	current         map[string]*object.Service // if set, only tasks that match these services' current specs
 }
 
-func (c *Control) taskWish(ctx context.Context, f api.Filters, services []*object.Service) (taskWish, error) {
-	w := taskWish{Filters: f}
+func (c *Control) taskFilter(ctx context.Context, f api.Filters, services []*object.Service) (taskFilter, error) {
+	w := taskFilter{Filters: f}
 	for ref := range f["service"] {
 		s, err := serviceKind.among(services, ref)
 		if err != nil {
@@ -107,7 +107,7 @@ func (c *Control) taskWish(ctx context.Context, f api.Filters, services []*objec
 	return w, nil
 }
 
-func (w taskWish) fits(t *object.Task) bool {
+func (w taskFilter) fits(t *object.Task) bool {
 	return w.Begins("name", t.ContainerName()) && w.Begins("id", t.ID) && labelled(w.Filters, t.Labels) &&
 		w.Any("runtime", func(v string) bool { return v == "" || v == string(swarm.RuntimeContainer) }) &&
 		w.Any("desired-state", func(v string) bool { return strings.EqualFold(v, string(t.Desired)) }) &&
@@ -116,8 +116,8 @@ func (w taskWish) fits(t *object.Task) bool {
 		(w.current == nil || isCurrent(t, w.current[t.Service]))
 }
 
-// isCurrent tells whether a task need not be replaced for the service's present spec. Where it may run does not count: the
-// leader replaces it if its host is unfit.
+// isCurrent reports whether a task matches its service's current spec. It ignores placement, since the leader replaces
+// a task whose host no longer qualifies.
 func isCurrent(t *object.Task, s *object.Service) bool {
 	if s == nil {
 		return false
@@ -131,30 +131,30 @@ func isCurrent(t *object.Task, s *object.Service) bool {
 	if s.Spec.EndpointSpec != nil {
 		wanted = *s.Spec.EndpointSpec
 	}
-	return alike(spec, s.Spec.TaskTemplate) && alike(t.Endpoint.Spec, wanted)
+	return sameJSON(spec, s.Spec.TaskTemplate) && sameJSON(t.Endpoint.Spec, wanted)
 }
 
-// Docker's messages before a host has said anything.
+// Docker's messages for a task whose host has not reported yet.
 const (
 	messagePending  = "pending task scheduling"
 	messageAssigned = "scheduler assigned task to node"
 )
 
-// surroundings are what docker shows with a task and is not the task's.
-type surroundings struct {
+// taskDetails holds the data that the API shows with a task but that is stored elsewhere.
+type taskDetails struct {
 	networks map[string]swarm.Network // by ID
 	closed   map[string]string        // see closedPorts
 }
 
-func (c *Control) around(ctx context.Context, tasks []*object.Task) (s surroundings, err error) {
+func (c *Control) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {
 	if s.networks, err = c.networksByID(ctx); err == nil {
 		s.closed, err = c.closedPorts(ctx, tasks)
 	}
 	return s, err
 }
 
-// view is the task in docker's form.
-func (s surroundings) view(t *object.Task) swarm.Task {
+// view converts a task to its API form.
+func (s taskDetails) view(t *object.Task) swarm.Task {
 	st := t.Status
 	v := swarm.Task{
 		ID: t.ID, Annotations: swarm.Annotations{Labels: map[string]string{}},
@@ -183,7 +183,7 @@ func (s surroundings) view(t *object.Task) swarm.Task {
 		}
 		at := swarm.NetworkAttachment{Network: n}
 		for _, text := range a.Addresses {
-			if p, err := netip.ParsePrefix(text); err == nil { // clients cannot read a list that holds anything else
+			if p, err := netip.ParsePrefix(text); err == nil { // an invalid entry would make clients reject the whole list
 				at.Addresses = append(at.Addresses, p)
 			}
 		}

@@ -7,25 +7,25 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// warnings say where docker's defaults will cost requests. A service that writes files gets none: two of it at once could
-// spoil them.
+// warnings returns advice if updating with docker's defaults would drop requests. It skips services with writable
+// mounts, where two concurrent tasks could corrupt data.
 func warnings(s *swarm.ServiceSpec) []string {
 	r := s.Mode.Replicated
-	if r == nil || *r.Replicas != 1 || s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst || !reached(s) || writes(s) {
+	if r == nil || *r.Replicas != 1 || s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst || !loadBalanced(s) || writes(s) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has one replica, and an update stops it before the next one runs: requests fail meanwhile. "+
 		"With --update-order start-first none does.", s.Name)}
 }
 
-// reached tells whether others reach the service by one address or port, whichever replica there is.
-func reached(s *swarm.ServiceSpec) bool {
+// loadBalanced reports whether clients reach the service through a virtual IP or an ingress port.
+func loadBalanced(s *swarm.ServiceSpec) bool {
 	if s.EndpointSpec == nil {
 		return len(networksOf(s)) > 0
 	}
 	for _, p := range s.EndpointSpec.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
-			return false // taken until the old one has ended
+			return false // the old task holds the port until it stops
 		}
 	}
 	return len(s.EndpointSpec.Ports) > 0 || len(networksOf(s)) > 0 && s.EndpointSpec.Mode == swarm.ResolutionModeVIP

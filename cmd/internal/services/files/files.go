@@ -1,8 +1,7 @@
-// Package files gives a task's container its secrets and configs: as files in memory, which it can read and not change, and
-// which are gone when it is.
+// Package files provides a task's secrets and configs to its container as read-only files in memory.
 //
-// A Source makes the files of what the store keeps; it alone opens secrets, on the host that runs the task. Place lays them down
-// and says how the container gets them; Remove ends them. Tasks does all of this for the agent.
+// A Source reads them from the store, and decrypts secrets on the host that runs the task. Place writes the files and
+// returns their mounts, and Remove deletes them. Tasks combines these steps for the agent.
 package files
 
 import (
@@ -22,13 +21,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
 
-// Where files lie in the container whose names do not say it.
+// Default directories for relative targets.
 const (
 	secretsDir = "/run/secrets"
 	configsDir = "/"
 )
 
-// File is one in the container.
+// File is a file to mount into a container.
 type File struct {
 	Path     string
 	UID, GID int
@@ -39,10 +38,10 @@ type File struct {
 // Source reads secrets and configs.
 type Source struct {
 	Store store.Store
-	Open  func(sealed []byte) ([]byte, error) // a secret's content
+	Open  func(sealed []byte) ([]byte, error) // decrypts a secret
 }
 
-// Files are those of a task's secrets and configs, templates filled in.
+// Files returns a task's secrets and configs, with templates expanded.
 func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) ([]File, error) {
 	spec := t.Spec.ContainerSpec
 	if spec == nil {
@@ -65,7 +64,7 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 
 	for _, r := range spec.Configs {
 		if r.File == nil {
-			continue // for the runtime, of which Linux has none that reads it
+			continue // a runtime target, which only Windows uses
 		}
 		content, templating, err := s.config(ctx, r.ConfigID)
 		if err == nil {
@@ -78,7 +77,7 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 	return out, nil
 }
 
-// file is a reference's, of either kind.
+// file is the target of a secret or config reference.
 type file struct {
 	Name string
 	UID  string
@@ -155,11 +154,11 @@ func (s Source) config(ctx context.Context, id string) ([]byte, *swarm.Driver, e
 	if err := s.read(ctx, object.KeyConfig+id, &v); err != nil {
 		return nil, nil, err
 	}
-	p, _, err := store.Get(ctx, s.Store, object.KeyConfigData+id, false) // written with the rest
+	p, _, err := store.Get(ctx, s.Store, object.KeyConfigData+id, false) // written in the same transaction
 	return p.Value, v.Spec.Templating, err
 }
 
-// read decodes a key of the store. The task may have come before what it refers to: then the latest state is asked for.
+// read decodes a key from the local replica, or from the leader if the replica does not have it yet.
 func (s Source) read(ctx context.Context, key string, v any) error {
 	for _, fresh := range []bool{false, true} {
 		p, ok, err := store.Get(ctx, s.Store, key, fresh)

@@ -115,7 +115,7 @@ func needRoot(t *testing.T) {
 	}
 }
 
-// TestFill: a task's spec stays what all of its service's tasks share, and no ID leads out of the folder.
+// Fill does not modify the shared spec, and no task ID escapes the directory.
 func TestFill(t *testing.T) {
 	needRoot(t)
 	f := Tasks{Source: source(t), Dir: t.TempDir(), Hostname: "host1"}
@@ -133,11 +133,11 @@ func TestFill(t *testing.T) {
 	if was := web.Spec.ContainerSpec; len(was.Mounts) != 0 || was.Hostname[0] != '{' {
 		t.Errorf("the task was changed: %+v", was)
 	}
-	if laid := f.Laid(); len(laid) != 1 || laid[0] != "t1" {
+	if laid := f.List(); len(laid) != 1 || laid[0] != "t1" {
 		t.Errorf("laid down: %q", laid)
 	}
-	if err := f.Remove("t1"); err != nil || len(f.Laid()) != 0 {
-		t.Errorf("%q stay, %v", f.Laid(), err)
+	if err := f.Remove("t1"); err != nil || len(f.List()) != 0 {
+		t.Errorf("%q stay, %v", f.List(), err)
 	}
 
 	for _, id := range []string{"..", "../x", "/etc", "", "."} {
@@ -147,7 +147,7 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// TestPlace: in memory, whatever the folder is on; as its owner wants it; gone without a trace.
+// Files are in memory on any file system, have the requested owner and mode, and are removed completely.
 func TestPlace(t *testing.T) {
 	needRoot(t)
 	for _, base := range []string{t.TempDir(), "/dev/shm"} {

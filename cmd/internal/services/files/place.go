@@ -11,15 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Place writes files below dir, which is one task's own and lies in memory from then on, and gives the mounts by which a
-// container has them.
+// Place writes files into dir, a per-task directory that it backs with memory, and returns their bind mounts.
 func Place(dir string, files []File) (mounts []mount.Mount, err error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(fmt.Errorf("lay down secrets and configs: %w", err), Remove(dir))
+			err = errors.Join(fmt.Errorf("write secrets and configs: %w", err), Remove(dir))
 		}
 	}()
 
@@ -47,14 +46,14 @@ func write(at string, f File) error {
 	return os.Chmod(at, f.Mode)
 }
 
-// inMemory makes a folder that is on no disk. Below /run, where the daemon's is by default, it need not be mounted for that.
+// inMemory creates dir and mounts a tmpfs on it, unless it is on one already, as below /run.
 func inMemory(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("look at %s: %w", dir, err)
+		return fmt.Errorf("statfs %s: %w", dir, err)
 	}
 	if fs.Type == unix.TMPFS_MAGIC {
 		return nil
@@ -65,10 +64,10 @@ func inMemory(dir string) error {
 	return nil
 }
 
-// Remove ends what Place has laid down; nothing there is no error.
+// Remove undoes Place. It is idempotent.
 func Remove(dir string) error {
 	err := unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) { // it was no mount
+	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) { // EINVAL: not a mount point
 		return fmt.Errorf("unmount %s: %w", dir, err)
 	}
 	return os.RemoveAll(dir)

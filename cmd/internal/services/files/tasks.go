@@ -12,15 +12,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
 
-// Tasks readies the tasks of one host for their containers.
+// Tasks manages the files of one host's tasks.
 type Tasks struct {
 	Source
-	Dir      string // each task has a folder below it
+	Dir      string // holds one directory per task
 	Hostname string
 	Platform template.Platform
 }
 
-// Fill gives a copy of a task whose templates are filled in, with mounts of its secrets and configs, which are there then.
+// Fill writes a task's secrets and configs. It returns a copy of the task with their mounts added and its templates
+// expanded.
 func (f Tasks) Fill(ctx context.Context, t *object.Task) (*object.Task, error) {
 	c := template.New(t, f.Hostname, f.Platform)
 	spec, err := c.Container(t.Spec.ContainerSpec)
@@ -43,7 +44,7 @@ func (f Tasks) Fill(ctx context.Context, t *object.Task) (*object.Task, error) {
 	return &filled, err
 }
 
-// Remove ends what Fill has laid down for a task.
+// Remove deletes the files that Fill wrote for a task.
 func (f Tasks) Remove(task string) error {
 	if f.Dir == "" {
 		return nil
@@ -55,9 +56,9 @@ func (f Tasks) Remove(task string) error {
 	return Remove(dir)
 }
 
-// Laid are the tasks, by ID, that files are laid down for.
-func (f Tasks) Laid() []string {
-	entries, _ := os.ReadDir(f.Dir) // none before the first
+// List returns the IDs of the tasks that have files.
+func (f Tasks) List() []string {
+	entries, _ := os.ReadDir(f.Dir) // missing until the first task
 	var out []string
 	for _, e := range entries {
 		out = append(out, e.Name())
@@ -65,10 +66,10 @@ func (f Tasks) Laid() []string {
 	return out
 }
 
-// dir is a task's folder. IDs come from other hosts, which must not name any other one.
+// dir returns a task's directory. It validates the ID, which comes from another host.
 func (f Tasks) dir(task string) (string, error) {
 	if task != filepath.Base(task) || task == "." || task == ".." || f.Dir == "" {
-		return "", fmt.Errorf("files of task %q: no such folder: %w", task, errdefs.ErrInvalidArgument)
+		return "", fmt.Errorf("files of task %q: no such directory: %w", task, errdefs.ErrInvalidArgument)
 	}
 	return filepath.Join(f.Dir, task), nil
 }

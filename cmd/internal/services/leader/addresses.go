@@ -8,21 +8,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// freeEvery is how often the addresses are looked for that services have left.
+// freeEvery is how often unused virtual IPs are collected.
 const freeEvery = 5 * time.Second
 
-// Addresses are those by which all tasks of a service are reached.
+// Addresses manages the virtual IPs of services.
 type Addresses interface {
-	// FreeServiceAddresses gives those back that services do not use.
+	// FreeServiceAddresses releases the addresses for which uses returns false.
 	FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error
 }
 
-// place is a service on a network, by their IDs.
-type place struct{ network, service string }
+// attachment identifies a service on a network.
+type attachment struct{ network, service string }
 
-// freeAddresses gives addresses back on networks that services have left, once their last tasks there have ended: until then
-// containers are led to them. An older release takes an address a moment before it writes the service down: so one is free only
-// when it has been found unused twice.
+// freeAddresses releases a service's virtual IP on a network that it has left, once its last task there has ended. An
+// address must be unused twice in a row, because older releases claim it shortly before they store the service.
 func (l *Leader) freeAddresses(ctx context.Context) {
 	if !l.cfg.Leads() {
 		l.unused = nil
@@ -30,16 +29,16 @@ func (l *Leader) freeAddresses(ctx context.Context) {
 	}
 
 	before := l.unused
-	l.unused = map[place]bool{}
-	var used map[place]bool
+	l.unused = map[attachment]bool{}
+	var used map[attachment]bool
 	err := l.cfg.Addresses.FreeServiceAddresses(ctx, func(networkID, serviceID string) bool {
 		if used == nil {
 			var err error
-			if used, err = l.places(ctx); err != nil {
+			if used, err = l.attachments(ctx); err != nil {
 				return true
 			}
 		}
-		at := place{networkID, serviceID}
+		at := attachment{networkID, serviceID}
 		if !used[at] && before[at] {
 			return false
 		}
@@ -47,12 +46,12 @@ func (l *Leader) freeAddresses(ctx context.Context) {
 		return true
 	})
 	if err != nil && ctx.Err() == nil {
-		l.log.Warn("addresses of services that have gone stay taken for now", "err", err)
+		l.log.Warn("cannot release unused service addresses; will retry", "err", err)
 	}
 }
 
-// places are where services are, and where tasks are that have not ended.
-func (l *Leader) places(ctx context.Context) (map[place]bool, error) {
+// attachments returns the attachments of all services, and of all tasks that have not ended.
+func (l *Leader) attachments(ctx context.Context) (map[attachment]bool, error) {
 	services, err := object.Services(ctx, l.cfg.Store, false)
 	if err != nil {
 		return nil, err
@@ -62,15 +61,15 @@ func (l *Leader) places(ctx context.Context) (map[place]bool, error) {
 		return nil, err
 	}
 
-	used := map[place]bool{}
+	used := map[attachment]bool{}
 	for _, s := range services {
 		for _, a := range s.Endpoint.VirtualIPs {
-			used[place{a.NetworkID, s.ID}] = true
+			used[attachment{a.NetworkID, s.ID}] = true
 		}
 	}
 	for _, t := range slices.DeleteFunc(tasks, (*object.Task).Ended) {
 		for _, a := range t.Endpoint.VirtualIPs {
-			used[place{a.NetworkID, t.Service}] = true
+			used[attachment{a.NetworkID, t.Service}] = true
 		}
 	}
 	return used, nil

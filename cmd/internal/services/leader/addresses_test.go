@@ -18,7 +18,7 @@ import (
 func TestAddressesOfServicesThatGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
-		holds := func(want ...place) {
+		holds := func(want ...attachment) {
 			t.Helper()
 			time.Sleep(2*freeEvery + time.Second) //nolint:forbidigo // virtual time
 			synctest.Wait()
@@ -36,8 +36,8 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 			return e
 		}
 
-		shop, back, other := place{"shop", "web"}, place{"back", "web"}, place{"shop", "db"}
-		w.held = asked([]place{shop, back, other})
+		shop, back, other := attachment{"shop", "web"}, attachment{"back", "web"}, attachment{"shop", "db"}
+		w.held = asked([]attachment{shop, back, other})
 		w.put(object.KeyService+"web", object.Service{ID: "web", Endpoint: at("shop")}) // it was on both
 		w.put(object.KeyService+"db", object.Service{ID: "db", Endpoint: at("shop")})
 		w.put(object.KeyTask+"t", object.Task{ID: "t", Service: "web", Node: "gone", Endpoint: at("shop", "back")})
@@ -64,9 +64,9 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 	})
 }
 
-func asked(places []place) map[place]bool {
-	out := map[place]bool{}
-	for _, p := range places {
+func asked(attachments []attachment) map[attachment]bool {
+	out := map[attachment]bool{}
+	for _, p := range attachments {
 		out[p] = true
 	}
 	return out

@@ -1,9 +1,8 @@
-// Package leader has the cluster's services decided on the host that leads it, and writes down what is decided.
+// Package leader runs the service orchestrator on the cluster's leader.
 //
-// The decisions are orchestrate's and schedule's, which are pure; here is what they need: a view of the store, the hosts, the
-// time, and one transaction for all that follows from one look. A host that thinks that it still leads can do no harm: who
-// begins to lead writes its name under a key of its own, and every transaction is on the condition that nobody else has done
-// so since.
+// The packages orchestrate and schedule are pure. This package supplies them with a view of the store, the nodes and
+// the time, and commits their changes. Stale leaders are fenced: each new leader writes keyTerm, and every transaction
+// is conditional on that key's revision.
 package leader
 
 import (
@@ -23,52 +22,52 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
 
-// keyTerm holds the ID of the host that decides about services.
+// keyTerm holds the ID of the host that orchestrates services.
 const keyTerm = "service-leader"
 
-// checkEvery is how soon a host notices that it leads, or that it does not any more.
+// checkEvery is how often a host polls for a change of leadership.
 const checkEvery = 250 * time.Millisecond
 
-// Config is what a Leader works with.
+// Config holds the dependencies of a Leader.
 type Config struct {
 	Log   *slog.Logger
 	Store store.Store
 	Node  func() string // this host's ID
-	Leads func() bool   // this host leads the cluster now
-	// Nodes are the cluster's hosts; NodesChanged is told when one comes, goes, dies or is changed.
+	Leads func() bool   // reports whether this host is the leader
+	// Nodes lists the cluster's hosts. NodesChanged receives whenever that list changes.
 	Nodes        func(ctx context.Context) ([]swarm.Node, error)
 	NodesChanged <-chan struct{}
 	Addresses    Addresses
 }
 
-// Leader decides while its host leads.
+// Leader orchestrates services while its host leads the cluster.
 type Leader struct {
 	cfg  Config
 	log  *slog.Logger
 	view *object.View
 
-	term store.Revision // of keyTerm; 0: another host decides, or nobody
-	seen map[string]sight
-	// unused are where services had addresses, when that was last looked at, and were not.
-	unused map[place]bool
-	// written are the revisions of what the view has from this host's own transactions, by key, until the store tells of them:
-	// what it tells of before is older.
+	term store.Revision // revision of keyTerm; 0 while this host is not orchestrating
+	seen map[string]observation
+	// unused holds the virtual IPs that the previous collection found unused.
+	unused map[attachment]bool
+	// written holds, by key, the revisions of our own writes that the watch has not delivered yet. Older events for
+	// those keys are ignored.
 	written map[string]store.Revision
 }
 
-// sight is since when a task has been as it is.
-type sight struct {
+// observation records since when a task has been in a state.
+type observation struct {
 	state swarm.TaskState
-	up    bool // its host
+	up    bool // whether its host is ready
 	at    time.Time
 }
 
-// New returns a Leader. Run it.
+// New returns a Leader. Call Run to start it.
 func New(cfg Config) *Leader {
 	return &Leader{cfg: cfg, log: cfg.Log.With("component", "services"), view: object.NewView()}
 }
 
-// Run decides, whenever this host leads, until ctx ends.
+// Run orchestrates whenever this host leads, until ctx is done.
 func (l *Leader) Run(ctx context.Context) error {
 	services, err := l.cfg.Store.Watch(ctx, object.PrefixServices)
 	if err != nil {
@@ -78,6 +77,7 @@ func (l *Leader) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("follow tasks: %w", err)
 	}
+
 	check := time.NewTicker(checkEvery)
 	defer check.Stop()
 	again := time.NewTimer(0)
@@ -85,9 +85,9 @@ func (l *Leader) Run(ctx context.Context) error {
 	free := time.NewTicker(freeEvery)
 	defer free.Stop()
 
-	// Each tells the present state first. Before that nothing is known to be missing.
-	for _, news := range []<-chan []store.Event{services, tasks} {
-		if !l.hear(ctx, news) {
+	// Wait for each watch's initial state. Planning on a partial view would act on objects that only seem missing.
+	for _, watch := range []<-chan []store.Event{services, tasks} {
+		if !l.receive(ctx, watch) {
 			return ctx.Err()
 		}
 	}
@@ -115,23 +115,23 @@ func (l *Leader) Run(ctx context.Context) error {
 		if !open {
 			return ctx.Err()
 		}
-		if next := l.look(ctx); next > 0 {
+		if next := l.reconcile(ctx); next > 0 {
 			again.Reset(next)
 		}
 	}
 }
 
-// hear waits for one batch of changes.
-func (l *Leader) hear(ctx context.Context, news <-chan []store.Event) bool {
+// receive waits for one batch of events and applies it.
+func (l *Leader) receive(ctx context.Context, watch <-chan []store.Event) bool {
 	select {
-	case batch, open := <-news:
+	case batch, open := <-watch:
 		return l.apply(batch, open)
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// apply takes changes over. It reports whether there may be more.
+// apply updates the view, and reports whether the watch is still open.
 func (l *Leader) apply(batch []store.Event, open bool) bool {
 	batch = slices.DeleteFunc(slices.Clone(batch), func(ev store.Event) bool {
 		rev, ours := l.written[ev.Pair.Key]
@@ -146,46 +146,46 @@ func (l *Leader) apply(batch []store.Event, open bool) bool {
 	return open
 }
 
-// look decides once, if this host leads. It returns after what time to look again though nothing has changed.
-func (l *Leader) look(ctx context.Context) time.Duration {
+// reconcile plans and commits once if this host leads. It returns when to run again without a change, or 0.
+func (l *Leader) reconcile(ctx context.Context) time.Duration {
 	if !l.cfg.Leads() {
 		l.term, l.written = 0, nil
 		return 0
 	}
 
-	err := l.begin(ctx)
+	err := l.beginTerm(ctx)
 	var next time.Duration
 	if err == nil {
-		next, err = l.decide(ctx)
+		next, err = l.planAndCommit(ctx)
 	}
 
 	switch {
 	case err == nil, ctx.Err() != nil:
 		return next
-	case errdefs.IsConflict(err): // the store has news that is on its way here, or another host leads
-		l.log.Debug("decide again", "err", err)
+	case errdefs.IsConflict(err): // the view is behind, or another host leads
+		l.log.Debug("plan conflicted; will retry", "err", err)
 	case errdefs.IsUnavailable(err):
 		l.term = 0
 	default:
-		l.log.Error("decide about services", "err", err)
+		l.log.Error("orchestrate services", "err", err)
 	}
 	return checkEvery
 }
 
-// begin makes this host the one that decides. What others have decided before is in the view when it returns.
-func (l *Leader) begin(ctx context.Context) error {
+// beginTerm fences earlier leaders and reloads the view with everything that they wrote.
+func (l *Leader) beginTerm(ctx context.Context) error {
 	if l.term != 0 {
 		return nil
 	}
 	if len(l.view.Services) == 0 && len(l.view.Tasks) == 0 {
-		return nil // nothing to decide about, and nothing to write
+		return nil // a cluster without services needs no write
 	}
 	rev, err := l.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyTerm, Value: []byte(l.cfg.Node())}}})
 	if err != nil {
 		return err
 	}
 
-	// Events may still be on their way.
+	// The watches may be behind.
 	fresh := object.NewView()
 	for _, prefix := range []string{object.PrefixServices, object.PrefixTasks} {
 		pairs, at, err := l.cfg.Store.Range(ctx, prefix, true)
@@ -201,13 +201,13 @@ func (l *Leader) begin(ctx context.Context) error {
 		}
 	}
 
-	l.view, l.term, l.seen, l.written = fresh, rev, map[string]sight{}, map[string]store.Revision{}
-	l.log.Info("this host decides about services")
+	l.view, l.term, l.seen, l.written = fresh, rev, map[string]observation{}, map[string]store.Revision{}
+	l.log.Info("this host now orchestrates services")
 	return nil
 }
 
-// decide writes what follows from the present state.
-func (l *Leader) decide(ctx context.Context) (time.Duration, error) {
+// planAndCommit runs the planner and writes its changes.
+func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 	if l.term == 0 {
 		return 0, nil
 	}
@@ -218,7 +218,7 @@ func (l *Leader) decide(ctx context.Context) (time.Duration, error) {
 	}
 
 	now := time.Now()
-	l.watch(nodes, now)
+	l.observe(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
 		Services: slices.Collect(maps.Values(l.view.Services)), Tasks: slices.Collect(maps.Values(l.view.Tasks)), Nodes: nodes,
 		Now: now.UTC(), Since: func(t *object.Task) time.Duration { return now.Sub(l.seen[t.ID].at) }, NewID: object.NewID,
@@ -236,14 +236,14 @@ func (l *Leader) decide(ctx context.Context) (time.Duration, error) {
 			}
 			return 0, err
 		}
-		if err := l.took(t, rev); err != nil {
+		if err := l.applyOwn(t, rev); err != nil {
 			return 0, err
 		}
 	}
 	return changes.Again, nil
 }
 
-// nodes are the hosts with the volumes that they have.
+// nodes returns the hosts with their volumes.
 func (l *Leader) nodes(ctx context.Context) ([]object.Node, error) {
 	all, err := l.cfg.Nodes(ctx)
 	if err != nil {
@@ -256,16 +256,16 @@ func (l *Leader) nodes(ctx context.Context) ([]object.Node, error) {
 	return out, nil
 }
 
-// watch notes since when each task has been as it is. This host's own clock counts: others' may be wrong.
-func (l *Leader) watch(nodes []object.Node, now time.Time) {
+// observe records when each task's state last changed. It uses the local clock, since other hosts' may be wrong.
+func (l *Leader) observe(nodes []object.Node, now time.Time) {
 	up := map[string]bool{}
 	for _, n := range nodes {
 		up[n.ID] = n.Status.State == swarm.NodeStateReady
 	}
 	before := l.seen
-	l.seen = make(map[string]sight, len(l.view.Tasks))
+	l.seen = make(map[string]observation, len(l.view.Tasks))
 	for id, t := range l.view.Tasks {
-		s := sight{state: t.State(), up: up[t.Node], at: now}
+		s := observation{state: t.State(), up: up[t.Node], at: now}
 		if old, ok := before[id]; ok && old.state == s.state && old.up == s.up {
 			s = old
 		}
@@ -273,14 +273,13 @@ func (l *Leader) watch(nodes []object.Node, now time.Time) {
 	}
 }
 
-// transactions are what writes changes down, on the condition that nothing that they build upon has changed. What hosts have
-// left behind that are members no more, and tasks that are forgotten, goes along. One is enough unless there are hundreds of
-// new tasks; what is decided next does not mind if only the first of several has been written.
+// transactions turns changes into conditional writes, and deletes the keys of removed nodes and tasks. Hundreds of new
+// tasks take several transactions. The next plan copes if only some of them commit.
 func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]store.Txn, error) {
 	b := batch{term: store.Cond{Key: keyTerm, Rev: l.term}}
-	if grown := l.grown(c); len(grown) > 0 {
-		first := b.room(0)
-		first.If = append(first.If, grown...)
+	if guards := l.serviceGuards(c); len(guards) > 0 {
+		first := b.txnFor(0)
+		first.If = append(first.If, guards...)
 	}
 
 	for _, s := range c.Services {
@@ -321,9 +320,9 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 	return b.all, nil
 }
 
-// grown are the conditions that services which get new tasks are as they were seen. A removal marks the tasks, too, and news of
-// that may come first: they would be replaced.
-func (l *Leader) grown(c orchestrate.Changes) []store.Cond {
+// serviceGuards returns conditions that the services which get new tasks are unchanged. When a service is removed, the
+// events that mark its tasks may arrive first, and the planner would replace those tasks.
+func (l *Leader) serviceGuards(c orchestrate.Changes) []store.Cond {
 	seen := map[string]bool{}
 	for _, s := range c.Services {
 		seen[s.ID] = true // has the same condition already
@@ -340,15 +339,15 @@ func (l *Leader) grown(c orchestrate.Changes) []store.Cond {
 	return out
 }
 
-// batch divides changes into transactions that the store takes.
+// batch splits writes into transactions within the store's size limit.
 type batch struct {
-	term store.Cond // of each
+	term store.Cond // added to every transaction
 	all  []store.Txn
-	size int // of the last one
+	size int // bytes in the last transaction
 }
 
-// room gives the transaction that the next so many bytes go into.
-func (b *batch) room(size int) *store.Txn {
+// txnFor returns a transaction with room for size more bytes.
+func (b *batch) txnFor(size int) *store.Txn {
 	if len(b.all) == 0 || b.size+size > store.MaxTxn/2 {
 		b.all, b.size = append(b.all, store.Txn{If: []store.Cond{b.term}}), 0
 	}
@@ -361,18 +360,18 @@ func (b *batch) put(key string, rev store.Revision, v any) error {
 	if err != nil {
 		return err
 	}
-	t := b.room(2*len(key) + len(op.Value))
+	t := b.txnFor(2*len(key) + len(op.Value))
 	t.If, t.Then = append(t.If, store.Cond{Key: key, Rev: rev}), append(t.Then, op)
 	return nil
 }
 
 func (b *batch) drop(key string) {
-	t := b.room(len(key))
+	t := b.txnFor(len(key))
 	t.Then = append(t.Then, store.Op{Key: key, Delete: true})
 }
 
-// took brings the view up to date with what was just written; the store's own word for it comes a moment later.
-func (l *Leader) took(t store.Txn, rev store.Revision) error {
+// applyOwn applies a committed transaction to the view, without waiting for the watch.
+func (l *Leader) applyOwn(t store.Txn, rev store.Revision) error {
 	events := make([]store.Event, len(t.Then))
 	for i, op := range t.Then {
 		events[i] = store.Event{Pair: store.Pair{Key: op.Key, Value: op.Value, Rev: rev}, Deleted: op.Delete, Rev: rev}

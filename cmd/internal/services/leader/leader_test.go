@@ -25,8 +25,8 @@ type world struct {
 
 	mu      sync.Mutex
 	up      map[string]bool
-	leads   map[string]bool // more than one at a time, if a test wants
-	held    map[place]bool  // addresses
+	leads   map[string]bool     // more than one at a time, if a test wants
+	held    map[attachment]bool // addresses
 	changed []chan struct{}
 }
 
@@ -38,7 +38,7 @@ type closingStore interface {
 func newWorld(t *testing.T, hosts ...string) *world { return newWorldOn(t, memstore.New(), hosts...) }
 
 func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
-	w := &world{t: t, store: s, up: map[string]bool{}, leads: map[string]bool{}, held: map[place]bool{}}
+	w := &world{t: t, store: s, up: map[string]bool{}, leads: map[string]bool{}, held: map[attachment]bool{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	t.Cleanup(func() { cancel(); wg.Wait(); _ = s.Close() })
@@ -81,11 +81,11 @@ func (w *world) nodes(context.Context) ([]swarm.Node, error) {
 func (w *world) FreeServiceAddresses(_ context.Context, uses func(networkID, serviceID string) bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.held, func(p place, _ bool) bool { return !uses(p.network, p.service) })
+	maps.DeleteFunc(w.held, func(p attachment, _ bool) bool { return !uses(p.network, p.service) })
 	return nil
 }
 
-// set changes who lives, and tells the leaders.
+// set changes which hosts are alive, and notifies the leaders.
 func (w *world) set(host string, up bool) {
 	w.mu.Lock()
 	w.up[host] = up
@@ -176,7 +176,7 @@ func (w *world) running(slots ...int) {
 	}
 }
 
-// Replicas run, also when their host dies, and when the host that decides does.
+// Replicas survive the death of their host, and of the leader.
 func TestReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
@@ -209,7 +209,7 @@ func TestTwoLeaders(t *testing.T) {
 	})
 }
 
-// lateServices tells of services a second after all else.
+// lateServices delays service events by a second.
 type lateServices struct{ closingStore }
 
 func (s lateServices) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
@@ -297,7 +297,7 @@ func TestManyTasks(t *testing.T) {
 	})
 }
 
-// What nobody needs any more does not stay in the store.
+// Unused keys are deleted from the store.
 func TestLeftovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a")

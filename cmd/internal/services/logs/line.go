@@ -15,27 +15,28 @@ import (
 
 const (
 	buffer = 32 << 10
-	// maxLine bounds a line with its time and details: logs' own pieces have 16 KiB.
+	// maxLine bounds a line with its timestamp and details. The log itself splits lines at 16 KiB.
 	maxLine = 1 << 20
-	// stamp is how long the time before each line is, its space left out: RFC 3339 with nine digits, in UTC.
+	// stamp is the length of a line's timestamp: RFC 3339 with nanoseconds, in UTC.
 	stamp = len("2006-01-02T15:04:05.000000000Z")
-	// headBytes are before each line: whose it is (1 stdout, 2 stderr, 3 the daemon's own word), three zeros, its length.
+	// headBytes is the size of a frame header: the stream (1 stdout, 2 stderr, 3 daemon error), three zeros, the
+	// length.
 	headBytes = 8
 	fault     = 3
 )
 
-// source is one task's lines, as its host frames them, each with its time.
+// source reads one task's framed, timestamped lines.
 type source struct {
 	io.ReadCloser
 	in   *bufio.Reader
 	task *object.Task
 
-	last string // the time of line
+	last string // timestamp of line
 	kind byte
-	line []byte // without time
+	line []byte // without the timestamp
 }
 
-// next reads a line, or the error that the lines ended with; io.EOF if all came.
+// next reads a line. It returns io.EOF after the last.
 func (s *source) next() error {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(s.in, head[:]); err != nil {
@@ -53,7 +54,7 @@ func (s *source) next() error {
 	return nil
 }
 
-// after is the moment after a line's time, as an option of logs has it.
+// after returns the Since value that resumes just after the given timestamp.
 func after(last string) string {
 	t, err := time.Parse(time.RFC3339Nano, last)
 	if err != nil {
@@ -62,37 +63,37 @@ func after(last string) string {
 	return t.Add(1).Format(time.RFC3339Nano)
 }
 
-// joined is what the client reads.
-type joined struct {
+// clientWriter serializes the lines of all sources to the client.
+type clientWriter struct {
 	raw, stamps bool
-	failed      func() // told once nobody reads
+	failed      func() // called when a write fails
 
 	mu sync.Mutex
 	w  io.Writer
 }
 
 // Write implements io.Writer: each call has whole lines.
-func (j *joined) Write(b []byte) (int, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	n, err := j.w.Write(b)
+func (c *clientWriter) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n, err := c.w.Write(b)
 	if err != nil {
-		j.failed()
+		c.failed()
 	}
 	return n, err
 }
 
-// form gives a source's line as the client wants it.
-func (j *joined) form(s *source) []byte {
+// format renders a source's current line for the client.
+func (c *clientWriter) format(s *source) []byte {
 	line := s.line
-	if j.stamps {
+	if c.stamps {
 		line = append([]byte(s.last+" "), line...)
 	}
-	return j.frame(s.kind, line)
+	return c.frame(s.kind, line)
 }
 
-func (j *joined) frame(kind byte, line []byte) []byte {
-	if j.raw {
+func (c *clientWriter) frame(kind byte, line []byte) []byte {
+	if c.raw {
 		return line
 	}
 	head := [headBytes]byte{kind}
@@ -100,20 +101,20 @@ func (j *joined) frame(kind byte, line []byte) []byte {
 	return append(head[:], line...)
 }
 
-// follow passes lines on as they come, those together that have come together.
-func (j *joined) follow(s *source) error {
+// follow copies a source's lines as they arrive, batching those that are already buffered.
+func (c *clientWriter) follow(s *source) error {
 	var lines []byte
 	for {
 		err := s.next()
 		if err == nil {
-			lines = append(lines, j.form(s)...)
+			lines = append(lines, c.format(s)...)
 		}
 		if err == nil && s.in.Buffered() > 0 && len(lines) < buffer {
 			continue
 		}
 
 		if len(lines) > 0 {
-			if _, gone := j.Write(lines); gone != nil {
+			if _, gone := c.Write(lines); gone != nil {
 				return gone
 			}
 		}
@@ -125,8 +126,8 @@ func (j *joined) follow(s *source) error {
 	}
 }
 
-// fault says something that no container has written.
-func (j *joined) fault(text string) error {
-	_, err := j.Write(j.frame(fault, []byte(text)))
+// fault writes a message on the daemon's error stream.
+func (c *clientWriter) fault(text string) error {
+	_, err := c.Write(c.frame(fault, []byte(text)))
 	return err
 }

@@ -1,7 +1,7 @@
-// Package logs gathers what the containers of services' tasks have written, whatever host they run on.
+// Package logs merges the logs of tasks from all hosts.
 //
-// Each host answers for its own containers (Serve); the one that a client asks puts the lines together (Logs.Write): in the
-// order of their times, or, while they are followed, as they come.
+// Each host serves its own containers (Serve). The host that the client asks merges the lines (Logs.Write): by
+// timestamp, or in order of arrival when following.
 package logs
 
 import (
@@ -24,8 +24,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// again is when a host that went away while its lines were followed is asked again.
-const again = time.Second
+// retryDelay is the pause before a follower reconnects to an unavailable host.
+const retryDelay = time.Second
 
 // Members asks any host of the cluster, this one included, for a stream.
 type Members interface {
@@ -36,12 +36,11 @@ type Members interface {
 type Logs struct {
 	Store   store.Store
 	Members Members
-	Name    func(node string) string // what people call a host
+	Name    func(node string) string // returns a node's display name
 }
 
-// Write gives the lines of all tasks of a service, or of one task; the other ID is empty. raw leaves out the frames that tell
-// stdout from stderr, for tasks with a terminal. What could not be had is said at the end, in docker's words, as an error of
-// the stream.
+// Write writes the logs of a service or of one task; the other ID must be empty. raw omits the stream framing, for
+// tasks with a terminal. As in docker, missing logs are reported at the end, on the error stream.
 func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOptions, raw bool, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -50,28 +49,28 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 		return fmt.Errorf("find the tasks: %w", err)
 	}
 
-	g := &gathering{Logs: l, o: o, begun: map[string]bool{}, out: &joined{w: w, raw: raw, stamps: o.Timestamps, failed: cancel}}
+	q := &query{Logs: l, o: o, begun: map[string]bool{}, out: &clientWriter{w: w, raw: raw, stamps: o.Timestamps, failed: cancel}}
 	view := object.NewView()
 	for batch := range tasks {
 		if _, err := view.Apply(batch); err != nil {
 			return err
 		}
 		mine := selected(view, service, task)
-		g.begin(ctx, mine)
+		q.begin(ctx, mine)
 		if !o.Follow || l.over(ctx, mine, service) {
 			break
 		}
 	}
 
 	if o.Follow {
-		g.wg.Wait()
+		q.wg.Wait()
 	} else {
-		g.inOrder()
+		q.merge()
 	}
-	return g.finish()
+	return q.finish()
 }
 
-// selected are a service's tasks, or the one that is asked for, the oldest first.
+// selected returns the requested tasks, oldest first.
 func selected(v *object.View, service, task string) []*object.Task {
 	var out []*object.Task
 	for _, t := range v.Tasks {
@@ -83,7 +82,7 @@ func selected(v *object.View, service, task string) []*object.Task {
 	return out
 }
 
-// over reports whether nobody will write any more: the one task has ended, or the service has gone with all of its own.
+// over reports whether no more output can come: the task has ended, or the service and all its tasks are gone.
 func (l *Logs) over(ctx context.Context, mine []*object.Task, service string) bool {
 	if service == "" {
 		return len(mine) == 0 || mine[0].Ended()
@@ -95,46 +94,46 @@ func (l *Logs) over(ctx context.Context, mine []*object.Task, service string) bo
 	return err == nil && !there
 }
 
-// gathering is one client's question.
-type gathering struct {
+// query is the state of one client request.
+type query struct {
 	*Logs
 	o     api.LogsOptions
-	out   *joined
-	begun map[string]bool // tasks whose hosts have been asked
+	out   *clientWriter
+	begun map[string]bool // tasks whose logs have been requested
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex
-	sources []*source // to be put in order
+	sources []*source // to be merged
 	missing []string  // why lines are missing
 }
 
-// begin asks the hosts of tasks that have containers and have not been asked for.
-func (g *gathering) begin(ctx context.Context, tasks []*object.Task) {
+// begin requests the logs of the tasks that have a container, once each.
+func (q *query) begin(ctx context.Context, tasks []*object.Task) {
 	for _, t := range tasks {
 		switch {
-		case g.begun[t.ID]:
+		case q.begun[t.ID]:
 		case t.Status.Container != "":
-			g.begun[t.ID] = true
-			g.wg.Go(func() { g.ask(ctx, t) })
-		case !g.o.Follow && t.Node == "":
-			g.miss(fmt.Sprintf("task %s has not been scheduled", t.ID))
+			q.begun[t.ID] = true
+			q.wg.Go(func() { q.fetch(ctx, t) })
+		case !q.o.Follow && t.Node == "":
+			q.miss(fmt.Sprintf("task %s has not been scheduled", t.ID))
 		}
 	}
 }
 
-func (g *gathering) ask(ctx context.Context, t *object.Task) {
-	o := g.o
-	o.Timestamps = true // by which lines are put in order, and a follower knows where it was
+func (q *query) fetch(ctx context.Context, t *object.Task) {
+	o := q.o
+	o.Timestamps = true // needed for merging and for resuming
 	for {
-		s, err := g.open(ctx, t, o)
-		if err == nil && !g.o.Follow {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			g.sources = append(g.sources, s)
+		s, err := q.open(ctx, t, o)
+		if err == nil && !q.o.Follow {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			q.sources = append(q.sources, s)
 			return
 		}
 		if err == nil {
-			err = g.out.follow(s)
+			err = q.out.follow(s)
 			s.Close()
 			if s.last != "" {
 				o.Since, o.Tail = after(s.last), "all"
@@ -142,62 +141,63 @@ func (g *gathering) ask(ctx context.Context, t *object.Task) {
 		}
 
 		switch {
-		case errors.Is(err, io.EOF) || errdefs.IsNotFound(err) || ctx.Err() != nil: // all told, or forgotten with its container
+		case errors.Is(err, io.EOF) || errdefs.IsNotFound(err) || ctx.Err() != nil: // complete, or the container was removed
 			return
-		case !g.o.Follow || !errdefs.IsUnavailable(err):
-			g.miss(g.why(t, err))
+		case !q.o.Follow || !errdefs.IsUnavailable(err):
+			q.miss(q.why(t, err))
 			return
 		}
 		select {
-		case <-time.After(again):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (g *gathering) open(ctx context.Context, t *object.Task, o api.LogsOptions) (*source, error) {
-	r, err := g.Members.Stream(ctx, cluster.NodeID(t.Node), Stream, request{t.Status.Container, o})
+func (q *query) open(ctx context.Context, t *object.Task, o api.LogsOptions) (*source, error) {
+	r, err := q.Members.Stream(ctx, cluster.NodeID(t.Node), Stream, request{t.Status.Container, o})
 	if err != nil {
 		return nil, err
 	}
 	return &source{ReadCloser: r, in: bufio.NewReaderSize(r, buffer), task: t}, nil
 }
 
-func (g *gathering) why(t *object.Task, err error) string {
-	name := g.Name(t.Node)
+func (q *query) why(t *object.Task, err error) string {
+	name := q.Name(t.Node)
 	if errdefs.IsUnavailable(err) {
 		return fmt.Sprintf("node %s is not available", name)
 	}
 	return fmt.Sprintf("node %s: %v", name, err)
 }
 
-func (g *gathering) miss(why string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !slices.Contains(g.missing, why) {
-		g.missing = append(g.missing, why)
+func (q *query) miss(why string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !slices.Contains(q.missing, why) {
+		q.missing = append(q.missing, why)
 	}
 }
 
-// inOrder writes the lines of all tasks by their times.
-func (g *gathering) inOrder() {
-	g.wg.Wait()
+// merge writes the lines of all sources in timestamp order.
+func (q *query) merge() {
+	q.wg.Wait()
 	ended := func(s *source, err error) bool {
 		if err != nil && !errors.Is(err, io.EOF) && !errdefs.IsNotFound(err) {
-			g.miss(g.why(s.task, err))
+			q.miss(q.why(s.task, err))
 		}
 		if err != nil {
 			s.Close()
 		}
 		return err != nil
 	}
-	left := slices.DeleteFunc(g.sources, func(s *source) bool { return ended(s, s.next()) })
+
+	left := slices.DeleteFunc(q.sources, func(s *source) bool { return ended(s, s.next()) })
 	slices.SortFunc(left, func(a, b *source) int { return cmp.Compare(a.task.ID, b.task.ID) })
-	out := bufio.NewWriterSize(g.out, buffer)
+	out := bufio.NewWriterSize(q.out, buffer)
 	for len(left) > 0 {
 		first := slices.MinFunc(left, func(a, b *source) int { return strings.Compare(a.last, b.last) })
-		if _, err := out.Write(g.out.form(first)); err != nil {
+		if _, err := out.Write(q.out.format(first)); err != nil {
 			break
 		}
 		if ended(first, first.next()) {
@@ -208,15 +208,15 @@ func (g *gathering) inOrder() {
 	for _, s := range left {
 		s.Close()
 	}
-	_ = out.Flush() // the client has gone, or it has all
+	_ = out.Flush() // fails only if the client is gone
 }
 
-// finish tells what is missing.
-func (g *gathering) finish() error {
-	if len(g.missing) == 0 {
+// finish reports the missing logs.
+func (q *query) finish() error {
+	if len(q.missing) == 0 {
 		return nil
 	}
-	slices.Sort(g.missing)
-	return g.out.fault("Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. " +
-		"some logs could not be retrieved for the following reasons: " + strings.Join(g.missing, ", ") + "\n")
+	slices.Sort(q.missing)
+	return q.out.fault("Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. " +
+		"some logs could not be retrieved for the following reasons: " + strings.Join(q.missing, ", ") + "\n")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Stream is the name under which hosts ask each other for lines.
+// Stream is the name of the cluster stream for task logs.
 const Stream = "task-logs"
 
 type request struct {
@@ -20,12 +20,12 @@ type request struct {
 	Options   api.LogsOptions `json:"options"`
 }
 
-// Host has the containers. One that belongs to no task is not there.
+// Host reads the logs of local task containers. Other containers are reported as not found.
 type Host interface {
 	TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error
 }
 
-// Serve answers members with the lines of this host's tasks, as soon as host gives one.
+// Serve returns the handler of Stream. host may fail while the daemon is starting.
 func Serve(host func() (Host, error)) cluster.StreamFunc {
 	return func(ctx context.Context, b json.RawMessage) (io.ReadCloser, error) {
 		var q request
@@ -43,7 +43,7 @@ func Serve(host func() (Host, error)) cluster.StreamFunc {
 	}
 }
 
-// output is a log that ends with its reader.
+// output cancels the log reader when it is closed.
 type output struct {
 	*io.PipeReader
 	cancel func()

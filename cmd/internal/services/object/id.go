@@ -9,7 +9,7 @@ import (
 // idLength is how many digits the IDs of docker's swarm have: 128 bits in base 36.
 const idLength = 25
 
-// NewID is a new object's identity, in the form that docker's clients know: 25 digits and small letters.
+// NewID returns a random ID in swarm's format.
 func NewID() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails (crypto/rand)

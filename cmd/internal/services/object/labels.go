@@ -1,6 +1,6 @@
 package object
 
-// Labels by which a task's container is known, docker's.
+// Docker's labels on a task's container.
 const (
 	LabelTask        = "com.docker.swarm.task"
 	LabelTaskID      = "com.docker.swarm.task.id"

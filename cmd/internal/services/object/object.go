@@ -1,17 +1,16 @@
-// Package object holds what the cluster's store keeps about services: what users asked for, what the leader has decided
-// about it, and what each host says of the tasks that it runs.
+// Package object defines the service objects in the cluster's store: users' specs, the leader's tasks, and the
+// statuses that hosts report.
 //
-// Who writes what is the contract that keeps two hosts from undoing each other's work:
+// Each object has designated writers, so that hosts do not undo each other's work:
 //
-//   - A Service, a Secret and a Config are written by the API of any host, on the condition that nobody else has written
-//     them meanwhile. The API also begins Update and Job anew in the write that changes the spec, so that nobody who waits
-//     takes the last ones for these; from then on the leader writes them, and the Spec when an update is undone.
-//   - A Task is written by the leader alone, but for one change: the API that removes a service sets the Desired of its tasks
-//     to remove in the same write, since a client that removes a stack goes on to its networks at once. It runs once: one that
-//     has ended is replaced by another, never started again.
-//   - A Status is written by the host that the task is assigned to. Its State only rises; see Rank.
+//   - The API of any host writes a Service, Secret or Config, conditional on its revision. When it changes a spec, it
+//     resets Update and Job in the same write. From then on the leader writes those two, and Spec on a rollback.
+//   - Only the leader writes a Task. The exception is the removal of a service, which sets Desired to remove in the
+//     same write, because a client that removes a stack removes its networks next. A task that has ended is replaced,
+//     never restarted.
+//   - Only a task's host writes its Status. The State only advances; see Rank.
 //
-// Specs are kept as docker's API has them, so that a client gets back what it sent, fields that nobody here reads included.
+// Specs are stored in docker's API types, so that a client gets back what it sent, including unused fields.
 package object
 
 import (
@@ -22,64 +21,64 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Service is a number of equal containers, wherever in the cluster, and the names and ports by which they are reached.
+// Service is a set of identical containers in the cluster, with the names and ports that reach them.
 type Service struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
 
 	Spec swarm.ServiceSpec `json:"spec"`
-	// Version counts the specs that the service has had. Tasks carry the one that they were made from.
+	// Version increases with each new spec. Tasks record the version that they were created from.
 	Version uint64 `json:"version"`
 	// Previous is the spec before the last update, for a rollback; nil: none.
 	Previous *swarm.ServiceSpec `json:"previous,omitempty"`
 
-	// Endpoint is what was chosen for the service: an address on each of its networks, and the ports that it left open.
+	// Endpoint holds the assigned virtual IPs and published ports.
 	Endpoint swarm.Endpoint `json:"endpoint"`
 
 	Update *swarm.UpdateStatus `json:"update,omitempty"`
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
 
-	// Rebalance asks for the replicas to be spread again. The API sets it, the leader takes it back when they are.
+	// Rebalance requests that the replicas be spread evenly. The API sets it, and the leader clears it when done.
 	Rebalance bool `json:"rebalance,omitempty"`
 
-	// Auth is the registry's credentials for the hosts that pull, as X-Registry-Auth brought them; never shown.
+	// Auth is the X-Registry-Auth value for pulling the image. The API never returns it.
 	Auth         string `json:"auth,omitempty"`
 	PreviousAuth string `json:"previousAuth,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key: docker's Version.Index
 }
 
-// Task is one container of a service, from the decision to make it until it is forgotten.
+// Task is one container of a service, as planned by the leader.
 type Task struct {
 	ID      string    `json:"id"`
 	Service string    `json:"service"` // ID
 	Name    string    `json:"name"`    // of the service, when the task was made
 	Created time.Time `json:"created"`
 
-	// Slot is the task's place among the service's replicas, from 1; 0: the service is global, one task a node.
+	// Slot is the replica number, from 1. It is 0 for a global service.
 	Slot int `json:"slot,omitempty"`
-	// Node is the host that runs it; empty: none has been found yet, and Waiting says why.
+	// Node is the assigned host. While it is empty, Waiting holds the reason.
 	Node    string `json:"node,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
-	// For is the one host that a waiting task may go to, since its service is global; see Host.
+	// For is the only eligible host of a global service's pending task; see Host.
 	For string `json:"for,omitempty"`
 
 	Spec    swarm.TaskSpec `json:"spec"`
-	Version uint64         `json:"version"` // the service's, of this spec
+	Version uint64         `json:"version"` // the Service.Version of Spec
 	// Labels are the service's, for clients that ask for a stack's tasks after its services have gone.
 	Labels map[string]string `json:"labels,omitempty"`
-	// Endpoint is the service's, as the task's container is to be reached.
+	// Endpoint is a copy of the service's.
 	Endpoint swarm.Endpoint `json:"endpoint"`
 
-	// Desired is ready (prepared, and no more), running, complete (a job's), shutdown, or remove.
+	// Desired is ready (created but not started), running, complete (for jobs), shutdown or remove.
 	Desired swarm.TaskState `json:"desired"`
-	// Replaces is the task (ID) whose place this one takes: which ends when this one runs, or, while this one is desired
-	// ready, has to end before. Delay is how long after Created this one starts at the earliest.
+	// Replaces is the ID of the predecessor, which stops once this task runs. If this task is desired ready, the
+	// predecessor stops first. Delay is the minimum time from Created to the start.
 	Replaces string        `json:"replaces,omitempty"`
 	Delay    time.Duration `json:"delay,omitempty"`
-	// Why is the leader's reason for ending the task, where it is no user's wish. Lost: its host has been removed from the
-	// cluster, so nobody will tell how it ended.
+	// Why is the leader's reason for stopping the task, unless a user caused it. Lost is set if its host was removed or
+	// stayed down, so that no final status will come.
 	Why  string `json:"why,omitempty"`
 	Lost bool   `json:"lost,omitempty"`
 
@@ -87,17 +86,17 @@ type Task struct {
 	Iteration *swarm.Version `json:"iteration,omitempty"`
 
 	Rev    store.Revision `json:"-"` // of the key
-	Status Status         `json:"-"` // the host's; its State is "" before the host has said anything
+	Status Status         `json:"-"` // State is empty until the host reports
 }
 
-// Status is what a host says of a task that it runs.
+// Status is a task's state as reported by its host.
 type Status struct {
 	Node    string          `json:"node"`
 	State   swarm.TaskState `json:"state"`
 	Message string          `json:"message,omitempty"`
 	Err     string          `json:"err,omitempty"`
 	Time    time.Time       `json:"time"` // by the host's clock
-	// Started is when the task came to be running, also after it has ended; zero: it never was. By the host's clock.
+	// Started is when the task reached the running state, by the host's clock; zero if it never did.
 	Started time.Time `json:"started,omitzero"`
 
 	Container string `json:"container,omitempty"` // ID
@@ -113,10 +112,10 @@ type Status struct {
 // Attached is a task's container on one network.
 type Attached struct {
 	Network   string   `json:"network"`   // ID
-	Addresses []string `json:"addresses"` // with their subnets' lengths
+	Addresses []string `json:"addresses"` // in CIDR notation
 }
 
-// Secret is a file's content that is nobody's business but its tasks'.
+// Secret is an encrypted file for tasks.
 type Secret struct {
 	ID      string           `json:"id"`
 	Created time.Time        `json:"created"`
@@ -127,7 +126,7 @@ type Secret struct {
 	Rev store.Revision `json:"-"`
 }
 
-// Config is a file's content that tasks are given.
+// Config is an unencrypted file for tasks.
 type Config struct {
 	ID      string           `json:"id"`
 	Created time.Time        `json:"created"`
@@ -140,6 +139,6 @@ type Config struct {
 // Node is a host as the scheduler sees it.
 type Node struct {
 	swarm.Node
-	// Volumes are the named volumes whose content lies on the host.
+	// Volumes are the named volumes stored on the host.
 	Volumes []string
 }

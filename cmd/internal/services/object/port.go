@@ -10,10 +10,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// KeyPorts is followed by a node's ID: the ClosedPorts there, if there are any.
+// KeyPorts, followed by a node ID, holds that node's ClosedPorts, if any.
 const KeyPorts = "task-ports/"
 
-// ClosedPort is a port that all hosts have for a service, but for one, where something else has it.
+// ClosedPort is an ingress port that one host could not open, because it is in use there.
 type ClosedPort struct {
 	Service string `json:"service"` // name
 	Port    string `json:"port"`    // 80/tcp
@@ -22,7 +22,7 @@ type ClosedPort struct {
 	Node string `json:"-"` // of the key
 }
 
-// ClosedPorts are those of all hosts.
+// ClosedPorts returns the closed ports of all hosts.
 func ClosedPorts(ctx context.Context, s store.Store) (out []ClosedPort, err error) {
 	pairs, _, err := s.Range(ctx, KeyPorts, false)
 	if err != nil {

@@ -11,35 +11,35 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Where the store has what this package describes, each followed by an ID.
+// Key prefixes in the store, each followed by an ID.
 const (
 	KeyService = "service/"
 	KeyTask    = "task/"
 	KeyStatus  = "task-status/"
 	KeySecret  = "secret/"
 	KeyConfig  = "config/"
-	// KeyVolumes is followed by a node's ID: the names of the volumes whose content lies there.
+	// KeyVolumes, followed by a node ID, holds the names of that node's volumes.
 	KeyVolumes = "task-volumes/"
-	// KeyConfigData is followed by a config's ID, too. Its data lies there as it is: with the rest, as JSON, the largest would
-	// not fit into a transaction.
+	// KeyConfigData, followed by a config ID, holds the raw data. Encoded as JSON, the largest config would not fit in
+	// a transaction.
 	KeyConfigData = "config-data/"
 )
 
-// KeyNames is written by every change of services', secrets' and configs' names and of published ports. A transaction
-// on the condition that it has not changed has seen all that there are.
+// KeyNames is rewritten by every change to the names of services, secrets or configs, or to published ports. A
+// condition on its revision makes a uniqueness check atomic.
 const KeyNames = "service-names"
 
-// Services are all services, as this host's replica of the store has them, or as the leader says now (fresh).
+// Services returns all services from the local replica, or from the leader if fresh is set.
 func Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error) {
 	return list(ctx, s, KeyService, fresh, func(v *Service, p store.Pair) { v.Rev = p.Rev })
 }
 
-// Secrets are all secrets.
+// Secrets returns all secrets.
 func Secrets(ctx context.Context, s store.Store, fresh bool) ([]*Secret, error) {
 	return list(ctx, s, KeySecret, fresh, func(v *Secret, p store.Pair) { v.Rev = p.Rev })
 }
 
-// Configs are all configs.
+// Configs returns all configs with their data.
 func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) {
 	configs, err := list(ctx, s, KeyConfig, fresh, func(v *Config, p store.Pair) { v.Rev = p.Rev })
 	if err != nil {
@@ -60,11 +60,11 @@ func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) 
 		c.Spec.Data = data[c.ID]
 	}
 
-	// One without data has been removed while it was read: none is empty.
+	// Configs are never empty, so one without data was removed between the two reads.
 	return slices.DeleteFunc(configs, func(c *Config) bool { return len(c.Spec.Data) == 0 }), nil
 }
 
-// Tasks are all tasks with what their hosts say of them.
+// Tasks returns all tasks with their statuses.
 func Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
 	statuses, err := list(ctx, s, KeyStatus, fresh, func(v *keyed, p store.Pair) { v.id, v.Rev = p.Key[len(KeyStatus):], p.Rev })
 	if err != nil {
@@ -80,7 +80,7 @@ func Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
 		byID[st.id] = st.Status
 	}
 	for _, t := range tasks {
-		if st := byID[t.ID]; st.Node == t.Node { // no other host may speak for it
+		if st := byID[t.ID]; st.Node == t.Node { // only the assigned host's status counts
 			t.Status = st
 		}
 	}

@@ -10,22 +10,21 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// What a View is made of lies below these two.
+// The prefixes to watch for a View.
 const (
 	PrefixServices = KeyService
 	PrefixTasks    = "task"
 )
 
-// View is a copy of all services and tasks that changes of the store bring up to date one by one: with hundreds of tasks,
-// reading all of them at every change would cost more than the change. What it holds is never changed in place, so a
-// caller may keep it.
+// View is a cache of services and tasks that is updated from store events, because rereading hundreds of tasks on every
+// change is too slow. Its objects are never modified in place, so callers may keep them.
 type View struct {
 	Services map[string]*Service
 	Tasks    map[string]*Task
 	Volumes  map[string][]string // names, by node
-	Ports    map[string]bool     // nodes with ports that are not open there
+	Ports    map[string]bool     // nodes that have closed ports
 
-	statuses map[string]Status // by task, also of those that are not known yet
+	statuses map[string]Status // by task ID, including tasks not seen yet
 }
 
 // NewView returns an empty view.
@@ -33,7 +32,7 @@ func NewView() *View {
 	return &View{Services: map[string]*Service{}, Tasks: map[string]*Task{}, Volumes: map[string][]string{}, Ports: map[string]bool{}, statuses: map[string]Status{}}
 }
 
-// Apply takes over changes of the store, and returns the IDs of the tasks that they concern.
+// Apply applies store events, and returns the IDs of the affected tasks.
 func (v *View) Apply(batch []store.Event) (tasks []string, err error) {
 	for _, ev := range batch {
 		key := ev.Pair.Key
@@ -105,7 +104,7 @@ func (v *View) applyVolumes(node string, ev store.Event) error {
 	return nil
 }
 
-// joinStatus gives a task what its host says of it. No other host may speak for it.
+// joinStatus attaches a task's status, if it comes from the assigned host.
 func (v *View) joinStatus(id string) {
 	t := v.Tasks[id]
 	if t == nil {
@@ -120,7 +119,7 @@ func (v *View) joinStatus(id string) {
 	v.Tasks[id] = &changed
 }
 
-// Orphans are the statuses that no task has: those that a host wrote while its task was removed.
+// Orphans returns the IDs of statuses without a task, written while the task was being deleted.
 func (v *View) Orphans() []string {
 	var ids []string
 	for id := range v.statuses {

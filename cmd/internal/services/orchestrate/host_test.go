@@ -37,7 +37,7 @@ func TestHostDown(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v1:running 2:n2:v1:running 3:n3:v1:running") // the newest has ended
 }
 
-// A daemon's restart or upgrade costs no task, whoever leads meanwhile. One that stays away does.
+// A daemon restart or upgrade replaces no task, even if the leader changes. A longer outage does.
 func TestDaemonDown(t *testing.T) {
 	w := newSim(t, 2)
 	w.create("web", 2)

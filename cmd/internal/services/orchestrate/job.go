@@ -11,7 +11,7 @@ func isJob(s *object.Service) bool {
 	return s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil
 }
 
-// iteration is the run of the job that counts. Each spec has one of its own.
+// iteration returns the job's current iteration. Each new spec starts one.
 func iteration(s *object.Service) uint64 {
 	if s.Job == nil {
 		return 0
@@ -19,18 +19,19 @@ func iteration(s *object.Service) uint64 {
 	return s.Job.JobIteration.Index
 }
 
-// current reports whether the task belongs to the job's present run.
+// current reports whether the task belongs to the job's current iteration.
 func current(s *object.Service, t *object.Task) bool {
 	return t.Iteration != nil && t.Iteration.Index == iteration(s)
 }
 
-// done reports whether the task has done its part of a job.
+// done reports whether a job's task has completed.
 func done(t *object.Task) bool {
 	return t.Desired == swarm.TaskStateComplete && t.State() == swarm.TaskStateComplete
 }
 
-// run returns the tasks of the job's present run. Those of earlier ones end, and the last few are remembered.
-func (p *plan) run(s *object.Service, tasks []*object.Task) []*object.Task {
+// currentTasks returns the tasks of the current iteration. It removes older tasks, except the ended ones of the last
+// few iterations.
+func (p *plan) currentTasks(s *object.Service, tasks []*object.Task) []*object.Task {
 	if s.Job == nil {
 		s.Job = &swarm.JobStatus{LastExecution: p.Now}
 		p.changed = true
@@ -49,7 +50,7 @@ func (p *plan) run(s *object.Service, tasks []*object.Task) []*object.Task {
 	return now
 }
 
-// replicatedJob returns the slots that have begun, and as many more as may run at the same time. They count from 0.
+// replicatedJob returns the started slots, plus new ones up to MaxConcurrent. Job slots count from 0.
 func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 	atOnce, total := 1, 0
 	if n := s.Spec.Mode.ReplicatedJob.MaxConcurrent; n != nil {
@@ -60,7 +61,7 @@ func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 		total = int(*n)
 	}
 
-	slots := slotsOf(p.run(s, tasks))
+	slots := slotsOf(p.currentTasks(s, tasks))
 	begun, busy := map[int]bool{}, 0
 	for _, sl := range slots {
 		begun[sl.number] = true
@@ -78,10 +79,10 @@ func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 	return slots
 }
 
-// globalJob returns a slot for each node that has to run the job, or has. Nodes that come later run it, too.
+// globalJob returns a slot for each eligible node, including nodes that joined after the job started.
 func (p *plan) globalJob(s *object.Service, tasks []*object.Task) []*slot {
 	on := map[string][]*object.Task{}
-	for _, t := range p.run(s, tasks) {
+	for _, t := range p.currentTasks(s, tasks) {
 		on[t.Host()] = append(on[t.Host()], t)
 	}
 

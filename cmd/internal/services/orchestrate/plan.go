@@ -12,46 +12,46 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// State is all that a decision follows from. Plan does not change what it points to.
+// State is the input of Plan, which does not modify it.
 type State struct {
 	Services []*object.Service
 	Tasks    []*object.Task
-	// Nodes are all members, those that are down included: the tasks of any other are given up. Without any, nothing is
-	// decided. The state of one whose daemon alone is down is unknown.
+	// Nodes lists all members, including those that are down. Tasks on other nodes are lost. If it is empty, Plan does
+	// nothing. A host that is up without its daemon has the state unknown.
 	Nodes []object.Node
 	Now   time.Time
 
-	// Since is how long this leader has seen the task (by its ID) in its present observed state.
-	// It begins at 0 for a new leader, and when the task's host goes down or returns: what is known then is from before.
+	// Since returns how long this leader has seen the task in its current state. It restarts at 0 for a new leader, and
+	// when the task's host goes down or returns, because the status may then be stale.
 	Since func(*object.Task) time.Duration
 	NewID func() string
 }
 
-// Changes are what the store lacks, as whole new values.
+// Changes are the objects to write and delete.
 type Changes struct {
 	Services []*object.Service
 	Tasks    []*object.Task
-	Delete   []string // tasks (IDs)
-	// Again is after what time to plan again though nothing has changed; 0: only when something has.
+	Delete   []string // task IDs
+	// Again is the delay after which to plan again even without a change, or 0.
 	Again time.Duration
 }
 
-// withoutDaemon is how long a host keeps its tasks though its daemon does not answer: a restart or an upgrade takes less.
-const withoutDaemon = time.Minute
+// daemonGrace is how long a host keeps its tasks while its daemon is down. A restart or upgrade takes less.
+const daemonGrace = time.Minute
 
-// What is lost for good: docker gives up a task whose node has been silent for this long.
-const giveUp = 24 * time.Hour
+// orphanAfter is how long a node may be down before its tasks are orphaned, as in docker.
+const orphanAfter = 24 * time.Hour
 
-// enough passes to come to rest from anywhere; each does what follows from the one before.
-const enough = 50
+// maxPasses is enough to reach a fixed point from any state.
+const maxPasses = 50
 
-// Plan says what has to be written so that the tasks become what the services ask for.
+// Plan returns the changes that move the tasks towards the services' specs.
 func Plan(s State) Changes {
 	if len(s.Nodes) == 0 {
 		return Changes{}
 	}
-	p := begin(s)
-	for range enough {
+	p := newPlan(s)
+	for range maxPasses {
 		if !p.pass() {
 			break
 		}
@@ -59,23 +59,23 @@ func Plan(s State) Changes {
 	return p.changes()
 }
 
-// plan is a State that is being changed: copies of its services and tasks.
+// plan holds working copies of a State's services and tasks.
 type plan struct {
 	State
 	services []*object.Service
 	tasks    map[string]*object.Task
-	given    map[string]*object.Task // the tasks as they were
+	given    map[string]*object.Task // the unmodified tasks
 	nodes    map[string]object.Node
 
-	compared map[versions]differences
-	hosts    *schedule.Scheduler
-	leaving  map[string]string // tasks (IDs) that have to leave their node, and why
-	turn     *object.Service   // whose replicas are being evened out
-	changed  bool              // by this pass
-	again    time.Duration
+	compared    map[versions]differences
+	hosts       *schedule.Scheduler
+	leaving     map[string]string // reasons by ID, for tasks that must leave their node
+	rebalancing *object.Service   // the one service being rebalanced
+	changed     bool              // by this pass
+	again       time.Duration
 }
 
-func begin(s State) *plan {
+func newPlan(s State) *plan {
 	p := &plan{
 		State: s, tasks: map[string]*object.Task{}, given: map[string]*object.Task{}, nodes: map[string]object.Node{},
 		compared: map[versions]differences{},
@@ -100,14 +100,14 @@ func begin(s State) *plan {
 	return p
 }
 
-// pass goes through everything once, and reports whether anything has changed.
+// pass reconciles every service once, and reports whether anything changed.
 func (p *plan) pass() bool {
 	p.changed, p.again = false, 0
 	tasks := p.sorted()
 	p.hosts = schedule.New(p.Nodes, tasks)
-	p.lose(tasks)
+	p.markLost(tasks)
 	p.findLeaving(tasks)
-	p.takeTurns()
+	p.pickRebalance()
 
 	of := map[string][]*object.Task{}
 	for _, t := range tasks {
@@ -141,7 +141,7 @@ func (p *plan) sorted() []*object.Task {
 	return tasks
 }
 
-// changes are the differences to the State that p began with.
+// changes returns the differences from the initial State.
 func (p *plan) changes() Changes {
 	c := Changes{Again: p.again}
 	for _, before := range p.State.Services {
@@ -164,7 +164,7 @@ func (p *plan) changes() Changes {
 	return c
 }
 
-// same reports whether nothing has changed of what Plan changes in a task that exists.
+// same compares the fields that Plan may change in an existing task.
 func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.For == b.For && a.Desired == b.Desired && a.Why == b.Why && a.Lost == b.Lost
 }
@@ -178,7 +178,7 @@ func (p *plan) desire(t *object.Task, d swarm.TaskState) {
 	}
 }
 
-// end has the task stop. One that never had a host is forgotten.
+// end shuts a task down, or deletes it if it was never assigned.
 func (p *plan) end(t *object.Task, why string) {
 	if t.Node == "" {
 		p.forget(t)
@@ -190,7 +190,7 @@ func (p *plan) end(t *object.Task, why string) {
 	p.desire(t, swarm.TaskStateShutdown)
 }
 
-// remove has the task stop, and be forgotten then.
+// remove marks a task to be stopped and then deleted.
 func (p *plan) remove(t *object.Task) { p.desire(t, swarm.TaskStateRemove) }
 
 func (p *plan) forget(t *object.Task) {
@@ -202,14 +202,14 @@ func (p *plan) forget(t *object.Task) {
 	p.changed = true
 }
 
-// look asks for another plan after d at the latest.
-func (p *plan) look(d time.Duration) {
+// replanAfter requests another plan within d.
+func (p *plan) replanAfter(d time.Duration) {
 	if d > 0 && (p.again == 0 || d < p.again) {
 		p.again = d
 	}
 }
 
-// since is how long the task has been seen in its state; no time at all if this plan has made it.
+// since returns how long the task has been in its state; 0 if this plan created it.
 func (p *plan) since(t *object.Task) time.Duration {
 	if t := p.given[t.ID]; t != nil {
 		return p.Since(t)
@@ -217,14 +217,13 @@ func (p *plan) since(t *object.Task) time.Duration {
 	return 0
 }
 
-// age is how long the task has existed, whatever is wrong with the clock of the leader that made it.
+// age returns how long the task has existed, even if the leader that created it had a fast clock.
 func (p *plan) age(t *object.Task) time.Duration { return max(p.Now.Sub(t.Created), p.since(t)) }
 
-// Where a task stands.
+// Predicates on tasks.
 
-// away reports whether the task's host is down, so that nobody knows how the task is. A host without a daemon runs its tasks
-// on, and has a while to bring the daemon back.
-func (p *plan) away(t *object.Task) bool {
+// unreachable reports whether the task's host is down, or has been without its daemon for daemonGrace.
+func (p *plan) unreachable(t *object.Task) bool {
 	if t.Node == "" {
 		return false
 	}
@@ -232,19 +231,19 @@ func (p *plan) away(t *object.Task) bool {
 	case swarm.NodeStateDown:
 		return true
 	case swarm.NodeStateUnknown:
-		wait := withoutDaemon - p.since(t)
-		p.look(wait)
+		wait := daemonGrace - p.since(t)
+		p.replanAfter(wait)
 		return wait <= 0
 	}
 	return false
 }
 
-// live reports whether the task is meant to run and has not ended, as far as anybody knows.
+// live reports whether the task is meant to run and is not known to have ended.
 func live(t *object.Task) bool { return t.Wanted() && !t.Ended() }
 
 func running(t *object.Task) bool { return t.State() == swarm.TaskStateRunning }
 
-// failed reports whether the task ended by itself, with exit code 0 too.
+// failed reports whether the task ended without being told to, even with exit code 0.
 func failed(t *object.Task) bool {
 	switch t.State() {
 	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected:
@@ -253,13 +252,13 @@ func failed(t *object.Task) bool {
 	return false
 }
 
-// lose gives up the tasks of hosts that are no members any more, or that have been silent for a day.
-func (p *plan) lose(tasks []*object.Task) {
+// markLost orphans the tasks of hosts that were removed, or have been down for orphanAfter.
+func (p *plan) markLost(tasks []*object.Task) {
 	for _, t := range tasks {
 		if t.Node == "" || t.Ended() {
 			continue
 		}
-		if _, member := p.nodes[t.Node]; member && !(p.away(t) && p.since(t) >= giveUp) {
+		if _, member := p.nodes[t.Node]; member && !(p.unreachable(t) && p.since(t) >= orphanAfter) {
 			continue
 		}
 		t.Lost = true
@@ -270,7 +269,7 @@ func (p *plan) lose(tasks []*object.Task) {
 	}
 }
 
-// findLeaving finds the tasks that their nodes are not to have any longer.
+// findLeaving finds the tasks whose node is drained or no longer satisfies them.
 func (p *plan) findLeaving(tasks []*object.Task) {
 	p.leaving = map[string]string{}
 	of := map[string]*object.Service{}
@@ -287,19 +286,19 @@ func (p *plan) findLeaving(tasks []*object.Task) {
 			p.leaving[t.ID] = ""
 			continue
 		}
-		if t.Desired == swarm.TaskStateReady { // it may wait for what another still uses
+		if t.Desired == swarm.TaskStateReady { // may be waiting for its predecessor's resources
 			continue
 		}
 
 		now := *t
 		if s := of[t.Service]; s != nil && (!unfinished(s) || !p.outdated(s, t)) {
-			now.Spec.Placement = s.Spec.TaskTemplate.Placement // which may have changed without the task's being replaced
+			now.Spec.Placement = s.Spec.TaskTemplate.Placement // placement can change without replacing the task
 		}
 		on[t.Node] = append(on[t.Node], &now)
 	}
 
 	for _, n := range p.Nodes {
-		for _, t := range schedule.Outgrown(n, on[n.ID]) {
+		for _, t := range schedule.Evictions(n, on[n.ID]) {
 			p.leaving[t.ID] = "assigned node no longer meets constraints"
 		}
 	}

@@ -7,17 +7,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// rebalance moves one replica of a service that asks for it to a node that has fewer, as an update with start-first would.
-// When none would be better off, or one has failed to come up, it is over.
+// rebalance moves one replica to a less loaded node, start-first. It clears the request once no move helps or one has
+// failed.
 func (p *plan) rebalance(s *object.Service, slots []*slot) {
-	if s != p.turn || slices.ContainsFunc(slots, func(sl *slot) bool { return sl.heir != nil || sl.more }) {
+	if s != p.rebalancing || slices.ContainsFunc(slots, func(sl *slot) bool { return sl.successor != nil || sl.duplicates }) {
 		return
 	}
 
 	if s.Spec.Mode.Global == nil && !slices.ContainsFunc(slots, failedMove) {
 		for _, sl := range slots {
-			if serves(sl) && p.better(sl.head) {
-				p.follow(s, sl, true)
+			if serves(sl) && p.moveHelps(sl.head) {
+				p.addSuccessor(s, sl, true)
 				return
 			}
 		}
@@ -26,11 +26,12 @@ func (p *plan) rebalance(s *object.Service, slots []*slot) {
 	p.changed = true
 }
 
-// takeTurns chooses one of the services that ask for it, so that one replica moves at a time. An update goes first.
-func (p *plan) takeTurns() {
-	p.turn = nil
+// pickRebalance selects one service to rebalance, so that only one replica moves at a time. It skips services that are
+// updating.
+func (p *plan) pickRebalance() {
+	p.rebalancing = nil
 	if i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.Rebalance && !underway(s) }); i >= 0 {
-		p.turn = p.services[i]
+		p.rebalancing = p.services[i]
 	}
 }
 
@@ -39,9 +40,9 @@ func failedMove(sl *slot) bool {
 	return sl.head != nil && last.Replaces == sl.head.ID && failed(last)
 }
 
-// better reports whether there is a node where the task would be among fewer of its service, or of all. Each move makes the
-// numbers more even, so there is a last one.
-func (p *plan) better(t *object.Task) bool {
+// moveHelps reports whether moving the task would even out the task counts of its service, or else the totals. Each
+// move is a strict improvement, so rebalancing terminates.
+func (p *plan) moveHelps(t *object.Task) bool {
 	if schedule.KeepsData(t) {
 		return false
 	}

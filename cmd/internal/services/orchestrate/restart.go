@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// restartDelay is how long after a task's end the next one starts.
+// restartDelay returns the delay between a task's end and its successor's start.
 func restartDelay(spec swarm.TaskSpec) time.Duration {
 	if r := spec.RestartPolicy; r != nil && r.Delay != nil {
 		return *r.Delay
@@ -31,7 +31,7 @@ func maxAttempts(spec swarm.TaskSpec) int {
 	return 0
 }
 
-// finished reports whether the restart policy leaves the slot as it is: its last task is gone and gets no successor.
+// finished reports whether the restart policy gives the slot's last task no successor.
 func finished(sl *slot) bool {
 	last := sl.newest()
 	if last == nil {
@@ -53,20 +53,20 @@ func finished(sl *slot) bool {
 	return failed(last) && exhausted(sl, last)
 }
 
-// tooSoon reports whether the slot's last task came to nothing within its own delay, as one does whose image does not exist. The
-// next waits until that is over: it is prepared at once, and they would follow each other without a pause.
+// tooSoon reports whether the slot's last task failed before its own delay ran out, for example on a missing image. The
+// next task must wait for the rest of it: tasks are prepared immediately, and would otherwise fail in a tight loop.
 func (p *plan) tooSoon(s *object.Service, sl *slot) bool {
 	last := sl.newest()
 	if last == nil || !failed(last) || p.outdated(s, last) {
 		return false
 	}
 	wait := last.Delay - p.age(last)
-	p.look(wait)
+	p.replanAfter(wait)
 	return wait > 0
 }
 
-// exhausted reports whether the slot's last task has been started again as often as its policy allows. Every earlier end
-// of the same version was followed by a start.
+// exhausted reports whether the slot has used up MaxAttempts. Each earlier failure of the same version counts as one
+// restart.
 func exhausted(sl *slot, last *object.Task) bool {
 	limit := maxAttempts(last.Spec)
 	if limit == 0 {
@@ -86,14 +86,14 @@ func exhausted(sl *slot, last *object.Task) bool {
 	return starts >= limit
 }
 
-// How many tasks of a slot docker remembers.
+// history is the number of tasks that docker retains per slot.
 const history = 5
 
-// forgetOld drops the slot's oldest tasks, as many as are too many, if they have ended.
-func (p *plan) forgetOld(s *object.Service, sl *slot) {
+// pruneHistory deletes the slot's oldest ended tasks beyond the limit.
+func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 	limit := history
 	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
-		limit = n + 1 // by which the attempts are counted
+		limit = n + 1 // exhausted counts attempts from the history
 	}
 
 	left := 0

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// service brings one service's tasks a step nearer to what it asks for.
+// service runs one reconciliation pass over a service.
 func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	before := p.changed
 	p.changed = false
@@ -28,21 +28,21 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	}
 
 	for _, sl := range slots {
-		p.tend(s, sl)
+		p.reconcileSlot(s, sl)
 	}
-	if !p.changed && !isJob(s) { // what follows counts slots, and needs them as they will be
+	if !p.changed && !isJob(s) { // these count slots, so the slots must have settled
 		p.update(s, slots)
 		p.rebalance(s, slots)
 	}
 	for _, sl := range slots {
-		p.forgetOld(s, sl)
+		p.pruneHistory(s, sl)
 	}
 	p.changed = p.changed || before
 }
 
-// tend looks after one slot, whatever the service's other slots are like.
-func (p *plan) tend(s *object.Service, sl *slot) {
-	p.lookInto(s, sl)
+// reconcileSlot handles one slot, independently of the others.
+func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
+	p.classify(s, sl)
 	if sl.head == nil {
 		if !finished(sl) && !p.tooSoon(s, sl) {
 			p.fill(s, sl)
@@ -53,11 +53,11 @@ func (p *plan) tend(s *object.Service, sl *slot) {
 	p.handOver(s, sl)
 	if live(sl.head) {
 		p.start(s, sl.head)
-		p.leave(s, sl)
+		p.evict(s, sl)
 	}
 }
 
-// replicated returns the service's slots, as many as it wants.
+// replicated returns one slot per desired replica.
 func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	want := 1
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
@@ -67,7 +67,7 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	slots := slotsOf(tasks)
 	if len(slots) > want {
 		var over []*slot
-		slots, over = p.cut(slots, want)
+		slots, over = p.scaleDown(slots, want)
 		for _, sl := range over {
 			for _, t := range sl.tasks {
 				p.remove(t)
@@ -87,7 +87,7 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	return slots
 }
 
-// slotsOf groups tasks by their slots' numbers, the lowest first. Those that are to be forgotten are in none.
+// slotsOf groups tasks by slot number, in ascending order. It skips tasks marked for removal.
 func slotsOf(tasks []*object.Task) []*slot {
 	var slots []*slot
 	at := map[int]*slot{}
@@ -105,13 +105,13 @@ func slotsOf(tasks []*object.Task) []*slot {
 	return slots
 }
 
-// cut chooses the slots that stay when there are fewer. Those go first that do not run, of them those without a host; then,
-// as docker has it, those whose node has the most, so that the rest is even, and the highest numbers.
-func (p *plan) cut(slots []*slot, want int) (stay, over []*slot) {
+// scaleDown chooses the slots to keep. It drops unassigned slots first, then those that are not running. Among equals
+// it follows docker: slots on the fullest nodes, then the highest numbers.
+func (p *plan) scaleDown(slots []*slot, want int) (stay, over []*slot) {
 	type place struct {
 		*slot
-		task  *object.Task // that stands for the slot
-		nth   int          // of the service on its node
+		task  *object.Task // represents the slot
+		nth   int          // position among the service's slots on its node
 		worth int
 	}
 
@@ -119,14 +119,14 @@ func (p *plan) cut(slots []*slot, want int) (stay, over []*slot) {
 	for _, sl := range slots {
 		pl := place{slot: sl, task: sl.newest()}
 		for _, t := range sl.tasks {
-			if live(t) && !p.away(t) && (running(t) || !running(pl.task)) {
+			if live(t) && !p.unreachable(t) && (running(t) || !running(pl.task)) {
 				pl.task = t
 			}
 		}
 		if pl.task.Node != "" {
 			pl.worth = 1
 		}
-		if running(pl.task) && pl.task.Wanted() && !p.away(pl.task) {
+		if running(pl.task) && pl.task.Wanted() && !p.unreachable(pl.task) {
 			pl.worth = 2
 		}
 		places = append(places, pl)
@@ -150,7 +150,7 @@ func (p *plan) cut(slots []*slot, want int) (stay, over []*slot) {
 	return stay, over
 }
 
-// first orders those for which something holds before the others.
+// first orders true before false.
 func first(a, b bool) int {
 	switch {
 	case a == b:
@@ -161,7 +161,7 @@ func first(a, b bool) int {
 	return 1
 }
 
-// global returns a slot for each node that is to have a task now. On a paused node, or one that is down, all stays as it is.
+// global returns a slot for each eligible node. Tasks on paused or down nodes are left alone.
 func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 	on := map[string][]*object.Task{}
 	for _, t := range tasks {
@@ -183,7 +183,7 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 				}
 			}
 		case n.Spec.Availability == swarm.NodeAvailabilityPause:
-			p.lookInto(s, sl)
+			p.classify(s, sl)
 		default:
 			slots = append(slots, sl)
 		}

@@ -178,7 +178,7 @@ func (w *sim) apply(c Changes) {
 	w.writes += len(c.Tasks) + len(c.Services) + len(c.Delete)
 }
 
-// step lets a second pass: each host takes each of its tasks one state further, and tells.
+// step advances time by a second. Each host advances its tasks by one state and reports them.
 func (w *sim) step() {
 	w.Helper()
 	w.now = w.now.Add(time.Second)

@@ -12,25 +12,25 @@ import (
 )
 
 const (
-	// patience is how long a task waits for the end of the one that it replaces.
-	patience = time.Minute
-	// settled is how long a host has been back before it is believed what it said of its tasks when it was last heard.
-	settled = 5 * time.Second
+	// predecessorTimeout is how long a task waits for the task that it replaces to end.
+	predecessorTimeout = time.Minute
+	// settleTime is how long a host must be back before its task statuses are trusted again.
+	settleTime = 5 * time.Second
 )
 
-// slot is one place of a service.
+// slot is one replica of a service, or one node of a global service.
 type slot struct {
 	number int
-	node   string         // the one host that it is for, if the service is global
-	tasks  []*object.Task // that were ever in it and are not forgotten, the oldest first
+	node   string         // set for a global service
+	tasks  []*object.Task // including history, oldest first
 
-	head *object.Task // is meant to run; nil: none is
-	heir *object.Task // is to follow head
-	away *object.Task // is meant to run, but its host is down
-	more bool         // there are other heads, of which one has to go before anything else begins
+	head        *object.Task // the task that is meant to run, if any
+	successor   *object.Task // will replace head
+	unreachable *object.Task // meant to run, but its host is down
+	duplicates  bool         // there are several heads; resolve that before starting anything
 }
 
-// newest is the last task of the slot.
+// newest returns the slot's latest task, or nil.
 func (sl *slot) newest() *object.Task {
 	if len(sl.tasks) == 0 {
 		return nil
@@ -38,55 +38,55 @@ func (sl *slot) newest() *object.Task {
 	return sl.tasks[len(sl.tasks)-1]
 }
 
-// lookInto finds out who is in the slot. What has ended is no longer meant to run, and of several heads one stays.
-func (p *plan) lookInto(s *object.Service, sl *slot) {
+// classify finds the slot's head and successor. It shuts down ended tasks and duplicates.
+func (p *plan) classify(s *object.Service, sl *slot) {
 	var present []*object.Task
-	sl.head, sl.heir, sl.away, sl.more = nil, nil, nil, false
+	sl.head, sl.successor, sl.unreachable, sl.duplicates = nil, nil, nil, false
 	for _, t := range sl.tasks {
 		switch {
 		case !t.Wanted() || done(t) || p.tasks[t.ID] == nil:
 		case t.Ended():
 			p.desire(t, swarm.TaskStateShutdown)
-		case p.away(t):
-			sl.away = t
+		case p.unreachable(t):
+			sl.unreachable = t
 		default:
 			present = append(present, t)
 		}
 	}
 
-	if slices.ContainsFunc(sl.tasks, done) { // and this one, too, ran on a host that had been down
+	if slices.ContainsFunc(sl.tasks, done) { // the job is done; any other task is a duplicate
 		for _, t := range present {
 			p.end(t, "")
 		}
 		return
 	}
 
-	var heads, heirs []*object.Task
+	var heads, successors []*object.Task
 	for _, t := range present {
 		if slices.ContainsFunc(present, func(o *object.Task) bool { return o.ID == t.Replaces }) {
-			heirs = append(heirs, t)
+			successors = append(successors, t)
 		} else {
 			heads = append(heads, t)
 		}
 	}
 
 	if len(heads) > 0 {
-		sl.head, sl.more = p.choose(s, heads), len(heads) > 1
+		sl.head, sl.duplicates = p.choose(s, heads), len(heads) > 1
 	}
 
-	for _, t := range heirs {
+	for _, t := range successors {
 		if t.Replaces != sl.head.ID {
 			continue
 		}
-		if sl.heir != nil { // its host was down when it got a successor
-			p.end(sl.heir, "")
+		if sl.successor != nil { // it was itself replaced while its host was down
+			p.end(sl.successor, "")
 		}
-		sl.heir = t
+		sl.successor = t
 	}
 }
 
-// choose returns the head that stays of several, which there are when a host returns whose tasks had been replaced: the
-// newest spec's, and of two that run the older. The others end once that one is known to run.
+// choose picks one of several heads, which occur when a host returns after its tasks were replaced. It prefers the
+// current spec, then a running task, then the oldest. It stops the others once the winner is known to run.
 func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 	rank := func(t *object.Task) int {
 		r := 0
@@ -103,8 +103,8 @@ func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 		return stays
 	}
 
-	if wait := settled - p.since(stays); wait > 0 {
-		p.look(wait)
+	if wait := settleTime - p.since(stays); wait > 0 {
+		p.replanAfter(wait)
 		return stays
 	}
 	for _, t := range heads {
@@ -115,25 +115,25 @@ func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 	return stays
 }
 
-// handOver goes on with the replacement of a slot's head by its heir.
+// handOver advances the replacement of a slot's head by its successor.
 func (p *plan) handOver(s *object.Service, sl *slot) {
-	head, heir := sl.head, sl.heir
-	if heir == nil {
+	head, successor := sl.head, sl.successor
+	if successor == nil {
 		return
 	}
 	why, leaving := p.leaving[head.ID]
-	reason, lost := p.leaving[heir.ID]
+	reason, lost := p.leaving[successor.ID]
 
 	switch {
-	case !running(heir) && (lost || p.outdated(s, heir)): // its host goes, or there is a newer spec: begin anew
-		p.end(heir, reason)
-		sl.heir = nil
-	case heir.Node == "":
-		p.place(heir, head, !stopFirst(s) || leaving)
-		if heir.Node == "" && leaving { // nothing is better than staying
+	case !running(successor) && (lost || p.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
+		p.end(successor, reason)
+		sl.successor = nil
+	case successor.Node == "":
+		p.place(successor, head, !stopFirst(s) || leaving)
+		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			p.end(head, why)
 		}
-	case running(heir), heir.Desired == swarm.TaskStateReady && (prepared(heir) || !running(head)):
+	case running(successor), successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
 		p.end(head, why)
 	}
 }
@@ -142,10 +142,10 @@ func prepared(t *object.Task) bool {
 	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateReady)
 }
 
-// start has a head run that has only been prepared, when its delay is over and the task before it has ended.
+// start lets a prepared head run, once its delay has passed and its predecessor has ended.
 func (p *plan) start(s *object.Service, head *object.Task) {
 	before := p.tasks[head.Replaces]
-	if before != nil && (before.Ended() || p.away(before)) {
+	if before != nil && (before.Ended() || p.unreachable(before)) {
 		before = nil
 	}
 	if head.Node == "" {
@@ -156,35 +156,35 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 		return
 	}
 	if wait := head.Delay - p.age(head); wait > 0 {
-		p.look(wait)
+		p.replanAfter(wait)
 		return
 	}
 
 	if before != nil {
-		if schedule.KeepsData(head) || !prepared(head) { // two at once would spoil the data
+		if schedule.KeepsData(head) || !prepared(head) { // two at once would corrupt the data
 			return
 		}
-		if wait := patience - p.since(head); wait > 0 {
-			p.look(wait)
+		if wait := predecessorTimeout - p.since(head); wait > 0 {
+			p.replanAfter(wait)
 			return
 		}
 	}
-	p.desire(head, meant(s))
+	p.desire(head, targetState(s))
 }
 
-// meant is the state that a service's tasks are to reach.
-func meant(s *object.Service) swarm.TaskState {
+// targetState returns the desired state of a service's started tasks.
+func targetState(s *object.Service) swarm.TaskState {
 	if isJob(s) {
 		return swarm.TaskStateComplete
 	}
 	return swarm.TaskStateRunning
 }
 
-// fill puts a task into a slot where nobody is.
+// fill creates a task for a slot without a head.
 func (p *plan) fill(s *object.Service, sl *slot) {
 	last := sl.newest()
 	t := p.create(s, sl)
-	if last == nil || last == sl.away { // if that one runs after all, the two are equals
+	if last == nil || last == sl.unreachable { // if last is still running, choose resolves the duplicate
 		p.place(t, nil, true)
 		return
 	}
@@ -199,32 +199,32 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 	p.place(t, last, false)
 }
 
-// follow gives the slot's head an heir.
-func (p *plan) follow(s *object.Service, sl *slot, startFirst bool) {
-	sl.heir = p.create(s, sl)
-	sl.heir.Replaces = sl.head.ID
+// addSuccessor creates a task to replace the slot's head.
+func (p *plan) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
+	sl.successor = p.create(s, sl)
+	sl.successor.Replaces = sl.head.ID
 	if !startFirst {
-		sl.heir.Desired = swarm.TaskStateReady
+		sl.successor.Desired = swarm.TaskStateReady
 	}
-	p.place(sl.heir, sl.head, startFirst)
+	p.place(sl.successor, sl.head, startFirst)
 }
 
-// retry reports whether the head may be given an heir now. After one that failed there is a delay, as between restarts.
-func (p *plan) retry(s *object.Service, sl *slot) bool {
+// mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
+func (p *plan) mayRetry(s *object.Service, sl *slot) bool {
 	last := sl.newest()
 	if last.Replaces != sl.head.ID || !failed(last) || p.outdated(s, last) {
 		return true
 	}
 	wait := restartDelay(last.Spec) - p.since(last)
-	p.look(wait)
+	p.replanAfter(wait)
 	return wait <= 0
 }
 
-// create makes a task of the service's present spec. It has no host yet.
+// create adds an unassigned task with the service's current spec.
 func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	t := &object.Task{
 		ID: p.NewID(), Service: s.ID, Name: s.Spec.Name, Created: p.Now, Slot: sl.number, For: sl.node,
-		Spec: s.Spec.TaskTemplate, Version: s.Version, Labels: s.Spec.Labels, Endpoint: s.Endpoint, Desired: meant(s),
+		Spec: s.Spec.TaskTemplate, Version: s.Version, Labels: s.Spec.Labels, Endpoint: s.Endpoint, Desired: targetState(s),
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}
@@ -238,8 +238,8 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	return t
 }
 
-// place looks for a host. With startFirst, t runs beside before, the task that it replaces. If no host can have both, or
-// if not startFirst, what before uses is free for t, which then starts when before has ended.
+// place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
+// may reuse the resources of before, and waits for it to end.
 func (p *plan) place(t, before *object.Task, startFirst bool) {
 	if startFirst && (before == nil || !schedule.KeepsData(t)) {
 		if p.assign(t); t.Node != "" || before == nil {
@@ -273,14 +273,14 @@ func (p *plan) assign(t *object.Task) {
 	}
 }
 
-// leave has the slot's head replaced if its node is not to have it any longer.
-func (p *plan) leave(s *object.Service, sl *slot) {
+// evict replaces the slot's head if it must leave its node.
+func (p *plan) evict(s *object.Service, sl *slot) {
 	why, leaving := p.leaving[sl.head.ID]
 	switch {
-	case !leaving || sl.heir != nil || sl.more:
+	case !leaving || sl.successor != nil || sl.duplicates:
 	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone, !running(sl.head):
 		p.end(sl.head, why)
-	case p.retry(s, sl):
-		p.follow(s, sl, true)
+	case p.mayRetry(s, sl):
+		p.addSuccessor(s, sl, true)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// differences are in what ways the tasks of one version of a service are not what its present spec makes.
+// differences records how one version of a service differs from its current spec.
 type differences struct {
-	task      bool // in more than where they may run
+	task      bool // in anything but placement
 	placement bool
 	endpoint  bool
 }
@@ -24,8 +24,8 @@ type versions struct {
 	was, now uint64
 }
 
-// outdated reports whether an update has to replace the task. A service's labels, replicas and configuration of updates are
-// no reason, and neither are constraints that the task's node meets.
+// outdated reports whether an update must replace the task. Changes to service labels, replicas and update config do
+// not count, nor do constraints that the task's node meets.
 func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 	if t.Version == s.Version {
 		return false
@@ -54,12 +54,12 @@ func compare(s *object.Service, t *object.Task) differences {
 	d := differences{placement: !equal(now.Placement, was.Placement)}
 	now.Placement, was.Placement = nil, nil
 	d.task = !equal(now, was)
-	d.endpoint = !equal(reach(s.Endpoint), reach(t.Endpoint))
+	d.endpoint = !equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
 	return d
 }
 
-// reach is what an endpoint's users see of it, with docker's defaults said.
-func reach(e swarm.Endpoint) swarm.EndpointSpec {
+// endpointSpec returns an endpoint's spec with docker's defaults filled in.
+func endpointSpec(e swarm.Endpoint) swarm.EndpointSpec {
 	spec := swarm.EndpointSpec{Mode: cmp.Or(e.Spec.Mode, swarm.ResolutionModeVIP), Ports: slices.Clone(e.Spec.Ports)}
 	for i, port := range spec.Ports {
 		spec.Ports[i].Protocol = cmp.Or(port.Protocol, network.TCP)
@@ -68,8 +68,7 @@ func reach(e swarm.Endpoint) swarm.EndpointSpec {
 	return spec
 }
 
-// equal compares as docker does, which stores neither empty objects nor empty lists: a client that sends them where another
-// leaves them out has changed nothing.
+// equal treats empty objects and lists as absent, as docker does.
 func equal(a, b any) bool { return reflect.DeepEqual(a, b) || reflect.DeepEqual(plain(a), plain(b)) }
 
 func plain(v any) any {
@@ -84,7 +83,7 @@ func plain(v any) any {
 	return strip(out)
 }
 
-// strip takes away what is empty; nil: all of it is.
+// strip recursively removes empty objects and lists. It returns nil if nothing is left.
 func strip(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

@@ -10,20 +10,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// progress is how far an update has come, as it follows from the slots' tasks.
+// progress is the state of an update, derived from the slots' tasks.
 type progress struct {
-	old     []*slot        // still have a task of an earlier spec, and no successor has been tried
-	retried []*slot        // the same, but one has been tried and has failed
-	tried   []*object.Task // the first task of the present version in each slot where it replaces another
-	failed  []*object.Task // those of tried that ended before they ran, or soon after
-	under   int            // slots that an earlier update, or a move, has left without a task that runs, or with two
+	old          []*slot        // outdated, with no successor attempted
+	retried      []*slot        // outdated, with a failed successor
+	tried        []*object.Task // each slot's first replacement of the current version
+	failed       []*object.Task // those in tried that failed before or during the monitor period
+	inTransition int            // slots still in transition from an earlier update or move
 }
 
 func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration) progress {
 	var pr progress
 	for _, sl := range slots {
 		i := slices.IndexFunc(sl.tasks, func(t *object.Task) bool {
-			stopped := !t.Wanted() && !failed(t) && t.Status.Started.IsZero() // before it was known if it comes up
+			stopped := !t.Wanted() && !failed(t) && t.Status.Started.IsZero() // shut down before its outcome was known
 			return t.Version == s.Version && t.Replaces != "" && p.tasks[t.ID] != nil && !stopped
 		})
 		if i >= 0 {
@@ -38,10 +38,10 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if last == nil {
 			last = sl.newest()
 		}
-		if i < 0 && sl.head != nil && (sl.heir != nil || last.Replaces != "" && last.Delay == 0 && !running(last) && !p.outdated(s, last)) {
-			pr.under++
+		if i < 0 && sl.head != nil && (sl.successor != nil || last.Replaces != "" && last.Delay == 0 && !running(last) && !p.outdated(s, last)) {
+			pr.inTransition++
 		}
-		if last == nil || last == sl.away || sl.heir != nil || !p.outdated(s, last) {
+		if last == nil || last == sl.unreachable || sl.successor != nil || !p.outdated(s, last) {
 			continue
 		}
 
@@ -54,14 +54,14 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 	return pr
 }
 
-// update replaces what is outdated, a few slots at a time, and ends, pauses or undoes the update when it is time to.
+// update replaces outdated tasks a few slots at a time, and completes, pauses or rolls back the update.
 func (p *plan) update(s *object.Service, slots []*slot) {
 	c := updateConfig(s)
 	pr := p.progress(s, slots, c.Monitor)
 
 	if underway(s) {
-		if t := tooMany(pr, c); t != nil {
-			p.giveIn(s, c.FailureAction, t)
+		if t := tooManyFailures(pr, c); t != nil {
+			p.abortUpdate(s, c.FailureAction, t)
 			return
 		}
 		if len(pr.old) == 0 {
@@ -87,7 +87,7 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 
 	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(!serves(a), !serves(b)) })
 	for _, sl := range pr.old {
-		if sl.head != nil && sl.head.Node == "" { // it waits, perhaps for just this update
+		if sl.head != nil && sl.head.Node == "" { // pending, so replacing it costs no capacity
 			p.replace(s, sl)
 		} else if free > 0 {
 			p.replace(s, sl)
@@ -98,28 +98,30 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 
 func serves(sl *slot) bool { return sl.head != nil && running(sl.head) }
 
-// busy counts the slots whose successor has not come up yet, or has within the delay.
+// busy counts the slots whose successor is still starting, or started less than delay ago.
 func (p *plan) busy(pr progress, delay time.Duration) int {
-	n := pr.under
+	n := pr.inTransition
 	for _, t := range pr.tried {
-		if !tried(t) {
+		if !outcomeKnown(t) {
 			n++
 		} else if wait := delay - p.since(t); wait > 0 {
 			n++
-			p.look(wait)
+			p.replanAfter(wait)
 		}
 	}
 	return n
 }
 
-// tried reports whether it is known if the task comes up.
-func tried(t *object.Task) bool { return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) }
+// outcomeKnown reports whether the task has started running or has ended.
+func outcomeKnown(t *object.Task) bool {
+	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning)
+}
 
 // replace gives the slot a task of the present spec.
 func (p *plan) replace(s *object.Service, sl *slot) {
 	switch {
-	case sl.more:
-	case sl.head == nil: // the last one has ended, and was not to be started again
+	case sl.duplicates:
+	case sl.head == nil: // the last task ended, and its policy did not restart it
 		last := sl.newest()
 		t := p.create(s, sl)
 		t.Replaces = last.ID
@@ -130,13 +132,13 @@ func (p *plan) replace(s *object.Service, sl *slot) {
 		t.Replaces = last.ID
 		p.forget(last)
 		p.assign(t)
-	case p.retry(s, sl):
-		p.follow(s, sl, !stopFirst(s))
+	case p.mayRetry(s, sl):
+		p.addSuccessor(s, sl, !stopFirst(s))
 	}
 }
 
-// tooMany returns the task whose failure is one too many; nil: the update may go on.
-func tooMany(pr progress, c swarm.UpdateConfig) *object.Task {
+// tooManyFailures returns the latest failed task if the failures exceed MaxFailureRatio, or nil.
+func tooManyFailures(pr progress, c swarm.UpdateConfig) *object.Task {
 	all := len(pr.tried) + len(pr.old)
 	if len(pr.failed) == 0 || c.FailureAction == swarm.UpdateFailureActionContinue ||
 		float32(len(pr.failed))/float32(all) <= c.MaxFailureRatio {
@@ -147,14 +149,14 @@ func tooMany(pr progress, c swarm.UpdateConfig) *object.Task {
 	})
 }
 
-// giveIn pauses the update, or undoes it. An update that undoes another is only paused.
-func (p *plan) giveIn(s *object.Service, action swarm.FailureAction, t *object.Task) {
+// abortUpdate pauses or rolls back a failed update. A failed rollback is only paused.
+func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *object.Task) {
 	because := " due to failure or early termination of task " + t.ID
 	switch {
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
 		p.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
 	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
-		s.Endpoint = endpointBefore(s)
+		s.Endpoint = previousEndpoint(s)
 		s.Spec, s.Previous = *s.Previous, nil
 		s.Auth, s.PreviousAuth = s.PreviousAuth, ""
 		s.Version++
@@ -165,19 +167,19 @@ func (p *plan) giveIn(s *object.Service, action swarm.FailureAction, t *object.T
 	}
 }
 
-// endpointBefore is the service's endpoint with the ports that its previous spec names. One that was chosen freely is kept.
-func endpointBefore(s *object.Service) swarm.Endpoint {
+// previousEndpoint returns the endpoint for the service's previous spec, keeping automatically assigned ports.
+func previousEndpoint(s *object.Service) swarm.Endpoint {
 	e := s.Endpoint
 	var spec swarm.EndpointSpec
 	if s.Previous.EndpointSpec != nil {
 		spec = *s.Previous.EndpointSpec
 	}
-	if equal(reach(e), reach(swarm.Endpoint{Spec: spec})) {
+	if equal(endpointSpec(e), endpointSpec(swarm.Endpoint{Spec: spec})) {
 		return e
 	}
 
 	e.Spec, e.Ports = spec, nil
-	for _, port := range reach(e).Ports {
+	for _, port := range endpointSpec(e).Ports {
 		if port.PublishedPort == 0 {
 			for _, had := range s.Endpoint.Ports {
 				if had.TargetPort == port.TargetPort && had.Protocol == port.Protocol && had.PublishMode == port.PublishMode {
@@ -190,7 +192,7 @@ func endpointBefore(s *object.Service) swarm.Endpoint {
 	return e
 }
 
-// complete ends the update when the last task has been up for as long as it is watched.
+// complete finishes the update once all new tasks have passed the monitor period.
 func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 	back := s.Update.State == swarm.UpdateStateRollbackStarted
 	if len(pr.tried) == 0 && !back { // nothing had to be replaced
@@ -200,11 +202,11 @@ func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 	}
 
 	for _, t := range pr.tried {
-		if !tried(t) {
+		if !outcomeKnown(t) {
 			return
 		}
 		if wait := c.Monitor - p.since(t); wait > 0 {
-			p.look(wait)
+			p.replanAfter(wait)
 			return
 		}
 	}
@@ -216,7 +218,7 @@ func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 	}
 }
 
-// status writes down how the update is.
+// status sets the service's update status.
 func (p *plan) status(s *object.Service, state swarm.UpdateState, message string) {
 	u := swarm.UpdateStatus{StartedAt: &p.Now}
 	if s.Update != nil && s.Update.StartedAt != nil {
@@ -238,10 +240,10 @@ func paused(s *object.Service) bool {
 	return s.Update != nil && (s.Update.State == swarm.UpdateStatePaused || s.Update.State == swarm.UpdateStateRollbackPaused)
 }
 
-// unfinished reports whether there are tasks that an update is to replace, or would if it were not paused.
+// unfinished reports whether an update or rollback is in progress or paused.
 func unfinished(s *object.Service) bool { return underway(s) || paused(s) }
 
-// updateConfig is how the present update, or rollback, is to go, with docker's defaults.
+// updateConfig returns the settings of the current update or rollback, with docker's defaults.
 func updateConfig(s *object.Service) swarm.UpdateConfig {
 	given := s.Spec.UpdateConfig
 	if s.Update != nil {

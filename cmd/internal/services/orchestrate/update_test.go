@@ -192,7 +192,7 @@ func TestOutdated(t *testing.T) {
 	}
 }
 
-// Start-first where two cannot be side by side is docker's other order: a host port, the room, replicas a node.
+// Start-first falls back to stop-first if a host port, resources or the per-node limit prevent an overlap.
 func TestStartFirstWithoutRoom(t *testing.T) {
 	for name, change := range map[string]func(*swarm.ServiceSpec){
 		"host port": func(s *swarm.ServiceSpec) {

@@ -9,13 +9,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// The keys of labels, each followed by a name.
+// Prefixes of constraint keys that name a label.
 const (
 	nodeLabels   = "node.labels."
 	engineLabels = "engine.labels."
 )
 
-// Constraint is what a node has to be, or must not be, to be given a service's tasks.
+// Constraint is a condition that a node must meet to run a service's tasks.
 type Constraint struct {
 	key   string
 	equal bool
@@ -50,7 +50,7 @@ func validKey(key string) bool {
 	return len(key) > 1 && !strings.ContainsRune("0123456789-.", rune(key[0])) && within(key, "-_.")
 }
 
-// within reports whether s is all letters, digits and what else is allowed.
+// within reports whether s consists of letters, digits and the characters in allowed.
 func within(s, allowed string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return !alphanumeric(r) && !strings.ContainsRune(allowed, r) })
 }
@@ -59,8 +59,7 @@ func alphanumeric(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 }
 
-// Meets reports whether the node is as all the constraints want it. What cannot be read was refused when it was written,
-// and does not count.
+// Meets reports whether the node satisfies all constraints. It ignores an invalid list, which the API rejects.
 func Meets(constraints []string, n object.Node) bool {
 	parsed, err := ParseConstraints(constraints)
 	if err != nil {
@@ -93,7 +92,7 @@ func (c Constraint) met(n object.Node) bool {
 	case "node.platform.arch":
 		return c.is(n.Description.Platform.Architecture)
 	}
-	return false // docker, too, accepts keys that it does not know, and then finds no node
+	return false // as in docker, an unknown key matches no node
 }
 
 func (c Constraint) is(value string) bool { return strings.EqualFold(c.value, value) == c.equal }

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// refusal is why a host cannot take a task: the first that applies, in this order.
+// refusal is the reason that a host cannot run a task. They are checked in this order.
 type refusal int
 
 const (
@@ -31,7 +31,7 @@ const (
 // refusals counts the hosts by their reasons.
 type refusals [kinds]int
 
-// String is docker's text, the most frequent reason first.
+// String returns docker's text, with the most frequent reason first.
 func (r refusals) String() string {
 	var reasons []refusal
 	for why := unavailable; why < kinds; why++ {
@@ -83,7 +83,7 @@ func (h *host) refuses(t *object.Task) refusal {
 	switch {
 	case !Available(h.Node):
 		return unavailable
-	case !h.hasRoom(t):
+	case !h.hasCapacity(t):
 		return resources
 	case !hasPlugins(h.Node, t.Spec):
 		return plugin
@@ -115,7 +115,7 @@ func (h *host) others(t *object.Task) uint64 {
 	return n
 }
 
-// portTaken reports whether another task has a port of the host that t wants for itself. It has it until it has ended.
+// portTaken reports whether a task that has not ended holds one of t's host-mode ports.
 func (h *host) portTaken(t *object.Task) bool {
 	want := hostPorts(t)
 	for _, o := range h.tasks {
@@ -149,14 +149,14 @@ func hostPorts(t *object.Task) []port {
 	return out
 }
 
-// runs reports whether the platform is one of those wanted. What says nothing goes with everything.
+// runs reports whether a platform matches want. Empty values match anything.
 func runs(has swarm.Platform, want []swarm.Platform) bool {
 	return len(want) == 0 || slices.ContainsFunc(want, func(p swarm.Platform) bool {
 		return (p.OS == "" || p.OS == has.OS) && (p.Architecture == "" || arch(p.Architecture) == arch(has.Architecture))
 	})
 }
 
-// arch is the name that images have for what kernels call otherwise.
+// arch maps a kernel's architecture name to the one used by images.
 func arch(name string) string {
 	switch name {
 	case "x86_64":
@@ -167,17 +167,17 @@ func arch(name string) string {
 	return name
 }
 
-// hasPlugins reports whether the node has the volume and log drivers that the task names. A node that tells of no log
-// drivers at all is taken to have them.
+// hasPlugins reports whether the node has the task's volume and log drivers. A node that lists no log drivers is
+// assumed to have all.
 func hasPlugins(n object.Node, spec swarm.TaskSpec) bool {
-	has := func(kind, name string) (found, told bool) {
+	has := func(kind, name string) (found, listed bool) {
 		for _, p := range n.Description.Engine.Plugins {
 			if p.Type == kind {
-				told = true
+				listed = true
 				found = found || p.Name == name || p.Name == name+":latest"
 			}
 		}
-		return found, told
+		return found, listed
 	}
 
 	if len(n.Description.Engine.Plugins) == 0 {
@@ -196,13 +196,13 @@ func hasPlugins(n object.Node, spec swarm.TaskSpec) bool {
 	}
 
 	if d := spec.LogDriver; d != nil && d.Name != "" && d.Name != "none" {
-		found, told := has("Log", d.Name)
-		return found || !told
+		found, listed := has("Log", d.Name)
+		return found || !listed
 	}
 	return true
 }
 
-// local reports whether a volume is one of the host's own driver.
+// local reports whether a volume uses the local driver.
 func local(m mount.Mount) bool {
 	return m.VolumeOptions == nil || m.VolumeOptions.DriverConfig == nil ||
 		m.VolumeOptions.DriverConfig.Name == "" || m.VolumeOptions.DriverConfig.Name == "local"

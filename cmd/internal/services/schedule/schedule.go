@@ -1,8 +1,7 @@
-// Package schedule decides which host a task goes to, as docker's Swarm does: hosts that cannot take it are left out, and
-// of the others it is the one with the fewest tasks of the same service, then with the fewest at all. Unlike there, a task
-// goes where its data is: see volume.go.
+// Package schedule assigns tasks to hosts as Swarm does. It filters out unsuitable hosts, then prefers the fewest tasks
+// of the same service, then the fewest tasks in total. Unlike in Swarm, a task follows its data; see volume.go.
 //
-// It is pure, and the same question always has the same answer: of equal hosts it is the one with the lowest ID.
+// It is pure and deterministic: ties go to the lowest node ID.
 package schedule
 
 import (
@@ -16,15 +15,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A host where a service's tasks have failed this often lately comes last for that service.
+// A host with manyFailures of a service's tasks within failureWindow is ranked last for that service.
 const (
-	manyFailures = 5
-	lately       = 5 * time.Minute
+	manyFailures  = 5
+	failureWindow = 5 * time.Minute
 )
 
-// Scheduler knows what is in use on each host, what it has placed there itself included.
+// Scheduler tracks the tasks on each host, including its own placements.
 type Scheduler struct {
-	hosts []*host // by their IDs
+	hosts []*host // sorted by ID
 }
 
 // host is a node with its tasks, ended ones included.
@@ -33,7 +32,7 @@ type host struct {
 	tasks map[string]*object.Task
 }
 
-// New counts what the tasks use of the nodes.
+// New returns a Scheduler that accounts for the given tasks.
 func New(nodes []object.Node, tasks []*object.Task) *Scheduler {
 	s := &Scheduler{}
 	for _, n := range nodes {
@@ -47,27 +46,27 @@ func New(nodes []object.Node, tasks []*object.Task) *Scheduler {
 	return s
 }
 
-// Take counts the task as one of its node's.
+// Take accounts for the task on its node.
 func (s *Scheduler) Take(t *object.Task) {
 	if h := s.host(t.Node); h != nil {
 		h.tasks[t.ID] = t
 	}
 }
 
-// Release counts the task no more, as if it had ended.
+// Release reverses Take.
 func (s *Scheduler) Release(t *object.Task) {
 	if h := s.host(t.Node); h != nil {
 		delete(h.tasks, t.ID)
 	}
 }
 
-// Place chooses the task's node, and counts the task there from then on. If there is none, waiting says why.
+// Place chooses a node for the task and accounts for it there. If none fits, it returns the reason.
 func (s *Scheduler) Place(t *object.Task) (node, waiting string) {
 	fit, refusals := s.fit(t)
-	if homes := s.homes(t); len(homes) > 0 {
-		fit = slices.DeleteFunc(fit, func(h *host) bool { return !slices.Contains(homes, h) })
+	if dataHosts := s.dataHosts(t); len(dataHosts) > 0 {
+		fit = slices.DeleteFunc(fit, func(h *host) bool { return !slices.Contains(dataHosts, h) })
 		if len(fit) == 0 {
-			return "", unsuitable(elsewhere(t, homes))
+			return "", unsuitable(explainDataHosts(t, dataHosts))
 		}
 	}
 	if len(fit) == 0 {
@@ -79,7 +78,7 @@ func (s *Scheduler) Place(t *object.Task) (node, waiting string) {
 	return best.ID, ""
 }
 
-// Fits says why the task cannot be on the node; "": it can. What the task itself uses there does not count.
+// Fits returns why the task cannot run on the node, or "". It ignores the task's own usage there.
 func (s *Scheduler) Fits(t *object.Task, node string) (why string) {
 	var r refusals
 	if h := s.host(node); h == nil {
@@ -118,7 +117,7 @@ func (s *Scheduler) fit(t *object.Task) (fit []*host, r refusals) {
 	return fit, r
 }
 
-// load is what makes a host less fit for the task, what matters most first. The task goes to the lowest.
+// load returns a host's sort key for the task, most significant element first. The lowest wins.
 func (s *Scheduler) load(h *host, t *object.Task) []int {
 	var load []int
 	if p := t.Spec.Placement; p != nil {
@@ -133,7 +132,7 @@ func (s *Scheduler) load(h *host, t *object.Task) []int {
 	return append(load, failures, same, all)
 }
 
-// spread counts the tasks of t's service on the hosts that are like h in the first preference, in the first two, and so on.
+// spread returns, for each prefix of prefs, the number of the service's tasks on hosts that share those labels with h.
 func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPreference) []int {
 	var load []int
 	like := slices.Clone(s.hosts)
@@ -157,8 +156,8 @@ func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPrefe
 	return load
 }
 
-// count returns how many tasks the host has that are to run there: of the service, and in all. The one whose successor is being
-// placed may run until that does, but is as good as gone: with it the successors would crowd on some hosts.
+// count returns the host's live tasks of the service and in total. It excludes the task being replaced, or successors
+// would pile up on other hosts.
 func (h *host) count(service, replaced string) (same, all int) {
 	for _, t := range h.tasks {
 		if !t.Wanted() || t.Ended() || t.ID == replaced {
@@ -172,12 +171,12 @@ func (h *host) count(service, replaced string) (same, all int) {
 	return same, all
 }
 
-// failures counts the tasks like t, of the same version of the service, that have failed on the host lately.
+// failures counts the host's recent failures of t's service version.
 func (h *host) failures(t *object.Task) int {
 	n := 0
 	for _, o := range h.tasks {
 		failed := o.State() == swarm.TaskStateFailed || o.State() == swarm.TaskStateRejected
-		if failed && o.Service == t.Service && o.Version == t.Version && t.Created.Sub(o.Status.Time) < lately {
+		if failed && o.Service == t.Service && o.Version == t.Version && t.Created.Sub(o.Status.Time) < failureWindow {
 			n++
 		}
 	}
@@ -191,8 +190,8 @@ func unsuitable(why string) string {
 	return "no suitable node (" + why + ")"
 }
 
-// labelOf returns what reads a preference's value from a node; nil: nothing that nodes could be told apart by. The label's
-// name is taken as it is written, what stands before it is not.
+// labelOf returns a function that reads the label named by key, or nil if key is not a label. Only the prefix is
+// case-insensitive.
 func labelOf(key string) func(object.Node) string {
 	if name, ok := cutPrefixFold(key, nodeLabels); ok {
 		return func(n object.Node) string { return n.Spec.Labels[name] }

@@ -238,9 +238,9 @@ func TestChoice(t *testing.T) {
 		return on(id, "web", node, state("failed"), desired("shutdown"), func(t *object.Task) { t.Status.Time = noon.Add(-ago) })
 	}
 
-	var lately, longAgo []*object.Task
+	var failureWindow, longAgo []*object.Task
 	for i := range 5 {
-		lately = append(lately, failed(fmt.Sprint(i), "a", time.Minute))
+		failureWindow = append(failureWindow, failed(fmt.Sprint(i), "a", time.Minute))
 		longAgo = append(longAgo, failed(fmt.Sprint(i), "a", 6*time.Minute))
 	}
 
@@ -267,8 +267,8 @@ func TestChoice(t *testing.T) {
 		{"in turn", []object.Node{node("a"), node("b"), node("c")}, nil, nil, "a b c a b c"},
 		{"fewest of the service", []object.Node{node("a"), node("b")}, []*object.Task{on("1", "web", "a"), on("2", "db", "b"), on("3", "db", "b")}, nil, "b a b"},
 		{"then fewest at all", []object.Node{node("a"), node("b")}, []*object.Task{on("1", "db", "a")}, nil, "b a b"},
-		{"a node that fails often comes last", []object.Node{node("a"), node("b")}, lately, nil, "b b b"},
-		{"four times is not often", []object.Node{node("a"), node("b")}, lately[:4], nil, "a b a"},
+		{"a node that fails often comes last", []object.Node{node("a"), node("b")}, failureWindow, nil, "b b b"},
+		{"four times is not often", []object.Node{node("a"), node("b")}, failureWindow[:4], nil, "a b a"},
 		{"nor is long ago", []object.Node{node("a"), node("b")}, longAgo, nil, "a b a"},
 		{"spread over zones", zones, nil, spread("node.labels.zone"), "a d b d c d"},
 		{"over zones, and racks within them", zones, nil, spread("node.labels.zone", "node.labels.rack"), "a d c d b d c d"},
@@ -348,7 +348,7 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
-func TestOutgrown(t *testing.T) {
+func TestEvictions(t *testing.T) {
 	older := func(t *object.Task) { t.Created = noon.Add(-time.Hour) }
 	ssd := placed(swarm.Placement{Constraints: []string{"node.labels.disk==ssd"}})
 	tasks := []*object.Task{on("1", "db", "a", reserve(1e9, 0)), on("2", "db", "a", reserve(1e9, 0), older), on("3", "x", "a", ssd), on("4", "x", "a")}
@@ -363,7 +363,7 @@ func TestOutgrown(t *testing.T) {
 		{"paused", node("a", available("pause")), ""},
 	} {
 		var got []string
-		for _, t := range Outgrown(c.node, tasks) {
+		for _, t := range Evictions(c.node, tasks) {
 			got = append(got, t.ID)
 		}
 		slices.Sort(got)

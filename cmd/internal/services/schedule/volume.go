@@ -12,20 +12,21 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
 
-// A task that keeps data in a named volume of its host goes back to the host that has the volume, and waits while that
-// cannot take it: on another host it would find an empty one. The service's label io.minictl.volumes=anywhere says otherwise.
+// A task with a local named volume returns to the host that has the volume, and waits for that host if necessary.
+// Elsewhere it would get an empty volume. The service label io.minictl.volumes=anywhere disables this.
 const (
 	volumesLabel = "io.minictl.volumes"
 	anywhere     = "anywhere"
 )
 
-// homes are the hosts that have the task's data and no other replica that uses it; none: any host will do.
-func (s *Scheduler) homes(t *object.Task) []*host {
+// dataHosts returns the hosts that have the task's data and no other replica using it. If there are none, any host will
+// do.
+func (s *Scheduler) dataHosts(t *object.Task) []*host {
 	if !KeepsData(t) {
 		return nil
 	}
 
-	var homes []*host
+	var dataHosts []*host
 	most := 0
 	for _, h := range s.hosts {
 		held := len(h.holds(t))
@@ -33,25 +34,25 @@ func (s *Scheduler) homes(t *object.Task) []*host {
 			continue
 		}
 		if held > most {
-			homes, most = nil, held
+			dataHosts, most = nil, held
 		}
-		homes = append(homes, h)
+		dataHosts = append(dataHosts, h)
 	}
-	return homes
+	return dataHosts
 }
 
-// KeepsData reports whether the task has a volume that it would miss on another host.
+// KeepsData reports whether the task is tied to a host by a volume.
 func KeepsData(t *object.Task) bool {
 	return t.Labels[volumesLabel] != anywhere && len(volumes(t, object.Node{})) > 0
 }
 
-// holds are the task's volumes that the host has.
+// holds returns the task's volumes that exist on the host.
 func (h *host) holds(t *object.Task) []string {
 	return slices.DeleteFunc(volumes(t, h.Node), func(name string) bool { return !slices.Contains(h.Volumes, name) })
 }
 
-// shared reports whether another task of the service uses one of t's volumes on the host. One on a host that is down does
-// not count: t may be there to take its place.
+// shared reports whether another task of the service uses one of t's volumes on the host. Tasks on a down host do not
+// count, since t may be their replacement.
 func (h *host) shared(t *object.Task) bool {
 	if h.Status.State == swarm.NodeStateDown {
 		return false
@@ -68,10 +69,10 @@ func (h *host) shared(t *object.Task) bool {
 	return false
 }
 
-// elsewhere says where the task's data is, and why it cannot go there.
-func elsewhere(t *object.Task, homes []*host) string {
+// explainDataHosts describes where the task's data is, and why the task cannot run there.
+func explainDataHosts(t *object.Task, dataHosts []*host) string {
 	var texts []string
-	for _, h := range homes {
+	for _, h := range dataHosts {
 		where := "volume " + strings.Join(h.holds(t), ", ") + " is on " + cmp.Or(h.Description.Hostname, h.ID)
 		switch {
 		case h.Status.State != swarm.NodeStateReady:
@@ -88,7 +89,7 @@ func elsewhere(t *object.Task, homes []*host) string {
 	return strings.Join(texts, "; ") + "; service label " + volumesLabel + "=" + anywhere + " starts it elsewhere, without that data"
 }
 
-// volumes are the names of the volumes, as the node has them, that keep the task's data on it.
+// volumes returns the names of the task's local volumes, as expanded on node n.
 func volumes(t *object.Task, n object.Node) []string {
 	if t.Spec.ContainerSpec == nil {
 		return nil
@@ -112,7 +113,7 @@ func remote(m mount.Mount) bool {
 		strings.Contains(o["o"], "addr=") || strings.HasPrefix(o["device"], "//") || strings.Contains(o["device"], ":")
 }
 
-// expand fills in a name such as data-{{.Task.Slot}} as the node would. One that cannot be is taken as it is.
+// expand expands a name such as data-{{.Task.Slot}} for a node. On error it returns the name unchanged.
 func expand(name string, t *object.Task, n object.Node) string {
 	there := *t
 	there.Node = n.ID

@@ -1,7 +1,6 @@
-// Package template fills in what a service's spec, its secrets and its configs leave to each task, such as {{.Task.Slot}}.
+// Package template expands per-task placeholders, such as {{.Task.Slot}}, in specs, secrets and configs.
 //
-// Templates see what Context holds, and nothing else. The types' names and fields are docker's, since text/template puts them
-// into its errors, which clients know.
+// The type and field names are docker's, because they appear in text/template's errors, which clients match on.
 package template
 
 import (
@@ -19,16 +18,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxText bounds what a template may become: the largest config.
+// maxText bounds a template's output at the size of the largest config.
 const maxText = 1024000
 
-// Platform is what a host is.
+// Platform is a host's architecture and operating system.
 type Platform struct {
 	Architecture string
 	OS           string
 }
 
-// Context is what a template can name. No type in it may have methods: a template could call them.
+// Context is the data of a template. The types of its fields must have no methods, which a template could call.
 type Context struct {
 	Service struct {
 		ID     string
@@ -49,7 +48,7 @@ type Context struct {
 	}
 }
 
-// New is a task's context on the host that runs it.
+// New returns a task's context on the given host.
 func New(t *object.Task, hostname string, p Platform) *Context {
 	c := &Context{}
 	c.Service.ID, c.Service.Name, c.Service.Labels = t.Service, t.Name, t.Labels
@@ -58,7 +57,7 @@ func New(t *object.Task, hostname string, p Platform) *Context {
 	return c
 }
 
-// Expand fills in a text.
+// Expand expands the templates in text.
 func (c *Context) Expand(text string) (string, error) { return expand(text, c, nil) }
 
 func expand(text string, data any, more template.FuncMap) (string, error) {
@@ -85,7 +84,7 @@ func expand(text string, data any, more template.FuncMap) (string, error) {
 	return out.String(), nil
 }
 
-// bounded is a text that does not grow without end.
+// bounded is a buffer limited to maxText.
 type bounded struct{ bytes.Buffer }
 
 // Write implements io.Writer.
@@ -96,8 +95,8 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return b.Buffer.Write(p)
 }
 
-// Container gives a copy of a container's spec with its templates filled in: in the values of the environment, mounts' source,
-// target, labels and driver options, and the host name.
+// Container returns a copy of spec with templates expanded in environment values, mounts (source, target, labels,
+// driver options) and the host name.
 func (c *Context) Container(spec *swarm.ContainerSpec) (*swarm.ContainerSpec, error) {
 	out := *spec
 	var err error

@@ -9,17 +9,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// room is what a node has, or a task reserves. Limits, and containers that are no service's, do not count.
-type room struct {
+// capacity is a node's resources, or a task's reservation. Limits and standalone containers do not count.
+type capacity struct {
 	cpus, memory int64
-	generic      map[string]int64 // how many of each kind
+	generic      map[string]int64 // count by kind
 }
 
-func roomOf(r *swarm.Resources) room {
+func capacityOf(r *swarm.Resources) capacity {
 	if r == nil {
-		return room{}
+		return capacity{}
 	}
-	out := room{cpus: r.NanoCPUs, memory: r.MemoryBytes, generic: map[string]int64{}}
+	out := capacity{cpus: r.NanoCPUs, memory: r.MemoryBytes, generic: map[string]int64{}}
 	for _, g := range r.GenericResources {
 		if g.NamedResourceSpec != nil {
 			out.generic[g.NamedResourceSpec.Kind]++
@@ -31,18 +31,18 @@ func roomOf(r *swarm.Resources) room {
 	return out
 }
 
-// reserved is what the task keeps for itself, from when it is placed until it has ended.
-func reserved(t *object.Task) room {
+// reserved returns the task's reservation, which holds from its assignment until it ends.
+func reserved(t *object.Task) capacity {
 	if t.Spec.Resources == nil {
-		return room{}
+		return capacity{}
 	}
-	return roomOf(t.Spec.Resources.Reservations)
+	return capacityOf(t.Spec.Resources.Reservations)
 }
 
-func (r room) empty() bool { return r.cpus == 0 && r.memory == 0 && len(r.generic) == 0 }
+func (r capacity) empty() bool { return r.cpus == 0 && r.memory == 0 && len(r.generic) == 0 }
 
-// holds reports whether there is as much as is wanted. Of what nobody wants there may be less than nothing.
-func (r room) holds(want room) bool {
+// holds reports whether r covers want. Resources that want does not use may be overcommitted.
+func (r capacity) holds(want capacity) bool {
 	for kind, n := range want.generic {
 		if n > r.generic[kind] {
 			return false
@@ -51,7 +51,7 @@ func (r room) holds(want room) bool {
 	return (want.cpus == 0 || want.cpus <= r.cpus) && (want.memory == 0 || want.memory <= r.memory)
 }
 
-func (r room) less(taken room) room {
+func (r capacity) less(taken capacity) capacity {
 	if taken.empty() {
 		return r
 	}
@@ -66,13 +66,13 @@ func (r room) less(taken room) room {
 	return r
 }
 
-// hasRoom reports whether the host has what the task reserves, besides what the others do.
-func (h *host) hasRoom(t *object.Task) bool {
+// hasCapacity reports whether the task's reservation fits beside those of the host's other tasks.
+func (h *host) hasCapacity(t *object.Task) bool {
 	want := reserved(t)
 	if want.empty() {
 		return true
 	}
-	left := roomOf(&h.Description.Resources)
+	left := capacityOf(&h.Description.Resources)
 	for _, o := range h.tasks {
 		if o.ID != t.ID && !o.Ended() {
 			left = left.less(reserved(o))
@@ -81,9 +81,9 @@ func (h *host) hasRoom(t *object.Task) bool {
 	return left.holds(want)
 }
 
-// Outgrown returns the tasks that their node can have no longer, since its labels or its resources have changed: as few as
-// need be, the newest. A paused or drained node is not asked.
-func Outgrown(n object.Node, tasks []*object.Task) []*object.Task {
+// Evictions returns the tasks that a node can no longer run after its labels or resources changed. Older tasks keep
+// their resources first. It returns nil for an unavailable node.
+func Evictions(n object.Node, tasks []*object.Task) []*object.Task {
 	if !Available(n) {
 		return nil
 	}
@@ -91,7 +91,7 @@ func Outgrown(n object.Node, tasks []*object.Task) []*object.Task {
 	slices.SortFunc(tasks, object.Older)
 
 	var out []*object.Task
-	left := roomOf(&n.Description.Resources)
+	left := capacityOf(&n.Description.Resources)
 	for _, t := range tasks {
 		p, want := t.Spec.Placement, reserved(t)
 		if p != nil && !Meets(p.Constraints, n) || !left.holds(want) {

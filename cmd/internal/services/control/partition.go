@@ -16,32 +16,32 @@ import (
 )
 
 const (
-	// sidesEvery is how often it is looked whether this host has given up a side of its cluster.
-	sidesEvery = 2 * time.Second
-	// sidesPatience is how long a service is tried to be kept: its networks may yet have to become the cluster's.
-	sidesPatience = 30 * time.Second
+	// salvageEvery is how often the Keeper checks for services from an abandoned partition.
+	salvageEvery = 2 * time.Second
+	// networkWait is how long a service waits for its networks to be carried over too.
+	networkWait = 30 * time.Second
 )
 
-// Sides has what this host knew on the sides of its cluster that it has given up, and that the present one has never heard of.
-type Sides interface {
+// Partitions holds the services that this host knew in partitions that it abandoned when it rejoined the cluster.
+type Partitions interface {
 	ServicesBefore(ctx context.Context) ([]cluster.BeforePair, error)
 	ForgetBefore(ctx context.Context, seen []cluster.BeforePair) error
 }
 
-// Keeper has the cluster keep the services that were made on a side that is given up, as far as they clash with nothing, and
-// remembers what is lost.
+// Keeper carries services from an abandoned partition over into the cluster, unless they conflict, and records those
+// that are lost.
 type Keeper struct {
-	control *Control
-	sides   Sides
+	control    *Control
+	partitions Partitions
 
 	mu   sync.Mutex
 	lost []string // see Lost
 }
 
-// NewKeeper returns a Keeper. Run it.
-func NewKeeper(c *Control, s Sides) *Keeper { return &Keeper{control: c, sides: s} }
+// NewKeeper returns a Keeper. Call Run to start it.
+func NewKeeper(c *Control, s Partitions) *Keeper { return &Keeper{control: c, partitions: s} }
 
-// Lost says, in sentences, what the last side that was given up had decided about services and is lost.
+// Lost returns a message for each service or change that was lost with the last abandoned partition.
 func (k *Keeper) Lost() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -50,10 +50,10 @@ func (k *Keeper) Lost() []string {
 
 // Run works until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
-	tick := time.NewTicker(sidesEvery)
+	tick := time.NewTicker(salvageEvery)
 	defer tick.Stop()
 
-	var since time.Time // when there was something to keep first
+	var since time.Time // when the current services first appeared
 	for {
 		select {
 		case <-tick.C:
@@ -61,7 +61,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return nil
 		}
 
-		pairs, err := k.sides.ServicesBefore(ctx)
+		pairs, err := k.partitions.ServicesBefore(ctx)
 		if err != nil || len(pairs) == 0 {
 			since = time.Time{}
 			continue
@@ -73,7 +73,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 
 		for _, p := range pairs {
-			k.keep(ctx, p, time.Since(since) < sidesPatience)
+			k.keep(ctx, p, time.Since(since) < networkWait)
 		}
 	}
 }
@@ -84,17 +84,17 @@ func (k *Keeper) forget() {
 	k.lost = nil
 }
 
-// keep decides about one service, once: users may remove it from then on, or one that has its name.
-func (k *Keeper) keep(ctx context.Context, p cluster.BeforePair, patient bool) {
+// keep carries one service over and then forgets it, so that it does not come back after a user removes it.
+func (k *Keeper) keep(ctx context.Context, p cluster.BeforePair, awaitNetworks bool) {
 	was := &object.Service{}
 	err := json.Unmarshal(p.Value, was)
 	if err == nil {
 		err = k.control.keep(ctx, was)
 	}
-	if errdefs.IsUnavailable(err) || patient && errors.Is(err, errNetworks) {
-		return // nobody decides, or its networks are yet to come
+	if errdefs.IsUnavailable(err) || awaitNetworks && errors.Is(err, errNetworks) {
+		return // no leader, or its networks are not there yet: retry
 	}
-	if k.sides.ForgetBefore(ctx, []cluster.BeforePair{p}) != nil || err == nil {
+	if k.partitions.ForgetBefore(ctx, []cluster.BeforePair{p}) != nil || err == nil {
 		return
 	}
 
@@ -105,10 +105,10 @@ func (k *Keeper) keep(ctx context.Context, p cluster.BeforePair, patient bool) {
 	k.lost = append(k.lost, text)
 }
 
-// errNetworks is for a service whose networks are not there, or not yet: the engine keeps them in the same way.
+// errNetworks means that a service's networks are missing. They may still be carried over themselves.
 var errNetworks = errors.New("it has no network")
 
-// keep makes a service of another side the cluster's, or says why it cannot be as it was there.
+// keep adds a service from another partition to the cluster, or returns why it cannot.
 func (c *Control) keep(ctx context.Context, was *object.Service) error {
 	all, err := serviceKind.all(ctx, c, true)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 	}
 	if i := slices.IndexFunc(all, func(s *object.Service) bool { return s.ID == was.ID }); i >= 0 {
 		now := all[i]
-		if now.Version > was.Version || alike(now.Spec, was.Spec) { // changed on this side alone, or kept by another host
+		if now.Version > was.Version || sameJSON(now.Spec, was.Spec) { // the cluster's is newer, or another host carried it over
 			return nil
 		}
 		return fmt.Errorf("what was changed there; it is as the other side has it")
@@ -124,9 +124,9 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 
 	s := *was
 	s.Rev, s.Update = 0, nil
-	there, err := c.networks(ctx, &s.Spec)
+	conds, err := c.networks(ctx, &s.Spec)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNetworks, err)
 	}
-	return c.add(ctx, &s, there)
+	return c.add(ctx, &s, conds)
 }

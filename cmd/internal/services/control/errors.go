@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// code is a class of refusals as docker's swarm names it. Tools read the text.
+// code is a gRPC status code as it appears in swarm's errors. Tools match on the text.
 type code string
 
 const (
@@ -17,18 +17,18 @@ const (
 	unimplemented      code = "Unimplemented"
 )
 
-// classes lead to docker's statuses: 400 also for what is in the wrong state, 500 for what has no class.
+// classes map codes to docker's HTTP statuses. FailedPrecondition is a 400, and Unknown a 500.
 var classes = map[code]interface{ WithMessage(string) error }{
 	unknown: errdefs.ErrUnknown, invalidArgument: errdefs.ErrInvalidArgument, failedPrecondition: errdefs.ErrInvalidArgument,
 	alreadyExists: errdefs.ErrAlreadyExists, unimplemented: errdefs.ErrNotImplemented,
 }
 
-// refuse makes an error with the words that docker's managers send each other.
-func refuse(c code, format string, args ...any) error {
+// rpcError returns an error in the format of docker's swarm managers.
+func rpcError(c code, format string, args ...any) error {
 	return classes[c].WithMessage(fmt.Sprintf("rpc error: code = %s desc = %s", c, fmt.Sprintf(format, args...)))
 }
 
-// invalid refuses what docker's engine refuses before it asks a manager.
+// invalid returns an error that docker's engine raises itself, without the gRPC prefix.
 func invalid(format string, args ...any) error {
 	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
 }
@@ -37,15 +37,15 @@ func notFound(noun, ref string) error {
 	return errdefs.ErrNotFound.WithMessage(fmt.Sprintf("%s %s not found", noun, ref))
 }
 
-// outOfSequence is for who changes what somebody else has changed since they looked.
-func outOfSequence() error { return refuse(unknown, "update out of sequence") }
+// outOfSequence returns the error for an update of a stale version.
+func outOfSequence() error { return rpcError(unknown, "update out of sequence") }
 
-// unsupported refuses what docker has and minictl has not.
+// unsupported returns the error for a docker feature that minictl lacks.
 func unsupported(format string, args ...any) error {
 	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf(format, args...))
 }
 
-// unclassed is what docker's engine gives no class, and so a 500.
+// unclassed returns an error that docker answers with status 500.
 func unclassed(format string, args ...any) error {
 	return errdefs.ErrUnknown.WithMessage(fmt.Sprintf(format, args...))
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/testing/memnet"
 )
 
-// TestSideGivenUp has users of both sides of a cut change services, one of which takes the cluster over. What was made on the other is
-// kept, what clashes is lost, and cluster status says so there.
+// Users change services in both partitions, one of which takes the cluster over. Services of the other are kept unless
+// they conflict, and cluster status reports the losses.
 func TestSideGivenUp(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/dev/shm", "minictl-sim")
@@ -25,7 +25,7 @@ func TestSideGivenUp(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 
 	synctest.Test(t, func(t *testing.T) {
-		s := &simulation{t: t, rng: rand.New(rand.NewPCG(1, 0)), net: memnet.New(), wishes: map[string]int{}, did: map[string]int{}, over: map[string][]string{}}
+		s := &simulation{t: t, rng: rand.New(rand.NewPCG(1, 0)), net: memnet.New(), desired: map[string]int{}, did: map[string]int{}, over: map[string][]string{}}
 		defer s.close()
 
 		for i := range 2 {
@@ -54,7 +54,7 @@ func TestSideGivenUp(t *testing.T) {
 			scale(s.hosts[0], name, 1)
 		}
 
-		s.side = 1
+		s.partition = 1
 		s.cut(nil)
 		s.takeOver()
 		winner, loser := s.hosts[0], s.hosts[1]
@@ -73,14 +73,14 @@ func TestSideGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		s.side = 0
+		s.partition = 0
 		s.cut(nil)
 		if err := s.eventually(s.healed); err != nil {
 			t.Fatal(err)
 		}
 
 		time.Sleep(time.Minute) //nolint:forbidigo // virtual time
-		s.wishes = map[string]int{"both": 2, "here": 1, "there": 2, "made": 2, "twice": 1, "gone": 0}
+		s.desired = map[string]int{"both": 2, "here": 1, "there": 2, "made": 2, "twice": 1, "gone": 0}
 		if err := s.eventually(s.settled); err != nil {
 			t.Errorf("%v\n%s", err, s)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// ServiceList are the services that pass the filters, with how many of their tasks run if status is asked for.
+// ServiceList lists the services that match f, with their task counts if status is set.
 func (c *Control) ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error) {
 	if err := f.Only("name", "id", "label", "mode", "runtime"); err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (c *Control) ServiceList(ctx context.Context, f api.Filters, status bool) (
 	return out, nil
 }
 
-// labelled wants every asked label: a key, or a key and its value. An empty value asks for the key alone.
+// labelled reports whether have matches every label filter. An empty value matches on the key alone.
 func labelled(f api.Filters, have map[string]string) bool {
 	for l := range f["label"] {
 		k, v, _ := strings.Cut(l, "=")
@@ -54,7 +54,7 @@ func labelled(f api.Filters, have map[string]string) bool {
 	return true
 }
 
-// ServiceInspect is one service; with defaults, what the spec leaves open is filled in.
+// ServiceInspect returns a service, optionally with defaults filled in.
 func (c *Control) ServiceInspect(ctx context.Context, ref string, defaults bool) (swarm.Service, error) {
 	s, err := serviceKind.one(ctx, c, ref)
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *Control) ServiceInspect(ctx context.Context, ref string, defaults bool)
 	return v, nil
 }
 
-// serviceView is the service in docker's form.
+// serviceView converts a service to its API form.
 func serviceView(s *object.Service) swarm.Service {
 	return swarm.Service{
 		ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
@@ -75,7 +75,7 @@ func serviceView(s *object.Service) swarm.Service {
 	}
 }
 
-// serviceStatus counts as docker does: a task that runs counts, whatever is wished of it.
+// serviceStatus counts tasks as docker does: a running task counts regardless of its desired state.
 func serviceStatus(s *object.Service, tasks []*object.Task) *swarm.ServiceStatus {
 	st := &swarm.ServiceStatus{}
 	switch m := s.Spec.Mode; {
@@ -104,10 +104,10 @@ func serviceStatus(s *object.Service, tasks []*object.Task) *swarm.ServiceStatus
 	return st
 }
 
-// insertDefaults fills in what a spec leaves open.
+// insertDefaults fills a spec's unset fields with docker's defaults.
 func insertDefaults(s *swarm.ServiceSpec) {
 	t := &s.TaskTemplate
-	c := *t.ContainerSpec // the store's is not ours to change
+	c := *t.ContainerSpec // do not modify the stored spec
 	t.ContainerSpec = &c
 	if c.StopGracePeriod == nil {
 		c.StopGracePeriod = new(object.DefaultGrace)
@@ -134,7 +134,7 @@ func insertDefaults(s *swarm.ServiceSpec) {
 		r.MaxAttempts = new(uint64)
 	}
 	t.RestartPolicy = &r
-	if !isJob(s) { // which may have none, and come back as they are shown
+	if !isJob(s) { // clients post the spec back, and a job must have no update config
 		s.UpdateConfig, s.RollbackConfig = withUpdateDefaults(s.UpdateConfig), withUpdateDefaults(s.RollbackConfig)
 	}
 }
