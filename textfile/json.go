@@ -85,7 +85,7 @@ func DuplicateKeys(text []byte) (out []string) {
 			if !in.value {
 				key, line := token.(string), lineAt(text, int(dec.InputOffset()))
 				if first := in.lines[key]; first > 0 {
-					out = append(out, fmt.Sprintf("line %d: %q stands in line %d already: this one holds", line, key, first))
+					out = append(out, fmt.Sprintf("line %d: %q is set in line %d already: the last value wins", line, key, first))
 				}
 				in.lines[key] = line
 			}
@@ -125,7 +125,7 @@ func explainSyntax(text []byte, at int, err error) error {
 	case strings.ContainsRune("“”„‟‘’'", r):
 		hint = fmt.Sprintf("%c is no quotation mark here: want \"", r)
 	case r == '\u00a0' || r == '\u200b' || r == '\ufeff' || r == '\u2003':
-		hint = fmt.Sprintf("an invisible character (%U), as pages are copied with: type this line anew", r)
+		hint = fmt.Sprintf("an invisible character (%U), often copied from web pages: retype this line", r)
 	case r == '"' && slices.Contains([]byte(`"}]el0123456789`), last):
 		line, hint = lineAt(text, len(before)), "a comma is missing at the end of the line"
 	case r == '\n' && bytes.Count(text[bytes.LastIndexByte(text[:at], '\n')+1:at], []byte{'"'})%2 == 1:

@@ -47,7 +47,7 @@ func Decode(b []byte) ([]byte, error) {
 		case r == utf8.RuneError && size == 1:
 			return nil, fmt.Errorf("line %d: byte 0x%x is not UTF-8: save the file as UTF-8", line, rest[0])
 		case r == 0:
-			return nil, fmt.Errorf("line %d: a zero byte: this is no text", line)
+			return nil, fmt.Errorf("line %d: a zero byte: this is not a text file", line)
 		case r == '\n':
 			line++
 		}

@@ -85,8 +85,8 @@ func TestJSON(t *testing.T) {
 func TestTwice(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"a": {"x": 1}, "b": {"x": "a"}, "c": ["a", "a", {"a": 1}]}`:       "",
-		"{\"a\": 1,\n\"b\": {\"a\": [1], \"c\": 2,\n\"c\": 1},\n\"a\": {}}": `line 3: "c" stands in line 2 already: this one holds; line 4: "a" stands in line 1 already: this one holds`,
-		`{"a": 1, "a"`: `line 1: "a" stands in line 1 already: this one holds`,
+		"{\"a\": 1,\n\"b\": {\"a\": [1], \"c\": 2,\n\"c\": 1},\n\"a\": {}}": `line 3: "c" is set in line 2 already: the last value wins; line 4: "a" is set in line 1 already: the last value wins`,
+		`{"a": 1, "a"`: `line 1: "a" is set in line 1 already: the last value wins`,
 	} {
 		if got := strings.Join(DuplicateKeys([]byte(text)), "; "); got != want {
 			t.Errorf("%s\n%s, want %s", text, got, want)

@@ -99,7 +99,7 @@ func TestBombs(t *testing.T) {
 			return err
 		},
 	} {
-		if err := do(t.Context()); !errors.Is(err, room.ErrFull) || !strings.Contains(err.Error(), "have to stay so: prune") {
+		if err := do(t.Context()); !errors.Is(err, room.ErrFull) || !strings.Contains(err.Error(), "must stay free: prune") {
 			t.Errorf("%s: %v", name, err)
 		}
 		if n := used(); n > before+size<<20/2 {

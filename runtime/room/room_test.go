@@ -20,9 +20,9 @@ func TestCheck(t *testing.T) {
 		want string
 	}{
 		"a large disk":            {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib, Files: 1e6, Ffree: 1e5}, ""},
-		"a large disk, full":      {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib/4 - 1, Files: 1e6, Ffree: 1e5}, "256MiB are free, 256MiB have to stay so"},
+		"a large disk, full":      {unix.Statfs_t{Blocks: 1000 * gib, Bavail: gib/4 - 1, Files: 1e6, Ffree: 1e5}, "256MiB are free, 256MiB must stay free"},
 		"a small disk":            {unix.Statfs_t{Blocks: gib, Bavail: gib/50 + 1}, ""},
-		"a small disk, full":      {unix.Statfs_t{Blocks: gib, Bavail: gib/50 - 1}, "20.48MiB have to stay so"},
+		"a small disk, full":      {unix.Statfs_t{Blocks: gib, Bavail: gib/50 - 1}, "20.48MiB must stay free"},
 		"no more files":           {unix.Statfs_t{Blocks: gib, Bavail: gib, Files: 1e6, Ffree: 9999}, "9999 files more"},
 		"memory, full":            {unix.Statfs_t{Type: unix.TMPFS_MAGIC, Blocks: gib}, ""},
 		"no count of files, full": {unix.Statfs_t{Blocks: gib}, "0B are free"},

@@ -106,7 +106,7 @@ func (m *mountSpec) check() error {
 	case m.kind == "none" || m.kind == "bind":
 		return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=bind: %w", m.kind, errdefs.ErrInvalidArgument)
 	}
-	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/folder:/folder: %w", m.kind, errdefs.ErrNotImplemented)
+	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/dir:/dir: %w", m.kind, errdefs.ErrNotImplemented)
 }
 
 // Fills reports whether the volume can be populated from an image. Read-only mounts cannot, and a tmpfs loses its

@@ -142,7 +142,7 @@ func TestRefusals(t *testing.T) {
 		{"range elsewhere", "", "--bip 10.0.0.1/24 --fixed-cidr 10.0.1.0/25", "--fixed-cidr 10.0.1.0/25 is not within --bip 10.0.0.1/24"},
 		{"range too wide", "", "--bip 10.0.0.1/24 --fixed-cidr 10.0.0.0/23", "is not within --bip"},
 		{"IPv6 not asked for", `{"fixed-cidr-v6": "fd00::/64"}`, "", "--bip6 and --fixed-cidr-v6 go with --ipv6"},
-		{"no rules", `{"iptables": false}`, "", "--iptables=false: minictl's networks cannot be without"},
+		{"no rules", `{"iptables": false}`, "", "--iptables=false: minictl's networks require it"},
 		{"no rules for IPv6", `{"ip6tables": false}`, "", "--ip6tables=false"},
 		{"no forwarding", "", "--ip-forward=false", "--ip-forward=false"},
 		{"host address", "", "--ip lan", `--ip "lan": want an IP address`},

@@ -27,7 +27,7 @@ func TestForeignFiles(t *testing.T) {
 		{"empty wishes", `{"authorization-plugins": [], "bridge": "", "userns-remap": "", "selinux-enabled": false, "runtimes": {}, "cpu-rt-period": 0, "swarm-default-advertise-addr": ""}`, ""},
 		{"a registry with its scheme", `{"insecure-registries": ["http://reg.example.com:5000", "HTTPS://r2/", "10.0.0.0/8"]}`,
 			"insecure registry http://reg.example.com:5000 should not contain 'http://': reg.example.com:5000 is meant"},
-		{"a key twice", "{\"mtu\": 1400,\n\"mtu\": 1300}", `line 2: "mtu" stands in line 1 already: this one holds`},
+		{"a key twice", "{\"mtu\": 1400,\n\"mtu\": 1300}", `line 2: "mtu" is set in line 1 already: the last value wins`},
 	} {
 		cfg, err := load(t, c.file)
 		if got := strings.Join(cfg.Notes, "\n"); err != nil || c.notes == "" && got != "" || !strings.Contains(got, c.notes) {

@@ -63,7 +63,7 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 func (n *Networks) complete() error {
 	for flag, on := range map[string]bool{"--iptables": n.IPTables, "--ip6tables": n.IP6Tables, "--ip-forward": n.Forward} {
 		if !on {
-			return fmt.Errorf("%s=false: minictl's networks cannot be without; it keeps to a table and to bridges of its own", flag)
+			return fmt.Errorf("%s=false: minictl's networks require it; minictl changes only its own table and bridges", flag)
 		}
 	}
 

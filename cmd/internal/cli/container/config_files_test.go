@@ -41,7 +41,7 @@ func TestWrittenFiles(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"{\n\"defaultAction\": \"SCMP_ACT_ALLOW\",\n}":                                    "line 2: the comma before the closing bracket",
-		"{\"defaultAction\": \"SCMP_ACT_ERRNO\",\n\"defaultAction\": \"SCMP_ACT_ALLOW\"}": `line 2: "defaultAction" stands in line 1 already`,
+		"{\"defaultAction\": \"SCMP_ACT_ERRNO\",\n\"defaultAction\": \"SCMP_ACT_ALLOW\"}": `line 2: "defaultAction" is set in line 1 already`,
 	} {
 		if _, err := parseSecurityOpt("seccomp=" + write(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)

@@ -98,7 +98,7 @@ func (k *Keeper) keep(ctx context.Context, p cluster.BeforePair, awaitNetworks b
 		return
 	}
 
-	text := fmt.Sprintf("Lost with the side that this host has given up: service %s: %v.", was.Spec.Name, err)
+	text := fmt.Sprintf("Lost with this host's abandoned partition: service %s: %v.", was.Spec.Name, err)
 	k.control.Log.Warn(text)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,7 +119,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 		if now.Version > was.Version || sameJSON(now.Spec, was.Spec) { // the cluster's is newer, or another host carried it over
 			return nil
 		}
-		return fmt.Errorf("what was changed there; it is as the other side has it")
+		return errors.New("its changes there were replaced by the cluster's version")
 	}
 
 	s := *was

@@ -173,7 +173,7 @@ func (c *Context) values(m map[string]string) (map[string]string, error) {
 	return out, nil
 }
 
-// Check tries a container's templates out on a task that could be, before there is one. Its errors are docker's text.
+// Check validates a container's templates against a dummy task, with docker's error texts.
 func Check(spec *swarm.ContainerSpec) error {
 	t := &object.Task{ID: "taskid", Service: "serviceid", Name: "servicename", Node: "nodeid", Slot: 1}
 	_, err := New(t, "nodeHostname", Platform{Architecture: "architecture", OS: "os"}).Container(spec)
@@ -183,10 +183,10 @@ func Check(spec *swarm.ContainerSpec) error {
 // Lookup finds a secret or a config of the task by the name of its file.
 type Lookup func(target string) (string, error)
 
-// PayloadContext is what secrets and configs see: a Context under docker's name for it.
+// PayloadContext is docker's name for the Context of templated secrets and configs.
 type PayloadContext struct{ Context }
 
-// File fills in the content of a secret or a config, in which secret, config and env give the task's others.
+// File expands a secret or config. Its template may also call the functions secret, config and env.
 func (c *Context) File(content string, secret, config Lookup, env []string) (string, error) {
 	return expand(content, &PayloadContext{*c}, template.FuncMap{
 		"secret": secret, "config": config, "env": func(name string) string {
