@@ -23,7 +23,8 @@ func JSON(text []byte, into any) error {
 	case errors.As(err, &syntax):
 		return fmt.Errorf("invalid JSON: %w", explainSyntax(text, int(syntax.Offset)-1, err))
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("invalid JSON: line %d: the text ends in the middle: a bracket or a quotation mark is missing", lineAt(text, len(bytes.TrimSpace(text))))
+		return fmt.Errorf("invalid JSON: line %d: the text ends in the middle: a bracket or a quotation mark is missing",
+			lineAt(text, len(bytes.TrimSpace(text))))
 	case errors.As(err, &kind):
 		return fmt.Errorf("invalid JSON: line %d: %s", lineAt(text, int(kind.Offset)), typeMismatch(kind))
 	case err != nil:

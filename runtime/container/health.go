@@ -36,7 +36,12 @@ func NewCheck(c *container.Config) *Check {
 	}
 
 	k := &Check{
-		Args: h.Test[1:], Interval: h.Interval, Timeout: h.Timeout, StartPeriod: h.StartPeriod, StartInterval: h.StartInterval, Retries: h.Retries,
+		Args:          h.Test[1:],
+		Interval:      h.Interval,
+		Timeout:       h.Timeout,
+		StartPeriod:   h.StartPeriod,
+		StartInterval: h.StartInterval,
+		Retries:       h.Retries,
 	}
 	if h.Test[0] == "CMD-SHELL" {
 		shell := c.Shell

@@ -100,9 +100,11 @@ func tmpfsTargets(h *container.HostConfig) map[string]bool {
 func (m *Mount) check(seen map[string]bool) error {
 	switch {
 	case m.Type == mount.TypeBind && !path.IsAbs(m.Source):
-		return fmt.Errorf("invalid mount config for type \"bind\": invalid mount path: '%s' mount path must be absolute: %w", m.Source, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("invalid mount config for type \"bind\": invalid mount path: '%s' mount path must be absolute: %w",
+			m.Source, errdefs.ErrInvalidArgument)
 	case !path.IsAbs(m.Target):
-		return fmt.Errorf("invalid mount config for type %q: invalid mount path: '%s' mount path must be absolute: %w", m.Type, m.Target, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("invalid mount config for type %q: invalid mount path: '%s' mount path must be absolute: %w",
+			m.Type, m.Target, errdefs.ErrInvalidArgument)
 	case path.Clean(m.Target) == "/":
 		return fmt.Errorf("invalid volume specification: destination can't be '/': %w", errdefs.ErrInvalidArgument)
 	case seen[path.Clean(m.Target)]:
@@ -179,12 +181,14 @@ func parseVolume(v string) (Mount, error) {
 		case "rw", "z", "Z", "cached", "consistent", "delegated":
 		case "nocopy":
 			if m.Type == mount.TypeBind {
-				return Mount{}, fmt.Errorf("invalid mount config for type \"bind\": field VolumeOptions must not be specified: %w", errdefs.ErrInvalidArgument)
+				return Mount{}, fmt.Errorf("invalid mount config for type \"bind\": field VolumeOptions must not be specified: %w",
+					errdefs.ErrInvalidArgument)
 			}
 			m.NoCopy = true
 		case "rprivate", "private", "rshared", "shared", "rslave", "slave":
 			if m.Type == mount.TypeVolume {
-				return Mount{}, fmt.Errorf("invalid mount config for type \"volume\": field BindOptions must not be specified: %w", errdefs.ErrInvalidArgument)
+				return Mount{}, fmt.Errorf("invalid mount config for type \"volume\": field BindOptions must not be specified: %w",
+					errdefs.ErrInvalidArgument)
 			}
 			m.Propagation = o
 		default:

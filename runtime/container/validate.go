@@ -20,7 +20,8 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 		return fmt.Errorf("can't create 'AutoRemove' container with restart policy: %w", errdefs.ErrInvalidArgument)
 	}
 	if c.WorkingDir != "" && !path.IsAbs(c.WorkingDir) {
-		return fmt.Errorf("the working directory '%s' is invalid, it needs to be an absolute path: %w", c.WorkingDir, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("the working directory '%s' is invalid, it needs to be an absolute path: %w",
+			c.WorkingDir, errdefs.ErrInvalidArgument)
 	}
 	if len(c.Hostname) > 64 {
 		return fmt.Errorf("invalid hostname %q: longer than the kernel's 64 characters: %w", c.Hostname, errdefs.ErrInvalidArgument)

@@ -51,7 +51,9 @@ func (r *Runtime) nudge() {
 		case <-r.life.Done():
 			return
 		}
-		if err := r.client.NamespaceService().SetLabel(r.ctx(r.life), Namespace, "minictl/nudged", time.Now().UTC().Format(time.RFC3339)); err != nil {
+
+		now := time.Now().UTC().Format(time.RFC3339)
+		if err := r.client.NamespaceService().SetLabel(r.ctx(r.life), Namespace, "minictl/nudged", now); err != nil {
 			r.log.Debug("removed layers may stay on the disk until the next change", "err", err)
 		}
 	}

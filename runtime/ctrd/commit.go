@@ -68,7 +68,8 @@ func (r *Runtime) Commit(ctx context.Context, id, imageID string, o CommitOption
 	now := time.Now().UTC()
 	c.Created, c.Author, c.Config = &now, o.Author, o.Config
 	c.RootFS.DiffIDs = append(slices.Clone(c.RootFS.DiffIDs), diffID)
-	c.History = append(slices.Clone(c.History), ocispec.History{Created: &now, CreatedBy: o.CreatedBy, Author: o.Author, Comment: o.Comment})
+	c.History = append(slices.Clone(c.History),
+		ocispec.History{Created: &now, CreatedBy: o.CreatedBy, Author: o.Author, Comment: o.Comment})
 	newID, err := r.createImage(ctx, name, append(m.Layers, layer), c)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)

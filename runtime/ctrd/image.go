@@ -107,7 +107,14 @@ func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rule
 
 	c := d.Image
 	c.Config = d.Config.ImageConfig
-	img := rules.Image{ID: m.Config.Digest.String(), Config: c, Docker: d.Config.DockerOCIImageConfigExt, Target: target, Content: target.Size + m.Config.Size, Labels: c.Config.Labels}
+	img := rules.Image{
+		ID:      m.Config.Digest.String(),
+		Config:  c,
+		Docker:  d.Config.DockerOCIImageConfigExt,
+		Target:  target,
+		Content: target.Size + m.Config.Size,
+		Labels:  c.Config.Labels,
+	}
 	if c.Created != nil {
 		img.Created = *c.Created
 	}
@@ -221,7 +228,9 @@ func (r *Runtime) Tag(ctx context.Context, ref, target string) error {
 
 // setName points name at target and returns the ID of the image that had the name before, if any. An image that loses
 // its last name is kept as dangling.
-func (r *Runtime) setName(ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string) (displaced string, err error) {
+func (r *Runtime) setName(
+	ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string,
+) (displaced string, err error) {
 	recs, _, err := r.records(ctx)
 	if err != nil {
 		return "", err

@@ -114,7 +114,9 @@ func isAttestation(d ocispec.Descriptor) bool {
 }
 
 // loadOne loads one image and returns its name in the archive, or else its ID.
-func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platforms.MatchComparer, p rules.Progress) (ref string, err error) {
+func (r *Runtime) loadOne(
+	ctx context.Context, d ocispec.Descriptor, match platforms.MatchComparer, p rules.Progress,
+) (ref string, err error) {
 	m, err := resolveManifest(ctx, r.client.ContentStore(), d, match)
 	if err != nil {
 		return "", err
@@ -145,7 +147,8 @@ func (r *Runtime) loadOne(ctx context.Context, d ocispec.Descriptor, match platf
 		return "", err
 	}
 	if displaced != "" && displaced != id {
-		p.Stream(fmt.Sprintf("The image %s already exists, renaming the old one with ID %s to empty string\n", rules.Familiar(name), displaced))
+		p.Stream(fmt.Sprintf("The image %s already exists, renaming the old one with ID %s to empty string\n",
+			rules.Familiar(name), displaced))
 	}
 
 	p.Stream("Loaded image: " + rules.Familiar(name) + "\n")
@@ -159,7 +162,8 @@ func (r *Runtime) checkPlatform(ctx context.Context, target ocispec.Descriptor, 
 		return err
 	}
 	if !match.Match(platforms.Normalize(img.Config.Platform)) {
-		return fmt.Errorf("image %s is for another platform than the one asked for: %s: %w", rules.ShortID(img.ID), platforms.Format(img.Config.Platform), errdefs.ErrNotFound)
+		return fmt.Errorf("image %s is for another platform than the one asked for: %s: %w",
+			rules.ShortID(img.ID), platforms.Format(img.Config.Platform), errdefs.ErrNotFound)
 	}
 	return nil
 }
@@ -223,7 +227,8 @@ func (r *Runtime) assemble(ctx context.Context, target ocispec.Descriptor, h lay
 // unpack applies the layers to the snapshotter in order, skipping those that it has.
 func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.Digest, h layerHooks) error {
 	if len(diffs) != len(m.Layers) {
-		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w", len(m.Layers), len(diffs), errdefs.ErrInvalidArgument)
+		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w",
+			len(m.Layers), len(diffs), errdefs.ErrInvalidArgument)
 	}
 
 	sn, applier := r.client.SnapshotService(r.snapshotter), r.client.DiffService()
@@ -239,7 +244,8 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 		// Clipped, so that ChainID inside never writes over our list.
 		if _, err := rootfs.ApplyLayer(ctx, layer, slices.Clip(slices.Clone(chain)), sn, applier); err != nil {
 			if f := unsupportedCompression(ctx, r.client.ContentStore(), l); f != "" {
-				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w", l.Digest, f, errdefs.ErrInvalidArgument)
+				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w",
+					l.Digest, f, errdefs.ErrInvalidArgument)
 			}
 			return fmt.Errorf("unpack layer %s: %w", l.Digest, err)
 		}
@@ -259,7 +265,9 @@ func (r *Runtime) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest
 }
 
 // Import makes an image of one layer from a root file system's tar, plain or compressed. ref may be empty.
-func (r *Runtime) Import(ctx context.Context, in io.Reader, ref string, changes []string, message, platform string, p rules.Progress) (string, error) {
+func (r *Runtime) Import(
+	ctx context.Context, in io.Reader, ref string, changes []string, message, platform string, p rules.Progress,
+) (string, error) {
 	name := ""
 	var err error
 	if ref != "" {

@@ -139,7 +139,8 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 
 		next, err := bestManifest(ctx, p.cs, d, p.match)
 		if errdefs.IsNotFound(err) {
-			return d, fmt.Errorf("no matching manifest for %s in the manifest list entries: %w", platforms.Format(p.want), errdefs.ErrNotFound)
+			return d, fmt.Errorf("no matching manifest for %s in the manifest list entries: %w",
+				platforms.Format(p.want), errdefs.ErrNotFound)
 		}
 		if err != nil {
 			return d, err
@@ -315,7 +316,9 @@ func (o *lockedProgress) Stream(text string) {
 }
 
 // resolveManifest follows stored indexes from d down to a manifest.
-func resolveManifest(ctx context.Context, cs content.Provider, d ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
+func resolveManifest(
+	ctx context.Context, cs content.Provider, d ocispec.Descriptor, match platforms.MatchComparer,
+) (ocispec.Descriptor, error) {
 	for range 3 {
 		if !images.IsIndexType(d.MediaType) {
 			return bare(d), nil
@@ -330,7 +333,9 @@ func resolveManifest(ctx context.Context, cs content.Provider, d ocispec.Descrip
 }
 
 // bestManifest returns the entry of an index that best matches a platform.
-func bestManifest(ctx context.Context, cs content.Provider, index ocispec.Descriptor, match platforms.MatchComparer) (ocispec.Descriptor, error) {
+func bestManifest(
+	ctx context.Context, cs content.Provider, index ocispec.Descriptor, match platforms.MatchComparer,
+) (ocispec.Descriptor, error) {
 	var idx ocispec.Index
 	if err := readJSON(ctx, cs, index, &idx); err != nil {
 		return ocispec.Descriptor{}, fmt.Errorf("read index: %w", err)

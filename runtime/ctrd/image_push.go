@@ -91,7 +91,8 @@ func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out
 
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
-	_, err = r.client.ImageService().Update(ctx, images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
+	_, err = r.client.ImageService().Update(ctx,
+		images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
 	if err != nil && !errdefs.IsNotFound(err) { // untagged concurrently
 		return fmt.Errorf("keep digest of %s: %w", rules.Familiar(rec.Name), err)
 	}

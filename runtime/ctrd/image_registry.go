@@ -114,7 +114,8 @@ func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHo
 	h := docker.RegistryHost{
 		Client: client, Host: host, Scheme: "https", Path: "/v2",
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve | docker.HostCapabilityPush,
-		Authorizer:   docker.NewDockerAuthorizer(docker.WithAuthClient(client), docker.WithAuthHeader(userAgent()), docker.WithAuthCreds(credentials(auth))),
+		Authorizer: docker.NewDockerAuthorizer(docker.WithAuthClient(client), docker.WithAuthHeader(userAgent()),
+			docker.WithAuthCreds(credentials(auth))),
 	}
 	if host == "docker.io" {
 		h.Host = "registry-1.docker.io"
@@ -161,7 +162,8 @@ func registryTLS(dirs []string, host string) (*tls.Config, error) {
 			key := strings.TrimSuffix(file, ".cert") + ".key"
 			own, err := textfile.KeyPair(file, key)
 			if errors.Is(err, fs.ErrNotExist) {
-				return nil, fmt.Errorf("missing key %s for client certificate %s. CA certificates must use the extension .crt: %w", key, file, errdefs.ErrInvalidArgument)
+				return nil, fmt.Errorf("missing key %s for client certificate %s. CA certificates must use the extension .crt: %w",
+					key, file, errdefs.ErrInvalidArgument)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("read client certificate %s: %w: %w", file, err, errdefs.ErrInvalidArgument)
@@ -236,7 +238,9 @@ func withAdvice(host string, err error) error {
 	var unknown x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("%w: put its authority's certificate into /etc/minictl/certs.d/%s/ca.crt, or start the daemon with --insecure-registry %s", err, host, host)
+		return fmt.Errorf("%w: put its authority's certificate into /etc/minictl/certs.d/%s/ca.crt, "+
+			"or start the daemon with --insecure-registry %s",
+			err, host, host)
 	case strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
 		return fmt.Errorf("%w: the registry has no TLS: start the daemon with --insecure-registry %s to use it all the same", err, host)
 	}

@@ -56,7 +56,8 @@ func (u *activePulls) has(id string) bool {
 // layers keeps its lease for the next attempt, as does a crash. A successful pull drops the leases of earlier attempts.
 func (r *Runtime) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
 	ls := r.client.LeasesService()
-	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullRetention), leases.WithLabels(map[string]string{labelPull: name}))
+	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullRetention),
+		leases.WithLabels(map[string]string{labelPull: name}))
 	if err != nil {
 		return ctx, nil, err
 	}

@@ -32,7 +32,8 @@ func (o OCIRuntime) Warning() string {
 	if len(o.Escapes) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s lets what runs in a container break out of it (%s): update it, to %s or newer", o.Name, o.Version, strings.Join(o.Escapes, ", "), safeRunc)
+	return fmt.Sprintf("%s %s lets what runs in a container break out of it (%s): update it, to %s or newer",
+		o.Name, o.Version, strings.Join(o.Escapes, ", "), safeRunc)
 }
 
 // OCIRuntimes returns the installed OCI runtimes, the default first.

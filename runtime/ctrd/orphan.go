@@ -85,7 +85,8 @@ func (r *Runtime) purge(ctx context.Context, id string) error {
 		}
 
 		if time.Now().After(end) {
-			return fmt.Errorf("processes %v of container %s do not end: %w", append(shims, cgroupProcesses(path)...), id, errors.Join(err, context.DeadlineExceeded))
+			return fmt.Errorf("processes %v of container %s do not end: %w",
+				append(shims, cgroupProcesses(path)...), id, errors.Join(err, context.DeadlineExceeded))
 		}
 
 		select {

@@ -17,7 +17,8 @@ import (
 // isAuthError reports whether a registry rejected the caller's identity or permissions.
 func isAuthError(err error) bool {
 	status := statusOf(err)
-	return errors.Is(err, docker.ErrInvalidAuthorization) || errdefs.IsUnauthorized(err) || status == http.StatusUnauthorized || status == http.StatusForbidden
+	return errors.Is(err, docker.ErrInvalidAuthorization) || errdefs.IsUnauthorized(err) ||
+		status == http.StatusUnauthorized || status == http.StatusForbidden
 }
 
 // statusOf returns the HTTP status of a registry error, or 0.
@@ -89,5 +90,6 @@ func denied(verb string, name reference.Named, err, class error) error {
 	if !custom {
 		text = "denied: requested access to the resource is denied"
 	}
-	return fmt.Errorf("%s access denied for %s, repository does not exist or may require 'docker login': %s: %w", verb, reference.FamiliarName(name), text, class)
+	return fmt.Errorf("%s access denied for %s, repository does not exist or may require 'docker login': %s: %w",
+		verb, reference.FamiliarName(name), text, class)
 }

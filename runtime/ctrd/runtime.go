@@ -90,7 +90,8 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 		cfg.CgroupParent = defaultCgroupParent
 	}
 	if n := len(cfg.SocketDir); n == 0 || n > maxSocketDir {
-		return nil, fmt.Errorf("start containerd: socket directory %q: need 1 to %d characters: %w", cfg.SocketDir, maxSocketDir, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("start containerd: socket directory %q: need 1 to %d characters: %w",
+			cfg.SocketDir, maxSocketDir, errdefs.ErrInvalidArgument)
 	}
 
 	if cfg.Shim == nil {

@@ -96,8 +96,17 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{
-		Socket: t.socket, LogDir: o.LogDir, MaxSize: o.LogMaxSize, MaxFiles: o.LogMaxFiles, Compress: o.LogCompress, Buffer: o.LogBuffer, Attrs: o.LogAttrs, Forward: o.LogForward,
-		TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce,
+		Socket:    t.socket,
+		LogDir:    o.LogDir,
+		MaxSize:   o.LogMaxSize,
+		MaxFiles:  o.LogMaxFiles,
+		Compress:  o.LogCompress,
+		Buffer:    o.LogBuffer,
+		Attrs:     o.LogAttrs,
+		Forward:   o.LogForward,
+		TTY:       o.TTY,
+		Stdin:     o.OpenStdin,
+		StdinOnce: o.StdinOnce,
 	}
 	t.tty = o.TTY
 
@@ -194,7 +203,11 @@ func (t *Task) await(ctx context.Context) {
 		// An external containerd may be restarting, so retry until it reports that the task is gone. That means the
 		// shim died, and the container with it.
 		if errdefs.IsNotFound(errgrpc.ToNative(err)) {
-			t.exit.set(ExitStatus{Code: 128 + uint32(syscall.SIGKILL), At: time.Now(), Err: fmt.Errorf("the container's shim is gone: %w", err)})
+			t.exit.set(ExitStatus{
+				Code: 128 + uint32(syscall.SIGKILL),
+				At:   time.Now(),
+				Err:  fmt.Errorf("the container's shim is gone: %w", err),
+			})
 			return
 		}
 

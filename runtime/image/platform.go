@@ -31,6 +31,7 @@ func ForeignPlatform(i Image) string {
 	if has.Architecture == "" || platforms.Only(host).Match(platforms.Normalize(has)) {
 		return ""
 	}
-	return fmt.Sprintf("The requested image's platform (%s) does not match the detected host platform (%s) and no specific platform was requested",
+	return fmt.Sprintf("The requested image's platform (%s) does not match the detected host platform (%s) "+
+		"and no specific platform was requested",
 		platforms.FormatAll(has), platforms.FormatAll(host))
 }

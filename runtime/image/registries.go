@@ -55,7 +55,8 @@ func (r Registries) Check() error {
 			return fmt.Errorf("insecure registry %s should not contain '://': give host or host:port: %w", e, errdefs.ErrInvalidArgument)
 		}
 		if e == "" || strings.HasPrefix(e, "-") || strings.ContainsAny(e, "/?#@ \t\n") {
-			return fmt.Errorf("insecure registry %q: want host, host:port or a network such as 10.0.0.0/8: %w", e, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("insecure registry %q: want host, host:port or a network such as 10.0.0.0/8: %w",
+				e, errdefs.ErrInvalidArgument)
 		}
 	}
 

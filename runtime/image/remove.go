@@ -64,20 +64,24 @@ func PlanRemoval(all []Image, ref string, force bool, inUse func(id string) []Us
 func removeByID(img Image, force bool, users []User) (Removal, error) {
 	names := append(slices.Clone(img.RepoTags), img.RepoDigests...)
 	if u, ok := running(users); ok {
-		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (cannot be forced) - image is being used by running container %s", ShortID(img.ID), ShortID(u.ID)))
+		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (cannot be forced) - image is being used by running container %s",
+			ShortID(img.ID), ShortID(u.ID)))
 	}
 	if !force && !oneReference(img) {
-		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (must be forced) - image is referenced in multiple repositories", ShortID(img.ID)))
+		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (must be forced) - image is referenced in multiple repositories",
+			ShortID(img.ID)))
 	}
 	if !force && len(users) > 0 {
-		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (must be forced) - image is being used by stopped container %s", ShortID(img.ID), ShortID(users[0].ID)))
+		return Removal{}, conflict(fmt.Sprintf("conflict: unable to delete %s (must be forced) - image is being used by stopped container %s",
+			ShortID(img.ID), ShortID(users[0].ID)))
 	}
 	return Removal{Image: img, Untag: names, Delete: true}, nil
 }
 
 func removeByName(img Image, ref string, force bool, users []User) (Removal, error) {
 	if !force && oneReference(img) && len(users) > 0 {
-		return Removal{}, conflict(fmt.Sprintf("conflict: unable to remove repository reference %q (must force) - container %s is using its referenced image %s",
+		return Removal{}, conflict(fmt.Sprintf("conflict: unable to remove repository reference %q (must force) - "+
+			"container %s is using its referenced image %s",
 			ref, ShortID(users[0].ID), ShortID(img.ID)))
 	}
 

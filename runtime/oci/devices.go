@@ -30,7 +30,8 @@ func deviceRules(rules []specs.LinuxDeviceCgroup, h *mobycontainer.HostConfig, d
 		return rules, nil
 	}
 	for _, d := range devices {
-		rules = append(rules, specs.LinuxDeviceCgroup{Allow: true, Type: d.Node.Type, Major: &d.Node.Major, Minor: &d.Node.Minor, Access: d.Access})
+		rules = append(rules,
+			specs.LinuxDeviceCgroup{Allow: true, Type: d.Node.Type, Major: &d.Node.Major, Minor: &d.Node.Minor, Access: d.Access})
 	}
 	for _, text := range h.DeviceCgroupRules {
 		r, err := parseDeviceRule(text)
@@ -69,7 +70,8 @@ func ValidateDevices(h *mobycontainer.HostConfig) error {
 	}
 	for _, d := range h.Devices {
 		if !devicePermissions.MatchString(d.CgroupPermissions) {
-			return fmt.Errorf("invalid device permissions %q for %s: want a combination of r, w and m: %w", d.CgroupPermissions, d.PathOnHost, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("invalid device permissions %q for %s: want a combination of r, w and m: %w",
+				d.CgroupPermissions, d.PathOnHost, errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil

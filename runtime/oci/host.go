@@ -23,7 +23,8 @@ func ValidateHost(h *mobycontainer.HostConfig, host Host) error {
 	}
 
 	if host.AppArmor == "" && sec.AppArmor != "" && sec.AppArmor != container.Unconfined {
-		return fmt.Errorf("this machine does not support --security-opt apparmor=%s; leave it out: %w", sec.AppArmor, errdefs.ErrNotImplemented)
+		return fmt.Errorf("this machine does not support --security-opt apparmor=%s; leave it out: %w",
+			sec.AppArmor, errdefs.ErrNotImplemented)
 	}
 	if err := ValidateSeccomp(sec); err != nil {
 		return err
@@ -75,7 +76,8 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 func Warnings(h *mobycontainer.HostConfig) []string {
 	out := []string{}
 	if h.OomKillDisable != nil && *h.OomKillDisable && h.Memory == 0 {
-		out = append(out, "OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.")
+		out = append(out,
+			"OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.")
 	}
 	if h.NetworkMode.IsHost() && (len(h.PortBindings) > 0 || h.PublishAllPorts) {
 		out = append(out, "Published ports are discarded when using host network mode")
@@ -138,7 +140,9 @@ func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIOD
 		b.WeightDevice = append(b.WeightDevice, specs.LinuxWeightDevice{LinuxBlockIODevice: numbers[d.Path], Weight: &d.Weight})
 	}
 
-	to := []*[]specs.LinuxThrottleDevice{&b.ThrottleReadBpsDevice, &b.ThrottleWriteBpsDevice, &b.ThrottleReadIOPSDevice, &b.ThrottleWriteIOPSDevice}
+	to := []*[]specs.LinuxThrottleDevice{
+		&b.ThrottleReadBpsDevice, &b.ThrottleWriteBpsDevice, &b.ThrottleReadIOPSDevice, &b.ThrottleWriteIOPSDevice,
+	}
 	for i, list := range throttles(&h.Resources) {
 		for _, d := range list {
 			*to[i] = append(*to[i], specs.LinuxThrottleDevice{LinuxBlockIODevice: numbers[d.Path], Rate: d.Rate})

@@ -40,7 +40,8 @@ func Bind(m container.Mount, source string, host Host) (specs.Mount, error) {
 	if host.RecursiveReadOnly {
 		out.Options = append(o, "rro")
 	} else if m.ReadOnlyBelow == container.ReadOnlyForced {
-		return out, fmt.Errorf("mount %s: this kernel cannot make a mount recursively read-only: leave out bind-recursive=readonly: %w", m.Target, errdefs.ErrNotImplemented)
+		return out, fmt.Errorf("mount %s: this kernel cannot make a mount recursively read-only: leave out bind-recursive=readonly: %w",
+			m.Target, errdefs.ErrNotImplemented)
 	}
 	return out, nil
 }

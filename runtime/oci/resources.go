@@ -117,7 +117,8 @@ func rlimits(h *mobycontainer.HostConfig, own map[string]specs.POSIXRlimit) (out
 		name := "RLIMIT_" + strings.ToUpper(u.Name)
 		r := specs.POSIXRlimit{Type: name, Hard: uint64(u.Hard), Soft: uint64(u.Soft)}
 		if o, ok := own[name]; ok && r.Hard > o.Hard {
-			warnings = append(warnings, fmt.Sprintf("ulimit %s=%d:%d is above this machine's %d: clamped to it", u.Name, u.Soft, u.Hard, o.Hard))
+			warnings = append(warnings,
+				fmt.Sprintf("ulimit %s=%d:%d is above this machine's %d: clamped to it", u.Name, u.Soft, u.Hard, o.Hard))
 			r.Hard, r.Soft = o.Hard, min(r.Soft, o.Hard)
 		}
 		out = append(out, r)

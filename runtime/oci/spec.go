@@ -62,7 +62,8 @@ func Build(in Wish) (s *specs.Spec, warnings []string, err error) {
 
 	args := in.Spec.Args()
 	if len(args) == 0 {
-		return nil, nil, fmt.Errorf("no command specified: neither the image nor the command line gives one: %w", errdefs.ErrInvalidArgument)
+		return nil, nil, fmt.Errorf("no command specified: neither the image nor the command line gives one: %w",
+			errdefs.ErrInvalidArgument)
 	}
 
 	caps, err := capabilities(h)
@@ -213,7 +214,12 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 	m := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: []string{"nosuid", "noexec", "nodev"}},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
-		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}},
+		{
+			Destination: "/dev/pts",
+			Type:        "devpts",
+			Source:      "devpts",
+			Options:     []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"},
+		},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", ro}},
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{cgroups, "nosuid", "noexec", "nodev"}},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
@@ -228,7 +234,13 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 	case shmDir != "":
 		m = append(m, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: shmDir, Options: []string{"rbind", "rprivate"}})
 	default:
-		m = append(m, specs.Mount{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", shm}})
+		m = append(m,
+			specs.Mount{
+				Destination: "/dev/shm",
+				Type:        "tmpfs",
+				Source:      "shm",
+				Options:     []string{"nosuid", "noexec", "nodev", "mode=1777", shm},
+			})
 	}
 	return m
 }

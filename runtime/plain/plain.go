@@ -68,7 +68,9 @@ func Open(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	program, err := exec.LookPath("xz")
 	if err != nil {
-		return nil, fmt.Errorf("decompressing xz needs the program xz, which is not on this host: install xz-utils, or send it through \"xz -dc\": %w", errdefs.ErrNotImplemented)
+		return nil, fmt.Errorf("decompressing xz needs the program xz, which is not on this host: install xz-utils, "+
+			"or send it through \"xz -dc\": %w",
+			errdefs.ErrNotImplemented)
 	}
 
 	ctx, cancel := context.WithCancel(ctx)

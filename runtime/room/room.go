@@ -146,10 +146,12 @@ func check(st unix.Statfs_t, more uint64) error {
 		return nil
 	}
 	if free < keep+more {
-		return fmt.Errorf("%w: %s are free, %s must stay free: prune what is not needed (system prune)", ErrFull, units.BytesSize(float64(free)), units.BytesSize(float64(keep)))
+		return fmt.Errorf("%w: %s are free, %s must stay free: prune what is not needed (system prune)",
+			ErrFull, units.BytesSize(float64(free)), units.BytesSize(float64(keep)))
 	}
 	if keep := min(st.Files/share, maxFiles); st.Ffree < keep {
-		return fmt.Errorf("%w: %d files more can be made, %d must stay free: prune what is not needed (system prune)", ErrFull, st.Ffree, keep)
+		return fmt.Errorf("%w: %d files more can be made, %d must stay free: prune what is not needed (system prune)",
+			ErrFull, st.Ffree, keep)
 	}
 	return nil
 }

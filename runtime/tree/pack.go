@@ -92,7 +92,12 @@ func (p *packer) entry(fd int, name string) error {
 // header returns a file's tar header, or nil to skip it.
 func (p *packer) header(fd int, st *unix.Stat_t, name string) (*tar.Header, error) {
 	h := &tar.Header{
-		Name: name, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Unix()), Format: tar.FormatPAX,
+		Name:    name,
+		Mode:    int64(st.Mode & 0o7777),
+		Uid:     int(st.Uid),
+		Gid:     int(st.Gid),
+		ModTime: time.Unix(st.Mtim.Unix()),
+		Format:  tar.FormatPAX,
 	}
 
 	switch st.Mode & unix.S_IFMT {

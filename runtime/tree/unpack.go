@@ -171,9 +171,11 @@ func (u *unpacker) clear(pl place, h *tar.Header) (found, error) {
 		u.dirs = append(u.dirs, h)
 		return done, withPath(h.Name, u.attributes(pl, h))
 	case u.o.KeepKind && isDir:
-		return free, fmt.Errorf("cannot overwrite directory %q with non-directory %q: %w", path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
+		return free, fmt.Errorf("cannot overwrite directory %q with non-directory %q: %w",
+			path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
 	case u.o.KeepKind && wantDir:
-		return free, fmt.Errorf("cannot overwrite non-directory %q with directory %q: %w", path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
+		return free, fmt.Errorf("cannot overwrite non-directory %q with directory %q: %w",
+			path.Join("/", u.top, h.Name), u.top, errdefs.ErrInvalidArgument)
 	}
 
 	// Unlinking a mount point of another mount namespace detaches the mount, which would break /etc/hosts. Overwrite

@@ -282,7 +282,8 @@ func copyAttributes(src, dst *os.File, lax bool) error {
 	}
 
 	// Use the descriptor, since the name may refer to another file by now.
-	return ignoreEPERM(unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd(dst)), []unix.Timespec{st.Atim, st.Mtim}, 0), lax)
+	return ignoreEPERM(unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd(dst)), []unix.Timespec{st.Atim, st.Mtim}, 0),
+		lax)
 }
 
 // ignoreEPERM drops EPERM if lax is set.

@@ -56,7 +56,8 @@ func parse(o map[string]string) (*mountSpec, error) {
 	}
 
 	if _, ok := o["size"]; ok {
-		return nil, fmt.Errorf("minictl does not support the volume option size yet; for a tmpfs say o=size=%s: %w", o["size"], errdefs.ErrNotImplemented)
+		return nil, fmt.Errorf("minictl does not support the volume option size yet; for a tmpfs say o=size=%s: %w",
+			o["size"], errdefs.ErrNotImplemented)
 	}
 
 	for _, need := range []string{"type", "device"} {
@@ -100,13 +101,15 @@ func (m *mountSpec) check() error {
 		return nil
 	case m.remote():
 		if m.server() == "" {
-			return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=addr=SERVER: %w", m.kind, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=addr=SERVER: %w",
+				m.kind, errdefs.ErrInvalidArgument)
 		}
 		return nil
 	case m.kind == "none" || m.kind == "bind":
 		return fmt.Errorf("missing required option: \"o\": a volume of type %s needs o=bind: %w", m.kind, errdefs.ErrInvalidArgument)
 	}
-	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/dir:/dir: %w", m.kind, errdefs.ErrNotImplemented)
+	return fmt.Errorf("minictl does not support volumes of type %s yet; mount it on the host and use -v /host/dir:/dir: %w",
+		m.kind, errdefs.ErrNotImplemented)
 }
 
 // Fills reports whether the volume can be populated from an image. Read-only mounts cannot, and a tmpfs loses its
@@ -151,7 +154,8 @@ func (l *Local) Mount(v *Volume) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("error while mounting volume '%s': failed to mount local volume: mount %s:%s, flags: 0x%x, data: %s: %w", at, m.source, at, m.flags, m.redacted(), err)
+		return fmt.Errorf("error while mounting volume '%s': failed to mount local volume: mount %s:%s, flags: 0x%x, data: %s: %w",
+			at, m.source, at, m.flags, m.redacted(), err)
 	}
 	return nil
 }

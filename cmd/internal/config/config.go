@@ -72,8 +72,10 @@ type Config struct {
 
 // Flags binds the settings to flags.
 func (c *Config) Flags(f *pflag.FlagSet) {
-	f.StringVar(&c.File, "config-file", filepath.Join(configDir, "daemon.json"), "configuration file: JSON, its keys are these flags' names (lists in the plural: hosts, labels, log-opts)")
-	f.StringArrayVarP(&c.Hosts, "host", "H", nil, "where to serve the API: unix://, tcp:// or fd:// (default unix:///run/minictl/minictl.sock)")
+	f.StringVar(&c.File, "config-file", filepath.Join(configDir, "daemon.json"),
+		"configuration file: JSON, its keys are these flags' names (lists in the plural: hosts, labels, log-opts)")
+	f.StringArrayVarP(&c.Hosts, "host", "H", nil,
+		"where to serve the API: unix://, tcp:// or fd:// (default unix:///run/minictl/minictl.sock)")
 	f.StringVarP(&c.Group, "group", "G", "minictl", "group that may use the unix sockets")
 	c.TLS.flags(f)
 
@@ -84,34 +86,42 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	f.BoolVarP(&c.Debug, "debug", "D", false, "log every step")
 	f.StringVarP(&c.LogLevel, "log-level", "l", "info", "minimum log level: debug, info, warn, error or fatal")
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")
-	f.StringVar(&c.Log.Type, "log-driver", container.LogJSON, "default log driver of containers: json-file, local, journald, syslog or none")
+	f.StringVar(&c.Log.Type, "log-driver", container.LogJSON,
+		"default log driver of containers: json-file, local, journald, syslog or none")
 	c.Log.Config = map[string]string{}
 	f.Var(opts.NewMapOpts(c.Log.Config, nil), "log-opt", "KEY=VALUE, default options of --log-driver, such as max-size=10m")
 
 	f.StringArrayVar(&c.Labels, "label", nil, "KEY=VALUE about this host, shown by info")
 	f.StringVar(&c.NodeName, "node-name", "", "this host's name in its cluster (default: the host name)")
 	f.StringVar(&c.GatewayBridge, "gateway-bridge", "mini_gwbridge", "name of the bridge that leads overlay containers outside")
-	f.Var(pools{&c.AddressPools}, "default-address-pool", "base=PREFIX,size=BITS, where this host's own networks get their subnets (again for more, or for IPv6)")
+	f.Var(pools{&c.AddressPools}, "default-address-pool",
+		"base=PREFIX,size=BITS, where this host's own networks get their subnets (again for more, or for IPv6)")
 	c.Networks.flags(f)
 	c.Containers.flags(f)
 	f.StringVar(&c.Containerd, "containerd", "", "address of an existing containerd (default: one runs inside the daemon)")
 
-	f.StringVar(&c.ClusterStore, "cluster-store", "", "external store for the cluster's state: etcd://, consul:// or zk://HOST[:PORT][,...][/PATH]")
+	f.StringVar(&c.ClusterStore, "cluster-store", "",
+		"external store for the cluster's state: etcd://, consul:// or zk://HOST[:PORT][,...][/PATH]")
 	c.ClusterStoreOpts = map[string]string{}
-	f.Var(opts.NewMapOpts(c.ClusterStoreOpts, nil), "cluster-store-opt", "kv.cacertfile, kv.certfile, kv.keyfile=FILE (TLS), kv.path=PATH or kv.token=TOKEN (Consul)")
-	f.StringVar(&c.ClusterAdvertise, "cluster-advertise", "", "with --cluster-store: address or interface that other hosts reach this one by, [:PORT] if not 7946")
+	f.Var(opts.NewMapOpts(c.ClusterStoreOpts, nil), "cluster-store-opt",
+		"kv.cacertfile, kv.certfile, kv.keyfile=FILE (TLS), kv.path=PATH or kv.token=TOKEN (Consul)")
+	f.StringVar(&c.ClusterAdvertise, "cluster-advertise", "",
+		"with --cluster-store: address or interface that other hosts reach this one by, [:PORT] if not 7946")
 
-	f.StringVar(&c.HostDNS, "host-dns", "", "address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
+	f.StringVar(&c.HostDNS, "host-dns", "",
+		"address, such as 127.0.0.153, where programs of this host may ask for containers' names; see minictl dns (default: nowhere)")
 	f.StringVar(&c.Metrics, "metrics-addr", "", "HOST:PORT to serve Prometheus metrics on, at /metrics (default: none)")
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
 
-	f.StringVar(&c.BuildKit.Addr, "buildkit", "", "address of the BuildKit that builds images, unix:// or tcp:// (default unix:///run/buildkit/buildkitd.sock if it exists)")
+	f.StringVar(&c.BuildKit.Addr, "buildkit", "",
+		"address of the BuildKit that builds images, unix:// or tcp:// (default unix:///run/buildkit/buildkitd.sock if it exists)")
 	f.StringVar(&c.BuildKit.CA, "buildkit-tlscacert", "", "CA certificate to verify BuildKit with; enables TLS")
 	f.StringVar(&c.BuildKit.Cert, "buildkit-tlscert", "", "client certificate for BuildKit")
 	f.StringVar(&c.BuildKit.Key, "buildkit-tlskey", "", "client key for BuildKit")
 	f.StringVar(&c.BuildKit.ServerName, "buildkit-tlsservername", "", "name in BuildKit's certificate (default: its address)")
 
-	f.StringArrayVar(&c.Registries.Insecure, "insecure-registry", nil, "registry (host[:port] or CIDR) to reach without checking its certificate, or by plain HTTP")
+	f.StringArrayVar(&c.Registries.Insecure, "insecure-registry", nil,
+		"registry (host[:port] or CIDR) to reach without checking its certificate, or by plain HTTP")
 	f.StringArrayVar(&c.Registries.Mirrors, "registry-mirror", nil, "URL to ask for docker.io's images first")
 	f.IntVar(&c.Registries.Downloads, "max-concurrent-downloads", image.Downloads, "layers of an image that are pulled at the same time")
 	f.IntVar(&c.Registries.Uploads, "max-concurrent-uploads", image.Uploads, "layers of an image that are pushed at the same time")
@@ -194,7 +204,8 @@ func (c *Config) complete() error {
 		return err
 	}
 	if n := len(c.GatewayBridge); n == 0 || n > maxLinkName || strings.ContainsAny(c.GatewayBridge, "/ \t\n") {
-		return fmt.Errorf("--gateway-bridge %q: a network interface's name has 1 to %d characters, no slash, no space", c.GatewayBridge, maxLinkName)
+		return fmt.Errorf("--gateway-bridge %q: a network interface's name has 1 to %d characters, no slash, no space",
+			c.GatewayBridge, maxLinkName)
 	}
 
 	values := map[string]string{}
@@ -240,15 +251,27 @@ func (c Config) Level() (slog.Level, error) {
 func (c Config) Fixed(next Config) []string {
 	var out []string
 	for name, same := range map[string]bool{
-		"hosts": slices.Equal(c.Hosts, next.Hosts), "group": c.Group == next.Group, "tls settings": c.TLS == next.TLS,
-		"data-root": c.DataRoot == next.DataRoot, "exec-root": c.ExecRoot == next.ExecRoot, "pidfile": c.Pidfile == next.Pidfile,
-		"log-format": c.LogFormat == next.LogFormat, "node-name": c.NodeName == next.NodeName,
-		"gateway-bridge": c.GatewayBridge == next.GatewayBridge, "default-address-pools": slices.Equal(c.AddressPools, next.AddressPools),
-		"network settings": reflect.DeepEqual(c.Networks, next.Networks),
-		"containerd":       c.Containerd == next.Containerd, "web": c.Web == next.Web, "metrics-addr": c.Metrics == next.Metrics, "buildkit": c.BuildKit == next.BuildKit,
-		"log-driver": c.Log.Type == next.Log.Type, "log-opts": maps.Equal(c.Log.Config, next.Log.Config),
-		"cluster-store": c.ClusterStore == next.ClusterStore, "cluster-store-opts": maps.Equal(c.ClusterStoreOpts, next.ClusterStoreOpts),
-		"proxies": c.Proxies == next.Proxies, "cluster-advertise": c.ClusterAdvertise == next.ClusterAdvertise,
+		"hosts":                 slices.Equal(c.Hosts, next.Hosts),
+		"group":                 c.Group == next.Group,
+		"tls settings":          c.TLS == next.TLS,
+		"data-root":             c.DataRoot == next.DataRoot,
+		"exec-root":             c.ExecRoot == next.ExecRoot,
+		"pidfile":               c.Pidfile == next.Pidfile,
+		"log-format":            c.LogFormat == next.LogFormat,
+		"node-name":             c.NodeName == next.NodeName,
+		"gateway-bridge":        c.GatewayBridge == next.GatewayBridge,
+		"default-address-pools": slices.Equal(c.AddressPools, next.AddressPools),
+		"network settings":      reflect.DeepEqual(c.Networks, next.Networks),
+		"containerd":            c.Containerd == next.Containerd,
+		"web":                   c.Web == next.Web,
+		"metrics-addr":          c.Metrics == next.Metrics,
+		"buildkit":              c.BuildKit == next.BuildKit,
+		"log-driver":            c.Log.Type == next.Log.Type,
+		"log-opts":              maps.Equal(c.Log.Config, next.Log.Config),
+		"cluster-store":         c.ClusterStore == next.ClusterStore,
+		"cluster-store-opts":    maps.Equal(c.ClusterStoreOpts, next.ClusterStoreOpts),
+		"proxies":               c.Proxies == next.Proxies,
+		"cluster-advertise":     c.ClusterAdvertise == next.ClusterAdvertise,
 	} {
 		if !same {
 			out = append(out, name)
@@ -263,7 +286,8 @@ func (c Config) Fixed(next Config) []string {
 func (c *Config) completeStore() (err error) {
 	if c.ClusterStore == "" {
 		if c.ClusterAdvertise != "" || len(c.ClusterStoreOpts) > 0 {
-			return fmt.Errorf("--cluster-advertise and --cluster-store-opt go with --cluster-store; without it there is `minictl cluster init --advertise-addr`")
+			return fmt.Errorf("--cluster-advertise and --cluster-store-opt go with --cluster-store; " +
+				"without it there is `minictl cluster init --advertise-addr`")
 		}
 		return nil
 	}

@@ -42,21 +42,29 @@ func (c *Containers) flags(f *pflag.FlagSet) {
 	f.Var(c.ulimits, "default-ulimit", "NAME=SOFT[:HARD], default ulimit of containers, such as nofile=65536")
 	f.Var(&c.shmSize, "default-shm-size", "size of containers' /dev/shm (default 64m)")
 	f.StringVar(&c.ipc, "default-ipc-mode", "", "IPC mode of containers: private or shareable (default private)")
-	f.StringVar(&c.cgroupns, "default-cgroupns-mode", "", "cgroup namespace of containers: private or host (default: private; host on cgroup v1)")
+	f.StringVar(&c.cgroupns, "default-cgroupns-mode", "",
+		"cgroup namespace of containers: private or host (default: private; host on cgroup v1)")
 	f.StringVar(&c.parent, "cgroup-parent", "", "parent cgroup of containers (default minictl)")
 	f.StringVar(&c.runtime, "default-runtime", "", "OCI runtime of containers: runc or crun (default: runc if installed, else crun)")
 	f.BoolVar(&c.init, "init", false, "run an init in containers that reaps processes")
 	f.BoolVar(&c.noNew, "no-new-privileges", false, "prevent containers' processes from gaining privileges")
 	f.StringVar(&c.seccomp, "seccomp-profile", "builtin", "seccomp profile of containers: a file, builtin or unconfined")
 	f.IntVar(&c.stopTimeout, "default-stop-timeout", stopTimeout, "seconds that containers have to stop before they are killed")
-	f.StringArrayVar(&c.hostGateway, "host-gateway-ip", nil, "address of host-gateway in --add-host (default: the host's address on the container's network)")
+	f.StringArrayVar(&c.hostGateway, "host-gateway-ip", nil,
+		"address of host-gateway in --add-host (default: the host's address on the container's network)")
 }
 
 // complete parses and validates the flags.
 func (c *Containers) complete() error {
 	d := container.Defaults{
-		Ulimits: c.ulimits.sorted(), ShmSize: c.shmSize.Value(), IPC: mobycontainer.IpcMode(c.ipc), Cgroupns: mobycontainer.CgroupnsMode(c.cgroupns),
-		CgroupParent: c.parent, Runtime: c.runtime, Init: c.init, NoNewPrivileges: c.noNew,
+		Ulimits:         c.ulimits.sorted(),
+		ShmSize:         c.shmSize.Value(),
+		IPC:             mobycontainer.IpcMode(c.ipc),
+		Cgroupns:        mobycontainer.CgroupnsMode(c.cgroupns),
+		CgroupParent:    c.parent,
+		Runtime:         c.runtime,
+		Init:            c.init,
+		NoNewPrivileges: c.noNew,
 	}
 	if c.stopTimeout != stopTimeout {
 		d.StopTimeout = &c.stopTimeout

@@ -49,29 +49,37 @@ func dockerd() map[string]fixedSetting {
 		"experimental":                     {value: false, reason: "there are no experimental features"},
 		"extension-config":                 {value: object{}},
 		"extension-dirs":                   {value: []string{}},
-		"features":                         {value: object{}, equivalent: "(buildkit|containerd-snapshotter)=true", reason: "features cannot be switched; images are containerd's, builds are BuildKit's"},
-		"firewall-backend":                 {value: "nftables", reason: "packet rules are written with nftables"},
-		"init-path":                        {value: "", reason: "the init of containers is minictl's own"},
-		"ip-forward-no-drop":               {value: true, reason: "the host's policy for forwarded packets stays as it is"},
-		"live-restore":                     {value: true, reason: "containers keep running while the daemon is down"},
-		"max-download-attempts":            {value: 5, reason: "an interrupted pull resumes when it is repeated"},
-		"min-api-version":                  {value: "1.24", reason: "clients from API 1.24 on are answered"},
-		"network-control-plane-mtu":        {value: 1500, reason: "cluster traffic fits any MTU"},
-		"network-diagnostic-port":          {value: 0},
-		"node-generic-resources":           {value: []string{}},
-		"nri-opts":                         {value: object{}, equivalent: "enable=false"},
-		"oom-score-adjust":                 {value: 0, reason: "set OOMScoreAdjust= in the daemon's systemd unit"},
-		"raw-logs":                         {value: true, equivalent: always},
-		"restart":                          {value: true, reason: "each container has a restart policy of its own"},
-		"rootless":                         {value: false},
-		"runtimes":                         {value: object{}, equivalent: "(runc|crun)=.*", reason: "containers run with runc or crun; one that asks for another runtime is refused"},
-		"selinux-enabled":                  {value: false},
-		"shutdown-timeout":                 {value: 15, reason: "containers keep running while the daemon is down"},
-		"storage-driver":                   {value: "overlayfs", equivalent: "overlay2?"},
-		"storage-opts":                     {value: []string{}, equivalent: `overlay2\.override_kernel_check=.*`},
-		"swarm-default-advertise-addr":     {value: "", reason: "use minictl cluster init --advertise-addr"},
-		"userland-proxy-path":              {value: "", reason: "the proxy is built into the daemon"},
-		"userns-remap":                     {value: ""},
+		"features": {
+			value:      object{},
+			equivalent: "(buildkit|containerd-snapshotter)=true",
+			reason:     "features cannot be switched; images are containerd's, builds are BuildKit's",
+		},
+		"firewall-backend":          {value: "nftables", reason: "packet rules are written with nftables"},
+		"init-path":                 {value: "", reason: "the init of containers is minictl's own"},
+		"ip-forward-no-drop":        {value: true, reason: "the host's policy for forwarded packets stays as it is"},
+		"live-restore":              {value: true, reason: "containers keep running while the daemon is down"},
+		"max-download-attempts":     {value: 5, reason: "an interrupted pull resumes when it is repeated"},
+		"min-api-version":           {value: "1.24", reason: "clients from API 1.24 on are answered"},
+		"network-control-plane-mtu": {value: 1500, reason: "cluster traffic fits any MTU"},
+		"network-diagnostic-port":   {value: 0},
+		"node-generic-resources":    {value: []string{}},
+		"nri-opts":                  {value: object{}, equivalent: "enable=false"},
+		"oom-score-adjust":          {value: 0, reason: "set OOMScoreAdjust= in the daemon's systemd unit"},
+		"raw-logs":                  {value: true, equivalent: always},
+		"restart":                   {value: true, reason: "each container has a restart policy of its own"},
+		"rootless":                  {value: false},
+		"runtimes": {
+			value:      object{},
+			equivalent: "(runc|crun)=.*",
+			reason:     "containers run with runc or crun; one that asks for another runtime is refused",
+		},
+		"selinux-enabled":              {value: false},
+		"shutdown-timeout":             {value: 15, reason: "containers keep running while the daemon is down"},
+		"storage-driver":               {value: "overlayfs", equivalent: "overlay2?"},
+		"storage-opts":                 {value: []string{}, equivalent: `overlay2\.override_kernel_check=.*`},
+		"swarm-default-advertise-addr": {value: "", reason: "use minictl cluster init --advertise-addr"},
+		"userland-proxy-path":          {value: "", reason: "the proxy is built into the daemon"},
+		"userns-remap":                 {value: ""},
 	}
 }
 
@@ -86,7 +94,8 @@ func (s fixedSetting) read(key string, value json.RawMessage) (note string, err 
 	requested := decoded.Elem().Interface()
 
 	equivalent := regexp.MustCompile("^(" + s.equivalent + ")$")
-	differing := slices.DeleteFunc(words(requested), func(w string) bool { return w == "" || s.equivalent != "" && equivalent.MatchString(w) })
+	differing := slices.DeleteFunc(words(requested),
+		func(w string) bool { return w == "" || s.equivalent != "" && equivalent.MatchString(w) })
 	switch {
 	case reflect.DeepEqual(requested, s.value), len(differing) == 0:
 		return "", nil

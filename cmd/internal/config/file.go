@@ -75,11 +75,13 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 
 	switch {
 	case len(suggestions) > 0:
-		return nil, fmt.Errorf("the following directives don't match any configuration option: %s: did you mean %s?", strings.Join(unknown, ", "), strings.Join(suggestions, ", "))
+		return nil, fmt.Errorf("the following directives don't match any configuration option: %s: did you mean %s?",
+			strings.Join(unknown, ", "), strings.Join(suggestions, ", "))
 	case len(unknown) > 0:
 		return nil, fmt.Errorf("the following directives don't match any configuration option: %s", strings.Join(unknown, ", "))
 	case len(twice) > 0:
-		return nil, fmt.Errorf("the following directives are specified both as a flag and in the configuration file: %s", strings.Join(twice, ", "))
+		return nil, fmt.Errorf("the following directives are specified both as a flag and in the configuration file: %s",
+			strings.Join(twice, ", "))
 	case len(refused) > 0:
 		return nil, errors.New(strings.Join(refused, "; "))
 	}

@@ -47,13 +47,15 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.Masquerade, "ip-masq", true, "masquerade traffic that leaves the default bridge")
 	f.StringVar(&n.HostIP, "ip", "", "host address for published ports on the default bridge (default: every address)")
 
-	f.BoolVar(&n.Proxy, "userland-proxy", true, "proxy published ports that NAT cannot forward: on ::1, and from IPv6 to IPv4-only containers")
+	f.BoolVar(&n.Proxy, "userland-proxy", true,
+		"proxy published ports that NAT cannot forward: on ::1, and from IPv6 to IPv4-only containers")
 	f.BoolVar(&n.IPTables, "iptables", true, "write packet rules; cannot be switched off")
 	f.BoolVar(&n.IP6Tables, "ip6tables", true, "write packet rules for IPv6; cannot be switched off")
 	f.BoolVar(&n.Forward, "ip-forward", true, "switch the host's forwarding on; cannot be switched off")
 
 	n.Options = networkOptions{}
-	f.Var(n.Options, "default-network-opt", "DRIVER=KEY=VALUE, default options of user-defined networks, such as bridge=com.docker.network.driver.mtu=1400")
+	f.Var(n.Options, "default-network-opt",
+		"DRIVER=KEY=VALUE, default options of user-defined networks, such as bridge=com.docker.network.driver.mtu=1400")
 	f.StringArrayVar(&n.DNS, "dns", nil, "DNS server of containers (default: the host's)")
 	f.StringArrayVar(&n.DNSSearch, "dns-search", nil, "DNS search domain of containers (default: the host's)")
 	f.StringArrayVar(&n.DNSOptions, "dns-opt", nil, "resolver option of containers (default: the host's)")
@@ -134,7 +136,8 @@ func subnet(bip, address, cidr, fixed string, v6 bool) (c network.IPAMConfig, er
 	read := func(flag, text string) (netip.Prefix, error) {
 		p, err := netip.ParsePrefix(text)
 		if err != nil || p.Addr().Is6() != v6 {
-			return p, fmt.Errorf("--%s %q: want an %s address and a prefix length", flag, text, map[bool]string{true: "IPv6", false: "IPv4"}[v6])
+			return p, fmt.Errorf("--%s %q: want an %s address and a prefix length",
+				flag, text, map[bool]string{true: "IPv6", false: "IPv4"}[v6])
 		}
 		return p, nil
 	}
@@ -145,7 +148,8 @@ func subnet(bip, address, cidr, fixed string, v6 bool) (c network.IPAMConfig, er
 			return c, err
 		}
 		if p == p.Masked() {
-			return c, fmt.Errorf("--%s %q: want the bridge's own address, such as %s, not a network's", bip, address, netip.PrefixFrom(p.Addr().Next(), p.Bits()))
+			return c, fmt.Errorf("--%s %q: want the bridge's own address, such as %s, not a network's",
+				bip, address, netip.PrefixFrom(p.Addr().Next(), p.Bits()))
 		}
 		c.Subnet, c.Gateway = p.Masked(), p.Addr()
 	}

@@ -39,7 +39,9 @@ func (i *Images) ImageSave(ctx context.Context, refs []string, w io.Writer) erro
 }
 
 // ImageImport makes an image of one layer from a tar of a root file system.
-func (i *Images) ImageImport(ctx context.Context, r io.Reader, ref string, changes []string, message, platform string, p api.Progress) error {
+func (i *Images) ImageImport(
+	ctx context.Context, r io.Reader, ref string, changes []string, message, platform string, p api.Progress,
+) error {
 	id, err := i.cfg.Archives.Import(ctx, r, ref, changes, message, platform, p)
 	if err != nil {
 		return err

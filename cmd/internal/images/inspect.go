@@ -19,10 +19,19 @@ func (i *Images) ImageInspect(ctx context.Context, ref string) (mobyimage.Inspec
 	}
 
 	r := mobyimage.InspectResponse{
-		ID: img.ID, RepoTags: img.RepoTags, RepoDigests: img.RepoDigests, Author: img.Config.Author, Metadata: mobyimage.Metadata{LastTagTime: img.Tagged},
-		Architecture: img.Config.Architecture, Variant: img.Config.Variant, Os: img.Config.OS, OsVersion: img.Config.OSVersion, Size: img.Size,
-		Config: &dockerspec.DockerOCIImageConfig{ImageConfig: img.Config.Config, DockerOCIImageConfigExt: img.Docker},
-		RootFS: mobyimage.RootFS{Type: img.Config.RootFS.Type}, Manifests: manifests(img, i.cfg.Users(img.ID)),
+		ID:           img.ID,
+		RepoTags:     img.RepoTags,
+		RepoDigests:  img.RepoDigests,
+		Author:       img.Config.Author,
+		Metadata:     mobyimage.Metadata{LastTagTime: img.Tagged},
+		Architecture: img.Config.Architecture,
+		Variant:      img.Config.Variant,
+		Os:           img.Config.OS,
+		OsVersion:    img.Config.OSVersion,
+		Size:         img.Size,
+		Config:       &dockerspec.DockerOCIImageConfig{ImageConfig: img.Config.Config, DockerOCIImageConfigExt: img.Docker},
+		RootFS:       mobyimage.RootFS{Type: img.Config.RootFS.Type},
+		Manifests:    manifests(img, i.cfg.Users(img.ID)),
 	}
 	if !img.Created.IsZero() {
 		r.Created = img.Created.Format(time.RFC3339Nano)

@@ -74,7 +74,11 @@ func (i *Images) ImagePush(ctx context.Context, name, tag, registryAuth string, 
 // RegistryLogin asks a registry whether it accepts a client's credentials. The client keeps them, not this host.
 func (i *Images) RegistryLogin(ctx context.Context, a registry.AuthConfig) (registry.AuthResponse, error) {
 	token, err := i.cfg.Registries.Login(ctx, image.Auth{
-		Username: a.Username, Password: a.Password, ServerAddress: a.ServerAddress, IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken,
+		Username:      a.Username,
+		Password:      a.Password,
+		ServerAddress: a.ServerAddress,
+		IdentityToken: a.IdentityToken,
+		RegistryToken: a.RegistryToken,
 	})
 	if err != nil {
 		return registry.AuthResponse{}, err

@@ -27,7 +27,8 @@ func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) 
 		want.Name, want.Labels = state.NewID(), anonymousLabels(req.Labels)
 	}
 	if req.Driver != "" && req.Driver != volume.Driver {
-		return mobyvolume.Volume{}, apierror.NotFound("create %s: error looking up volume plugin %s: plugin %q not found", want.Name, req.Driver, req.Driver)
+		return mobyvolume.Volume{}, apierror.NotFound("create %s: error looking up volume plugin %s: plugin %q not found",
+			want.Name, req.Driver, req.Driver)
 	}
 	if err := Check(want.Name, want.Options); err != nil {
 		return mobyvolume.Volume{}, err

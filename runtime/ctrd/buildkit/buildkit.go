@@ -118,7 +118,8 @@ func (b *Builder) dial(ctx context.Context) (*client.Client, error) {
 // notInstalled returns the error for a host without a BuildKit at addr.
 func notInstalled(addr string) error {
 	return errdefs.ErrNotImplemented.WithMessage("building needs a BuildKit daemon, and none serves " + addr +
-		": start buildkitd on this host (or name one with \"minictl daemon --buildkit ADDR\"); or build elsewhere: \"docker buildx build -o type=docker . | minictl load\"")
+		": start buildkitd on this host (or name one with \"minictl daemon --buildkit ADDR\"); or build elsewhere: " +
+		"\"docker buildx build -o type=docker . | minictl load\"")
 }
 
 func exists(file string) bool {

@@ -31,7 +31,13 @@ type reporter struct {
 }
 
 func newReporter(s store.Store, log *slog.Logger) *reporter {
-	return &reporter{store: s, log: log, wakeup: make(chan struct{}, 1), pending: map[string]object.Status{}, reported: map[string]object.Status{}}
+	return &reporter{
+		store:    s,
+		log:      log,
+		wakeup:   make(chan struct{}, 1),
+		pending:  map[string]object.Status{},
+		reported: map[string]object.Status{},
+	}
 }
 
 func (r *reporter) put(task string, st object.Status) {

@@ -189,7 +189,8 @@ func attached(c *container.NetworkSettings) []object.Attached {
 	for _, key := range slices.Sorted(maps.Keys(c.Networks)) {
 		ep := c.Networks[key]
 		a := object.Attached{Network: ep.NetworkID}
-		for _, p := range []netip.Prefix{netip.PrefixFrom(ep.IPAddress, ep.IPPrefixLen), netip.PrefixFrom(ep.GlobalIPv6Address, ep.GlobalIPv6PrefixLen)} {
+		v4, v6 := netip.PrefixFrom(ep.IPAddress, ep.IPPrefixLen), netip.PrefixFrom(ep.GlobalIPv6Address, ep.GlobalIPv6PrefixLen)
+		for _, p := range []netip.Prefix{v4, v6} {
 			if p.IsValid() {
 				a.Addresses = append(a.Addresses, p.String())
 			}
@@ -208,7 +209,10 @@ func published(ports network.PortMap) []swarm.PortConfig {
 		for _, b := range bindings {
 			if n, err := strconv.ParseUint(b.HostPort, 10, 16); err == nil {
 				out = append(out, swarm.PortConfig{
-					Protocol: port.Proto(), TargetPort: uint32(port.Num()), PublishedPort: uint32(n), PublishMode: swarm.PortConfigPublishModeHost,
+					Protocol:      port.Proto(),
+					TargetPort:    uint32(port.Num()),
+					PublishedPort: uint32(n),
+					PublishMode:   swarm.PortConfigPublishModeHost,
 				})
 			}
 		}

@@ -112,7 +112,8 @@ func checkSecretReferences(refs []*swarm.SecretReference) error {
 			return rpcError(invalidArgument, "malformed file secret reference, invalid target file name provided")
 		}
 		if other, taken := targets[r.File.Name]; taken {
-			return rpcError(invalidArgument, "secret references '%s' and '%s' have a conflicting target: '%s'", other, r.SecretName, r.File.Name)
+			return rpcError(invalidArgument, "secret references '%s' and '%s' have a conflicting target: '%s'",
+				other, r.SecretName, r.File.Name)
 		}
 		targets[r.File.Name] = r.SecretName
 	}
@@ -133,13 +134,15 @@ func checkConfigReferences(c *swarm.ContainerSpec) error {
 			return rpcError(invalidArgument, "malformed file config reference, invalid target file name provided")
 		}
 		if other, taken := targets[r.File.Name]; taken {
-			return rpcError(invalidArgument, "config references '%s' and '%s' have a conflicting target: '%s'", other, r.ConfigName, r.File.Name)
+			return rpcError(invalidArgument, "config references '%s' and '%s' have a conflicting target: '%s'",
+				other, r.ConfigName, r.File.Name)
 		}
 		targets[r.File.Name] = r.ConfigName
 	}
 
 	if p := c.Privileges; p != nil && p.CredentialSpec != nil && !runtime[p.CredentialSpec.Config] {
-		return rpcError(invalidArgument, "CredentialSpec references config '%s', but that config isn't in config references with RuntimeTarget", p.CredentialSpec.Config)
+		return rpcError(invalidArgument,
+			"CredentialSpec references config '%s', but that config isn't in config references with RuntimeTarget", p.CredentialSpec.Config)
 	}
 	return nil
 }
@@ -274,12 +277,14 @@ func checkHostNetwork(s *swarm.ServiceSpec) error {
 		return nil
 	}
 	if len(on) > 1 {
-		return rpcError(invalidArgument, "service %s is on its hosts' own network, and so can be on no other: leave out --network host, or the others", s.Name)
+		return rpcError(invalidArgument,
+			"service %s is on its hosts' own network, and so can be on no other: leave out --network host, or the others", s.Name)
 	}
 
 	isIngress := func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeIngress }
 	if e := s.EndpointSpec; e != nil && slices.ContainsFunc(e.Ports, isIngress) {
-		return rpcError(invalidArgument, "service %s is on its hosts' own network, where it opens its ports itself: leave out --publish", s.Name)
+		return rpcError(invalidArgument, "service %s is on its hosts' own network, where it opens its ports itself: leave out --publish",
+			s.Name)
 	}
 	return nil
 }

@@ -96,7 +96,11 @@ func (c *Control) ConfigRemove(ctx context.Context, ref string) error {
 }
 
 func configView(s *object.Config) swarm.Config {
-	v := swarm.Config{ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated}, Spec: s.Spec}
+	v := swarm.Config{
+		ID:   s.ID,
+		Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
+		Spec: s.Spec,
+	}
 	if v.Spec.Labels == nil {
 		v.Spec.Labels = map[string]string{}
 	}

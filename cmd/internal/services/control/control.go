@@ -80,7 +80,9 @@ const attempts = 100
 
 // commit writes the transaction that plan returns, and replans if any service, secret or config changed concurrently.
 // The first attempt reads the local replica. An error from plan is returned only after a fresh read confirms it.
-func (c *Control) commit(ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error)) (store.Revision, error) {
+func (c *Control) commit(
+	ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error),
+) (store.Revision, error) {
 	ctx, cancel := c.Cluster.Deciding(ctx)
 	defer cancel()
 

@@ -42,9 +42,11 @@ func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 			switch {
 			case !wanted:
 			case p.PublishMode == swarm.PortConfigPublishModeIngress:
-				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as an ingress port", p.PublishedPort, o.Spec.Name, o.ID)
+				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as an ingress port",
+					p.PublishedPort, o.Spec.Name, o.ID)
 			case mode == swarm.PortConfigPublishModeIngress:
-				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as a host-published port", p.PublishedPort, o.Spec.Name, o.ID)
+				return rpcError(invalidArgument, "port '%d' is already in use by service '%s' (%s) as a host-published port",
+					p.PublishedPort, o.Spec.Name, o.ID)
 			}
 		}
 	}

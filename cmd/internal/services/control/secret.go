@@ -169,7 +169,8 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 				services = "service"
 			}
 			slices.Sort(users)
-			return store.Txn{}, rpcError(invalidArgument, "%s '%s' is in use by the following %s: %s", noun, name, services, strings.Join(users, ", "))
+			return store.Txn{}, rpcError(invalidArgument, "%s '%s' is in use by the following %s: %s",
+				noun, name, services, strings.Join(users, ", "))
 		}
 		return store.Txn{Then: append([]store.Op{{Key: key, Delete: true}}, more...)}, nil
 	})
@@ -181,13 +182,18 @@ func checkObject(a swarm.Annotations) error {
 		return rpcError(invalidArgument, "name must be provided")
 	}
 	if len(a.Name) > maxObjectName || !objectName.MatchString(a.Name) {
-		return rpcError(invalidArgument, "invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
+		return rpcError(invalidArgument,
+			"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
 	}
 	return nil
 }
 
 func secretView(s *object.Secret) swarm.Secret {
-	v := swarm.Secret{ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated}, Spec: s.Spec}
+	v := swarm.Secret{
+		ID:   s.ID,
+		Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
+		Spec: s.Spec,
+	}
 	if v.Spec.Labels == nil {
 		v.Spec.Labels = map[string]string{}
 	}

@@ -60,7 +60,9 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 }
 
 // ServiceUpdate replaces a service's spec, if version is still current.
-func (c *Control) ServiceUpdate(ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceUpdateResponse, error) {
+func (c *Control) ServiceUpdate(
+	ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions,
+) (swarm.ServiceUpdateResponse, error) {
 	conds, err := c.prepare(ctx, &spec)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
@@ -357,7 +359,9 @@ func pickNetwork(all []Network, ref string) (Network, error) {
 			n.ID = network.NetworkHost
 			return n, nil
 		}
-		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.", n.Spec.Name)
+		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, "+
+			"such as those created with the overlay driver.",
+			n.Spec.Name)
 	}
 	if ref == "ingress" { // minictl has no ingress network, but keeps docker's error
 		return n, rpcError(invalidArgument, "Service cannot be explicitly attached to the ingress network %q", ref)

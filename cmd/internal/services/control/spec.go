@@ -166,7 +166,13 @@ func normaliseContainer(c *swarm.ContainerSpec) error {
 
 // randomName returns a docker-style name for an unnamed service.
 func randomName() string {
-	left := []string{"amber", "bold", "brisk", "calm", "clever", "eager", "gentle", "happy", "keen", "lively", "merry", "nimble", "proud", "quiet", "swift", "witty"}
-	right := []string{"anchor", "badger", "beacon", "birch", "comet", "coral", "falcon", "finch", "heron", "lynx", "maple", "otter", "raven", "river", "sparrow", "willow"}
+	left := []string{
+		"amber", "bold", "brisk", "calm", "clever", "eager", "gentle", "happy", "keen", "lively", "merry", "nimble",
+		"proud", "quiet", "swift", "witty",
+	}
+	right := []string{
+		"anchor", "badger", "beacon", "birch", "comet", "coral", "falcon", "finch", "heron", "lynx", "maple", "otter",
+		"raven", "river", "sparrow", "willow",
+	}
 	return fmt.Sprintf("%s_%s%02d", left[rand.IntN(len(left))], right[rand.IntN(len(right))], rand.IntN(100))
 }

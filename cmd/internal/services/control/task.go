@@ -158,10 +158,17 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 	st := t.Status
 	v := swarm.Task{
 		ID: t.ID, Annotations: swarm.Annotations{Labels: map[string]string{}},
-		Meta: swarm.Meta{Version: swarm.Version{Index: uint64(max(t.Rev, st.Rev))}, CreatedAt: t.Created, UpdatedAt: latest(t.Created, st.Time)},
+		Meta: swarm.Meta{
+			Version:   swarm.Version{Index: uint64(max(t.Rev, st.Rev))},
+			CreatedAt: t.Created,
+			UpdatedAt: latest(t.Created, st.Time),
+		},
 		Spec: t.Spec, ServiceID: t.Service, Slot: t.Slot, NodeID: t.Host(), DesiredState: t.Desired, JobIteration: t.Iteration,
 		Status: swarm.TaskStatus{
-			Timestamp: latest(t.Created, st.Time), State: t.State(), Message: st.Message, Err: cmp.Or(st.Err, t.Why, t.Waiting, s.closed[t.ID]),
+			Timestamp:  latest(t.Created, st.Time),
+			State:      t.State(),
+			Message:    st.Message,
+			Err:        cmp.Or(st.Err, t.Why, t.Waiting, s.closed[t.ID]),
 			PortStatus: swarm.PortStatus{Ports: st.Ports},
 		},
 	}

@@ -11,7 +11,8 @@ import (
 // mounts, where two concurrent tasks could corrupt data.
 func warnings(s *swarm.ServiceSpec) []string {
 	r := s.Mode.Replicated
-	if r == nil || *r.Replicas != 1 || s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst || !loadBalanced(s) || writes(s) {
+	startFirst := s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+	if r == nil || *r.Replicas != 1 || startFirst || !loadBalanced(s) || writes(s) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has one replica, and an update stops it before the next one runs: requests fail meanwhile. "+

@@ -85,7 +85,10 @@ type file struct {
 	Mode fs.FileMode
 }
 
-func (s Source) add(ctx context.Context, all []File, r file, dir string, content []byte, templating *swarm.Driver, t *object.Task, c *template.Context) ([]File, error) {
+func (s Source) add(
+	ctx context.Context, all []File, r file, dir string, content []byte, templating *swarm.Driver, t *object.Task,
+	c *template.Context,
+) ([]File, error) {
 	uid, uidErr := strconv.Atoi(r.UID)
 	gid, gidErr := strconv.Atoi(r.GID)
 	if err := errors.Join(uidErr, gidErr); err != nil || uid < 0 || gid < 0 {

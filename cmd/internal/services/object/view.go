@@ -29,7 +29,13 @@ type View struct {
 
 // NewView returns an empty view.
 func NewView() *View {
-	return &View{Services: map[string]*Service{}, Tasks: map[string]*Task{}, Volumes: map[string][]string{}, Ports: map[string]bool{}, statuses: map[string]Status{}}
+	return &View{
+		Services: map[string]*Service{},
+		Tasks:    map[string]*Task{},
+		Volumes:  map[string][]string{},
+		Ports:    map[string]bool{},
+		statuses: map[string]Status{},
+	}
 }
 
 // Apply applies store events, and returns the IDs of the affected tasks.
