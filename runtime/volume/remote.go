@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -65,16 +66,11 @@ func (m mountSpec) resolve() (mountSpec, error) {
 	return m.withAddr(found[max(0, slices.IndexFunc(found, netip.Addr.Is4))]), nil
 }
 
+// password matches a password option. Its value may contain commas, which are doubled.
+var password = regexp.MustCompile(`(^|,)(pass|password2?)=(?:[^,]|,,)*`)
+
 // redacted returns the mount data with passwords masked.
-func (m *mountSpec) redacted() string {
-	words := strings.Split(m.data, ",")
-	for i, word := range words {
-		if k, _, ok := strings.Cut(word, "="); ok && (k == "password" || k == "pass") {
-			words[i] = k + "=********"
-		}
-	}
-	return strings.Join(words, ",")
-}
+func (m *mountSpec) redacted() string { return password.ReplaceAllString(m.data, "$1$2=********") }
 
 // explain adds the file system's own message to an EINVAL from mount(2), by repeating the mount through fsopen(2).
 func (m *mountSpec) explain(mountErr error) error {

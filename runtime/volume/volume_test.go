@@ -417,3 +417,22 @@ func TestFillCutOff(t *testing.T) {
 		t.Errorf("after the second try: %s", got)
 	}
 }
+
+// No part of a password appears in an error, not even the part after an escaped comma.
+func TestRedacted(t *testing.T) {
+	for o, want := range map[string]string{
+		"username=me,password=secret,vers=3": "username=me,password=********,vers=3",
+		"password=se,,cr,,,,et,vers=3":       "password=********,vers=3",
+		"pass=secret,,,guest":                "pass=********,guest",
+		"password=old,password2=new":         "password=********,password2=********",
+		"username=pass,guest":                "username=pass,guest",
+	} {
+		m, err := parse(map[string]string{"type": "cifs", "device": "//nas/share", "o": o})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := m.redacted(); got != want {
+			t.Errorf("%s: %s, want %s", o, got, want)
+		}
+	}
+}
