@@ -272,6 +272,7 @@ func (c Config) Fixed(next Config) []string {
 		"cluster-store-opts":    maps.Equal(c.ClusterStoreOpts, next.ClusterStoreOpts),
 		"proxies":               c.Proxies == next.Proxies,
 		"cluster-advertise":     c.ClusterAdvertise == next.ClusterAdvertise,
+		"host-dns":              c.HostDNS == next.HostDNS,
 	} {
 		if !same {
 			out = append(out, name)

@@ -262,6 +262,7 @@ func TestFixedNamesWhatCannotChange(t *testing.T) {
 		{`{"default-shm-size": "1g", "default-ulimits": {"nofile": {"Name": "nofile", "Soft": 1, "Hard": 2}}, "log-level": "warn"}`, ""},
 		{`{"https-proxy": "http://p:3128"}`, "proxies"},
 		{`{"cluster-store": "etcd://h1", "cluster-advertise": "eth0"}`, "cluster-advertise cluster-store"},
+		{`{"host-dns": "127.0.0.153"}`, "host-dns"},
 	} {
 		b, err := load(t, c.file)
 		if got := strings.Join(a.Fixed(b), " "); err != nil || got != c.want {
