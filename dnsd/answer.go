@@ -10,31 +10,31 @@ import (
 	"github.com/miekg/dns"
 )
 
-// ttl is how long an answer may be kept, in seconds: long enough for one page load, short enough that nobody talks to a
-// container that is gone.
+// ttl is the TTL of our records in seconds: long enough for one page load, and short enough that clients soon forget a
+// removed container.
 const ttl = 5
 
-// Dial is net.Dialer's DialContext.
+// Dial has the signature of net.Dialer.DialContext.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-// View is what one container may see: the zones of its networks, in the order they are asked, and where the rest goes.
+// View is one container's view of DNS: its networks' zones in lookup order, and the upstreams for all other names.
 type View struct {
 	Zones     []*Zone
 	Upstreams []netip.AddrPort
-	Internal  bool // only on internal networks: nothing is forwarded, unless by Dial
-	// Dial, if any, reaches the upstreams: those that the user chose for a container are asked from within it, so that one
-	// may stand on its networks. Without it they are asked from this process' network namespace.
+	Internal  bool // the container is only on internal networks; forward only through Dial
+	// Dial, if set, connects to the upstreams. User-specified servers are dialled from inside the container, because
+	// they may be on its networks. By default upstreams are dialled from this process's network namespace.
 	Dial Dial
-	// Suffix is a domain that may follow every name; the view is then that of somebody who asks others for what is not
-	// ours, and is told at once that it is not.
+	// Suffix, if set, is a domain that may be appended to every name. Such a view is for a client that has other
+	// resolvers, so unknown names are never forwarded.
 	Suffix string
-	// Beyond, if any, gives Upstreams and Ndots. It is asked for names of no zone only: they come from a file, and most
-	// questions never need it.
+	// Beyond, if set, supplies Upstreams and Ndots. It is called only for names in no zone, so that most queries need
+	// not read resolv.conf.
 	Beyond func() (upstreams []netip.AddrPort, ndots int)
-	Ndots  int // resolv.conf's ndots as the user asked for it; -1: not at all
+	Ndots  int // the user's ndots option, or -1
 }
 
-// local answers a question from the zones. ok is false when the name is none of ours and has to be asked elsewhere.
+// local answers a question from the zones. ok is false if the name is not ours.
 func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 	if q.Qclass != dns.ClassINET {
 		return nil, false
@@ -52,18 +52,18 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 	name, below := v.strip(q.Name)
 	e, known := lookup(v.Zones, name)
 	if !known && below {
-		return nil, false // see missing
+		return nil, false // see rcodeForUnknown
 	}
 	if !known {
-		// _service._proto.NAME of a name of ours is ours too; nobody publishes services here.
+		// _service._proto.NAME is ours if NAME is, but has no records.
 		return nil, q.Qtype == dns.TypeSRV && v.knowsServiceHost(q.Name)
 	}
 
-	// A name we know is never asked elsewhere: a wildcard outside would answer for the missing family.
+	// Never forward a known name: an upstream wildcard would answer for the family that it lacks.
 	return e.records(q), true
 }
 
-// strip takes the view's suffix off a name; below tells whether it was there.
+// strip removes the view's suffix from name and reports whether it was present.
 func (v View) strip(name string) (bare string, below bool) {
 	if v.Suffix == "" {
 		return name, false
@@ -72,9 +72,9 @@ func (v View) strip(name string) (bare string, below bool) {
 	return bare, below
 }
 
-// missing answers, in a view with a suffix, for a name that is not there: below the suffix there is none, elsewhere
-// somebody else may know.
-func (v View) missing(name string) int {
+// rcodeForUnknown returns the response code for an unknown name in a view with a suffix: NXDOMAIN within the suffix,
+// and otherwise REFUSED, so that the client tries another server.
+func (v View) rcodeForUnknown(name string) int {
 	if _, below := v.strip(name); below || trimDot(lower(name)) == v.Suffix {
 		return dns.RcodeNameError
 	}
@@ -90,8 +90,8 @@ func (v View) knowsServiceHost(name string) bool {
 	return known
 }
 
-// records gives the entry's records of the asked type in a random rotation, so that clients that take the first spread
-// over all holders of a name. The name is spelled as in the question, as resolvers that randomise its case demand.
+// records returns the entry's records of the requested type. They are rotated randomly, to spread clients that use the
+// first one. The name keeps the question's case, as resolvers that randomize case require.
 func (e entry) records(q dns.Question) []dns.RR {
 	var rrs []dns.RR
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY {
@@ -119,20 +119,20 @@ func header(name string, rrtype uint16) dns.RR_Header {
 	return dns.RR_Header{Name: name, Rrtype: rrtype, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// heldBack tells whether an unknown name must not leave the host: who asks for ndots wants names without a dot to be tried
-// with the search list, and an answer from outside would end that search. ndots:0 asks for what is so anyway.
-func (v View) heldBack(q dns.Question) bool {
+// needsSearchList reports whether an unknown name must not be forwarded. With ndots above 0 the user wants single-label
+// names resolved through the search list, and an upstream answer would end that search.
+func (v View) needsSearchList(q dns.Question) bool {
 	return v.Ndots > 0 && (q.Qtype == dns.TypeA || q.Qtype == dns.TypeAAAA) && dns.CountLabel(q.Name) == 1
 }
 
-// reply makes an answer of our own.
+// reply builds a response to req.
 func reply(req *dns.Msg, rcode int, rrs []dns.RR) *dns.Msg {
 	m := new(dns.Msg).SetRcode(req, rcode)
 	m.RecursionAvailable = true
 	m.Answer = rrs
 	m.Compress = true
 	if opt := req.IsEdns0(); opt != nil {
-		// RFC 6891 section 6.1.1: whoever asks with EDNS0 is answered with it.
+		// An EDNS0 query gets an EDNS0 response (RFC 6891 section 6.1.1).
 		m.SetEdns0(maxUDP, opt.Do())
 		if opt.Version() != 0 {
 			m.Answer, m.Rcode = nil, dns.RcodeBadVers
@@ -141,7 +141,7 @@ func reply(req *dns.Msg, rcode int, rrs []dns.RR) *dns.Msg {
 	return m
 }
 
-// udpSize is how many bytes the asker takes over UDP.
+// udpSize returns the size of the largest UDP response that the client accepts.
 func udpSize(req *dns.Msg) int {
 	if opt := req.IsEdns0(); opt != nil && opt.UDPSize() > dns.MinMsgSize {
 		return int(opt.UDPSize())

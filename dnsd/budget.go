@@ -2,20 +2,20 @@ package dnsd
 
 import "sync"
 
-// maxForwarded is how many queries may wait for upstream servers at a time, those of all containers together. Each holds up to
-// three sockets and some 20 kB for as long as the servers are silent, at most exchangeTimeout.
+// maxForwarded limits the forwarded queries in flight for all containers together. Each holds up to three sockets and
+// about 20 kB, for at most exchangeTimeout.
 const maxForwarded = 2048
 
-// budget shares maxForwarded out: a container may have as many queries under way as are left for all others. So one alone gets
-// a half, as many as docker lets it have, two get a third each; and whatever they do, there is room for who comes next.
+// budget divides maxForwarded fairly: a container may have as many queries in flight as there are slots left. One heavy
+// user gets half, which is docker's limit, two get a third each, and there is always room for the next.
 type budget struct {
 	mu   sync.Mutex
 	used int
 }
 
-// take counts one more query of the asker whose count is own, and reports whether it may be forwarded. One that may is given
-// back by give.
-func (b *budget) take(own *int) bool {
+// acquire takes a slot for the client whose counter is own, and reports whether it succeeded. The caller must release
+// it.
+func (b *budget) acquire(own *int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if *own >= maxForwarded-b.used {
@@ -26,7 +26,7 @@ func (b *budget) take(own *int) bool {
 	return true
 }
 
-func (b *budget) give(own *int) {
+func (b *budget) release(own *int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	*own--

@@ -23,7 +23,7 @@ func TestBudget(t *testing.T) {
 			return nil, ctx.Err()
 		}}
 
-		// flood tells how many of 2,000 queries are forwarded; the others are answered at once.
+		// flood returns how many of 2,000 queries are forwarded. The others are refused at once.
 		flood := func(c *client) int {
 			forwarded.Store(0)
 			refused.Store(0)

@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// exchangeTimeout bounds a whole query: stub resolvers give up after 5 s, and an answer after that is for nobody.
+	// exchangeTimeout limits a forwarded query. Stub resolvers give up after 5 s.
 	exchangeTimeout = 4 * time.Second
-	// patience is how long an upstream may be silent before the next one is asked as well.
-	patience = time.Second
-	// grudge is how long an upstream that was silent is asked after the others.
-	grudge = 10 * time.Second
+	// hedgeDelay is how long to wait for an upstream before also asking the next.
+	hedgeDelay = time.Second
+	// demotionPeriod is how long an unresponsive upstream stays at the end of the list.
+	demotionPeriod = 10 * time.Second
 	// maxUpstreams is how many servers are asked, as in resolv.conf(5).
 	maxUpstreams = 3
 )
 
-// forwarder hands queries to upstream servers, from the network namespace of this process or by a view's Dial. Each has a socket
-// of its own and an end; budget bounds how many there are.
+// forwarder sends queries to upstream servers. Each exchange has its own socket and a deadline, and the budget limits
+// their number.
 type forwarder struct {
 	log *slog.Logger
 
@@ -40,23 +40,21 @@ func newForwarder(log *slog.Logger) *forwarder {
 	return &forwarder{log: log, silent: map[netip.AddrPort]time.Time{}}
 }
 
-// verdict is what one upstream said.
-type verdict struct {
+// upstreamResult is one upstream's response or error.
+type upstreamResult struct {
 	from netip.AddrPort
 	raw  []byte
 	err  error
 }
 
-// refused tells whether another server may know better. The header's last four bits of flags are the RCODE (RFC 1035
-// section 4.1.1).
-func (v verdict) refused() bool {
-	rcode := int(v.raw[3] & 0xf)
-	return rcode == dns.RcodeServerFailure || rcode == dns.RcodeRefused
+// refused reports whether the response is SERVFAIL or REFUSED, so that another server is worth asking.
+func (v upstreamResult) refused() bool {
+	return rcode(v.raw) == dns.RcodeServerFailure || rcode(v.raw) == dns.RcodeRefused
 }
 
-// exchange asks the upstreams in turn and gives the first good answer, in the wire format and with the query's own ID.
-// The next one is asked as soon as one refuses or fails, or after patience while the silent one may still answer. The
-// last refusal is passed on at once rather than waiting for those that are silent.
+// exchange returns the first usable upstream response, packed and with the query's ID. It asks the next upstream when
+// one refuses, fails or stays silent for hedgeDelay. Once all have been asked, a refusal is returned without waiting
+// for the silent ones.
 func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []netip.AddrPort, dial Dial, overTCP bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	var wg sync.WaitGroup
@@ -64,7 +62,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 	defer cancel()
 
 	todo := f.inOrder(upstreams)
-	heard := make(chan verdict, len(todo))
+	results := make(chan upstreamResult, len(todo))
 	pending := map[netip.AddrPort]bool{}
 	next := func() {
 		if len(todo) > 0 {
@@ -72,25 +70,25 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 			todo, pending[up] = todo[1:], true
 			wg.Go(func() {
 				raw, err := ask(ctx, req, up, dial, overTCP)
-				heard <- verdict{up, raw, err}
+				results <- upstreamResult{up, raw, err}
 			})
 		}
 	}
 
 	var refusal []byte
 	var errs []error
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(hedgeDelay)
 	defer timer.Stop()
 
 	for next(); len(pending) > 0; {
 		select {
 		case <-timer.C:
-			f.holdGrudge(pending)
+			f.demote(pending)
 			next()
-		case v := <-heard:
+		case v := <-results:
 			delete(pending, v.from)
 			if v.err == nil && !v.refused() {
-				f.forgive(v.from)
+				f.promote(v.from)
 				return v.raw, nil
 			}
 			if v.err == nil {
@@ -101,7 +99,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 			errs = append(errs, v.err)
 			next()
 		}
-		timer.Reset(patience)
+		timer.Reset(hedgeDelay)
 	}
 
 	if refusal != nil {
@@ -110,7 +108,7 @@ func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []neti
 	return nil, errors.Join(errs...)
 }
 
-// inOrder gives the upstreams to ask: each once, the first three, those that were silent lately at the end.
+// inOrder returns the first maxUpstreams distinct upstreams, with the demoted ones last.
 func (f *forwarder) inOrder(upstreams []netip.AddrPort) []netip.AddrPort {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -118,7 +116,7 @@ func (f *forwarder) inOrder(upstreams []netip.AddrPort) []netip.AddrPort {
 	for _, up := range upstreams {
 		switch {
 		case slices.Contains(good, up) || slices.Contains(bad, up) || len(good)+len(bad) == maxUpstreams:
-		case time.Since(f.silent[up]) < grudge:
+		case time.Since(f.silent[up]) < demotionPeriod:
 			bad = append(bad, up)
 		default:
 			good = append(good, up)
@@ -127,7 +125,7 @@ func (f *forwarder) inOrder(upstreams []netip.AddrPort) []netip.AddrPort {
 	return append(good, bad...)
 }
 
-func (f *forwarder) holdGrudge(silent map[netip.AddrPort]bool) {
+func (f *forwarder) demote(silent map[netip.AddrPort]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for up := range silent {
@@ -135,25 +133,25 @@ func (f *forwarder) holdGrudge(silent map[netip.AddrPort]bool) {
 	}
 }
 
-func (f *forwarder) forgive(up netip.AddrPort) {
+func (f *forwarder) promote(up netip.AddrPort) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.silent, up)
 }
 
-// ask sends a query to one server and waits for its answer, over the protocol the container used: an answer that was
-// cut for UDP goes back as it is, and the container asks again over TCP.
+// ask sends a query to one server, over the protocol that the container used. A truncated response is passed on, and
+// the container retries over TCP.
 func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTCP bool) ([]byte, error) {
 	network := "udp"
 	if overTCP {
 		network = "tcp"
 	}
 
-	// An ID and a source port of our own choice: a container that knew both could answer for the server.
+	// Use a fresh ID and source port. A container that knew both could forge the response.
 	out := req.Copy()
 	out.Id = dns.Id()
 	if opt := out.IsEdns0(); opt != nil && opt.UDPSize() > maxUDP {
-		opt.SetUDPSize(maxUDP) // a buffer for the answer waits as long as we do
+		opt.SetUDPSize(maxUDP) // bounds the buffer held per query
 	}
 
 	packed, err := out.Pack()
@@ -170,7 +168,8 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 		return nil, fmt.Errorf("ask %s: %w", up, err)
 	}
 	defer nc.Close()
-	// The context ends an exchange early by moving the deadline into the past.
+
+	// On cancellation, unblock I/O with a deadline in the past.
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })()
 
 	conn := &dns.Conn{Conn: nc, UDPSize: maxUDP}
@@ -193,11 +192,9 @@ func ask(ctx context.Context, req *dns.Msg, up netip.AddrPort, dial Dial, overTC
 	}
 }
 
-// answers tells whether raw is a response to the query: its ID, and its question if it has one. Anything else is a
-// stray or forged packet, to be passed over.
+// answers reports whether raw is a response to query, as opposed to a stray or forged packet.
 func answers(raw []byte, query *dns.Msg) bool {
-	const headerSize = 12 // RFC 1035 section 4.1.1
-	if len(raw) < headerSize || binary.BigEndian.Uint16(raw) != query.Id || raw[2]&0x80 == 0 {
+	if len(raw) < headerLen || binary.BigEndian.Uint16(raw) != query.Id || raw[2]&0x80 == 0 {
 		return false
 	}
 
@@ -206,7 +203,7 @@ func answers(raw []byte, query *dns.Msg) bool {
 		return raw[3]&0xf != dns.RcodeSuccess
 	}
 
-	name, off, err := dns.UnpackDomainName(raw, headerSize)
+	name, off, err := dns.UnpackDomainName(raw, headerLen)
 	if err != nil || off+4 > len(raw) {
 		return false
 	}

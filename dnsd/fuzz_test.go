@@ -64,7 +64,7 @@ func FuzzAnswers(f *testing.F) {
 			}
 		}
 		if answers(b, q) {
-			_ = verdict{raw: b}.refused()
+			_ = upstreamResult{raw: b}.refused()
 		}
 	})
 }

@@ -12,25 +12,25 @@ import (
 // Address is where containers find this resolver.
 const Address = "127.0.0.11"
 
-// ResolvedPath is the file in which systemd-resolved writes the servers that it asks itself. /etc/resolv.conf names its
-// stub alone, on a loopback address of the host's.
+// ResolvedPath is where systemd-resolved lists its upstream servers. On such hosts /etc/resolv.conf names only its
+// loopback stub.
 const ResolvedPath = "/run/systemd/resolve/resolv.conf"
 
-// ResolvOptions are where a container's resolver settings come from.
+// ResolvOptions holds the inputs of a container's resolver configuration.
 type ResolvOptions struct {
 	HostPath string // of the host's file, for the comment; "" means /etc/resolv.conf
-	Host     []byte // what is in it
-	Resolved []byte // what is in ResolvedPath; heeded where Host names systemd-resolved's stub alone
-	Embedded bool   // the container asks this resolver; else, as on the default bridge, the servers themselves
-	IPv6     bool   // the container reaches servers by IPv6
-	// What the user gave (--dns, --dns-search, --dns-option); each replaces the host's.
+	Host     []byte // the content of the host's file
+	Resolved []byte // the content of ResolvedPath; used if Host names only the stub
+	Embedded bool   // use this resolver; false on the default bridge, where containers ask the servers directly
+	IPv6     bool   // the container has IPv6 connectivity
+	// The user's --dns, --dns-search and --dns-option. Each replaces the host's setting.
 	Servers []netip.Addr
 	Search  []string
 	Options []string
 }
 
-// ParseResolvConf reads resolv.conf(5). Lines it does not understand are passed over, as the C library does. A later
-// search or domain line replaces an earlier one; options add up.
+// ParseResolvConf parses resolv.conf(5), skipping unknown lines as the C library does. The last search or domain line
+// wins, and options accumulate.
 func ParseResolvConf(b []byte) (servers []netip.AddrPort, search, options []string) {
 	for line := range bytes.Lines(b) {
 		if i := bytes.IndexAny(line, "#;"); i >= 0 {
@@ -49,7 +49,7 @@ func ParseResolvConf(b []byte) (servers []netip.AddrPort, search, options []stri
 			}
 		case "search":
 			if search = f[1:]; slices.Equal(search, []string{"."}) {
-				search = nil // as systemd-resolved says that there is none; musl fails over it
+				search = nil // systemd-resolved's way to write "none", which breaks musl
 			}
 		case "domain":
 			search = f[1:2]
@@ -60,20 +60,20 @@ func ParseResolvConf(b []byte) (servers []netip.AddrPort, search, options []stri
 	return servers, search, options
 }
 
-// Upstreams gives the servers that names of no network are forwarded to. The host's own loopback servers are among them:
-// they are asked from the host. systemd-resolved's stub knows which server is for which domain, and is asked first; it
-// refuses names without a dot, which the servers behind it may know.
+// Upstreams returns the servers to forward to. They include the host's loopback servers, since queries are sent from
+// the host. systemd-resolved's stub comes first because it routes by domain. Its upstreams follow because it refuses
+// single-label names.
 func (o ResolvOptions) Upstreams() []netip.AddrPort {
 	servers, _, _ := o.effective()
-	if len(o.Servers) == 0 && o.stubAlone() {
+	if len(o.Servers) == 0 && o.onlyStub() {
 		behind, _, _ := ParseResolvConf(o.Resolved)
 		servers = append(servers, behind...)
 	}
 	return servers
 }
 
-// stubAlone reports whether the host's file names systemd-resolved's stub and no other server.
-func (o ResolvOptions) stubAlone() bool {
+// onlyStub reports whether the host's file names systemd-resolved's stub and no other server.
+func (o ResolvOptions) onlyStub() bool {
 	servers, _, _ := ParseResolvConf(o.Host)
 	other := func(up netip.AddrPort) bool {
 		return !slices.Contains([]string{"127.0.0.53", "127.0.0.54"}, up.Addr().String())
@@ -81,25 +81,25 @@ func (o ResolvOptions) stubAlone() bool {
 	return len(servers) > 0 && !slices.ContainsFunc(servers, other)
 }
 
-// Reachable reports whether a container reaches a server by itself. One that does not needs this resolver, which asks the
-// host's from the host. A host without any server is no reason: there is nobody to ask.
+// Reachable reports whether the container can do without this resolver: either it reaches a server directly, or there
+// is no server to forward to.
 func (o ResolvOptions) Reachable() bool {
 	o = o.behindStub()
 	servers, _, _ := o.effective()
-	return len(servers) == 0 || len(o.reached(servers)) > 0
+	return len(servers) == 0 || len(o.usable(servers)) > 0
 }
 
-// behindStub takes the servers behind systemd-resolved's stub for the host's.
+// behindStub replaces systemd-resolved's stub by its upstream servers.
 func (o ResolvOptions) behindStub() ResolvOptions {
-	if servers, _, _ := ParseResolvConf(o.Resolved); len(servers) > 0 && o.stubAlone() {
+	if servers, _, _ := ParseResolvConf(o.Resolved); len(servers) > 0 && o.onlyStub() {
 		o.HostPath, o.Host = ResolvedPath, o.Resolved
 	}
 	return o
 }
 
-// reached leaves out the host's servers that a container cannot reach: on the host's loopback, on a link of the host's, and
-// by IPv6 if it has none. The C library asks the first three alone. What the user chose is the user's.
-func (o ResolvOptions) reached(servers []netip.AddrPort) []netip.AddrPort {
+// usable filters out the host's servers that a container cannot reach: loopback, link-local and, without IPv6, IPv6
+// addresses. They would waste the C library's three slots. User-specified servers are kept.
+func (o ResolvOptions) usable(servers []netip.AddrPort) []netip.AddrPort {
 	if len(o.Servers) > 0 {
 		return servers
 	}
@@ -109,10 +109,10 @@ func (o ResolvOptions) reached(servers []netip.AddrPort) []netip.AddrPort {
 	})
 }
 
-// Ndots gives the ndots option that the user asked for; -1 when there is none.
+// Ndots returns the user's ndots option, or -1.
 func (o ResolvOptions) Ndots() int { return ndots(o.Options) }
 
-// effective is the host's file with the user's settings in place of what they replace.
+// effective returns the host's settings with the user's overrides applied.
 func (o ResolvOptions) effective() (servers []netip.AddrPort, search, options []string) {
 	servers, search, options = ParseResolvConf(o.Host)
 	if len(o.Servers) > 0 {
@@ -134,7 +134,7 @@ func (o ResolvOptions) effective() (servers []netip.AddrPort, search, options []
 	return servers, search, options
 }
 
-// ResolvConf writes a container's /etc/resolv.conf, in docker's form.
+// ResolvConf returns the content of a container's /etc/resolv.conf, in docker's format.
 func ResolvConf(o ResolvOptions) []byte {
 	if o.Embedded {
 		return embeddedConf(o)
@@ -142,9 +142,8 @@ func ResolvConf(o ResolvOptions) []byte {
 	return directConf(o)
 }
 
-// embeddedConf leads to this resolver. ndots is 0 unless the user asks for another, so that a name is asked as it is before
-// the search list is tried. The host's own does not count: its search list would lead a container's name to the machine
-// of that name outside.
+// embeddedConf returns a file that names this resolver. Unless the user sets ndots it is 0, so that names are tried as
+// given first. With the host's ndots, the search list could resolve a container's name to an outside machine.
 func embeddedConf(o ResolvOptions) []byte {
 	servers, search, options := o.effective()
 	from := "override"
@@ -169,16 +168,16 @@ func embeddedConf(o ResolvOptions) []byte {
 	return b.Bytes()
 }
 
-// directConf is the host's file with the servers that the container reaches. Where it reaches none of them, this resolver
-// asks them for it.
+// directConf returns a file that names the host's servers that the container can reach, or this resolver if it can
+// reach none.
 func directConf(o ResolvOptions) []byte {
 	o = o.behindStub()
 	servers, search, options := o.effective()
 	b := head()
 	var from string
-	switch reached := o.reached(servers); {
-	case len(reached) > 0:
-		for _, up := range reached {
+	switch usable := o.usable(servers); {
+	case len(usable) > 0:
+		for _, up := range usable {
 			fmt.Fprintf(b, "nameserver %s\n", up.Addr())
 		}
 	case len(servers) > 0:
@@ -209,7 +208,7 @@ func writeLists(b *bytes.Buffer, search, options []string) {
 	}
 }
 
-// external marks the servers that came from the host's file, as docker does.
+// external formats servers for the comment, marking those from the host's file as docker does.
 func (o ResolvOptions) external(servers []netip.AddrPort) []string {
 	var out []string
 	for _, up := range servers {
@@ -244,7 +243,7 @@ func (o ResolvOptions) hostPath() string {
 
 func isNdots(option string) bool { return strings.HasPrefix(option, "ndots:") }
 
-// ndots finds the last ndots option; -1 when there is none that is a number.
+// ndots returns the value of the last valid ndots option, or -1.
 func ndots(options []string) int {
 	n := -1
 	for _, o := range options {

@@ -1,8 +1,8 @@
-// Package dnsd is the resolver that containers find at 127.0.0.11: it answers the names of their networks itself and
-// hands everything else to upstream servers.
+// Package dnsd is the resolver that containers reach at 127.0.0.11. It answers for the names on their networks and
+// forwards all other queries to upstream servers.
 //
-// Each container has sockets of its own, so who asks is known by the socket. What a container may see is a View, read
-// anew for every query; the server keeps no state about names.
+// Each container has its own sockets, which identify it. The server fetches the container's View for every query and
+// keeps no state about names.
 package dnsd
 
 import (
@@ -27,7 +27,7 @@ const (
 	maxConnections = 64
 )
 
-// Server answers queries on any number of socket pairs. Its methods may be called from any goroutine.
+// Server answers queries on any number of socket pairs. It is safe for concurrent use.
 type Server struct {
 	log     *slog.Logger
 	forward *forwarder
@@ -41,24 +41,24 @@ type Server struct {
 	held    bool // between Hold and Release
 }
 
-// Counts are the queries so far, and those of them that were answered with SERVFAIL or not at all.
+// Counts returns the total number of queries, and how many got SERVFAIL or no response.
 func (s *Server) Counts() (queries, failures uint64) { return s.queries.Load(), s.failures.Load() }
 
 // Outcome is how a query ended.
 type Outcome int
 
-// The outcomes. From Refused on they are failures.
+// The outcomes. Refused and those after it are failures.
 const (
 	Forwarded Outcome = iota // an upstream server answered
-	Missing                  // there is no such name here, and nobody else was to be asked
-	Refused                  // too many queries were under way
+	Missing                  // the name is unknown and may not be forwarded
+	Refused                  // too many queries were in flight
 	Alone                    // there is no upstream server
 	Silent                   // no upstream server answered
-	Malformed                // it was no query
+	Malformed                // not a standard query with one question
 	outcomes
 )
 
-// Outcomes are the queries so far by how they ended. The others were answered from containers' names.
+// Outcomes returns the query totals by outcome. Queries answered from a zone are not included.
 func (s *Server) Outcomes() map[Outcome]uint64 {
 	out := make(map[Outcome]uint64, outcomes)
 	for o := range outcomes {
@@ -67,9 +67,9 @@ func (s *Server) Outcomes() map[Outcome]uint64 {
 	return out
 }
 
-func (s *Server) note(o Outcome) { s.outcomes[o].Add(1) }
+func (s *Server) count(o Outcome) { s.outcomes[o].Add(1) }
 
-// rcode is a packed message's response code (RFC 1035 section 4.1.1).
+// rcode returns a packed message's response code (RFC 1035 section 4.1.1).
 func rcode(raw []byte) int {
 	if len(raw) < 4 {
 		return dns.RcodeFormatError
@@ -85,54 +85,56 @@ type client struct {
 	wg   sync.WaitGroup
 
 	mu      sync.Mutex
-	waiting []*dns.Server // not begun
+	waiting []*dns.Server // not yet started
 	servers []*dns.Server
 	closed  bool
 
-	forwarded int // queries under way; the server's budget guards it
-	refused   refusals
-	pace      pace
+	forwarded int // queries in flight, guarded by the budget's mutex
+	refused   refusalLog
+	throttle  throttle
 }
 
-// refusals tells once in a while that a container's queries are not forwarded.
-type refusals struct {
+// refusalLog warns, at most once a minute, that a container exceeds its budget.
+type refusalLog struct {
 	mu   sync.Mutex
-	told time.Time
+	last time.Time
 }
 
-func (r *refusals) tell(log *slog.Logger, container string) {
+func (r *refusalLog) warn(log *slog.Logger, container string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.told) < time.Minute {
+	if time.Since(r.last) < time.Minute {
 		return
 	}
-	r.told = time.Now()
+	r.last = time.Now()
 	log.Warn("a container asks for more names than the name servers answer: some queries fail", "container", container)
 }
 
-// NewServer gives a Server that serves nobody yet.
+// NewServer returns a Server without sockets.
 func NewServer(log *slog.Logger) *Server {
 	log = log.With("component", "dnsd")
 	return &Server{log: log, forward: newForwarder(log), clients: map[string]*client{}}
 }
 
-// Add serves the two sockets, which are the Server's from now on, until Remove; either may be nil. view is called for
-// each query, from many goroutines, and has to be quick. Sockets under an id that is already served replace the earlier
-// ones.
+// Add takes ownership of two sockets, either of which may be nil, and serves them until Remove. It replaces any sockets
+// with the same id. view is called concurrently for every query and must be fast.
 func (s *Server) Add(id string, udp net.PacketConn, tcp net.Listener, view func() View) {
 	s.Remove(id)
 	ctx, stop := context.WithCancel(context.Background())
 	c := &client{id: id, log: s.log, stop: stop}
 	answer := func(w dns.ResponseWriter, req *dns.Msg) { s.answer(ctx, c, w, req, view()) }
-	if udp != nil {
-		if err := hold(udp); err != nil {
-			s.log.Warn("few questions can wait while the daemon is restarted", "err", err)
-		}
-		c.waiting = append(c.waiting, &dns.Server{PacketConn: s.quicken(udp, &c.pace, view), UDPSize: maxUDP, Handler: dns.HandlerFunc(answer),
-			// The library wakes up at each timeout to look around; a thousand idle containers should cost nothing.
-			ReadTimeout: time.Hour})
-	}
 
+	if udp != nil {
+		if err := growBuffer(udp); err != nil {
+			s.log.Warn("queries may be lost while the daemon restarts", "err", err)
+		}
+		c.waiting = append(c.waiting, &dns.Server{
+			PacketConn:  s.withFastPath(udp, &c.throttle, view),
+			UDPSize:     maxUDP,
+			Handler:     dns.HandlerFunc(answer),
+			ReadTimeout: time.Hour, // the library wakes at each timeout, and idle containers should cost nothing
+		})
+	}
 	if tcp != nil {
 		c.waiting = append(c.waiting, &dns.Server{Listener: netutil.LimitListener(tcp, maxConnections), Handler: dns.HandlerFunc(answer)})
 	}
@@ -142,26 +144,26 @@ func (s *Server) Add(id string, udp net.PacketConn, tcp net.Listener, view func(
 	held := s.held
 	s.mu.Unlock()
 	if !held {
-		c.begin()
+		c.start()
 	}
 }
 
-// Hold lets questions wait in their sockets, those of sockets to come included, until Release. Nobody is told meanwhile that
-// a name does not exist that the server's owner has only not heard of yet.
+// Hold delays serving newly added sockets until Release, so that their queries queue in the kernel. A starting daemon
+// uses it to avoid denying names that it has not loaded yet.
 func (s *Server) Hold() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.held = true
 }
 
-// Release answers what has waited since Hold, and all that comes.
+// Release starts serving the sockets added since Hold.
 func (s *Server) Release() {
 	s.mu.Lock()
 	s.held = false
 	all := slices.Collect(maps.Values(s.clients))
 	s.mu.Unlock()
 	for _, c := range all {
-		c.begin()
+		c.start()
 	}
 }
 
@@ -172,8 +174,7 @@ func (s *Server) Serves(id string) bool {
 	return s.clients[id] != nil
 }
 
-// Remove closes the sockets of id and returns when no query of theirs is under way; unknown ids are no error. Queries
-// that wait for an upstream are given up.
+// Remove closes the sockets of id, if any. It cancels their forwarded queries and waits for the handlers to return.
 func (s *Server) Remove(id string) {
 	s.mu.Lock()
 	c := s.clients[id]
@@ -184,8 +185,8 @@ func (s *Server) Remove(id string) {
 	}
 }
 
-// Close removes every id. Queries that are under way have patience to be answered: whoever keeps the sockets has those that
-// come after, but nobody has these.
+// Close removes all sockets. Queries in flight get a short time to finish, because the next daemon inherits only those
+// still queued in the sockets.
 func (s *Server) Close() {
 	s.mu.Lock()
 	all := s.clients
@@ -193,13 +194,13 @@ func (s *Server) Close() {
 	s.mu.Unlock()
 	var wg sync.WaitGroup
 	for _, c := range all {
-		wg.Go(func() { c.close(patience) })
+		wg.Go(func() { c.close(hedgeDelay) })
 	}
 	wg.Wait()
 }
 
-// begin reads the sockets.
-func (c *client) begin() {
+// start starts the client's waiting servers.
+func (c *client) start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -211,7 +212,7 @@ func (c *client) begin() {
 	c.waiting = nil
 }
 
-// serve starts one server and returns when it reads, since one that has not started cannot be stopped.
+// serve starts one server and waits until it runs, since it cannot be shut down before that.
 func (c *client) serve(srv *dns.Server) {
 	started := make(chan struct{})
 	srv.NotifyStartedFunc = func() { close(started) }
@@ -231,17 +232,17 @@ func (c *client) serve(srv *dns.Server) {
 	}
 }
 
-// close takes no more questions and gives up those that are not answered in time, open connections with them.
-func (c *client) close(within time.Duration) {
+// close stops accepting queries. After the grace period it cancels those in flight and closes open connections.
+func (c *client) close(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	c.closed = true
-	shutdown := func(srv *dns.Server) { _ = srv.Shutdown() } // the only error is that the server ended by itself
-	if within == 0 {
+	shutdown := func(srv *dns.Server) { _ = srv.Shutdown() } // fails only if the server has already stopped
+	if grace == 0 {
 		c.stop()
 	}
-	defer time.AfterFunc(within, func() {
+	defer time.AfterFunc(grace, func() {
 		c.stop()
 		for _, srv := range c.servers {
 			shutdown(srv)
@@ -249,8 +250,8 @@ func (c *client) close(within time.Duration) {
 	}).Stop()
 
 	for _, srv := range c.servers {
-		if srv.PacketConn != nil || within == 0 {
-			shutdown(srv) // of TCP, it ends connections whose question has not been read yet
+		if srv.PacketConn != nil || grace == 0 {
+			shutdown(srv) // for TCP this would drop connections whose query is still unread
 		}
 		closeSockets(srv)
 	}
@@ -271,7 +272,7 @@ func closeSockets(srv *dns.Server) {
 	}
 }
 
-// answer decides who answers one query, and writes the answer.
+// answer resolves one query and writes the response.
 func (s *Server) answer(ctx context.Context, c *client, w dns.ResponseWriter, req *dns.Msg, v View) {
 	overTCP := w.RemoteAddr().Network() == "tcp"
 	s.queries.Add(1)
@@ -283,51 +284,50 @@ func (s *Server) answer(ctx context.Context, c *client, w dns.ResponseWriter, re
 		_, err = w.Write(raw)
 	}
 	if err != nil {
-		// The asker is gone or will ask again; nobody here can do more.
+		// The client is gone or will retry.
 		s.log.Debug("query unanswered", "err", err)
 	}
 }
 
-// resolve gives the packed answer to a query; none when the client is being removed.
+// resolve returns the packed response to a query, or nil if the client is being removed.
 func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, overTCP bool) ([]byte, error) {
 	switch {
 	case req.Response || len(req.Question) != 1:
-		s.note(Malformed)
-		return fit(reply(req, dns.RcodeFormatError, nil), req, overTCP)
+		s.count(Malformed)
+		return pack(reply(req, dns.RcodeFormatError, nil), req, overTCP)
 	case req.Opcode != dns.OpcodeQuery:
-		s.note(Malformed)
-		return fit(reply(req, dns.RcodeNotImplemented, nil), req, overTCP)
+		s.count(Malformed)
+		return pack(reply(req, dns.RcodeNotImplemented, nil), req, overTCP)
 	}
 
 	q := req.Question[0]
 	if rrs, ok := v.local(q); ok {
-		return fit(reply(req, dns.RcodeSuccess, rrs), req, overTCP)
+		return pack(reply(req, dns.RcodeSuccess, rrs), req, overTCP)
 	}
 
 	if v.Beyond != nil {
 		v.Upstreams, v.Ndots = v.Beyond()
 	}
-	if v.heldBack(q) {
-		s.note(Missing)
-		return fit(reply(req, dns.RcodeSuccess, nil), req, overTCP)
+	if v.needsSearchList(q) {
+		s.count(Missing)
+		return pack(reply(req, dns.RcodeSuccess, nil), req, overTCP)
 	}
-
 	if v.Suffix != "" {
-		s.note(Missing)
-		return fit(reply(req, v.missing(q.Name), nil), req, overTCP)
+		s.count(Missing)
+		return pack(reply(req, v.rcodeForUnknown(q.Name), nil), req, overTCP)
 	}
 	if v.Internal && v.Dial == nil || len(v.Upstreams) == 0 {
-		s.note(Alone)
-		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
+		s.count(Alone)
+		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
 
-	if !s.budget.take(&c.forwarded) {
-		c.refused.tell(s.log, c.id)
-		c.pace.refused()
-		s.note(Refused)
-		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
+	if !s.budget.acquire(&c.forwarded) {
+		c.refused.warn(s.log, c.id)
+		c.throttle.refused()
+		s.count(Refused)
+		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
-	defer s.budget.give(&c.forwarded)
+	defer s.budget.release(&c.forwarded)
 
 	raw, err := s.forward.exchange(ctx, req, v.Upstreams, v.Dial, overTCP)
 	switch {
@@ -335,24 +335,24 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return nil, nil
 	case err != nil:
 		s.log.Debug("no upstream answered", "name", q.Name, "err", err)
-		s.note(Silent)
-		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
+		s.count(Silent)
+		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
 
-	s.note(Forwarded)
+	s.count(Forwarded)
 	if overTCP || len(raw) <= udpSize(req) {
 		return raw, nil
 	}
 
 	m := new(dns.Msg)
 	if err := m.Unpack(raw); err != nil {
-		return fit(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
+		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
-	return fit(m, req, overTCP)
+	return pack(m, req, overTCP)
 }
 
-// fit packs a message, cut to what the asker takes over UDP; the TC bit sends it to TCP for the rest.
-func fit(m, req *dns.Msg, overTCP bool) ([]byte, error) {
+// pack packs a response. For UDP it truncates to the client's size limit and sets TC, so the client retries over TCP.
+func pack(m, req *dns.Msg, overTCP bool) ([]byte, error) {
 	if !overTCP {
 		m.Truncate(udpSize(req))
 	}

@@ -41,7 +41,7 @@ func zones() []*Zone {
 	}
 }
 
-// serve starts a Server with one client and gives the addresses of its sockets.
+// serve starts a Server with one client and returns the addresses of its sockets.
 func serve(t testing.TB, view func() View) (udp, tcp string) {
 	t.Helper()
 	s := NewServer(quiet())
@@ -391,7 +391,7 @@ func TestUpstreamsFromWithin(t *testing.T) {
 	}
 }
 
-// A silent server costs its patience once, not with every query.
+// A silent server costs hedgeDelay once, not on every query.
 func TestSilentUpstreamIsAskedLast(t *testing.T) {
 	var asked atomic.Int32
 	mute := upstream(t, func(*dns.Msg, bool) *dns.Msg { asked.Add(1); return nil })

@@ -7,19 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backlog is how many bytes of questions a container's socket holds while nobody reads it: a daemon that is restarted takes
-// over what has come meanwhile. A resolver asks for five seconds before it gives up (resolv.conf(5)), so older questions are
-// of no use; five seconds of a thousand a second, each of which the kernel counts with 768 bytes (a buffer of 512 and its
-// description), are just under 4 MiB. The kernel's own default, 208 KiB, is full after a quarter of a second. It is a
-// bound, not a reservation: memory is used by questions that wait.
+// backlog is the receive buffer size of a container's UDP socket, which queues queries while the daemon restarts.
+// Resolvers give up after five seconds (resolv.conf(5)). At a thousand queries a second and 768 bytes of kernel memory
+// each, that is just under 4 MiB. The default of 208 KiB fills in a quarter of a second. Memory is used only while
+// queries are queued.
 //
-// TCP needs nothing of the kind: net listens with the system's largest backlog, 4096 connections (net.core.somaxconn), and
-// each holds its own question.
+// TCP needs no tuning: Go listens with the maximum backlog (net.core.somaxconn, 4096), and each connection buffers its
+// own query.
 const backlog = 4 << 20
 
-// hold makes room for what waits while nobody reads. The usual bound of a socket's buffer, net.core.rmem_max, is for those
-// who may not change it (SO_RCVBUFFORCE in socket(7)); the kernel doubles what it is told, for its descriptions.
-func hold(udp net.PacketConn) error {
+// growBuffer sets the receive buffer to backlog. SO_RCVBUFFORCE overrides net.core.rmem_max, and the kernel doubles the
+// value (socket(7)).
+func growBuffer(udp net.PacketConn) error {
 	c, ok := udp.(*net.UDPConn)
 	if !ok {
 		return nil
@@ -27,7 +26,7 @@ func hold(udp net.PacketConn) error {
 
 	raw, err := c.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("make room for waiting questions: %w", err)
+		return fmt.Errorf("enlarge the receive buffer: %w", err)
 	}
 
 	var set error
@@ -37,7 +36,7 @@ func hold(udp net.PacketConn) error {
 		err = set
 	}
 	if err != nil {
-		return fmt.Errorf("make room for waiting questions: %w", err)
+		return fmt.Errorf("enlarge the receive buffer: %w", err)
 	}
 	return nil
 }

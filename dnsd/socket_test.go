@@ -99,7 +99,7 @@ func pair(t *testing.T) (net.PacketConn, net.Listener) {
 	return pc, ln
 }
 
-// TestHold: nobody is answered between Hold and Release, by what the view says then.
+// TestHold checks that queries wait between Hold and Release, and are answered from the view as it is then.
 func TestHold(t *testing.T) {
 	s := NewServer(quiet())
 	defer s.Close()
@@ -236,7 +236,7 @@ func TestCloseHearsConnections(t *testing.T) {
 	<-closed
 }
 
-// closing tells whether Close has taken the clients out.
+// closing reports whether Close has removed the clients.
 func (s *Server) closing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,12 +9,13 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// WatchHost calls changed now and after each change of the files that say how this host resolves names, until ctx ends.
+// WatchHost calls changed once at the start and then whenever the host's resolver configuration changes, until ctx
+// ends.
 func WatchHost(ctx context.Context, changed func()) error {
 	return watchFiles(ctx, changed, "/etc/resolv.conf", ResolvedPath)
 }
 
-// watchFiles watches folders: such files are replaced rather than written, and may be links to others.
+// watchFiles watches the files' directories, because such files are usually replaced and may be symlinks.
 func watchFiles(ctx context.Context, changed func(), paths ...string) error {
 	w, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -23,7 +24,7 @@ func watchFiles(ctx context.Context, changed func(), paths ...string) error {
 	defer w.Close()
 
 	for {
-		watched, err := addFolders(w, paths)
+		watched, err := addDirs(w, paths)
 		if err != nil {
 			return err
 		}
@@ -42,9 +43,9 @@ func watchFiles(ctx context.Context, changed func(), paths ...string) error {
 	}
 }
 
-// addFolders watches the folders of the files and of what they lead to, and gives the names to look out for in them. Of a
-// folder that is not there yet it is the folder's own.
-func addFolders(w *fsnotify.Watcher, paths []string) ([]string, error) {
+// addDirs watches the directories of the files and of their symlink targets, and returns the paths whose events matter.
+// For a missing directory it watches the parent and returns the directory's path.
+func addDirs(w *fsnotify.Watcher, paths []string) ([]string, error) {
 	names := slices.Clone(paths)
 	for _, p := range paths {
 		if to, err := filepath.EvalSymlinks(p); err == nil {

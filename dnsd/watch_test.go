@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestWatchHost changes the host's files as their owners do: replaced by a rename, reached by a link, in a folder that is
+// TestWatchHost changes the host's files as their owners do: replaced by a rename, reached by a link, in a directory that is
 // made later.
 func TestWatchHost(t *testing.T) {
 	dir := t.TempDir()

@@ -6,16 +6,15 @@ import (
 	"strings"
 )
 
-// Host is one endpoint of a network as its neighbours may call it.
+// Host holds the names and addresses of one endpoint.
 type Host struct {
-	Names []string // the first is what its addresses resolve back to
+	Names []string // the first is used for PTR records
 	Addrs []netip.Addr
-	// OneWay: the addresses do not resolve back to the names.
+	// OneWay suppresses the PTR records.
 	OneWay bool
 }
 
-// Zone is one network's name table. It never changes, so that any number of queries may read it while the next one is
-// made.
+// Zone is one network's name table. It is immutable, so queries read it without locking.
 type Zone struct {
 	network string // lower case
 	names   map[string]entry
@@ -24,8 +23,8 @@ type Zone struct {
 
 type entry struct{ v4, v6 []netip.Addr }
 
-// NewZone makes the table of a network from its endpoints. A name that several hosts have belongs to all of them. An
-// address that several hosts have resolves back to the first.
+// NewZone builds a network's table. A name shared by several hosts resolves to all of them. An address shared by
+// several hosts resolves back to the first.
 func NewZone(network string, hosts []Host) *Zone {
 	z := &Zone{
 		network: lower(network),
@@ -71,8 +70,8 @@ func (e *entry) add(addrs []netip.Addr) {
 	}
 }
 
-// qualified looks a name up that ends with the network's own. Both parts may contain dots, so the network's name is
-// taken off as a whole instead of cutting at one.
+// qualified looks up a name of the form HOST.NETWORK. Both parts may contain dots, so it matches the suffix instead of
+// splitting.
 func (z *Zone) qualified(name string) (entry, bool) {
 	host, ok := strings.CutSuffix(name, z.network)
 	if host, dotted := strings.CutSuffix(host, "."); ok && dotted && z.network != "" {
@@ -82,8 +81,8 @@ func (z *Zone) qualified(name string) (entry, bool) {
 	return entry{}, false
 }
 
-// lookup finds a name in the zones: alone first, then with its network's name, so that a container called db.backend
-// wins over db on the network backend. The first zone that knows the name answers for it.
+// lookup returns the entry from the first zone that has name. Plain names take precedence over qualified ones, so a
+// container called db.backend wins over db on the network backend.
 func lookup(zones []*Zone, name string) (entry, bool) {
 	name = trimDot(lower(name))
 	for _, z := range zones {
@@ -99,7 +98,7 @@ func lookup(zones []*Zone, name string) (entry, bool) {
 	return entry{}, false
 }
 
-// lookupPTR finds what an address resolves back to; "" when no zone has it.
+// lookupPTR returns the name of an address, or "".
 func lookupPTR(zones []*Zone, a netip.Addr) string {
 	for _, z := range zones {
 		if target, ok := z.ptr[a]; ok {
@@ -109,7 +108,7 @@ func lookupPTR(zones []*Zone, a netip.Addr) string {
 	return ""
 }
 
-// lower folds ASCII only: RFC 4343 says that DNS compares no other letters.
+// lower folds only ASCII letters, as RFC 4343 requires.
 func lower(s string) string {
 	for i := range len(s) {
 		if c := s[i]; c >= 'A' && c <= 'Z' {
@@ -127,8 +126,8 @@ func lower(s string) string {
 
 func trimDot(s string) string { return strings.TrimSuffix(s, ".") }
 
-// reverseAddr reads the address out of a name below in-addr.arpa (RFC 1035 section 3.5) or ip6.arpa (RFC 3596 section
-// 2.5). Names of whole ranges are not addresses.
+// reverseAddr parses a name below in-addr.arpa (RFC 1035 section 3.5) or ip6.arpa (RFC 3596 section 2.5). It rejects
+// partial addresses.
 func reverseAddr(name string) (netip.Addr, bool) {
 	name = trimDot(lower(name))
 	if s, ok := strings.CutSuffix(name, ".in-addr.arpa"); ok {

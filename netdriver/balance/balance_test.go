@@ -128,7 +128,7 @@ func TestListing(t *testing.T) {
 	golden(t, "services", listing(t, s.Path))
 }
 
-// Whatever was led before, and whichever daemon did it, the table says the wish.
+// The table matches the spec, whatever it held before and whichever daemon wrote it.
 func TestAnyStateFollowsAnyOther(t *testing.T) {
 	s := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "c1")
 	b := newBalancer(t)
@@ -173,7 +173,7 @@ func TestAnyStateFollowsAnyOther(t *testing.T) {
 	}
 }
 
-// leads is where the table leads to. One that leads nowhere stays as long as the sandbox has connections, which is no matter here.
+// leads returns the table's translations. It ignores an empty table, which stays while the sandbox has connections.
 func leads(t *testing.T, path string) string {
 	t.Helper()
 	text := listing(t, path)

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 )
 
-// lab is a client and two replicas on one wire. The service's addresses are nobody's.
+// lab is a client and two replicas on one segment. No interface holds the service's addresses.
 type lab struct {
 	t        *testing.T
 	b        *Balancer
@@ -85,7 +85,7 @@ func answer(c net.Conn, name string) {
 	}
 }
 
-// lead has a host's service be answered by these.
+// lead sets the service's backends on a host.
 func (l *lab) lead(h netdrivertest.Host, replicas ...netdrivertest.Host) {
 	l.t.Helper()
 	w := Wish{}
@@ -106,7 +106,7 @@ func (l *lab) dial(from netdrivertest.Host, network string, to netip.Addr) net.C
 	return c
 }
 
-// ask sends one question and gives the replica that answers.
+// ask sends one request and returns the name of the replica that answers.
 func ask(t *testing.T, c net.Conn) string {
 	t.Helper()
 	buf := make([]byte, 64)
@@ -169,7 +169,7 @@ func TestConnections(t *testing.T) {
 		}
 	}
 
-	// The last one is taken out: what is open goes on, and what is new finds nobody.
+	// With the last backend removed, open connections survive and new ones fail.
 	c := l.dial(client, "tcp", l.v4)
 	l.lead(client)
 	if n, err := l.b.Repair(t.Context()); err != nil || n != 0 {

@@ -25,7 +25,7 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// recorder is a Firewall and a Relay that remembers its wish and fails where told to.
+// recorder is a fake Firewall and Relay that records its state and fails on demand.
 type recorder struct {
 	mu      sync.Mutex
 	bridges map[string]firewall.Bridge
@@ -140,8 +140,8 @@ func TestDualStackConformance(t *testing.T) {
 	})
 }
 
-// plugIn joins endpoint .last of n to a fresh sandbox and gives its path.
-func plugIn(t *testing.T, d *Driver, n netdriver.Network, dir string, last byte) string {
+// joinNew joins endpoint .last of n to a fresh sandbox and returns its path.
+func joinNew(t *testing.T, d *Driver, n netdriver.Network, dir string, last byte) string {
 	t.Helper()
 	s := netdrivertest.NewSandbox(t, dir, "s"+string('0'+rune(last)))
 	if _, err := d.Join(context.Background(), n, testEndpoint(last, "eth0"), s); err != nil {
@@ -157,7 +157,7 @@ func TestFirstPacketAndIsolation(t *testing.T) {
 			dir := netdrivertest.Dir(t)
 			d := New(Config{Log: netdrivertest.Quiet(), Firewall: newRecorder(), Relay: newRecorder()})
 			n := testNetwork(map[string]string{OptionICC: icc})
-			a, b := plugIn(t, d, n, dir, 2), plugIn(t, d, n, dir, 3)
+			a, b := joinNew(t, d, n, dir, 2), joinNew(t, d, n, dir, 3)
 			if !netdrivertest.Ping(a, netip.MustParseAddr("172.18.0.1")) {
 				t.Error("the first packet to the gateway is lost")
 			}
@@ -168,12 +168,12 @@ func TestFirstPacketAndIsolation(t *testing.T) {
 	}
 }
 
-func TestWishForTheFirewall(t *testing.T) {
+func TestFirewallSpec(t *testing.T) {
 	netdrivertest.NewNS(t)
 	wall := newRecorder()
 	d := New(Config{Log: netdrivertest.Quiet(), Firewall: wall, Relay: wall})
 	n := testNetwork(map[string]string{OptionName: "mini_gwbridge", OptionICC: "false"})
-	plugIn(t, d, n, netdrivertest.Dir(t), 2)
+	joinNew(t, d, n, netdrivertest.Dir(t), 2)
 	b := wall.bridges["mini_gwbridge"]
 	if !b.Masquerade || b.ICC || b.Internal || len(b.Subnets) != 1 || b.Subnets[0].String() != "172.18.0.0/16" {
 		t.Errorf("bridge: %+v", b)
@@ -216,7 +216,7 @@ func TestPublishedPort(t *testing.T) {
 	d := New(Config{Log: netdrivertest.Quiet(), Firewall: wall, Relay: newRecorder()})
 	n, e := testNetwork(map[string]string{OptionICC: "false"}), testEndpoint(2, "eth0")
 	dir := netdrivertest.Dir(t)
-	box, neighbour := plugIn(t, d, n, dir, 2), plugIn(t, d, n, dir, 3)
+	box, neighbour := joinNew(t, d, n, dir, 2), joinNew(t, d, n, dir, 3)
 	var server net.Listener
 	err := sandbox.Do(box, func() (err error) { server, err = net.Listen("tcp4", "172.18.0.2:80"); return err })
 	if err != nil {
@@ -260,7 +260,7 @@ func TestPublishedPort(t *testing.T) {
 	}
 }
 
-// TestRelayed leads to a container by hand what no rule leads there: from ::1, and by IPv6 to one that has none.
+// TestRelayed checks that ports are proxied where NAT cannot work: on ::1, and over IPv6 to an IPv4-only container.
 func TestRelayed(t *testing.T) {
 	e := testEndpoint(2, "eth0")
 	e.Ports = nil

@@ -117,7 +117,8 @@ func (o *options) parseRouting(n netdriver.Network) error {
 			*m.to = mode
 		case firewall.Isolated:
 			if !n.Internal {
-				return fmt.Errorf("option %s: gateway mode 'isolated' can only be used for an internal network, give --internal: %w", m.key, errdefs.ErrInvalidArgument)
+				return fmt.Errorf("option %s: gateway mode 'isolated' can only be used for an internal network, give --internal: %w",
+					m.key, errdefs.ErrInvalidArgument)
 			}
 			*m.to = mode
 		default:

@@ -1,9 +1,9 @@
-// Package cni is the driver of networks whose endpoints are made by CNI plugins, programs of others' that a configuration
-// names: flannel's, Calico's, or the reference plugins.
+// Package cni is the driver of networks whose endpoints are created by CNI plugins, such as flannel, Calico or the
+// reference plugins.
 //
-// Addresses, routes and ports are the plugins' business; what they say comes back in the Attachment. The kernel does not
-// tell which endpoint a plugin made what for, so this driver keeps a record of each on disk, written before the first
-// plugin runs: whatever happens in between, DEL is called for it in the end.
+// The plugins manage addresses, routes and ports, and Join returns their result. The kernel does not show what a plugin
+// created for which endpoint, so the driver writes a record to disk before the first plugin runs. That guarantees an
+// eventual DEL for every ADD, even after a crash.
 package cni
 
 import (
@@ -31,16 +31,16 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// Config is what New needs.
+// Config configures a Driver.
 type Config struct {
 	Log      *slog.Logger
-	Dir      string        // for what has to outlive the daemon
-	AddLimit time.Duration // how long the plugins of a network may take to add an endpoint; 0: 30 s
-	// Step, if any, is called where tests break things: its error is the step's.
+	Dir      string        // for endpoint records and libcni's cache
+	AddLimit time.Duration // time limit for ADD across a network's plugins; default 30 s
+	// Step, if set, is called at each failpoint. An error fails that step.
 	Step func(name string) error
 }
 
-// Driver runs plugins in the namespace its methods are called in.
+// Driver runs plugins in the calling thread's namespace.
 type Driver struct {
 	log      *slog.Logger
 	dir      string
@@ -49,31 +49,37 @@ type Driver struct {
 	exec     *runner
 
 	mu    sync.Mutex
-	names map[string]*sync.RWMutex // by the configuration's name: a collection runs beside nothing else
+	names map[string]*sync.RWMutex // by configuration name; GC takes the lock exclusively
 }
 
-// The driver honours the contract.
 var _ netdriver.Driver = (*Driver)(nil)
 
-// New gives the driver.
+// New returns a Driver.
 func New(c Config) *Driver {
 	log := c.Log.With("component", "cni")
 	if c.Step == nil {
 		c.Step = func(string) error { return nil }
 	}
-	return &Driver{log: log, dir: c.Dir, addLimit: cmp.Or(c.AddLimit, addTime), step: c.Step, exec: &runner{log: log}, names: map[string]*sync.RWMutex{}}
+	return &Driver{
+		log:      log,
+		dir:      c.Dir,
+		addLimit: cmp.Or(c.AddLimit, addTime),
+		step:     c.Step,
+		exec:     &runner{log: log},
+		names:    map[string]*sync.RWMutex{},
+	}
 }
 
-// Type is cni.
+// Type returns "cni".
 func (d *Driver) Type() string { return netdriver.TypeCNI }
 
-// client gives libcni's with the network's folders of plugins.
+// client returns a libcni client that searches the network's plugin directories.
 func (d *Driver) client(c conf) *libcni.CNIConfig {
 	return libcni.NewCNIConfigWithCacheDir(c.bin, filepath.Join(d.dir, "cache"), d.exec)
 }
 
-// named is the lock of all endpoints that plugins know under one name, in whichever networks.
-func (d *Driver) named(name string) *sync.RWMutex {
+// lockFor returns the lock for a CNI configuration name, which several networks may share.
+func (d *Driver) lockFor(name string) *sync.RWMutex {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.names[name] == nil {
@@ -82,37 +88,38 @@ func (d *Driver) named(name string) *sync.RWMutex {
 	return d.names[name]
 }
 
-// Check refuses what is no configuration, and what only the configuration may say.
+// Check validates the network's options and CNI configuration.
 func (d *Driver) Check(n netdriver.Network) error {
 	_, err := parse(n.Options)
 	return err
 }
 
-// Ensure has nothing to do: CNI knows no networks without endpoints.
+// Ensure does nothing, because CNI has operations only for endpoints.
 func (d *Driver) Ensure(context.Context, netdriver.Network) error { return nil }
 
-// Remove takes back what plugins have made for endpoints that are still known: nothing, unless a DEL has failed. What a
-// plugin leaves for its network as a whole stays, such as the bridge of the plugin bridge: others may use it.
+// Remove retries DEL for the network's remaining endpoints. Network-wide resources, such as the bridge plugin's bridge,
+// are left alone because others may use them.
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	left, err := d.records(func(r *record) bool { return r.Network == n.ID })
 	for _, r := range left {
 		if derr := d.delete(ctx, r); derr != nil {
-			err = errors.Join(err, fmt.Errorf("%w; delete %s if there is nothing to take back any more", derr, d.recordPath(r.Endpoint)))
+			err = errors.Join(err, fmt.Errorf("%w; delete %s if there is nothing left to clean up", derr, d.recordPath(r.Endpoint)))
 		}
 	}
 	return err
 }
 
-// Prune does the same for networks that are not in keep, and removes what a daemon that was killed had begun to write. No
-// endpoint may be joining meanwhile.
+// Prune is like Remove for all networks not in keep. It also deletes partly written records, so it must not run
+// concurrently with Join.
 func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
-	halves, err := filepath.Glob(filepath.Join(d.recordDir(), unfinished+"*"))
-	for _, f := range halves {
+	partial, err := filepath.Glob(filepath.Join(d.recordDir(), tempPrefix+"*"))
+	for _, f := range partial {
 		err = errors.Join(err, os.Remove(f))
 	}
 	if err != nil {
 		return err
 	}
+
 	left, err := d.records(func(r *record) bool { return !slices.Contains(keep, r.Network) })
 	for _, r := range left {
 		err = errors.Join(err, d.delete(ctx, r))
@@ -120,8 +127,8 @@ func (d *Driver) Prune(ctx context.Context, keep []netdriver.NetworkID) error {
 	return err
 }
 
-// Join has the plugins add the endpoint, unless they have. What the wish leaves open they choose, and the Attachment says
-// it. A first Join leaves the routes as the plugins made them; a further one makes the default route as wished.
+// Join runs ADD, unless the endpoint exists. The plugins choose what e leaves unset, and the Attachment reports it. A
+// first Join without gateways keeps the plugins' routes. A later Join sets the default routes as e specifies.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	made, err := d.join(ctx, n, e, s)
 	if err != nil {
@@ -130,8 +137,8 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	return made.attachment(e), nil
 }
 
-func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (facts, error) {
-	var none facts
+func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (status, error) {
+	var none status
 	if err := ctx.Err(); err != nil {
 		return none, err
 	}
@@ -139,7 +146,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return none, fmt.Errorf("network %s: open network namespace %s: %w", n.Name, s.Path, errdefs.ErrNotFound)
 	}
 
-	r, err := d.recall(e.ID)
+	r, err := d.load(e.ID)
 	if err != nil {
 		return none, err
 	}
@@ -155,10 +162,10 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	fresh := &record{
 		Endpoint: e.ID, Network: n.ID, Name: n.Name, Container: s.ID, Interface: e.Interface, Sandbox: s.Path, Options: n.Options,
 	}
-	if r != nil { // in another sandbox, or half made
+	if r != nil { // in another sandbox, or incomplete
 		d.log.Info("an endpoint is made again", "network", n.Name, "endpoint", string(e.ID), "interface", e.Interface)
-		fresh.Wishes = r.Wishes
-	} else if fresh.Wishes, err = c.wishes(n, e); err != nil {
+		fresh.Args = r.Args
+	} else if fresh.Args, err = c.capabilityArgs(n, e); err != nil {
 		return none, err
 	}
 
@@ -177,14 +184,13 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 
 	at, err := d.add(ctx, c, fresh, e)
 	if err != nil {
-		// With a context of its own: what has failed half way is taken back whether or not the caller still waits.
+		// Roll back even if the caller has given up.
 		return none, errors.Join(err, d.delete(context.WithoutCancel(ctx), fresh))
 	}
 	return at, nil
 }
 
-// clear takes back what plugins still know under a new endpoint's container and interface, though there is no such
-// interface: their DEL has failed when it was due.
+// clear deletes earlier endpoints with the same container and interface name, left over from a failed DEL.
 func (d *Driver) clear(ctx context.Context, fresh *record) error {
 	stale, err := d.records(func(r *record) bool {
 		return r.Network == fresh.Network && r.Container == fresh.Container && r.Interface == fresh.Interface
@@ -195,7 +201,7 @@ func (d *Driver) clear(ctx context.Context, fresh *record) error {
 	return err
 }
 
-// hasLink tells whether there is such an interface in a sandbox.
+// hasLink reports whether a sandbox has the named interface.
 func hasLink(path, name string) bool {
 	_, err := linkIn(path, name)
 	return err == nil
@@ -210,9 +216,9 @@ func linkIn(path, name string) (nl.Link, error) {
 	return c.Link(name)
 }
 
-// runtimeConf is the endpoint as libcni wants it. A sandbox that is gone has no path: plugins skip what was inside.
+// runtimeConf converts the record for libcni. If the sandbox is gone the path is empty, so that plugins skip it.
 func (r *record) runtimeConf() *libcni.RuntimeConf {
-	rt := &libcni.RuntimeConf{ContainerID: r.Container, NetNS: r.Sandbox, IfName: r.Interface, CapabilityArgs: r.Wishes.capabilities()}
+	rt := &libcni.RuntimeConf{ContainerID: r.Container, NetNS: r.Sandbox, IfName: r.Interface, CapabilityArgs: r.Args.capabilities()}
 	if !sandbox.Exists(r.Sandbox) {
 		rt.NetNS = ""
 	}
@@ -220,80 +226,81 @@ func (r *record) runtimeConf() *libcni.RuntimeConf {
 }
 
 // add runs the plugins' ADD.
-func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoint) (facts, error) {
-	lock := d.named(c.list.Name)
+func (d *Driver) add(ctx context.Context, c conf, r *record, e netdriver.Endpoint) (status, error) {
+	lock := d.lockFor(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
 
-	if err := errors.Join(d.keep(r), d.step("cni-kept")); err != nil {
-		return facts{}, err
+	if err := errors.Join(d.save(r), d.step("cni-kept")); err != nil {
+		return status{}, err
 	}
 
-	ctx, done := bound(ctx, d.addLimit)
+	ctx, done := withTimeLimit(ctx, d.addLimit)
 	defer done()
 
 	result, err := d.client(c).AddNetworkList(ctx, c.list, r.runtimeConf())
 	if err != nil {
-		return facts{}, told(r.Name, err)
+		return status{}, networkError(r.Name, err)
 	}
 
 	if r.Result, err = json.Marshal(result); err != nil {
-		return facts{}, err
+		return status{}, err
 	}
 	if err := d.step("cni-added"); err != nil {
-		return facts{}, err
+		return status{}, err
 	}
-	if err := r.noteGateways(); err != nil {
-		return facts{}, err
+	if err := r.recordGateways(); err != nil {
+		return status{}, err
 	}
 
-	f, err := r.facts()
+	f, err := r.status()
 	if err == nil {
-		err = r.honoured(f)
+		err = r.checkHonoured(f)
 	}
 	if err == nil && len(e.Gateways()) > 0 {
-		err = r.lead(f, e)
+		err = r.setDefaultRoutes(f, e)
 	}
 	if err == nil {
-		err = d.keep(r)
+		err = d.save(r)
 	}
 	return f, err
 }
 
-// rejoin is Join where the plugins have added the endpoint before.
-func (d *Driver) rejoin(r *record, n netdriver.Network, e netdriver.Endpoint) (facts, error) {
-	f, err := r.facts()
+// rejoin implements Join for an endpoint that already exists.
+func (d *Driver) rejoin(r *record, n netdriver.Network, e netdriver.Endpoint) (status, error) {
+	f, err := r.status()
 	if err != nil {
 		return f, err
 	}
-	if !slices.Equal(r.Wishes.Ports, portMappings(e.Ports)) {
-		return f, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w", n.Name, errdefs.ErrNotImplemented)
+	if !slices.Equal(r.Args.Ports, portMappings(e.Ports)) {
+		return f, fmt.Errorf("network %s: CNI plugins publish ports when a container joins, and not later: stop it first: %w",
+			n.Name, errdefs.ErrNotImplemented)
 	}
-	return f, r.lead(f, e)
+	return f, r.setDefaultRoutes(f, e)
 }
 
-// Leave has the plugins take the endpoint back.
+// Leave runs DEL for the endpoint, if it has a record.
 func (d *Driver) Leave(ctx context.Context, _ netdriver.Network, e netdriver.Endpoint) error {
-	r, err := d.recall(e.ID)
+	r, err := d.load(e.ID)
 	if err != nil || r == nil {
 		return err
 	}
 	return d.delete(ctx, r)
 }
 
-// delete runs the plugins' DEL, with what they were added with; a second time if it fails. After an ADD that was cut short
-// the reference plugin bridge removes the interface, fails at rules that were never made, and finds nothing to do then.
+// delete runs DEL with the arguments of the ADD, and retries once. After an interrupted ADD, the bridge plugin removes
+// the interface but fails on rules that were never created. The retry then succeeds.
 func (d *Driver) delete(ctx context.Context, r *record) error {
 	c, err := parse(r.Options)
 	if err != nil {
 		return err
 	}
 
-	lock := d.named(c.list.Name)
+	lock := d.lockFor(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
 
-	ctx, done := bound(ctx, askTime)
+	ctx, done := withTimeLimit(ctx, commandTime)
 	defer done()
 
 	err = d.client(c).DelNetworkList(ctx, c.list, r.runtimeConf())
@@ -302,7 +309,7 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 		err = d.client(c).DelNetworkList(ctx, c.list, r.runtimeConf())
 	}
 	if err != nil {
-		return told(r.Name, err)
+		return networkError(r.Name, err)
 	}
 
 	if err := d.step("cni-deleted"); err != nil {
@@ -311,7 +318,7 @@ func (d *Driver) delete(ctx context.Context, r *record) error {
 	return d.forget(r.Endpoint)
 }
 
-// Endpoints are those of a network that plugins have been asked for and have not been told to take back.
+// Endpoints returns the network's endpoints for which ADD has started and DEL has not succeeded.
 func (d *Driver) Endpoints(n netdriver.Network) ([]netdriver.EndpointID, error) {
 	all, err := d.records(func(r *record) bool { return r.Network == n.ID })
 	var ids []netdriver.EndpointID
@@ -321,10 +328,9 @@ func (d *Driver) Endpoints(n netdriver.Network) ([]netdriver.EndpointID, error) 
 	return ids, err
 }
 
-// Verify asks the plugins whether an endpoint is still what they made; nil where the configuration is of a version, or
-// says, that they cannot tell.
+// Verify runs CHECK for an endpoint. It returns nil if the configuration's version lacks CHECK or disables it.
 func (d *Driver) Verify(ctx context.Context, _ netdriver.Network, id netdriver.EndpointID) error {
-	r, err := d.recall(id)
+	r, err := d.load(id)
 	if err != nil || r == nil || len(r.Result) == 0 {
 		return err
 	}
@@ -334,22 +340,22 @@ func (d *Driver) Verify(ctx context.Context, _ netdriver.Network, id netdriver.E
 		return err
 	}
 
-	lock := d.named(c.list.Name)
+	lock := d.lockFor(c.list.Name)
 	lock.RLock()
 	defer lock.RUnlock()
 
-	ctx, done := bound(ctx, askTime)
+	ctx, done := withTimeLimit(ctx, commandTime)
 	defer done()
 
 	err = d.client(c).CheckNetworkList(ctx, c.list, r.runtimeConf())
 	if err == nil || errors.Is(err, libcni.ErrorCheckNotSupp) {
 		return nil
 	}
-	return told(r.Name, err)
+	return networkError(r.Name, err)
 }
 
-// Collect lets the plugins remove what they have for none of the endpoints they were asked for (GC, since CNI 1.1). It is
-// the configuration that says, with disableGC, that others use the plugins under the same name.
+// Collect runs GC (since CNI 1.1), so that plugins release resources that belong to none of our endpoints. A
+// configuration that is shared with another runtime must set disableGC.
 func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 	c, err := parse(n.Options)
 	if err != nil {
@@ -360,7 +366,7 @@ func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 		return err
 	}
 
-	lock := d.named(c.list.Name)
+	lock := d.lockFor(c.list.Name)
 	lock.Lock()
 	defer lock.Unlock()
 
@@ -377,22 +383,23 @@ func (d *Driver) Collect(ctx context.Context, n netdriver.Network) error {
 		valid = append(valid, types.GCAttachment{ContainerID: r.Container, IfName: r.Interface})
 	}
 
-	ctx, done := bound(ctx, askTime)
+	ctx, done := withTimeLimit(ctx, commandTime)
 	defer done()
 
 	if err := d.client(c).GCNetworkList(ctx, c.list, &libcni.GCArgs{ValidAttachments: valid}); err != nil {
-		return told(n.Name, err)
+		return networkError(n.Name, err)
 	}
 	return nil
 }
 
-// honoured wants what the user asked for to be what the plugins gave: some leave a wish out in silence.
-func (r *record) honoured(f facts) error {
+// checkHonoured verifies that the endpoint got the requested addresses and MAC. Some plugins silently ignore them.
+func (r *record) checkHonoured(f status) error {
 	refused := func(what, asked, got any) error {
-		return fmt.Errorf("network %s: its CNI plugins were asked for the %s %v and gave %v: %w", r.Name, what, asked, got, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("network %s: its CNI plugins were asked for the %s %v and gave %v: %w",
+			r.Name, what, asked, got, errdefs.ErrInvalidArgument)
 	}
 
-	for _, asked := range r.Wishes.IPs {
+	for _, asked := range r.Args.IPs {
 		plain, _, _ := strings.Cut(asked, "/")
 		a, err := netip.ParseAddr(plain)
 		if err != nil {
@@ -407,27 +414,28 @@ func (r *record) honoured(f facts) error {
 		}
 	}
 
-	if asked := r.Wishes.MAC; asked != "" && f.MAC.String() != asked {
+	if asked := r.Args.MAC; asked != "" && f.MAC.String() != asked {
 		return refused("MAC address", asked, f.MAC)
 	}
 	return nil
 }
 
-// facts are what the plugins made, as their result and the kernel tell.
-type facts struct {
+// status is an endpoint's observed state, from the plugins' result and the kernel.
+type status struct {
 	netdriver.Decided
 	mtu int
 }
 
-// attachment is Join's answer.
-func (f facts) attachment(e netdriver.Endpoint) netdriver.Attachment {
+// attachment converts the status to Join's result.
+func (f status) attachment(e netdriver.Endpoint) netdriver.Attachment {
 	return netdriver.Attachment{Interface: e.Interface, MTU: f.mtu, Decided: &f.Decided}
 }
 
-func (r *record) facts() (f facts, err error) {
+func (r *record) status() (f status, err error) {
 	if f.Decided, err = decode(r.Result, r.Interface); err != nil {
 		return f, fmt.Errorf("network %s: read the CNI plugins' result: %w", r.Name, err)
 	}
+
 	l, err := linkIn(r.Sandbox, r.Interface)
 	if errdefs.IsNotFound(err) {
 		return f, fmt.Errorf("network %s: its CNI plugins made no interface %s: %w", r.Name, r.Interface, errdefs.ErrInternal)
@@ -435,14 +443,15 @@ func (r *record) facts() (f facts, err error) {
 	if err != nil {
 		return f, fmt.Errorf("network %s: %w", r.Name, err)
 	}
+
 	f.mtu, f.MAC = l.MTU, l.MAC
 	f.Gateway, f.Gateway6 = cmp.Or(f.Gateway, r.Gateway), cmp.Or(f.Gateway6, r.Gateway6)
 	return f, nil
 }
 
-// noteGateways asks the kernel where a fresh endpoint leads: Calico's plugin makes default routes that its result leaves
-// out. Without knowing them nobody could make them again, once another network's have taken their place.
-func (r *record) noteGateways() error {
+// recordGateways reads a new endpoint's default gateways from the kernel. Calico creates default routes that its result
+// omits, and they must be restorable after another network's have replaced them.
+func (r *record) recordGateways() error {
 	in, err := nl.At(r.Sandbox)
 	if err != nil {
 		return err
@@ -451,7 +460,7 @@ func (r *record) noteGateways() error {
 
 	l, err := in.Link(r.Interface)
 	if errdefs.IsNotFound(err) {
-		return nil // facts says whose fault it is
+		return nil // status reports this
 	}
 	if err != nil {
 		return err
@@ -469,9 +478,9 @@ func (r *record) noteGateways() error {
 	return nil
 }
 
-// lead makes the sandbox's default routes go through the endpoint, or not. One without a gateway, which only the plugins
-// understand, stays as they made it.
-func (r *record) lead(made facts, e netdriver.Endpoint) error {
+// setDefaultRoutes adds or removes the default routes through the endpoint. It does not remove a route without a
+// gateway, which only the plugins could recreate.
+func (r *record) setDefaultRoutes(made status, e netdriver.Endpoint) error {
 	in, err := nl.At(r.Sandbox)
 	if err != nil {
 		return err

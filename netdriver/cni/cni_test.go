@@ -33,17 +33,17 @@ func newDriver(dir string) *Driver {
 	return New(Config{Log: netdrivertest.Quiet(), Dir: filepath.Join(dir, "state")})
 }
 
-// leases is host-local's folder.
+// leases is host-local's directory.
 func (h *host) leases() string { return filepath.Join(h.dir, "leases") }
 
-// network makes a network of a configuration, in which LEASES stands for host-local's folder.
+// network makes a network of a configuration, in which LEASES stands for host-local's directory.
 func (h *host) network(t *testing.T, conf string) netdriver.Network {
 	t.Helper()
 	path := filepath.Join(h.dir, "10-test.conflist")
 	if err := os.WriteFile(path, []byte(strings.ReplaceAll(conf, "LEASES", h.leases())), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	options, err := h.Resolve(context.Background(), "net1", map[string]string{OptionConf: path})
+	options, err := h.Resolve(context.Background(), "net1", map[string]string{optionConf: path})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,30 +149,30 @@ func TestRefused(t *testing.T) {
 		want       string
 	}{
 		{"no option", "", map[string]string{}, "option conf: a CNI network needs a configuration, give -o conf=/etc/cni/net.d/FILE.conflist"},
-		{"no file", "", map[string]string{OptionConf: "/nosuch/file"}, "option conf: this host has no file /nosuch/file"},
-		{"relative", "", map[string]string{OptionConf: "x.conflist"}, `option conf: "x.conflist" is no absolute path of this host`},
-		{"folder", "", map[string]string{OptionConf: "/etc"}, "option conf: /etc is no file"},
-		{"device", "", map[string]string{OptionConf: "/dev/zero"}, "option conf: /dev/zero is no file"},
-		{"config given", "", map[string]string{OptionConf: "/x", OptionConfig: "{}"}, "option config: minictl keeps here"},
-		{"no JSON", "{,}", nil, "it is no CNI configuration: invalid JSON: line 1: one comma is too many"},
+		{"no file", "", map[string]string{optionConf: "/nosuch/file"}, "option conf: this host has no file /nosuch/file"},
+		{"relative", "", map[string]string{optionConf: "x.conflist"}, `option conf: "x.conflist" is not an absolute path of this host`},
+		{"directory", "", map[string]string{optionConf: "/etc"}, "option conf: /etc is not a file"},
+		{"device", "", map[string]string{optionConf: "/dev/zero"}, "option conf: /dev/zero is not a file"},
+		{"config given", "", map[string]string{optionConf: "/x", optionConfig: "{}"}, "option config: minictl keeps here"},
+		{"no JSON", "{,}", nil, "it is not a CNI configuration: invalid JSON: line 1: one comma is too many"},
 		{"no name", `{"cniVersion": "1.0.0", "plugins": [{"type": "ptp"}]}`, nil, "no name"},
 		{"bad name", `{"name": "../x", "cniVersion": "1.0.0", "plugins": [{"type": "ptp"}]}`, nil, `its name "../x"`},
 		{"no plugins", `{"name": "x", "cniVersion": "1.0.0", "plugins": []}`, nil, "no plugins in list"},
 		{"nothing", `{"name": "x", "cniVersion": "1.0.0"}`, nil, "names no plugins"},
 		{"version", `{"name": "x", "cniVersion": "9.0.0", "plugins": [{"type": "ptp"}]}`, nil, `its cniVersion "9.0.0" is none of 0.1.0`},
 		{"version of the plugin", `{"name": "x", "cniVersion": "1.1.0", "plugins": [{"type": "ptp"}]}`, nil, `its cniVersion is 1.1.0, and the CNI plugin "ptp" speaks 0.1.0`},
-		{"missing plugin", one(`{"type": "nosuch"}`), nil, `its CNI plugin "nosuch" is in none of /opt/cni/bin, /usr/lib/cni: install it, or give its folder with -o bin-path=DIR`},
+		{"missing plugin", one(`{"type": "nosuch"}`), nil, `its CNI plugin "nosuch" is in none of /opt/cni/bin, /usr/lib/cni: install it, or give its directory with -o bin-path=DIR`},
 		{"missing IPAM", one(`{"type": "ptp", "ipam": {"type": "nosuch"}}`), nil, `its CNI plugin "nosuch" is in none of`},
 		{"plugin by path", one(`{"type": "../cni/ptp"}`), nil, `its CNI plugin "../cni/ptp" is in none of`},
-		{"bin-path", one(`{"type": "ptp"}`), map[string]string{OptionBinPath: "bin"}, `option bin-path: "bin" is no absolute path`},
-		{"names", one(`{"type": "ptp"}`), map[string]string{OptionClusterNames: "all"}, `option cluster-names: "all" is neither true nor false`},
-		{"other bin-path", one(`{"type": "ptp"}`), map[string]string{OptionBinPath: "/nosuch"}, `its CNI plugin "ptp" is in none of /nosuch`},
+		{"bin-path", one(`{"type": "ptp"}`), map[string]string{optionBinPath: "bin"}, `option bin-path: "bin" is not an absolute path`},
+		{"names", one(`{"type": "ptp"}`), map[string]string{optionClusterNames: "all"}, `option cluster-names: "all" is neither true nor false`},
+		{"other bin-path", one(`{"type": "ptp"}`), map[string]string{optionBinPath: "/nosuch"}, `its CNI plugin "ptp" is in none of /nosuch`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			options := map[string]string{}
 			if c.conf != "" {
-				options[OptionConf] = filepath.Join(t.TempDir(), "c.conflist")
-				if err := os.WriteFile(options[OptionConf], []byte(c.conf), 0o644); err != nil {
+				options[optionConf] = filepath.Join(t.TempDir(), "c.conflist")
+				if err := os.WriteFile(options[optionConf], []byte(c.conf), 0o644); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -196,9 +196,9 @@ func TestSpan(t *testing.T) {
 		{`{"type": "bridge"}`, "true", "net"},
 		{`{"type": "bridge"}`, "perhaps", ""},
 	} {
-		n := testNetwork(map[string]string{OptionConfig: `{"name": "net", "cniVersion": "1.0.0", "plugins": [` + c.plugins + `]}`})
+		n := testNetwork(map[string]string{optionConfig: `{"name": "net", "cniVersion": "1.0.0", "plugins": [` + c.plugins + `]}`})
 		if c.names != "" {
-			n.Options[OptionClusterNames] = c.names
+			n.Options[optionClusterNames] = c.names
 		}
 		if got := new(Driver).Span(n); got != c.want {
 			t.Errorf("%s, %q: %q, want %q", c.plugins, c.names, got, c.want)

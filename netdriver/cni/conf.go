@@ -26,71 +26,69 @@ import (
 
 // The options of CNI networks.
 const (
-	OptionConf    = "conf"     // path of a .conflist or .conf, read once, when the network is made
-	OptionBinPath = "bin-path" // folders of plugins, with colons between; DefaultBinPath
-	OptionConfig  = "config"   // what conf said then: kept by minictl, not to be given
-	// OptionClusterNames says whether the containers are known by name on the networks of the same name and configuration
-	// that the cluster's other hosts have; without it the plugins tell, see spanning.
-	OptionClusterNames = "cluster-names"
+	optionConf    = "conf"     // path of a .conflist or .conf, read once at creation
+	optionBinPath = "bin-path" // colon-separated plugin directories; see defaultBinPath
+	optionConfig  = "config"   // the stored content of that file; not set by users
+	// optionClusterNames controls whether container names resolve across hosts, on networks with the same name and
+	// configuration. The default depends on the plugins; see spanning.
+	optionClusterNames = "cluster-names"
 )
 
-// DefaultBinPath is where the specification's authors, and Debian, put plugins.
-const DefaultBinPath = "/opt/cni/bin:/usr/lib/cni"
+// defaultBinPath lists the conventional plugin directory and Debian's.
+const defaultBinPath = "/opt/cni/bin:/usr/lib/cni"
 
 // maxConf bounds a configuration, in bytes.
 const maxConf = 1 << 20
 
-// Options are the names of all options the driver knows.
+// Options returns the names of the supported options.
 func (d *Driver) Options() []string {
-	return []string{OptionConf, OptionBinPath, OptionConfig, OptionClusterNames}
+	return []string{optionConf, optionBinPath, optionConfig, optionClusterNames}
 }
 
 // conf is a network's parsed options.
 type conf struct {
 	list  *libcni.NetworkConfigList
 	bin   []string
-	spans bool // the network is one with its namesakes on other hosts
+	spans bool // networks of this name on all hosts form one network
 }
 
-// spanning are the plugins whose work it is to give containers of all hosts addresses that differ and reach each other. Of
-// no other that is known: two hosts may each have a bridge web with the same subnet, and a name that led from one to the
-// other would lead to a stranger who has the address here.
+// spanning returns the plugins known to assign unique, mutually reachable addresses across hosts. With other plugins
+// two hosts may use the same subnet, and a remote container's name would resolve to an unrelated local one.
 func spanning() []string { return []string{"calico", "cilium-cni", "flannel", "weave-net"} }
 
-// parse reads what Resolve has kept; ErrInvalidArgument names the option.
+// parse parses the options returned by Resolve. It returns ErrInvalidArgument naming a bad option.
 func parse(options map[string]string) (conf, error) {
-	c := conf{bin: filepath.SplitList(options[OptionBinPath])}
+	c := conf{bin: filepath.SplitList(options[optionBinPath])}
 	if len(c.bin) == 0 {
-		c.bin = filepath.SplitList(DefaultBinPath)
+		c.bin = filepath.SplitList(defaultBinPath)
 	}
 
 	for _, dir := range c.bin {
 		if !filepath.IsAbs(dir) {
-			return c, invalid(OptionBinPath, "%q is no absolute path", dir)
+			return c, invalid(optionBinPath, "%q is not an absolute path", dir)
 		}
 	}
 
-	if options[OptionConfig] == "" {
-		return c, invalid(OptionConf, "a CNI network needs a configuration, give -o %s=/etc/cni/net.d/FILE.conflist", OptionConf)
+	if options[optionConfig] == "" {
+		return c, invalid(optionConf, "a CNI network needs a configuration, give -o %s=/etc/cni/net.d/FILE.conflist", optionConf)
 	}
 
 	var err error
-	c.list, err = parseList([]byte(options[OptionConfig]))
+	c.list, err = parseList([]byte(options[optionConfig]))
 	if err != nil {
-		return c, invalid(OptionConf, "%v", err)
+		return c, invalid(optionConf, "%v", err)
 	}
 
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
-	if asked, ok := options[OptionClusterNames]; ok {
+	if asked, ok := options[optionClusterNames]; ok {
 		if c.spans, err = strconv.ParseBool(asked); err != nil {
-			return c, invalid(OptionClusterNames, "%q is neither true nor false", asked)
+			return c, invalid(optionClusterNames, "%q is neither true nor false", asked)
 		}
 	}
 	return c, nil
 }
 
-// Span names, by its configuration, what a network is a part of whose containers and those of its namesakes on other hosts
-// reach each other; "" is a network of this host alone.
+// Span returns the CNI configuration's name if the network spans hosts, and "" otherwise.
 func (d *Driver) Span(n netdriver.Network) string {
 	c, err := parse(n.Options)
 	if err != nil || !c.spans {
@@ -99,12 +97,12 @@ func (d *Driver) Span(n netdriver.Network) string {
 	return c.list.Name
 }
 
-// invalid is what is wrong with an option.
+// invalid returns the error for a bad option.
 func invalid(option, format string, a ...any) error {
 	return fmt.Errorf("option %s: %s: %w", option, fmt.Sprintf(format, a...), errdefs.ErrInvalidArgument)
 }
 
-// parseList reads a list of plugins, or the configuration of a single one, which becomes a list of one.
+// parseList parses a plugin list. It converts a single plugin's configuration to a list of one.
 func parseList(text []byte) (*libcni.NetworkConfigList, error) {
 	var head struct {
 		Type    string          `json:"type"`
@@ -112,7 +110,7 @@ func parseList(text []byte) (*libcni.NetworkConfigList, error) {
 	}
 
 	if err := textfile.JSON(text, &head); err != nil {
-		return nil, fmt.Errorf("it is no CNI configuration: %w", err)
+		return nil, fmt.Errorf("it is not a CNI configuration: %w", err)
 	}
 
 	var list *libcni.NetworkConfigList
@@ -141,12 +139,12 @@ func parseList(text []byte) (*libcni.NetworkConfigList, error) {
 	return list, nil
 }
 
-// Resolve reads the configuration that the options name, and gives the options with what it says now: the network stays
-// what it was made as when somebody edits the file. Every plugin has to be there and to speak the configuration's version
-// (ErrInvalidArgument), and to be ready if that version lets it say so (ErrUnavailable).
+// Resolve returns options with the configuration file's content embedded, so that later edits do not change the
+// network. It returns ErrInvalidArgument if a plugin is missing or does not support the configuration's version, and
+// ErrUnavailable if a plugin's STATUS says that it is not ready.
 func (d *Driver) Resolve(ctx context.Context, network string, options map[string]string) (map[string]string, error) {
-	if options[OptionConfig] != "" {
-		return nil, invalid(OptionConfig, "minictl keeps here what the file of %s says; give -o %s=FILE alone", OptionConf, OptionConf)
+	if options[optionConfig] != "" {
+		return nil, invalid(optionConfig, "minictl keeps here what the file of %s says; give -o %s=FILE alone", optionConf, optionConf)
 	}
 
 	out := map[string]string{}
@@ -154,12 +152,12 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 		out[k] = v
 	}
 
-	if path := options[OptionConf]; path != "" {
+	if path := options[optionConf]; path != "" {
 		text, err := readConf(path)
 		if err != nil {
-			return nil, invalid(OptionConf, "%v", err)
+			return nil, invalid(optionConf, "%v", err)
 		}
-		out[OptionConfig] = string(text)
+		out[optionConfig] = string(text)
 	}
 
 	c, err := parse(out)
@@ -167,7 +165,7 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 		return nil, err
 	}
 	if len(c.list.Plugins) == 0 {
-		return nil, invalid(OptionConf, "%s names no plugins", options[OptionConf])
+		return nil, invalid(optionConf, "%s names no plugins", options[optionConf])
 	}
 
 	if err := d.validate(ctx, network, c); err != nil {
@@ -176,8 +174,8 @@ func (d *Driver) Resolve(ctx context.Context, network string, options map[string
 	return out, nil
 }
 
-// readConf reads a configuration, with the plugins that it may have in a folder of its name beside it (CNI 1.1, "Network
-// configuration format"): what it gives is whole without any file.
+// readConf returns a self-contained configuration. It inlines the plugins from the sibling directory that has the
+// network's name (CNI 1.1, "Network configuration format").
 func readConf(path string) ([]byte, error) {
 	text, err := readBounded(path)
 	if err != nil {
@@ -206,12 +204,13 @@ func readConf(path string) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// inline puts plugins at the end of a list's own.
+// inline appends plugins to a list.
 func inline(text []byte, list *libcni.NetworkConfigList, more []*libcni.PluginConfig) ([]byte, error) {
 	whole := map[string]json.RawMessage{}
 	if err := json.Unmarshal(text, &whole); err != nil {
 		return nil, err
 	}
+
 	var plugins []json.RawMessage
 	for _, p := range append(slices.Clone(list.Plugins), more...) {
 		plugins = append(plugins, p.Bytes)
@@ -220,14 +219,15 @@ func inline(text []byte, list *libcni.NetworkConfigList, more []*libcni.PluginCo
 	if err != nil {
 		return nil, err
 	}
+
 	whole["plugins"], whole["loadOnlyInlinedPlugins"] = b, json.RawMessage("true")
 	return json.Marshal(whole)
 }
 
-// readBounded reads a file of the host's.
+// readBounded reads a regular text file of at most maxConf bytes.
 func readBounded(path string) ([]byte, error) {
 	if !filepath.IsAbs(path) {
-		return nil, fmt.Errorf("%q is no absolute path of this host", path)
+		return nil, fmt.Errorf("%q is not an absolute path of this host", path)
 	}
 
 	info, err := os.Stat(path)
@@ -238,7 +238,7 @@ func readBounded(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is no file", path)
+		return nil, fmt.Errorf("%s is not a file", path)
 	}
 
 	f, err := os.Open(path)
@@ -261,14 +261,14 @@ func readBounded(path string) ([]byte, error) {
 	return text, nil
 }
 
-// validate asks every plugin which versions it speaks, and whether it is ready.
+// validate runs VERSION and STATUS for every plugin.
 func (d *Driver) validate(ctx context.Context, network string, c conf) error {
-	ctx, done := bound(ctx, askTime)
+	ctx, done := withTimeLimit(ctx, commandTime)
 	defer done()
 
-	speaks := c.list.CNIVersion
-	if speaks == "" {
-		speaks = "0.1.0" // the specification's word for a configuration without
+	cniVersion := c.list.CNIVersion
+	if cniVersion == "" {
+		cniVersion = "0.1.0" // the specification's default
 	}
 
 	client := d.client(c)
@@ -278,37 +278,39 @@ func (d *Driver) validate(ctx context.Context, network string, c conf) error {
 				continue
 			}
 			if _, err := d.exec.FindInPath(name, c.bin); err != nil {
-				return invalid(OptionConf, "network %s: its CNI plugin %q is in none of %s: install it, or give its folder with -o %s=DIR", network, name, strings.Join(c.bin, ", "), OptionBinPath)
+				return invalid(optionConf, "network %s: its CNI plugin %q is in none of %s: install it, or give its directory with -o %s=DIR",
+					network, name, strings.Join(c.bin, ", "), optionBinPath)
 			}
 		}
 
 		info, err := client.GetVersionInfo(ctx, p.Network.Type)
 		if err != nil {
-			return told(network, err)
+			return networkError(network, err)
 		}
-		if !slices.Contains(info.SupportedVersions(), speaks) {
-			return invalid(OptionConf, "network %s: its cniVersion is %s, and the CNI plugin %q speaks %s", network, speaks, p.Network.Type, strings.Join(info.SupportedVersions(), ", "))
+		if !slices.Contains(info.SupportedVersions(), cniVersion) {
+			return invalid(optionConf, "network %s: its cniVersion is %s, and the CNI plugin %q speaks %s",
+				network, cniVersion, p.Network.Type, strings.Join(info.SupportedVersions(), ", "))
 		}
 	}
 
-	if err := client.GetStatusNetworkList(ctx, c.list); err != nil { // nothing before 1.1.0
-		return told(network, err)
+	if err := client.GetStatusNetworkList(ctx, c.list); err != nil { // a no-op before 1.1.0
+		return networkError(network, err)
 	}
 	return nil
 }
 
-// capable tells whether a plugin of the network takes what a runtime says under that name (CNI, CONVENTIONS.md).
+// capable reports whether any of the network's plugins declares a capability (CNI, CONVENTIONS.md).
 func (c conf) capable(capability string) bool {
 	return slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return p.Network.Capabilities[capability] })
 }
 
-// wishes are what an endpoint asks of the plugins, by the names of the capabilities (CNI, CONVENTIONS.md).
-type wishes struct {
+// capabilityArgs holds an endpoint's requests to the plugins, keyed by capability (CNI, CONVENTIONS.md).
+type capabilityArgs struct {
 	Ports   []portMapping `json:"portMappings,omitempty"`
 	IPs     []string      `json:"ips,omitempty"`
 	MAC     string        `json:"mac,omitempty"`
 	Aliases []string      `json:"aliases,omitempty"`
-	DNS     *dnsWish      `json:"dns,omitempty"`
+	DNS     *dnsArgs      `json:"dns,omitempty"`
 }
 
 type portMapping struct {
@@ -318,73 +320,76 @@ type portMapping struct {
 	HostIP        string `json:"hostIP,omitempty"`
 }
 
-type dnsWish struct {
+type dnsArgs struct {
 	Servers  []string `json:"servers,omitempty"`
 	Searches []string `json:"searches,omitempty"`
 	Options  []string `json:"options,omitempty"`
 }
 
-// capabilities are the wishes as libcni takes them.
-func (w wishes) capabilities() map[string]any {
-	b, err := json.Marshal(w)
+// capabilities converts the arguments for libcni.
+func (args capabilityArgs) capabilities() map[string]any {
+	b, err := json.Marshal(args)
 	out := map[string]any{}
 	if err == nil {
 		err = json.Unmarshal(b, &out)
 	}
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // cannot happen with only strings and numbers
 	}
 	return out
 }
 
-// wishes refuses what the user asked for and no plugin takes: it would be left out in silence.
-func (c conf) wishes(n netdriver.Network, e netdriver.Endpoint) (wishes, error) {
-	w := wishes{Ports: portMappings(e.Ports)}
+// capabilityArgs returns the arguments for an endpoint. It rejects a request that no plugin supports, which would
+// otherwise be silently ignored.
+func (c conf) capabilityArgs(n netdriver.Network, e netdriver.Endpoint) (capabilityArgs, error) {
+	args := capabilityArgs{Ports: portMappings(e.Ports)}
 	for _, p := range e.Addresses() {
-		ip, err := c.chosen(n, p.Addr())
+		ip, err := c.formatIP(n, p.Addr())
 		if err != nil {
-			return w, err
+			return args, err
 		}
-		w.IPs = append(w.IPs, ip)
+		args.IPs = append(args.IPs, ip)
 	}
 
 	if len(e.MAC) > 0 {
-		w.MAC = e.MAC.String()
+		args.MAC = e.MAC.String()
 	}
 
 	for _, asked := range []struct {
 		asked                          bool
 		what, flag, capability, takers string
 	}{
-		{len(w.Ports) > 0, "publishes no ports", "-p", "portMappings", "portmap"},
-		{len(w.IPs) > 0, "takes no chosen address", "--ip", "ips", "those whose IPAM is host-local or static"},
-		{w.MAC != "", "takes no chosen MAC address", "--mac-address", "mac", "bridge, macvlan or tuning"},
+		{len(args.Ports) > 0, "publishes no ports", "-p", "portMappings", "portmap"},
+		{len(args.IPs) > 0, "takes no chosen address", "--ip", "ips", "those whose IPAM is host-local or static"},
+		{args.MAC != "", "takes no chosen MAC address", "--mac-address", "mac", "bridge, macvlan or tuning"},
 	} {
 		if asked.asked && !c.capable(asked.capability) {
-			return w, fmt.Errorf("network %s %s: no plugin of its CNI configuration %s says \"capabilities\": {%q: true}, as %s may; make the network anew with one that does, or leave out %s: %w",
+			return args, fmt.Errorf("network %s %s: no plugin of its CNI configuration %s says \"capabilities\": {%q: true}, "+
+				"as %s may; recreate the network with one that does, or leave out %s: %w",
 				n.Name, asked.what, c.list.Name, asked.capability, asked.takers, asked.flag, errdefs.ErrInvalidArgument)
 		}
 	}
 
 	if len(e.LinkLocal) > 0 {
-		return w, fmt.Errorf("network %s: minictl does not support --link-local-ip on CNI networks: %w", n.Name, errdefs.ErrNotImplemented)
+		return args, fmt.Errorf("network %s: minictl does not support --link-local-ip on CNI networks: %w",
+			n.Name, errdefs.ErrNotImplemented)
 	}
 	if c.capable("aliases") {
-		w.Aliases = e.Aliases
+		args.Aliases = e.Aliases
 	}
 
 	if c.capable("dns") && len(e.DNS.Servers)+len(e.DNS.Search)+len(e.DNS.Options) > 0 {
-		w.DNS = &dnsWish{Searches: e.DNS.Search, Options: e.DNS.Options}
+		args.DNS = &dnsArgs{Searches: e.DNS.Search, Options: e.DNS.Options}
 		for _, a := range e.DNS.Servers {
-			w.DNS.Servers = append(w.DNS.Servers, a.String())
+			args.DNS.Servers = append(args.DNS.Servers, a.String())
 		}
 	}
-	return w, nil
+	return args, nil
 }
 
-// chosen is an address in the form that the network's plugins take. IPAM static knows no subnet and wants the prefix's length,
-// which the addresses tell that stand in its configuration.
-func (c conf) chosen(n netdriver.Network, a netip.Addr) (string, error) {
+// formatIP formats a requested address for the network's plugins. The static IPAM plugin needs a prefix length, which
+// is taken from the addresses in its configuration.
+func (c conf) formatIP(n netdriver.Network, a netip.Addr) (string, error) {
 	for _, p := range c.list.Plugins {
 		if p.Network.IPAM.Type != "static" {
 			continue
@@ -404,7 +409,8 @@ func (c conf) chosen(n netdriver.Network, a netip.Addr) (string, error) {
 			}
 		}
 
-		return "", fmt.Errorf("network %s: --ip %s is in no subnet of its CNI configuration %s: have \"addresses\" of its ipam static name one there, with the prefix length, and make the network anew: %w",
+		return "", fmt.Errorf("network %s: --ip %s is in no subnet of its CNI configuration %s: "+
+			"have \"addresses\" of its ipam static name one there, with the prefix length, and recreate the network: %w",
 			n.Name, a, c.list.Name, errdefs.ErrInvalidArgument)
 	}
 	return a.String(), nil

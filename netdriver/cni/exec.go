@@ -22,26 +22,25 @@ import (
 	"github.com/containernetworking/cni/pkg/version"
 )
 
-// How long plugins may take, a whole list of them together. An ADD may wait for a DHCP server.
+// Time limits for a whole plugin list. ADD may have to wait for a DHCP server.
 const (
-	addTime = 30 * time.Second
-	askTime = 10 * time.Second // DEL, CHECK, GC, STATUS and VERSION
+	addTime     = 30 * time.Second
+	commandTime = 10 * time.Second // DEL, CHECK, GC, STATUS and VERSION
 )
 
-// maxOutput bounds what a plugin may say, in bytes.
+// maxOutput limits each output stream of a plugin, in bytes.
 const maxOutput = 1 << 20
 
-// defaultPath is where plugins find programs such as iptables when the daemon's own environment does not say.
+// defaultPath is the plugins' PATH if the daemon has none. They need it for programs such as iptables.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// runner runs plugins, as the daemon, in the namespaces of the thread that calls it. Of the daemon's environment they see
-// PATH alone: it may hold proxies' passwords. One that takes too long is killed, with those it has called.
+// runner executes plugins in the calling thread's namespaces. They inherit only PATH, because the daemon's environment
+// may hold proxy passwords. On timeout a plugin's whole process group is killed.
 type runner struct {
 	version.PluginDecoder
 	log *slog.Logger
 }
 
-// The runner is what libcni runs plugins with.
 var _ invoke.Exec = (*runner)(nil)
 
 // FindInPath finds a plugin's file.
@@ -57,17 +56,19 @@ func (r *runner) FindInPath(plugin string, dirs []string) (string, error) {
 func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, environ []string) ([]byte, error) {
 	var stdout, stderr limited
 	cmd := exec.CommandContext(ctx, path)
-	cmd.Env = bounded(environ)
+	cmd.Env = pluginEnv(environ)
 	cmd.Dir = "/"
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(stdin), &stdout, &stderr
 
-	// It ends with the daemon, whose successor calls DEL: nobody adds what is being taken back. The kernel means the thread.
+	// The plugin must die with the daemon, or its ADD could race with the next daemon's DEL. Pdeathsig is tied to the
+	// parent thread, so the thread must stay alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second // what it has called may have left the group, and have the output still open
+	cmd.WaitDelay = time.Second // a child may have left the group and still hold the pipes
+
 	began := time.Now()
 	err := cmd.Run()
 	name, command := filepath.Base(path), commandOf(cmd.Env)
@@ -84,8 +85,8 @@ func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, envi
 	return stdout.Bytes(), nil
 }
 
-// bounded is what a plugin sees of the environment that libcni makes of the daemon's.
-func bounded(environ []string) []string {
+// pluginEnv reduces libcni's environment to PATH and the CNI variables.
+func pluginEnv(environ []string) []string {
 	path := os.Getenv("PATH")
 	if path == "" {
 		path = defaultPath
@@ -115,7 +116,7 @@ type limited struct {
 	more bool
 }
 
-// Write takes everything, so that the plugin does not wait, and keeps what fits.
+// Write discards the excess instead of failing, so that the plugin never blocks.
 func (l *limited) Write(b []byte) (int, error) {
 	keep := b[:min(len(b), maxOutput-l.Len())]
 	l.more = l.more || len(keep) < len(b)
@@ -123,13 +124,13 @@ func (l *limited) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// pluginError is what a plugin says, or what became of it.
+// pluginError is the failure of one plugin invocation.
 type pluginError struct {
 	plugin, command string
 	err             error
 }
 
-// Error is without the network, which told adds.
+// Error omits the network's name, which networkError adds.
 func (e *pluginError) Error() string {
 	if e.command == "" {
 		return fmt.Sprintf("CNI plugin %s: %v", e.plugin, e.err)
@@ -137,11 +138,11 @@ func (e *pluginError) Error() string {
 	return fmt.Sprintf("CNI plugin %s: %s: %v", e.plugin, e.command, e.err)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *pluginError) Unwrap() error { return e.err }
 
-// failed makes an error of what a plugin left behind: by the specification a JSON object on its output, in practice
-// anything on either.
+// failed builds an error from a failed plugin's output. The specification requires JSON on stdout, but plugins print
+// anything on either stream.
 func failed(plugin, command string, stdout []byte, stderr string, err error) error {
 	var said types.Error
 	if json.Unmarshal(stdout, &said) != nil || said.Msg == "" && said.Code == 0 {
@@ -151,6 +152,7 @@ func failed(plugin, command string, stdout []byte, stderr string, err error) err
 		}
 		return &pluginError{plugin, command, fmt.Errorf("%s (%w)", clip(text), err)}
 	}
+
 	text := clip(said.Msg)
 	if said.Details != "" {
 		text += "; " + clip(said.Details)
@@ -158,7 +160,7 @@ func failed(plugin, command string, stdout []byte, stderr string, err error) err
 	return &pluginError{plugin, command, fmt.Errorf("%s (code %d)%w", text, said.Code, class(said.Code))}
 }
 
-// clip bounds what is shown of a plugin's words.
+// clip truncates a plugin's message.
 func clip(s string) string {
 	const most = 2000
 	if len(s) > most {
@@ -167,28 +169,28 @@ func clip(s string) string {
 	return s
 }
 
-// silent is an error's class without its words.
-type silent struct{ error }
+// classOnly attaches an error class without adding text.
+type classOnly struct{ error }
 
-// Error is nothing: the plugin's own words are said already.
-func (silent) Error() string { return "" }
+// Error returns "".
+func (classOnly) Error() string { return "" }
 
-// Unwrap gives the class.
-func (s silent) Unwrap() error { return s.error }
+// Unwrap returns the class.
+func (s classOnly) Unwrap() error { return s.error }
 
-// class is what a plugin's code means to our callers (CNI 1.1, "Error"; the plugins' own codes begin with 100).
+// class maps a CNI error code to an errdefs class (CNI 1.1, "Error"). Codes from 100 up are plugin-specific.
 func class(code uint) error {
 	switch code {
 	case types.ErrIncompatibleCNIVersion, types.ErrUnsupportedField, types.ErrInvalidNetworkConfig:
-		return silent{errdefs.ErrInvalidArgument}
+		return classOnly{errdefs.ErrInvalidArgument}
 	case types.ErrTryAgainLater, types.ErrPluginNotAvailable, types.ErrLimitedConnectivity:
-		return silent{errdefs.ErrUnavailable}
+		return classOnly{errdefs.ErrUnavailable}
 	}
-	return silent{errdefs.ErrInternal}
+	return classOnly{errdefs.ErrInternal}
 }
 
-// told names the network whose plugin it was, and leaves out libcni's own words around the plugin's.
-func told(network string, err error) error {
+// networkError adds the network's name to err and strips libcni's wrapping from a pluginError.
+func networkError(network string, err error) error {
 	var p *pluginError
 	if errors.As(err, &p) {
 		return fmt.Errorf("network %s: %w", network, p)
@@ -196,7 +198,7 @@ func told(network string, err error) error {
 	return fmt.Errorf("network %s: CNI: %w", network, err)
 }
 
-// bound limits what plugins may take, and names the limit when the time is over.
-func bound(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+// withTimeLimit returns a context whose timeout cause names the limit.
+func withTimeLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("it did not end within %s and was killed: %w", limit, context.DeadlineExceeded))
 }

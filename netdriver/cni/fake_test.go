@@ -152,7 +152,7 @@ func (h *host) fakeOptions(t *testing.T, version, more string) map[string]string
 	if err := os.WriteFile(path, []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return map[string]string{OptionConf: path, OptionBinPath: bin}
+	return map[string]string{optionConf: path, optionBinPath: bin}
 }
 
 func (h *host) log() string { return filepath.Join(h.dir, "calls") }
@@ -202,7 +202,7 @@ func TestEnvironment(t *testing.T) {
 
 	got := calls[0].Env
 	slices.Sort(got)
-	want := []string{"CNI_ARGS=", "CNI_COMMAND=ADD", "CNI_CONTAINERID=box", "CNI_IFNAME=eth0", "CNI_NETNS=" + s.Path, "CNI_PATH=" + n.Options[OptionBinPath], "PATH=" + os.Getenv("PATH")}
+	want := []string{"CNI_ARGS=", "CNI_COMMAND=ADD", "CNI_CONTAINERID=box", "CNI_IFNAME=eth0", "CNI_NETNS=" + s.Path, "CNI_PATH=" + n.Options[optionBinPath], "PATH=" + os.Getenv("PATH")}
 	if !slices.Equal(got, want) {
 		t.Errorf("environment\n%q, want\n%q", got, want)
 	}
@@ -216,18 +216,18 @@ func TestCapabilities(t *testing.T) {
 	for _, c := range []struct{ name, flag, want string }{
 		{"portMappings", "-p", "publishes no ports"}, {"ips", "--ip", "takes no chosen address"}, {"mac", "--mac-address", "takes no chosen MAC address"},
 	} {
-		wish := e
+		req := e
 		switch c.name {
 		case "portMappings":
-			wish.Ports = []netdriver.PortMapping{{Proto: "tcp", HostPort: 8080, ContainerPort: 80}}
+			req.Ports = []netdriver.PortMapping{{Proto: "tcp", HostPort: 8080, ContainerPort: 80}}
 		case "ips":
-			wish.Address = prefixOf("10.9.0.2/32")
+			req.Address = prefixOf("10.9.0.2/32")
 		case "mac":
-			wish.MAC = []byte{2, 0, 0, 0, 0, 9}
+			req.MAC = []byte{2, 0, 0, 0, 0, 9}
 		}
 
 		n, s := h.fakeNetwork(t, "1.0.0", ""), h.sandbox(t, c.name)
-		_, err := h.Join(context.Background(), n, wish, s)
+		_, err := h.Join(context.Background(), n, req, s)
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "network net1 "+c.want) || !strings.Contains(err.Error(), "leave out "+c.flag) {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -326,7 +326,7 @@ func TestHang(t *testing.T) {
 
 func prefixOf(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 
-// alive tells whether a process runs; a zombie that nobody has waited for does not.
+// alive reports whether a process is running. A zombie is not.
 func alive(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && syscall.Kill(pid, 0) == nil && !strings.Contains(string(b), ") Z ")
@@ -385,13 +385,13 @@ func TestDelFails(t *testing.T) {
 	}
 
 	// A plugin that has been mended: the record's own options are what DEL is called with.
-	r, err := h.recall(testEndpoint(2, "").ID)
+	r, err := h.load(testEndpoint(2, "").ID)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.Options[OptionConfig] = strings.Replace(r.Options[OptionConfig], "sayDEL", "said", 1)
-	if err := h.keep(r); err != nil {
+	r.Options[optionConfig] = strings.Replace(r.Options[optionConfig], "sayDEL", "said", 1)
+	if err := h.save(r); err != nil {
 		t.Fatal(err)
 	}
 
@@ -414,13 +414,13 @@ func TestCutShort(t *testing.T) {
 	}
 }
 
-// TestCrash begins anew where a daemon has died at every step of an ADD.
+// TestCrash recovers from a daemon that died at each step of an ADD.
 func TestCrash(t *testing.T) {
 	h := newHost(t)
 	needs := fmt.Sprintf(`, "needs": %q`, h.recordPath(testEndpoint(2, "").ID)) // what is known before a plugin runs
 	n, s := h.fakeNetwork(t, "1.0.0", needs), h.sandbox(t, "box")
 	r := &record{Endpoint: testEndpoint(2, "").ID, Network: n.ID, Name: n.Name, Container: "box", Interface: "eth0", Sandbox: s.Path, Options: n.Options}
-	if err := h.keep(r); err != nil {
+	if err := h.save(r); err != nil {
 		t.Fatal(err)
 	}
 
@@ -495,12 +495,12 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestDrift tells of a sandbox that is not as the plugins made it, and adds the endpoint again where there is nothing left.
+// TestDrift checks that a changed sandbox is reported, and that a vanished endpoint is added again.
 func TestDrift(t *testing.T) {
 	h := newHost(t)
 	ctx := context.Background()
 	n, s := h.network(t, strings.Replace(flannelShape, `, "routes": [{"dst": "10.244.0.0/16"}]`, "", 1)), h.sandbox(t, "box")
-	n.Options[OptionConfig] = strings.Replace(n.Options[OptionConfig], "0.3.1", "1.0.0", 1)
+	n.Options[optionConfig] = strings.Replace(n.Options[optionConfig], "0.3.1", "1.0.0", 1)
 	e := testEndpoint(2, "eth0")
 	first := h.join(t, n, e, s)
 	if err := h.Verify(ctx, n, e.ID); err != nil {
@@ -536,13 +536,13 @@ func TestConfigurationKept(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := errors.Join(os.RemoveAll(dir), os.Remove(options[OptionConf])); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Remove(options[optionConf])); err != nil {
 		t.Fatal(err)
 	}
 
 	c, err := parse(kept)
-	if err != nil || len(c.list.Plugins) != 2 || !strings.Contains(kept[OptionConfig], "9007199254740993") {
-		t.Errorf("%v: %s", err, kept[OptionConfig])
+	if err != nil || len(c.list.Plugins) != 2 || !strings.Contains(kept[optionConfig], "9007199254740993") {
+		t.Errorf("%v: %s", err, kept[optionConfig])
 	}
 
 	if got := commands(h.calls(t)); got != "STATUS STATUS" {
@@ -550,7 +550,7 @@ func TestConfigurationKept(t *testing.T) {
 	}
 }
 
-// TestExhausted tells in host-local's own words that there are no addresses left.
+// TestExhausted checks that host-local's own message is shown when no address is left.
 func TestExhausted(t *testing.T) {
 	h := newHost(t)
 	n := h.network(t, `{"name": "small", "cniVersion": "1.0.0", "type": "ptp", "ipam": {"type": "host-local", "dataDir": "LEASES", "subnet": "10.1.0.0/30"}}`)

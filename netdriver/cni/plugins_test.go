@@ -140,9 +140,9 @@ func TestPlugins(t *testing.T) {
 			}
 
 			golden(t, c.name, joined)
-			wish := c.endpoint
-			wish.Gateway, wish.Gateway6 = got.Gateway, got.Gateway6
-			if again := h.join(t, n, wish, s); again.Address != got.Address || listing(t, s) != joined {
+			req := c.endpoint
+			req.Gateway, req.Gateway6 = got.Gateway, got.Gateway6
+			if again := h.join(t, n, req, s); again.Address != got.Address || listing(t, s) != joined {
 				t.Errorf("joined again: %+v\n%s", again, listing(t, s))
 			}
 

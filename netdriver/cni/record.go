@@ -14,9 +14,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// record is one endpoint, as plugins were or are about to be asked for it. It is on disk before the first plugin runs and
-// until the last has taken back what it made, with all that this needs: so nothing is lost with the daemon, the network or
-// the sandbox.
+// record holds everything needed to run DEL for an endpoint. It is on disk from before ADD until DEL succeeds, so it
+// outlives the daemon, the network and the sandbox.
 type record struct {
 	Endpoint  netdriver.EndpointID `json:"endpoint"`
 	Network   netdriver.NetworkID  `json:"network"`
@@ -25,9 +24,9 @@ type record struct {
 	Interface string               `json:"interface"`
 	Sandbox   string               `json:"sandbox"` // path of the network namespace
 	Options   map[string]string    `json:"options"` // the network's
-	Wishes    wishes               `json:"wishes"`
-	Result    json.RawMessage      `json:"result,omitempty"` // what ADD gave; empty: it may have got anywhere
-	// Where the default routes led that ADD made, if the result does not say it.
+	Args      capabilityArgs       `json:"wishes"`
+	Result    json.RawMessage      `json:"result,omitempty"` // of ADD; empty if ADD did not complete
+	// The default gateways observed after ADD, used if the result has none.
 	Gateway  netip.Addr `json:"gateway,omitzero"`
 	Gateway6 netip.Addr `json:"gateway6,omitzero"`
 }
@@ -38,11 +37,11 @@ func (d *Driver) recordPath(id netdriver.EndpointID) string {
 	return filepath.Join(d.recordDir(), filepath.Base(string(id))+".json")
 }
 
-// unfinished begins the name of a record that is being written.
-const unfinished = ".new-"
+// tempPrefix starts the name of a record that is being written.
+const tempPrefix = ".new-"
 
-// keep writes a record, which is whole or not there, whatever happens.
-func (d *Driver) keep(r *record) (err error) {
+// save writes a record atomically.
+func (d *Driver) save(r *record) (err error) {
 	b, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -52,7 +51,7 @@ func (d *Driver) keep(r *record) (err error) {
 		return err
 	}
 
-	f, err := os.CreateTemp(d.recordDir(), unfinished+"*")
+	f, err := os.CreateTemp(d.recordDir(), tempPrefix+"*")
 	if err != nil {
 		return err
 	}
@@ -69,8 +68,8 @@ func (d *Driver) keep(r *record) (err error) {
 	return os.Rename(f.Name(), d.recordPath(r.Endpoint))
 }
 
-// recall reads an endpoint's record; nil if there is none.
-func (d *Driver) recall(id netdriver.EndpointID) (*record, error) {
+// load returns an endpoint's record, or nil if there is none.
+func (d *Driver) load(id netdriver.EndpointID) (*record, error) {
 	b, err := os.ReadFile(d.recordPath(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -93,7 +92,7 @@ func (d *Driver) forget(id netdriver.EndpointID) error {
 	return err
 }
 
-// records reads those that fit, in the order of their endpoints' IDs. One that cannot be read is an error.
+// records returns the matching records, ordered by endpoint ID. An unreadable record is an error.
 func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 	entries, err := os.ReadDir(d.recordDir())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -109,7 +108,7 @@ func (d *Driver) records(fits func(*record) bool) ([]*record, error) {
 		if !ok {
 			continue // unfinished
 		}
-		r, err := d.recall(netdriver.EndpointID(id))
+		r, err := d.load(netdriver.EndpointID(id))
 		if err != nil {
 			return nil, err
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// decode reads a result of any version: what of it is about one interface of the sandbox.
+// decode extracts the settings of one sandbox interface from a result of any CNI version.
 func decode(text []byte, iface string) (netdriver.Decided, error) {
 	at := netdriver.Decided{}
 	said, err := create.CreateFromBytes(text)
@@ -25,7 +25,7 @@ func decode(text []byte, iface string) (netdriver.Decided, error) {
 	}
 
 	for _, ip := range r.IPs {
-		if ip == nil || !about(r, ip, iface) {
+		if ip == nil || !belongsTo(r, ip, iface) {
 			continue
 		}
 		p, ok := prefix(ip.Address)
@@ -53,8 +53,9 @@ func decode(text []byte, iface string) (netdriver.Decided, error) {
 	return at, nil
 }
 
-// about tells whether an address is the interface's. Before version 0.3 none said, and later ones may leave it out.
-func about(r *current.Result, ip *current.IPConfig, iface string) bool {
+// belongsTo reports whether an address is assigned to iface. It assumes so if the result names no interface, which is
+// optional and was impossible before version 0.3.
+func belongsTo(r *current.Result, ip *current.IPConfig, iface string) bool {
 	if ip.Interface == nil || *ip.Interface < 0 || *ip.Interface >= len(r.Interfaces) {
 		return true
 	}
@@ -62,7 +63,7 @@ func about(r *current.Result, ip *current.IPConfig, iface string) bool {
 	return i == nil || i.Sandbox != "" && i.Name == iface
 }
 
-// prefix is an address with its subnet's length.
+// prefix converts an address and mask.
 func prefix(n net.IPNet) (netip.Prefix, bool) {
 	a, ok := netip.AddrFromSlice(n.IP)
 	ones, bits := n.Mask.Size()
@@ -73,8 +74,8 @@ func prefix(n net.IPNet) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, ones), true
 }
 
-// defaultVia is the gateway of a family's default route, which a route without one has of the address; invalid: there is
-// no such route.
+// defaultVia returns the gateway of a family's default route, or the zero Addr if there is no such route. A route
+// without a gateway uses own, the gateway of the endpoint's address.
 func defaultVia(routes []*types.Route, v6 bool, own net.IP) netip.Addr {
 	for _, r := range routes {
 		if r == nil {

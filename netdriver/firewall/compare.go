@@ -129,12 +129,12 @@ func elementsDiffer(name string, want, have []nftables.SetElement) string {
 		case !ok:
 			return fmt.Sprintf("set %s lacked an element", name)
 		case val != string(e.Val):
-			return fmt.Sprintf("map %s led elsewhere", name)
+			return fmt.Sprintf("map %s had a wrong value", name)
 		}
 	}
 
 	if len(have) > len(want) {
-		return fmt.Sprintf("set %s had an element too many", name)
+		return fmt.Sprintf("set %s had an extra element", name)
 	}
 	return ""
 }

@@ -136,7 +136,7 @@ func TestListing(t *testing.T) {
 	}
 
 	golden(t, "full", listing(t))
-	// The same wish again, and after somebody took the table away, gives the same table.
+	// Writing the same spec again, also after the table was deleted, yields the same table.
 	ok(f.Sync(ctx))
 	golden(t, "full", listing(t))
 	netdrivertest.MustRun(t, "", "nft flush ruleset")
@@ -162,7 +162,7 @@ func TestListing(t *testing.T) {
 	}
 }
 
-// Whatever happened before, the table says the wish and nothing else; another's table is never touched.
+// After any sequence of calls the table matches the spec, and foreign tables are untouched.
 func TestAnyHistoryGivesTheSameTable(t *testing.T) {
 	netdrivertest.NewNS(t)
 	ctx := context.Background()
@@ -346,7 +346,7 @@ func TestRefusals(t *testing.T) {
 	}
 
 	if after := listing(t); after != before {
-		t.Errorf("a refused wish changed the table:\n%s", after)
+		t.Errorf("a refused spec changed the table:\n%s", after)
 	}
 
 	cancelled, cancel := context.WithCancel(ctx)

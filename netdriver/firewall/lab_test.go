@@ -206,7 +206,7 @@ func (l *lab) expect(t *testing.T, want string, ask func() string) {
 	t.Errorf("%q, want %q", got, want)
 }
 
-// ask connects from a namespace and gives the answer, or "refused", "timeout" or the error.
+// ask connects from a namespace and returns the answer, "refused", "timeout" or the error.
 func (l *lab) ask(from, network, addr string) string {
 	l.t.Helper()
 	var got string

@@ -54,7 +54,7 @@ func TestMesh(t *testing.T) {
 	}
 }
 
-// Streams are led anew that go where their port does not lead any more, and no others.
+// Only flows to a removed target are stale.
 func TestStaleSpread(t *testing.T) {
 	now := meshSpec().Ports
 	before := []MeshPort{now[0], {Proto: "udp", Port: 53, Targets: []Target{{netip.MustParseAddrPort("172.18.0.9:5353"), 1}, now[1].Targets[0]}}}

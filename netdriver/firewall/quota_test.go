@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// TestShareListing holds what the rules say of those who have spent their share, and that a second daemon finds them so.
+// TestShareListing checks the rules for sources over quota, and that a second daemon adopts them.
 func TestShareListing(t *testing.T) {
 	netdrivertest.NewNS(t)
 	f := newFirewall(t)
@@ -57,7 +57,7 @@ func handles(t *testing.T) string {
 	return netdrivertest.MustRun(t, "", "nft -a list table inet minictl")
 }
 
-// TestCensus has containers, clients and the host hold connections, and looks who has more than are free.
+// TestCensus checks which containers and clients are found over quota, and that the host never is.
 func TestCensus(t *testing.T) {
 	of := func(n int, from, by string, proto uint8, assured bool) []nl.Connection {
 		return slices.Repeat([]nl.Connection{{From: netip.MustParseAddr(from), By: netip.MustParseAddr(by), Proto: proto, Assured: assured}}, n)
@@ -95,8 +95,8 @@ func TestCensus(t *testing.T) {
 	}
 }
 
-// TestShares has a container, and then a client, begin more connections than there is room for: they are refused at once, what they
-// had begun goes on, and nobody else notices. With room again they are let in.
+// TestShares has a container, and then a client, exceed the quota. Their new connections are refused at once, while
+// open ones and other sources are unaffected. They are admitted again when there is room.
 func TestShares(t *testing.T) {
 	l := newLab(t)
 	for _, name := range []string{"c1", "c2", "client"} {
@@ -171,7 +171,7 @@ func (l *lab) begin(name string, n int) {
 	}))
 }
 
-// TestPace has a container begin connections faster than anybody looks: they are held up, and nobody else's are.
+// TestPace checks that the rate limit holds back one container between samples, and no other.
 func TestPace(t *testing.T) {
 	l := newLab(t)
 	l.serve("client", "tcp", ":80")

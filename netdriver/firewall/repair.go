@@ -171,7 +171,7 @@ func unknown[T any](kind string, left map[string]T) string {
 	if len(left) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s was too many", kind, slices.Min(slices.Collect(maps.Keys(left))))
+	return fmt.Sprintf("%s %s was unexpected", kind, slices.Min(slices.Collect(maps.Keys(left))))
 }
 
 // isOverrun reports whether notifications were lost because the socket buffer was full.

@@ -16,8 +16,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// TestRepair has others take the table away, or change anything in it: each is seen and made up for, and what is whole is
-// left alone.
+// TestRepair checks that every outside change to the table is reported and undone, and an intact table left alone.
 func TestRepair(t *testing.T) {
 	l := newLab(t)
 	if err := l.fw.SetPorts(t.Context(), "c1", []Port{{Proto: "tcp", HostPort: 8080, Target: netip.MustParseAddrPort("172.18.0.2:80"), Bridge: "br-a"}}); err != nil {
@@ -55,13 +54,13 @@ func TestRepair(t *testing.T) {
 		{func() string {
 			return "replace rule inet minictl guard_tunnel handle " + l.handle("guard_tunnel", "@members4") + " accept"
 		}, "chain guard_tunnel had another rule"},
-		{do("add element inet minictl members4 { 192.0.2.66 }"), "set members4 had an element too many"},
-		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.3 . 80 }"), "map ports4 led elsewhere"},
-		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.2 . 81 }"), "map ports4 led elsewhere"},
+		{do("add element inet minictl members4 { 192.0.2.66 }"), "set members4 had an extra element"},
+		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.3 . 80 }"), "map ports4 had a wrong value"},
+		{do("delete element inet minictl ports4 { tcp . 8080 } ; add element inet minictl ports4 { tcp . 8080 : 172.18.0.2 . 81 }"), "map ports4 had a wrong value"},
 		{do("delete element inet minictl masquerade4 { 172.18.0.0/16 } ; add element inet minictl masquerade4 { 172.18.0.0/17 }"), "set masquerade4 lacked an element"},
 		{do("chain inet minictl guard_host { policy drop ; }"), "chain guard_host was at another hook, or of another policy"},
-		{do("add chain inet minictl extra { type filter hook input priority 0 ; policy drop ; }"), "chain extra was too many"},
-		{do("add set inet minictl extra { type ipv4_addr ; }"), "set extra was too many"},
+		{do("add chain inet minictl extra { type filter hook input priority 0 ; policy drop ; }"), "chain extra was unexpected"},
+		{do("add set inet minictl extra { type ipv4_addr ; }"), "set extra was unexpected"},
 		{reload(func(s string) string {
 			return strings.Replace(s, "set bridges {\n\t\ttype ifname\n", "set bridges {\n\t\ttype ifname\n\t\tflags timeout\n", 1)
 		}), "set bridges was of another kind"},
@@ -92,8 +91,8 @@ func (l *lab) handle(chain, text string) string {
 	return ""
 }
 
-// TestAdopts has a second daemon state what the first one wrote: nothing is written again, so nothing has a new number. What
-// it states otherwise is written.
+// TestAdopts checks that a second daemon with the same spec writes nothing, so all handles stay. A different spec is
+// written.
 func TestAdopts(t *testing.T) {
 	netdrivertest.NewNS(t)
 	bridges, ports, members := fullSpec()
@@ -125,7 +124,7 @@ func TestAdopts(t *testing.T) {
 	}
 
 	if third := state(newFirewall(t), members[:1]); third == first {
-		t.Error("a wish that differs is not written")
+		t.Error("a spec that differs is not written")
 	}
 
 	// The one that has written nothing repairs all the same.

@@ -65,7 +65,7 @@ func TestForgottenConnectionsLeakNoAddress(t *testing.T) {
 	}
 }
 
-// connect gives both ends of a TCP connection between two namespaces.
+// connect returns both ends of a TCP connection between two namespaces.
 func (l *lab) connect(from, to, addr string) (here, there net.Conn) {
 	l.t.Helper()
 	var ln net.Listener
@@ -166,7 +166,7 @@ func checksum(parts ...[]byte) uint16 {
 	return ^uint16(sum)
 }
 
-// A stream that began while somebody had taken the rules away is translated when they are back, however seldom it pauses.
+// A continuous flow that began while the rules were missing is translated once they are back.
 func TestStreamsFromBeforeTheRepair(t *testing.T) {
 	l := newLab(t)
 	l.serve("client", "udp", "192.0.2.9:53")

@@ -36,7 +36,7 @@ func TestTraffic(t *testing.T) {
 	}))
 
 	l.ok(l.fw.SetPorts(context.Background(), "g1", []Port{port("tcp", "", 9090, "172.19.0.2:80", "gw0")}))
-	// The worst case for ports bound to 127.0.0.1: somebody lets the wire route them.
+	// The worst case for ports bound to 127.0.0.1: route_localnet is on for the uplink.
 	l.sysctl("net/ipv4/conf/pclient/route_localnet", "1")
 	for _, name := range []string{"client", "c2"} {
 		l.ok(nl.Enter(l.path(name), func() error { return nl.SetSysctl("net/ipv4/conf/all/route_localnet", "1") }))
@@ -287,7 +287,7 @@ func TestTunnelGuard(t *testing.T) {
 		})
 	}
 
-	// What members send each other leaves no row in the table of connections; what others send does.
+	// Tunnel traffic between members creates no conntrack entry, but other traffic does.
 	rows := func() string {
 		l.run("conntrack -F")
 		l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "udp", "192.0.2.1:4789") })

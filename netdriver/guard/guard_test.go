@@ -143,7 +143,7 @@ func needRoot(tb testing.TB) {
 	tb.Skip("needs root")
 }
 
-// run loads a wish's program and gives what it says to a frame written in hexadecimal digits.
+// run loads a spec's program. The result runs it on a frame written in hexadecimal.
 func run(t *testing.T, w Spec) (passes func(frame string) bool) {
 	t.Helper()
 	needRoot(t)
@@ -229,7 +229,7 @@ func FuzzProgram(f *testing.F) {
 	})
 }
 
-// judge is the rule for wish.
+// judge is the reference implementation of fullSpec's program.
 func judge(b []byte) bool {
 	if len(b) < 14 || !slices.Equal(b[6:12], fullSpec.MAC) {
 		return false

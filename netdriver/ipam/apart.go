@@ -7,12 +7,12 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Two sides of a cluster that do not hear of each other take the same for free. Lowest begins at one end of a subnet, Highest
-// at the other; what is given apart from both comes from a place between them, which follows from a seed, so that several
-// sides that do so are not likely to give the same either.
+// The partitions of a split cluster see the same addresses as free. Lowest allocates from the bottom of a subnet and
+// Highest from the top. The functions in this file start in between, at a position hashed from a seed, so that they are
+// unlikely to conflict with either or with another partition.
 
-// Apart gives a free address of the last subnet that has one, from the middle half of it if there is one: the first behind
-// a place that follows from the seed, or before it. The error is errdefs.ErrResourceExhausted when none is left.
+// Apart returns a free address from the last subnet that has one, preferring its middle half. It searches upward from
+// the seed's position, then downward. It returns errdefs.ErrResourceExhausted if no address is free.
 func (p Pool) Apart(seed string, used func(netip.Addr) bool) (netip.Addr, error) {
 	return p.fromLast(func(s netdriver.Subnet) (a netip.Addr, err error) {
 		pool := poolOf(s)
@@ -29,8 +29,8 @@ func (p Pool) Apart(seed string, used func(netip.Addr) bool) (netip.Addr, error)
 	})
 }
 
-// BlocksApart puts in front of the blocks what they come to late: the last one's upper half, first of it what is behind a
-// place that follows from the seed.
+// BlocksApart prepends to blocks the range that normal allocation reaches last: the upper half of the last block,
+// starting at the seed's position.
 func BlocksApart(blocks []Block, seed string) []Block {
 	if len(blocks) == 0 {
 		return blocks
@@ -44,7 +44,8 @@ func BlocksApart(blocks []Block, seed string) []Block {
 	upper := netip.PrefixFrom(toggled(last.Base.Masked().Addr(), last.Base.Bits()), last.Base.Bits()+1)
 	place := within(upper, seed)
 	out := []Block{{netip.PrefixFrom(place, last.Size).Masked(), last.Size}}
-	for bits := last.Size; bits > upper.Bits(); bits-- { // what is behind it are the halves that begin with a 1 where it has a 0
+	// Cover the range above place with one prefix for each of its zero bits.
+	for bits := last.Size; bits > upper.Bits(); bits-- {
 		if p := netip.PrefixFrom(place, bits).Masked(); !isSet(p.Addr(), bits-1) {
 			out = append(out, Block{netip.PrefixFrom(toggled(p.Addr(), bits-1), bits), last.Size})
 		}
@@ -52,7 +53,7 @@ func BlocksApart(blocks []Block, seed string) []Block {
 	return append(append(out, Block{upper, last.Size}), blocks...)
 }
 
-// middle gives a place in the second or third quarter of p, or p's first address if it has no quarters.
+// middle returns the seed's position in the middle half of p, or the first address if p has fewer than four.
 func middle(p netip.Prefix, seed string) netip.Addr {
 	if p.Addr().BitLen()-p.Bits() < 2 {
 		return p.Addr()
@@ -64,13 +65,12 @@ func middle(p netip.Prefix, seed string) netip.Addr {
 	return a
 }
 
-// inMiddle tells whether an address of p is in its second or third quarter: of the first two bits behind the prefix one is
-// set.
+// inMiddle reports whether a is in the middle half of p, where exactly one of the first two host bits is set.
 func inMiddle(p netip.Prefix, a netip.Addr) bool {
 	return p.Addr().BitLen()-p.Bits() >= 2 && isSet(a, p.Bits()) != isSet(a, p.Bits()+1)
 }
 
-// within gives an address of p that follows from the seed.
+// within hashes seed to an address in p.
 func within(p netip.Prefix, seed string) netip.Addr {
 	sum := sha256.Sum256([]byte("minictl apart " + seed))
 	a, last := p.Masked().Addr().AsSlice(), lastOf(p).AsSlice()
@@ -80,7 +80,7 @@ func within(p netip.Prefix, seed string) netip.Addr {
 	return addrOf(a)
 }
 
-// isSet tells an address's bit; the first one is 0.
+// isSet reports whether a bit of a is set. Bit 0 is the most significant.
 func isSet(a netip.Addr, bit int) bool { return a.AsSlice()[bit/8]&(0x80>>(bit%8)) != 0 }
 
 func toggled(a netip.Addr, bit int) netip.Addr {

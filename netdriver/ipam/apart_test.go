@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// TestApart: two sides of a cluster that give addresses apart give neither what those who don't give, nor one another's.
+// TestApart checks that two partitions that use Apart conflict neither with normal allocation nor with each other.
 func TestApart(t *testing.T) {
 	for _, c := range []struct {
 		what        string
@@ -44,7 +44,7 @@ func TestApart(t *testing.T) {
 	}
 }
 
-// TestApartGivesAll: one after another they are all that Lowest gives, whatever the subnet.
+// TestApartGivesAll checks that Apart eventually returns the same addresses as Lowest, for any subnet.
 func TestApartGivesAll(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pool := Pool{drawSubnet(t), drawSubnet(t)}

@@ -12,11 +12,10 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Pool is the subnets of one family of a network: where an endpoint's address of that family comes from. They are used
-// in their order.
+// Pool lists a network's subnets of one IP family, in allocation order.
 type Pool []netdriver.Subnet
 
-// Pools sorts a network's subnets by family, IPv4 first; a family without a subnet has no pool.
+// Pools groups a network's subnets by family, IPv4 first. It omits a family without subnets.
 func Pools(subnets []netdriver.Subnet) []Pool {
 	var v4, v6 Pool
 	for _, s := range subnets {
@@ -36,10 +35,10 @@ func Pools(subnets []netdriver.Subnet) []Pool {
 	return out
 }
 
-// Is6 tells the pool's family.
+// Is6 reports whether the pool is IPv6.
 func (p Pool) Is6() bool { return len(p) > 0 && p[0].Prefix.Addr().Is6() }
 
-// Family is the name of the pool's family.
+// Family returns "IPv4" or "IPv6".
 func (p Pool) Family() string {
 	if p.Is6() {
 		return "IPv6"
@@ -47,7 +46,7 @@ func (p Pool) Family() string {
 	return "IPv4"
 }
 
-// Lowest gives the lowest free address of the first subnet that has one; see Lowest.
+// Lowest returns the lowest free address of the first subnet that has one.
 func (p Pool) Lowest(used func(netip.Addr) bool) (netip.Addr, error) {
 	for _, s := range p {
 		if a, err := Lowest(s, used); err == nil {
@@ -57,7 +56,7 @@ func (p Pool) Lowest(used func(netip.Addr) bool) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("find a free %s address: %w", p.Family(), errdefs.ErrResourceExhausted)
 }
 
-// Highest gives the highest free address of the last subnet that has one.
+// Highest returns the highest free address of the last subnet that has one.
 func (p Pool) Highest(used func(netip.Addr) bool) (netip.Addr, error) {
 	return p.fromLast(func(s netdriver.Subnet) (netip.Addr, error) { return Highest(s, used) })
 }
@@ -71,7 +70,7 @@ func (p Pool) fromLast(find func(netdriver.Subnet) (netip.Addr, error)) (netip.A
 	return netip.Addr{}, fmt.Errorf("find a free %s address: %w", p.Family(), errdefs.ErrResourceExhausted)
 }
 
-// Holding gives the subnet that an address is in.
+// Holding returns the subnet that contains a.
 func (p Pool) Holding(a netip.Addr) (netdriver.Subnet, bool) {
 	for _, s := range p {
 		if s.Prefix.Contains(a.Unmap()) {
@@ -81,13 +80,13 @@ func (p Pool) Holding(a netip.Addr) (netdriver.Subnet, bool) {
 	return netdriver.Subnet{}, false
 }
 
-// Check says whether an address may be given out; see Check.
+// Check returns an error if a is outside the pool or reserved. See the function Check.
 func (p Pool) Check(a netip.Addr) error {
 	s, _ := p.Holding(a)
 	return Check(s, a)
 }
 
-// Total counts the addresses that can be chosen; counts that do not fit are math.MaxInt.
+// Total returns the number of allocatable addresses, capped at math.MaxInt.
 func (p Pool) Total() (total int) {
 	for _, s := range p {
 		n, _ := Usage(s, 0)
@@ -99,8 +98,8 @@ func (p Pool) Total() (total int) {
 	return total
 }
 
-// ReserveSize is how many addresses of the pool are set aside for each of several hosts: no more than a quarter of it
-// for all together, none for a host that is alone.
+// ReserveSize returns how many addresses to preallocate for each host. All reserves together take at most a quarter of
+// the pool. A single host needs none.
 func (p Pool) ReserveSize(hosts int) int {
 	if hosts < 2 {
 		return 0
@@ -108,8 +107,8 @@ func (p Pool) ReserveSize(hosts int) int {
 	return min(maxReserve, p.Total()/(4*hosts))
 }
 
-// ULA gives the unique local block (RFC 4193), a /48 to cut /64s from, of whatever the seed names: its 40 bits follow
-// from the seed, so that two hosts or clusters that meet one day have different ones.
+// ULA returns a unique local /48 (RFC 4193) to divide into /64s. Its global ID is hashed from seed, so that hosts or
+// clusters that are connected later do not overlap.
 func ULA(seed string) Block {
 	sum := sha256.Sum256([]byte("minictl ULA " + seed))
 	a := [16]byte{0: 0xfd}

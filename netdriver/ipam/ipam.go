@@ -1,8 +1,7 @@
-// Package ipam decides which addresses and subnets to give out; it is pure: it holds no state, reads no clock and never
-// asks the kernel.
+// Package ipam chooses addresses and subnets. It is pure: it holds no state, reads no clock and never asks the kernel.
 //
-// A caller derives the used addresses from its endpoint records and the taken subnets from its networks and routes.
-// Nothing is stored beside them, so an address cannot leak and cannot be given twice.
+// Callers derive the used addresses from their endpoint records, and the used subnets from their networks and routes.
+// There is no separate allocation table that could fall out of step.
 package ipam
 
 import (
@@ -16,20 +15,23 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Lowest gives the lowest address of s.Range (or of s.Prefix when there is no range) that is neither reserved nor used.
-// Reserved are the network address, the IPv4 broadcast address, the gateway and the auxiliary addresses. The error is
-// errdefs.ErrResourceExhausted when none is left.
+// Lowest returns the lowest address of s.Range, or of s.Prefix without a range, that is neither reserved nor used. The
+// network address, the IPv4 broadcast address, the gateway and the auxiliary addresses are reserved. It returns
+// errdefs.ErrResourceExhausted if no address is free.
 func Lowest(s netdriver.Subnet, used func(netip.Addr) bool) (netip.Addr, error) {
 	return search(s, used, poolOf(s).Addr(), netip.Addr.Next, poolOf(s).Contains)
 }
 
-// Highest is Lowest from the other end: what is set aside for later comes from there.
+// Highest is like Lowest, but searches from the top. It is used for preallocated addresses.
 func Highest(s netdriver.Subnet, used func(netip.Addr) bool) (netip.Addr, error) {
 	return search(s, used, lastOf(poolOf(s)), netip.Addr.Prev, poolOf(s).Contains)
 }
 
-// search goes on from one address, in either direction, as long as it is among those that count.
-func search(s netdriver.Subnet, used func(netip.Addr) bool, from netip.Addr, next func(netip.Addr) netip.Addr, among func(netip.Addr) bool) (netip.Addr, error) {
+// search steps from an address with next while among holds, and returns the first free one.
+func search(
+	s netdriver.Subnet, used func(netip.Addr) bool,
+	from netip.Addr, next func(netip.Addr) netip.Addr, among func(netip.Addr) bool,
+) (netip.Addr, error) {
 	r := newReserved(s)
 	pool := poolOf(s)
 	for a := from; a.IsValid() && among(a); a = next(a) {
@@ -40,12 +42,12 @@ func search(s netdriver.Subnet, used func(netip.Addr) bool, from netip.Addr, nex
 	return netip.Addr{}, fmt.Errorf("find a free address in %s: %w", pool, errdefs.ErrResourceExhausted)
 }
 
-// maxReserve is how many addresses of a network are set aside for one host at most.
+// maxReserve is the most addresses of a network that are preallocated for one host.
 const maxReserve = 8
 
-// Check says whether addr may be given out in s. The range does not matter: it bounds what is chosen, not what is asked
-// for. An address outside is errdefs.ErrInvalidArgument; a reserved one is errdefs.ErrPermissionDenied, which is what
-// clients know as status 403 with the text "Address already in use".
+// Check validates a requested address. It ignores s.Range, which limits only dynamic allocation. It returns
+// errdefs.ErrInvalidArgument if addr is outside s. For a reserved address it returns errdefs.ErrPermissionDenied,
+// because clients expect status 403 with "Address already in use".
 func Check(s netdriver.Subnet, addr netip.Addr) error {
 	addr = addr.Unmap()
 	if !addr.IsValid() || !s.Prefix.Contains(addr) {
@@ -58,8 +60,8 @@ func Check(s netdriver.Subnet, addr netip.Addr) error {
 	return nil
 }
 
-// Usage counts the addresses that can be chosen in s and those of them that are free when used are taken. Counts that
-// do not fit (IPv6) are math.MaxInt.
+// Usage returns the number of allocatable addresses in s, and how many remain when used are taken. Both are math.MaxInt
+// for a large IPv6 subnet.
 func Usage(s netdriver.Subnet, used int) (total, free int) {
 	pool := poolOf(s)
 	host := pool.Addr().BitLen() - pool.Bits()
@@ -79,8 +81,8 @@ func Usage(s netdriver.Subnet, used int) (total, free int) {
 	return total, max(total-used, 0)
 }
 
-// MAC derives a locally administered hardware address, 02:42 and the address's last four bytes, so that an address
-// keeps its MAC wherever its endpoint moves and no neighbour cache goes stale.
+// MAC returns the locally administered MAC for an address: 02:42 and its last four bytes. An address thus keeps its MAC
+// when it moves, and neighbour caches stay valid.
 func MAC(a netip.Addr) net.HardwareAddr {
 	b := a.Unmap().AsSlice()
 	if len(b) < 4 {
@@ -117,11 +119,11 @@ func newReserved(s netdriver.Subnet) reserved {
 
 func (r reserved) has(a netip.Addr) bool { _, ok := r[a]; return ok }
 
-// hasNetworkAddress tells whether the first address of p names the subnet itself. Point-to-point subnets (RFC 3021 for
-// /31, RFC 6164 for /127) and single addresses have none to spare.
+// hasNetworkAddress reports whether the first address of p is reserved. It is not in point-to-point subnets (RFC 3021
+// for /31, RFC 6164 for /127) or single addresses.
 func hasNetworkAddress(p netip.Prefix) bool { return p.Addr().BitLen()-p.Bits() >= 2 }
 
-// poolOf is where dynamic addresses come from.
+// poolOf returns the range for dynamic allocation.
 func poolOf(s netdriver.Subnet) netip.Prefix {
 	if s.Range.IsValid() {
 		return s.Range.Masked()
@@ -129,7 +131,7 @@ func poolOf(s netdriver.Subnet) netip.Prefix {
 	return s.Prefix.Masked()
 }
 
-// lastOf gives the highest address of p; the zero Addr for an invalid prefix.
+// lastOf returns the highest address of p, or the zero Addr if p is invalid.
 func lastOf(p netip.Prefix) netip.Addr {
 	if !p.IsValid() {
 		return netip.Addr{}

@@ -165,7 +165,7 @@ func TestCheck(t *testing.T) {
 		addr, text string
 		is         func(error) bool
 	}{
-		{"10.0.0.2", "", nil}, // outside the range: a wish is not bound by it
+		{"10.0.0.2", "", nil}, // the range does not restrict requested addresses
 		{"10.0.0.200", "", nil},
 		{"::ffff:10.0.0.2", "", nil},
 		{"10.0.1.2", "no configured subnet contains IP address 10.0.1.2", errdefs.IsInvalidArgument},

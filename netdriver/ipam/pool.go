@@ -8,13 +8,13 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Block is a range to cut subnets from.
+// Block is a range from which subnets of one size are allocated.
 type Block struct {
 	Base netip.Prefix
 	Size int // prefix length of each subnet, in bits
 }
 
-// Check refuses a range that is none and a subnet size that does not fit it; errdefs.ErrInvalidArgument.
+// Check returns errdefs.ErrInvalidArgument if the range is invalid or the subnet size does not fit it.
 func (b Block) Check() error {
 	smallest := maxSubnetBits
 	if b.Base.Addr().Is6() {
@@ -24,23 +24,24 @@ func (b Block) Check() error {
 	case !b.Base.IsValid() || b.Base.Addr().Is4In6():
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("invalid base pool %s: must be a range such as 10.20.0.0/16", b.Base))
 	case b.Size < b.Base.Bits() || b.Size > smallest:
-		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("invalid subnet size %d for pool %s: must be from %d to %d", b.Size, b.Base, b.Base.Bits(), smallest))
+		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("invalid subnet size %d for pool %s: must be from %d to %d",
+			b.Size, b.Base, b.Base.Bits(), smallest))
 	}
 	return nil
 }
 
-// DefaultOverlay gives the pools of networks that span hosts: /24s out of 10.0.0.0/8.
+// DefaultOverlay returns the default pools for networks that span hosts: /24s out of 10.0.0.0/8.
 func DefaultOverlay() []Block {
 	return []Block{{netip.MustParsePrefix("10.0.0.0/8"), 24}}
 }
 
-// The sizes of subnets that nobody chose, in bits: docker's, and RFC 4291's.
+// The default prefix lengths, from docker and RFC 4291.
 const (
 	defaultSize  = 24
 	defaultSize6 = 64
 )
 
-// DefaultSize is the prefix length of subnets of these ranges unless another is asked for; see Blocks.
+// DefaultSize returns the default prefix length for subnets of these ranges. See Blocks.
 func DefaultSize(bases []netip.Prefix) int {
 	if slices.ContainsFunc(bases, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
 		return defaultSize
@@ -48,8 +49,8 @@ func DefaultSize(bases []netip.Prefix) int {
 	return defaultSize6
 }
 
-// Blocks makes pools of ranges that somebody chose, each cut into subnets of a prefix length. Among ranges of both families
-// the length is IPv4's, and those of IPv6 are cut into /64s. The error is errdefs.ErrInvalidArgument.
+// Blocks turns user-specified ranges into blocks with the prefix length size. If the ranges are of both families, size
+// applies to IPv4, and IPv6 uses /64. Errors are errdefs.ErrInvalidArgument.
 func Blocks(bases []netip.Prefix, size int) ([]Block, error) {
 	out := make([]Block, 0, len(bases))
 	mixed := DefaultSize(bases) == defaultSize
@@ -71,14 +72,13 @@ func Blocks(bases []netip.Prefix, size int) ([]Block, error) {
 	return out, nil
 }
 
-// maxSubnetBits is the prefix length of the smallest subnet worth giving: a gateway and five containers or more.
+// The prefix lengths of the smallest useful subnets, which hold a gateway and at least five containers.
 const (
 	maxSubnetBits  = 29
 	maxSubnetBits6 = 125
 )
 
-// DefaultLocal gives the pools of networks of one host: docker's own list. 172.17.0.0/16 is not in it: it belongs to
-// the default bridge alone.
+// DefaultLocal returns docker's default pools for single-host networks, without the default bridge's 172.17.0.0/16.
 func DefaultLocal() []Block {
 	return []Block{
 		{netip.MustParsePrefix("172.18.0.0/16"), 16},
@@ -90,22 +90,24 @@ func DefaultLocal() []Block {
 	}
 }
 
-// NextPool gives the first subnet of blocks, in their order, that overlaps neither a taken one nor a route. A route says
-// where packets go, not that every address is in use: a VPN may lead half of all addresses somewhere. So where routes leave
-// nothing the widest ones count no more, then the next, down to those that are as small as a subnet. Blocks whose Size does
-// not fit their Base are skipped. The error is errdefs.ErrResourceExhausted.
+// NextPool returns the first subnet of blocks that overlaps neither a taken subnet nor a route, or
+// errdefs.ErrResourceExhausted. It skips invalid blocks.
 //
-// The cost is that of sorting what is in the way: the walk jumps over each prefix instead of trying every subnet inside it.
+// A route does not mean that all of its addresses are in use: a VPN may route half the address space. If the routes
+// leave nothing free, NextPool ignores the widest ones, then the next widest, and so on. Routes no wider than a subnet
+// always count.
+//
+// The search skips over each obstacle as a whole, so sorting the obstacles dominates its cost.
 func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error) {
 	for _, wide := range widths(routes) {
 		for _, b := range blocks {
-			inTheWay := slices.Clone(taken)
+			obstacles := slices.Clone(taken)
 			for _, r := range routes {
 				if r.Bits() > min(wide, b.Size-1) {
-					inTheWay = append(inTheWay, r)
+					obstacles = append(obstacles, r)
 				}
 			}
-			if p, ok := firstFree(b, inTheWay); ok {
+			if p, ok := firstFree(b, obstacles); ok {
 				return p, nil
 			}
 		}
@@ -115,7 +117,7 @@ func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error
 		"all predefined address pools have been fully subnetted: give the network a range of its own with --subnet")
 }
 
-// widths are the prefix lengths up to which routes may have to be passed over, from the default route's on.
+// widths returns 0 and the routes' distinct prefix lengths, in ascending order.
 func widths(routes []netip.Prefix) []int {
 	out := []int{0}
 	for _, r := range routes {
@@ -135,14 +137,15 @@ func firstFree(b Block, taken []netip.Prefix) (netip.Prefix, bool) {
 	end := lastOf(base)
 	for at := base.Addr(); at.IsValid() && at.Compare(end) <= 0; {
 		c := netip.PrefixFrom(at, b.Size)
-		// Prefixes nest or are apart, so one that ends before the candidate is of no use to any later one either.
+		// A prefix that ends before this candidate cannot overlap a later one.
 		for len(here) > 0 && lastOf(here[0]).Less(at) {
 			here = here[1:]
 		}
 		if len(here) == 0 || !here[0].Overlaps(c) {
 			return c, true
 		}
-		// Whichever reaches further ends on a boundary of Size, so what follows it is aligned.
+
+		// The wider of the two ends on a subnet boundary, so the next candidate is aligned.
 		next := lastOf(c)
 		if l := lastOf(here[0]); next.Less(l) {
 			next = l
@@ -152,7 +155,7 @@ func firstFree(b Block, taken []netip.Prefix) (netip.Prefix, bool) {
 	return netip.Prefix{}, false
 }
 
-// inside gives the prefixes that overlap base, by first address, the wider before the narrower.
+// inside returns the prefixes that overlap base, sorted by first address and then widest first.
 func inside(base netip.Prefix, taken []netip.Prefix) []netip.Prefix {
 	var here []netip.Prefix
 	for _, t := range taken {

@@ -12,9 +12,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Validate checks one subnet as a user wrote it and fills in the gateway, its lowest address that is not auxiliary, when
-// there is none. The errors are errdefs.ErrInvalidArgument and carry docker's sentences, all of them at once, because
-// clients show them as they are.
+// Validate checks a user-specified subnet and defaults its gateway to the lowest unreserved address. The error is an
+// errdefs.ErrInvalidArgument that lists all problems in docker's words, since clients display it unchanged.
 func Validate(s netdriver.Subnet) (netdriver.Subnet, error) {
 	if !s.Prefix.IsValid() || s.Prefix.Addr().Is4In6() {
 		return s, invalid([]string{fmt.Sprintf("invalid subnet %s: invalid CIDR block notation", s.Prefix)})
@@ -32,7 +31,7 @@ func Validate(s netdriver.Subnet) (netdriver.Subnet, error) {
 		}
 	}
 
-	// In the order of names: a map's own order would give another text each time.
+	// Sort the names for a deterministic message.
 	for _, name := range slices.Sorted(maps.Keys(s.Aux)) {
 		why := addressFault(s.Prefix, s.Aux[name])
 		if why == "" && s.Aux[name] == s.Gateway {
@@ -49,8 +48,7 @@ func Validate(s netdriver.Subnet) (netdriver.Subnet, error) {
 	return withGateway(s)
 }
 
-// withGateway gives s its lowest address as the gateway unless it has one. The range is not asked: a gateway is not one
-// of the dynamic addresses.
+// withGateway fills in the default gateway. It ignores the range, which applies only to dynamic addresses.
 func withGateway(s netdriver.Subnet) (netdriver.Subnet, error) {
 	if s.Gateway.IsValid() {
 		return s, nil
@@ -87,7 +85,7 @@ func rangeFaults(s netdriver.Subnet) []string {
 	return bad
 }
 
-// addressFault says why a given address cannot be one of parent's, or "".
+// addressFault returns the reason why a is not a usable address of parent, or "".
 func addressFault(parent netip.Prefix, a netip.Addr) string {
 	switch {
 	case !a.IsValid():
@@ -111,7 +109,7 @@ func family(p netip.Prefix) string {
 	return "IPv6"
 }
 
-// invalid joins faults on one line, each in docker's words.
+// invalid joins faults into one error.
 func invalid(faults []string) error {
 	return errdefs.ErrInvalidArgument.WithMessage("invalid network config: " + strings.Join(faults, "; "))
 }

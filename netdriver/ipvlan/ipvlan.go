@@ -113,11 +113,14 @@ func read(n netdriver.Network) (port, error) {
 	flags := map[string]nl.IPvlanFlag{"": nl.IPvlanBridge, "bridge": nl.IPvlanBridge, "private": nl.IPvlanPrivate, "vepa": nl.IPvlanVEPA}
 	mode, ok := modes[n.Options[OptionMode]]
 	if !ok {
-		return port{}, fmt.Errorf("requested ipvlan mode '%s' is not valid, 'l2' mode is the ipvlan driver default (l2, l3, l3s): %w", n.Options[OptionMode], errdefs.ErrInvalidArgument)
+		return port{}, fmt.Errorf("requested ipvlan mode '%s' is not valid, 'l2' mode is the ipvlan driver default (l2, l3, l3s): %w",
+			n.Options[OptionMode], errdefs.ErrInvalidArgument)
 	}
 	flag, ok := flags[n.Options[OptionFlag]]
 	if !ok {
-		return port{}, fmt.Errorf("requested ipvlan flag '%s' is not valid, 'bridge' is the ipvlan driver default (bridge, private, vepa): %w", n.Options[OptionFlag], errdefs.ErrInvalidArgument)
+		return port{}, fmt.Errorf("requested ipvlan flag '%s' is not valid, 'bridge' is the ipvlan driver default (bridge, "+
+			"private, vepa): %w",
+			n.Options[OptionFlag], errdefs.ErrInvalidArgument)
 	}
 	return port{mode, flag}, nil
 }

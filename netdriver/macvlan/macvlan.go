@@ -36,7 +36,8 @@ func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 			"bridge": nl.MacvlanBridge, "private": nl.MacvlanPrivate, "vepa": nl.MacvlanVEPA, "passthru": nl.MacvlanPassthru,
 		}[text]
 		if !ok {
-			return wire.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w", OptionMode, text, errdefs.ErrInvalidArgument)
+			return wire.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w",
+				OptionMode, text, errdefs.ErrInvalidArgument)
 		}
 	}
 

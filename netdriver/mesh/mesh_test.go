@@ -112,7 +112,7 @@ func member(h netdrivertest.Host, i int) Host {
 	return Host{Addresses: []netip.Addr{a, netip.MustParseAddr(fmt.Sprintf("fd00:9::%d", 11+i))}, MAC: ipam.MAC(a), Own: []netip.Addr{h.Addr, h.Addr6}}
 }
 
-// state has ports 80 lead to the containers of these hosts, by number.
+// state makes the containers of these hosts, given by number, serve port 80.
 func (l *lab) state(serving ...int) {
 	l.t.Helper()
 	for i := range l.meshes {
@@ -179,7 +179,7 @@ func host(a net.Addr) string {
 	return netip.MustParseAddrPort(a.String()).Addr().Unmap().WithZone("").String()
 }
 
-// dial connects from a namespace and gives what the other end says first.
+// dial connects from a namespace and returns the server's greeting.
 func (l *lab) dial(from, network, to string, d net.Dialer) (c net.Conn, said string) {
 	d.Timeout = time.Second
 	err := nl.Enter(l.paths[from], func() (err error) {
@@ -301,7 +301,7 @@ func TestBesideDocker(t *testing.T) {
 	})
 }
 
-// One port of the client's leads two connections over two hosts to the same container.
+// Two connections from one client port reach the same container through different hosts.
 func TestOneSourcePort(t *testing.T) {
 	l := newLab(t)
 	l.state(2)

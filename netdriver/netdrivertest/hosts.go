@@ -9,15 +9,15 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Host is a machine of a test: a network namespace with eth0 on a common wire.
+// Host is a simulated machine: a network namespace with eth0 on a shared segment.
 type Host struct {
 	Path  string     // of its namespace
 	Addr  netip.Addr // of its eth0, in a /24
 	Addr6 netip.Addr // the same, in a /64
-	Dir   string     // for files of its own
+	Dir   string     // for the host's files
 }
 
-// Do runs fn on a thread in the host's namespace, as the host's daemon would. It must not end the test from there.
+// Do runs fn in the host's namespace. fn runs on another goroutine and must not call t.Fatal.
 func (h Host) Do(t testing.TB, fn func() error) {
 	t.Helper()
 	if err := nl.Enter(h.Path, fn); err != nil {
@@ -25,7 +25,7 @@ func (h Host) Do(t testing.TB, fn func() error) {
 	}
 }
 
-// Hosts makes n hosts, 192.168.66.11 and fd00:66::11 and up, whose eth0 are joined by a bridge in a namespace of its own.
+// Hosts creates n hosts on one bridge, with addresses from 192.168.66.11 and fd00:66::11 up.
 func Hosts(t testing.TB, n int) []Host {
 	t.Helper()
 	NeedRoot(t)
@@ -33,6 +33,7 @@ func Hosts(t testing.TB, n int) []Host {
 	wire := NewSandbox(t, filepath.Join(dir, "hosts"), "wire")
 	MustRun(t, wire.Path, "ip link add wire type bridge")
 	MustRun(t, wire.Path, "ip link set wire up")
+
 	hosts := make([]Host, n)
 	for i := range hosts {
 		name := fmt.Sprintf("h%d", i+1)
@@ -60,7 +61,7 @@ func Hosts(t testing.TB, n int) []Host {
 	return hosts
 }
 
-// Ping sends one echo request from the namespace at path and tells whether the answer came within a second.
+// Ping reports whether an echo request from the namespace at path is answered within a second.
 func Ping(path string, to netip.Addr) bool {
 	_, err := Run(path, "busybox", "ping", "-c", "1", "-W", "1", to.String())
 	return err == nil

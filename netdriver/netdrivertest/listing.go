@@ -66,14 +66,14 @@ type (
 	}
 )
 
-// Listing is the kernel's own listing of a namespace, "" for the calling thread's, as iproute2 tells it: links,
-// addresses, routes, stated forwarding and neighbour rows. What differs from run to run (random MACs, indices, order,
-// what was learned) is left out, so that it may be compared with a golden text.
+// Listing returns a namespace's links, addresses, routes and static FDB and neighbour entries, as iproute2 reports
+// them. An empty path means the calling thread's namespace. The text omits what varies between runs (random MACs,
+// indexes, order, learned entries), so it can be compared with a golden file.
 func Listing(t testing.TB, path string) string {
 	t.Helper()
 	var b strings.Builder
 	var links []linkJSON
-	ask(t, path, &links, "ip", "-j", "-d", "addr", "show")
+	runJSON(t, path, &links, "ip", "-j", "-d", "addr", "show")
 	slices.SortFunc(links, func(a, b linkJSON) int { return strings.Compare(a.Name, b.Name) })
 
 	for _, l := range links {
@@ -84,9 +84,9 @@ func Listing(t testing.TB, path string) string {
 	}
 
 	var routes []routeJSON
-	ask(t, path, &routes, "ip", "-j", "route", "show")
+	runJSON(t, path, &routes, "ip", "-j", "route", "show")
 	var routes6 []routeJSON
-	ask(t, path, &routes6, "ip", "-j", "-6", "route", "show")
+	runJSON(t, path, &routes6, "ip", "-j", "-6", "route", "show")
 
 	for _, r := range append(routes, routes6...) {
 		if isLinkLocal(r.To) {
@@ -95,11 +95,11 @@ func Listing(t testing.TB, path string) string {
 		fmt.Fprintf(&b, "route %s%s dev %s%s%s\n", r.To, word(" via ", r.Via), r.Dev, word(" scope ", r.Scope), word(" src ", r.Src))
 	}
 
-	b.WriteString(rowsText(t, path))
+	b.WriteString(entriesText(t, path))
 	return b.String()
 }
 
-// text is a link's line, and one for each address.
+// text formats a link and its addresses.
 func (l linkJSON) text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "link %s%s mtu %d", l.Name, word(" ", l.Info.Kind), l.MTU)
@@ -120,7 +120,8 @@ func (l linkJSON) text() string {
 			flag(" nolearning", !d.Learning) + flag(" udpcsum", d.Checksum) + flag(" elsewhere", l.NSID != nil))
 	}
 
-	b.WriteString(flag(" isolated", l.Info.Port.Isolated) + flag(" hairpin", l.Info.Port.Hairpin) + flag(" noflood", l.Master != "" && !l.Info.Port.Flood) + "\n")
+	b.WriteString(flag(" isolated", l.Info.Port.Isolated) + flag(" hairpin", l.Info.Port.Hairpin) +
+		flag(" noflood", l.Master != "" && !l.Info.Port.Flood) + "\n")
 	for _, a := range l.Addrs {
 		if isLinkLocal(a.Local) {
 			continue
@@ -130,7 +131,7 @@ func (l linkJSON) text() string {
 	return b.String()
 }
 
-// guardText tells who may speak through a bridge's port.
+// guardText formats a bridge port's guard.
 func guardText(t testing.TB, path, port string) string {
 	t.Helper()
 	var filters []struct {
@@ -138,7 +139,7 @@ func guardText(t testing.TB, path, port string) string {
 			Name string `json:"bpf_name"`
 		} `json:"options"`
 	}
-	ask(t, path, &filters, "tc", "-j", "filter", "show", "dev", port, "ingress")
+	runJSON(t, path, &filters, "tc", "-j", "filter", "show", "dev", port, "ingress")
 	for _, f := range filters {
 		if f.Options.Name != "" {
 			return "  guard " + f.Options.Name + "\n"
@@ -147,21 +148,22 @@ func guardText(t testing.TB, path, port string) string {
 	return ""
 }
 
-// rowsText lists the rows somebody has stated.
-func rowsText(t testing.TB, path string) string {
+// entriesText formats the static FDB and neighbour entries.
+func entriesText(t testing.TB, path string) string {
 	t.Helper()
 	var lines []string
 	var fdb []fdbJSON
-	ask(t, path, &fdb, "bridge", "-j", "fdb", "show")
+	runJSON(t, path, &fdb, "bridge", "-j", "fdb", "show")
 
 	for _, r := range fdb {
 		if ours(r.MAC) && r.State != "" {
-			lines = append(lines, fmt.Sprintf("fdb %s dev %s%s%s %s\n", r.MAC, r.Dev, word(" master ", r.Master), word(" dst ", r.To), r.State))
+			lines = append(lines, fmt.Sprintf("fdb %s dev %s%s%s %s\n",
+				r.MAC, r.Dev, word(" master ", r.Master), word(" dst ", r.To), r.State))
 		}
 	}
 
 	var neigh []neighJSON
-	ask(t, path, &neigh, "ip", "-j", "neigh", "show")
+	runJSON(t, path, &neigh, "ip", "-j", "neigh", "show")
 	for _, r := range neigh {
 		if slices.Contains(r.State, "PERMANENT") {
 			lines = append(lines, fmt.Sprintf("neigh %s dev %s lladdr %s permanent\n", r.To, r.Dev, r.MAC))
@@ -172,8 +174,8 @@ func rowsText(t testing.TB, path string) string {
 	return strings.Join(lines, "")
 }
 
-// ask runs a command inside a namespace and reads the JSON it prints.
-func ask(t testing.TB, path string, to any, command ...string) {
+// runJSON runs a command in a namespace and decodes its output.
+func runJSON(t testing.TB, path string, to any, command ...string) {
 	t.Helper()
 	out, err := Run(path, command...)
 	if err != nil {
@@ -187,13 +189,13 @@ func ask(t testing.TB, path string, to any, command ...string) {
 	}
 }
 
-// isLinkLocal tells what the kernel does for IPv6 by itself, at a time of its own.
+// isLinkLocal reports whether an address is IPv6 link-local. The kernel adds those asynchronously.
 func isLinkLocal(text string) bool { return strings.HasPrefix(text, "fe80:") }
 
-// ours tells a MAC made from an address from a random or a multicast one.
+// ours reports whether a MAC was derived from an IP address.
 func ours(mac string) bool { return strings.HasPrefix(mac, "02:42:") }
 
-// word is prefix and text, or nothing.
+// word returns prefix + text, or "" if text is empty.
 func word(prefix, text string) string {
 	if text == "" {
 		return ""
@@ -201,7 +203,7 @@ func word(prefix, text string) string {
 	return prefix + text
 }
 
-// flag is name if on.
+// flag returns name if on is set.
 func flag(name string, on bool) string {
 	if on {
 		return name

@@ -1,5 +1,5 @@
-// Package netdrivertest holds what tests of network drivers share: fresh namespaces, the kernel's own listing as
-// text, two hosts with a wire between them, and the conformance suite that every driver runs.
+// Package netdrivertest supports tests of network drivers. It provides fresh namespaces, text listings of kernel state,
+// simulated hosts and the conformance suite that every driver runs.
 package netdrivertest
 
 import (
@@ -24,7 +24,7 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// NeedRoot skips the test without root, and fails it where CI=true: a skipped test proves nothing there.
+// NeedRoot skips the test if it does not run as root. With CI=true it fails the test instead.
 func NeedRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() == 0 {
@@ -36,8 +36,8 @@ func NeedRoot(t testing.TB) {
 	t.Skip("needs root")
 }
 
-// NewNS puts the test's goroutine, locked to its thread, into a fresh network namespace with lo up and IPv6 off, until the test
-// ends. The test must not be parallel, and reaches this namespace from its own goroutine only.
+// NewNS moves the test's goroutine into a fresh network namespace, with lo up and IPv6 off, until the test ends. Other
+// goroutines stay outside, and the test must not be parallel.
 func NewNS(t testing.TB) {
 	t.Helper()
 	NeedRoot(t)
@@ -62,7 +62,7 @@ func NewNS(t testing.TB) {
 		runtime.UnlockOSThread()
 	})
 
-	// IPv6 would come up with random addresses, at a time of its own.
+	// IPv6 would add random addresses asynchronously.
 	if err := nl.SetSysctl("net/ipv6/conf/all/disable_ipv6", "1"); err != nil && !errdefs.IsNotFound(err) {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func Here(t testing.TB) *nl.Conn {
 	return c
 }
 
-// Dir is a temporary folder for namespace files. All that is mounted in it is unmounted when the test ends.
+// Dir returns a temporary directory for namespace files. Its mounts are removed when the test ends.
 func Dir(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -122,7 +122,8 @@ func NewSandbox(t testing.TB, dir, id string) netdriver.Sandbox {
 	return s
 }
 
-// Run runs a command inside the namespace at path, "" for the calling thread's, and gives all it says.
+// Run runs a command in the namespace at path, or the calling thread's if path is empty, and returns its combined
+// output.
 func Run(path string, command ...string) (string, error) {
 	var out bytes.Buffer
 	run := func() error {
@@ -138,7 +139,7 @@ func Run(path string, command ...string) (string, error) {
 	return out.String(), err
 }
 
-// MustRun is Run for commands that have to succeed; the command is one line, split at spaces.
+// MustRun is like Run, but splits the command at spaces and fails the test on error.
 func MustRun(t testing.TB, path, command string) string {
 	t.Helper()
 	out, err := Run(path, strings.Fields(command)...)
@@ -148,5 +149,5 @@ func MustRun(t testing.TB, path, command string) string {
 	return out
 }
 
-// Quiet is a logger that keeps silent.
+// Quiet returns a logger that discards everything.
 func Quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }

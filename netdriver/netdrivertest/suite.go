@@ -24,35 +24,40 @@ import (
 
 // Subject is a driver under the conformance suite.
 type Subject struct {
-	// Golden names the golden text; empty: the driver's type.
+	// Golden names the golden file. The default is the driver's type.
 	Golden string
-	// Kind is the kernel's word for the endpoints' interfaces; empty: veth.
+	// Kind is the link kind of the endpoints' interfaces. The default is veth.
 	Kind string
-	// New gives a driver as a starting daemon would, in the calling thread's namespace. Called again, it has to go on
-	// with what the first left in the kernel.
+	// New returns a driver as a starting daemon would create it, in the calling thread's namespace. Each driver must
+	// take over what the previous one left in the kernel.
 	New func(t *testing.T) netdriver.Driver
 	// Network is the network the suite makes.
 	Network netdriver.Network
-	// Endpoints are two endpoints of it, with different interface names.
+	// Endpoints are two endpoints of Network with different interface names.
 	Endpoints [2]netdriver.Endpoint
-	// Namespaces are paths of namespaces that the driver makes beside the sandboxes; their listings count.
+	// Namespaces lists further namespaces that the driver creates, to be included in listings.
 	Namespaces []string
-	// Inert says that the driver makes nothing: what has to go again with an endpoint is not asked of it.
+	// Inert means that the driver creates nothing, so the cleanup tests do not apply.
 	Inert bool
-	// Prepare, if any, readies the fresh namespace the daemon shall live in.
+	// Prepare, if set, sets up the daemon's fresh namespace.
 	Prepare func(t *testing.T)
 }
 
-// Suite runs the behaviours every driver owes its callers. Goldens are read from testdata/<name>.golden; with
-// GOLDEN=update in the environment they are written instead.
+// Suite tests the netdriver.Driver contract. It reads testdata/<name>.golden, or writes it if GOLDEN=update is set in
+// the environment.
 func Suite(t *testing.T, subject func(t *testing.T, dir string) Subject) {
 	for _, b := range []struct {
 		name string
-		run  func(*testing.T, *bench)
-		made bool // it is about what an endpoint has in the kernel
+		run  func(*testing.T, *fixture)
+		made bool // needs a driver that creates interfaces
 	}{
-		{"golden", golden, false}, {"repeat", repeat, false}, {"random", random, false}, {"restart", restart, false}, {"faults", faults, true},
-		{"sandbox gone", sandboxGone, true}, {"sandbox moved", sandboxMoved, true},
+		{"golden", golden, false},
+		{"repeat", repeat, false},
+		{"random", random, false},
+		{"restart", restart, false},
+		{"faults", faults, true},
+		{"sandbox gone", sandboxGone, true},
+		{"sandbox moved", sandboxMoved, true},
 	} {
 		t.Run(b.name, func(t *testing.T) {
 			NewNS(t)
@@ -61,35 +66,35 @@ func Suite(t *testing.T, subject func(t *testing.T, dir string) Subject) {
 			if s.Inert && b.made {
 				return
 			}
-			b.run(t, newBench(t, s, dir))
+			b.run(t, newFixture(t, s, dir))
 		})
 	}
 }
 
-// bench is a driver on trial in its own namespace.
-type bench struct {
+// fixture is a driver under test in its own namespace.
+type fixture struct {
 	Subject
-	driver  netdriver.Driver
-	boxes   [2]netdriver.Sandbox
-	present bool    // the network has been ensured or joined
-	joined  [2]bool // by endpoint
+	driver    netdriver.Driver
+	sandboxes [2]netdriver.Sandbox
+	present   bool    // the network has been ensured or joined
+	joined    [2]bool // by endpoint
 }
 
-// newBench prepares the namespace and two sandboxes.
-func newBench(t *testing.T, s Subject, dir string) *bench {
+// newFixture prepares the namespace and two sandboxes.
+func newFixture(t *testing.T, s Subject, dir string) *fixture {
 	t.Helper()
 	if s.Prepare != nil {
 		s.Prepare(t)
 	}
-	b := &bench{Subject: s, driver: s.New(t)}
+	b := &fixture{Subject: s, driver: s.New(t)}
 	for i, id := range []string{"a", "b"} {
-		b.boxes[i] = NewSandbox(t, filepath.Join(dir, "sandboxes"), id)
+		b.sandboxes[i] = NewSandbox(t, filepath.Join(dir, "sandboxes"), id)
 	}
 	return b
 }
 
-// listing is the whole of what a driver may touch.
-func (b *bench) listing(t *testing.T) string {
+// listing lists all namespaces that the driver may touch.
+func (b *fixture) listing(t *testing.T) string {
 	t.Helper()
 	text := "# daemon\n" + Listing(t, "")
 	for _, ns := range b.Namespaces {
@@ -97,7 +102,7 @@ func (b *bench) listing(t *testing.T) string {
 			text += "# " + filepath.Base(ns) + "\n" + Listing(t, ns)
 		}
 	}
-	for _, s := range b.boxes {
+	for _, s := range b.sandboxes {
 		if sandbox.Exists(s.Path) {
 			text += "# sandbox " + s.ID + "\n" + Listing(t, s.Path)
 		}
@@ -105,7 +110,7 @@ func (b *bench) listing(t *testing.T) string {
 	return text
 }
 
-// state is one the network can be in on a host.
+// state is a state of the network on a host.
 type state struct {
 	present bool
 	joined  [2]bool
@@ -122,13 +127,13 @@ func (s state) String() string {
 	return name
 }
 
-// states are all of them.
+// states returns all possible states.
 func states() []state {
 	return []state{{}, {present: true}, {true, [2]bool{true, false}}, {true, [2]bool{false, true}}, {true, [2]bool{true, true}}}
 }
 
-// visit leads to a state, repeating at random what already is.
-func (b *bench) visit(t *testing.T, to state, again func() bool) {
+// visit moves to a state. It also makes each redundant call for which again returns true.
+func (b *fixture) visit(t *testing.T, to state, again func() bool) {
 	t.Helper()
 	ctx := context.Background()
 	for i, e := range b.Endpoints {
@@ -148,31 +153,32 @@ func (b *bench) visit(t *testing.T, to state, again func() bool) {
 	b.present = to.present
 	for i, e := range b.Endpoints {
 		if to.joined[i] && (!b.joined[i] || again()) {
-			b.join(t, e, b.boxes[i])
+			b.join(t, e, b.sandboxes[i])
 			b.joined[i] = true
 		}
 	}
 }
 
-// join joins and checks what the driver says it made.
-func (b *bench) join(t *testing.T, e netdriver.Endpoint, s netdriver.Sandbox) {
+// join calls Join and checks its result against the kernel.
+func (b *fixture) join(t *testing.T, e netdriver.Endpoint, s netdriver.Sandbox) {
 	t.Helper()
 	at, err := b.driver.Join(context.Background(), b.Network, e, s)
 	must(t, err)
 	if at.Interface == "" {
 		return
 	}
-	if line := fmt.Sprintf("link %s %s mtu %d ", at.Interface, cmp.Or(b.Kind, "veth"), at.MTU); !strings.Contains(Listing(t, s.Path), line) {
+	if line := fmt.Sprintf("link %s %s mtu %d ",
+		at.Interface, cmp.Or(b.Kind, "veth"), at.MTU); !strings.Contains(Listing(t, s.Path), line) {
 		t.Fatalf("Join says %+v, but the sandbox has\n%s", at, Listing(t, s.Path))
 	}
 }
 
-// always and never are the two sure choices of again.
+// always and never are arguments for visit.
 func always() bool { return true }
 func never() bool  { return false }
 
 // golden compares every state's listing with the golden text.
-func golden(t *testing.T, b *bench) {
+func golden(t *testing.T, b *fixture) {
 	var text strings.Builder
 	for _, s := range states() {
 		b.visit(t, s, never)
@@ -192,8 +198,8 @@ func golden(t *testing.T, b *bench) {
 	same(t, text.String(), string(want))
 }
 
-// repeat does everything twice and wants the second time to change nothing.
-func repeat(t *testing.T, b *bench) {
+// repeat checks that every call is idempotent.
+func repeat(t *testing.T, b *fixture) {
 	empty := b.listing(t)
 	for _, s := range slices.Concat(states(), []state{{}}) {
 		b.visit(t, s, never)
@@ -204,8 +210,8 @@ func repeat(t *testing.T, b *bench) {
 	same(t, b.listing(t), empty)
 }
 
-// random visits the states in random order: the way to a state must not show in it.
-func random(t *testing.T, b *bench) {
+// random checks that a state's listing does not depend on the path to it.
+func random(t *testing.T, b *fixture) {
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
@@ -221,8 +227,8 @@ func random(t *testing.T, b *bench) {
 	}
 }
 
-// restart changes the driver for a new one in every state.
-func restart(t *testing.T, b *bench) {
+// restart replaces the driver with a new one in every state.
+func restart(t *testing.T, b *fixture) {
 	empty := b.listing(t)
 	for _, s := range states() {
 		b.visit(t, s, never)
@@ -236,21 +242,21 @@ func restart(t *testing.T, b *bench) {
 	}
 }
 
-// faults makes Join fail and wants nothing of the endpoint left, in whichever state it was tried.
-func faults(t *testing.T, b *bench) {
-	missing := netdriver.Sandbox{ID: "gone", Path: filepath.Join(filepath.Dir(b.boxes[0].Path), "gone")}
-	clash := b.Endpoints[1]
-	clash.Interface = b.Endpoints[0].Interface
-	lost := b.Endpoints[1] // it fails when all but the last step has been made
+// faults checks that a failed Join leaves nothing behind.
+func faults(t *testing.T, b *fixture) {
+	missing := netdriver.Sandbox{ID: "gone", Path: filepath.Join(filepath.Dir(b.sandboxes[0].Path), "gone")}
+	conflict := b.Endpoints[1]
+	conflict.Interface = b.Endpoints[0].Interface
+	lost := b.Endpoints[1] // fails at the last step
 	lost.Gateway = netip.MustParseAddr("203.0.113.1")
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
 
 	tries := map[string]func() error{
 		"missing sandbox": func() error { return b.tryJoin(context.Background(), b.Endpoints[1], missing) },
-		"interface taken": func() error { return b.tryJoin(context.Background(), clash, b.boxes[0]) },
-		"gateway afar":    func() error { return b.tryJoin(context.Background(), lost, b.boxes[1]) },
-		"cancelled":       func() error { return b.tryJoin(cancelled, b.Endpoints[1], b.boxes[1]) },
+		"interface taken": func() error { return b.tryJoin(context.Background(), conflict, b.sandboxes[0]) },
+		"gateway afar":    func() error { return b.tryJoin(context.Background(), lost, b.sandboxes[1]) },
+		"cancelled":       func() error { return b.tryJoin(cancelled, b.Endpoints[1], b.sandboxes[1]) },
 	}
 
 	wants := map[string]func(error) bool{
@@ -271,29 +277,28 @@ func faults(t *testing.T, b *bench) {
 	}
 }
 
-// tryJoin is Join for its error.
-func (b *bench) tryJoin(ctx context.Context, e netdriver.Endpoint, s netdriver.Sandbox) error {
+// tryJoin calls Join and returns only its error.
+func (b *fixture) tryJoin(ctx context.Context, e netdriver.Endpoint, s netdriver.Sandbox) error {
 	_, err := b.driver.Join(ctx, b.Network, e, s)
 	return err
 }
 
-// isCancelled tells a cancelled context's error.
 func isCancelled(err error) bool { return errors.Is(err, context.Canceled) }
 
-// sandboxGone leaves after the sandbox has been removed, and after the driver has been restarted as well.
-func sandboxGone(t *testing.T, b *bench) {
+// sandboxGone calls Leave after the sandbox was removed and the driver restarted.
+func sandboxGone(t *testing.T, b *fixture) {
 	b.visit(t, state{present: true, joined: [2]bool{false, true}}, never)
 	want := b.listing(t)
 	b.visit(t, state{present: true, joined: [2]bool{true, true}}, never)
-	text := Listing(t, b.boxes[0].Path)
-	must(t, sandbox.Remove(b.boxes[0].Path))
+	text := Listing(t, b.sandboxes[0].Path)
+	must(t, sandbox.Remove(b.sandboxes[0].Path))
 	b.driver = b.New(t)
 	b.visit(t, state{present: true, joined: [2]bool{false, true}}, always)
-	if _, err := sandbox.Create(context.Background(), b.boxes[0].Path); err != nil {
+	if _, err := sandbox.Create(context.Background(), b.sandboxes[0].Path); err != nil {
 		t.Fatal(err)
 	}
 
-	// A namespace that nobody holds goes with its devices, but at a time of the kernel's own.
+	// The kernel deletes an unreferenced namespace's devices asynchronously.
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 
@@ -301,37 +306,37 @@ func sandboxGone(t *testing.T, b *bench) {
 		<-tick.C
 	}
 
-	if same(t, b.listing(t), want); text == Listing(t, b.boxes[0].Path) {
+	if same(t, b.listing(t), want); text == Listing(t, b.sandboxes[0].Path) {
 		t.Error("the joined sandbox looks like a fresh one")
 	}
 }
 
 // sandboxMoved joins an endpoint that is in one sandbox to another, as after a container's restart.
-func sandboxMoved(t *testing.T, b *bench) {
+func sandboxMoved(t *testing.T, b *fixture) {
 	b.visit(t, state{present: true}, never)
-	empty := Listing(t, b.boxes[0].Path)
+	empty := Listing(t, b.sandboxes[0].Path)
 	b.visit(t, state{present: true, joined: [2]bool{true, false}}, never)
-	inside := Listing(t, b.boxes[0].Path)
-	b.join(t, b.Endpoints[0], b.boxes[1])
-	same(t, Listing(t, b.boxes[1].Path), inside)
-	same(t, Listing(t, b.boxes[0].Path), empty)
+	inside := Listing(t, b.sandboxes[0].Path)
+	b.join(t, b.Endpoints[0], b.sandboxes[1])
+	same(t, Listing(t, b.sandboxes[1].Path), inside)
+	same(t, Listing(t, b.sandboxes[0].Path), empty)
 
-	// Another endpoint's interface of the same name is not taken for this one's.
+	// Another endpoint's interface of the same name must not be adopted.
 	must(t, b.driver.Leave(context.Background(), b.Network, b.Endpoints[0]))
 	twin := b.Endpoints[1]
 	twin.Interface = b.Endpoints[0].Interface
-	b.join(t, b.Endpoints[0], b.boxes[0])
-	b.join(t, twin, b.boxes[1])
-	theirs := Listing(t, b.boxes[1].Path)
-	if err := b.tryJoin(context.Background(), b.Endpoints[0], b.boxes[1]); !errdefs.IsAlreadyExists(err) {
+	b.join(t, b.Endpoints[0], b.sandboxes[0])
+	b.join(t, twin, b.sandboxes[1])
+	theirs := Listing(t, b.sandboxes[1].Path)
+	if err := b.tryJoin(context.Background(), b.Endpoints[0], b.sandboxes[1]); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("join where the interface is another endpoint's: %v", err)
 	}
 
-	same(t, Listing(t, b.boxes[1].Path), theirs)
-	same(t, Listing(t, b.boxes[0].Path), empty)
+	same(t, Listing(t, b.sandboxes[1].Path), theirs)
+	same(t, Listing(t, b.sandboxes[0].Path), empty)
 }
 
-// must ends the test at an error.
+// must fails the test if err is not nil.
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// inode tells which namespace the calling thread is in.
+// inode identifies the calling thread's namespace.
 func inode(t *testing.T) uint64 {
 	var st unix.Stat_t
 	if err := unix.Stat(nl.Self, &st); err != nil {
@@ -253,7 +253,7 @@ func TestWatchRoutes(t *testing.T) {
 		ended <- nl.Enter(here, func() error { return nl.WatchRoutes(ctx, func() { told <- struct{}{} }) })
 	}()
 
-	// Whether the watch has begun cannot be seen: change until it tells.
+	// The start of the watch is not observable, so make changes until one is reported.
 	var one bool
 	for i := 0; !one && i < 250; i++ {
 		netdrivertest.MustRun(t, "", fmt.Sprintf("ip route add 192.0.2.%d/32 dev left", i))

@@ -58,7 +58,8 @@ func parse(n netdriver.Network) (o options, err error) {
 	}
 
 	if text, ok := n.Options[optionEncrypted]; ok && text != "false" {
-		return o, fmt.Errorf("option %s: minictl does not encrypt what goes between hosts; leave it out, and let the hosts reach each other by a VPN if their network is not to be trusted: %w",
+		return o, fmt.Errorf("option %s: minictl does not encrypt what goes between hosts; leave it out, "+
+			"and let the hosts reach each other by a VPN if their network is not to be trusted: %w",
 			optionEncrypted, errdefs.ErrNotImplemented)
 	}
 
@@ -83,7 +84,8 @@ func askedVNI(n netdriver.Network) (uint32, error) {
 		return 0, nil
 	}
 	if strings.Contains(text, ",") {
-		return 0, fmt.Errorf("option %s: %q: all subnets of a network share one VXLAN identifier here, name one only: %w", OptionVNI, text, errdefs.ErrNotImplemented)
+		return 0, fmt.Errorf("option %s: %q: all subnets of a network share one VXLAN identifier here, name one only: %w",
+			OptionVNI, text, errdefs.ErrNotImplemented)
 	}
 	vni, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || vni == 0 || vni > maxVNI {

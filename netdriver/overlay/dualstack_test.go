@@ -28,7 +28,7 @@ func dualEndpoint(last byte, iface string) netdriver.Endpoint {
 	return e
 }
 
-// peers6 tells others of all addresses of an endpoint.
+// peers6 returns a Peer for each address of an endpoint.
 func peers6(e netdriver.Endpoint, vtep netip.Addr) []netdriver.Peer {
 	var list []netdriver.Peer
 	for _, a := range e.Addresses() {
@@ -156,8 +156,8 @@ func TestIPv6AcrossHosts(t *testing.T) {
 	}
 }
 
-// TestIPv6AddressMoves gives an IPv6 address to a container on the other host, with another MAC: who remembers the old
-// one learns the new one before its own question would tell.
+// TestIPv6AddressMoves moves an IPv6 address to a container with another MAC on the other host. Neighbours must learn
+// the new MAC before their cache entry expires.
 func TestIPv6AddressMoves(t *testing.T) {
 	a, b := nodes(t)
 	w := dualNetwork(0)

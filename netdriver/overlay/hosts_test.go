@@ -55,7 +55,7 @@ func (n *node) sandbox(t testing.TB, id string) netdriver.Sandbox {
 	return netdrivertest.NewSandbox(t, filepath.Join(n.Dir, "sandboxes"), id)
 }
 
-// join joins endpoint .last of w on the host and gives its sandbox's path.
+// join joins endpoint .last of w on the host and returns its sandbox's path.
 func (n *node) join(t testing.TB, w netdriver.Network, last byte, id string) string {
 	t.Helper()
 	s := n.sandbox(t, id)
@@ -299,9 +299,9 @@ func TestHalfMade(t *testing.T) {
 	reach(t, a.join(t, w, 2, "one"), 1, true)
 }
 
-// TestWishThatCannotBe: a network that cannot be is refused, and is not tried again with whatever comes later: what this host
+// TestInvalidSpec: a network that cannot be is refused, and is not tried again with whatever comes later: what this host
 // had of it stays as it is.
-func TestWishThatCannotBe(t *testing.T) {
+func TestInvalidSpec(t *testing.T) {
 	a, b := nodes(t)
 	w := testNetwork(0)
 	one := a.join(t, w, 2, "one")
@@ -327,7 +327,7 @@ func TestTunnelOfAnother(t *testing.T) {
 	w := testNetwork(0)
 	a.Do(t, func() error { return a.driver.Ensure(context.Background(), w) })
 
-	// A second daemon that uses the first one's folder must not take its tunnel.
+	// A second daemon that uses the first one's directory must not take its tunnel.
 	b.driver = New(Config{Log: netdrivertest.Quiet(), NetnsDir: filepath.Join(a.Dir, "netns")})
 	b.setDataPath(t, 4789, 1500)
 	var err error

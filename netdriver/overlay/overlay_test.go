@@ -31,7 +31,7 @@ func testEndpoint(last byte, iface string) netdriver.Endpoint {
 	}
 }
 
-// peer tells others of an endpoint on a host.
+// peer returns the Peer for an endpoint on a host.
 func peer(e netdriver.Endpoint, vtep netip.Addr) netdriver.Peer {
 	return netdriver.Peer{Address: e.Address.Addr(), MAC: e.MAC, VTEP: vtep}
 }

@@ -216,7 +216,8 @@ func tunnelMatches(c *nl.Conn, have nl.Link, want deviceSpec) (bool, error) {
 		return false, err
 	}
 	if have.PeerNS != home {
-		return false, fmt.Errorf("namespace %s is in use by a daemon in another network namespace; give each daemon a folder of its own: %w",
+		return false, fmt.Errorf("namespace %s is in use by a daemon in another network namespace; "+
+			"give each daemon a directory of its own: %w",
 			want.file, errdefs.ErrConflict)
 	}
 	return have.VXLAN == want.tunnel, nil

@@ -103,8 +103,8 @@ func (k *table) del(r nl.Row) {
 	*k = slices.DeleteFunc(*k, func(o nl.Row) bool { return o.MAC == r.MAC && o.Address == r.Address })
 }
 
-// TestPlanLeadsToTheWish applies plans to a model of the kernel's table, from any state of it.
-func TestPlanLeadsToTheWish(t *testing.T) {
+// TestPlanConverges applies plans to a model of the kernel's table, from any state of it.
+func TestPlanConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		any := rapid.Custom(func(t *rapid.T) nl.Row {
 			r := row(rapid.SampledFrom([]netip.Addr{self, host2, host3}).Draw(t, "host"), rapid.ByteRange(1, 5).Draw(t, "mac"))

@@ -11,13 +11,13 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// The kernel's own settings, of the network namespace of the thread that reads them.
+// These sysctls belong to the network namespace of the thread that reads them.
 const (
 	localRangePath = "/proc/sys/net/ipv4/ip_local_port_range"
 	reservedPath   = "/proc/sys/net/ipv4/ip_local_reserved_ports"
 )
 
-// candidates gives the ports to try for r, in order.
+// candidates returns the ports to try for r, in order.
 func (a *Allocator) candidates(r Request) (iter.Seq[uint16], error) {
 	switch r.Proto {
 	case "tcp", "udp", "sctp":
@@ -35,8 +35,8 @@ func (a *Allocator) candidates(r Request) (iter.Seq[uint16], error) {
 	return cycle(r.First, r.Last, r.First, nil), nil
 }
 
-// localRange gives the ports of the local range once, beginning after the one given last: a port just freed is the
-// last to come again, so that clients of the one before do not meet a stranger.
+// localRange yields the ephemeral ports, starting after the last one allocated. That delays the reuse of a freed port,
+// so that its old clients do not reach another container.
 func (a *Allocator) localRange(proto string) iter.Seq[uint16] {
 	rangeText, _ := os.ReadFile(localRangePath)
 	first, last := parseRange(rangeText)
@@ -48,15 +48,15 @@ func (a *Allocator) localRange(proto string) iter.Seq[uint16] {
 	return cycle(first, last, start, parseReserved(reservedText))
 }
 
-// recall takes a restored port of the local range for the one given last, unless a later one is.
-func (a *Allocator) recall(proto string, port uint16) {
+// advance moves the allocation cursor forward to a restored ephemeral port.
+func (a *Allocator) advance(proto string, port uint16) {
 	rangeText, _ := os.ReadFile(localRangePath)
 	if first, last := parseRange(rangeText); first <= port && port <= last {
 		a.last[proto] = max(a.last[proto], port)
 	}
 }
 
-// cycle gives first to last once, beginning at start.
+// cycle yields first to last once, starting at start and wrapping around.
 func cycle(first, last, start uint16, skip func(uint16) bool) iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		n := int(last) - int(first) + 1
@@ -69,7 +69,7 @@ func cycle(first, last, start uint16, skip func(uint16) bool) iter.Seq[uint16] {
 	}
 }
 
-// parseRange reads ip_local_port_range; what it cannot read is the kernel's default.
+// parseRange parses ip_local_port_range. It falls back to the kernel's default.
 func parseRange(b []byte) (first, last uint16) {
 	if f := bytes.Fields(b); len(f) == 2 {
 		lo, err1 := strconv.ParseUint(string(f[0]), 10, 16)
@@ -81,7 +81,7 @@ func parseRange(b []byte) (first, last uint16) {
 	return 32768, 60999
 }
 
-// parseReserved reads ip_local_reserved_ports: ports and ranges with commas between, such as "8080,9148-9150".
+// parseReserved parses ip_local_reserved_ports, such as "8080,9148-9150".
 func parseReserved(b []byte) func(uint16) bool {
 	type span struct{ lo, hi uint64 }
 	var spans []span

@@ -10,21 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is a descriptor that keeps a port from others. Ten thousand of them shall cost no more than the kernel's own
-// share, so they are not Go's connections, which bring a poller's record and a filter each.
+// socket is a file descriptor that reserves a port. It is not a net.Conn, so that ten thousand of them cost only kernel
+// memory.
 type socket int
 
-// Close gives the port up.
+// Close releases the port.
 func (s socket) Close() error { return unix.Close(int(s)) }
 
-// binder makes sockets.
+// binder creates the sockets.
 type binder struct {
-	deaf    *ebpf.Program // throws everything away; nil: this kernel gives us none to share
+	dropAll *ebpf.Program // a filter shared by all UDP sockets; nil if eBPF is unavailable
 	checked bool
 }
 
-// hold binds what keeps a port from others. Every address means both families, in one socket; but a host without IPv6,
-// or with a process that serves this port on IPv6 only, is no reason to refuse.
+// hold binds a port. For an invalid ip it binds a dual-stack socket. It falls back to IPv4 if the host has no IPv6, or
+// if another process has the port on IPv6 only.
 func (b *binder) hold(proto string, ip netip.Addr, port uint16) ([]socket, error) {
 	if ip.IsValid() {
 		s, err := b.bind(proto, ip, port, true)
@@ -44,11 +44,11 @@ func list(s socket, err error) ([]socket, error) {
 	return []socket{s}, nil
 }
 
-// bind takes one address and port. A kernel without SCTP has no process that could take the port either: it gives -1.
+// bind binds one address and port. For SCTP on a kernel without it, bind returns -1, since nothing can take the port.
 //
-// For TCP, SO_REUSEADDR keeps a connection in TIME_WAIT from refusing the port for a minute. It also lets sockets share a
-// port that only bind it, so that who is first shows at listen alone.
-func (b *binder) bind(proto string, ip netip.Addr, port uint16, only bool) (socket, error) {
+// For TCP, SO_REUSEADDR keeps connections in TIME_WAIT from blocking the port. It also lets several sockets bind the
+// same port, so a conflict shows only at listen.
+func (b *binder) bind(proto string, ip netip.Addr, port uint16, v6only bool) (socket, error) {
 	kind, number := unix.SOCK_STREAM, unix.IPPROTO_TCP
 	switch proto {
 	case "udp":
@@ -68,26 +68,27 @@ func (b *binder) bind(proto string, ip netip.Addr, port uint16, only bool) (sock
 		return -1, nil
 	}
 	if errors.Is(err, unix.EMFILE) {
-		return -1, fmt.Errorf("the daemon may have no more open files, of which each port takes one: raise its limit (LimitNOFILE): %w", err)
+		return -1, fmt.Errorf("the daemon may have no more open files, of which each port takes one: raise its limit (LimitNOFILE): %w",
+			err)
 	}
 	if err != nil {
 		return -1, fmt.Errorf("socket: %w", err)
 	}
 
 	if domain == unix.AF_INET6 {
-		err = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, map[bool]int{true: 1}[only])
+		err = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, map[bool]int{true: 1}[v6only])
 	}
 	if err == nil && proto == "tcp" {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
 	}
 	if err == nil && proto == "udp" {
-		err = b.deafen(fd)
+		err = b.discardInput(fd)
 	}
 	if err == nil {
 		err = unix.Bind(fd, sa)
 	}
 	if err == nil && proto == "tcp" {
-		err = retire(fd)
+		err = claimTCP(fd)
 	}
 	if err != nil {
 		return -1, errors.Join(fmt.Errorf("bind: %w", err), unix.Close(fd))
@@ -95,10 +96,10 @@ func (b *binder) bind(proto string, ip netip.Addr, port uint16, only bool) (sock
 	return socket(fd), nil
 }
 
-// retire proves at listen that a TCP socket's port is free, and stops listening: a client that comes past the rules is
-// refused at once, and goes on to the host's other address family. The explicit bind survives that, and without
-// SO_REUSEADDR it is shared with nobody.
-func retire(fd int) error {
+// claimTCP listens to prove that the port is free, then stops listening. A client that misses the NAT rules is thus
+// refused at once and can try the other address family. The socket stays bound, and clearing SO_REUSEADDR makes the
+// binding exclusive.
+func claimTCP(fd int) error {
 	if err := unix.Listen(fd, 0); err != nil {
 		return err
 	}
@@ -108,19 +109,19 @@ func retire(fd int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0)
 }
 
-// deafen makes the kernel throw away everything that arrives at a socket: nobody reads from it. The sockets share one
-// program; a classic filter, of which each would have a copy, does where BPF is not to be had.
-func (b *binder) deafen(fd int) error {
+// discardInput attaches a filter that drops everything sent to a socket. All sockets share one eBPF program. The
+// fallback is a classic filter, which costs a copy per socket.
+func (b *binder) discardInput(fd int) error {
 	if !b.checked {
 		b.checked = true
 		spec := &ebpf.ProgramSpec{Name: "minictl_deaf", Type: ebpf.SocketFilter, License: "MIT",
 			Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()}}
 		if prog, err := ebpf.NewProgram(spec); err == nil {
-			b.deaf = prog
+			b.dropAll = prog
 		}
 	}
 
-	if b.deaf != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ATTACH_BPF, b.deaf.FD()) == nil {
+	if b.dropAll != nil && unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ATTACH_BPF, b.dropAll.FD()) == nil {
 		return nil
 	}
 

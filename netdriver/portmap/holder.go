@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// holder names the process of this host that has a port: "nginx (pid 812)". "" if nobody is found, such as when the
-// process lives in another PID namespace.
+// holder describes the process that has a port bound, as in "nginx (pid 812)". It returns "" if it finds none, for
+// example because the process is in another PID namespace.
 func holder(proto string, ip netip.Addr, port uint16) string {
 	inodes := map[string]bool{}
 	for _, family := range []string{"", "6"} {
@@ -45,7 +45,7 @@ func holder(proto string, ip netip.Addr, port uint16) string {
 	return ""
 }
 
-// bound is a line of /proc/net/tcp, udp and their like (proc(5)).
+// bound is a line of /proc/net/tcp, udp or a similar file (proc(5)).
 type bound struct {
 	ip      netip.Addr // invalid: every address of both families
 	port    uint16
@@ -53,7 +53,7 @@ type bound struct {
 	inode   string
 }
 
-// parseSocket reads a line: "sl local_address rem_address st … uid timeout inode", addresses in the machine's byte order.
+// parseSocket parses a line of the form "sl local_address rem_address st … uid timeout inode".
 func parseSocket(line string) (s bound, ok bool) {
 	const listen = "0A" // TCP_LISTEN of linux/tcp_states.h
 	f := strings.Fields(line)
@@ -74,13 +74,13 @@ func parseSocket(line string) (s bound, ok bool) {
 	case 32:
 		s.ip, ok = parseWords(addr)
 		if s.ip.IsUnspecified() {
-			s.ip = netip.Addr{} // IPv4 as well, unless it said that it does not want it
+			s.ip = netip.Addr{} // assume dual-stack: IPV6_V6ONLY is not listed
 		}
 	}
 	return s, ok
 }
 
-// parseWords reads an address written as hexadecimal 32-bit words of this machine.
+// parseWords parses an address written as hexadecimal 32-bit words in host byte order.
 func parseWords(text string) (netip.Addr, bool) {
 	var b []byte
 	for ; len(text) >= 8; text = text[8:] {

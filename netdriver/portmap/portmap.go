@@ -1,7 +1,7 @@
-// Package portmap hands out the host's ports and holds them: each port is bound by a socket of this process for as long
-// as it is reserved, so that neither another container nor a foreign process can take it.
+// Package portmap allocates host ports. It keeps a socket bound to each reserved port, so that no other container or
+// process can take it.
 //
-// Packets are redirected before they would reach one of these sockets; where that cannot be, see Relay.
+// NAT normally redirects packets before they reach these sockets. Where it cannot, Allocator.Relay proxies them.
 package portmap
 
 import (
@@ -18,29 +18,28 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Request asks for one port of the host. HostIP invalid means every address of both families; 0.0.0.0 and :: mean every
-// address of one family.
+// Request asks for one host port. An invalid HostIP means all addresses of both families, while 0.0.0.0 and :: mean all
+// addresses of one.
 type Request struct {
 	Proto  string // tcp, udp or sctp
 	HostIP netip.Addr
-	// First and Last bound the choice, and the first free port is taken; 0, 0 takes one of the range that
-	// net.ipv4.ip_local_port_range says, in turn.
+	// First and Last give the range from which the first free port is taken. If both are 0, the port is the next free
+	// one in net.ipv4.ip_local_port_range.
 	First, Last   uint16
 	ContainerPort uint16
 }
 
-// Allocator knows who holds which port of the network namespace it is used in. Its methods may be called from any
-// goroutine.
+// Allocator tracks port reservations in the network namespace it is used in. It is safe for concurrent use.
 type Allocator struct {
 	mu   sync.Mutex
 	held map[slot][]claim
 	bind binder
-	last map[string]uint16 // the port given last out of the local range, by protocol
+	last map[string]uint16 // the last ephemeral port allocated, by protocol
 
 	relay relay
 }
 
-// slot is what claims compete for.
+// slot is a port number of one protocol. It can have several claims on distinct addresses.
 type slot struct {
 	proto string
 	port  uint16
@@ -52,16 +51,17 @@ type claim struct {
 	socks []socket
 }
 
-// New gives an Allocator that holds nothing.
+// New returns an empty Allocator.
 func New() *Allocator {
 	return &Allocator{held: map[slot][]claim{}, last: map[string]uint16{}}
 }
 
-// Reserve takes a port for each request, or none at all. A port that is taken is errdefs.ErrAlreadyExists, in docker's
-// words and with the owner's name; an address that is not this host's is errdefs.ErrInvalidArgument.
+// Reserve reserves a port for every request, or for none. It returns errdefs.ErrAlreadyExists, naming the holder, if a
+// port is taken, and errdefs.ErrInvalidArgument if the host does not have an address.
 func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) ([]netdriver.PortMapping, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	var got []netdriver.PortMapping
 	for _, r := range reqs {
 		m, err := a.reserve(ctx, owner, r)
@@ -76,8 +76,8 @@ func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) (
 	return got, nil
 }
 
-// Restore takes ports that the owner already had, after this process was started again. It holds what it can and notes
-// all of them, since they are in use whatever happens; the error names the ports that a foreign process took meanwhile.
+// Restore reserves an owner's ports again after a daemon restart. It records even those that it cannot bind, since
+// their NAT rules are still in force. The error names the ports that another process took in the meantime.
 func (a *Allocator) Restore(owner string, ports []netdriver.PortMapping) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -93,12 +93,12 @@ func (a *Allocator) Restore(owner string, ports []netdriver.PortMapping) error {
 			errs = append(errs, fmt.Errorf("hold port %s again: %w", show(m.HostIP, m.HostPort), err))
 		}
 		a.held[s] = append(a.held[s], claim{owner, m.HostIP, socks})
-		a.recall(m.Proto, m.HostPort)
+		a.advance(m.Proto, m.HostPort)
 	}
 	return errors.Join(errs...)
 }
 
-// Rename gives an owner's ports to another name of it.
+// Rename transfers an owner's ports to its new name.
 func (a *Allocator) Rename(old, owner string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -111,7 +111,7 @@ func (a *Allocator) Rename(old, owner string) {
 	}
 }
 
-// Release gives up every port of an owner.
+// Release frees all ports of an owner.
 func (a *Allocator) Release(owner string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -154,7 +154,7 @@ func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdr
 		fmt.Sprintf("all %s ports of %s are allocated: last tried: %v", r.Proto, describe(r), refused))
 }
 
-// take claims one port, or says who has it.
+// take claims one port, or returns an error that names its holder.
 func (a *Allocator) take(owner string, r Request, port uint16) error {
 	s := slot{r.Proto, port}
 	for _, c := range a.held[s] {
@@ -206,7 +206,7 @@ func (a *Allocator) drop(s slot, match func(claim) bool) {
 	}
 }
 
-// overlap tells whether two host addresses would compete for a packet.
+// overlap reports whether binds to the two addresses would conflict.
 func overlap(x, y netip.Addr) bool {
 	x, y = x.Unmap(), y.Unmap()
 	switch {

@@ -191,7 +191,7 @@ func TestTimeWait(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	server.Close() // who closes first waits
+	server.Close() // the side that closes first enters TIME_WAIT
 	if _, err := client.Read(make([]byte, 1)); err == nil {
 		t.Fatal("data out of nowhere")
 	}
@@ -210,7 +210,7 @@ func TestTimeWait(t *testing.T) {
 	}
 }
 
-// The sockets answer nobody: a client is not connected to something that never speaks.
+// The sockets refuse clients instead of leaving them connected to nothing.
 func TestSocketsAreDeaf(t *testing.T) {
 	netdrivertest.NewNS(t)
 	a := New()

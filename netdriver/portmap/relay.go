@@ -12,40 +12,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Target says where a held port leads for those clients of IPv6 whose packets no rule leads to the container: from ::1,
-// and to a container without IPv6. Between them and the container stands this process, so that the container sees the
-// host's address, and connections end when the process does.
+// Target is where a reserved port is proxied to for the IPv6 clients that NAT cannot serve: those that connect to ::1,
+// or to a container without IPv6. The container sees the host's address, and the connections end with the daemon.
 type Target struct {
 	Proto    string // tcp or udp
 	HostIP   netip.Addr
-	HostPort uint16 // both as they were reserved
+	HostPort uint16 // with HostIP, as reserved
 	To       netip.AddrPort
 }
 
 const (
-	dialTimeout = 10 * time.Second // for a container that takes no connection
-	backlog     = 128              // of connections not yet accepted, for each port
+	dialTimeout = 10 * time.Second // for connecting to the container
+	backlog     = 128              // the listen backlog of each port
 )
 
-// relay carries what arrives at held sockets. One goroutine waits for all of them, however many ports there are.
+// relay is the userland proxy. One goroutine polls all of its sockets.
 type relay struct {
-	mu    sync.Mutex
-	poll  *os.File         // an epoll instance (epoll(7)); nil until the first port needs it
-	doors map[socket]*door // every socket that is listened to
+	mu        sync.Mutex
+	poll      *os.File // an epoll instance (epoll(7)); nil until the first port needs it
+	listeners map[socket]*listener
 }
 
-// door is a held socket that is listened to. Its lock is the relay's.
-type door struct {
+// listener is a reserved socket that is being proxied. The relay's mutex guards it.
+type listener struct {
 	sock  socket
 	proto string
 	owner string
 	to    netip.AddrPort
-	open  map[net.Conn]bool // what goes through it now
+	open  map[net.Conn]bool // the active connections
 	udp   map[udpClient]*udpFlow
 }
 
-// Relay states every target of an owner, in place of those stated before; none removes them, and ends what goes through
-// them. A port that nobody holds, as one that a foreign process took while this one was away, is passed over.
+// Relay replaces an owner's proxy targets and resets the connections of those removed. It skips ports without a socket,
+// such as one that another process took while the daemon was down.
 func (a *Allocator) Relay(owner string, targets []Target) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -65,16 +64,16 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 		}
 	}
 
-	for s, d := range r.doors {
-		if t, ok := want[s]; d.owner == owner && (!ok || t.To != d.to) {
-			if err := errors.Join(r.close(d), a.bind.silence(d.proto, s)); err != nil {
-				return fmt.Errorf("no longer relay port %d: %w", d.to.Port(), err)
+	for s, l := range r.listeners {
+		if t, ok := want[s]; l.owner == owner && (!ok || t.To != l.to) {
+			if err := errors.Join(r.close(l), a.bind.deactivate(l.proto, s)); err != nil {
+				return fmt.Errorf("stop relaying port %d: %w", l.to.Port(), err)
 			}
 		}
 	}
 
 	for s, t := range want {
-		if r.doors[s] != nil {
+		if r.listeners[s] != nil {
 			continue
 		}
 		if err := r.listen(s, owner, t); err != nil {
@@ -84,55 +83,55 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 	return nil
 }
 
-// listen makes a held socket a door.
+// listen starts proxying a reserved socket.
 func (r *relay) listen(s socket, owner string, t Target) error {
 	if err := r.start(); err != nil {
 		return err
 	}
-	if err := hear(s, t.Proto); err != nil {
+	if err := activate(s, t.Proto); err != nil {
 		return err
 	}
-	d := &door{sock: s, proto: t.Proto, owner: owner, to: t.To, open: map[net.Conn]bool{}}
+	l := &listener{sock: s, proto: t.Proto, owner: owner, to: t.To, open: map[net.Conn]bool{}}
 	if err := r.control(unix.EPOLL_CTL_ADD, s); err != nil {
 		return err
 	}
-	r.doors[s] = d
+	r.listeners[s] = l
 	return nil
 }
 
-// hear undoes what made a socket deaf.
-func hear(s socket, proto string) error {
+// activate makes a reserved socket receive traffic.
+func activate(s socket, proto string) error {
 	if err := unix.SetNonblock(int(s), true); err != nil {
 		return err
 	}
 
 	if proto == "tcp" {
-		// As in bind: connections in TIME_WAIT do not matter, and nobody can share a port that is listened to.
+		// As in bind, ignore connections in TIME_WAIT. A listening port cannot be shared.
 		if err := unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
 			return err
 		}
 		return unix.Listen(int(s), backlog)
 	}
 
-	// Answers leave by the address that was asked.
+	// Replies must come from the address that the client used.
 	if err := unix.SetsockoptInt(int(s), unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1); err != nil {
 		return err
 	}
 	return unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)
 }
 
-// silence makes a socket deaf again.
-func (b *binder) silence(proto string, s socket) error {
+// deactivate undoes activate.
+func (b *binder) deactivate(proto string, s socket) error {
 	if proto == "tcp" {
 		if err := unix.Shutdown(int(s), unix.SHUT_RD); err != nil {
 			return err
 		}
 		return unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_REUSEADDR, 0)
 	}
-	return b.deafen(int(s))
+	return b.discardInput(int(s))
 }
 
-// start makes the epoll instance and the goroutine that waits on it for as long as this process lives.
+// start creates the epoll instance and its goroutine on first use. Both live as long as the process.
 func (r *relay) start() error {
 	if r.poll != nil {
 		return nil
@@ -141,10 +140,10 @@ func (r *relay) start() error {
 	if err != nil {
 		return fmt.Errorf("epoll: %w", err)
 	}
-	if err := unix.SetNonblock(fd, true); err != nil { // it is waited for as files are, without a thread of its own
+	if err := unix.SetNonblock(fd, true); err != nil { // so that Go's poller can wait on it
 		return errors.Join(err, unix.Close(fd))
 	}
-	r.poll, r.doors = os.NewFile(uintptr(fd), "epoll"), map[socket]*door{}
+	r.poll, r.listeners = os.NewFile(uintptr(fd), "epoll"), map[socket]*listener{}
 	go r.wait(r.poll)
 	return nil
 }
@@ -161,32 +160,32 @@ func (r *relay) control(op int, s socket) error {
 	return errors.Join(err, failed)
 }
 
-// wait takes in what has arrived, door by door.
+// wait dispatches readable sockets.
 func (r *relay) wait(poll *os.File) {
 	raw, err := poll.SyscallConn()
 	events := make([]unix.EpollEvent, 64)
 	for err == nil {
 		n := 0
 		err = raw.Read(func(fd uintptr) bool {
-			n, _ = unix.EpollWait(int(fd), events, 0) // it fails on bad arguments alone
+			n, _ = unix.EpollWait(int(fd), events, 0) // does not block, so it fails only on bad arguments
 			return n > 0
 		})
 		for _, e := range events[:max(n, 0)] {
-			r.take(socket(e.Fd))
+			r.accept(socket(e.Fd))
 		}
 	}
 }
 
-// take takes one connection, or a few datagrams, in at a door; epoll tells again of what is left.
-func (r *relay) take(s socket) {
+// accept handles one connection or a batch of datagrams. Epoll is level-triggered and reports the rest again.
+func (r *relay) accept(s socket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	d := r.doors[s]
+	l := r.listeners[s]
 	switch {
-	case d == nil: // it was closed meanwhile
-	case d.proto == "udp":
-		r.takeDatagrams(d)
+	case l == nil: // it was closed meanwhile
+	case l.proto == "udp":
+		r.forwardDatagrams(l)
 	default:
 		fd, from, err := unix.Accept4(int(s), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		if err != nil {
@@ -199,55 +198,55 @@ func (r *relay) take(s socket) {
 		}
 
 		if a, ok := from.(*unix.SockaddrInet6); !ok || netip.AddrFrom16(a.Addr).Is4In6() {
-			reset(c) // rules lead those of IPv4: without them nothing of theirs shall arrive
+			reset(c) // IPv4 clients must not bypass the packet rules
 			return
 		}
 		if t, ok := c.(*net.TCPConn); ok {
-			_ = t.SetKeepAlive(true) // a client that vanished is not waited for
+			_ = t.SetKeepAlive(true) // detect vanished clients
 		}
 
-		d.open[c] = true
-		go r.carry(d, c)
+		l.open[c] = true
+		go r.proxy(l, c)
 	}
 }
 
-// fileConn makes a connection of a descriptor, which is its own from then on.
+// fileConn converts fd to a connection and takes ownership of it.
 func fileConn(fd int) (net.Conn, error) {
 	f := os.NewFile(uintptr(fd), "relayed")
 	defer f.Close()
 	return net.FileConn(f)
 }
 
-// carry leads a connection to the container and back, until both sides are done or the door is closed.
-func (r *relay) carry(d *door, client net.Conn) {
-	there, err := net.DialTimeout("tcp", d.to.String(), dialTimeout)
-	if err != nil || !r.note(d, there) {
+// proxy copies between a client and the container until both are done or the listener closes.
+func (r *relay) proxy(l *listener, client net.Conn) {
+	backend, err := net.DialTimeout("tcp", l.to.String(), dialTimeout)
+	if err != nil || !r.track(l, backend) {
 		reset(client)
-		r.forget(d, client, there)
+		r.forget(l, client, backend)
 		return
 	}
 
 	var wg sync.WaitGroup
-	for _, way := range [][2]net.Conn{{there, client}, {client, there}} {
+	for _, pair := range [][2]net.Conn{{backend, client}, {client, backend}} {
 		wg.Go(func() {
-			to, ok1 := way[0].(*net.TCPConn)
-			from, ok2 := way[1].(*net.TCPConn)
+			to, ok1 := pair[0].(*net.TCPConn)
+			from, ok2 := pair[1].(*net.TCPConn)
 			if !ok1 || !ok2 {
 				return
 			}
-			if _, err := to.ReadFrom(from); err != nil { // one side is lost: so is the other
+			if _, err := to.ReadFrom(from); err != nil { // pass the failure on to both ends
 				reset(client)
-				reset(there)
+				reset(backend)
 				return
 			}
 			_ = to.CloseWrite() // fails if it is closed already
 		})
 	}
 	wg.Wait()
-	r.forget(d, client, there)
+	r.forget(l, client, backend)
 }
 
-// reset ends a connection so that the other end sees that something is wrong.
+// reset closes a connection, with an RST if it is TCP.
 func reset(c net.Conn) {
 	if t, ok := c.(*net.TCPConn); ok {
 		_ = t.SetLinger(0)
@@ -255,45 +254,45 @@ func reset(c net.Conn) {
 	_ = c.Close()
 }
 
-// note adds a connection to those that end with the door; false: it is closed already.
-func (r *relay) note(d *door, c net.Conn) bool {
+// track registers a connection to be closed with its listener. It returns false if the listener is already closed.
+func (r *relay) track(l *listener, c net.Conn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.doors[d.sock] != d {
+	if r.listeners[l.sock] != l {
 		return false
 	}
-	d.open[c] = true
+	l.open[c] = true
 	return true
 }
 
-// forget closes connections that are done with.
-func (r *relay) forget(d *door, conns ...net.Conn) {
+// forget closes and unregisters connections.
+func (r *relay) forget(l *listener, conns ...net.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range conns {
 		if c != nil {
 			_ = c.Close()
-			delete(d.open, c)
+			delete(l.open, c)
 		}
 	}
 }
 
-// close ends everything that goes through a door, and the door. The lock is held.
-func (r *relay) close(d *door) error {
-	delete(r.doors, d.sock)
-	for c := range d.open {
+// close removes a listener and resets its connections. r.mu must be held.
+func (r *relay) close(l *listener) error {
+	delete(r.listeners, l.sock)
+	for c := range l.open {
 		reset(c)
 	}
-	return r.control(unix.EPOLL_CTL_DEL, d.sock)
+	return r.control(unix.EPOLL_CTL_DEL, l.sock)
 }
 
-// drop closes the doors among sockets that are about to be given up.
+// drop closes the listeners of sockets that are about to be released.
 func (r *relay) drop(socks []socket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, s := range socks {
-		if d := r.doors[s]; d != nil {
-			_ = r.close(d) // the socket goes, and takes its place in epoll along
+		if l := r.listeners[s]; l != nil {
+			_ = r.close(l) // closing the socket removes it from epoll anyway
 		}
 	}
 }

@@ -77,7 +77,7 @@ func targets(ip netip.Addr, port uint16, to netip.AddrPort) []Target {
 	return []Target{{"tcp", ip, port, to}, {"udp", ip, port, to}}
 }
 
-// say sends over a network and gives the answer.
+// say sends a message and returns the reply.
 func say(network, addr, text string) (string, error) {
 	c, err := (&net.Dialer{Timeout: time.Minute}).Dial(network, addr)
 	if err != nil {
@@ -103,7 +103,7 @@ func say(network, addr, text string) (string, error) {
 	return string(b[:n]), err
 }
 
-// TestRelay leads clients of IPv6 to a container, to the next one when the port moves, and to nobody afterwards.
+// TestRelay proxies IPv6 clients to a container, to the next one when the port moves, and to none afterwards.
 func TestRelay(t *testing.T) {
 	for _, ip := range []string{"::1", "::", ""} {
 		t.Run(ip, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestRelay(t *testing.T) {
 			}
 			refused()
 
-			for range 2 { // stated twice is as once
+			for range 2 { // idempotent
 				if err := a.Relay("ep1", targets(host, port, first)); err != nil {
 					t.Fatal(err)
 				}
@@ -157,7 +157,7 @@ func TestRelay(t *testing.T) {
 			}
 			defer under.Close()
 
-			wants("first") // whoever came before has been taken in
+			wants("first") // so earlier clients have been accepted
 			if err := a.Relay("ep1", nil); err != nil {
 				t.Fatal(err)
 			}
@@ -190,8 +190,8 @@ func TestRelay(t *testing.T) {
 
 			a.Release("c")
 			refused()
-			if n := len(a.relay.doors); n != 0 {
-				t.Errorf("%d doors are left", n)
+			if n := len(a.relay.listeners); n != 0 {
+				t.Errorf("%d listeners are left", n)
 			}
 		})
 	}
@@ -203,7 +203,7 @@ func TestRelayOfAnother(t *testing.T) {
 	if err := a.Relay("ep", targets(netip.IPv6Loopback(), 9, container(t, "c"))); err != nil {
 		t.Fatal(err)
 	}
-	if len(a.relay.doors) != 0 {
+	if len(a.relay.listeners) != 0 {
 		t.Error("a port is relayed that nobody holds")
 	}
 }

@@ -10,40 +10,40 @@ import (
 )
 
 const (
-	udpIdle     = 90 * time.Second // after which a client is forgotten, as docker's proxy does
-	maxClients  = 1024             // of one port at a time; more are not heard
+	udpIdle     = 90 * time.Second // a flow's idle timeout, as in docker-proxy
+	maxClients  = 1024             // per port; datagrams of further clients are dropped
 	maxDatagram = 65535            // bytes
 	perTurn     = 32               // datagrams of one port before others have their turn
 )
 
-// udpClient is who asks, and at which of the host's addresses.
+// udpClient identifies a flow by the client's address and the host address that it sent to.
 type udpClient struct {
 	addr netip.AddrPort
 	zone uint32 // of a link-local address
 	at   unix.Inet6Pktinfo
 }
 
-// udpFlow is one client's way to the container.
+// udpFlow is one client's socket to the container.
 type udpFlow struct{ conn net.Conn }
 
-// takeDatagrams sends on what has arrived at a door. The lock is held.
-func (r *relay) takeDatagrams(d *door) {
+// forwardDatagrams sends a listener's pending datagrams to the container. r.mu must be held.
+func (r *relay) forwardDatagrams(l *listener) {
 	buf, oob := make([]byte, maxDatagram), make([]byte, 128)
 	for range perTurn {
-		n, noob, _, from, err := unix.Recvmsg(int(d.sock), buf, oob, unix.MSG_DONTWAIT)
+		n, noob, _, from, err := unix.Recvmsg(int(l.sock), buf, oob, unix.MSG_DONTWAIT)
 		if err != nil {
 			return
 		}
 
 		a, ok := from.(*unix.SockaddrInet6)
 		if !ok || netip.AddrFrom16(a.Addr).Is4In6() {
-			continue // as with connections
+			continue // IPv4 clients must not bypass the packet rules
 		}
 
-		client := udpClient{addr: netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)), zone: a.ZoneId, at: askedAt(oob[:noob])}
-		flow := d.udp[client]
+		client := udpClient{addr: netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)), zone: a.ZoneId, at: destinationOf(oob[:noob])}
+		flow := l.udp[client]
 		if flow == nil {
-			if flow = r.newFlow(d, client); flow == nil {
+			if flow = r.newFlow(l, client); flow == nil {
 				continue
 			}
 		}
@@ -53,8 +53,8 @@ func (r *relay) takeDatagrams(d *door) {
 	}
 }
 
-// askedAt reads the address that a datagram was sent to (RFC 3542 section 6).
-func askedAt(oob []byte) (at unix.Inet6Pktinfo) {
+// destinationOf returns the address that a datagram was sent to (RFC 3542 section 6).
+func destinationOf(oob []byte) (at unix.Inet6Pktinfo) {
 	list, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
 		return at
@@ -67,29 +67,30 @@ func askedAt(oob []byte) (at unix.Inet6Pktinfo) {
 	return at
 }
 
-// refused tells that nobody has the container's port just now (an ICMP message said so).
+// refused reports whether err stems from an ICMP port unreachable message.
 func refused(err error) bool { return errors.Is(err, unix.ECONNREFUSED) }
 
-// newFlow makes a client's way; nil if there is none. The lock is held.
-func (r *relay) newFlow(d *door, client udpClient) *udpFlow {
-	if len(d.udp) >= maxClients {
+// newFlow starts a flow for a client, or returns nil if it cannot. r.mu must be held.
+func (r *relay) newFlow(l *listener, client udpClient) *udpFlow {
+	if len(l.udp) >= maxClients {
 		return nil
 	}
-	conn, err := net.Dial("udp", d.to.String()) // nothing is sent: it returns at once
+	conn, err := net.Dial("udp", l.to.String()) // nothing is sent: it returns at once
 	if err != nil {
 		return nil
 	}
+
 	f := &udpFlow{conn: conn}
-	if d.udp == nil {
-		d.udp = map[udpClient]*udpFlow{}
+	if l.udp == nil {
+		l.udp = map[udpClient]*udpFlow{}
 	}
-	d.udp[client], d.open[conn] = f, true
-	go r.answer(d, client, f)
+	l.udp[client], l.open[conn] = f, true
+	go r.answer(l, client, f)
 	return f
 }
 
-// answer sends a container's datagrams back to a client, until neither has said anything for a while.
-func (r *relay) answer(d *door, client udpClient, f *udpFlow) {
+// answer copies the container's replies to the client until the flow is idle.
+func (r *relay) answer(l *listener, client udpClient, f *udpFlow) {
 	buf := make([]byte, maxDatagram)
 	for {
 		n, err := f.conn.Read(buf)
@@ -99,19 +100,20 @@ func (r *relay) answer(d *door, client udpClient, f *udpFlow) {
 		if err != nil {
 			continue // the container's port was closed for the moment
 		}
+
 		_ = f.conn.SetReadDeadline(time.Now().Add(udpIdle))
 		r.mu.Lock()
-		if r.doors[d.sock] == d {
+		if r.listeners[l.sock] == l {
 			to := &unix.SockaddrInet6{Port: int(client.addr.Port()), Addr: client.addr.Addr().As16(), ZoneId: client.zone}
-			_, _ = unix.SendmsgN(int(d.sock), buf[:n], unix.PktInfo6(&client.at), to, unix.MSG_DONTWAIT)
+			_, _ = unix.SendmsgN(int(l.sock), buf[:n], unix.PktInfo6(&client.at), to, unix.MSG_DONTWAIT)
 		}
 		r.mu.Unlock()
 	}
 
 	r.mu.Lock()
-	if d.udp[client] == f {
-		delete(d.udp, client)
+	if l.udp[client] == f {
+		delete(l.udp, client)
 	}
 	r.mu.Unlock()
-	r.forget(d, f.conn)
+	r.forget(l, f.conn)
 }

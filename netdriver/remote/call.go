@@ -21,74 +21,73 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// What a plugin may implement, as its answer to Plugin.Activate says.
+// The interfaces that a plugin can list in its response to Plugin.Activate.
 const (
 	networkDriver = "NetworkDriver"
 	ipamDriver    = "IpamDriver"
 )
 
-// maxAnswer bounds what a plugin may answer, in bytes; maxSentence what of its complaint is shown.
+// Size limits in bytes, for a plugin's response and for the part of its error message that is shown.
 const (
-	maxAnswer   = 1 << 20
-	maxSentence = 1 << 10
+	maxAnswer  = 1 << 20
+	maxMessage = 1 << 10
 )
 
-// mediaType is the protocol's version that docker's client names.
+// mediaType is the protocol version that docker's client sends.
 const mediaType = "application/vnd.docker.plugins.v1.2+json"
 
-// errNoMethod is a plugin's 404: it does not know the method, which some need not.
+// errNoMethod is a plugin's 404 response. Some methods are optional.
 var errNoMethod = errors.New("not implemented by the plugin")
 
-// plugin is one program.
+// plugin is the client for one named plugin.
 type plugin struct {
 	name string
 	cfg  Config
 	log  *slog.Logger
 
 	mu sync.Mutex // guards peer
-	// peer is the program that answered last; nil: it has to be looked for, and greeted.
+	// peer is the process that answered last. If it is nil, the next call repeats the handshake.
 	peer *peer
 }
 
-// peer is a plugin that has been greeted.
+// peer is a plugin process that has completed the handshake.
 type peer struct {
-	at         place
-	socket     fs.FileInfo // of a unix socket, by which it is known again
+	at         pluginAddr
+	socket     fs.FileInfo // identifies a unix socket, to detect a restart
 	client     *http.Client
 	implements []string
 	network    Capabilities
 	ipam       ipamCapabilities
 }
 
-// A refusal is what a plugin has answered, understood, and will not do.
+// refusal is an error response from a plugin.
 type refusal struct {
-	plugin, method, sentence string
+	plugin, method, message string
 }
 
-// Error gives the plugin's own sentence.
+// Error includes the plugin's message.
 func (r *refusal) Error() string {
-	return fmt.Sprintf("plugin %s refuses %s: %s", r.plugin, r.method, r.sentence)
+	return fmt.Sprintf("plugin %s refuses %s: %s", r.plugin, r.method, r.message)
 }
 
-// refused tells whether the plugin itself has said no: it is there, and has heard.
+// refused reports whether the plugin received the request and rejected it.
 func refused(err error) bool {
 	var r *refusal
 	return errors.As(err, &r) || errors.Is(err, errNoMethod)
 }
 
-// unreachable is a plugin that could not be spoken to.
+// unreachable is a transport error.
 type unreachable struct{ err error }
 
-// Error says why.
+// Error returns the cause's message.
 func (u *unreachable) Error() string { return u.err.Error() }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (u *unreachable) Unwrap() error { return u.err }
 
-// call asks the plugin, of which kind is wanted, and greets it before if it is new. A plugin that cannot be reached is tried again
-// after 1, 2, 4 … seconds, as docker's client does it, until limit is over; so is one that ends in the middle of a call. One
-// that hangs is given up when limit is over. The errors are ErrNotFound for a plugin that is not there, ErrUnavailable
-// for one that does not answer, a refusal, or errNoMethod.
+// call invokes kind.method, after a handshake if necessary. Like docker's client it retries transport errors after 1,
+// 2, 4 … seconds, until limit has passed. It returns ErrNotFound for a missing plugin, ErrUnavailable for an
+// unresponsive one, a refusal, or errNoMethod.
 func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method string, in, out any) error {
 	began := time.Now()
 	bound, cancel := context.WithTimeout(ctx, limit)
@@ -112,25 +111,36 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 				p.name, kind, method, time.Since(began).Round(100*time.Millisecond), gone.err, errdefs.ErrUnavailable)
 		}
 
-		p.log.Warn("the plugin cannot be reached, it is tried again", "method", kind+"."+method, "wait", wait, "err", gone.err)
+		p.log.Warn("the plugin is unreachable, retrying", "method", kind+"."+method, "wait", wait, "err", gone.err)
 		if sleep(bound, wait) != nil {
 			return ctx.Err()
 		}
 	}
 }
 
-// try is one attempt.
+// notify calls a method that reports a deletion or a membership change. A refusal is only logged, since the plugin has
+// received the message. It returns ErrUnavailable or ErrNotFound if the message was not delivered.
+func (p *plugin) notify(ctx context.Context, kind, method string, in any) error {
+	err := p.call(ctx, min(notifyTimeout, p.cfg.Patience), kind, method, in, nil)
+	if refused(err) {
+		p.log.Warn("the plugin rejected a notification", "method", method, "err", err)
+		return nil
+	}
+	return err
+}
+
+// try makes one attempt at a call.
 func (p *plugin) try(ctx context.Context, kind, method string, in, out any) error {
-	to, err := p.greet(ctx, kind)
+	to, err := p.connect(ctx, kind)
 	if err != nil {
 		return err
 	}
-	err = to.ask(ctx, p.name, kind+"."+method, in, out)
+	err = to.post(ctx, p.name, kind+"."+method, in, out)
 	p.drop(to, err)
 	return err
 }
 
-// drop forgets a peer that could not be spoken to: another program may answer the next time.
+// drop forgets a peer after a transport error, because a new process may answer next time.
 func (p *plugin) drop(to *peer, err error) {
 	var gone *unreachable
 	if !errors.As(err, &gone) {
@@ -143,11 +153,11 @@ func (p *plugin) drop(to *peer, err error) {
 	}
 }
 
-// hello is greet for who wants to know what the plugin says of itself, once and for limit at most.
-func (p *plugin) hello(ctx context.Context, kind string) (*peer, error) {
+// describe returns the peer for its capabilities. It makes a single, time-limited attempt.
+func (p *plugin) describe(ctx context.Context, kind string) (*peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Patience)
 	defer cancel()
-	to, err := p.greet(ctx, kind)
+	to, err := p.connect(ctx, kind)
 	var gone *unreachable
 	if errors.As(err, &gone) {
 		return nil, fmt.Errorf("plugin %s cannot be reached: start it, then try again: %w: %w", p.name, gone.err, errdefs.ErrUnavailable)
@@ -155,8 +165,8 @@ func (p *plugin) hello(ctx context.Context, kind string) (*peer, error) {
 	return to, err
 }
 
-// greet gives the plugin once it has said what it implements, which kind must be among.
-func (p *plugin) greet(ctx context.Context, kind string) (*peer, error) {
+// connect returns the current peer, with a handshake if it is new. The peer must implement kind.
+func (p *plugin) connect(ctx context.Context, kind string) (*peer, error) {
 	at, err := locate(p.cfg, p.name)
 	if err != nil {
 		return nil, err
@@ -168,7 +178,7 @@ func (p *plugin) greet(ctx context.Context, kind string) (*peer, error) {
 
 	if to == nil || !to.is(at) {
 		to = &peer{at: at, socket: at.stat(), client: at.client()}
-		if err := p.introduce(ctx, to); err != nil {
+		if err := p.handshake(ctx, to); err != nil {
 			return nil, err
 		}
 		p.mu.Lock()
@@ -177,13 +187,14 @@ func (p *plugin) greet(ctx context.Context, kind string) (*peer, error) {
 	}
 
 	if !slices.Contains(to.implements, kind) {
-		return nil, fmt.Errorf("plugin %s does not implement %s, only %s: %w", p.name, kind, strings.Join(to.implements, ", "), errdefs.ErrNotFound)
+		return nil, fmt.Errorf("plugin %s does not implement %s, only %s: %w",
+			p.name, kind, strings.Join(to.implements, ", "), errdefs.ErrNotFound)
 	}
 	return to, nil
 }
 
-// is tells whether the plugin at a place is still the one that was greeted: another program makes another socket.
-func (to *peer) is(at place) bool {
+// is reports whether the process at an address is still this peer. A restarted plugin creates a new socket file.
+func (to *peer) is(at pluginAddr) bool {
 	now := at.stat()
 	if to.at.network != at.network || to.at.addr != at.addr || (now == nil) != (to.socket == nil) {
 		return false
@@ -191,8 +202,8 @@ func (to *peer) is(at place) bool {
 	return now == nil || os.SameFile(now, to.socket) && now.ModTime().Equal(to.socket.ModTime())
 }
 
-// stat is nil unless the place is a unix socket.
-func (at place) stat() fs.FileInfo {
+// stat returns the file info of a unix socket, or nil.
+func (at pluginAddr) stat() fs.FileInfo {
 	if at.network != "unix" {
 		return nil
 	}
@@ -203,10 +214,10 @@ func (at place) stat() fs.FileInfo {
 	return fi
 }
 
-// introduce asks a new peer what it is.
-func (p *plugin) introduce(ctx context.Context, to *peer) error {
+// handshake activates a new peer and fetches its capabilities.
+func (p *plugin) handshake(ctx context.Context, to *peer) error {
 	var manifest struct{ Implements []string }
-	if err := to.ask(ctx, p.name, "Plugin.Activate", nil, &manifest); err != nil {
+	if err := to.post(ctx, p.name, "Plugin.Activate", nil, &manifest); err != nil {
 		return err
 	}
 
@@ -214,23 +225,23 @@ func (p *plugin) introduce(ctx context.Context, to *peer) error {
 	for _, kind := range to.implements {
 		switch kind {
 		case networkDriver:
-			if err := to.ask(ctx, p.name, networkDriver+".GetCapabilities", nil, &to.network); err != nil {
+			if err := to.post(ctx, p.name, networkDriver+".GetCapabilities", nil, &to.network); err != nil {
 				return err
 			}
 			if err := to.network.check(p.name); err != nil {
 				return err
 			}
 		case ipamDriver:
-			if err := to.ask(ctx, p.name, ipamDriver+".GetCapabilities", nil, &to.ipam); err != nil && !refused(err) {
-				return err // to answer it is optional
+			if err := to.post(ctx, p.name, ipamDriver+".GetCapabilities", nil, &to.ipam); err != nil && !refused(err) {
+				return err // a refusal is fine: the method is optional
 			}
 		}
 	}
 	return nil
 }
 
-// client speaks to a place, over one connection where it can.
-func (at place) client() *http.Client {
+// client returns an HTTP client that connects to the address.
+func (at pluginAddr) client() *http.Client {
 	dialer := &net.Dialer{}
 	return &http.Client{
 		Transport: &http.Transport{
@@ -243,8 +254,8 @@ func (at place) client() *http.Client {
 	}
 }
 
-// ask sends one request and reads its answer.
-func (to *peer) ask(ctx context.Context, name, method string, in, out any) error {
+// post sends one request and decodes the response.
+func (to *peer) post(ctx context.Context, name, method string, in, out any) error {
 	var body []byte
 	if in != nil {
 		var err error
@@ -278,7 +289,7 @@ func (to *peer) ask(ctx context.Context, name, method string, in, out any) error
 	return decode(name, method, resp.StatusCode, answer, out)
 }
 
-// decode reads an answer. Network drivers complain in Err, address managers in Error; either is heard from both.
+// decode parses a response. Network drivers report errors in Err and IPAM drivers in Error. Both are accepted.
 func decode(name, method string, status int, answer []byte, out any) error {
 	if len(answer) > maxAnswer {
 		return fmt.Errorf("plugin %s answers %s with more than %d bytes", name, method, maxAnswer)
@@ -286,34 +297,34 @@ func decode(name, method string, status int, answer []byte, out any) error {
 
 	var complaint struct{ Err, Error string }
 	bad := json.Unmarshal(answer, &complaint)
-	switch sentence := complaint.Err + complaint.Error; {
-	case bad == nil && sentence != "":
-		return &refusal{name, method, printable(sentence)}
+	switch message := complaint.Err + complaint.Error; {
+	case bad == nil && message != "":
+		return &refusal{name, method, printable(message)}
 	case status == http.StatusNotFound:
 		return fmt.Errorf("plugin %s: %s: %w", name, method, errNoMethod)
 	case status != http.StatusOK:
 		return &refusal{name, method, printable(fmt.Sprintf("status %d: %s", status, answer))}
 	case len(bytes.TrimSpace(answer)) == 0:
-		return nil // some say nothing where the protocol wants {}
+		return nil // some plugins send an empty body instead of {}
 	case bad != nil:
-		return fmt.Errorf("plugin %s answers %s with what is no JSON object: %w", name, method, bad)
+		return fmt.Errorf("plugin %s answers %s with invalid JSON: %w", name, method, bad)
 	case out == nil:
 		return nil
 	}
 
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("plugin %s answers %s with other JSON than the protocol's: %w", name, method, err)
+		return fmt.Errorf("plugin %s answers %s with JSON that does not follow the protocol: %w", name, method, err)
 	}
 	return nil
 }
 
-// printable makes one line of at most maxSentence bytes out of whatever a plugin says.
+// printable sanitizes text from a plugin into one line of at most maxMessage bytes.
 func printable(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '
 		}
 		return r
-	}, strings.ToValidUTF8(s[:min(len(s), maxSentence)], "?")))
+	}, strings.ToValidUTF8(s[:min(len(s), maxMessage)], "?")))
 	return s
 }

@@ -159,7 +159,7 @@ func text(s string) func(http.ResponseWriter, *http.Request) {
 	return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, s) }
 }
 
-// TestAnswers gives each kind of bad answer, and wants a sentence that names plugin, method and fault.
+// TestAnswers checks that the error for each kind of bad response names the plugin, the method and the fault.
 func TestAnswers(t *testing.T) {
 	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 	cut := func(w http.ResponseWriter, _ *http.Request) {
@@ -186,7 +186,7 @@ func TestAnswers(t *testing.T) {
 		"redirect": {func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "http://127.0.0.1/", http.StatusFound)
 		}, "status 302", refused},
-		"no JSON":  {text("hello"), "plugin third answers NetworkDriver.CreateNetwork with what is no JSON object", nil},
+		"no JSON":  {text("hello"), "plugin third answers NetworkDriver.CreateNetwork with invalid JSON", nil},
 		"too long": {text(`{"a":"` + strings.Repeat("x", maxAnswer) + `"}`), "plugin third answers NetworkDriver.CreateNetwork with more than 1048576 bytes", nil},
 		"hangs":    {hang, "plugin third did not answer NetworkDriver.CreateNetwork within", errdefs.IsUnavailable},
 		"ends":     {cut, "plugin third cannot be reached for NetworkDriver.CreateNetwork", errdefs.IsUnavailable},
@@ -221,7 +221,7 @@ func TestRetry(t *testing.T) {
 	cfg, refused := config(dir), make(chan struct{})
 	told := sync.OnceFunc(func() { close(refused) })
 	cfg.Log = slog.New(slog.NewTextHandler(writer(func(line []byte) {
-		if strings.Contains(string(line), "it is tried again") {
+		if strings.Contains(string(line), "retrying") {
 			told()
 		}
 	}), nil))
@@ -300,7 +300,7 @@ func TestLocate(t *testing.T) {
 	}
 }
 
-// TestNodes tells a plugin of members, once each, and all again to one that has been started anew.
+// TestNodes checks that each member is announced once, and again after the plugin restarts.
 func TestNodes(t *testing.T) {
 	dir := t.TempDir()
 	o := third.Options{Scope: ScopeGlobal}
@@ -395,14 +395,14 @@ func FuzzAnswers(f *testing.F) {
 			return
 		}
 
-		var d decided
-		if d.takeInterface(endpointInterface{}, out.Interface) == nil {
+		var d choices
+		if d.parseInterface(endpointInterface{}, out.Interface) == nil {
 			if d.address.IsValid() && !d.address.Addr().Is4() || d.address6.IsValid() && !d.address6.Addr().Is6() || len(d.mac) != 0 && len(d.mac) != 6 {
 				t.Errorf("%+v", d)
 			}
 		}
 
-		if d.takeJoin(out.joined) == nil {
+		if d.parseJoin(out.joined) == nil {
 			for _, name := range []string{d.link, d.name, d.prefix} {
 				if len(name) > maxLink || strings.ContainsAny(name, "/ \n") {
 					t.Errorf("an interface is called %q", name)

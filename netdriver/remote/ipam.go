@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Options of address requests, docker's.
+// Docker's options for address requests.
 const (
 	OptionEndpointName = "com.docker.network.endpoint.name"
 	OptionMAC          = "com.docker.network.endpoint.macaddress"
@@ -20,34 +20,34 @@ type ipamCapabilities struct {
 	RequiresRequestReplay bool
 }
 
-// Allocator is an address manager. It keeps books of its own: what is requested has to be released.
+// Allocator is the client of an IPAM plugin. The plugin keeps its own state, so every request needs a release.
 type Allocator struct{ plugin *plugin }
 
 func (a *Allocator) call(ctx context.Context, limit time.Duration, method string, in, out any) error {
 	return a.plugin.call(ctx, limit, ipamDriver, method, in, out)
 }
 
-// NeedsMAC tells whether an endpoint's MAC address has to be among the options of RequestAddress.
+// NeedsMAC reports whether RequestAddress requires OptionMAC.
 func (a *Allocator) NeedsMAC(ctx context.Context) (bool, error) {
 	c, err := a.capabilities(ctx)
 	return c.RequiresMACAddress, err
 }
 
-// Forgets tells whether the plugin wants to be asked again, when a daemon starts, for what it has given out.
+// Forgets reports whether the plugin needs all requests replayed when the daemon starts.
 func (a *Allocator) Forgets(ctx context.Context) (bool, error) {
 	c, err := a.capabilities(ctx)
 	return c.RequiresRequestReplay, err
 }
 
 func (a *Allocator) capabilities(ctx context.Context) (ipamCapabilities, error) {
-	to, err := a.plugin.hello(ctx, ipamDriver)
+	to, err := a.plugin.describe(ctx, ipamDriver)
 	if err != nil {
 		return ipamCapabilities{}, err
 	}
 	return to.ipam, nil
 }
 
-// Space is the address space of this host's networks, or of the cluster's.
+// Space returns the plugin's default local or global address space.
 func (a *Allocator) Space(ctx context.Context, global bool) (string, error) {
 	var answer struct{ LocalDefaultAddressSpace, GlobalDefaultAddressSpace string }
 	if err := a.call(ctx, a.plugin.cfg.Patience, "GetDefaultAddressSpaces", nil, &answer); err != nil {
@@ -59,23 +59,23 @@ func (a *Allocator) Space(ctx context.Context, global bool) (string, error) {
 	return answer.LocalDefaultAddressSpace, nil
 }
 
-// PoolWish is what RequestPool asks for.
+// PoolWish holds the parameters of RequestPool.
 type PoolWish struct {
 	Space   string
-	Prefix  netip.Prefix // invalid: of the plugin's choice
-	Range   netip.Prefix // of Prefix, where dynamic addresses come from; invalid: all of it
+	Prefix  netip.Prefix // invalid lets the plugin choose
+	Range   netip.Prefix // limits dynamic allocation; invalid means all of Prefix
 	Options map[string]string
 	V6      bool
 }
 
-// Pool is what a plugin gave.
+// Pool is an address pool allocated by a plugin.
 type Pool struct {
 	ID      string
 	Prefix  netip.Prefix
-	Gateway netip.Addr // that the plugin brings with it; it is not released
+	Gateway netip.Addr // set if it came with the pool, in which case it needs no release
 }
 
-// RequestPool takes a pool, which ReleasePool gives back.
+// RequestPool allocates a pool.
 func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 	in := struct {
 		AddressSpace, Pool, SubPool string
@@ -85,7 +85,6 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 	if in.Options == nil {
 		in.Options = map[string]string{}
 	}
-
 	if w.Prefix.IsValid() {
 		in.Pool = w.Prefix.String()
 	}
@@ -97,7 +96,6 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 		PoolID, Pool string
 		Data         map[string]string
 	}
-
 	if err := a.call(ctx, a.plugin.cfg.Patience, "RequestPool", in, &answer); err != nil {
 		return Pool{}, err
 	}
@@ -109,14 +107,14 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 	return p, nil
 }
 
-// maxID bounds what a plugin may call a pool, in bytes: it is kept.
+// maxID limits the length of a pool ID, which we have to store.
 const maxID = 4 << 10
 
 func parsePool(id, pool, gw string, v6 bool) (Pool, error) {
 	p := Pool{ID: id}
 	var err error
 	if p.Prefix, err = netip.ParsePrefix(pool); err != nil || p.Prefix.Addr().Is6() != v6 || p.Prefix.Addr().Is4In6() {
-		return p, fmt.Errorf("its pool %q is no prefix of the family", printable(pool))
+		return p, fmt.Errorf("its pool %q is not a prefix of the family", printable(pool))
 	}
 
 	p.Prefix = p.Prefix.Masked()
@@ -127,19 +125,19 @@ func parsePool(id, pool, gw string, v6 bool) (Pool, error) {
 	if gw != "" {
 		g, err := netip.ParsePrefix(gw)
 		if err != nil || !p.Prefix.Contains(g.Addr()) {
-			return p, fmt.Errorf("its gateway %q is no address of %s with a length", printable(gw), p.Prefix)
+			return p, fmt.Errorf("its gateway %q is not an address of %s with a prefix length", printable(gw), p.Prefix)
 		}
 		p.Gateway = g.Addr()
 	}
 	return p, nil
 }
 
-// ReleasePool gives a pool back.
+// ReleasePool undoes RequestPool.
 func (a *Allocator) ReleasePool(ctx context.Context, id string) error {
-	return a.tell(ctx, "ReleasePool", struct{ PoolID string }{id})
+	return a.plugin.notify(ctx, ipamDriver, "ReleasePool", struct{ PoolID string }{id})
 }
 
-// RequestAddress takes an address of a pool: the asked one, or any if asked is invalid.
+// RequestAddress allocates the address asked from a pool, or any address if asked is invalid.
 func (a *Allocator) RequestAddress(ctx context.Context, pool string, asked netip.Addr, options map[string]string) (netip.Prefix, error) {
 	in := struct {
 		PoolID, Address string
@@ -157,7 +155,7 @@ func (a *Allocator) RequestAddress(ctx context.Context, pool string, asked netip
 	p, err := netip.ParsePrefix(answer.Address)
 	switch {
 	case err != nil || p.Addr().Is4In6():
-		err = fmt.Errorf("%q is no address with a length", printable(answer.Address))
+		err = fmt.Errorf("%q is not an address with a prefix length", printable(answer.Address))
 	case asked.IsValid() && p.Addr() != asked:
 		err = fmt.Errorf("it gave %s where %s was asked for", p.Addr(), asked)
 	default:
@@ -171,18 +169,7 @@ func (a *Allocator) RequestGateway(ctx context.Context, pool string, asked netip
 	return a.RequestAddress(ctx, pool, asked, map[string]string{keyRequestType: keyGateway})
 }
 
-// ReleaseAddress gives an address back.
+// ReleaseAddress undoes RequestAddress.
 func (a *Allocator) ReleaseAddress(ctx context.Context, pool string, addr netip.Addr) error {
-	return a.tell(ctx, "ReleaseAddress", struct{ PoolID, Address string }{pool, addr.String()})
-}
-
-// tell is call for what ends: what the plugin complains of is logged, as it has heard. ErrUnavailable or ErrNotFound if it
-// could not be told.
-func (a *Allocator) tell(ctx context.Context, method string, in any) error {
-	err := a.call(ctx, min(farewell, a.plugin.cfg.Patience), method, in, nil)
-	if refused(err) {
-		a.plugin.log.Warn("the plugin complains of an end", "method", method, "err", err)
-		return nil
-	}
-	return err
+	return a.plugin.notify(ctx, ipamDriver, "ReleaseAddress", struct{ PoolID, Address string }{pool, addr.String()})
 }

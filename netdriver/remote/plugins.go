@@ -1,9 +1,8 @@
-// Package remote has networks and addresses made by other programs: it speaks libnetwork's plugin protocol, JSON over HTTP,
-// to whatever has put a socket where docker looks for it.
+// Package remote is the client of libnetwork's network and IPAM plugins. It speaks their protocol, JSON over HTTP, and
+// discovers them where docker does.
 //
-// A plugin keeps books of its own. It is told of each network and endpoint once and asked to forget it once, so the
-// driver remembers what it has told; whoever starts a daemon anew has to say what an earlier one told (Adopt). All that
-// comes from a plugin is checked before it is used: it may say anything.
+// Plugins keep their own state and expect exactly one create and one delete per object, so the driver remembers what it
+// has created. A restarted daemon must restore that with Driver.Adopt. Every response is validated before use.
 package remote
 
 import (
@@ -34,22 +33,22 @@ const (
 	vendorDir = "/usr/lib/docker/plugins"
 )
 
-// SpecDirs are the folders of files that say where a plugin listens, those of the administrator first.
+// SpecDirs returns the directories of plugin spec files, in order of precedence.
 func SpecDirs() []string { return []string{specDir, vendorDir} }
 
-// Config is what New needs.
+// Config configures Plugins.
 type Config struct {
 	Log       *slog.Logger
-	Sockets   string   // folder of plugins' sockets
-	Specs     []string // folders of files that name their addresses
-	Sandboxes string   // the folder of all sandboxes, where endpoints are looked for
+	Sockets   string   // the directory of plugin sockets
+	Specs     []string // the directories of spec files
+	Sandboxes string   // the directory of all sandboxes, which is searched for endpoints
 	Patience  time.Duration
 }
 
-// patience is how long a plugin may take over one call, retries included: what docker's client gives it.
-const patience = 30 * time.Second
+// defaultTimeout is the time limit for one call, including retries. It is the same as in docker's client.
+const defaultTimeout = 30 * time.Second
 
-// Plugins are the programs that speak the protocol, by name.
+// Plugins is a registry of plugin clients by name.
 type Plugins struct {
 	cfg Config
 	log *slog.Logger
@@ -59,15 +58,15 @@ type Plugins struct {
 	drivers map[string]*Driver
 }
 
-// New looks for no plugin yet: each is called when it is needed first.
+// New returns an empty registry. Plugins are contacted on first use.
 func New(c Config) *Plugins {
 	if c.Patience == 0 {
-		c.Patience = patience
+		c.Patience = defaultTimeout
 	}
 	return &Plugins{cfg: c, log: c.Log.With("component", "plugins"), plugins: map[string]*plugin{}, drivers: map[string]*Driver{}}
 }
 
-// Driver gives the network driver of that name, whether or not its plugin is there now.
+// Driver returns the named network driver, whether or not its plugin is running.
 func (p *Plugins) Driver(name string) *Driver {
 	pl := p.plugin(name)
 	p.mu.Lock()
@@ -80,7 +79,7 @@ func (p *Plugins) Driver(name string) *Driver {
 	return d
 }
 
-// Drivers are the network drivers that have been asked for.
+// Drivers returns the drivers that Driver has returned so far.
 func (p *Plugins) Drivers() []*Driver {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +90,7 @@ func (p *Plugins) Drivers() []*Driver {
 	return out
 }
 
-// Allocator gives the address manager of that name, whether or not its plugin is there now.
+// Allocator returns the named IPAM driver, whether or not its plugin is running.
 func (p *Plugins) Allocator(name string) *Allocator { return &Allocator{plugin: p.plugin(name)} }
 
 func (p *Plugins) plugin(name string) *plugin {
@@ -105,33 +104,34 @@ func (p *Plugins) plugin(name string) *plugin {
 	return pl
 }
 
-// Present tells whether a plugin of that name can be found; ErrNotFound says where it was looked for. It is not called.
+// Present checks that a plugin has a socket or spec file, without contacting it. Otherwise it returns an ErrNotFound
+// that lists the places searched.
 func (p *Plugins) Present(name string) error {
 	_, err := locate(p.cfg, name)
 	return err
 }
 
-// place is where a plugin listens.
-type place struct {
-	network, addr string      // as net.Dial wants them
-	tls           *tls.Config // nil: in the clear
+// pluginAddr is where a plugin listens.
+type pluginAddr struct {
+	network, addr string      // for net.Dial
+	tls           *tls.Config // nil for plain HTTP
 }
 
-// String is what a user would write into a .spec file.
-func (p place) String() string { return p.network + "://" + p.addr }
+// String returns the address in .spec file form.
+func (p pluginAddr) String() string { return p.network + "://" + p.addr }
 
-// locate finds a plugin by docker's rules: NAME.sock or NAME/NAME.sock among the sockets, then NAME.spec and NAME.json, in
-// each folder or one of its own.
-func locate(c Config, name string) (place, error) {
+// locate finds a plugin by docker's rules: first NAME.sock, then NAME.spec and NAME.json. Each may also be in a
+// subdirectory NAME.
+func locate(c Config, name string) (pluginAddr, error) {
 	missing := fmt.Errorf("plugin %q not found: there is no socket %s and no %s.spec or %s.json in %s: %w",
 		name, filepath.Join(c.Sockets, name+".sock"), name, name, strings.Join(c.Specs, " or "), errdefs.ErrNotFound)
 	if !validName(name) {
-		return place{}, missing
+		return pluginAddr{}, missing
 	}
 
 	for _, p := range candidates(c.Sockets, name, ".sock") {
 		if fi, err := os.Stat(p); err == nil && fi.Mode()&os.ModeSocket != 0 {
-			return place{network: "unix", addr: p}, nil
+			return pluginAddr{network: "unix", addr: p}, nil
 		}
 	}
 
@@ -143,20 +143,20 @@ func locate(c Config, name string) (place, error) {
 					continue
 				}
 				if err != nil {
-					return place{}, fmt.Errorf("read where plugin %s listens: %w", name, err)
+					return pluginAddr{}, fmt.Errorf("read where plugin %s listens: %w", name, err)
 				}
 				at, err := parseSpec(text, ext == ".json")
 				if err != nil {
-					return place{}, fmt.Errorf("%s: %w", p, err)
+					return pluginAddr{}, fmt.Errorf("%s: %w", p, err)
 				}
 				return at, nil
 			}
 		}
 	}
-	return place{}, missing
+	return pluginAddr{}, missing
 }
 
-// validName keeps names inside their folders.
+// validName rejects names that could escape the plugin directories.
 func validName(name string) bool {
 	return name != "" && name[0] != '.' && len(name) < 128 && !strings.ContainsAny(name, "/\\\x00")
 }
@@ -165,7 +165,7 @@ func candidates(dir, name, ext string) []string {
 	return []string{filepath.Join(dir, name+ext), filepath.Join(dir, name, name+ext)}
 }
 
-// maxSpec bounds a file that says where a plugin listens, in bytes.
+// maxSpec limits the size of a spec file, in bytes.
 const maxSpec = 64 << 10
 
 func readSmall(path string) ([]byte, error) {
@@ -184,9 +184,9 @@ func readSmall(path string) ([]byte, error) {
 	return textfile.Decode(text)
 }
 
-// parseSpec reads an address alone, or docker's JSON of an address and how to trust it. As with docker, a JSON file
-// without a CAFile trusts whoever answers.
-func parseSpec(text []byte, isJSON bool) (place, error) {
+// parseSpec parses a .spec file, which holds a URL, or a .json file, which adds TLS settings. As in docker, the
+// server's certificate is not verified without a CAFile.
+func parseSpec(text []byte, isJSON bool) (pluginAddr, error) {
 	spec := struct {
 		Addr      string
 		TLSConfig struct {
@@ -198,31 +198,32 @@ func parseSpec(text []byte, isJSON bool) (place, error) {
 	if isJSON {
 		spec.Addr = ""
 		if err := textfile.JSON(text, &spec); err != nil {
-			return place{}, fmt.Errorf("no JSON that names an Addr: %w", err)
+			return pluginAddr{}, fmt.Errorf("no JSON that names an Addr: %w", err)
 		}
 	}
 
 	u, err := url.Parse(spec.Addr)
 	if err != nil {
-		return place{}, fmt.Errorf("address %q: %w", spec.Addr, err)
+		return pluginAddr{}, fmt.Errorf("address %q: %w", spec.Addr, err)
 	}
 
 	switch {
 	case u.Scheme == "unix" && u.Host == "" && filepath.IsAbs(u.Path):
-		return place{network: "unix", addr: u.Path}, nil
+		return pluginAddr{network: "unix", addr: u.Path}, nil
 	case (u.Scheme == "tcp" || u.Scheme == "http") && u.Host != "":
-		return place{network: "tcp", addr: u.Host}, nil
+		return pluginAddr{network: "tcp", addr: u.Host}, nil
 	case u.Scheme == "https" && u.Host != "":
 		c, err := tlsconfig.Client(tlsconfig.Options{
 			CAFile: spec.TLSConfig.CAFile, CertFile: spec.TLSConfig.CertFile, KeyFile: spec.TLSConfig.KeyFile,
 			InsecureSkipVerify: spec.TLSConfig.InsecureSkipVerify || spec.TLSConfig.CAFile == "",
 		})
-		return place{network: "tcp", addr: u.Host, tls: c}, err
+		return pluginAddr{network: "tcp", addr: u.Host, tls: c}, err
 	}
-	return place{}, fmt.Errorf("address %q: it must be unix:///PATH, tcp://HOST:PORT or https://HOST:PORT: %w", spec.Addr, errdefs.ErrInvalidArgument)
+	return pluginAddr{}, fmt.Errorf("address %q: it must be unix:///PATH, tcp://HOST:PORT or https://HOST:PORT: %w",
+		spec.Addr, errdefs.ErrInvalidArgument)
 }
 
-// sleep waits, unless ctx ends before.
+// sleep waits for d or until ctx ends.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

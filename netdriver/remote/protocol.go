@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Keys of the free-form options, docker's.
+// Docker's keys in the free-form options.
 const (
 	keyGeneric  = "com.docker.network.generic"
 	keyIPv4     = "com.docker.network.enable_ipv4"
@@ -27,11 +27,11 @@ const (
 	ScopeGlobal = "global"
 )
 
-// Capabilities are what a network driver says of itself when it is greeted.
+// Capabilities is a network driver's response to GetCapabilities.
 type Capabilities struct {
-	Scope             string // of its networks: this host's (local), or one for all hosts (global)
-	ConnectivityScope string // whether it connects hosts; empty: as Scope
-	GwAllocChecker    bool   // it wants to say whether a network needs a gateway address
+	Scope             string // whether its networks are per host (local) or cluster-wide (global)
+	ConnectivityScope string // global if it connects hosts; defaults to Scope
+	GwAllocChecker    bool   // it implements GwAllocCheck
 }
 
 func (c *Capabilities) check(name string) error {
@@ -46,7 +46,7 @@ func (c *Capabilities) check(name string) error {
 	return nil
 }
 
-// poolData is what a network driver is told of one subnet.
+// poolData describes a subnet to a network driver.
 type poolData struct {
 	AddressSpace string
 	Pool         string
@@ -66,7 +66,7 @@ type allocateNetwork struct {
 	IPv4Data, IPv6Data []poolData
 }
 
-// networkRef and endpointRef name what a call is about.
+// networkRef and endpointRef identify the subject of a call.
 type networkRef struct{ NetworkID string }
 
 type endpointRef struct{ NetworkID, EndpointID string }
@@ -103,7 +103,7 @@ type joined struct {
 	DisableGatewayService bool
 }
 
-// discovery tells of a node; the only kind there is has type 1.
+// discovery is the request of DiscoverNew and DiscoverDelete.
 type discovery struct {
 	DiscoveryType int
 	DiscoveryData struct {
@@ -114,7 +114,7 @@ type discovery struct {
 
 const nodeDiscovery = 1
 
-// space is the address space that a subnet without a plugin's is said to be of.
+// space returns a subnet's address space. Subnets of the built-in allocator get docker's default names.
 func space(s netdriver.Subnet, global bool) string {
 	switch {
 	case s.Space != "":
@@ -150,14 +150,14 @@ func pools(n netdriver.Network, global bool) (v4, v6 []poolData) {
 	return v4, v6
 }
 
-// networkOptions are what CreateNetwork and GwAllocCheck tell beside the subnets.
+// networkOptions returns the options for CreateNetwork and GwAllocCheck.
 func networkOptions(n netdriver.Network, v4, v6 bool) map[string]any {
 	generic := n.Options
 	if generic == nil {
 		generic = map[string]string{}
 	}
 	o := map[string]any{keyGeneric: generic, keyIPv6: v6}
-	if !v4 { // docker said nothing of it before version 28, and Calico's plugin refuses what it does not know
+	if !v4 { // only when needed: docker added the key in version 28, and Calico rejects unknown keys
 		o[keyIPv4] = false
 	}
 	if n.Internal {
@@ -166,7 +166,7 @@ func networkOptions(n netdriver.Network, v4, v6 bool) map[string]any {
 	return o
 }
 
-// portMapping and port are docker's own encoding: the protocol by IP's number of it.
+// portMapping and port use docker's encoding, in which Proto is the IP protocol number.
 type portMapping struct {
 	Proto       int
 	IP          string
@@ -178,7 +178,7 @@ type portMapping struct {
 
 type port struct{ Proto, Port int }
 
-// endpointOptions are what the user gave the endpoint, and its ports.
+// endpointOptions returns the user's endpoint options and the published ports.
 func endpointOptions(e netdriver.Endpoint) map[string]any {
 	numbers := map[string]int{"tcp": 6, "udp": 17, "sctp": 132} // IANA
 	ports, exposed := []portMapping{}, []port{}
@@ -198,21 +198,23 @@ func endpointOptions(e netdriver.Endpoint) map[string]any {
 	return o
 }
 
-// decided is what a plugin has decided about an endpoint.
-type decided struct {
+// choices holds the endpoint settings chosen by a plugin.
+type choices struct {
 	address, address6 netip.Prefix
 	mac               net.HardwareAddr
 	link              string // on the host; "" for none
 	name, prefix      string // in the sandbox; either may be empty
 	gateway, gateway6 netip.Addr
 	routes            []netdriver.Route
-	noGateway         bool // the sandbox shall get no way out from elsewhere
+	noGateway         bool // do not add a gateway endpoint to the sandbox
 }
 
-// takeInterface reads the answer to CreateEndpoint: a plugin may decide only what was left to it.
-func (d *decided) takeInterface(given, answer endpointInterface) (err error) {
+// parseInterface validates and stores the response to CreateEndpoint. A plugin may set only the fields left empty.
+func (d *choices) parseInterface(given, answer endpointInterface) (err error) {
 	for what, pair := range map[string][2]string{
-		"address": {given.Address, answer.Address}, "IPv6 address": {given.AddressIPv6, answer.AddressIPv6}, "MAC address": {given.MacAddress, answer.MacAddress},
+		"address":      {given.Address, answer.Address},
+		"IPv6 address": {given.AddressIPv6, answer.AddressIPv6},
+		"MAC address":  {given.MacAddress, answer.MacAddress},
 	} {
 		if pair[0] != "" && pair[1] != "" {
 			return fmt.Errorf("it modified the interface's %s: it was given %s and answered %q", what, pair[0], printable(pair[1]))
@@ -221,33 +223,33 @@ func (d *decided) takeInterface(given, answer endpointInterface) (err error) {
 
 	if answer.Address != "" {
 		if d.address, err = netip.ParsePrefix(answer.Address); err != nil || !d.address.Addr().Is4() {
-			return fmt.Errorf("its address %q is no IPv4 address with a length", printable(answer.Address))
+			return fmt.Errorf("its address %q is not an IPv4 address with a prefix length", printable(answer.Address))
 		}
 	}
 
 	if answer.AddressIPv6 != "" {
 		if d.address6, err = netip.ParsePrefix(answer.AddressIPv6); err != nil || !d.address6.Addr().Is6() || d.address6.Addr().Is4In6() {
-			return fmt.Errorf("its address %q is no IPv6 address with a length", printable(answer.AddressIPv6))
+			return fmt.Errorf("its address %q is not an IPv6 address with a prefix length", printable(answer.AddressIPv6))
 		}
 	}
 
 	if answer.MacAddress != "" {
 		if d.mac, err = net.ParseMAC(answer.MacAddress); err != nil || len(d.mac) != 6 || d.mac[0]&1 != 0 {
-			return fmt.Errorf("its MAC address %q is no unicast Ethernet address", printable(answer.MacAddress))
+			return fmt.Errorf("its MAC address %q is not a unicast Ethernet address", printable(answer.MacAddress))
 		}
 	}
 	return nil
 }
 
-// maxRoutes bounds what one endpoint may bring.
+// maxRoutes limits the static routes of one endpoint.
 const maxRoutes = 1024
 
-// takeJoin reads the answer to Join.
-func (d *decided) takeJoin(j joined) (err error) {
+// parseJoin validates and stores the response to Join.
+func (d *choices) parseJoin(j joined) (err error) {
 	d.link, d.name, d.prefix = j.InterfaceName.SrcName, j.InterfaceName.DstName, j.InterfaceName.DstPrefix
 	for _, name := range []string{d.link, d.name, d.prefix} {
 		if name != "" && !validLink(name) {
-			return fmt.Errorf("it names an interface %q, which none can be called", printable(name))
+			return fmt.Errorf("it names an interface %q, which is not a valid name", printable(name))
 		}
 	}
 
@@ -264,7 +266,7 @@ func (d *decided) takeJoin(j joined) (err error) {
 	for _, r := range j.StaticRoutes {
 		to, err := netip.ParsePrefix(r.Destination)
 		if err != nil || to.Addr().Is4In6() {
-			return fmt.Errorf("it wants a route to %q, which is no prefix", printable(r.Destination))
+			return fmt.Errorf("it wants a route to %q, which is not a prefix", printable(r.Destination))
 		}
 
 		out := netdriver.Route{To: to.Masked()}
@@ -272,7 +274,7 @@ func (d *decided) takeJoin(j joined) (err error) {
 		case r.RouteType == 0:
 			out.Via, err = netip.ParseAddr(r.NextHop)
 			if err != nil || out.Via.Zone() != "" || out.Via.Is6() != to.Addr().Is6() {
-				return fmt.Errorf("it wants a route to %s by %q, which is no address of that family", to, printable(r.NextHop))
+				return fmt.Errorf("it wants a route to %s by %q, which is not an address of that family", to, printable(r.NextHop))
 			}
 		case r.RouteType != 1:
 			return fmt.Errorf("it wants a route to %s of the type %d: there are 0 (by a next hop) and 1 (on the link)", to, r.RouteType)
@@ -286,8 +288,8 @@ func (d *decided) takeJoin(j joined) (err error) {
 	return nil
 }
 
-// dropIPv6 forgets the ways of a family that the interface does not speak. Calico's plugin names some for every endpoint.
-func (d *decided) dropIPv6() {
+// dropIPv6 removes the IPv6 gateway and routes. Calico returns them even for IPv4-only endpoints.
+func (d *choices) dropIPv6() {
 	d.gateway6 = netip.Addr{}
 	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool { return r.To.Addr().Is6() })
 }
@@ -298,22 +300,22 @@ func gateway(s string, v6 bool) (netip.Addr, error) {
 	}
 	a, err := netip.ParseAddr(s)
 	if err != nil || a.Is6() != v6 || a.Zone() != "" || a.IsUnspecified() {
-		return a, fmt.Errorf("its gateway %q is no address of its family", printable(s))
+		return a, fmt.Errorf("its gateway %q is not an address of its family", printable(s))
 	}
 	return a, nil
 }
 
-// maxLink is the longest name of an interface, in bytes (IFNAMSIZ less the zero).
+// maxLink is the maximum length of an interface name (IFNAMSIZ without the terminating zero).
 const maxLink = 15
 
 func validLink(s string) bool {
 	return len(s) <= maxLink && s != "." && s != ".." && s != "lo" && printable(s) == s && !strings.ContainsAny(s, "/: %")
 }
 
-// missingMethod tells whether a plugin lacks a method that it may lack.
+// missingMethod reports whether the plugin does not implement the method called.
 func missingMethod(err error) bool { return errors.Is(err, errNoMethod) }
 
-// invalidAnswer is a plugin's answer that cannot be followed.
+// invalidAnswer returns the error for a response that fails validation.
 func invalidAnswer(name, kind, method string, err error) error {
-	return fmt.Errorf("plugin %s answers %s.%s with what cannot be: %w", name, kind, method, err)
+	return fmt.Errorf("plugin %s answers %s.%s with an invalid value: %w", name, kind, method, err)
 }

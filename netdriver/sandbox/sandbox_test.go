@@ -67,7 +67,7 @@ func TestCreate(t *testing.T) {
 		t.Errorf("after Remove: %v, %v", ids, err)
 	}
 	if ids, err := sandbox.List(filepath.Join(dir, "none")); err != nil || ids != nil {
-		t.Errorf("no folder: %v, %v", ids, err)
+		t.Errorf("no directory: %v, %v", ids, err)
 	}
 }
 
@@ -151,9 +151,9 @@ func TestSharedFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// What `ip netns add` does: it makes the folder a mount point of its own only if it cannot share it as it is.
+	// What `ip netns add` does: it makes the directory a mount point of its own only if it cannot share it as it is.
 	if err := unix.Mount("", dir, "none", unix.MS_SHARED|unix.MS_REC, ""); err != nil {
-		t.Errorf("`ip netns add` would mount the folder over itself: %v", err)
+		t.Errorf("`ip netns add` would mount the directory over itself: %v", err)
 	}
 	if err := sandbox.Remove(s.Path); err != nil {
 		t.Error(err)
@@ -165,7 +165,7 @@ func TestSharedFolder(t *testing.T) {
 	}
 }
 
-// TestIPv6 plugs an endpoint with an IPv6 address in: the only one whose interface speaks it, and at once.
+// TestIPv6 checks that only an endpoint with an IPv6 address gets IPv6, and that it works at once.
 func TestIPv6(t *testing.T) {
 	netdrivertest.NewNS(t)
 	s := netdrivertest.NewSandbox(t, netdrivertest.Dir(t), "box")
@@ -223,7 +223,7 @@ func TestIPv6(t *testing.T) {
 	}
 }
 
-// TestLikeIDs plugs endpoints in whose IDs start alike.
+// TestLikeIDs attaches endpoints whose IDs have the same prefix.
 func TestLikeIDs(t *testing.T) {
 	netdrivertest.NewNS(t)
 	dir := netdrivertest.Dir(t)
@@ -240,16 +240,16 @@ func TestLikeIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	plug := func(id, box string) error {
+	attachTo := func(id, name string) error {
 		return sandbox.Attach(context.Background(), c, sandbox.Interface{
 			Endpoint: netdriver.Endpoint{ID: netdriver.EndpointID(id), Interface: "eth0"},
-			Sandbox:  netdrivertest.NewSandbox(t, dir, box), Bridge: br.Index, MTU: 1500,
+			Sandbox:  netdrivertest.NewSandbox(t, dir, name), Bridge: br.Index, MTU: 1500,
 		})
 	}
 
 	ids := []string{"0000000aaaaaaa", "0000000bbbbbbb"}
 	for i, id := range ids {
-		if err := plug(id, id); err != nil {
+		if err := attachTo(id, id); err != nil {
 			t.Fatal(i, err)
 		}
 	}
@@ -259,7 +259,7 @@ func TestLikeIDs(t *testing.T) {
 		t.Errorf("ports: %+v, %v", list, err)
 	}
 
-	if err := plug("0000000", "third"); !errdefs.IsAlreadyExists(err) {
+	if err := attachTo("0000000", "third"); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("no name is left: %v", err)
 	}
 	if err := sandbox.Detach(c, netdriver.EndpointID(ids[0])); err != nil {

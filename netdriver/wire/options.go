@@ -32,7 +32,8 @@ func (k Kind) parent(n netdriver.Network) (parent, error) {
 	case p.name == "lo":
 		return p, fmt.Errorf("loopback interface is not a valid %s parent link: %w", k.Type, errdefs.ErrInvalidArgument)
 	case len(p.name) > 15 || strings.ContainsAny(p.name, "/: \t\n"):
-		return p, fmt.Errorf("option %s: %q is not an interface of this host, give -o %s=eth0: %w", OptionParent, p.name, OptionParent, errdefs.ErrInvalidArgument)
+		return p, fmt.Errorf("option %s: %q is not an interface of this host, give -o %s=eth0: %w",
+			OptionParent, p.name, OptionParent, errdefs.ErrInvalidArgument)
 	}
 
 	if base, id, ok := strings.Cut(p.name, "."); ok {

@@ -60,17 +60,20 @@ func add(c *nl.Conn, n netdriver.Network, p parent) (nl.Link, error) {
 			base, err = c.Link(p.base)
 		}
 		if err != nil {
-			return nl.Link{}, fmt.Errorf("option %s: this host has no interface %q, see ip link: %w", OptionParent, p.name, errdefs.ErrInvalidArgument)
+			return nl.Link{}, fmt.Errorf("option %s: this host has no interface %q, see ip link: %w",
+				OptionParent, p.name, errdefs.ErrInvalidArgument)
 		}
 		err = c.AddVLAN(p.name, base.Index, p.vlan)
 	}
 
 	switch {
 	case errors.Is(err, syscall.EOPNOTSUPP) && p.dummy:
-		return nl.Link{}, fmt.Errorf("this machine's kernel lacks dummy interfaces (modprobe dummy), on which a network without a parent stands: give -o %s=eth0: %w",
+		return nl.Link{}, fmt.Errorf("this machine's kernel lacks dummy interfaces (modprobe dummy), "+
+			"on which a network without a parent stands: give -o %s=eth0: %w",
 			OptionParent, errdefs.ErrNotImplemented)
 	case errors.Is(err, syscall.EOPNOTSUPP):
-		return nl.Link{}, fmt.Errorf("option %s: this machine's kernel lacks VLANs (modprobe 8021q), so that %s cannot be made: %w", OptionParent, p.name, errdefs.ErrNotImplemented)
+		return nl.Link{}, fmt.Errorf("option %s: this machine's kernel lacks VLANs (modprobe 8021q), so that %s cannot be made: %w",
+			OptionParent, p.name, errdefs.ErrNotImplemented)
 	case err != nil:
 		return nl.Link{}, err
 	}

@@ -139,7 +139,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestPrune: what was made for networks that nobody knows any more goes.
+// TestPrune checks that the parents of unknown networks are removed.
 func TestPrune(t *testing.T) {
 	d := newDriver(t)
 	for name, remark := range map[string]string{"gone.7": alias([]string{"gone"}), "kept.7": alias([]string{"gone", "kept"}), "users.7": "mine"} {

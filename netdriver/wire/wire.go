@@ -201,7 +201,8 @@ func (d *Driver) device(c *nl.Conn, parent nl.Link, spec DeviceSpec, e netdriver
 
 	err = spec.Add(c, e.Interface, parent.Index, e.MAC, s.Path)
 	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EINVAL) {
-		return false, fmt.Errorf("%s takes no %s of this kind: it may be a bridge's port, a passthru endpoint may have it, or it has macvlan and ipvlan endpoints at once: %w",
+		return false, fmt.Errorf("%s takes no %s of this kind: it may be a bridge's port, a passthru endpoint may have it, "+
+			"or it has macvlan and ipvlan endpoints at once: %w",
 			parent.Name, d.kind.Type, errors.Join(err, errdefs.ErrConflict))
 	}
 	if err != nil {

@@ -411,8 +411,8 @@ func TestRemoteFailures(t *testing.T) {
 	for _, a := range []struct{ method, answer, sentence string }{
 		{"NetworkDriver.CreateEndpoint", `{"Interface":{"Address":"10.77.0.99/24"}}`, `it modified the interface's address: it was given 10.77.0.2/24 and answered "10.77.0.99/24"`},
 		{"NetworkDriver.Join", `{"InterfaceName":{"SrcName":"nosuch0","DstPrefix":"eth"}}`, `it names the interface nosuch0, which this host does not have`},
-		{"NetworkDriver.Join", `{"InterfaceName":{"SrcName":"a/b"}}`, `it names an interface "a/b", which none can be called`},
-		{"NetworkDriver.Join", `{"Gateway":"here"}`, `its gateway "here" is no address of its family`},
+		{"NetworkDriver.Join", `{"InterfaceName":{"SrcName":"a/b"}}`, `it names an interface "a/b", which is not a valid name`},
+		{"NetworkDriver.Join", `{"Gateway":"here"}`, `its gateway "here" is not an address of its family`},
 		{"NetworkDriver.Join", `{"StaticRoutes":[{"Destination":"10.0.0.0/8","RouteType":2}]}`, `of the type 2`},
 	} {
 		p.set(plugin.Options{Answer: map[string]json.RawMessage{a.method: json.RawMessage(a.answer)}})

@@ -50,12 +50,12 @@ func FuzzQuick(f *testing.F) {
 
 	view := View{Zones: append(zones(), NewZone("crowd", []Host{many})), Ndots: -1, Suffix: "minictl"}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, ok := parsePlain(b)
+		q, ok := parseSimple(b)
 		if !ok {
 			return
 		}
 
-		fast, ok := view.quick(nil, b, q)
+		fast, ok := view.fastAnswer(nil, b, q)
 		if !ok {
 			return
 		}
@@ -77,7 +77,7 @@ func FuzzQuick(f *testing.F) {
 
 // The plain questions of a client take the short way, and others do not. A change that sends them the long way would
 // pass every other test.
-func TestQuickTakesPlainQuestions(t *testing.T) {
+func TestFastPathTakesSimpleQueries(t *testing.T) {
 	view := View{Zones: zones(), Ndots: -1}
 	for _, c := range []struct {
 		what string
@@ -93,9 +93,9 @@ func TestQuickTakesPlainQuestions(t *testing.T) {
 		{"a strange letter", question("b\\.box.", dns.TypeA), false},
 	} {
 		b := packed(t, c.q)
-		q, ok := parsePlain(b)
+		q, ok := parseSimple(b)
 		if ok {
-			_, ok = view.quick(nil, b, q)
+			_, ok = view.fastAnswer(nil, b, q)
 		}
 		if ok != c.want {
 			t.Errorf("%s: answered the short way %v, want %v", c.what, ok, c.want)
@@ -105,7 +105,7 @@ func TestQuickTakesPlainQuestions(t *testing.T) {
 
 // A Server's own socket answers plain questions, and gives the library the rest; one that is bound to every address is left
 // to the library.
-func TestQuickConn(t *testing.T) {
+func TestFastConn(t *testing.T) {
 	s := NewServer(quiet())
 	defer s.Close()
 
@@ -115,7 +115,7 @@ func TestQuickConn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer wild.Close()
-	if s.quicken(wild, new(pace), view) != wild {
+	if s.withFastPath(wild, new(throttle), view) != wild {
 		t.Error("a socket of every address would answer from another than was asked")
 	}
 
@@ -124,7 +124,7 @@ func TestQuickConn(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	conn := s.quicken(udp, new(pace), view)
+	conn := s.withFastPath(udp, new(throttle), view)
 	defer conn.Close()
 
 	c, err := net.Dial("udp", udp.LocalAddr().String())

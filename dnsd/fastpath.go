@@ -11,21 +11,21 @@ import (
 	"github.com/miekg/dns"
 )
 
-// quickConn is a container's UDP socket that answers by itself what most queries ask: an address of a name that is
-// known. A query of that kind costs two system calls and a look-up; unpacked into records, in a goroutine of its own, it
-// would cost several times as much. All others are what ReadFrom gives.
-type quickConn struct {
+// fastConn wraps a container's UDP socket and answers the most common queries inline: A and AAAA for a known name. That
+// takes two system calls and a lookup, several times less than unpacking the message in a new goroutine. ReadFrom
+// returns all other queries.
+type fastConn struct {
 	*net.UDPConn
-	log     *slog.Logger
-	view    func() View
-	queries *atomic.Uint64
-	pace    *pace
-	out     []byte
+	log      *slog.Logger
+	view     func() View
+	queries  *atomic.Uint64
+	throttle *throttle
+	out      []byte
 }
 
-// quicken puts a quickConn in front of a socket. One that is bound to every address keeps to the library, which answers
-// from the address that was asked.
-func (s *Server) quicken(pc net.PacketConn, p *pace, view func() View) net.PacketConn {
+// withFastPath wraps a socket in a fastConn. A wildcard socket is left to the library, which sends each response from
+// the address that was queried.
+func (s *Server) withFastPath(pc net.PacketConn, p *throttle, view func() View) net.PacketConn {
 	udp, ok := pc.(*net.UDPConn)
 	if !ok {
 		return pc
@@ -33,21 +33,21 @@ func (s *Server) quicken(pc net.PacketConn, p *pace, view func() View) net.Packe
 	if local, ok := udp.LocalAddr().(*net.UDPAddr); !ok || local.IP.IsUnspecified() {
 		return pc
 	}
-	return &quickConn{UDPConn: udp, log: s.log, view: view, queries: &s.queries, pace: p}
+	return &fastConn{UDPConn: udp, log: s.log, view: view, queries: &s.queries, throttle: p}
 }
 
-// ReadFrom gives the next query that is not answered here. One goroutine at a time may call it.
-func (c *quickConn) ReadFrom(b []byte) (int, net.Addr, error) {
+// ReadFrom returns the next query that the fast path does not answer. It is not safe for concurrent use.
+func (c *fastConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	for {
-		c.pace.wait()
+		c.throttle.wait()
 		n, from, err := c.ReadFromUDPAddrPort(b)
 		if err != nil {
 			return 0, nil, err
 		}
 
-		q, ok := parsePlain(b[:n])
+		q, ok := parseSimple(b[:n])
 		if ok {
-			c.out, ok = c.view().quick(c.out[:0], b[:n], q)
+			c.out, ok = c.view().fastAnswer(c.out[:0], b[:n], q)
 		}
 		if !ok {
 			return n, net.UDPAddrFromAddrPort(from), nil
@@ -60,14 +60,14 @@ func (c *quickConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	}
 }
 
-// plain is a query that asks for an address and carries nothing unusual.
-type plain struct {
+// simpleQuery is an A or AAAA query without unusual flags or options.
+type simpleQuery struct {
 	name   string // as asked, without the last dot
 	end    int    // of the question, in bytes from the message's start
 	qtype  uint16
 	opt    bool // asked with EDNS0
-	secure bool // its DO bit
-	size   int  // the asker takes, in bytes
+	secure bool // the DO bit
+	size   int  // of the largest response that the client accepts
 }
 
 // The sizes of RFC 1035 section 4.1 and RFC 6891 section 6.1.2, in bytes.
@@ -78,20 +78,20 @@ const (
 	optLen     = 11
 )
 
-// parsePlain reads such a query. ok is false for any other packet, well-formed or not.
-func parsePlain(b []byte) (q plain, ok bool) {
+// parseSimple parses a simpleQuery. ok is false for any other packet, well-formed or not.
+func parseSimple(b []byte) (q simpleQuery, ok bool) {
 	// Not a response, the standard opcode, one question, no records but the OPT.
 	if len(b) < headerLen || b[2]&0xf8 != 0 || binary.BigEndian.Uint16(b[4:]) != 1 ||
 		binary.BigEndian.Uint32(b[6:]) != 0 || b[10] != 0 || b[11] > 1 {
 		return q, false
 	}
 
-	name, at, ok := plainName(b, headerLen)
+	name, at, ok := simpleName(b, headerLen)
 	if !ok || len(b) < at+4 || binary.BigEndian.Uint16(b[at+2:]) != dns.ClassINET {
 		return q, false
 	}
 
-	q = plain{name: name, end: at + 4, qtype: binary.BigEndian.Uint16(b[at:]), size: dns.MinMsgSize}
+	q = simpleQuery{name: name, end: at + 4, qtype: binary.BigEndian.Uint16(b[at:]), size: dns.MinMsgSize}
 	if q.qtype != dns.TypeA && q.qtype != dns.TypeAAAA {
 		return q, false
 	}
@@ -99,7 +99,7 @@ func parsePlain(b []byte) (q plain, ok bool) {
 		return q, len(b) == q.end
 	}
 
-	// The root's name, the type, the asker's size, the extended code, version 0, flags, no options.
+	// The OPT record must have the root name, version 0 and no options.
 	o := b[q.end:]
 	if len(o) != optLen || o[0] != 0 || binary.BigEndian.Uint16(o[1:]) != dns.TypeOPT || o[6] != 0 || binary.BigEndian.Uint16(o[9:]) != 0 {
 		return q, false
@@ -109,8 +109,8 @@ func parsePlain(b []byte) (q plain, ok bool) {
 	return q, true
 }
 
-// plainName reads a name of letters, digits, - and _, which is spelled in text as it is in the packet.
-func plainName(b []byte, from int) (name string, end int, ok bool) {
+// simpleName parses an uncompressed name of letters, digits, - and _, which needs no escaping.
+func simpleName(b []byte, from int) (name string, end int, ok bool) {
 	var text [maxNameLen]byte
 	n, at := 0, from
 	for at < len(b) && b[at] != 0 {
@@ -135,9 +135,9 @@ func plainName(b []byte, from int) (name string, end int, ok bool) {
 	return string(text[:n-1]), at + 1, true
 }
 
-// quick appends the answer to a plain query, the same that the longer way gives. ok is false when the name is not known,
-// or the answer does not fit.
-func (v View) quick(out, query []byte, q plain) (answer []byte, ok bool) {
+// fastAnswer appends the same response that the slow path would give. ok is false if the name is unknown or the
+// response is too large.
+func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bool) {
 	name, _ := v.strip(q.name)
 	e, known := lookup(v.Zones, name)
 	addrs := e.v4
@@ -148,12 +148,13 @@ func (v View) quick(out, query []byte, q plain) (answer []byte, ok bool) {
 		return out, false
 	}
 
-	// RFC 1035 section 4.1.1: the ID, the flags RD and CD as asked, QR and RA set.
+	// Copy the ID and the RD and CD flags, and set QR and RA (RFC 1035 section 4.1.1).
 	const qr, rd, ra, cd = 0x80, 0x01, 0x80, 0x10
 	out = append(out, query[0], query[1], qr|query[2]&rd, ra|query[3]&cd, 0, 1)
 	out = binary.BigEndian.AppendUint16(out, uint16(len(addrs)))
 	out = append(out, 0, 0, 0, query[11])
 	out = append(out, query[headerLen:q.end]...)
+
 	if n := len(addrs); n > 0 {
 		first := rand.IntN(n)
 		for i := range n {
@@ -170,7 +171,7 @@ func (v View) quick(out, query []byte, q plain) (answer []byte, ok bool) {
 	return out, len(out) <= q.size
 }
 
-// appendAddress adds a record whose name is the question's (RFC 1035 section 4.1.4: a pointer to it).
+// appendAddress appends a record whose name is a compression pointer to the question (RFC 1035 section 4.1.4).
 func appendAddress(out []byte, rrtype uint16, a netip.Addr) []byte {
 	out = append(out, 0xc0, headerLen, 0, byte(rrtype), 0, dns.ClassINET, 0, 0, 0, ttl)
 	if rrtype == dns.TypeA {
