@@ -72,17 +72,17 @@ func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, envi
 	began := time.Now()
 	err := cmd.Run()
 	name, command := filepath.Base(path), commandOf(cmd.Env)
-	r.log.Debug("ran a CNI plugin", "plugin", name, "command", command, "took", time.Since(began), "stderr", stderr.String(), "err", err)
+	r.log.Debug("ran a CNI plugin", "plugin", name, "command", command, "took", time.Since(began), "stderr", stderr.buf.String(), "err", err)
 
 	switch {
 	case ctx.Err() != nil:
 		return nil, &pluginError{plugin: name, command: command, err: context.Cause(ctx)}
 	case err != nil:
-		return nil, failed(name, command, stdout.Bytes(), stderr.String(), err)
+		return nil, failed(name, command, stdout.buf.Bytes(), stderr.buf.String(), err)
 	case stdout.more:
 		return nil, &pluginError{plugin: name, command: command, err: fmt.Errorf("it says more than %d bytes", maxOutput)}
 	}
-	return stdout.Bytes(), nil
+	return stdout.buf.Bytes(), nil
 }
 
 // pluginEnv reduces libcni's environment to PATH and the CNI variables.
@@ -112,15 +112,15 @@ func commandOf(environ []string) string {
 
 // limited keeps the first maxOutput bytes.
 type limited struct {
-	bytes.Buffer
+	buf  bytes.Buffer // not embedded: io.Copy would call its ReadFrom and bypass Write
 	more bool
 }
 
 // Write discards the excess instead of failing, so that the plugin never blocks.
 func (l *limited) Write(b []byte) (int, error) {
-	keep := b[:min(len(b), maxOutput-l.Len())]
+	keep := b[:min(len(b), maxOutput-l.buf.Len())]
 	l.more = l.more || len(keep) < len(b)
-	l.Buffer.Write(keep)
+	l.buf.Write(keep)
 	return len(b), nil
 }
 
