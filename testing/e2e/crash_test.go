@@ -114,7 +114,7 @@ func steps(t *testing.T, dir string) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, m := range regexp.MustCompile(`\b(?:step|Step|reach)\("([a-z-]+)"`).FindAllSubmatch(b, -1) {
+		for _, m := range regexp.MustCompile(`\b(?:step|Step|reach|Reach)\("([a-z-]+)"`).FindAllSubmatch(b, -1) {
 			out = append(out, string(m[1]))
 		}
 	}

@@ -46,13 +46,22 @@ func localAddress(s, flag string) (netip.AddrPort, error) {
 		s, port = name, uint16(n)
 	}
 
+	a, err := interfaceAddress(s, flag)
+	if err != nil {
+		return none, err
+	}
+	return netip.AddrPortFrom(a, port), nil
+}
+
+// interfaceAddress returns the one address of the interface named s: its IPv4 address or, without any, its IPv6 address.
+func interfaceAddress(s, flag string) (netip.Addr, error) {
 	ifc, err := net.InterfaceByName(s)
 	if err != nil {
-		return none, apierror.Invalid("%s %s is neither an address nor an interface of this host; its interfaces are %s", flag, s, interfaceNames())
+		return netip.Addr{}, apierror.Invalid("%s %s is neither an address nor an interface of this host; its interfaces are %s", flag, s, interfaceNames())
 	}
 	addrs, err := ifc.Addrs()
 	if err != nil {
-		return none, fmt.Errorf("list the addresses of %s: %w", s, err)
+		return netip.Addr{}, fmt.Errorf("list the addresses of %s: %w", s, err)
 	}
 
 	var v4, v6 []netip.Addr
@@ -72,11 +81,11 @@ func localAddress(s, flag string) (netip.AddrPort, error) {
 	}
 	switch len(v4) {
 	case 1:
-		return netip.AddrPortFrom(v4[0], port), nil
+		return v4[0], nil
 	case 0:
-		return none, apierror.Invalid("interface %s has no address: give %s an address", s, flag)
+		return netip.Addr{}, apierror.Invalid("interface %s has no address: give %s an address", s, flag)
 	}
-	return none, apierror.Invalid("interface %s has several addresses (%v): give %s one of them", s, v4, flag)
+	return netip.Addr{}, apierror.Invalid("interface %s has several addresses (%v): give %s one of them", s, v4, flag)
 }
 
 // onlyAddress returns the IPv4 address of a host that has but one, as on a network without a way out; "" otherwise. The bridges of

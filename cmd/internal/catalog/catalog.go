@@ -19,15 +19,15 @@ import (
 const (
 	// KeyNetwork is where a global network's record lies, by its ID.
 	KeyNetwork = "network/"
-	// KeyNetworks is written by every creation and removal of a network: a transaction on the condition of its revision has
-	// seen all networks that there are.
+	// KeyNetworks is written by every creation and removal of a network.
+	// A transaction that is conditional on its revision has therefore seen all networks.
 	KeyNetworks = "networks"
 )
 
-// Cluster is where global networks are decided on.
+// Cluster stores the global networks.
 type Cluster interface {
 	Store() store.Store
-	// Deciding returns a context for questions to the store that ends when it is clear that nobody answers them.
+	// Deciding returns a context for requests to the store. It ends once it is clear that there is no leader.
 	Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 }
 
@@ -35,11 +35,11 @@ type Cluster interface {
 type Config struct {
 	State   *state.DB
 	Cluster Cluster
-	// Undecided words an error of the cluster's: who is missing, and what to do.
+	// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do.
 	Undecided func(what string, err error) error
 }
 
-// Catalog finds networks. Records never change: another one takes a record's place.
+// Catalog finds networks. Records are immutable: a change replaces the record.
 type Catalog struct {
 	cfg Config
 
@@ -57,7 +57,7 @@ func (c *Catalog) Restore() error {
 	return state.Each(c.cfg.State, state.Networks, func(n Network) { c.local[n.ID] = &n })
 }
 
-// Keep writes a local network down.
+// Keep stores a local network.
 func (c *Catalog) Keep(n *Network) error {
 	if err := c.cfg.State.Add(state.Networks, n.ID, n); err != nil {
 		return fmt.Errorf("keep network %s: %w", n.Name, err)
@@ -97,8 +97,8 @@ func (c *Catalog) LocalByID(id string) *Network {
 	return c.local[id]
 }
 
-// Global returns the cluster's networks and the revision of the store that they are from: as the cluster has decided (fresh), or
-// as far as this host knows.
+// Global returns the cluster's networks and the store's revision: from the leader if fresh, else from this host's
+// replica.
 func (c *Catalog) Global(ctx context.Context, fresh bool) ([]*Network, store.Revision, error) {
 	pairs, rev, err := c.cfg.Cluster.Store().Range(ctx, KeyNetwork, fresh)
 	if err != nil {
@@ -132,7 +132,7 @@ func (c *Catalog) Generation(ctx context.Context) (store.Cond, error) {
 	return store.Cond{Key: KeyNetworks, Rev: p.Rev}, err
 }
 
-// Find resolves what a user calls a network: its full ID, its name, or an unambiguous start of its ID.
+// Find resolves a reference to a network: its full ID, its name, or a unique prefix of its ID.
 func (c *Catalog) Find(ctx context.Context, ref string) (n *Network, err error) {
 	err = c.Look(ctx, func(all []*Network) (err error) {
 		n, err = Pick(all, ref)

@@ -11,14 +11,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// freshTimeout bounds how long a look-up waits for what the cluster has decided and this host has not heard yet.
+// freshTimeout bounds how long a look-up waits for this host's replica to catch up.
 const freshTimeout = time.Second
 
-// freshPoll is how often a replica that lags is looked at meanwhile.
+// freshPoll is how often the replica is checked meanwhile.
 const freshPoll = 5 * time.Millisecond
 
-// Look calls look with all networks. If look misses one, it is called again with all that the leader knows: a daemon that has
-// just been started may lag behind what it had itself decided a moment before.
+// Look calls look with all networks. If that returns a not-found error, it is called again once the replica has caught
+// up.
+// A daemon that has just started may lag even behind its own last writes.
 func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) error {
 	all, err := c.All(ctx)
 	if err != nil {
@@ -49,7 +50,7 @@ func (u *Unconfirmed) Error() string { return u.Undecided.Error() }
 // Unwrap returns the class: as far as this host knows, there is no such network.
 func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
 
-// Refresh waits until this host knows all networks that are decided. It fails if no leader answers in time.
+// Refresh waits until this host's replica has all committed networks. It fails if no leader answers in time.
 func (c *Catalog) Refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()

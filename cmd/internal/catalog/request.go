@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// CheckScope refuses another scope than the driver's.
+// CheckScope refuses a scope other than the driver's.
 func (n *Network) CheckScope(asked string) error {
 	if asked == "" || asked == n.Scope || asked == ScopeSwarm && n.Global() {
 		return nil
@@ -20,8 +20,8 @@ func (n *Network) CheckScope(asked string) error {
 	return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
 }
 
-// SetIPAM takes over the families and subnets that the user asked for. A subnet of IPv6 asks for IPv6, unless IPv6 was
-// refused: nothing that was asked for is left out in silence.
+// SetIPAM copies the requested families and subnets. An IPv6 subnet enables IPv6, and is an error if IPv6 was disabled
+// explicitly.
 func (n *Network) SetIPAM(req network.CreateRequest) error {
 	if n.CNI() {
 		return n.checkCNI(req)
@@ -58,7 +58,7 @@ func (n *Network) SetIPAM(req network.CreateRequest) error {
 	return nil
 }
 
-// checkCNI refuses what the configuration of CNI plugins has to say.
+// checkCNI refuses settings that belong in the CNI configuration.
 func (n *Network) checkCNI(req network.CreateRequest) error {
 	asked := map[string]bool{
 		"--internal": req.Internal, "--ipv6": req.EnableIPv6 != nil && *req.EnableIPv6, "--ipv4=false": req.EnableIPv4 != nil && !*req.EnableIPv4,
@@ -82,7 +82,7 @@ func (n *Network) checkCNI(req network.CreateRequest) error {
 	return nil
 }
 
-// addSubnet adds one subnet of a request; chosen6 tells that the request says whether there is IPv6.
+// addSubnet adds one subnet of a request. chosen6 is whether the request enables or disables IPv6 explicitly.
 func (n *Network) addSubnet(c network.IPAMConfig, chosen6 bool) error {
 	if !c.Subnet.IsValid() {
 		if c.Gateway.IsValid() || c.IPRange.IsValid() || len(c.AuxAddress) > 0 {
@@ -121,7 +121,7 @@ func (n *Network) addSubnet(c network.IPAMConfig, chosen6 bool) error {
 	return nil
 }
 
-// OnlySize reports whether a prefix says no more than how large a subnet is to be: 0.0.0.0/22, ::/80.
+// OnlySize reports whether a prefix requests just a size, such as 0.0.0.0/22 or ::/80.
 func OnlySize(p netip.Prefix) bool { return p.Addr().IsUnspecified() && p.Bits() > 0 }
 
 // AnySize returns the request for a subnet of a family, whatever its size.
@@ -137,7 +137,7 @@ func (n *Network) SortSubnets() {
 	slices.SortStableFunc(n.Subnets, func(a, b netdriver.Subnet) int { return a.Prefix.Addr().BitLen() - b.Prefix.Addr().BitLen() })
 }
 
-// DropGateways removes the gateways, of the given families, that nobody asked for.
+// DropGateways removes the automatically chosen gateways of the given families.
 func (n *Network) DropGateways(v4, v6 bool) {
 	for i, s := range n.Subnets {
 		if is6 := s.Prefix.Addr().Is6(); (is6 && v6 || !is6 && v4) && !slices.Contains(n.gateways, s.Gateway) {

@@ -24,11 +24,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	h, o, keeper := d.host, d.newOverview(), control.NewKeeper(d.services, d.cluster)
 	webPage := page.New(d.page(o))
 
-	backends := apiOf(h, d.survey, d.log)
-	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{h.Members, keeper}
-	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
-	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.services, d.services, d.services, taskLogs(d.cluster)
-	handler := api.New(backends)
+	handler := d.newAPI(o, webPage, keeper)
 
 	listeners, err := listen(d.cfg, d.log)
 	if err != nil {
@@ -101,6 +97,14 @@ func (d *daemon) serve(ctx context.Context) error {
 		d.log.Info("stopped; containers go on")
 	}
 	return errors.Join(err, removePidfile(d.cfg.Pidfile))
+}
+
+func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *control.Keeper) http.Handler {
+	backends := apiOf(d.host, d.survey, d.log)
+	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
+	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
+	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.services, d.services, d.services, taskLogs(d.cluster)
+	return api.New(backends)
 }
 
 // serveWeb serves the read-only page on loopback. If its port is taken, the daemon warns and starts anyway.

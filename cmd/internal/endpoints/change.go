@@ -160,18 +160,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		ep.Ports = ports
 	}
 
-	var changed []int
-	for _, loses := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
-		for i := range r.now {
-			now, then := &r.now[i], &was[i]
-			less := then.Default && !now.Default || then.Default6 && !now.Default6 || len(then.Ports) > len(now.Ports)
-			more := !then.Default && now.Default || !then.Default6 && now.Default6 || len(then.Ports) < len(now.Ports)
-			if loses && less || !loses && !less && more {
-				changed = append(changed, i)
-			}
-		}
-	}
-
+	changed := gatewayChanges(was, r.now)
 	if len(changed) == 0 {
 		return nil
 	}
@@ -189,6 +178,22 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		}
 	}
 	return nil
+}
+
+// gatewayChanges returns the indexes of the endpoints whose default routes or ports differ, in the order to apply them.
+func gatewayChanges(was, is []state.Endpoint) []int {
+	var changed []int
+	for _, loses := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
+		for i := range is {
+			now, then := &is[i], &was[i]
+			less := then.Default && !now.Default || then.Default6 && !now.Default6 || len(then.Ports) > len(now.Ports)
+			more := !then.Default && now.Default || !then.Default6 && now.Default6 || len(then.Ports) < len(now.Ports)
+			if loses && less || !loses && !less && more {
+				changed = append(changed, i)
+			}
+		}
+	}
+	return changed
 }
 
 // after returns the endpoints that remain when the change is finished.

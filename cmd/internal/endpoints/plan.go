@@ -20,17 +20,16 @@ import (
 
 // endpointPlan is the desired state of one endpoint.
 type endpointPlan struct {
-	network *catalog.Network
-	key     string // of Spec.Networks; empty: the gateway bridge
-	set     *network.EndpointSettings
-	iface   string
-	// gateway and gateway6: the endpoint provides that family's default route. publishes: it gets the container's
-	// ports.
-	gateway, gateway6, publishes bool
-	ports                        []portmap.Request
-	// byPlugin: a libnetwork plugin chooses the endpoint's gateway. have is the existing endpoint, or nil.
-	byPlugin bool
-	have     *state.Endpoint
+	network   *catalog.Network
+	key       string // of Spec.Networks; empty: the gateway bridge
+	set       *network.EndpointSettings
+	iface     string
+	gateway   bool // it provides the IPv4 default route
+	gateway6  bool // the same for IPv6
+	publishes bool // it gets the container's ports
+	ports     []portmap.Request
+	byPlugin  bool            // a libnetwork plugin chooses its gateway
+	have      *state.Endpoint // the existing endpoint, or nil
 }
 
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
@@ -53,6 +52,31 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		return nil, err
 	}
 
+	out, err := e.requested(spec, all, have)
+	if err != nil {
+		return nil, err
+	}
+
+	if needsGatewayBridge(out) {
+		v6 := slices.ContainsFunc(out, func(p endpointPlan) bool { return !p.network.Internal && p.network.Has(true) })
+		gw, err := e.cfg.Networks.GatewayBridge(ctx, all, v6)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, endpointPlan{network: gw})
+	}
+
+	published, err := ports.Requests(spec)
+	if err != nil {
+		return nil, err
+	}
+
+	assignGateways(out, published)
+	return out, nameInterfaces(out, have)
+}
+
+// requested returns a plan for each of the spec's networks.
+func (e *Endpoints) requested(spec *container.Spec, all []*catalog.Network, have []state.Endpoint) ([]endpointPlan, error) {
 	var out []endpointPlan
 	for _, key := range spec.NetworkOrder {
 		n, err := catalog.Pick(all, key)
@@ -74,35 +98,25 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		}
 		out = append(out, p)
 	}
+	return out, nil
+}
 
-	if needsGatewayBridge(out) {
-		gw, err := e.cfg.Networks.GatewayBridge(ctx, all, slices.ContainsFunc(out, func(p endpointPlan) bool { return !p.network.Internal && p.network.Has(true) }))
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, endpointPlan{network: gw})
-	}
-
-	ports, err := ports.Requests(spec)
-	if err != nil {
-		return nil, err
-	}
-
-	via, via6 := gatewayOf(out, false), gatewayOf(out, true)
-	if at := slices.IndexFunc(out, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
+// assignGateways chooses the endpoint of each family's default route. The ports follow IPv4's, or IPv6's if there is none.
+func assignGateways(plans []endpointPlan, published []portmap.Request) {
+	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
+	if at := slices.IndexFunc(plans, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
 		via, via6 = at, at
 	}
 	if via >= 0 {
-		out[via].gateway = true
+		plans[via].gateway = true
 	}
 	if via6 >= 0 {
-		out[via6].gateway6 = true
+		plans[via6].gateway6 = true
 	}
 
 	if i := cmp.Or(via+1, via6+1) - 1; i >= 0 {
-		out[i].publishes, out[i].ports = true, ports
+		plans[i].publishes, plans[i].ports = true, published
 	}
-	return out, nameInterfaces(out, have)
 }
 
 // hasGateway reports whether the endpoint can provide a default route.

@@ -22,7 +22,9 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	failpoint.Reach("leave")
 	e.cfg.Serving.Exited(ctx, c)
 	failpoint.Reach("leave-told")
-	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI } // plugins look for the interface that they made
+
+	// One call removes several interfaces faster than their drivers would. But CNI plugins expect to find theirs.
+	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI }
 	if len(status.Endpoints) > 1 && !slices.ContainsFunc(status.Endpoints, byCNI) {
 		e.unplugging.RLock()
 		defer e.unplugging.RUnlock()

@@ -58,6 +58,20 @@ func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateO
 	}
 	defer c.Op.Unlock()
 
+	if err := e.create(ctx, c, spec); err != nil {
+		return resp, err
+	}
+
+	e.event(c, events.ActionCreate)
+	warnings = append(warnings, oci.Warnings(spec.HostConfig)...)
+	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {
+		warnings = append(warnings, odd)
+	}
+	return mobycontainer.CreateResponse{ID: c.ID, Warnings: warnings}, nil
+}
+
+// create gives a new container its volumes, addresses, directory, snapshot and record, or removes it again. c.Op must be held.
+func (e *Engine) create(ctx context.Context, c *inventory.Container, spec *container.Spec) (err error) {
 	var u undo.Steps
 	u.Add(func(context.Context) {
 		e.cfg.Containers.Remove(c)
@@ -70,43 +84,38 @@ func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateO
 	}()
 
 	if err := e.cfg.Volumes.Take(spec, &u); err != nil {
-		return resp, err
+		return err
 	}
 
 	for _, key := range spec.NetworkOrder {
 		if err := e.cfg.Leases.Request(ctx, spec, key, &u); err != nil {
-			return resp, err
+			return err
 		}
 	}
 
 	if err := failpoint.Step("create-claim"); err != nil {
-		return resp, err
+		return err
 	}
+
 	u.Add(func(context.Context) { _ = os.RemoveAll(e.cfg.Containers.Dir(c.ID)) })
-
 	if err := os.MkdirAll(e.cfg.Containers.Dir(c.ID), 0o710); err != nil {
-		return resp, fmt.Errorf("make container's folder: %w", err)
+		return fmt.Errorf("make container's directory: %w", err)
 	}
-	u.Add(func(ctx context.Context) { _ = e.cfg.Runtime.Remove(ctx, c.ID) })
 
-	if err := errors.Join(failpoint.Step("create-snapshot"), e.cfg.Runtime.Create(ctx, c.ID, img.ID, map[string]string{"minictl/name": spec.Name})); err != nil {
-		return resp, err
+	labels := map[string]string{"minictl/name": spec.Name}
+	u.Add(func(ctx context.Context) { _ = e.cfg.Runtime.Remove(ctx, c.ID) })
+	if err := errors.Join(failpoint.Step("create-snapshot"), e.cfg.Runtime.Create(ctx, c.ID, spec.ImageID, labels)); err != nil {
+		return err
 	}
 	if err := errors.Join(failpoint.Step("create-volumes"), e.cfg.Volumes.Fill(ctx, spec)); err != nil {
-		return resp, err
+		return err
 	}
+
 	u.Add(func(context.Context) { _ = e.cfg.State.Delete(state.Containers, c.ID) })
-
 	if err := errors.Join(e.cfg.State.Add(state.Containers, c.ID, c.Record()), failpoint.Step("create-state")); err != nil {
-		return resp, fmt.Errorf("keep container: %w", err)
+		return fmt.Errorf("keep container: %w", err)
 	}
-
-	e.event(c, events.ActionCreate)
-	warnings = append(warnings, oci.Warnings(spec.HostConfig)...)
-	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {
-		warnings = append(warnings, odd)
-	}
-	return mobycontainer.CreateResponse{ID: c.ID, Warnings: warnings}, nil
+	return nil
 }
 
 // newSpec turns a request into the stored spec. The warnings are about limits that this kernel lacks.
@@ -116,67 +125,17 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		h = &mobycontainer.HostConfig{}
 	}
 
-	if err := container.ValidateShared(c, h); err != nil { // before the image's settings are merged in
+	warnings, err := e.completeConfig(c, h, img)
+	if err != nil {
 		return nil, nil, err
-	}
-
-	container.Merge(c, img.Config.Config)
-	container.MergeHealth(c, img.Docker.Healthcheck)
-	if c.Shell == nil {
-		c.Shell = img.Docker.Shell
-	}
-
-	container.DefaultLog(&h.LogConfig, e.cfg.DefaultLog)
-	e.cfg.Defaults().Fill(c, h)
-	if err := container.Validate(c, h); err != nil {
-		return nil, nil, err
-	}
-	if err := checkCPUs(&h.Resources); err != nil {
-		return nil, nil, err
-	}
-
-	if err := errors.Join(oci.ValidateDevices(h), oci.ValidateHost(h, e.cfg.Host)); err != nil {
-		return nil, nil, err
-	}
-	warnings := oci.DropMissing(&h.Resources, e.cfg.Host)
-
-	if len(c.Entrypoint)+len(c.Cmd) == 0 {
-		return nil, nil, apierror.Invalid("no command specified")
 	}
 
 	s := &container.Spec{
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,
 	}
-	if h.NetworkMode.IsContainer() {
-		owner, err := e.cfg.Containers.NetworkOwner(s)
-		if err != nil {
-			return nil, nil, apierror.Invalid("%v", err) // a 404 would make clients pull the image
-		}
-		c.Hostname, c.Domainname = owner.Config.Hostname, owner.Config.Domainname
-	}
-
-	for _, ref := range []string{h.PidMode.Container(), h.IpcMode.Container()} {
-		if ref == "" {
-			continue
-		}
-		if _, err := e.cfg.Containers.Find(ref); err != nil {
-			return nil, nil, apierror.Invalid("%v", err) // as above
-		}
-	}
-
-	if c.Hostname == "" {
-		c.Hostname = s.Short()
-		if h.NetworkMode.IsHost() || h.UTSMode.IsHost() {
-			c.Hostname = e.cfg.NodeName
-		}
-	}
-	if c.NetworkDisabled {
-		h.NetworkMode = network.NetworkNone
-	}
-
-	if h.NetworkMode == "" || h.NetworkMode == "default" {
-		h.NetworkMode = network.NetworkBridge
+	if err := e.resolveNamespaces(s); err != nil {
+		return nil, nil, err
 	}
 	if err := e.cfg.Names.ResolveLinks(s); err != nil {
 		return nil, nil, err
@@ -195,6 +154,74 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		return nil, nil, err
 	}
 	return s, warnings, endpoints.SetNetworks(s, req.NetworkingConfig, o.NetworkOrder)
+}
+
+// completeConfig merges the image's and the daemon's defaults into a request, and validates the result.
+func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostConfig, img image.Image) ([]string, error) {
+	if err := container.ValidateShared(c, h); err != nil { // before the image's settings are merged in
+		return nil, err
+	}
+
+	container.Merge(c, img.Config.Config)
+	container.MergeHealth(c, img.Docker.Healthcheck)
+	if c.Shell == nil {
+		c.Shell = img.Docker.Shell
+	}
+
+	container.DefaultLog(&h.LogConfig, e.cfg.DefaultLog)
+	e.cfg.Defaults().Fill(c, h)
+	if err := container.Validate(c, h); err != nil {
+		return nil, err
+	}
+	if err := checkCPUs(&h.Resources); err != nil {
+		return nil, err
+	}
+
+	if err := errors.Join(oci.ValidateDevices(h), oci.ValidateHost(h, e.cfg.Host)); err != nil {
+		return nil, err
+	}
+	warnings := oci.DropMissing(&h.Resources, e.cfg.Host)
+
+	if len(c.Entrypoint)+len(c.Cmd) == 0 {
+		return nil, apierror.Invalid("no command specified")
+	}
+	return warnings, nil
+}
+
+// resolveNamespaces checks the containers whose namespaces s joins, and sets its hostname and network mode accordingly.
+func (e *Engine) resolveNamespaces(s *container.Spec) error {
+	c, h := s.Config, s.HostConfig
+	if h.NetworkMode.IsContainer() {
+		owner, err := e.cfg.Containers.NetworkOwner(s)
+		if err != nil {
+			return apierror.Invalid("%v", err) // a 404 would make clients pull the image
+		}
+		c.Hostname, c.Domainname = owner.Config.Hostname, owner.Config.Domainname
+	}
+
+	for _, ref := range []string{h.PidMode.Container(), h.IpcMode.Container()} {
+		if ref == "" {
+			continue
+		}
+		if _, err := e.cfg.Containers.Find(ref); err != nil {
+			return apierror.Invalid("%v", err) // as above
+		}
+	}
+
+	if c.Hostname == "" {
+		c.Hostname = s.Short()
+		if h.NetworkMode.IsHost() || h.UTSMode.IsHost() {
+			c.Hostname = e.cfg.NodeName
+		}
+	}
+	if c.NetworkDisabled {
+		h.NetworkMode = network.NetworkNone
+	}
+
+	if h.NetworkMode == "" || h.NetworkMode == "default" {
+		h.NetworkMode = network.NetworkBridge
+	}
+	return nil
 }
 
 // ContainerRename renames a container. If it is running, the new name resolves on every host on return.

@@ -57,7 +57,7 @@ func (r *slowRuntime) Remove(context.Context, string) error { return nil }
 
 func (r *slowRuntime) OCIRuntimes(context.Context) []ctrd.OCIRuntime { return nil }
 
-// A container is found by its name before all of it is there: whoever does so waits, and learns what has become of it.
+// A client can find a container by name before it is complete. It then waits, and learns the outcome.
 func TestContainerThatIsBeingMade(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	rt := &slowRuntime{making: make(chan struct{}), fail: make(chan struct{})}

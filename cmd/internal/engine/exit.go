@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/cmd/internal/undo"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
@@ -59,6 +60,7 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	e.dropExecs(c.ID)
 	spec := c.Spec()
 	e.cfg.Volumes.Unmount(&spec)
+
 	at := st.At
 	if at.IsZero() {
 		at = time.Now()
@@ -67,19 +69,9 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	end := c.Status()
 	end.ExitCode, end.FinishedAt = int(st.Code), at.UTC()
 	again := e.shouldRestart(c, &end)
-
-	stopped := c.TakeStopping()
+	happened := exitEvents(&spec, &end, st.OOM, c.TakeStopping())
 
 	e.cfg.Endpoints.Release(ctx, c, left) // first: a client that sees the exit may reuse the address or remove the network
-	var happened []events.Message
-	if st.OOM {
-		happened = append(happened, containerEvent(&spec, events.ActionOOM))
-	}
-
-	happened = append(happened, containerEvent(&spec, events.ActionDie, append(exitAttr(int(st.Code)), "execDuration", ranFor(end.StartedAt, at))...))
-	if stopped {
-		happened = append(happened, containerEvent(&spec, events.ActionStop))
-	}
 
 	c.Update(func(s *state.Status) {
 		s.State, s.Pid, s.ExitCode, s.OOMKilled, s.FinishedAt = mobycontainer.StateExited, 0, int(st.Code), st.OOM, at.UTC()
@@ -98,6 +90,21 @@ func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.E
 	if again {
 		e.restartLater(c)
 	}
+}
+
+// exitEvents returns the events of an exit in docker's order.
+func exitEvents(spec *container.Spec, end *state.Status, oom, stopped bool) (out []events.Message) {
+	if oom {
+		out = append(out, containerEvent(spec, events.ActionOOM))
+	}
+
+	attrs := append(exitAttr(end.ExitCode), "execDuration", ranFor(end.StartedAt, end.FinishedAt))
+	out = append(out, containerEvent(spec, events.ActionDie, attrs...))
+
+	if stopped {
+		out = append(out, containerEvent(spec, events.ActionStop))
+	}
+	return out
 }
 
 // teardown removes a stopped container's network and shared memory. The result is for endpoints.Release.

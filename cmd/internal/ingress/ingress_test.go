@@ -96,7 +96,7 @@ func TestJoinIngress(t *testing.T) {
 	}
 }
 
-// A port is led to this host's containers and to what other hosts say of theirs; one that a program has here is open elsewhere.
+// A port is forwarded to local tasks and to other hosts'. One that a local program holds stays open on the other hosts.
 func TestSpreadPorts(t *testing.T) {
 	netdrivertest.NewNS(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:81")

@@ -11,9 +11,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/state"
 )
 
-// clash is a conflict with its network. The network's name is empty if the network is gone: then the address is nobody's. The
-// container runs on, but no other host hears of it there.
-type clash struct {
+// networkConflict is a conflict with its network, whose name is empty if it was removed.
+// The container keeps running, but its endpoint is hidden from the other hosts.
+type networkConflict struct {
 	networkID, network string
 	conflict
 }
@@ -21,22 +21,22 @@ type clash struct {
 // conflicts are those that Reconcile found last.
 type conflicts struct {
 	mu   sync.Mutex
-	list []clash
+	list []networkConflict
 }
 
-func (c *conflicts) all() []clash {
+func (c *conflicts) all() []networkConflict {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.list)
 }
 
-func (c *conflicts) set(now []clash) {
+func (c *conflicts) set(now []networkConflict) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.list = now
 }
 
-func (c *conflicts) add(one clash) {
+func (c *conflicts) add(one networkConflict) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.list = append(c.list, one)
@@ -45,12 +45,12 @@ func (c *conflicts) add(one clash) {
 // InConflict reports whether an endpoint's address is another holder's in the cluster.
 func (l *Leases) InConflict(endpoint string) bool { return has(l.conflicts.all(), endpoint) }
 
-func has(list []clash, endpoint string) bool {
-	return endpoint != "" && slices.ContainsFunc(list, func(c clash) bool { return c.mine.Endpoint == endpoint })
+func has(list []networkConflict, endpoint string) bool {
+	return endpoint != "" && slices.ContainsFunc(list, func(c networkConflict) bool { return c.mine.Endpoint == endpoint })
 }
 
-// setConflicts hides the endpoints that are in conflict now, and shows those that are so no more.
-func (l *Leases) setConflicts(ctx context.Context, now []clash) {
+// setConflicts hides the endpoints that are newly in conflict, and shows those that no longer are.
+func (l *Leases) setConflicts(ctx context.Context, now []networkConflict) {
 	before := l.conflicts.all()
 	l.conflicts.set(now)
 
@@ -105,8 +105,9 @@ func (l *Leases) endpoint(holder lease) (state.Endpoint, bool) {
 	return state.Endpoint{}, false
 }
 
-// networkGone says what to do with a container whose network was removed while this host was apart from the others, or was made
-// then and clashed with theirs. A restart looks its network up again, by what the user called it.
+// networkGone returns advice for a container whose network the cluster lacks after a partition.
+// The network was removed meanwhile, or was created here and conflicts with another. A restart looks it up again by the
+// user's reference.
 func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint) string {
 	out := fmt.Sprintf("%s is on a network, %s, that the cluster does not have: it was removed, or made, while this host was apart from the others.",
 		name, cmp.Or(ep.NetworkName, ep.NetworkID))

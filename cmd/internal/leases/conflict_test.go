@@ -33,7 +33,7 @@ func TestConflict(t *testing.T) {
 		t.Fatal(got, err)
 	}
 
-	endpoint := h1.box("web").Status.Endpoints[0].ID
+	endpoint := h1.fakeContainer("web").Status.Endpoints[0].ID
 	if err := h1.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestConflict(t *testing.T) {
 		t.Errorf("%q", words)
 	}
 
-	b := h1.box("web")
+	b := h1.fakeContainer("web")
 	b.op.Lock() // it is being restarted, and has told the others of its end
 	if err := h1.Reconcile(ctx); !errors.Is(err, errBusy) {
 		t.Error(err)
@@ -55,7 +55,7 @@ func TestConflict(t *testing.T) {
 	}
 
 	h1.end(ctx, ov, "web", false)
-	held, err := h2.decided(ctx, ov)
+	held, err := h2.committed(ctx, ov)
 	if err != nil || held[a].Name != "db" {
 		t.Errorf("the other's lease is %+v, %v", held[a], err)
 	}
@@ -128,7 +128,7 @@ func TestNetworkGone(t *testing.T) {
 
 	says := func(ep state.Endpoint, want string) {
 		t.Helper()
-		b := h1.box("web")
+		b := h1.fakeContainer("web")
 		ep.ID, ep.NetworkID, ep.Driver = b.Status.Endpoints[0].ID, ov, netdriver.TypeOverlay
 		b.Status.Endpoints[0] = ep
 		got := strings.Join(h1.Conflicts(ctx), "\n")

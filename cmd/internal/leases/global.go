@@ -22,10 +22,10 @@ import (
 // takeGlobal asks the cluster for an address. If there is no leader, or all other addresses are taken, the address comes out of
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
-	// A client that goes away while the cluster decides would leave an address behind that nobody knows to give back.
+	// Not cancelled with the request: a lease committed after the client has left would never be released.
 	decided, cancel := l.cfg.Cluster.Deciding(context.WithoutCancel(ctx), cluster.Impatient)
 	defer cancel()
-	a, err := l.takeDecided(decided, n, pool, asked, want)
+	a, err := l.takeFromStore(decided, n, pool, asked, want)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
 		return a, err
 	}
@@ -47,16 +47,16 @@ func noReserve(n *catalog.Network, asked netip.Addr) string {
 	return fmt.Sprintf("take an address on network %s, of which this host has none left in reserve", n.Name)
 }
 
-// takeDecided claims the lowest free address by compare-and-swap: the key must not exist, the network still must. The loser of a
-// race takes the next address. So addresses are given in order in the whole cluster, and none is given twice.
-func (l *Leases) takeDecided(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
+// takeFromStore claims the lowest free address by compare-and-swap: the key must not exist, and the network must.
+// The loser of a race tries the next address. So addresses are assigned in order across the cluster, and never twice.
+func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
 	var err error
 	var held map[netip.Addr]lease // nil: to be read
-	lost := false                 // some of held were found to be others' in a race
+	lost := false                 // held has entries for races that were lost
 	requested := l.requested(n)
 	for range attempts {
 		if held == nil {
-			if held, err = l.decided(ctx, n.ID); err != nil {
+			if held, err = l.committed(ctx, n.ID); err != nil {
 				return asked, fmt.Errorf("take an address of network %s: %w", n.Name, err)
 			}
 		}
@@ -68,7 +68,7 @@ func (l *Leases) takeDecided(ctx context.Context, n *catalog.Network, pool ipam.
 				if err := l.mayTake(ctx, n, asked, h, want); err != nil {
 					return asked, err
 				}
-				present = h.rev // nobody uses the address
+				present = h.rev // the address is held but unused
 			}
 		} else if a, err = l.next(pool, held, requested); err != nil && lost {
 			held, lost = nil, false // an address may have been given back meanwhile
@@ -82,7 +82,7 @@ func (l *Leases) takeDecided(ctx context.Context, n *catalog.Network, pool ipam.
 		var race *store.ConflictError
 		switch {
 		case errors.As(err, &race) && race.Key == addressKey(n.ID, a) && !asked.IsValid():
-			held[a], lost = lease{}, true // somebody was faster: try the next one
+			held[a], lost = lease{}, true // another host was faster: try the next one
 		case errdefs.IsConflict(err):
 			held = nil
 			if err := l.stillThere(ctx, n); err != nil {
@@ -140,8 +140,9 @@ func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) error {
 	return err
 }
 
-// mayTake refuses an asked address that somebody uses. One of this host that nobody uses is given to the asking container on
-// this host's list, before the cluster hears of it. One of another host is asked for there, when the container starts.
+// mayTake refuses a requested address that is in use.
+// An unused one of this host passes to the container on the local list first. Another host's is requested from it at
+// the start.
 func (l *Leases) mayTake(ctx context.Context, n *catalog.Network, asked netip.Addr, held, want lease) error {
 	if held.Node != want.Node {
 		if held.Endpoint != "" || want.Endpoint == "" || !l.alive(held.Node) {
@@ -161,28 +162,27 @@ func (l *Leases) alive(node string) bool {
 	return slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == node && m.Alive })
 }
 
-// next returns the lowest address that nobody has or requests. Apart from another part of the cluster, it returns one that the
-// other part is not likely to give.
+// next returns the lowest address that is neither held nor requested.
+// In a partition it returns one that other partitions are unlikely to choose.
 func (l *Leases) next(pool ipam.Pool, held map[netip.Addr]lease, requested map[netip.Addr]bool) (netip.Addr, error) {
 	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || requested[a] }
-	if part := l.Part(); part != "" {
+	if part := l.Partition(); part != "" {
 		return pool.Apart(part, used)
 	}
 	return pool.Lowest(used)
 }
 
-// Part names this part of a cluster that has been taken over, until all hosts from before are back or removed: a missing host may
-// have given out more of the lowest addresses than anybody here knows, and of the highest to hosts that joined there. It is
-// empty when no host is missing.
-func (l *Leases) Part() string {
+// Partition names this partition of a recovered cluster, or returns "" once all earlier hosts are back or removed.
+// Until then a missing host may be assigning the lowest addresses, and reserving the highest.
+func (l *Leases) Partition() string {
 	if !l.cfg.Takeover.Cautious() {
 		return ""
 	}
 	return l.cfg.Takeover.Epoch()
 }
 
-// giveBack ends a use of a global network's address. A caller that removes something does not wait long for that: Run does it
-// when there is a leader again.
+// giveBack ends a use of a global network's address. It does not block for long: without a leader, Run finishes the
+// work later.
 func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, end func(lease) (lease, bool)) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.Patient)
 	defer cancel()
@@ -262,7 +262,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	if err != nil {
 		return txn, nil, err
 	}
-	held, err := l.decided(ctx, n.ID)
+	held, err := l.committed(ctx, n.ID)
 	if err != nil {
 		return txn, nil, err
 	}
@@ -279,7 +279,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	return txn, users, nil
 }
 
-// Holder is a container that has an address.
+// Holder is a container that holds an address.
 type Holder struct{ Name, Endpoint string }
 
 // holderName returns what the holder of a lease is called now: the container may have been renamed since.
@@ -318,7 +318,7 @@ func exhausted(n *catalog.Network, pool ipam.Pool, holders string) error {
 		pool.Family(), n.Name, n.ID, pool.Total(), holders)
 }
 
-// shares names the hosts that have a pool's addresses, those with the most first.
+// shares lists the hosts that hold a pool's addresses, largest share first.
 func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
 	used, reserved := map[string]int{}, map[string]int{}
 	for a, h := range held {

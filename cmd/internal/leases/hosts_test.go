@@ -129,16 +129,16 @@ func (c *fakeCluster) Epoch() string                         { return cmp.Or(c.e
 func (c *fakeCluster) Cautious() bool                        { return c.cautious }
 func (c *fakeCluster) Settled(context.Context, string) error { return nil }
 
-// box is a container that is nothing but its addresses.
-type box struct {
+// fakeContainer is a container that is nothing but its addresses.
+type fakeContainer struct {
 	op sync.Mutex // held during a step
 	state.Container
 }
 
-func (b *box) id() string { return b.Spec.ID }
+func (b *fakeContainer) id() string { return b.Spec.ID }
 
 // has returns the addresses that the container has.
-func (b *box) has() (out []netip.Addr) {
+func (b *fakeContainer) has() (out []netip.Addr) {
 	for _, ep := range b.Status.Endpoints {
 		out = append(out, ep.Address.Addr())
 	}
@@ -150,34 +150,34 @@ type host struct {
 	*Leases
 	fake *fakeCluster
 
-	mu    sync.Mutex
-	boxes map[string]*box // by name
-	shown []string        // containers whose records were published again
+	mu         sync.Mutex
+	containers map[string]*fakeContainer // by name
+	shown      []string                  // containers whose records were published again
 }
 
-func (h *host) box(name string) *box {
+func (h *host) fakeContainer(name string) *fakeContainer {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.boxes[name]
+	return h.containers[name]
 }
 
-func (h *host) put(b *box) {
+func (h *host) put(b *fakeContainer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.boxes[b.Spec.Name] = b
+	h.containers[b.Spec.Name] = b
 }
 
-func (h *host) forget(b *box) {
+func (h *host) forget(b *fakeContainer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.boxes, b.Spec.Name)
+	delete(h.containers, b.Spec.Name)
 }
 
-func (h *host) all() []*box {
+func (h *host) all() []*fakeContainer {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var out []*box
-	for _, b := range h.boxes {
+	var out []*fakeContainer
+	for _, b := range h.containers {
 		out = append(out, b)
 	}
 	return out
@@ -228,11 +228,11 @@ func newHost(t *testing.T, l *link, name string) *host {
 	t.Cleanup(func() { _ = own.Close() })
 	own.NoSync = true // nothing here survives a power failure
 
-	h := &host{boxes: map[string]*box{}, fake: &fakeCluster{link: l, self: cluster.Node{ID: cluster.NodeID(name), Name: name}, leader: true}}
-	undecided := func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-	networks := catalog.New(catalog.Config{State: own, Cluster: h.fake, Undecided: undecided})
+	h := &host{containers: map[string]*fakeContainer{}, fake: &fakeCluster{link: l, self: cluster.Node{ID: cluster.NodeID(name), Name: name}, leader: true}}
+	noLeader := func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
+	networks := catalog.New(catalog.Config{State: own, Cluster: h.fake, Undecided: noLeader})
 	h.Leases, err = New(Config{
-		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks, Cluster: h.fake, Takeover: h.fake, Host: h, Undecided: undecided,
+		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks, Cluster: h.fake, Takeover: h.fake, Host: h, Undecided: noLeader,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -329,7 +329,7 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 		return netip.Addr{}, err
 	}
 
-	b := &box{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: name}}}
+	b := &fakeContainer{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: name}}}
 	b.op.Lock()
 	defer b.op.Unlock()
 
@@ -348,7 +348,7 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 
 // end removes the container; a crash forgets it before its address is given back.
 func (h *host) end(ctx context.Context, network, name string, crash bool) {
-	b := h.box(name)
+	b := h.fakeContainer(name)
 	b.op.Lock()
 	defer b.op.Unlock()
 	endpoints, spec := b.Status.Endpoints, b.Spec
@@ -376,9 +376,9 @@ func (h *host) used() map[netip.Addr]string {
 // connect has a container, which is made if there is none of that name, ask for an address, and start with it. One that is
 // connected stays as it is.
 func (h *host) connect(ctx context.Context, networkID, name string, asked netip.Addr) error {
-	b := h.box(name)
+	b := h.fakeContainer(name)
 	if b == nil {
-		b = &box{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: name}}}
+		b = &fakeContainer{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: name}}}
 	}
 	if len(b.Spec.Networks) > 0 {
 		return nil
@@ -402,7 +402,7 @@ func (h *host) connect(ctx context.Context, networkID, name string, asked netip.
 }
 
 // disconnect ends that.
-func (h *host) disconnect(ctx context.Context, b *box) {
+func (h *host) disconnect(ctx context.Context, b *fakeContainer) {
 	b.op.Lock()
 	defer b.op.Unlock()
 	old := b.Spec
@@ -411,13 +411,13 @@ func (h *host) disconnect(ctx context.Context, b *box) {
 }
 
 // start gives a container that has asked for an address an endpoint with it.
-func (h *host) start(ctx context.Context, networkID string, b *box) {
+func (h *host) start(ctx context.Context, networkID string, b *fakeContainer) {
 	b.op.Lock()
 	defer b.op.Unlock()
 	h.startLocked(ctx, networkID, b)
 }
 
-func (h *host) startLocked(ctx context.Context, networkID string, b *box) {
+func (h *host) startLocked(ctx context.Context, networkID string, b *fakeContainer) {
 	set := b.Spec.Networks[networkID]
 	if set == nil || len(b.Status.Endpoints) > 0 {
 		return
@@ -439,7 +439,7 @@ func (h *host) startLocked(ctx context.Context, networkID string, b *box) {
 }
 
 // stop ends its endpoint; it goes on requesting the address.
-func (h *host) stop(ctx context.Context, networkID string, b *box) {
+func (h *host) stop(ctx context.Context, networkID string, b *fakeContainer) {
 	b.op.Lock()
 	defer b.op.Unlock()
 	endpoints := b.Status.Endpoints

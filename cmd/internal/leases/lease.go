@@ -15,8 +15,8 @@ import (
 // Keys of the cluster's store.
 const (
 	keyAddress = "address/" // <network>/<ip>
-	// keyUse, with a network's ID behind it, is written by whoever takes an address there: a transaction on the condition of its
-	// revision has seen all leases that there are.
+	// keyUse, followed by a network's ID, is written with every lease there.
+	// A transaction that is conditional on its revision has therefore seen all leases.
 	keyUse = "use/"
 )
 
@@ -24,7 +24,7 @@ const (
 // free.
 type lease struct {
 	Node      string `json:"node"`             // empty: a service has it
-	Endpoint  string `json:"endpoint"`         // empty: nobody uses the address now
+	Endpoint  string `json:"endpoint"`         // empty: the address is not in use
 	Container string `json:"container"`        // empty too: it is in the node's reserve
 	Name      string `json:"name"`             // the container's
 	Static    bool   `json:"static,omitempty"` // a user has chosen it; without an endpoint it is requested, see Request
@@ -42,7 +42,7 @@ type heir struct {
 	Name      string `json:"name"`
 }
 
-// lease is what the heir gets: the address is requested, and not used yet.
+// lease returns the heir's lease: requested, and not yet in use.
 func (h heir) lease() lease {
 	return lease{Node: h.Node, Container: h.Container, Name: h.Name, Static: h.Container != ""}
 }
@@ -63,8 +63,8 @@ func (l lease) heirAfter(old lease) heir {
 // reserved reports whether the address is in its node's reserve, and free there.
 func (l lease) reserved() bool { return l.Container == "" && l.Endpoint == "" && !l.Static }
 
-// givesWay reports whether an address that this host holds passes to another container of this host: nobody else uses it, and a
-// mere request does not take it from another request.
+// givesWay reports whether an address that this host holds may pass to another of its containers.
+// It must be unused, and a mere request does not displace another request.
 func (l lease) givesWay(to lease) bool {
 	return l.Container == to.Container || l.Endpoint == "" && (to.Endpoint != "" || l.reserved())
 }
@@ -74,13 +74,13 @@ func (l lease) same(o lease) bool {
 	return l.Node == o.Node && l.Endpoint == o.Endpoint && l.Container == o.Container && l.Static == o.Static
 }
 
-// bare is the lease without what is known of its key.
+// bare returns the lease without its key's revision and raw value.
 func (l lease) bare() lease {
 	l.rev, l.was = 0, ""
 	return l
 }
 
-// listed is the lease's entry in a host's own list.
+// listed returns the lease's entry in a host's own list.
 func (l lease) listed() lease {
 	if l.reserved() {
 		return lease{}
@@ -88,7 +88,7 @@ func (l lease) listed() lease {
 	return l.bare()
 }
 
-// over encodes what replaces another lease. While the holder stays the same, so do the fields that a newer release has added.
+// over encodes a lease that replaces old. If the holder is the same, fields added by a newer release are kept.
 func (l lease) over(old lease) ([]byte, error) {
 	if old.Node != l.Node || old.Container != l.Container {
 		old.was = ""
@@ -114,12 +114,12 @@ func parseAddressKey(key string) (networkID string, a netip.Addr, err error) {
 	return networkID, a, err
 }
 
-// decided returns the leases of a global network as the cluster has decided them.
-func (l *Leases) decided(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
+// committed returns a global network's leases as the leader has them.
+func (l *Leases) committed(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
 	return l.read(ctx, networkID, true)
 }
 
-// known returns them as far as this host knows.
+// known returns them from this host's replica, which may lag.
 func (l *Leases) known(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
 	return l.read(ctx, networkID, false)
 }

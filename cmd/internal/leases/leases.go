@@ -1,16 +1,19 @@
-// Package leases decides who has which address of a network.
+// Package leases chooses endpoints' addresses, and records who has which.
 //
-// On a network of this host alone that is a table in memory. On a network of the whole cluster an address is a key in the
-// cluster's store, address/<network>/<ip>: whoever makes the key has the address. The lowest free address is taken first.
+// On a local network that is a table in memory (local.go). On a global network an address is a key in the cluster's
+// store, address/<network>/<ip>, and the host that creates the key has the address (global.go). The lowest free address
+// is taken first.
 //
-// Containers start also while the cluster has no leader. For that, every host has a reserve on each network: addresses whose
-// keys name the host and no container. The host lists them in its own state and gives from this list without asking anybody.
+// Containers must also start while the cluster has no leader. So every host has a reserve on each network: addresses
+// whose keys name the host but no container. The host lists them in its own state, and assigns them without asking
+// (reserve.go).
 //
-// No address is ever given twice, because of one rule: only the host that a key names takes the key away, and it strikes the
-// address off its own list first. So whatever is lost or late on the way, what is on a host's list is that host's in the store.
+// One rule ensures that no address is assigned twice: only the host that a key names deletes the key, and it strikes
+// the address off its own list first. So whichever messages are lost or late, an address on a host's list is that
+// host's in the store.
 //
-// After a crash, a time without a leader or a takeover, Reconcile compares keys, containers and the list, and corrects what
-// differs. See plan.go, which is pure.
+// After a crash, a time without a leader or a recovery, Reconcile compares keys, containers and the list, and corrects
+// the differences. It applies the result of plan.go, which is pure.
 package leases
 
 import (
@@ -22,31 +25,32 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/catalog"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// attempts is how often a transaction is tried again that others were faster than.
+// attempts bounds how often a transaction is retried because another host wrote first.
 const attempts = 100
 
-// Cluster is where addresses of global networks are decided on.
+// Cluster stores the leases of global networks.
 type Cluster interface {
 	Store() store.Store
-	// Deciding returns a context for questions to the store that ends when it is clear that nobody answers them.
+	// Deciding returns a context for requests to the store. It ends once it is clear that there is no leader.
 	Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Self() cluster.Node
 	Members() []cluster.Member
 	Records(network string) []cluster.Owned
-	// Yield has another host do a transaction that takes an address of that host; see [Leases.Yield].
+	// Yield asks another host to run a transaction that takes one of its addresses; see [Leases.Yield].
 	Yield(ctx context.Context, owner cluster.NodeID, t store.Txn) (store.Revision, error)
 }
 
-// Takeover is what a part of the cluster that has gone on without the rest knows of the rest.
+// Takeover is the state of a cluster that was recovered without some of its hosts.
 type Takeover interface {
 	Epoch() string
-	// Cautious reports whether hosts are missing that may give addresses which nobody here knows.
+	// Cautious reports whether hosts are missing that may be assigning addresses on their own.
 	Cautious() bool
 	// Settled tells the cluster that this host's addresses are in the store.
 	Settled(ctx context.Context, epoch string) error
@@ -55,13 +59,13 @@ type Takeover interface {
 // Host is the rest of this host, as far as addresses concern it.
 type Host interface {
 	Containers() []state.Container
-	// AtRest returns whatever has addresses here and is not in the middle of a step, and the IDs of what is.
+	// AtRest returns the holders of addresses that are not in the middle of a step, and the IDs of those that are.
 	AtRest() (holders []state.Container, busy map[string]bool)
-	// KeepNetworks makes the networks that this host made while it was apart from the others the cluster's.
+	// KeepNetworks adds the networks that this host created in a partition to the cluster.
 	KeepNetworks(ctx context.Context) error
-	// Hide takes endpoints' records back from the other hosts.
+	// Hide withdraws endpoints' records from the other hosts.
 	Hide(ctx context.Context, endpoints []string)
-	// Show publishes a container's records again. False: the container is in the middle of a step, which may end it.
+	// Show publishes a container's records again. It reports false if the container is in the middle of a step.
 	Show(ctx context.Context, container string) bool
 }
 
@@ -74,7 +78,7 @@ type Config struct {
 	Cluster  Cluster
 	Takeover Takeover
 	Host     Host
-	// Undecided words an error of the cluster's: who is missing, and what to do.
+	// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do.
 	Undecided func(what string, err error) error
 	// Witness is a host that only votes: it has no addresses.
 	Witness bool
@@ -85,7 +89,7 @@ type Leases struct {
 	cfg       Config
 	reserve   *reserve
 	conflicts conflicts
-	wake      chan struct{} // Run looks now
+	wake      background.Wakeup
 
 	mu    sync.Mutex
 	local map[string]map[netip.Addr]string // this host's own networks: address -> endpoint ID
@@ -97,17 +101,17 @@ func New(cfg Config) (*Leases, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Leases{cfg: cfg, reserve: r, wake: make(chan struct{}, 1), local: map[string]map[netip.Addr]string{}}, nil
+	return &Leases{cfg: cfg, reserve: r, wake: background.NewWakeup(), local: map[string]map[netip.Addr]string{}}, nil
 }
 
-// User is who an address is for.
+// User identifies the container that an address is for.
 type User struct {
 	Container, Name string
 	Endpoint        string // empty: the container does not run, and only asks for the address
 	Static          bool   // a user has chosen the address
 }
 
-// lease is the user's on this host.
+// lease returns a user's lease on this host.
 func (l *Leases) lease(u User) lease {
 	return lease{Node: l.self(), Endpoint: u.Endpoint, Container: u.Container, Name: u.Name, Static: u.Static}
 }
@@ -116,7 +120,7 @@ func (l *Leases) self() string { return string(l.cfg.Cluster.Self().ID) }
 
 func (l *Leases) nodeName(id string) string { return cluster.NameOf(l.cfg.Cluster.Members(), id) }
 
-// Take gives an endpoint the asked address of one of a network's pools, or the lowest free one.
+// Take leases the requested address of a pool to an endpoint, or else the lowest free one.
 func (l *Leases) Take(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, u User) (netip.Prefix, error) {
 	if asked.IsValid() {
 		if err := pool.Check(asked); err != nil {
@@ -131,7 +135,7 @@ func (l *Leases) Take(ctx context.Context, n *catalog.Network, pool ipam.Pool, a
 	return netip.PrefixFrom(a, s.Prefix.Bits()), nil
 }
 
-// Note writes down who has an address that another program gave.
+// Note records a lease for an address that a plugin chose.
 func (l *Leases) Note(ctx context.Context, n *catalog.Network, pool ipam.Pool, a netip.Addr, u User) error {
 	_, err := l.take(ctx, n, pool, a, l.lease(u))
 	return err
@@ -144,7 +148,7 @@ func (l *Leases) take(ctx context.Context, n *catalog.Network, pool ipam.Pool, a
 	return l.takeLocal(n, pool, asked, want.Endpoint)
 }
 
-// Release gives an endpoint's address back. If there is no leader now, Run does it later.
+// Release frees an endpoint's address. Without a leader, Run does it later.
 func (l *Leases) Release(ctx context.Context, n *catalog.Network, a netip.Addr, endpoint string) {
 	switch {
 	case !a.IsValid():
@@ -155,8 +159,8 @@ func (l *Leases) Release(ctx context.Context, n *catalog.Network, a netip.Addr, 
 	}
 }
 
-// Used returns the addresses of a network that nobody gets without asking for them, and, by host, those of them that are in
-// reserve. shown are the addresses of endpoints that this host has heard of: some were given while there was no leader.
+// Used returns a network's addresses that are not free, and the reserved ones among them by host.
+// shown are the addresses in endpoint records, which include those assigned without a leader.
 func (l *Leases) Used(ctx context.Context, n *catalog.Network, shown []netip.Addr) (used []netip.Addr, reserves map[string][]netip.Addr, err error) {
 	if !n.Global() {
 		return l.usedLocal(n), nil, nil
@@ -180,8 +184,8 @@ func (l *Leases) Used(ctx context.Context, n *catalog.Network, shown []netip.Add
 	return used, inReserve(held, l.nodeName), nil
 }
 
-// requested returns the addresses of a network that containers of this host have been asked to have, whether they run or not:
-// no other container gets them by chance.
+// requested returns the static addresses of this host's containers on a network, running or not. They are never chosen
+// automatically.
 func (l *Leases) requested(n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, c := range l.cfg.Host.Containers() {

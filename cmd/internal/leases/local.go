@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// Hold makes addresses of this host's own network those of an endpoint that has them already, after a restart.
+// Hold restores an endpoint's leases on a local network after a restart.
 func (l *Leases) Hold(n *catalog.Network, ep state.Endpoint) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -19,7 +19,7 @@ func (l *Leases) Hold(n *catalog.Network, ep state.Endpoint) {
 	}
 }
 
-// Forget drops what is known of a removed network of this host's own.
+// Forget drops the leases of a removed local network.
 func (l *Leases) Forget(n *catalog.Network) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

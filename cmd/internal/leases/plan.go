@@ -10,18 +10,18 @@ import (
 
 // view is what is known of one global network's addresses.
 type view struct {
-	self    string
-	held    map[netip.Addr]lease // as the cluster has decided
-	uses    map[netip.Addr]lease // what this host's containers have or, without an endpoint, request
-	reserve map[netip.Addr]lease // this host's list
-	busy    func(container string) bool
-	pools   []ipam.Pool
-	size    func(ipam.Pool) int // of the pool's reserve, as it should be
-	part    string              // see Part
+	self      string
+	held      map[netip.Addr]lease // in the store
+	uses      map[netip.Addr]lease // what this host's containers have or, without an endpoint, request
+	reserve   map[netip.Addr]lease // this host's list
+	busy      func(container string) bool
+	pools     []ipam.Pool
+	size      func(ipam.Pool) int // the desired size of the pool's reserve
+	partition string              // see Partition
 }
 
-// step corrects one address. It is one transaction on the condition that the key has not changed, with what must be struck off
-// the list before it, and written there after it.
+// step corrects one address, by one transaction that is conditional on the key's revision.
+// The host's list is changed before the transaction to give an address up, and after it to gain one.
 type step struct {
 	addr     netip.Addr
 	put      *lease // nil: delete the key
@@ -37,8 +37,9 @@ type conflict struct {
 	mine, other lease
 }
 
-// plan returns the steps that bring keys and list up to what the containers have, and the conflicts that no step can solve.
-// Whatever belongs to a container in the middle of a change stays as it is.
+// plan returns the steps that make the keys and the list match the containers, and the conflicts that no step can
+// solve.
+// It leaves alone the addresses of containers that are in the middle of a change.
 func plan(v view) (steps []step, conflicts []conflict) {
 	addrs := map[netip.Addr]bool{}
 	for _, m := range []map[netip.Addr]lease{v.held, v.uses, v.reserve} {
@@ -49,16 +50,16 @@ func plan(v view) (steps []step, conflicts []conflict) {
 
 	var free []netip.Addr // the reserve as it will be
 	for _, a := range slices.SortedFunc(maps.Keys(addrs), netip.Addr.Compare) {
-		held, decided := v.held[a]
+		held, stored := v.held[a]
 		use, used := v.uses[a]
 		own, listed := v.reserve[a]
-		mine := decided && held.Node == v.self
+		mine := stored && held.Node == v.self
 		switch {
 		case !used && !listed && !mine:
 		case v.busy(use.Container) || v.busy(own.Container) || mine && v.busy(held.Container):
 		case used && use.Endpoint == "":
 			steps = append(steps, planRequest(v, a, use)...)
-		case used && decided && !mine:
+		case used && stored && !mine:
 			conflicts = append(conflicts, conflict{a, use, held})
 		case used && mine && held.same(use):
 			if listed {
@@ -84,13 +85,13 @@ func plan(v view) (steps []step, conflicts []conflict) {
 
 // planRequest makes an address that a container of this host requests this host's, and lists it, unless another host has it.
 func planRequest(v view, a netip.Addr, request lease) []step {
-	held, decided := v.held[a]
+	held, stored := v.held[a]
 	own, listed := v.reserve[a]
-	theirs := decided && held.Node != v.self
+	theirs := stored && held.Node != v.self
 	switch {
 	case theirs && listed:
 		return []step{{addr: a, listOnly: true, strike: true}}
-	case theirs, decided && listed && held.same(request) && own.same(request):
+	case theirs, stored && listed && held.same(request) && own.same(request):
 		return nil
 	}
 
@@ -98,7 +99,7 @@ func planRequest(v view, a netip.Addr, request lease) []step {
 	return []step{{addr: a, put: &request, list: true}} // written again even if it is there, as reserves are
 }
 
-// withdraw gives back what is in reserve and in none of the network's pools.
+// withdraw frees the reserved addresses that lie outside the network's pools.
 func withdraw(v view, free []netip.Addr) (steps []step) {
 	for _, a := range free {
 		in := func(p ipam.Pool) bool { _, ok := p.Holding(a); return ok }
@@ -109,8 +110,8 @@ func withdraw(v view, free []netip.Addr) (steps []step) {
 	return steps
 }
 
-// planReserve brings a pool's reserve to its size. Of too many addresses the lowest are given back: the next container gets
-// them, as if they had never been set aside.
+// planReserve brings a pool's reserve to its size. Surplus addresses are freed lowest first, so the next containers get
+// them.
 func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 	var free []netip.Addr
 	for _, a := range all {
@@ -127,7 +128,7 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 		case i < extra:
 			steps = append(steps, step{addr: a, strike: listed})
 		case listed && v.held[a].reserved() && v.reserve[a].reserved():
-		default: // written again even if it is there: a deletion that is late must not hit it
+		default: // rewritten even if it exists, so that a delayed delete fails its condition
 			steps = append(steps, step{addr: a, put: &lease{Node: v.self}, list: true})
 		}
 	}
@@ -141,7 +142,7 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 
 	chosen := map[netip.Addr]bool{}
 	for range max(size-len(free), 0) {
-		a, err := nextReserved(pool, v.part, func(a netip.Addr) bool { return taken(a) || chosen[a] })
+		a, err := nextReserved(pool, v.partition, func(a netip.Addr) bool { return taken(a) || chosen[a] })
 		if err != nil {
 			break // the pool is full: a smaller reserve, or none
 		}
@@ -151,10 +152,10 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 	return steps
 }
 
-// nextReserved returns the free address that is least likely to be given next, by whatever part of the cluster.
-func nextReserved(pool ipam.Pool, part string, used func(netip.Addr) bool) (netip.Addr, error) {
-	if part != "" {
-		return pool.Apart(part, used)
+// nextReserved returns the free address that any partition is least likely to assign next.
+func nextReserved(pool ipam.Pool, partition string, used func(netip.Addr) bool) (netip.Addr, error) {
+	if partition != "" {
+		return pool.Apart(partition, used)
 	}
 	return pool.Highest(used)
 }

@@ -19,10 +19,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// How often Run compares the leases with what this host has. It looks again soon while there is no leader. It looks after longer
-// and longer pauses while a container is in the middle of a step, or an address is another's too: after a takeover a host that
-// has yet to come back may have given that address up. Otherwise it looks now and then, whenever networks or members change, and
-// when an address could not be given back.
+// The pauses between Run's rounds. It retries soon while there is no leader. It backs off from soon to every while a
+// container is busy or an address is in conflict, since a host that has yet to rejoin may have given that address up.
 const (
 	soon  = 500 * time.Millisecond
 	every = 30 * time.Second
@@ -32,14 +30,9 @@ const (
 var errBusy = errors.New("some containers are in the middle of a step")
 
 // Wake has Run compare the leases now.
-func (l *Leases) Wake() {
-	select {
-	case l.wake <- struct{}{}:
-	default: // it will look anyway
-	}
-}
+func (l *Leases) Wake() { l.wake.Send() }
 
-// Run keeps the cluster's leases what this host's containers have, until ctx ends.
+// Run keeps the cluster's leases in step with this host's containers, until ctx ends.
 func (l *Leases) Run(ctx context.Context) {
 	networks, err := l.cfg.Cluster.Store().Watch(ctx, catalog.KeyNetwork)
 	if err != nil {
@@ -110,8 +103,8 @@ func (l *Leases) concernsRequest(ev store.Event) bool {
 	return slices.ContainsFunc(l.cfg.Host.Containers(), func(c state.Container) bool { return requests(c, a) })
 }
 
-// Reconcile makes the cluster's leases what this host's containers have, and its reserves as large as they should be: after a
-// crash, after a time without a leader, after a takeover. The error is errBusy when more is to be done later.
+// Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
+// It returns errBusy if some containers had to be skipped.
 func (l *Leases) Reconcile(ctx context.Context) error {
 	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
 	defer cancel()
@@ -148,13 +141,13 @@ func (l *Leases) Reconcile(ctx context.Context) error {
 		return full
 	case busy:
 		return errBusy
-	case len(l.wake) > 0: // there is more to look at
+	case len(l.wake) > 0: // another round is pending
 		return nil
 	}
 	return l.cfg.Takeover.Settled(ctx, epoch)
 }
 
-// byNetwork sorts the store's leases by their networks' IDs. What cannot be read is nobody's.
+// byNetwork groups the store's leases by network ID. It skips unreadable ones.
 func byNetwork(pairs []store.Pair) map[string]map[netip.Addr]lease {
 	out := map[string]map[netip.Addr]lease{}
 	for _, p := range pairs {
@@ -171,17 +164,17 @@ func byNetwork(pairs []store.Pair) map[string]map[netip.Addr]lease {
 	return out
 }
 
-// reconcileAll takes the steps for every network and sets the conflicts that remain. full is why some steps found no room on a
-// disk; busy tells that some containers are in the middle of a step.
+// reconcileAll reconciles every network, and records the remaining conflicts.
+// full is the error of steps that failed on a full disk. busy reports that some containers were skipped.
 func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held map[string]map[netip.Addr]lease) (full error, busy bool, err error) {
-	// The lists are read before the uses: what is given meanwhile is seen to be another entry.
+	// The lists are read before the uses, so that an address assigned in between shows as a changed entry.
 	lists := map[string]map[netip.Addr]lease{}
 	for _, n := range all {
 		l.adoptReserve(ctx, n.ID, l.self())
 		lists[n.ID], _ = l.reserve.list(l.self(), n.ID)
 	}
 
-	var found []clash
+	var found []networkConflict
 	uses, changing := l.uses(all)
 	for _, n := range all {
 		more, err := l.reconcileNetwork(ctx, n, held[n.ID], uses[n.ID], lists[n.ID], changing)
@@ -197,17 +190,17 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 
 	for id, gone := range uses { // of networks that were removed
 		for a, h := range gone {
-			found = append(found, clash{networkID: id, conflict: conflict{addr: a, mine: h}})
+			found = append(found, networkConflict{networkID: id, conflict: conflict{addr: a, mine: h}})
 		}
 	}
 
 	for _, c := range l.conflicts.all() {
-		if changing[c.mine.Container] { // nothing is known of it at this moment
+		if changing[c.mine.Container] { // skipped this round, so its conflict stays
 			found = append(found, c)
 		}
 	}
 
-	slices.SortFunc(found, func(a, b clash) int { // so that the same conflicts are the same list the next time
+	slices.SortFunc(found, func(a, b networkConflict) int { // Run compares the lists of two rounds
 		return cmp.Or(strings.Compare(a.networkID, b.networkID), a.addr.Compare(b.addr))
 	})
 
@@ -215,7 +208,7 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 	return full, len(changing) > 0, nil
 }
 
-func (l *Leases) reconcileNetwork(ctx context.Context, n *catalog.Network, held, uses, list map[netip.Addr]lease, busy map[string]bool) ([]clash, error) {
+func (l *Leases) reconcileNetwork(ctx context.Context, n *catalog.Network, held, uses, list map[netip.Addr]lease, busy map[string]bool) ([]networkConflict, error) {
 	v := view{
 		self: l.self(), held: held, uses: uses, reserve: list, busy: func(container string) bool { return busy[container] },
 		pools: ipam.Pools(n.Subnets), size: func(p ipam.Pool) int {
@@ -224,11 +217,11 @@ func (l *Leases) reconcileNetwork(ctx context.Context, n *catalog.Network, held,
 			}
 			return p.ReserveSize(len(cluster.Hosts(l.cfg.Cluster.Members())))
 		},
-		part: l.Part(),
+		partition: l.Partition(),
 	}
 	steps, found := plan(v)
 
-	var full error // a step that finds no room does not keep others from making some
+	var full error // other steps go on, since they may free space
 	for _, s := range steps {
 		switch err := l.apply(ctx, n, s, v); {
 		case errdefs.IsResourceExhausted(err):
@@ -237,14 +230,14 @@ func (l *Leases) reconcileNetwork(ctx context.Context, n *catalog.Network, held,
 			return nil, err
 		}
 	}
-	var out []clash
+	var out []networkConflict
 	for _, c := range found {
-		out = append(out, clash{networkID: n.ID, network: n.Name, conflict: c})
+		out = append(out, networkConflict{networkID: n.ID, network: n.Name, conflict: c})
 	}
 	return out, full
 }
 
-// apply takes one step. A step that comes too late is left for the next look.
+// apply executes one step. If the key has changed meanwhile, the step is left to the next round.
 func (l *Leases) apply(ctx context.Context, n *catalog.Network, s step, v view) error {
 	if s.strike && !l.reserve.strike(v.self, n.ID, s.addr, v.reserve[s.addr]) {
 		return nil
@@ -296,8 +289,8 @@ func holderWord(h *lease) string {
 	return h.Container
 }
 
-// uses returns the addresses on global networks that this host's containers have or request, by network. busy are the
-// containers in the middle of a step: what is said of them here means nothing.
+// uses returns the addresses on global networks that this host's containers have or request, by network.
+// busy are the containers that were skipped because they are in the middle of a step.
 func (l *Leases) uses(all []*catalog.Network) (uses map[string]map[netip.Addr]lease, busy map[string]bool) {
 	holders, busy := l.cfg.Host.AtRest()
 	uses = map[string]map[netip.Addr]lease{}

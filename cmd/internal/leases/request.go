@@ -15,10 +15,11 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Request keeps the addresses that a user has chosen for a container on a network (--ip) from containers that ask for none in
-// particular, as long as the container exists. The address itself is taken when the container starts. Until then any other
-// container that asks for it may have it, so that docker compose can make a service's next container before it removes the last
-// one. On a local network the container's own record is enough; the cluster is told.
+// Request keeps a container's static addresses (--ip) from being chosen automatically while the container exists.
+//
+// The address itself is taken at the start. Until then another container may request and take it, because docker
+// compose creates a service's new container before it removes the old one. On a local network the container's spec is
+// record enough.
 func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, u *undo.Steps) error {
 	asked := container.StaticAddresses(spec.Networks[key])
 	if len(asked) == 0 {
@@ -57,7 +58,7 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 	return nil
 }
 
-// DropRequests ends all that Request has begun for a container, with the container's end.
+// DropRequests ends all requests of a container that is being removed.
 func (l *Leases) DropRequests(ctx context.Context, spec *container.Spec) {
 	for key, set := range spec.Networks {
 		for _, a := range container.StaticAddresses(set) {
@@ -84,10 +85,10 @@ func (l *Leases) DropRequest(ctx context.Context, n *catalog.Network, a netip.Ad
 	})
 }
 
-// FreeGone frees the addresses on a network of containers whose host is gone, and reports whether there were any. matches tells
-// which containers are meant; ref is what the user calls them.
+// FreeGone frees the addresses of containers whose host is gone, and reports whether there were any.
+// matches selects the containers; ref is the user's name for them.
 func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, matches func(id, name string) bool) (found bool, err error) {
-	held, err := l.decided(ctx, n.ID)
+	held, err := l.committed(ctx, n.ID)
 	if err != nil {
 		return false, l.cfg.Undecided("disconnect "+ref, err)
 	}
@@ -105,7 +106,7 @@ func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, m
 	return found, nil
 }
 
-// requests reports whether a container has been asked to have an address, on whatever network.
+// requests reports whether a container has a as a static address, on any network.
 func requests(c state.Container, a netip.Addr) bool {
 	for _, set := range c.Spec.Networks {
 		if slices.Contains(container.StaticAddresses(set), a) {

@@ -12,23 +12,23 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// TestStaticLease walks an asked address through the lives of two containers that want it, on one host or on two: who runs has
-// it, who does not run only keeps it from those that have not asked for it.
+// Two containers request the same address, on one host or on two. The running one has it; a stopped one only keeps it
+// from being chosen automatically.
 func TestStaticLease(t *testing.T) {
 	ctx := t.Context()
 	for _, there := range []int{0, 1} {
 		hosts, ov := newHosts(t, 2)
 		h1, h2 := hosts[0], hosts[there]
 		a := netip.MustParseAddr("10.0.0.2")
-		connect := func(h *host, name string) *box {
+		connect := func(h *host, name string) *fakeContainer {
 			t.Helper()
 			if err := h.connect(ctx, ov, name, a); err != nil {
 				t.Fatal(err)
 			}
-			return h.box(name)
+			return h.fakeContainer(name)
 		}
 
-		holds := func(what string, b *box, want bool) {
+		holds := func(what string, b *fakeContainer, want bool) {
 			t.Helper()
 			if got := len(b.has()) > 0; got != want {
 				t.Errorf("hosts 1 and %d, %s: %s has it: %v", there+1, what, b.Spec.Name, got)
@@ -90,7 +90,7 @@ func TestReserveIsLet(t *testing.T) {
 	ctx := t.Context()
 	hosts, ov := newHosts(t, 2)
 	asked := netip.MustParseAddr("10.0.0.49")
-	if held, err := hosts[0].decided(ctx, ov); err != nil || held[asked].Node != "host2" || !held[asked].reserved() {
+	if held, err := hosts[0].committed(ctx, ov); err != nil || held[asked].Node != "host2" || !held[asked].reserved() {
 		t.Fatalf("%s is %+v, %v", asked, held[asked], err)
 	}
 

@@ -18,8 +18,8 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// reserve is this host's own list, in its state: the addresses that it may give without asking anybody. Besides the free ones it
-// holds what was given while there was no leader, and what containers that do not run have requested.
+// reserve is this host's stored list of the addresses that it may assign without asking.
+// Besides the free ones it holds those assigned without a leader, and those requested by stopped containers.
 type reserve struct {
 	mu    sync.Mutex
 	state *state.DB
@@ -28,7 +28,7 @@ type reserve struct {
 
 // reserveNet is the list of one network.
 type reserveNet struct {
-	Node  string               `json:"node"`            // whose: this host was another node before it left a cluster
+	Node  string               `json:"node"`            // the owner: a host gets a new node ID when it leaves a cluster
 	Addrs map[netip.Addr]lease `json:"addrs,omitempty"` // an empty lease: free; with a container alone: requested
 }
 
@@ -64,7 +64,8 @@ func (r *reserve) list(node, networkID string) (addrs map[netip.Addr]lease, ok b
 	return maps.Clone(n.Addrs), true
 }
 
-// change replaces one network's list by what fn makes of a copy. The disk comes first: what was struck off must not come back.
+// change applies fn to a copy of a network's list. It saves the copy first, so that a struck address cannot return
+// after a crash.
 func (r *reserve) change(node, networkID string, fn func(addrs map[netip.Addr]lease)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,8 +126,8 @@ func (r *reserve) take(networkID string, pool ipam.Pool, asked netip.Addr, reque
 	return a, ok && err == nil, err
 }
 
-// claim gives an address whose key is this host's to a container, unless another one here uses it: the holder. Where the list
-// has no entry, the key says who holds the address.
+// claim passes an address of this host to a container, or returns the local container that uses it.
+// If the list has no entry, the key's lease names the holder.
 func (r *reserve) claim(networkID string, a netip.Addr, key, want lease) (holder lease, ok bool) {
 	err := r.change(want.Node, networkID, func(addrs map[netip.Addr]lease) {
 		now, listed := addrs[a]
@@ -140,7 +141,8 @@ func (r *reserve) claim(networkID string, a netip.Addr, key, want lease) (holder
 	return holder, ok && err == nil
 }
 
-// strike takes an address off the list if its entry is as it was seen. False if it is not: then the key must stay as it is.
+// strike removes an address from the list. It reports false if the entry has changed since it was seen; the key must
+// then stay.
 func (r *reserve) strike(node, networkID string, a netip.Addr, seen lease) bool {
 	same := false
 	err := r.change(node, networkID, func(addrs map[netip.Addr]lease) {
@@ -152,8 +154,8 @@ func (r *reserve) strike(node, networkID string, a netip.Addr, seen lease) bool 
 	return same && err == nil
 }
 
-// letGo takes an address off the list, if it is there, before its key goes: otherwise both this host and the cluster would give
-// it. False if a container uses the address.
+// letGo removes an address from the list before its key is deleted, or both this host and the cluster could assign it.
+// It reports false if a container uses the address.
 func (r *reserve) letGo(node, networkID string, a netip.Addr) bool {
 	list, _ := r.list(node, networkID)
 	if _, listed := list[a]; !listed {
@@ -183,7 +185,7 @@ func (r *reserve) yield(node, networkID string, a netip.Addr) bool {
 
 // giveBack ends an endpoint's, or a container's, use of an address on the list. ok is false if the address is not there, or is
 // struck off now because the cluster can be told at once.
-func (r *reserve) giveBack(node, networkID string, a netip.Addr, undecided bool, end func(lease) (lease, bool)) (ok bool) {
+func (r *reserve) giveBack(node, networkID string, a netip.Addr, noLeader bool, end func(lease) (lease, bool)) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -204,7 +206,7 @@ func (r *reserve) giveBack(node, networkID string, a netip.Addr, undecided bool,
 	}
 
 	err := r.changeLocked(node, networkID, func(addrs map[netip.Addr]lease) {
-		if free && now.Endpoint == "" && !undecided {
+		if free && now.Endpoint == "" && !noLeader {
 			delete(addrs, a)
 			return
 		}
@@ -213,7 +215,7 @@ func (r *reserve) giveBack(node, networkID string, a netip.Addr, undecided bool,
 	return ok && err == nil
 }
 
-// takeReserved gives an address without asking anybody.
+// takeReserved assigns an address from this host's reserve.
 func (l *Leases) takeReserved(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, bool) {
 	l.adoptReserve(ctx, n.ID, want.Node)
 	a, ok, err := l.reserve.take(n.ID, pool, asked, l.requested(n), want)
@@ -227,12 +229,12 @@ func (l *Leases) takeReserved(ctx context.Context, n *catalog.Network, pool ipam
 	return a, ok
 }
 
-// returnReserved takes back an address of the list. An address that the cluster gave goes on the list if its container still
-// requests it, or while there is no leader: the key is this host's, and nobody has been asked to delete it. False if the cluster
-// is to be told at once.
-func (l *Leases) returnReserved(ctx context.Context, networkID string, a netip.Addr, undecided bool, end func(lease) (lease, bool)) bool {
+// returnReserved puts an address back on the list, and reports false if the store must be updated at once.
+// An address from the store is listed too if its container still requests it, or if there is no leader. That is safe
+// because the key names this host and no delete has been sent.
+func (l *Leases) returnReserved(ctx context.Context, networkID string, a netip.Addr, noLeader bool, end func(lease) (lease, bool)) bool {
 	node := l.self()
-	if l.reserve.giveBack(node, networkID, a, undecided, end) {
+	if l.reserve.giveBack(node, networkID, a, noLeader, end) {
 		l.Wake()
 		return true
 	}
@@ -242,7 +244,7 @@ func (l *Leases) returnReserved(ctx context.Context, networkID string, a netip.A
 		return false
 	}
 	next, concerned := end(h)
-	if !concerned || !undecided && !next.Static {
+	if !concerned || !noLeader && !next.Static {
 		return false
 	}
 	if next = next.bare(); !next.Static {
@@ -255,11 +257,11 @@ func (l *Leases) returnReserved(ctx context.Context, networkID string, a netip.A
 			addrs[a] = next
 		}
 	})
-	return err == nil && undecided
+	return err == nil && noLeader
 }
 
-// Yield lets another host have addresses of this one, in reserve or requested, that a container there has asked for by the
-// transaction. Reconcile replaces what was in reserve.
+// Yield runs another host's transaction that takes reserved or requested addresses of this one. Reconcile refills the
+// reserve.
 func (l *Leases) Yield(ctx context.Context, t store.Txn) (store.Revision, error) {
 	node := l.self()
 	defer l.Wake()
@@ -281,8 +283,8 @@ func (l *Leases) Yield(ctx context.Context, t store.Txn) (store.Revision, error)
 	return l.cfg.Cluster.Store().Txn(ctx, t)
 }
 
-// noteAsked brings the list up to what the cluster has decided on an asked address. An endpoint has the address from the
-// cluster. A request goes on the list, since this host fulfils it, unless somebody else has come first.
+// noteAsked updates the list after the store has granted a static address.
+// An endpoint's address leaves the list. A mere request joins it, unless the lease has changed again.
 func (l *Leases) noteAsked(ctx context.Context, networkID string, a netip.Addr, want lease) {
 	err := l.reserve.change(want.Node, networkID, func(addrs map[netip.Addr]lease) {
 		now, listed := addrs[a]
@@ -305,8 +307,8 @@ func (l *Leases) holds(ctx context.Context, networkID string, a netip.Addr, want
 	return ok && h.same(want)
 }
 
-// adoptReserve makes what the cluster has set aside for this host its list, the first time that it hears of a network. Only then
-// can the host trust its replica alone: it has never given anything of the reserve back.
+// adoptReserve builds the list from the store, the first time that this host sees a network.
+// Only then can it trust its replica, because it has not yet given any reserved address back.
 func (l *Leases) adoptReserve(ctx context.Context, networkID, node string) {
 	if _, known := l.reserve.list(node, networkID); known {
 		return
@@ -328,7 +330,7 @@ func (l *Leases) adoptReserve(ctx context.Context, networkID, node string) {
 	}
 }
 
-// SetAside returns what a transaction that makes a network writes to give every host its reserve there.
+// SetAside returns the writes that give every host its reserve on a new network.
 func (l *Leases) SetAside(n *catalog.Network) ([]store.Op, error) {
 	var ops []store.Op
 	for a, h := range l.setAside(n) {
@@ -347,7 +349,7 @@ func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 		return out // the addresses are a plugin's to give
 	}
 
-	members, part, has := cluster.Hosts(l.cfg.Cluster.Members()), l.Part(), l.heard(n)
+	members, part, has := cluster.Hosts(l.cfg.Cluster.Members()), l.Partition(), l.heard(n)
 	for _, pool := range ipam.Pools(n.Subnets) {
 		size := pool.ReserveSize(len(members))
 		for _, m := range members {
@@ -363,8 +365,8 @@ func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 	return out
 }
 
-// heard returns the addresses of a network that containers have, as far as this host has heard: the cluster's store knows nothing
-// yet of a network that another part of the cluster made.
+// heard returns a network's addresses that appear in containers or records. The store has no leases yet for a network
+// from another partition.
 func (l *Leases) heard(n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, c := range l.cfg.Host.Containers() {

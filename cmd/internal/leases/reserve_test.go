@@ -23,7 +23,7 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// TestCalledOff: who gives a start up while the cluster decides on its address leaves none behind.
+// A start that is cancelled while its lease is being committed leaks no address.
 func TestCalledOff(t *testing.T) {
 	hosts, ov := newHosts(t, 1)
 	h := hosts[0]
@@ -73,7 +73,7 @@ func TestGivenBackSoon(t *testing.T) {
 			h.end(t.Context(), network, "web", false)
 		},
 		"busy": func(_ *testing.T, h *host, _ string) {
-			b := h.box("web")
+			b := h.fakeContainer("web")
 			b.op.Lock()
 			b.Status.Endpoints = nil
 			h.Wake()
@@ -120,7 +120,7 @@ func (f full) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	return f.Store.Txn(ctx, t)
 }
 
-// TestReconcileOnAFullDisk: that there is no room to write one lease down is no reason to keep another that nobody uses.
+// A full disk that prevents one lease from being written does not prevent an unused one from being freed.
 func TestReconcileOnAFullDisk(t *testing.T) {
 	ctx := t.Context()
 	hosts, ov := newHosts(t, 1)
@@ -206,7 +206,7 @@ func TestReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	held, err := h1.decided(ctx, ov)
+	held, err := h1.committed(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func TestNewerFieldsOfALease(t *testing.T) {
 	asked := netip.MustParseAddr("10.0.0.7")
 	key := addressKey(ov, asked)
 	id := state.NewID()
-	b := &box{Container: state.Container{Spec: container.Spec{ID: id, Name: "kept"}}}
+	b := &fakeContainer{Container: state.Container{Spec: container.Spec{ID: id, Name: "kept"}}}
 	h.put(b)
 
 	take := func(holder, endpoint string) {
@@ -314,13 +314,13 @@ func TestNewerFieldsOfALease(t *testing.T) {
 	if err := h.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if held, err := h.decided(ctx, ov); err != nil || held[asked].Endpoint != ep.ID {
+	if held, err := h.committed(ctx, ov); err != nil || held[asked].Endpoint != ep.ID {
 		t.Fatalf("%+v, %v", held[asked], err)
 	}
 
 	check("it is brought up to date", true)
 	// One of the reserve that a container takes is no longer what was written there.
-	held, err := h.decided(ctx, ov)
+	held, err := h.committed(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}

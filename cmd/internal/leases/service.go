@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// serviceLease is how a service has an address. It names no host, so no host ever gives the address back, or away.
+// serviceLease returns a service's lease. It names no host, so no host frees or yields the address.
 func serviceLease(serviceID, name string) lease {
 	return lease{Endpoint: serviceID, Container: serviceID, Name: name}
 }
@@ -22,10 +22,11 @@ func serviceLease(serviceID, name string) lease {
 // service reports whether a service has the address.
 func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
 
-// ServiceAddresses returns a service's address of each of a network's families, IPv4 first: those that it has, else free ones.
-// They are its own when the transaction has been written, which belongs to the one that writes the service: so no address is
-// taken for a service that does not come to be. Those that it has are written again, so that whoever is about to free them
-// finds them changed.
+// ServiceAddresses returns a service's virtual IP for each of a network's families, IPv4 first: its current ones, else
+// free ones.
+//
+// The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
+// so that a concurrent attempt to free them fails.
 func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, name string) (out []netip.Prefix, take store.Txn, err error) {
 	if serviceID == "" {
 		return nil, take, apierror.Invalid("an address for no service")
@@ -49,7 +50,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		return nil, take, apierror.New(errdefs.ErrNotImplemented, "network %s has its addresses from plugin %s, which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
 	}
 
-	held, err := l.decided(ctx, n.ID)
+	held, err := l.committed(ctx, n.ID)
 	if err != nil {
 		return nil, take, l.cfg.Undecided("take an address for service "+name, err)
 	}
@@ -84,8 +85,8 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 	return netip.Addr{}, false
 }
 
-// FreeServiceAddresses gives the addresses back that services do not use. Anybody may get them at once, so no container may be
-// sent there any more. uses is asked after the addresses have been read, so that what it knows is newer.
+// FreeServiceAddresses frees the virtual IPs that services no longer use. They can be reassigned at once.
+// uses is called after the leases are read, so its answer is the newer one.
 func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
 	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
 	defer cancel()

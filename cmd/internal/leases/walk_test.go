@@ -12,7 +12,7 @@ import (
 )
 
 // asking draws a container of a host that asks, or has asked, for an address; nil if there is none.
-func asking(rt *rapid.T, h *host) *box {
+func asking(rt *rapid.T, h *host) *fakeContainer {
 	var names []string
 	for _, b := range h.all() {
 		name := b.Spec.Name
@@ -24,7 +24,7 @@ func asking(rt *rapid.T, h *host) *box {
 		return nil
 	}
 	slices.Sort(names)
-	return h.box(rapid.SampledFrom(names).Draw(rt, "who asked"))
+	return h.fakeContainer(rapid.SampledFrom(names).Draw(rt, "who asked"))
 }
 
 // TestReserveWalk cuts hosts off, loses and delays what they send, crashes and restarts them: no address is ever given
@@ -164,7 +164,7 @@ func TestReserveWalk(t *testing.T) {
 			}
 		}
 
-		held, err := hosts[0].decided(ctx, ov)
+		held, err := hosts[0].committed(ctx, ov)
 		if err != nil {
 			rt.Fatal(err)
 		}

@@ -198,7 +198,7 @@ func (mute) Token(context.Context, bool) (string, time.Time, error) {
 	return "", time.Time{}, fmt.Errorf("read token/: no leader: no majority of the voters 15ew2geu: %w", errdefs.ErrUnavailable)
 }
 
-// Who is asked for a token that nobody can give names whom it takes, and not by an ID.
+// Without a leader, the error for a token names the missing voter, and not by its ID.
 func TestTokenWithoutALeader(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	c := h.Cluster

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 )
 
-// TestEvents reach who listens, filtered, the past ones first.
+// A listener gets the events that match its filter, past ones first.
 func TestEvents(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host")
 	n := &catalog.Network{ID: "1", Name: "a", Driver: "overlay"}

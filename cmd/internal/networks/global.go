@@ -111,7 +111,7 @@ func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others [
 		return err
 	}
 
-	partition := ns.cfg.Leases.Part() // another partition may have created networks unknown here
+	partition := ns.cfg.Leases.Partition() // another partition may have created networks unknown here
 	blocks, ula, err := ns.overlayBlocks(ctx)
 	if err != nil {
 		return ns.cfg.Quorum.Undecided("create network "+n.Name, err)

@@ -111,7 +111,7 @@ func TestAskedVNI(t *testing.T) {
 	}
 }
 
-// TestRemovedOnce: of several who remove a network, each taking it for there, one has done it.
+// When several hosts remove the same network, exactly one succeeds.
 func TestRemovedOnce(t *testing.T) {
 	st := memstore.New()
 	h1, h2 := hosttest.New(t, st, "h1"), hosttest.New(t, st, "h2")
@@ -161,7 +161,7 @@ func TestPruneGoesOn(t *testing.T) {
 	}
 }
 
-// TestPruneLeavesWhatIsUsedHere: nobody has to decide on a network that a container of this very host uses.
+// Prune needs no leader to skip a network that a local container uses.
 func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	l := &hosttest.Replica{Store: memstore.New()}
 	h := hosttest.New(t, l, "a")

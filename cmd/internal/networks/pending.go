@@ -84,7 +84,7 @@ func (ns *Networks) deleteLater(d pendingDelete, why error) {
 	}
 	ns.pending.list[d.ID] = d
 	ns.pending.mu.Unlock()
-	if err := ns.cfg.State.Put(state.Debts, d.ID, d); err != nil {
+	if err := ns.cfg.State.Put(state.PendingDeletes, d.ID, d); err != nil {
 		ns.cfg.Log.Error("keep what a plugin has to be told", "plugin", d.Plugin, "err", err)
 	}
 }
@@ -114,7 +114,7 @@ func (ns *Networks) adoptPlugins() error {
 		}
 	}
 
-	return state.Each(ns.cfg.State, state.Debts, func(d pendingDelete) {
+	return state.Each(ns.cfg.State, state.PendingDeletes, func(d pendingDelete) {
 		if ns.pending.list == nil {
 			ns.pending.list = map[string]pendingDelete{}
 		}
@@ -169,7 +169,7 @@ func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) 
 		delete(ns.pending.list, d.ID)
 		ns.pending.mu.Unlock()
 
-		if err := ns.cfg.State.Delete(state.Debts, d.ID); err != nil {
+		if err := ns.cfg.State.Delete(state.PendingDeletes, d.ID); err != nil {
 			ns.cfg.Log.Error("forget what a plugin had to be told", "plugin", d.Plugin, "err", err)
 		}
 	}

@@ -44,8 +44,7 @@ func TestCautious(t *testing.T) {
 	}
 }
 
-// TestUnheard: what a host that is cut off does not know may be there all the same, and it says so; to whoever would remove
-// it, it is not gone.
+// A host that is cut off says that a network it does not know may exist, and does not report its removal as done.
 func TestUnheard(t *testing.T) {
 	ctx := t.Context()
 	hosts, _ := hosttest.NewCluster(t, 2)

@@ -15,8 +15,7 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 )
 
-// TestHostsOwnNetwork: no bridge takes the host's own network from it, by whatever part of it, and who wants something else
-// is let do it.
+// A bridge may not shadow the host's own network, or the parts of it that the host needs. Other subnets are allowed.
 func TestHostsOwnNetwork(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "host1")
 	h.Networks.Config().Routes = func() ([]netip.Prefix, error) {

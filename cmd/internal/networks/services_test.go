@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// TestNetworkOfServices: who removes a service and then its network, as docker stack rm does, waits for the service's tasks
-// and is not refused; a service that is there, or a task that is to run on, keeps the network.
+// Removing a network right after its service, as docker stack rm does, waits for the tasks. A service or a wanted task
+// keeps it.
 func TestNetworkOfServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := memstore.New()

@@ -30,7 +30,7 @@ func TestAskedBeforePublished(t *testing.T) {
 	}
 }
 
-// TestUnattended: who starts a container beside those of a host without a daemon is told that they may not reach it.
+// Starting a container warns that containers on a host without a daemon may not reach it.
 func TestUnattended(t *testing.T) {
 	hosts, ov := hosttest.NewCluster(t, 1)
 	h := hosts[0]

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// TestOwners names a container once, by any of its addresses, and who is none by the address.
+// A container is named once, whichever of its addresses are listed. Other addresses stand for themselves.
 func TestOwners(t *testing.T) {
 	inv := inventory.New(inventory.Config{})
 	web, err := inv.Add(&container.Spec{ID: "1", Name: "web"})

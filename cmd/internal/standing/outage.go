@@ -19,7 +19,8 @@ const recoverHint = "minictl cluster recover"
 // electing is how long an election may take. A host that hears no leader after that is cut off from it.
 const electing = 10 * time.Second
 
-// Undecided words an error of a question to the cluster's store: who is missing, and what to do. Other errors keep their text.
+// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do. Other errors
+// keep their text.
 func (v View) Undecided(what string, err error) error {
 	if !errdefs.IsUnavailable(err) || v.Standing.Decides {
 		return fmt.Errorf("%s: %w", what, err)
@@ -34,12 +35,12 @@ func (v View) Undecided(what string, err error) error {
 	return apierror.Unavailable("%s: %s; %s", what, o.why, o.hint)
 }
 
-// refusedWords say why the others do not let this host take part; see cluster.Refused.
+// refusedWords explains why the other members reject this host; see cluster.Refused.
 func refusedWords(sentence string) string {
 	return "the others do not let this host take part: " + sentence
 }
 
-// outage is why this host has no leader. All is empty where nothing is known of it.
+// outage explains why this host has no leader. why and hint are empty if the cause is unknown.
 type outage struct {
 	why  string   // as part of a sentence
 	hint string   // what to do, as part of a sentence
@@ -47,9 +48,8 @@ type outage struct {
 	soon bool     // it may be over in a moment
 }
 
-// findOutage finds out why there is no leader: because the hosts are gone that a majority needs, because of an election, which is
-// over in seconds, or because this host is cut off from the leader of the others. As long as a majority of the voters is up nobody
-// has to be given up.
+// findOutage tells three causes apart: a majority of the voters is down, an election is running, or this host is cut
+// off from the leader. Only the first calls for a recovery.
 func (v View) findOutage() outage {
 	st, now := v.Standing, v.Now
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })

@@ -1,5 +1,5 @@
-// Package standing says in sentences how the cluster stands: who decides, what happens when a host dies, who is missing, and what
-// to type. It is pure: every sentence follows from a View.
+// Package standing describes a cluster's state in sentences: who votes, what happens if a host fails, who is missing,
+// and what to type. It is pure: every sentence follows from a View.
 package standing
 
 import (
@@ -18,28 +18,28 @@ type View struct {
 	Members   []cluster.Member
 	Standing  cluster.Standing
 	Lags      map[cluster.NodeID]uint64
-	Reserves  string // what this host can still give, by network; empty while there is a leader
+	Reserves  string // the addresses that this host can still assign, by network; empty while there is a leader
 	Now       time.Time
-	Stopped   error  // why this host's replica follows no further
-	Refused   string // what another member said to this host, if none lets it take part
+	Stopped   error  // why this host's replica has stopped applying the log
+	Refused   string // why the other members reject this host, if they do
 }
 
 func (v View) nameOf(id string) string { return cluster.NameOf(v.Members, id) }
 
-// Summary says who decides, what happens when this host or another dies, who lags, and what to type.
+// Summary returns the sentences of cluster status.
 func (v View) Summary() []string {
 	if !v.Clustered {
 		return []string{aloneWords(v.Self)}
 	}
-	if v.Refused != "" { // what this host knows of the others says nothing about it any more
+	if v.Refused != "" { // its view of the others is stale
 		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, v.stoppedWords()...)
 	}
 
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
-	out := []string{v.whoDecides(voters)}
+	out := []string{v.describeVoters(voters)}
 	switch {
 	case !v.Standing.Decides:
-		out = append(out, v.undecidedWords()...)
+		out = append(out, v.noLeaderWords()...)
 	case len(cluster.Hosts(v.Members)) > 1:
 		out = append(out, v.ifOneDies(voters)...)
 	}
@@ -83,7 +83,7 @@ func (v View) stoppedWords() []string {
 	return []string{fmt.Sprintf("This host follows the others' decisions no further: %v. Its containers go on.", v.Stopped)}
 }
 
-// aloneWords say what a host is that is in no cluster with others.
+// aloneWords describes a host that is in no cluster with others.
 func aloneWords(self cluster.Node) string {
 	if self.Witness {
 		return fmt.Sprintf("%s is a witness of no cluster: minictl cluster token, on a host of one, prints what to type here.", self.Name)
@@ -91,8 +91,8 @@ func aloneWords(self cluster.Node) string {
 	return fmt.Sprintf("%s is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it.", self.Name)
 }
 
-// Down says what has become of the names of containers whose hosts are not heard. Where the daemon alone is away the names stay; a
-// host that has just fallen silent looks the same for a moment.
+// Down says what happens to the names on hosts that are down.
+// They stay if only the daemon is missing, and a host that has just failed looks like that for a moment.
 func Down(down []cluster.Member, shown []cluster.NodeID) []string {
 	there := func(m cluster.Member) bool { return slices.Contains(shown, m.ID) }
 	hidden := slices.DeleteFunc(slices.Clone(down), there)
@@ -109,7 +109,7 @@ func Down(down []cluster.Member, shown []cluster.NodeID) []string {
 	return out
 }
 
-func (v View) whoDecides(voters []cluster.Member) string {
+func (v View) describeVoters(voters []cluster.Member) string {
 	switch who := strings.Join(Names(voters), ", "); {
 	case len(v.Members) == 1 && !v.Self.Witness:
 		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
@@ -167,13 +167,13 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 	}
 
 	var out []string
-	switch spare := len(voters) - majority; spare {
+	switch tolerated := len(voters) - majority; tolerated {
 	case 0: // two, until a third one votes
 		out = append(out, fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is")))
 	case 1:
 		out = append(out, fmt.Sprintf("Any one of them may die; with more gone, %s.", fmt.Sprintf(afterDeath, "they are")))
 	default:
-		out = append(out, fmt.Sprintf("Any %d of them may die; with more gone, %s.", spare, fmt.Sprintf(afterDeath, "they are")))
+		out = append(out, fmt.Sprintf("Any %d of them may die; with more gone, %s.", tolerated, fmt.Sprintf(afterDeath, "they are")))
 	}
 
 	switch {
@@ -199,8 +199,8 @@ func heardNames(list []cluster.Member) string {
 	return fmt.Sprintf("only %s %s", strings.Join(Names(up), ", "), plural(up, "is", "are"))
 }
 
-// undecidedWords say why there is no leader, what works without one, and what to do.
-func (v View) undecidedWords() []string {
+// noLeaderWords say why there is no leader, what works without one, and what to do.
+func (v View) noLeaderWords() []string {
 	o := v.findOutage()
 	if o.soon || v.Reserves == "" || v.Self.Witness {
 		return o.says

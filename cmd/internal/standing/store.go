@@ -2,8 +2,8 @@ package standing
 
 import "fmt"
 
-// Store says what is different where an external store decides. hosts are the members, none before this host is one; away is why the
-// store does not answer.
+// Store describes a cluster with an external store. hosts is 0 until this host is a member; away is why the store does
+// not answer.
 func Store(name string, hosts int, away error, down []string) []string {
 	if hosts == 0 {
 		out := []string{fmt.Sprintf("This host is not in the cluster of %s yet; it goes on trying.", name)}

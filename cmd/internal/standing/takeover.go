@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// Recovery tells an operator what a takeover would mean: who is missing since when, who is up, and what becomes of both.
+// Recovery describes what a recovery would do: which hosts are missing, which are up, and what happens to both.
 func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, since, now time.Time) []string {
 	var out []string
 	if len(r.Missing) > 0 {

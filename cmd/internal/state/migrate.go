@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// migrations bring a schema to the next version: the first entry leads from version 1 to 2. All that are needed run in
-// the one transaction that also writes the new version, so that a file is never in between.
+// migrations upgrade the schema one version each, starting from 1. They run in the transaction that writes the new
+// version.
 var migrations = []func(*bolt.Tx) error{resolveOldMounts, noReserves, noIPv6, noPlugins}
 
 // migrate brings the file's schema from another version to [version].
@@ -41,20 +41,18 @@ func migrate(tx *bolt.Tx, from string) error {
 	return tx.Bucket([]byte(meta)).Put([]byte("version"), []byte(version))
 }
 
-// noReserves has nothing to do: the bucket is there, and a host without a list makes one of what the cluster has set aside
-// for it. The version keeps an older daemon from giving such addresses away without striking them off.
+// noReserves changes nothing: a host builds a missing list from the store.
+// The new version keeps out older daemons, which would free reserved addresses without striking them off.
 func noReserves(*bolt.Tx) error { return nil }
 
-// noIPv6 has nothing to do: what is there has IPv4 alone. The version keeps an older daemon from taking such networks and
-// endpoints for half of what they are.
+// noIPv6 changes nothing. The new version keeps out older daemons, which would ignore IPv6 subnets and addresses.
 func noIPv6(*bolt.Tx) error { return nil }
 
-// noPlugins has nothing to do: the bucket is there. The version keeps an older daemon from networks whose drivers it cannot
-// speak to.
+// noPlugins changes nothing. The new version keeps out older daemons, which cannot speak to plugins.
 func noPlugins(*bolt.Tx) error { return nil }
 
-// resolveOldMounts writes down the mounts of containers made when they were read from the flags at each start. Volumes
-// were refused then, and the image's were not made: such a container goes on without.
+// resolveOldMounts stores the mounts of containers from version 1, which parsed the flags at each start.
+// That version had no volumes, so such a container does not get its image's.
 func resolveOldMounts(tx *bolt.Tx) error {
 	b := tx.Bucket([]byte(Containers))
 	changed := map[string][]byte{} // a bucket must not change while it is walked
@@ -80,8 +78,8 @@ func resolveOldMounts(tx *bolt.Tx) error {
 	return err
 }
 
-// oldMounts reads each flag by itself: what was taken then (a bind below a tmpfs of the same place, nocopy on a bind) must
-// not keep the daemon from starting now.
+// oldMounts parses each flag separately, so that combinations which version 1 accepted do not stop the daemon from
+// starting.
 func oldMounts(h *mobycontainer.HostConfig) ([]container.Mount, error) {
 	var out []container.Mount
 	add := func(one *mobycontainer.HostConfig) error {

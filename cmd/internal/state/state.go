@@ -1,5 +1,5 @@
-// Package state keeps this host's own memory: containers, local networks, volumes, and the addresses that the host may give
-// without asking. What the cluster decides lies in the cluster's store.
+// Package state is this host's database, state.db: containers, local networks, volumes and reserved addresses. What all
+// hosts share is in the cluster's store.
 package state
 
 import (
@@ -34,9 +34,9 @@ import (
 //	volumes
 //	└── <name>      JSON volume.Volume, since version 2
 //	reserves
-//	└── <id>        JSON spareNet, by a global network's ID, since version 3
+//	└── <id>        JSON list of reserved addresses, by a global network's ID, since version 3
 //	debts
-//	└── <id>        JSON debt: what a plugin has still to be told, since version 5
+//	└── <id>        JSON pending delete for a plugin, since version 5
 //	ingress
 //	└── ingress     JSON Endpoint: the host's own on the network of that name; older releases pass it over
 const version = "5"
@@ -44,14 +44,14 @@ const version = "5"
 // Bucket holds the records of one kind.
 type Bucket string
 
-// The buckets, in the words of their keys on disk.
+// The buckets.
 const (
-	Containers Bucket = "containers"
-	Networks   Bucket = "networks"
-	Volumes    Bucket = "volumes"
-	Reserves   Bucket = "reserves"
-	Debts      Bucket = "debts"
-	Ingress    Bucket = "ingress"
+	Containers     Bucket = "containers"
+	Networks       Bucket = "networks"
+	Volumes        Bucket = "volumes"
+	Reserves       Bucket = "reserves"
+	PendingDeletes Bucket = "debts"
+	Ingress        Bucket = "ingress"
 
 	meta Bucket = "meta" // of the file itself
 )
@@ -62,18 +62,18 @@ type Container struct {
 	Status Status         `json:"status"`
 }
 
-// Status is what is true of a container now, its part in networks included.
+// Status is a container's current state, with its endpoints.
 type Status struct {
 	container.Status
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
-	// Serves is the service whose traffic is led to the container; nil: none, not yet, or no more. It ends with the run.
+	// Serves is the service whose traffic the container receives, or nil. It ends with the run.
 	Serves *Service `json:"serves,omitempty"`
 }
 
-// DB is the file that all this is in.
+// DB is an open state.db.
 type DB struct{ *boltfile.DB }
 
-// Open opens the file, made if there is none, migrated if it is older, and refused if it is damaged.
+// Open opens the file. It creates a missing one, migrates an older one, and refuses a damaged one.
 func Open(path string) (*DB, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -103,15 +103,14 @@ func Open(path string) (*DB, error) {
 	}
 
 	s := &DB{boltfile.New(db)}
-	_ = boltfile.Unbroken(broken, s.Room) // a full disk is reported to those who add
+	_ = boltfile.Unbroken(broken, s.Room) // a full disk is reported by Add
 	return s, nil
 }
 
-// prepare makes an empty file one of this schema, migrates an older one, and reads all there is: damage is to show now rather
-// than in the middle of something.
+// prepare initialises or migrates the file. It then reads every record, so that damage shows at the start.
 func prepare(db *bolt.DB) error {
 	err := db.Update(func(tx *bolt.Tx) error {
-		for _, b := range []Bucket{meta, Containers, Networks, Volumes, Reserves, Debts, Ingress} {
+		for _, b := range []Bucket{meta, Containers, Networks, Volumes, Reserves, PendingDeletes, Ingress} {
 			if _, err := tx.CreateBucketIfNotExists([]byte(b)); err != nil {
 				return err
 			}
@@ -154,7 +153,7 @@ func damaged(path string, cause error) error {
 		"the cluster's networks and volumes' content below %[2]s/volumes stay: %[4]w", cause, dir, path, errdefs.ErrDataLoss)
 }
 
-// notLost refuses to begin anew where there have been containers.
+// notLost refuses to create a new file where containers' directories exist.
 func notLost(path string) error {
 	info, err := os.Stat(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -206,8 +205,8 @@ func (s *DB) Put(bucket Bucket, id string, v any) error {
 	return s.Write(bucket, id, func() any { return v })
 }
 
-// Write writes the record that now returns, which is called when nobody else writes: of several callers the last one wins with
-// what is so then.
+// Write stores the record that now returns. now is called inside the transaction, so the last writer stores the newest
+// state.
 func (s *DB) Write(bucket Bucket, id string, now func() any) error {
 	return s.Update(func(tx *bolt.Tx) error {
 		b, err := json.Marshal(now())

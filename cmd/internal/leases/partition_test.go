@@ -79,7 +79,7 @@ func TestCautiousReserves(t *testing.T) {
 
 	addrs := slices.SortedFunc(maps.Keys(first), netip.Addr.Compare)
 	own, others := addrs[0], addrs[1]
-	h.put(&box{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: "own"}, Status: state.Status{Endpoints: []state.Endpoint{
+	h.put(&fakeContainer{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: "own"}, Status: state.Status{Endpoints: []state.Endpoint{
 		{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Address: netip.PrefixFrom(own, 24)},
 	}}}})
 
