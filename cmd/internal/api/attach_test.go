@@ -15,6 +15,8 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
 // attachable has one container, "web", whose stream is p.
@@ -114,7 +116,7 @@ func TestAttachForms(t *testing.T) {
 			if up := resp.Header.Get("Upgrade"); (up == "tcp") != strings.HasSuffix(tt.headers, upgrade) {
 				t.Errorf("Upgrade: %q", up)
 			}
-			if resp.Header.Get("Api-Version") != DefaultVersion {
+			if resp.Header.Get("Api-Version") != compat.MaxVersion {
 				t.Error("no Api-Version")
 			}
 

@@ -24,7 +24,7 @@ type ContainerBackend interface {
 	ContainerCreate(ctx context.Context, name string, o CreateOptions, req container.CreateRequest) (container.CreateResponse, error)
 	ContainerList(ctx context.Context, opts ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
-	// ContainerStart returns errdefs.ErrNotModified's class (see NotModified) when it runs already.
+	// ContainerStart returns an errdefs.ErrNotModified if the container is already running.
 	ContainerStart(ctx context.Context, ref string) ([]string, error)
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	ContainerRestart(ctx context.Context, ref string, signal string, timeout *int) error
@@ -43,14 +43,14 @@ type ContainerBackend interface {
 	ContainerUpdate(ctx context.Context, ref string, u container.UpdateConfig) (container.UpdateResponse, error)
 	ContainerResize(ctx context.Context, ref string, height, width uint32) error
 	ContainerLogs(ctx context.Context, ref string, opts LogsOptions, w io.Writer) error
-	// ContainerTTY tells whether its output is one raw stream.
+	// ContainerTTY reports whether the container has a terminal, so that its output is one raw stream.
 	ContainerTTY(ctx context.Context, ref string) (bool, error)
-	// ContainerAttach returns once the stream is registered, also for a container that does not run yet: output from
-	// the very first byte goes to it. Frames are already multiplexed as the Engine API wants them.
+	// ContainerAttach returns once the stream is registered. A container attached before it starts loses no output. The
+	// output is already framed as the Engine API requires.
 	ContainerAttach(ctx context.Context, ref string, opts AttachOptions) (Stream, error)
 }
 
-// ListOptions are GET /containers/json's.
+// ListOptions are the parameters of GET /containers/json.
 type ListOptions struct {
 	All     bool
 	Limit   int
@@ -58,20 +58,20 @@ type ListOptions struct {
 	Filters Filters
 }
 
-// LogsOptions are GET /containers/{id}/logs'. Times are the API's own text (Unix seconds with nanoseconds, or RFC 3339).
+// LogsOptions are the parameters of GET /containers/{id}/logs. Times are Unix seconds with nanoseconds, or RFC 3339.
 type LogsOptions struct {
 	Stdout, Stderr, Follow, Timestamps, Details bool
 	Since, Until, Tail                          string
 }
 
-// AttachOptions are POST /containers/{id}/attach's.
+// AttachOptions are the parameters of POST /containers/{id}/attach.
 type AttachOptions struct {
 	Stream, Stdin, Stdout, Stderr, Logs bool
 	DetachKeys                          string
 }
 
-// Stream is a container's or an exec's standard streams: writes go to stdin, reads give the output as the Engine API
-// frames it (raw with a TTY, multiplexed without). CloseWrite ends stdin alone.
+// Stream carries the standard streams of a container or an exec. Write goes to stdin, and CloseWrite closes only stdin.
+// Read returns the output: raw with a TTY, multiplexed without.
 type Stream interface {
 	io.ReadWriteCloser
 	CloseWrite() error
@@ -80,18 +80,18 @@ type Stream interface {
 // ExecBackend is what the exec routes need.
 type ExecBackend interface {
 	ExecCreate(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error)
-	// ExecStart starts it. With req.Detach the stream is nil and the call returns when the process runs.
+	// ExecStart starts the process. With req.Detach it returns a nil Stream once the process runs.
 	ExecStart(ctx context.Context, id string, req container.ExecStartRequest) (Stream, error)
 	ExecInspect(ctx context.Context, id string) (container.ExecInspectResponse, error)
 	ExecResize(ctx context.Context, id string, height, width uint32) error
 }
 
-// NetworkInspect is docker's answer, and what docker has no word for.
+// NetworkInspect extends docker's inspect response with minictl's own fields.
 type NetworkInspect struct {
 	network.Inspect
-	// Reserves are the addresses that each host, by name, may give while nobody decides.
+	// Reserves maps host names to the addresses that each host may allocate while there is no leader.
 	Reserves map[string][]netip.Addr `json:"Reserves,omitempty"`
-	// MTU is what the network's endpoints carry now, in bytes; 0: unknown.
+	// MTU is the current MTU of the network's endpoints, or 0 if unknown.
 	MTU int `json:"MTU,omitempty"`
 	// VNI is an overlay's VXLAN identifier (RFC 7348).
 	VNI uint32 `json:"VNI,omitempty"`
@@ -112,20 +112,20 @@ type NetworkBackend interface {
 type VolumeBackend interface {
 	VolumeList(ctx context.Context, f Filters) ([]volume.Volume, error)
 	VolumeInspect(ctx context.Context, name string) (volume.Volume, error)
-	// VolumeCreate gives the volume of that name if there is one.
+	// VolumeCreate returns the existing volume if one has that name.
 	VolumeCreate(ctx context.Context, req volume.CreateRequest) (volume.Volume, error)
 	VolumeRemove(ctx context.Context, name string, force bool) error
 	VolumePrune(ctx context.Context, f Filters) (volume.PruneReport, error)
-	// VolumeUsage lists all volumes with what they take on disk.
+	// VolumeUsage lists all volumes with their disk usage.
 	VolumeUsage(ctx context.Context) ([]volume.Volume, error)
 }
 
 // ImageBackend is what the image routes need.
 type ImageBackend interface {
 	ImageList(ctx context.Context, all bool, f Filters) ([]image.Summary, error)
-	// ImageShares are the bytes of each image, by ID, that others have as well.
+	// ImageShares returns, by image ID, how many bytes each image shares with others.
 	ImageShares(ctx context.Context) (map[string]int64, error)
-	// LayersSize is what all images take on disk together, in bytes.
+	// LayersSize returns the disk usage of all images, in bytes.
 	LayersSize(ctx context.Context) (int64, error)
 	ImageInspect(ctx context.Context, ref string) (image.InspectResponse, error)
 	ImageHistory(ctx context.Context, ref string) ([]image.HistoryResponseItem, error)
@@ -140,7 +140,7 @@ type ImageBackend interface {
 	ImagesPrune(ctx context.Context, f Filters) (image.PruneReport, error)
 }
 
-// Progress takes one line of a long operation's progress.
+// Progress receives the progress of a long operation, line by line.
 type Progress interface {
 	// Status is a line such as ("Pulling fs layer", "4abcf2066143", 0, 0); total 0 means unknown.
 	Status(status, id string, current, total int64)
@@ -152,17 +152,17 @@ type Progress interface {
 type SystemBackend interface {
 	Info(ctx context.Context) (system.Info, error)
 	Version(ctx context.Context) (system.VersionResponse, error)
-	// SwarmState is the /_ping header's word: inactive, active/worker or active/manager.
+	// SwarmState returns the Swarm header of /_ping: inactive, active/worker or active/manager.
 	SwarmState(ctx context.Context) string
-	// Events gives past events since (zero: none) and then live ones until ctx ends.
+	// Events sends the past events from since, if set, and then live events until ctx ends.
 	Events(ctx context.Context, since, until string, f Filters) (<-chan events.Message, error)
 }
 
-// OverviewBackend is asked about all hosts at once.
+// OverviewBackend reports on all hosts at once.
 type OverviewBackend interface {
-	// Judge says in one line how the cluster does, and what is wrong with it.
+	// Judge returns a one-line summary of the cluster's health, and the problems behind it.
 	Judge(ctx context.Context) (verdict string, findings []Finding)
-	// Everywhere gives the containers of all hosts.
+	// Everywhere returns the containers of all hosts.
 	Everywhere(ctx context.Context) []ClusterContainer
 	// Elsewhere names the other hosts that have a container of that name or ID.
 	Elsewhere(ctx context.Context, ref string) []string
@@ -175,24 +175,25 @@ type ClusterBackend interface {
 	ClusterLeave(ctx context.Context, force bool) error
 	ClusterToken(ctx context.Context, rotate bool) (ClusterToken, error)
 	ClusterStatus(ctx context.Context) (ClusterStatus, error)
-	// ClusterRecover makes this host decide, after those that did are gone; dryRun only says what that would mean.
+	// ClusterRecover makes this host the leader after quorum was lost. With dryRun it only describes the effects.
 	ClusterRecover(ctx context.Context, dryRun bool) (ClusterRecoverResponse, error)
-	// ClusterRejoin gives up this side of a cluster that was taken over on both.
+	// ClusterRejoin abandons this partition of a cluster that was recovered in two places.
 	ClusterRejoin(ctx context.Context, remote string) error
 	// ClusterAccept lets a member of a restored backup, by name or ID, come back.
 	ClusterAccept(ctx context.Context, node string) error
-	// ClusterFind calls a member, by name or ID, at the address that it has now.
+	// ClusterFind contacts a member, given by name or ID, at its new address.
 	ClusterFind(ctx context.Context, node, addr string) error
-	// ClusterBackup writes all that the cluster has decided, its private keys included; nothing is written if it fails.
+	// ClusterBackup writes the cluster's state, including private keys. It writes nothing if it fails.
 	ClusterBackup(ctx context.Context, w io.Writer) error
-	// ClusterRestore makes this host, which must be alone, the one that wrote the backup.
+	// ClusterRestore gives this host, which must be alone, the state and identity in the backup.
 	ClusterRestore(ctx context.Context, req ClusterRestoreRequest, backup io.Reader) (ClusterRestoreResponse, error)
-	// ClusterRotateCA begins to replace the certificate authority; finish ends it without waiting for hosts that do not follow.
+	// ClusterRotateCA starts replacing the certificate authority. With finish it completes the rotation without waiting
+	// for lagging hosts.
 	ClusterRotateCA(ctx context.Context, finish bool) error
 	ClusterRotation(ctx context.Context) (ClusterRotation, error)
 	NodeList(ctx context.Context, f Filters) ([]swarm.Node, error)
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	NodeRemove(ctx context.Context, ref string, force bool) error
-	// NodeUpdate replaces a node's spec if version is still that of the one there is.
+	// NodeUpdate replaces a node's spec if version is still current.
 	NodeUpdate(ctx context.Context, ref string, version uint64, spec swarm.NodeSpec) error
 }

@@ -13,22 +13,23 @@ import (
 	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // BuildBackend is what the build route needs.
 type BuildBackend interface {
-	// ImageBuild reads the context, a tar, and gives the new image's ID.
+	// ImageBuild builds from the context in tar and returns the new image's ID.
 	ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p Progress) (id string, err error)
 }
 
-// buildRoutes are the first generation of docker's builder; the second speaks to /session and /grpc, see unsupported.
+// buildRoutes serves docker's legacy builder protocol. Its successor uses /session and /grpc: see unsupported.
 func (s *server) buildRoutes() []route {
 	return []route{{"POST", "/build", s.build}}
 }
 
-// build answers in docker's order: the builder's lines, the ID for programs, the ID and the names for people. Quiet is
-// the ID alone.
+// build responds in docker's order: builder output, the ID as an aux message, then the "Successfully" lines. A quiet
+// build returns only the ID.
 func (s *server) build(w http.ResponseWriter, c *call) error {
 	o, err := buildOptions(c)
 	if err != nil {
@@ -57,7 +58,7 @@ func (s *server) build(w http.ResponseWriter, c *call) error {
 	return p.finish(err)
 }
 
-// noProgress drops what a builder says.
+// noProgress discards progress.
 type noProgress struct{}
 
 // Status implements Progress.
@@ -66,7 +67,7 @@ func (noProgress) Status(string, string, int64, int64) {}
 // Stream implements Progress.
 func (noProgress) Stream(string) {}
 
-// refuseBuild names the first parameter that nothing here can honour, unless it has its empty value.
+// refuseBuild returns an error for the first unsupported parameter that is set.
 func refuseBuild(c *call) error {
 	for _, r := range []struct{ key, what string }{
 		{"memory", "a memory limit"}, {"memswap", "a swap limit"}, {"cpushares", "CPU shares"}, {"cpuquota", "a CPU quota"},
@@ -76,12 +77,12 @@ func refuseBuild(c *call) error {
 		switch c.text(r.key) {
 		case "", "0", "false", "null", "[]":
 		default:
-			return notImplemented("building with %s is not supported", r.what)
+			return apierror.Unsupported("building with %s is not supported", r.what)
 		}
 	}
 
 	if c.text("version") == "2" || c.text("session") != "" {
-		return notImplemented("%s", noSession)
+		return apierror.Unsupported("%s", noSession)
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func buildOptions(c *call) (image.Build, error) {
 	case "none", "host":
 		o.Network = n
 	default:
-		return o, notImplemented("building on network %s is not supported; there are default, host and none", shown(n))
+		return o, apierror.Unsupported("building on network %s is not supported; there are default, host and none", quoted(n))
 	}
 
 	for _, name := range c.query["t"] {
@@ -110,10 +111,10 @@ func buildOptions(c *call) (image.Build, error) {
 		}
 		n, err := reference.ParseNormalizedNamed(name)
 		if err != nil {
-			return o, invalid("invalid reference format: %s: %v", shown(name), err)
+			return o, apierror.Invalid("invalid reference format: %s: %v", quoted(name), err)
 		}
 		if _, digested := n.(reference.Digested); digested {
-			return o, invalid("build tag cannot contain a digest: %s", shown(name))
+			return o, apierror.Invalid("build tag cannot contain a digest: %s", quoted(name))
 		}
 		o.Tags = append(o.Tags, reference.TagNameOnly(n).String())
 	}
@@ -121,7 +122,7 @@ func buildOptions(c *call) (image.Build, error) {
 	if s := c.text("shmsize"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
 		if err != nil || n < 0 {
-			return o, invalid("invalid value %s for \"shmsize\": must be a number of bytes", shown(s))
+			return o, apierror.Invalid("invalid value %s for \"shmsize\": must be a number of bytes", quoted(s))
 		}
 		o.ShmSize = n
 	}
@@ -136,7 +137,7 @@ func buildMaps(c *call, o *image.Build) error {
 			return nil
 		}
 		if err := json.Unmarshal([]byte(s), v); err != nil {
-			return invalid("invalid value for %q: %s", key, clip(err.Error()))
+			return apierror.Invalid("invalid value for %q: %s", key, clip(err.Error()))
 		}
 		return nil
 	}
@@ -155,7 +156,7 @@ func buildMaps(c *call, o *image.Build) error {
 
 	o.Args = map[string]string{}
 	for k, v := range args {
-		if v != nil { // without a value it is the client's environment's, and not set there
+		if v != nil { // null: the client did not find the variable in its environment
 			o.Args[k] = *v
 		}
 	}
@@ -166,7 +167,7 @@ func buildMaps(c *call, o *image.Build) error {
 
 	for _, h := range o.ExtraHosts {
 		if name, addr, ok := strings.Cut(h, ":"); !ok || name == "" || addr == "" || strings.Contains(h, ",") {
-			return invalid("invalid extra host %s: want name:address", shown(h))
+			return apierror.Invalid("invalid extra host %s: want name:address", quoted(h))
 		}
 	}
 

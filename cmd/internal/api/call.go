@@ -13,24 +13,26 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// maxJSONBody bounds every JSON body, in bytes. The largest honest one, a container with a long environment, is far
-// below what execve would take.
+// maxJSONBody limits JSON bodies, in bytes. The largest legitimate one is a container with a long environment.
 const maxJSONBody = 4 << 20
 
-// call is one request: what the path and the query said, and how to read the body.
+// call is a request with its parsed path, API version and query.
 type call struct {
 	*http.Request
-	name    string // what the pattern's wildcard holds
-	version apiVersion
+	name    string // the value of the pattern's wildcard
+	version compat.Version
 	query   url.Values
 }
 
-// text gives a query parameter, "" if absent.
+// text returns a query parameter, or "" if it is absent.
 func (c *call) text(key string) string { return c.query.Get(key) }
 
-// flag reads a truth value the way docker does: absent, 0, no, false and none are false, all else is true.
+// flag parses a boolean parameter as docker does: absent, 0, no, false and none are false, anything else is true.
 func (c *call) flag(key string) bool {
 	switch strings.ToLower(strings.TrimSpace(c.query.Get(key))) {
 	case "", "0", "no", "false", "none":
@@ -40,7 +42,7 @@ func (c *call) flag(key string) bool {
 	}
 }
 
-// number reads an optional whole number; nil if absent.
+// number parses an integer parameter. It returns nil if the parameter is absent.
 func (c *call) number(key string) (*int, error) {
 	s := c.query.Get(key)
 	if s == "" {
@@ -48,16 +50,16 @@ func (c *call) number(key string) (*int, error) {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil {
-		return nil, invalid("invalid value %s for %q: must be a whole number", shown(s), key)
+		return nil, apierror.Invalid("invalid value %s for %q: must be a whole number", quoted(s), key)
 	}
 	return &n, nil
 }
 
-// size reads one side of a terminal, in characters.
+// size parses a terminal dimension, in characters.
 func (c *call) size(key, what string) (uint32, error) {
 	n, err := strconv.ParseUint(c.query.Get(key), 10, 32)
 	if err != nil {
-		return 0, invalid("invalid resize %s %s: %v", what, shown(c.query.Get(key)), errors.Unwrap(err))
+		return 0, apierror.Invalid("invalid resize %s %s: %v", what, quoted(c.query.Get(key)), errors.Unwrap(err))
 	}
 	return uint32(n), nil
 }
@@ -65,18 +67,18 @@ func (c *call) size(key, what string) (uint32, error) {
 // filters reads the filters parameter.
 func (c *call) filters() (Filters, error) { return parseFilters(c.query.Get("filters")) }
 
-// since tells whether the client speaks at least API 1.minor.
-func (c *call) since(minor int) bool { return !c.version.less(apiVersion{1, minor}) }
+// since reports whether the client uses API 1.minor or newer.
+func (c *call) since(minor int) bool { return c.version.Since(minor) }
 
-// detached is the context for changes: a client that leaves must not leave half a container behind, so its departure
-// does not cancel them; only the server's end does, after its grace.
+// detached returns the context for operations that change state. It outlives the client, so that a disconnect leaves
+// nothing half done, and ends after the server's shutdown grace period.
 func (c *call) detached() (context.Context, context.CancelFunc) { return c.without(hardStop{}) }
 
-// streaming is the context for a taken-over connection. It ends with the server but not by net/http's hand: that takes
-// a client's half-close, sent before the answer, for its departure.
+// streaming returns the context for a hijacked connection. It ends only with the server: net/http would mistake a
+// client's early half-close for a disconnect.
 func (c *call) streaming() (context.Context, context.CancelFunc) { return c.without(softStop{}) }
 
-// without drops the request's cancellation and takes that of one of Serve's contexts instead.
+// without returns a context that is cancelled by the Serve context stored under key, and not by the request.
 func (c *call) without(key any) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	life, ok := c.Context().Value(key).(context.Context)
@@ -87,19 +89,19 @@ func (c *call) without(key any) (context.Context, context.CancelFunc) {
 	return ctx, func() { stop(); cancel() }
 }
 
-// do carries out what answers with a status alone, to its end even if the client goes away.
-func (c *call) do(w http.ResponseWriter, status int, what func(ctx context.Context) error) error {
+// do runs op in a detached context and responds with status and no body.
+func (c *call) do(w http.ResponseWriter, status int, op func(ctx context.Context) error) error {
 	ctx, cancel := c.detached()
 	defer cancel()
-	if err := what(ctx); err != nil {
+	if err := op(ctx); err != nil {
 		return err
 	}
 	w.WriteHeader(status)
 	return nil
 }
 
-// softStop and hardStop are the keys of Serve's two contexts: one ends when serving should stop, the other after the
-// grace that follows.
+// softStop and hardStop are the keys of Serve's two contexts. The first ends when shutdown begins, the second after the
+// grace period.
 type (
 	softStop struct{}
 	hardStop struct{}
@@ -116,8 +118,8 @@ func (c *call) body(w http.ResponseWriter, v any) error {
 	return decodeJSON(http.MaxBytesReader(w, c.Body, maxJSONBody), v)
 }
 
-// checkJSON refuses a body that does not call itself JSON: a browser can be tricked into sending forms to a loopback
-// port, but not into this content type.
+// checkJSON requires the JSON content type. A browser can be tricked into posting a form to a loopback port, but not
+// into sending this type.
 func (c *call) checkJSON() error {
 	ct := c.Header.Get("Content-Type")
 	if ct == "" && (c.Body == nil || c.Body == http.NoBody || c.ContentLength == 0) {
@@ -125,10 +127,10 @@ func (c *call) checkJSON() error {
 	}
 	kind, _, err := mime.ParseMediaType(ct)
 	if err != nil {
-		return invalid("malformed Content-Type header (%s): %v", shown(ct), err)
+		return apierror.Invalid("malformed Content-Type header (%s): %v", quoted(ct), err)
 	}
 	if kind != "application/json" {
-		return invalid("unsupported Content-Type header (%s): must be 'application/json'", shown(ct))
+		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", quoted(ct))
 	}
 	return nil
 }
@@ -145,22 +147,22 @@ func decodeJSON(r io.Reader, v any) error {
 		if errors.As(err, &tooLarge) {
 			return badJSON(err)
 		}
-		return invalid("unexpected content after JSON")
+		return apierror.Invalid("unexpected content after JSON")
 	}
 	return refuseNUL(raw.Bytes())
 }
 
-// refuseNUL looks for the one character that neither names, paths, arguments nor environments can hold. Behind this point
-// the kernel would refuse it half way through the work.
+// refuseNUL rejects strings with a NUL character. Names, paths, arguments and environments cannot hold one, and the
+// kernel would fail the operation halfway through.
 func refuseNUL(doc []byte) error {
 	var v any
 	if !bytes.Contains(doc, []byte(`\u0000`)) || json.Unmarshal(doc, &v) != nil || !holdsNUL(v) {
 		return nil
 	}
-	return invalid("invalid JSON: a string in it holds a NUL character")
+	return apierror.Invalid("invalid JSON: a string in it holds a NUL character")
 }
 
-// holdsNUL walks a decoded document, its keys included.
+// holdsNUL reports whether any key or string in a decoded document contains a NUL.
 func holdsNUL(v any) bool {
 	switch v := v.(type) {
 	case string:
@@ -177,23 +179,23 @@ func holdsNUL(v any) bool {
 	return false
 }
 
-// badJSON words a decoder's error as docker does. Text of the client's may be in it, so it is cut.
+// badJSON converts a decoder error to docker's wording. The error may quote client input, so it is truncated.
 func badJSON(err error) error {
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
 		return fmt.Errorf("invalid JSON: more than %d bytes: %w", tooLarge.Limit, err)
 	case errors.Is(err, io.EOF):
-		return invalid("invalid JSON: got EOF while reading request body")
+		return apierror.Invalid("invalid JSON: got EOF while reading request body")
 	default:
-		return invalid("invalid JSON: %s", clip(err.Error()))
+		return apierror.Invalid("invalid JSON: %s", clip(err.Error()))
 	}
 }
 
-// shown quotes a client's text for an error, cut so that a megabyte is not sent back.
-func shown(s string) string { return strconv.Quote(clip(s)) }
+// quoted truncates and quotes client input for an error message.
+func quoted(s string) string { return strconv.Quote(clip(s)) }
 
-// clip cuts a client's text at 128 bytes.
+// clip truncates client input to 128 bytes.
 func clip(s string) string {
 	const limit = 128
 	if len(s) <= limit {

@@ -17,6 +17,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
 func TestClientNegotiates(t *testing.T) {
@@ -30,16 +32,16 @@ func TestClientNegotiates(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if ping.APIVersion != DefaultVersion || ping.OSType != "linux" || ping.Experimental || ping.BuilderVersion != "1" ||
+	if ping.APIVersion != compat.MaxVersion || ping.OSType != "linux" || ping.Experimental || ping.BuilderVersion != "1" ||
 		ping.SwarmStatus.NodeState != swarm.LocalNodeStateActive || !ping.SwarmStatus.ControlAvailable {
 		t.Errorf("%+v", ping)
 	}
-	if c.ClientVersion() != DefaultVersion {
+	if c.ClientVersion() != compat.MaxVersion {
 		t.Errorf("negotiated %s", c.ClientVersion())
 	}
 
 	v, err := c.ServerVersion(t.Context(), client.ServerVersionOptions{})
-	if err != nil || v.APIVersion != DefaultVersion || v.MinAPIVersion != MinVersion {
+	if err != nil || v.APIVersion != compat.MaxVersion || v.MinAPIVersion != compat.MinVersion {
 		t.Error(v, err)
 	}
 

@@ -5,9 +5,11 @@ import (
 	"net/http"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// clusterRoutes are ours: docker's words for the same, in swarm.go, cannot say everything.
+// clusterRoutes are minictl's extension of the API. Docker's equivalents in swarm.go cover only part of them.
 func (s *server) clusterRoutes() []route {
 	return []route{
 		{"POST", "/cluster/init", s.clusterInit},
@@ -30,7 +32,7 @@ func (s *server) clusterRoutes() []route {
 	}
 }
 
-// clusterInit makes this host the first of a cluster; the answer holds the line to paste on the others.
+// clusterInit creates a cluster and returns the join command for other hosts.
 func (s *server) clusterInit(w http.ResponseWriter, c *call) error {
 	var req ClusterInitRequest
 	if err := c.body(w, &req); err != nil {
@@ -45,14 +47,14 @@ func (s *server) clusterInit(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, res)
 }
 
-// clusterJoin refuses what cannot work before anything of this host is given up for it.
+// clusterJoin rejects an incomplete request before the host discards any state for the join.
 func (s *server) clusterJoin(w http.ResponseWriter, c *call) error {
 	var req ClusterJoinRequest
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
 	if req.Token == "" || req.Remote == "" {
-		return invalid("join cluster: token and address of a member are needed; \"minictl cluster token\" on a member prints both")
+		return apierror.Invalid("join cluster: token and address of a member are needed; \"minictl cluster token\" on a member prints both")
 	}
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -72,7 +74,7 @@ func (s *server) clusterLeave(w http.ResponseWriter, c *call) error {
 func (s *server) clusterToken(w http.ResponseWriter, c *call) error {
 	rotate := c.flag("rotate")
 	if rotate && c.Method != http.MethodPost {
-		return invalid("rotate cluster token: use POST")
+		return apierror.Invalid("rotate cluster token: use POST")
 	}
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -83,7 +85,7 @@ func (s *server) clusterToken(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, token)
 }
 
-// clusterRecover takes the cluster over; what that means can be asked first.
+// clusterRecover makes this host the leader of a new epoch, or describes the effects in a dry run.
 func (s *server) clusterRecover(w http.ResponseWriter, c *call) error {
 	var req ClusterRecoverRequest
 	if err := c.body(w, &req); err != nil {
@@ -99,7 +101,7 @@ func (s *server) clusterRecover(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, res)
 }
 
-// clusterRejoin gives up what this side of a cluster that was taken over twice has decided.
+// clusterRejoin abandons this partition's state after the cluster was recovered in two places.
 func (s *server) clusterRejoin(w http.ResponseWriter, c *call) error {
 	var req ClusterRejoinRequest
 	if err := c.body(w, &req); err != nil {
@@ -130,7 +132,7 @@ func (s *server) clusterFind(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// clusterBackup is in the clear, as all that the socket's owner may know; the command line encrypts it before it is kept.
+// clusterBackup sends the backup unencrypted, since API clients are root anyway. The CLI encrypts it before saving.
 func (s *server) clusterBackup(w http.ResponseWriter, c *call) error {
 	w.Header().Set("Content-Type", "application/json")
 	if err := s.Cluster.ClusterBackup(c.Context(), w); err != nil {
@@ -140,7 +142,7 @@ func (s *server) clusterBackup(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// clusterRestore takes what clusterBackup gave.
+// clusterRestore takes the output of clusterBackup as its body.
 func (s *server) clusterRestore(w http.ResponseWriter, c *call) error {
 	if err := c.checkJSON(); err != nil {
 		return err
@@ -156,7 +158,7 @@ func (s *server) clusterRestore(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, res)
 }
 
-// clusterCA tells how far a rotation is.
+// clusterCA reports the progress of a CA rotation.
 func (s *server) clusterCA(w http.ResponseWriter, c *call) error {
 	r, err := s.Cluster.ClusterRotation(c.Context())
 	if err != nil {
@@ -166,12 +168,12 @@ func (s *server) clusterCA(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, r)
 }
 
-// clusterRotateCA returns when the rotation has begun: it may have to wait for hosts.
+// clusterRotateCA returns once the rotation has started, because completing it may have to wait for other hosts.
 func (s *server) clusterRotateCA(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterRotateCA(ctx, c.flag("finish")) })
 }
 
-// clusterStatus hardly waits for others, a fraction of a second for those that are up: it is asked when they are dead.
+// clusterStatus waits only a fraction of a second for other hosts, because it is needed most when they are down.
 func (s *server) clusterStatus(w http.ResponseWriter, c *call) error {
 	status, err := s.Cluster.ClusterStatus(c.Context())
 	if err != nil {
@@ -187,7 +189,7 @@ func (s *server) clusterStatus(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, status)
 }
 
-// clusterContainers lists what all hosts run, and what those ran that are down.
+// clusterContainers lists the containers of all hosts, including the last known ones of hosts that are down.
 func (s *server) clusterContainers(w http.ResponseWriter, c *call) error {
 	if s.Overview == nil {
 		return errdefs.ErrNotImplemented.WithMessage("this host runs no containers, and knows of none")

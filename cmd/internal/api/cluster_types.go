@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The bodies of /cluster/*, the part of the API that is ours. The command line imports them too.
+// This file holds the request and response bodies of /cluster/*, minictl's extension of the API. The CLI uses them too.
 
 // ClusterInitRequest is the body of POST /cluster/init. Addresses may be an IP address or an interface's name; empty
 // means the address that routes to the outside.
@@ -13,13 +13,13 @@ type ClusterInitRequest struct {
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
 	DataPathAddr  string `json:"DataPathAddr,omitempty"` // default: AdvertiseAddr
 	DataPathPort  uint16 `json:"DataPathPort,omitempty"` // UDP; default 4789
-	// AddrPools are the ranges that overlay networks are cut from (default 10.0.0.0/8), AddrPoolBits the prefix length of
-	// each network's part (default 24).
+	// AddrPools are the ranges for overlay subnets (default 10.0.0.0/8). AddrPoolBits is the prefix length of each
+	// subnet (default 24).
 	AddrPools    []netip.Prefix `json:"AddrPools,omitempty"`
 	AddrPoolBits int            `json:"AddrPoolBits,omitempty"`
 }
 
-// ClusterInitResponse says how others join.
+// ClusterInitResponse is the response of POST /cluster/init.
 type ClusterInitResponse struct {
 	NodeID      string       `json:"NodeID"`
 	NodeName    string       `json:"NodeName"`
@@ -35,7 +35,7 @@ type ClusterJoinRequest struct {
 	DataPathAddr  string `json:"DataPathAddr,omitempty"`
 }
 
-// ClusterJoinResponse says which cluster the host is in now.
+// ClusterJoinResponse is the response of POST /cluster/join.
 type ClusterJoinResponse struct {
 	NodeID    string `json:"NodeID"`
 	NodeName  string `json:"NodeName"`
@@ -57,36 +57,37 @@ type ClusterStatus struct {
 	State     string `json:"State"` // "single" (no other host can join yet) or "cluster"
 	Self      string `json:"Self"`  // node ID
 	Leader    string `json:"Leader,omitempty"`
-	Store     string `json:"Store,omitempty"` // address of the external store that decides; empty: the hosts do
-	// LastContact is when this host heard another one lead last; zero: not since its daemon started.
+	Store     string `json:"Store,omitempty"` // address of the external store; empty with raft
+	// LastContact is when this host last heard from another host as leader. It is zero if that has not happened since
+	// the daemon started.
 	LastContact time.Time           `json:"LastContact,omitzero"`
 	Nodes       []ClusterNodeStatus `json:"Nodes"`
 	Summary     []string            `json:"Summary"` // plain sentences: who votes, what happens if this host dies now
-	// Verdict is all that is wrong in one line, or that all is well; Findings are what it counts, the worst first.
+	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
 }
 
-// How bad a Finding is.
+// Severities of a Finding.
 const (
 	SeverityError   = "error"   // something does not work
 	SeverityWarning = "warning" // something will not work, or works badly
-	SeverityNote    = "note"    // nothing is wrong, but somebody may wonder
+	SeverityNote    = "note"    // nothing is wrong, but it may surprise
 )
 
-// Finding is something that is wrong, and what to do.
+// Finding is a problem and its remedy.
 type Finding struct {
 	Severity string    `json:"Severity"`
 	Cause    string    `json:"Cause"`          // a sentence
-	Cure     string    `json:"Cure,omitempty"` // the command that helps, or shows more
+	Cure     string    `json:"Cure,omitempty"` // a command that fixes the problem or shows details
 	Since    time.Time `json:"Since,omitzero"`
 	Hosts    []string  `json:"Hosts,omitempty"` // names
 
-	// Of what minictl doctor finds:
-	Kind   string `json:"Kind,omitempty"`   // what it is about, for programs: docs/doctor.md lists them
-	On     string `json:"On,omitempty"`     // the host on which to type the cure; empty: any
-	Undo   string `json:"Undo,omitempty"`   // the command that takes the cure back
-	Advice string `json:"Advice,omitempty"` // what to do where no command of a host helps
+	// The remaining fields are set by minictl doctor.
+	Kind   string `json:"Kind,omitempty"`   // machine-readable category, listed in docs/doctor.md
+	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
+	Undo   string `json:"Undo,omitempty"`   // the command that reverts Cure
+	Advice string `json:"Advice,omitempty"` // what to do if no command helps
 }
 
 // ClusterNodeStatus is one row of ClusterStatus.
@@ -95,25 +96,25 @@ type ClusterNodeStatus struct {
 	Name         string `json:"Name"`
 	Addr         string `json:"Addr,omitempty"`
 	DataPathAddr string `json:"DataPathAddr,omitempty"`
-	Role         string `json:"Role"`   // voter or learner; etcd, consul or zk client, where that store decides
+	Role         string `json:"Role"`   // voter or learner; with an external store: etcd, consul or zk client
 	Status       string `json:"Status"` // Ready, Down
 	Leader       bool   `json:"Leader,omitempty"`
 	Endpoints    int    `json:"Endpoints"`
-	// Behind is by how many entries of the cluster's log its replica is; absent: it was not told.
+	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`
 }
 
-// ClusterContainer is one of GET /cluster/containers.
+// ClusterContainer is an element of the response of GET /cluster/containers.
 type ClusterContainer struct {
-	Host     string    `json:"Host"` // its name
+	Host     string    `json:"Host"` // host name
 	HostDown bool      `json:"HostDown,omitempty"`
 	ID       string    `json:"ID"`
 	Name     string    `json:"Name"`
 	Image    string    `json:"Image"`
-	State    string    `json:"State"`            // docker's word: running, exited, ...
-	Health   string    `json:"Health,omitempty"` // healthy, unhealthy or starting, if somebody checks it
-	Since    time.Time `json:"Since,omitzero"`   // of the state
+	State    string    `json:"State"`            // as in docker: running, exited, ...
+	Health   string    `json:"Health,omitempty"` // healthy, unhealthy or starting; empty without a health check
+	Since    time.Time `json:"Since,omitzero"`   // when it entered State
 	Restarts int       `json:"Restarts"`
 	ExitCode int       `json:"ExitCode"`
 	Ports    []string  `json:"Ports,omitempty"`    // published ones, such as 8080→80
@@ -122,37 +123,37 @@ type ClusterContainer struct {
 
 // ClusterRecoverRequest is the body of POST /cluster/recover.
 type ClusterRecoverRequest struct {
-	DryRun bool `json:"DryRun,omitempty"` // only say what it would mean, or why it is refused
+	DryRun bool `json:"DryRun,omitempty"` // only describe the effects, or why it would be refused
 }
 
-// ClusterRecoverResponse says what a takeover means, and in which epoch the cluster is.
+// ClusterRecoverResponse describes the effects of a recovery and the resulting epoch.
 type ClusterRecoverResponse struct {
 	NodeID  string   `json:"NodeID,omitempty"` // empty: it was a dry run
 	Epoch   string   `json:"Epoch"`
 	Summary []string `json:"Summary"`
 }
 
-// ClusterRestoreRequest is the query of POST /cluster/restore, whose body is what GET /cluster/backup gave. Addresses that
-// are not given are those in the backup, if this host has them.
+// ClusterRestoreRequest is the query of POST /cluster/restore, whose body is the output of GET /cluster/backup. Empty
+// addresses default to those in the backup, if this host has them.
 type ClusterRestoreRequest struct {
 	AdvertiseAddr string
 	DataPathAddr  string
 }
 
-// ClusterRestoreResponse says who this host is now.
+// ClusterRestoreResponse describes the identity that the host has assumed.
 type ClusterRestoreResponse struct {
 	NodeID    string    `json:"NodeID"`
 	NodeName  string    `json:"NodeName"`
 	ClusterID string    `json:"ClusterID"`
 	Epoch     string    `json:"Epoch"`
-	Made      time.Time `json:"Made"`    // the backup
-	Missing   []string  `json:"Missing"` // names of the other nodes in it
+	Made      time.Time `json:"Made"`    // when the backup was taken
+	Missing   []string  `json:"Missing"` // names of the other nodes in the backup
 }
 
 // ClusterRotation is the body of GET /cluster/ca.
 type ClusterRotation struct {
 	UnderWay bool     `json:"UnderWay"` // the certificate authority or the gossip key is being replaced
-	Waiting  []string `json:"Waiting"`  // names of live nodes that have not yet done what all wait for
+	Waiting  []string `json:"Waiting"`  // names of live nodes that have not completed the current step
 }
 
 // ClusterAcceptRequest is the body of POST /cluster/accept.
@@ -163,10 +164,10 @@ type ClusterAcceptRequest struct {
 // ClusterFindRequest is the body of POST /cluster/find.
 type ClusterFindRequest struct {
 	Node string `json:"Node"` // name or ID
-	Addr string `json:"Addr"` // where it is, with or without a port
+	Addr string `json:"Addr"` // its new address, with an optional port
 }
 
 // ClusterRejoinRequest is the body of POST /cluster/rejoin.
 type ClusterRejoinRequest struct {
-	Remote string `json:"Remote,omitempty"` // name or ID of a node of the other side; empty: there is only one
+	Remote string `json:"Remote,omitempty"` // name or ID of a node in the other partition; optional if there is only one
 }

@@ -3,12 +3,16 @@ package api
 import (
 	"context"
 	"net/http"
+	"net/url"
+	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// containerRoutes are the container's life, and its streams in container_stream.go.
+// containerRoutes cover a container's life cycle and streams.
 func (s *server) containerRoutes() []route {
 	return []route{
 		{"GET", "/containers/json", s.containerList},
@@ -33,7 +37,7 @@ func (s *server) containerRoutes() []route {
 	}
 }
 
-// containerList ignores the long-dead before and since: docker made filters of them.
+// containerList ignores the obsolete before and since parameters, which docker replaced with filters.
 func (s *server) containerList(w http.ResponseWriter, c *call) error {
 	f, err := c.filters()
 	if err != nil {
@@ -63,17 +67,41 @@ func (s *server) containerList(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, orEmpty(list))
 }
 
-// createBody adds to today's request the field that moved away from it: before API 1.44 a container had one MAC address.
+// CreateOptions are the parameters of POST /containers/create that are not in its body.
+type CreateOptions struct {
+	// Platform is the os[/arch[/variant]] that the image must match, or empty for any.
+	Platform string
+	// FlatReadOnly leaves the submounts of a read-only bind writable, as before API 1.44.
+	FlatReadOnly bool
+	// NetworkOrder lists the body's networks in the user's order. It is empty unless the client sent NetworkOrderHeader.
+	NetworkOrder []string
+}
+
+// NetworkOrderHeader lists a new container's networks in the order of its interfaces, query-escaped and separated by
+// commas. The body cannot carry the order, because it holds the networks in a JSON object.
+const NetworkOrderHeader = "Minictl-Network-Order"
+
+// networkOrder parses NetworkOrderHeader, skipping malformed names.
+func networkOrder(h http.Header) (names []string) {
+	for text := range strings.SplitSeq(h.Get(NetworkOrderHeader), ",") {
+		if name, err := url.QueryUnescape(text); err == nil && name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// createBody extends the create request with the container-wide MAC address of API versions before 1.44.
 type createBody struct {
 	container.CreateRequest
 	MacAddress network.HardwareAddr
 }
 
-// request gives the body in today's form, with no part nil.
+// request converts the body to the current form, with no nil parts.
 func (b *createBody) request() (container.CreateRequest, error) {
 	req := b.CreateRequest
 	if req.Config == nil {
-		return req, invalid("config cannot be empty in order to create a container")
+		return req, apierror.Invalid("config cannot be empty in order to create a container")
 	}
 	if req.HostConfig == nil {
 		req.HostConfig = &container.HostConfig{}
@@ -106,7 +134,7 @@ func (b *createBody) moveMAC(req container.CreateRequest) {
 	}
 }
 
-// containerCreate must not answer 404 for anything but a missing image: docker run takes it for one, and pulls.
+// containerCreate must answer 404 only for a missing image, because docker run responds to any 404 with a pull.
 func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 	name := c.text("name")
 	if c.query.Has("name") && name != "" {
@@ -119,7 +147,7 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if c.ContentLength == 0 {
-		return invalid("invalid JSON: got EOF while reading request body")
+		return apierror.Invalid("invalid JSON: got EOF while reading request body")
 	}
 
 	var body createBody
@@ -132,8 +160,8 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 
-	o := CreateOptions{Platform: c.text("platform"), NetworkOrder: networkOrder(c.Header)}
-	if err := c.downgrade(req, &o); err != nil {
+	o := CreateOptions{Platform: c.text("platform"), NetworkOrder: networkOrder(c.Header), FlatReadOnly: !c.since(44)}
+	if err := c.version.DowngradeContainer(req); err != nil {
 		return err
 	}
 
@@ -149,27 +177,24 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusCreated, res)
 }
 
-// containerInspect adds what today's types have dropped.
+// containerInspect adds the legacy fields that moby's types have dropped.
 func (s *server) containerInspect(w http.ResponseWriter, c *call) error {
 	info, err := s.Container.ContainerInspect(c.Context(), c.name, c.flag("size"))
 	if err != nil {
 		return err
 	}
-	if !c.since(45) {
-		withShortID(info)
-	}
-	return writeJSON(w, http.StatusOK, withLegacyNetwork(info))
+	return writeJSON(w, http.StatusOK, c.version.Container(info))
 }
 
 // containerStart answers 204, or 304 when it runs already. The text of a failure decides docker run's exit code.
 func (s *server) containerStart(w http.ResponseWriter, c *call) error {
-	// Long ago start took a HostConfig. Ignoring one would start a container other than the client asked for; a JSON
-	// object that says anything has at least 7 characters.
+	// Before API 1.24, start accepted a HostConfig. Ignoring one would start the container with the wrong settings.
+	// Like docker, tolerate bodies too short to hold any, such as "{}".
 	if c.ContentLength > 7 || c.ContentLength == -1 {
-		return invalid("starting container with non-empty request body was deprecated since API v1.22 and removed in v1.24")
+		return apierror.Invalid("starting container with non-empty request body was deprecated since API v1.22 and removed in v1.24")
 	}
 	if c.text("checkpoint") != "" {
-		return notImplemented("starting from a checkpoint is not supported; start the container without --checkpoint")
+		return apierror.Unsupported("starting from a checkpoint is not supported; start the container without --checkpoint")
 	}
 
 	ctx, cancel := c.detached()
@@ -183,7 +208,8 @@ func (s *server) containerStart(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// containerStop returns when the container has stopped; t is in seconds, negative for ever, absent the container's own.
+// containerStop returns once the container has stopped. The timeout t is in seconds: negative waits forever, and absent
+// uses the container's own.
 func (s *server) containerStop(w http.ResponseWriter, c *call) error {
 	timeout, err := c.number("t")
 	if err != nil {
@@ -205,16 +231,16 @@ func (s *server) containerRestart(w http.ResponseWriter, c *call) error {
 	})
 }
 
-// containerKill sends a signal, by default KILL; the back end knows the names.
+// containerKill sends a signal, KILL by default. The back end parses signal names.
 func (s *server) containerKill(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error { return s.Container.ContainerKill(ctx, c.name, c.text("signal")) })
 }
 
-// containerRename checks the new name by the rule for create.
+// containerRename validates the new name as create does.
 func (s *server) containerRename(w http.ResponseWriter, c *call) error {
 	name := c.text("name")
 	if name == "" {
-		return invalid("Neither old nor new names may be empty")
+		return apierror.Invalid("Neither old nor new names may be empty")
 	}
 	if err := checkContainerName(name); err != nil {
 		return err
@@ -224,6 +250,11 @@ func (s *server) containerRename(w http.ResponseWriter, c *call) error {
 
 // containerResize sets the terminal's size in characters. Docker run repeats it until the container runs.
 func (s *server) containerResize(w http.ResponseWriter, c *call) error {
+	return c.resize(w, s.Container.ContainerResize)
+}
+
+// resize parses a terminal size and applies it to the container or exec named in the path.
+func (c *call) resize(w http.ResponseWriter, apply func(ctx context.Context, ref string, height, width uint32) error) error {
 	height, err := c.size("h", "height")
 	if err != nil {
 		return err
@@ -232,17 +263,18 @@ func (s *server) containerResize(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := s.Container.ContainerResize(c.Context(), c.name, height, width); err != nil {
+
+	if err := apply(c.Context(), c.name, height, width); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusOK)
 	return nil
 }
 
-// containerRemove takes volumes along with v=1.
+// containerRemove also removes anonymous volumes if v=1.
 func (s *server) containerRemove(w http.ResponseWriter, c *call) error {
 	if c.flag("link") {
-		return notImplemented("removing a link is not supported; make the container again without it")
+		return apierror.Unsupported("removing a link is not supported; recreate the container without it")
 	}
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error {
 		return s.Container.ContainerRemove(ctx, c.name, c.flag("force"), c.flag("v"))

@@ -6,6 +6,8 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // containerPause freezes a container's processes.
@@ -13,7 +15,7 @@ func (s *server) containerPause(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error { return s.Container.ContainerPause(ctx, c.name) })
 }
 
-// containerUnpause lets them go on.
+// containerUnpause thaws a container's processes.
 func (s *server) containerUnpause(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error { return s.Container.ContainerUnpause(ctx, c.name) })
 }
@@ -25,7 +27,7 @@ func (s *server) containerUpdate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if u.PidsLimit != nil && *u.PidsLimit == 0 && !c.since(40) {
-		u.PidsLimit = nil // clients of before API 1.40 had no way not to send it
+		u.PidsLimit = nil // before API 1.40, clients could not omit the field
 	}
 
 	ctx, cancel := c.detached()
@@ -49,13 +51,13 @@ func (s *server) containerTop(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, top)
 }
 
-// containerStats streams JSON documents unless told otherwise; docker's default for stream is true. Whatever can go wrong
-// does so before the first sample.
+// containerStats streams JSON documents by default, as docker does. The header waits for the first sample, so that an
+// error still gets its own status.
 func (s *server) containerStats(w http.ResponseWriter, c *call) error {
 	stream := !c.query.Has("stream") || c.flag("stream")
 	oneShot := c.flag("one-shot")
 	if stream && oneShot {
-		return invalid("cannot have stream=true and one-shot=true")
+		return apierror.Invalid("cannot have stream=true and one-shot=true")
 	}
 
 	out := &flushWriter{w: w}

@@ -12,10 +12,12 @@ import (
 	"github.com/moby/moby/api/types"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/term"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// containerWait sends its header as soon as the wait is registered: docker run sends wait before start, and goes on
-// only when it has read the header.
+// containerWait sends its header as soon as the wait is registered. docker run calls wait before start, and blocks
+// until it has read that header.
 func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	condition := container.WaitConditionNotRunning
 	if text := c.text("condition"); text != "" {
@@ -25,7 +27,7 @@ func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	switch condition {
 	case container.WaitConditionNotRunning, container.WaitConditionNextExit, container.WaitConditionRemoved:
 	default:
-		return invalid("invalid condition: %s", shown(string(condition)))
+		return apierror.Invalid("invalid condition: %s", quoted(string(condition)))
 	}
 
 	answers, err := s.Container.ContainerWait(c.Context(), c.name, condition)
@@ -34,7 +36,7 @@ func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	}
 
 	w.Header().Set("Content-Type", "application/json")
-	if c.since(30) { // older clients take the header for the exit
+	if c.since(30) { // older clients treat the header as the exit
 		w.WriteHeader(http.StatusOK)
 		flush(w)
 	}
@@ -42,7 +44,7 @@ func (s *server) containerWait(w http.ResponseWriter, c *call) error {
 	select {
 	case answer, ok := <-answers:
 		if !ok {
-			return io.ErrUnexpectedEOF // a back end that breaks its word; the client must not read "exit code 0"
+			return io.ErrUnexpectedEOF // a back-end bug; the client must not read "exit code 0"
 		}
 		_ = json.NewEncoder(w).Encode(answer)
 	case <-c.Context().Done():
@@ -76,7 +78,7 @@ func (s *server) containerAttach(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// attach gives a container's streams, and whether they are a terminal's, which is not framed.
+// attach returns a container's streams and reports whether they belong to a terminal, whose output is not framed.
 func (s *server) attach(ctx context.Context, name string, opts AttachOptions) (_ Stream, tty bool, err error) {
 	if tty, err = s.Container.ContainerTTY(ctx, name); err != nil {
 		return nil, false, err
@@ -85,12 +87,12 @@ func (s *server) attach(ctx context.Context, name string, opts AttachOptions) (_
 	return stream, tty, err
 }
 
-// attachOptions reads what both forms of attach are told.
+// attachOptions parses the parameters shared by the hijacked and the websocket attach.
 func (c *call) attachOptions() (AttachOptions, error) {
 	keys := c.text("detachKeys")
 	if keys != "" {
 		if _, err := term.ToBytes(keys); err != nil {
-			return AttachOptions{}, invalid("Invalid detach keys (%s) provided", clip(keys))
+			return AttachOptions{}, apierror.Invalid("Invalid detach keys (%s) provided", clip(keys))
 		}
 	}
 	return AttachOptions{
@@ -99,7 +101,7 @@ func (c *call) attachOptions() (AttachOptions, error) {
 	}, nil
 }
 
-// streamType is the content type that tells a client whether to take frames apart. Before API 1.42 there was one word.
+// streamType returns the content type that tells a client whether to demultiplex. Before API 1.42 it is always raw.
 func (c *call) streamType(tty bool) string {
 	if tty || !c.since(42) {
 		return types.MediaTypeRawStream
@@ -107,7 +109,7 @@ func (c *call) streamType(tty bool) string {
 	return types.MediaTypeMultiplexedStream
 }
 
-// containerLogs checks all that can be checked before the first byte: after it there is no status to say no with.
+// containerLogs validates the request before writing, because the status cannot change afterwards.
 func (s *server) containerLogs(w http.ResponseWriter, c *call) error {
 	opts, err := c.logsOptions()
 	if err != nil {
@@ -120,7 +122,7 @@ func (s *server) containerLogs(w http.ResponseWriter, c *call) error {
 	return c.sendLogs(w, opts, tty, func(out *flushWriter) error { return s.Container.ContainerLogs(c.Context(), c.name, opts, out) })
 }
 
-// logsOptions reads which lines of a log are asked for.
+// logsOptions parses the parameters of a logs request.
 func (c *call) logsOptions() (LogsOptions, error) {
 	opts := LogsOptions{
 		Stdout: c.flag("stdout"), Stderr: c.flag("stderr"), Follow: c.flag("follow"),
@@ -128,7 +130,7 @@ func (c *call) logsOptions() (LogsOptions, error) {
 		Since: c.text("since"), Until: c.text("until"), Tail: c.text("tail"),
 	}
 	if !opts.Stdout && !opts.Stderr {
-		return opts, invalid("Bad parameters: you must choose at least one stream")
+		return opts, apierror.Invalid("Bad parameters: you must choose at least one stream")
 	}
 
 	for key, text := range map[string]string{"since": opts.Since, "until": opts.Until} {
@@ -138,12 +140,12 @@ func (c *call) logsOptions() (LogsOptions, error) {
 	}
 
 	if _, err := strconv.Atoi(opts.Tail); err != nil {
-		opts.Tail = "all" // docker too takes whatever is not a number for all
+		opts.Tail = "all" // docker also treats any non-number as "all"
 	}
 	return opts, nil
 }
 
-// sendLogs answers with what write gives.
+// sendLogs responds with the output of write.
 func (c *call) sendLogs(w http.ResponseWriter, opts LogsOptions, tty bool, write func(*flushWriter) error) error {
 	out := &flushWriter{w: w}
 	w.Header().Set("Content-Type", c.streamType(tty))
@@ -161,12 +163,12 @@ func (c *call) sendLogs(w http.ResponseWriter, opts LogsOptions, tty bool, write
 		return err
 	}
 
-	// The status is out; as docker does, the stream itself carries the reason.
+	// The status has been sent, so report the error in the stream, as docker does.
 	_, _ = out.Write(frame(tty, stderrFrame, "Error grabbing logs: "+message(err)+"\n"))
 	return nil
 }
 
-// checkTime refuses what is neither Unix seconds, with or without a fraction, nor RFC 3339.
+// checkTime accepts Unix seconds, with an optional fraction, and RFC 3339.
 func checkTime(key, text string) error {
 	if text == "" {
 		return nil
@@ -180,5 +182,5 @@ func checkTime(key, text string) error {
 			return nil
 		}
 	}
-	return invalid("invalid value %s for %q: must be Unix seconds or RFC 3339", shown(text), key)
+	return apierror.Invalid("invalid value %s for %q: must be Unix seconds or RFC 3339", quoted(text), key)
 }

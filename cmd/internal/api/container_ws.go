@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/websocket"
 )
 
-// containerAttachWS is attach by a websocket (RFC 6455), for programs in browsers. The output is never framed: what the two
-// streams say comes in messages of their own, in order.
+// containerAttachWS attaches over a websocket (RFC 6455), for browser clients. The output is never framed: stdout and
+// stderr arrive as plain messages, in order.
 func (s *server) containerAttachWS(w http.ResponseWriter, c *call) error {
 	if err := checkOrigin(c.Request); err != nil {
 		return err
@@ -44,11 +44,11 @@ func (s *server) containerAttachWS(w http.ResponseWriter, c *call) error {
 		}
 		pumpMessages(ctx, conn, stream, closeStream, opts.Stdin)
 	}}
-	server.ServeHTTP(takenOver{w}, c.Request)
+	server.ServeHTTP(hijackWriter{w}, c.Request)
 	return nil
 }
 
-// pumpMessages copies both ways until the output ends or the client goes: a websocket has no half-close.
+// pumpMessages copies both ways until the output ends or the client disconnects. A websocket has no half-close.
 func pumpMessages(ctx context.Context, conn *websocket.Conn, s Stream, closeStream func(), stdin bool) {
 	stop := context.AfterFunc(ctx, closeStream)
 	defer stop()
@@ -66,11 +66,11 @@ func pumpMessages(ctx context.Context, conn *websocket.Conn, s Stream, closeStre
 	input.Wait()
 }
 
-// takenOver lets the websocket's package take the connection over, and notes that net/http has no answer to give any more.
-type takenOver struct{ http.ResponseWriter }
+// hijackWriter lets the websocket package hijack the connection, and records that the response has begun.
+type hijackWriter struct{ http.ResponseWriter }
 
 // Hijack implements http.Hijacker.
-func (t takenOver) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (t hijackWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buf, err := http.NewResponseController(t.ResponseWriter).Hijack()
 	if err != nil {
 		return nil, nil, err

@@ -8,6 +8,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // diskRoutes measure disk space and free it.
@@ -21,16 +24,16 @@ func (s *server) diskRoutes() []route {
 	}
 }
 
-// diskUsage is GET /system/df's answer up to API 1.51; the types that we use have a newer one only.
+// diskUsage is the response of GET /system/df up to API 1.51. moby's types have only the newer form.
 type diskUsage struct {
 	LayersSize int64
 	Images     []image.Summary
 	Containers []container.Summary
 	Volumes    []volume.Volume
-	BuildCache []struct{} // nothing is built here
+	BuildCache []struct{} // always empty: BuildKit keeps its own cache
 }
 
-// systemDisk measures the kinds of objects asked for; none asked for are all.
+// systemDisk reports the disk usage of the requested object types, or of all types by default.
 func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 	kinds := map[string]bool{}
 	for _, k := range c.query["type"] {
@@ -38,7 +41,7 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 		case "container", "image", "volume", "build-cache":
 			kinds[k] = true
 		default:
-			return invalid("unknown object type: %s", clip(k))
+			return apierror.Invalid("unknown object type: %s", clip(k))
 		}
 	}
 
@@ -49,10 +52,10 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 
 	out := struct {
 		diskUsage
-		Images []legacySummary
+		Images []compat.ImageSummary
 	}{diskUsage: du}
 	if du.Images != nil {
-		out.Images = summaries(c, du.Images)
+		out.Images = c.version.Images(du.Images, c.flag("manifests"))
 	}
 	return writeJSON(w, http.StatusOK, out)
 }
@@ -109,13 +112,13 @@ func (s *server) imagesPrune(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, report)
 }
 
-// buildPrune frees nothing, since nothing is built here: docker system prune asks for it in any case.
+// buildPrune frees nothing, because BuildKit keeps its own cache. It exists because docker system prune calls it.
 func (s *server) buildPrune(w http.ResponseWriter, _ *call) error {
 	return writeJSON(w, http.StatusOK, build.CachePruneReport{CachesDeleted: []string{}})
 }
 
 func (s *server) imageHistory(w http.ResponseWriter, c *call) error {
-	if err := s.ofPlatform(c, "platform", c.name); err != nil {
+	if err := s.checkPlatform(c, "platform", c.name); err != nil {
 		return err
 	}
 	list, err := s.Image.ImageHistory(c.Context(), c.name)

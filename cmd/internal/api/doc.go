@@ -1,21 +1,22 @@
-// Package api serves the Docker Engine API and our own /cluster routes on the daemon's socket.
+// Package api serves the Docker Engine API and minictl's own /cluster routes.
 //
-// The table of routes is put together in table; a file per noun holds its rows and their handlers. A handler reads the
-// call, asks one back end, and either answers or returns an error, which httpStatus turns into a status.
+// Each noun has a file with its routes and handlers, and route.go assembles them. A handler parses the request, calls
+// one back end, and either responds or returns an error, which httpStatus maps to a status. Differences between API
+// versions live in package compat.
 //
 // # Contexts
 //
-// A back end gets one of three contexts, and which one decides what a vanished client does:
+// A back end receives one of three contexts, which determines what happens when the client disconnects:
 //
-//   - questions, wait, logs, events and pulls: the request's own, which ends when the client goes;
-//   - changes (create, start, stop, remove, connect, join …): one that outlives the client, so that nothing is left half
-//     done, and ends shutdownGrace after the server was told to stop;
-//   - attach and exec: one that outlives the client too, since net/http takes a half-close for a departure; pump finds
-//     out by itself whether the client is gone, and closes the Stream.
+//   - Queries, wait, logs, events and pulls get the request's context, which ends with the connection.
+//   - Changes (create, start, stop, remove, connect, join) get a context that outlives the client, so that nothing is
+//     left half done. It ends shutdownGrace after shutdown begins.
+//   - Attach and exec also outlive the client, because net/http mistakes a half-close for a disconnect. pump detects a
+//     real disconnect and closes the Stream.
 //
 // # Streams
 //
-// A Stream's Read, Write and CloseWrite must return once Close was called, by any goroutine and at any time, also when
-// the process has not been started. An exec's Read must say EOF only when ExecInspect knows the exit code, unless the
-// Stream was closed: clients ask the moment the stream ends.
+// Closing a Stream must unblock its Read, Write and CloseWrite, from any goroutine and even before the process has
+// started. Unless it was closed, an exec's Stream must return EOF only once ExecInspect knows the exit code: clients
+// ask for it as soon as the stream ends.
 package api

@@ -11,30 +11,30 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// DoctorBackend finds out why something does not work between hosts and containers.
+// DoctorBackend diagnoses connectivity between hosts and containers.
 type DoctorBackend interface {
-	// Examine looks now.
+	// Examine runs the checks now.
 	Examine(ctx context.Context, req DoctorRequest) (DoctorReport, error)
-	// Findings are what the hosts have found by themselves, and is not over.
+	// Findings returns the unresolved problems that the hosts' background checks have found.
 	Findings(ctx context.Context) []Finding
 }
 
-// DoctorRequest is the body of POST /cluster/doctor. Without anything all hosts are looked at, and the ways between them.
+// DoctorRequest is the body of POST /cluster/doctor. An empty request checks all hosts and the paths between them.
 type DoctorRequest struct {
 	From string `json:"From,omitempty"` // container whose packet to follow
 	To   string `json:"To,omitempty"`   // container, or container and port: bbox1:5432
-	Host string `json:"Host,omitempty"` // address of a host that is in no cluster with this one
+	Host string `json:"Host,omitempty"` // address of a host outside this cluster
 }
 
-// DoctorReport is what was looked at, and what is wrong.
+// DoctorReport lists the checks that ran and the problems they found.
 type DoctorReport struct {
 	At       time.Time    `json:"At"`
 	Self     string       `json:"Self"` // name of the host that was asked
 	Steps    []DoctorStep `json:"Steps"`
-	Findings []Finding    `json:"Findings"` // the worst first; each explains what is wrong by itself
+	Findings []Finding    `json:"Findings"` // worst first; each is self-contained
 }
 
-// String is the cause, and what to do.
+// String returns the cause and the remedy.
 func (f Finding) String() string {
 	switch {
 	case f.Cure != "" && f.On != "":
@@ -45,7 +45,7 @@ func (f Finding) String() string {
 	return strings.TrimSpace(f.Cause + " " + f.Advice)
 }
 
-// warnings are for docker's clients, which know no findings. What the daemon warns of already is not said twice.
+// warnings appends findings to have, for docker clients, which show only warnings. It skips duplicates.
 func warnings(have []string, findings []Finding) []string {
 	for _, f := range findings {
 		said := func(w string) bool { return f.Cure != "" && strings.Contains(w, f.Cure) }
@@ -56,10 +56,10 @@ func warnings(have []string, findings []Finding) []string {
 	return have
 }
 
-// DoctorStep is one thing that was looked at.
+// DoctorStep is the outcome of one check.
 type DoctorStep struct {
 	What   string `json:"What"`   // such as "host1 - host2"
-	Result string `json:"Result"` // ok, failed, or skipped: an earlier one explains it
+	Result string `json:"Result"` // ok, failed, or skipped because of an earlier failure
 	Detail string `json:"Detail,omitempty"`
 }
 
@@ -72,7 +72,7 @@ const (
 
 var errNoDoctor = fmt.Errorf("this host does not look after the others: %w", errdefs.ErrNotImplemented)
 
-// clusterDoctor looks now. It is a POST because it sends packets.
+// clusterDoctor runs the checks. It is a POST because it sends probe packets.
 func (s *server) clusterDoctor(w http.ResponseWriter, c *call) error {
 	if s.Doctor == nil {
 		return errNoDoctor
@@ -89,7 +89,7 @@ func (s *server) clusterDoctor(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, report)
 }
 
-// clusterFindings tells what is known without looking.
+// clusterFindings returns known problems without running any check.
 func (s *server) clusterFindings(w http.ResponseWriter, c *call) error {
 	if s.Doctor == nil {
 		return errNoDoctor

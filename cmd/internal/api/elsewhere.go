@@ -9,18 +9,19 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// missing is docker's sentence about a container that is not here. Clients know it by its beginning.
-var missing = regexp.MustCompile(`^No such container: (\S+)$`)
+// noSuchContainer matches docker's not-found error. Clients match on its prefix, so a hint may be appended.
+var noSuchContainer = regexp.MustCompile(`^No such container: (\S+)$`)
 
-// elsewhereWait is how long a refusal may take for that: some clients ask for containers that they expect not to be there.
+// elsewhereWait limits the lookup, because some clients routinely ask for containers that do not exist.
 const elsewhereWait = time.Second
 
-// elsewhere says where a container is that is not here: names are the whole cluster's, and docker's commands one host's.
+// elsewhere returns a hint naming the other hosts that have the container that err did not find. Names resolve
+// cluster-wide, but container commands work on one host.
 func (s *server) elsewhere(err error) string {
 	if s.Overview == nil || !errdefs.IsNotFound(err) {
 		return ""
 	}
-	found := missing.FindStringSubmatch(message(err))
+	found := noSuchContainer.FindStringSubmatch(message(err))
 	if found == nil {
 		return ""
 	}

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,20 +11,10 @@ import (
 	"github.com/moby/moby/api/types/common"
 )
 
-// invalid makes an error of the class that becomes a 400. The text goes to the client as it stands.
-func invalid(format string, args ...any) error {
-	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
-}
-
-// notImplemented makes an error that becomes a 501.
-func notImplemented(format string, args ...any) error {
-	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf(format, args...))
-}
-
-// maxMessage bounds what a client reads of an error, in bytes: the name in it may be a megabyte of the client's own.
+// maxMessage limits an error message, in bytes. It may quote arbitrarily long client input.
 const maxMessage = 4 << 10
 
-// message is what the client reads.
+// message returns the text of err for the client.
 func message(err error) string {
 	text := Sentence(err)
 	if len(text) > maxMessage {
@@ -34,8 +23,8 @@ func message(err error) string {
 	return text
 }
 
-// Sentence is an error as people read it. A class's own word ("…: invalid argument") says what the status says already, and
-// docker's texts are compared to the letter by tools, so it is dropped.
+// Sentence returns the text of err without errdefs class suffixes such as ": invalid argument". The status already
+// conveys the class, and tools compare docker's texts exactly.
 func Sentence(err error) string {
 	text := withoutClasses(err)
 	if class := errdefs.Resolve(err); isClass(class) {
@@ -44,10 +33,11 @@ func Sentence(err error) string {
 	return text
 }
 
-// withoutClasses looks at what the text was made of: "open x: permission denied" keeps the kernel's word, which is no class's.
+// withoutClasses strips class names by walking the error tree, not by matching text. "open x: permission denied" keeps
+// its suffix, which comes from the kernel.
 func withoutClasses(err error) string {
 	text := err.Error()
-	for _, cause := range slices.Backward(causes(err)) { // two classes' words at the end go one after the other
+	for _, cause := range slices.Backward(causes(err)) { // backward, so that consecutive suffixes come off one by one
 		whole := cause.Error()
 		if isClass(cause) {
 			text = withoutWord(text, whole)
@@ -59,7 +49,7 @@ func withoutClasses(err error) string {
 }
 
 func causes(err error) []error {
-	switch e := err.(type) { //nolint:errorlint // one step down, not to the end
+	switch e := err.(type) { //nolint:errorlint // unwrap one level only
 	case interface{ Unwrap() error }:
 		if cause := e.Unwrap(); cause != nil {
 			return []error{cause}
@@ -70,12 +60,12 @@ func causes(err error) []error {
 	return nil
 }
 
-// isClass knows errdefs' own errors. That a time is over, or somebody has gone, is news.
+// isClass reports whether err is an errdefs class itself. Context errors do not count: their text is informative.
 func isClass(err error) bool {
 	return errdefs.Resolve(err) == err && err != context.Canceled && err != context.DeadlineExceeded //nolint:errorlint // not one that wraps it
 }
 
-// withoutWord drops a word from a text's end. Within a text that was not put together here it may be runc's.
+// withoutWord removes the suffix ": word". Other occurrences stay, since they may come from runc.
 func withoutWord(text, word string) string {
 	if short, ok := strings.CutSuffix(text, ": "+word); ok && short != "" {
 		return short
@@ -83,7 +73,7 @@ func withoutWord(text, word string) string {
 	return text
 }
 
-// writeJSON answers with v. A failure to write means that the client is gone; there is nobody to tell.
+// writeJSON responds with v. Write errors are ignored: they mean that the client has disconnected.
 func writeJSON(w http.ResponseWriter, status int, v any) error {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
@@ -102,7 +92,7 @@ func writeError(w http.ResponseWriter, status int, text string) {
 	_ = writeJSON(w, status, common.ErrorResponse{Message: text})
 }
 
-// orEmpty keeps nil lists from becoming null: docker answers [] and some clients iterate without looking.
+// orEmpty makes a nil slice encode as [], as docker does. Some clients fail on null.
 func orEmpty[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -5,9 +5,11 @@ import (
 
 	"github.com/moby/moby/api/types/common"
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// execRoutes are docker exec: create, start, look.
+// execRoutes serve docker exec.
 func (s *server) execRoutes() []route {
 	return []route{
 		{"POST", "/containers/{id}/exec", s.execCreate},
@@ -17,14 +19,14 @@ func (s *server) execRoutes() []route {
 	}
 }
 
-// execCreate only notes the command; a container that is not running is the back end's 409.
+// execCreate records the command without starting it. The back end returns 409 if the container is not running.
 func (s *server) execCreate(w http.ResponseWriter, c *call) error {
 	var req container.ExecCreateRequest
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
 	if len(req.Cmd) == 0 {
-		return invalid("No exec command specified")
+		return apierror.Invalid("No exec command specified")
 	}
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -35,9 +37,11 @@ func (s *server) execCreate(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusCreated, common.IDResponse{ID: id})
 }
 
-// execStart gives the output in the form that start's Tty asks for, whatever the process has, as docker does: docker-py reads
-// frames of a terminal. It answers 101 before the process starts, as docker does: a client that got anything else says "unable to
-// upgrade" instead of the reason. So a failed start is told in the stream, and by ExecInspect's exit code.
+// execStart frames the output according to the request's Tty, whether or not the process has a terminal. docker does
+// the same, and docker-py relies on it.
+//
+// It answers 101 before the process starts, because clients report any other status as "unable to upgrade". A failed
+// start is therefore reported in the stream and in ExecInspect's exit code.
 func (s *server) execStart(w http.ResponseWriter, c *call) error {
 	var req container.ExecStartRequest
 	if err := c.body(w, &req); err != nil {
@@ -78,7 +82,7 @@ func (s *server) execStart(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// execDetached answers when the process runs; a failure has its status, since nothing was upgraded.
+// execDetached responds once the process runs. The connection is not upgraded, so errors get a normal status.
 func (s *server) execDetached(w http.ResponseWriter, c *call, req container.ExecStartRequest) error {
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -95,19 +99,7 @@ func (s *server) execDetached(w http.ResponseWriter, c *call, req container.Exec
 
 // execResize sets the terminal's size in characters.
 func (s *server) execResize(w http.ResponseWriter, c *call) error {
-	height, err := c.size("h", "height")
-	if err != nil {
-		return err
-	}
-	width, err := c.size("w", "width")
-	if err != nil {
-		return err
-	}
-	if err := s.Exec.ExecResize(c.Context(), c.name, height, width); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return c.resize(w, s.Exec.ExecResize)
 }
 
 // execInspect is where clients read the exit code when the stream has ended.

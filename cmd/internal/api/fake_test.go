@@ -23,6 +23,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 	rules "github.com/minictl/minictl/runtime/image"
 )
 
@@ -192,7 +193,7 @@ func (f *fakeSystem) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{
 		Platform: system.PlatformInfo{Name: "minictl"}, Version: "0.1", Os: "linux", Arch: "amd64",
 		Components: []system.ComponentVersion{{Name: "Engine", Version: "0.1", Details: map[string]string{
-			"ApiVersion": DefaultVersion, "MinAPIVersion": MinVersion, "Os": "linux", "Arch": "amd64",
+			"ApiVersion": compat.MaxVersion, "MinAPIVersion": compat.MinVersion, "Os": "linux", "Arch": "amd64",
 		}}},
 	}, nil
 }

@@ -7,9 +7,11 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// fileRoutes are a container's files, and images made of them.
+// fileRoutes serve cp, export, diff and commit.
 func (s *server) fileRoutes() []route {
 	return []route{
 		{"HEAD", "/containers/{id}/archive", s.archiveStat},
@@ -21,7 +23,7 @@ func (s *server) fileRoutes() []route {
 	}
 }
 
-// pathStatHeader carries what is known of a path beside its archive: base64 of JSON.
+// pathStatHeader carries a container.PathStat as base64-encoded JSON.
 const pathStatHeader = "X-Docker-Container-Path-Stat"
 
 func setPathStat(w http.ResponseWriter, st container.PathStat) error {
@@ -37,7 +39,7 @@ func setPathStat(w http.ResponseWriter, st container.PathStat) error {
 func (c *call) path() (string, error) {
 	p := c.text("path")
 	if p == "" {
-		return "", invalid("missing parameter: path")
+		return "", apierror.Invalid("missing parameter: path")
 	}
 	return p, nil
 }
@@ -54,7 +56,7 @@ func (s *server) archiveStat(w http.ResponseWriter, c *call) error {
 	return setPathStat(w, st)
 }
 
-// archiveGet sends the header before the archive, whose length nobody knows yet.
+// archiveGet sets the stat header and then streams the archive.
 func (s *server) archiveGet(w http.ResponseWriter, c *call) error {
 	path, err := c.path()
 	if err != nil {
@@ -62,7 +64,7 @@ func (s *server) archiveGet(w http.ResponseWriter, c *call) error {
 	}
 	return s.Files.ContainerArchive(c.Context(), c.name, path, func(st container.PathStat) io.Writer {
 		w.Header().Set("Content-Type", "application/x-tar")
-		_ = setPathStat(w, st) // no field of it can fail
+		_ = setPathStat(w, st) // a PathStat always marshals
 		return w
 	})
 }
@@ -94,7 +96,7 @@ func (s *server) containerChanges(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, orEmpty(list))
 }
 
-// commit pauses the container unless told otherwise; clients before API 1.13 did not say.
+// commit pauses the container unless pause=false.
 func (s *server) commit(w http.ResponseWriter, c *call) error {
 	var config *container.Config
 	if err := c.body(w, &config); err != nil {
@@ -114,7 +116,7 @@ func (s *server) commit(w http.ResponseWriter, c *call) error {
 	}
 
 	if c.text("container") == "" {
-		return invalid("missing parameter: container")
+		return apierror.Invalid("missing parameter: container")
 	}
 
 	ctx, cancel := c.detached()

@@ -1,6 +1,10 @@
 package api
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
+)
 
 // parseFilters reads the filters parameter in both its forms: {"label":{"a=b":true}}, and the list form
 // {"label":["a=b"]} that docker-py and old clients send. In the first the value's presence counts, not its boolean.
@@ -11,7 +15,7 @@ func parseFilters(s string) (Filters, error) {
 
 	var terms map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(s), &terms); err != nil {
-		return nil, invalid("invalid filter: %s", clip(err.Error()))
+		return nil, apierror.Invalid("invalid filter: %s", clip(err.Error()))
 	}
 
 	f := make(Filters, len(terms))
@@ -20,7 +24,7 @@ func parseFilters(s string) (Filters, error) {
 		if err := json.Unmarshal(raw, &values); err != nil {
 			var list []string
 			if json.Unmarshal(raw, &list) != nil {
-				return nil, invalid("invalid filter %s: %s", shown(term), clip(err.Error()))
+				return nil, apierror.Invalid("invalid filter %s: %s", quoted(term), clip(err.Error()))
 			}
 			values = make(map[string]bool, len(list))
 			for _, v := range list {

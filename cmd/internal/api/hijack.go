@@ -21,7 +21,7 @@ const (
 	stderrFrame = 2
 )
 
-// frame puts text into one frame; with a TTY there are none.
+// frame wraps text in one frame. TTY output is not framed.
 func frame(tty bool, kind byte, text string) []byte {
 	if tty {
 		return []byte(text)
@@ -38,15 +38,15 @@ type hijacked struct {
 	in io.Reader // starts with what net/http had read ahead
 }
 
-// dropBody reads the body of a request that should have none, some clients' JSON, so that it is not taken for the first input.
-// A body in chunks may last as long as the connection: nothing says where it ends before the input begins.
+// dropBody discards the JSON body that some clients send with attach, so that it does not reach stdin. A chunked body
+// is left alone, because it may last as long as the connection.
 func (c *call) dropBody() {
 	if c.ContentLength > 0 {
 		_, _ = io.Copy(io.Discard, io.LimitReader(c.Body, maxJSONBody))
 	}
 }
 
-// hijack answers 101, or to clients that did not ask for an upgrade the older plain 200, and gives the connection.
+// hijack takes over the connection. It answers 101, or 200 if the client did not ask for an upgrade.
 func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, error) {
 	upgrade := c.Header.Get("Upgrade") != ""
 	header := w.Header().Clone()
@@ -56,7 +56,7 @@ func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, erro
 	}
 
 	if rec, ok := w.(*recorder); ok {
-		rec.begun = true // net/http has no answer to give any more
+		rec.begun = true // net/http can no longer respond
 	}
 
 	_ = conn.SetDeadline(time.Time{})
@@ -81,15 +81,15 @@ func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, erro
 	return &hijacked{Conn: conn, in: buf.Reader}, nil
 }
 
-// drainTime is how long the client may take to end its side after the last output. Closing with unread input would
-// make the kernel reset the connection, and the client's read of a clean end fail.
+// drainTime is how long the client has to close after the last output. Closing with unread input makes the kernel reset
+// the connection, and the client would see an error instead of EOF.
 const drainTime = 2 * time.Second
 
-// hangupCheck is how often a connection is asked whether its other end has gone.
+// hangupCheck is the interval at which a connection is polled for a hangup.
 const hangupCheck = time.Second
 
-// pump copies both ways until the output ends, the client goes, or ctx ends; then both are closed. The client's
-// half-close ends stdin alone: output flows on.
+// pump copies both ways until the output ends, the client disconnects or ctx ends. It then closes the connection and s.
+// A half-close by the client closes only stdin.
 func (h *hijacked) pump(ctx context.Context, s Stream, stdin bool) {
 	closeStream := sync.OnceFunc(func() { _ = s.Close() })
 	stop := context.AfterFunc(ctx, func() { closeStream(); _ = h.Close() })
@@ -120,7 +120,7 @@ func (h *hijacked) pump(ctx context.Context, s Stream, stdin bool) {
 	_ = h.Close()
 }
 
-// copyInput reads until the client's half-close, and gives it to s if that is what the client is for.
+// copyInput reads until the client half-closes, and forwards the input to s if stdin is set.
 func (h *hijacked) copyInput(s Stream, stdin bool) {
 	if stdin {
 		_, _ = io.Copy(struct{ io.Writer }{s}, h.in)
@@ -128,8 +128,8 @@ func (h *hijacked) copyInput(s Stream, stdin bool) {
 	_, _ = io.Copy(io.Discard, h.in) // the process may have closed its stdin; the client may go on typing
 }
 
-// watchHangup runs until done, and calls gone when the client has left altogether. A read cannot tell that from a
-// half-close, and does not even happen while the process lets its stdin fill up or has not been started.
+// watchHangup calls gone if the client disconnects before done is closed. Reading cannot detect that: EOF may be a
+// half-close, and no read is pending while stdin is full or the process has not started.
 func (h *hijacked) watchHangup(done <-chan struct{}, gone func()) {
 	tick := time.NewTicker(hangupCheck)
 	defer tick.Stop()
@@ -143,8 +143,8 @@ func (h *hijacked) watchHangup(done <-chan struct{}, gone func()) {
 	gone()
 }
 
-// hungUp asks the kernel. On a unix socket POLLHUP means that the peer closed both ways (unix_poll); on TCP it comes
-// once something written was answered with a reset.
+// hungUp reports whether the peer has disconnected. On a unix socket, POLLHUP means that the peer closed both
+// directions (unix_poll). On TCP it appears once a write was answered with a reset.
 func hungUp(conn net.Conn) bool {
 	c, ok := conn.(syscall.Conn)
 	if !ok {
@@ -165,16 +165,16 @@ func hungUp(conn net.Conn) bool {
 	return gone || err != nil
 }
 
-// flush sends what is written so far. An error means that the client is gone, which the next write finds as well.
+// flush sends buffered output. It ignores errors, which the next write reports anyway.
 func flush(w http.ResponseWriter) { _ = http.NewResponseController(w).Flush() }
 
-// flushWriter sends each write at once, and remembers whether any was made.
+// flushWriter flushes after each write and records whether the response has begun.
 type flushWriter struct {
 	w     http.ResponseWriter
 	begun bool
 }
 
-// begin sends the header if nothing else has.
+// begin sends the header unless it has been sent.
 func (f *flushWriter) begin() {
 	if f.begun {
 		return
@@ -184,7 +184,7 @@ func (f *flushWriter) begin() {
 	flush(f.w)
 }
 
-// Write sends b at once: what streams is watched.
+// Write writes b and flushes it.
 func (f *flushWriter) Write(b []byte) (int, error) {
 	f.begun = true
 	n, err := f.w.Write(b)

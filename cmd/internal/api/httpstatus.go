@@ -8,11 +8,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// httpStatus gives the status for an error of a back end. The outermost errdefs class decides, so that
-// "invalid argument: network x: not found" is a 400: errdefs.Is… alone would call it whichever is asked first.
+// httpStatus maps a back-end error to a status. The outermost errdefs class wins, so "invalid argument: network x: not
+// found" is a 400. The errdefs.Is functions would match both classes.
 //
-// FailedPrecondition is 409: docker answers 409 whenever the object is in the wrong state for the wish (container not
-// running, paused, still in use), and its clients treat 412 as an unknown error. Classes without a row are 500.
+// FailedPrecondition is 409, which docker uses for an object in the wrong state (not running, paused, in use). Its
+// clients treat 412 as an unknown error. Unlisted classes are 500.
 func httpStatus(err error) int {
 	var tooLarge *http.MaxBytesError
 	if errors.As(err, &tooLarge) {
@@ -20,7 +20,7 @@ func httpStatus(err error) int {
 	}
 
 	switch errdefs.Resolve(err) {
-	case errdefs.ErrNotModified: //nolint:errorlint // Resolve gives the class itself, never a wrapped one
+	case errdefs.ErrNotModified: //nolint:errorlint // Resolve returns a bare class
 		return http.StatusNotModified
 	case errdefs.ErrInvalidArgument, errdefs.ErrOutOfRange:
 		return http.StatusBadRequest
@@ -37,7 +37,7 @@ func httpStatus(err error) int {
 	case errdefs.ErrUnavailable:
 		return http.StatusServiceUnavailable
 	case context.Canceled:
-		// The client went away, so nobody reads this; nginx's code keeps it apart from our own failures in the log.
+		// The client has disconnected. nginx's code distinguishes this from server failures in the log.
 		return statusClientClosedRequest
 	default:
 		return http.StatusInternalServerError

@@ -12,6 +12,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // imageRoutes are images by name, tag, digest or ID. Names hold slashes, hence {name...}.
@@ -39,7 +41,7 @@ func (s *server) imageCreate(w http.ResponseWriter, c *call) error {
 
 	src := c.text("fromSrc")
 	if src == "" {
-		return invalid("missing parameter: fromImage (to pull) or fromSrc (to import)")
+		return apierror.Invalid("missing parameter: fromImage (to pull) or fromSrc (to import)")
 	}
 
 	ref := ""
@@ -53,18 +55,18 @@ func (s *server) imageCreate(w http.ResponseWriter, c *call) error {
 	p := newProgress(w, s.message)
 	var in io.Reader = c.Body
 	if src != "-" {
-		far, err := s.Image.ImageFetch(c.Context(), src, p)
+		remote, err := s.Image.ImageFetch(c.Context(), src, p)
 		if err != nil {
 			return p.finish(err)
 		}
-		defer far.Close()
-		in = far
+		defer remote.Close()
+		in = remote
 	}
 	return p.finish(s.Image.ImageImport(c.Context(), in, ref, c.query["changes"], c.text("message"), c.text("platform"), p))
 }
 
-// imageLoad takes a tar archive of any size as the body; its type does not matter. Unless the client wants to see how it goes,
-// the answer begins when an image is there: many a client reads no further than the status.
+// imageLoad reads a tar archive of any size and content type. Unless the client asks for progress, the response begins
+// only once an image is loaded, because many clients read nothing but the status.
 func (s *server) imageLoad(w http.ResponseWriter, c *call) error {
 	platform, err := c.platform("platform")
 	if err != nil {
@@ -74,13 +76,13 @@ func (s *server) imageLoad(w http.ResponseWriter, c *call) error {
 	p.quiet = !c.query.Has("quiet") || c.flag("quiet")
 	err = s.Image.ImageLoad(c.Context(), c.Body, platform, p)
 	if err != nil && httpStatus(err) >= http.StatusInternalServerError {
-		p.fail(err) // as docker does: clients look for it there
+		p.fail(err) // clients expect server errors in the stream, as docker sends them
 		return nil
 	}
 	return p.finish(err)
 }
 
-// imageList lists what this host has.
+// imageList lists this host's images.
 func (s *server) imageList(w http.ResponseWriter, c *call) error {
 	f, err := c.filters()
 	if err != nil {
@@ -94,10 +96,10 @@ func (s *server) imageList(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, summaries(c, images))
+	return writeJSON(w, http.StatusOK, c.version.Images(images, c.flag("manifests")))
 }
 
-// imagesWithShares lists images with what of each others have as well.
+// imagesWithShares lists images with SharedSize filled in.
 func (s *server) imagesWithShares(ctx context.Context, all bool, f Filters) ([]image.Summary, error) {
 	list, err := s.Image.ImageList(ctx, all, f)
 	if err != nil {
@@ -117,10 +119,10 @@ func (s *server) imagesWithShares(ctx context.Context, all bool, f Filters) ([]i
 func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 	all := c.since(48) && c.flag("manifests")
 	if all && c.text("platform") != "" {
-		return invalid("conflicting options: manifests and platform options cannot both be set")
+		return apierror.Invalid("conflicting options: manifests and platform options cannot both be set")
 	}
 
-	if err := s.ofPlatform(c, "platform", c.name); err != nil {
+	if err := s.checkPlatform(c, "platform", c.name); err != nil {
 		return err
 	}
 
@@ -133,7 +135,7 @@ func (s *server) imageInspect(w http.ResponseWriter, c *call) error {
 	}
 
 	info.RepoTags, info.RepoDigests = orEmpty(info.RepoTags), orEmpty(info.RepoDigests)
-	out, err := withLegacyFields(c, info)
+	out, err := c.version.Image(info)
 	if err != nil {
 		return err
 	}
@@ -151,7 +153,7 @@ func (s *server) imageTag(w http.ResponseWriter, c *call) error {
 
 // imageRemove deletes untagged parents as well, unless noprune says otherwise.
 func (s *server) imageRemove(w http.ResponseWriter, c *call) error {
-	if err := s.ofPlatform(c, "platforms", c.name); err != nil {
+	if err := s.checkPlatform(c, "platforms", c.name); err != nil {
 		return err
 	}
 	ctx, cancel := c.detached()
@@ -163,7 +165,7 @@ func (s *server) imageRemove(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, orEmpty(list))
 }
 
-// joinTag makes one reference of the two parameters; a digest comes in the tag's place.
+// joinTag builds a reference from a name and a tag or digest.
 func joinTag(name, tag string) (string, error) {
 	ref := name
 	switch {
@@ -173,12 +175,12 @@ func joinTag(name, tag string) (string, error) {
 		ref += ":" + tag
 	}
 	if _, err := reference.ParseNormalizedNamed(ref); err != nil {
-		return "", invalid("invalid reference format: %s: %v", shown(ref), err)
+		return "", apierror.Invalid("invalid reference format: %s: %v", quoted(ref), err)
 	}
 	return ref, nil
 }
 
-// platform reads the parameter in which clients name one of an image's platforms, as JSON; empty without it.
+// platform parses a JSON platform parameter. It returns "" if the parameter is absent.
 func (c *call) platform(key string) (string, error) {
 	switch given := c.query[key]; len(given) {
 	case 0:
@@ -186,15 +188,15 @@ func (c *call) platform(key string) (string, error) {
 	case 1:
 		var p ocispec.Platform
 		if err := json.Unmarshal([]byte(given[0]), &p); err != nil || p.OS == "" || p.Architecture == "" {
-			return "", invalid("invalid platform %s: want JSON with os and architecture", shown(given[0]))
+			return "", apierror.Invalid("invalid platform %s: want JSON with os and architecture", quoted(given[0]))
 		}
 		return platforms.FormatAll(p), nil
 	}
-	return "", notImplemented("more than one platform is not supported; images here have one")
+	return "", apierror.Unsupported("more than one platform is not supported; images here have one")
 }
 
-// ofPlatform refuses when a client asks for another platform of an image than the one it has here.
-func (s *server) ofPlatform(c *call, key, ref string) error {
+// checkPlatform returns an error if the image does not match the platform in the parameter key.
+func (s *server) checkPlatform(c *call, key, ref string) error {
 	text, err := c.platform(key)
 	if err != nil || text == "" {
 		return err
@@ -202,7 +204,7 @@ func (s *server) ofPlatform(c *call, key, ref string) error {
 
 	want, err := platforms.Parse(text)
 	if err != nil {
-		return invalid("invalid platform %s: %v", shown(text), err)
+		return apierror.Invalid("invalid platform %s: %v", quoted(text), err)
 	}
 
 	info, err := s.Image.ImageInspect(c.Context(), ref)
@@ -212,7 +214,8 @@ func (s *server) ofPlatform(c *call, key, ref string) error {
 
 	has := ocispec.Platform{OS: info.Os, Architecture: info.Architecture, Variant: info.Variant, OSVersion: info.OsVersion}
 	if !platforms.Only(want).Match(has) {
-		return errdefs.ErrNotFound.WithMessage("image with reference " + ref + " was found but does not provide the specified platform (" + platforms.Format(want) + ")")
+		return errdefs.ErrNotFound.WithMessage("image with reference " + ref +
+			" was found but does not provide the specified platform (" + platforms.Format(want) + ")")
 	}
 	return nil
 }

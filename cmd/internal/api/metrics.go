@@ -1,13 +1,13 @@
 package api
 
-// Metric is one of the engine's figures.
+// Metric is a metric that the engine exports.
 type Metric struct {
 	Name, Help string
-	Counter    bool // it only grows, until the daemon is started again; else it is a gauge
+	Counter    bool // a counter, reset by a daemon restart; otherwise a gauge
 	Samples    []Sample
 }
 
-// Sample is a metric's value, of one value of its label if it has one.
+// Sample is one value of a Metric. Label and Of are the name and value of its optional label.
 type Sample struct {
 	Label, Of string
 	Value     uint64

@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // networkRoutes are networks by name, ID or prefix of one.
@@ -31,9 +34,9 @@ func (s *server) networkList(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	out := make([]legacyNetwork, 0, len(list))
+	out := make([]compat.NetworkSummary, 0, len(list))
 	for _, n := range list {
-		out = append(out, legacyNetwork{Summary: n, Containers: map[string]network.EndpointResource{}})
+		out = append(out, compat.NetworkSummary{Summary: n, Containers: map[string]network.EndpointResource{}})
 	}
 	return writeJSON(w, http.StatusOK, out)
 }
@@ -100,7 +103,7 @@ func (s *server) networkDisconnect(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Network.NetworkDisconnect(ctx, c.name, req) })
 }
 
-// networkPrune removes what no container uses, and names it.
+// networkPrune removes unused networks and lists them.
 func (s *server) networkPrune(w http.ResponseWriter, c *call) error {
 	f, err := c.filters()
 	if err != nil {
@@ -116,10 +119,10 @@ func (s *server) networkPrune(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, report)
 }
 
-// checkRef refuses an empty name in a body: as a prefix it would fit everything.
+// checkRef rejects an empty reference, which would match everything as a prefix.
 func checkRef(noun, ref string) error {
 	if strings.TrimSpace(ref) == "" {
-		return invalid("invalid %s name or ID: value is empty", noun)
+		return apierror.Invalid("invalid %s name or ID: value is empty", noun)
 	}
 	return nil
 }

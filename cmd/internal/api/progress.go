@@ -22,7 +22,7 @@ type progressLine struct {
 // progress writes newline-delimited JSON, each line at once. Layers report from several goroutines.
 type progress struct {
 	message func(error) string
-	quiet   bool // leaves out how it goes
+	quiet   bool // omit status lines
 
 	mu  sync.Mutex
 	w   http.ResponseWriter
@@ -63,8 +63,8 @@ func (p *progress) write(line progressLine) {
 	_, _ = p.out.Write(append(b, '\n'))
 }
 
-// finish ends the stream. An error before the first line still has its status; after it the 200 is out and the line
-// itself says so.
+// finish ends the stream. It returns err if no line has been sent, so that the error gets its own status. Otherwise it
+// reports err in the stream.
 func (p *progress) finish(err error) error {
 	p.mu.Lock()
 	begun := p.out.begun
@@ -81,7 +81,7 @@ func (p *progress) finish(err error) error {
 	return nil
 }
 
-// fail tells of an error by a line of its own.
+// fail writes err as a line of the stream.
 func (p *progress) fail(err error) {
 	text := p.message(err)
 	p.write(progressLine{Detail: &jsonstream.Error{Code: httpStatus(err), Message: text}, Error: text})

@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// reframed gives a stream's output in the form that the client reads: raw is how it comes, wantRaw how it is to go.
+// reframed converts the output of s between the raw and the multiplexed format. raw is the format of s.
 func reframed(s Stream, raw, wantRaw bool) Stream {
 	switch {
 	case raw == wantRaw:
@@ -17,13 +17,13 @@ func reframed(s Stream, raw, wantRaw bool) Stream {
 	return &framedStream{Stream: s}
 }
 
-// framedStream puts raw output into frames of standard output, one a read.
+// framedStream wraps each read of raw output in a stdout frame.
 type framedStream struct {
 	Stream
 	rest bytes.Buffer // a frame that the reader has not taken yet
 }
 
-// Read gives frames.
+// Read implements io.Reader.
 func (f *framedStream) Read(p []byte) (int, error) {
 	if f.rest.Len() == 0 {
 		buf := make([]byte, 32<<10)
@@ -36,13 +36,13 @@ func (f *framedStream) Read(p []byte) (int, error) {
 	return f.rest.Read(p)
 }
 
-// unframedStream takes the frames away, whichever stream they are of.
+// unframedStream strips frame headers, merging stdout and stderr.
 type unframedStream struct {
 	Stream
-	left uint32 // bytes of the present frame
+	left uint32 // bytes left in the current frame
 }
 
-// Read gives what is in the frames.
+// Read implements io.Reader.
 func (u *unframedStream) Read(p []byte) (int, error) {
 	for u.left == 0 {
 		var head [8]byte

@@ -4,9 +4,11 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/registry"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// registryRoutes give images away, and ask registries.
+// registryRoutes serve save, push, login and registry queries.
 func (s *server) registryRoutes() []route {
 	return []route{
 		{"GET", "/images/get", s.imagesSave},
@@ -19,10 +21,10 @@ func (s *server) registryRoutes() []route {
 
 func (s *server) imagesSave(w http.ResponseWriter, c *call) error {
 	if len(c.query["names"]) == 0 {
-		return invalid("missing parameter: names")
+		return apierror.Invalid("missing parameter: names")
 	}
 	for _, name := range c.query["names"] {
-		if err := s.ofPlatform(c, "platform", name); err != nil {
+		if err := s.checkPlatform(c, "platform", name); err != nil {
 			return err
 		}
 	}
@@ -31,21 +33,21 @@ func (s *server) imagesSave(w http.ResponseWriter, c *call) error {
 }
 
 func (s *server) imageSave(w http.ResponseWriter, c *call) error {
-	if err := s.ofPlatform(c, "platform", c.name); err != nil {
+	if err := s.checkPlatform(c, "platform", c.name); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/x-tar")
 	return s.Registry.ImageSave(c.Context(), []string{c.name}, w)
 }
 
-// imagePush ignores the body: once it held the credentials, now the header does.
+// imagePush ignores the body, where old clients sent the credentials that are now in a header.
 func (s *server) imagePush(w http.ResponseWriter, c *call) error {
 	tag := c.text("tag")
 	ref, err := joinTag(c.name, tag)
 	if err != nil {
 		return err
 	}
-	if err := s.ofPlatform(c, "platform", ref); err != nil {
+	if err := s.checkPlatform(c, "platform", ref); err != nil {
 		return err
 	}
 	p := newProgress(w, s.message)

@@ -3,28 +3,22 @@ package api
 import (
 	"net/http"
 	"path"
-	"strconv"
+	"slices"
 	"strings"
 )
-
-// DefaultVersion is the API version that we announce, and the newest that we take.
-const DefaultVersion = "1.51"
-
-// MinVersion is the oldest API version that we take.
-const MinVersion = "1.24"
 
 // handler serves one call. An error becomes a status by httpStatus unless the answer has begun.
 type handler func(w http.ResponseWriter, c *call) error
 
-// route is one row of the table. A pattern's {name} is one segment, {name...} one or more, wherever it stands:
-// image names hold slashes and are followed by a verb, which http.ServeMux cannot express.
+// route maps a method and a pattern to a handler. In a pattern, {name} matches one segment and {name...} one or more,
+// at any position. http.ServeMux cannot express that, but image names contain slashes and precede a verb.
 type route struct {
 	method  string
 	pattern string
 	serve   handler
 }
 
-// match tells whether the path's segments fit the pattern, and what the wildcard holds.
+// match reports whether the path segments match pattern, and returns the wildcard's value.
 func match(pattern string, segs []string) (name string, ok bool) {
 	want := strings.Split(strings.Trim(pattern, "/"), "/")
 	for i, p := range want {
@@ -49,7 +43,7 @@ func match(pattern string, segs []string) (name string, ok bool) {
 	return name, len(want) == len(segs)
 }
 
-// find gives the first row that fits.
+// find returns the first matching route and its wildcard's value.
 func find(table []route, method string, segs []string) (*route, string) {
 	for i := range table {
 		if table[i].method != method && table[i].method != anyMethod {
@@ -65,8 +59,8 @@ func find(table []route, method string, segs []string) (*route, string) {
 // anyMethod in a route stands for all methods.
 const anyMethod = "*"
 
-// splitPath cuts a request's path into its version ("" if none) and its segments. Doubled slashes fall away: clients
-// ask for /containers//web/json since a container's own name begins with a slash.
+// splitPath splits a path into its version ("" if none) and segments. It ignores repeated slashes: clients request
+// /containers//web/json, because container names begin with a slash.
 func splitPath(p string) (version string, segs []string) {
 	p = strings.Trim(path.Clean("/"+p), "/")
 	segs = strings.Split(p, "/")
@@ -76,56 +70,23 @@ func splitPath(p string) (version string, segs []string) {
 	return "", segs
 }
 
-// apiVersion is a client's version. Versions compare by number: 1.9 is older than 1.24.
-type apiVersion struct{ major, minor int }
-
-// parseVersion reads "1.41".
-func parseVersion(s string) (apiVersion, error) {
-	major, minor, _ := strings.Cut(s, ".")
-	a, err := strconv.Atoi(major)
-	if err != nil {
-		return apiVersion{}, invalid("invalid API version %q: must be formatted <major>.<minor>", s)
-	}
-	b, err := strconv.Atoi(minor)
-	if err != nil {
-		return apiVersion{}, invalid("invalid API version %q: must be formatted <major>.<minor>", s)
-	}
-	return apiVersion{a, b}, nil
-}
-
-// less compares by number, not by text.
-func (v apiVersion) less(o apiVersion) bool {
-	return v.major < o.major || v.major == o.major && v.minor < o.minor
-}
-
-// negotiate checks a path's version; a path without one speaks the newest. The texts are docker's.
-func negotiate(s string) (apiVersion, error) {
-	oldest, newest := apiVersion{1, 24}, apiVersion{1, 51}
-	if s == "" {
-		return newest, nil
-	}
-
-	v, err := parseVersion(s)
-	if err != nil {
-		return apiVersion{}, err
-	}
-	if v.less(oldest) {
-		return v, invalid("client version %s is too old. Minimum supported API version is %s, "+
-			"please upgrade your client to a newer version", s, MinVersion)
-	}
-
-	if newest.less(v) {
-		return v, invalid("client version %s is too new. Maximum supported API version is %s", s, DefaultVersion)
-	}
-	return v, nil
-}
-
-// meant is the version that a client's requests are to be read by. docker-compose 1 names the newest that the daemon has, but
-// fails without what API 1.45 took out of the answers.
-func meant(v apiVersion, userAgent string) apiVersion {
-	last := apiVersion{1, 44}
-	if strings.HasPrefix(userAgent, "docker-compose/1.") && last.less(v) {
-		return last
-	}
-	return v
+// table returns all routes. The first match wins, so exact patterns precede wildcards.
+func (s *server) table() []route {
+	return slices.Concat(
+		s.systemRoutes(),
+		s.diskRoutes(),
+		s.containerRoutes(),
+		s.fileRoutes(),
+		s.execRoutes(),
+		s.networkRoutes(),
+		s.volumeRoutes(),
+		s.registryRoutes(),
+		s.imageRoutes(),
+		s.buildRoutes(),
+		s.clusterRoutes(),
+		s.swarmRoutes(),
+		s.serviceRoutes(),
+		s.secretRoutes(),
+		unsupported(),
+	)
 }

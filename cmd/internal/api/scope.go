@@ -6,17 +6,19 @@ import (
 	"sync/atomic"
 )
 
-// swarmAsked is the key of what a connection remembers: its client has asked for the swarm's state.
+// swarmAsked is the context key of a per-connection flag, set once the client has requested /info.
 type swarmAsked struct{}
 
-// remembering gives a connection's context.
-func remembering(ctx context.Context) context.Context {
+// withSwarmAsked adds the swarmAsked flag to a connection's context.
+func withSwarmAsked(ctx context.Context) context.Context {
 	return context.WithValue(ctx, swarmAsked{}, new(atomic.Bool))
 }
 
-// stackClient remembers, or tells, that docker's client is about services. docker stack deploy refuses an external network
-// unless its scope is called swarm, docker's newer word for global, and asks for it just as docker network inspect does; only
-// that it has looked at the swarm's state first tells them apart.
+// stackClient reports whether the connection appears to belong to docker stack deploy. With remember, it first marks
+// the connection as such.
+//
+// stack deploy refuses an external network unless its scope is "swarm", docker's newer name for "global". It sends the
+// same request as docker network inspect, and differs only in having requested /info before.
 func (c *call) stackClient(remember bool) bool {
 	asked, ok := c.Context().Value(swarmAsked{}).(*atomic.Bool)
 	if !ok || !strings.HasPrefix(c.UserAgent(), "Docker-Client/") {

@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // secretRoutes are docker's secrets and configs.
@@ -60,10 +62,10 @@ func (s *server) secretCreate(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusCreated, swarm.SecretCreateResponse{ID: id})
 }
 
-// checkTemplating refuses to older clients what they cannot mean.
+// checkTemplating rejects templating for API versions that predate it.
 func (c *call) checkTemplating(noun string, t *swarm.Driver) error {
 	if t != nil && !c.since(37) {
-		return invalid("%s templating is not supported on the specified API version: %d.%d", noun, c.version.major, c.version.minor)
+		return apierror.Invalid("%s templating is not supported on the specified API version: %s", noun, c.version)
 	}
 	return nil
 }
@@ -79,7 +81,7 @@ func (s *server) secretUpdate(w http.ResponseWriter, c *call) error {
 	}
 	version, err := c.objectVersion("secret")
 	if err != nil {
-		return invalid("invalid secret version")
+		return apierror.Invalid("invalid secret version")
 	}
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Secret.SecretUpdate(ctx, c.name, version, spec) })
 }
@@ -132,7 +134,7 @@ func (s *server) configUpdate(w http.ResponseWriter, c *call) error {
 	}
 	version, err := c.objectVersion("config")
 	if err != nil {
-		return invalid("invalid config version")
+		return apierror.Invalid("invalid config version")
 	}
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Configs.ConfigUpdate(ctx, c.name, version, spec) })
 }

@@ -14,9 +14,12 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// Config is what the API serves. All back ends are needed, but those that a witness refuses.
+// Config holds the API's back ends. They are required unless noted, but a witness omits those whose routes it refuses.
 type Config struct {
 	Log       *slog.Logger
 	Container ContainerBackend
@@ -33,15 +36,15 @@ type Config struct {
 	Secret    SecretBackend
 	Configs   ConfigBackend
 	Logs      LogBackend
-	// Doctor finds out what is wrong. Nil: nobody does.
+	// Doctor diagnoses connectivity. Optional.
 	Doctor DoctorBackend
-	// Page is for people, at / and /ui. Nil: there is none.
+	// Page is the web page, served at / and /ui. Optional.
 	Page http.Handler
-	// Overview knows what runs on the other hosts. Nil: nothing is said of them.
+	// Overview reports on the other hosts. Optional.
 	Overview OverviewBackend
-	// Witness says, on a host that only votes, why everything about containers is refused. Nil: nothing is.
+	// Witness is set on a host that only votes. It returns the reason why container routes are refused.
 	Witness func() string
-	// Explain gives what a user has to know to get past an error, beside its own text; "": nothing. Nil: never anything.
+	// Explain returns advice to append to an error message, or "". Optional.
 	Explain func(error) string
 }
 
@@ -51,8 +54,8 @@ type server struct {
 	routes []route
 }
 
-// New gives the whole API, the web page included. Serve it with Serve, or by any http.Server that speaks HTTP/1.1:
-// attach and exec take over the connection, which HTTP/2 does not allow.
+// New returns the handler for the API and the web page. It needs HTTP/1.1, because attach and exec hijack the
+// connection.
 func New(cfg Config) http.Handler {
 	s := &server{Config: cfg}
 	s.routes = s.table()
@@ -65,7 +68,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(rec, r)
 	h := rec.Header()
 	h.Set("Server", "minictl (linux)")
-	h.Set("Api-Version", DefaultVersion)
+	h.Set("Api-Version", compat.MaxVersion)
 	h.Set("Ostype", "linux")
 	h.Set("Docker-Experimental", "false")
 	if err := s.dispatch(rec, r); err != nil {
@@ -73,15 +76,14 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// dispatch checks the version before the path, as docker does, so that a client learns what is wrong with all its calls.
+// dispatch routes a request. Like docker it checks the version first, since a wrong version affects every call.
 func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 	text, segs := splitPath(r.URL.Path)
-	version, err := negotiate(text)
+	version, err := compat.Negotiate(text, r.UserAgent())
 	if err != nil {
 		return err
 	}
 
-	version = meant(version, r.UserAgent())
 	row, name := find(s.routes, r.Method, segs)
 	if row == nil {
 		writeError(w, http.StatusNotFound, "page not found")
@@ -94,22 +96,22 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return invalid("invalid query: %s", clip(err.Error()))
+		return apierror.Invalid("invalid query: %s", clip(err.Error()))
 	}
 
 	for key, values := range query {
 		if holdsNUL(key) || slices.ContainsFunc(values, func(v string) bool { return holdsNUL(v) }) {
-			return invalid("invalid query: parameter %s holds a NUL character", shown(key))
+			return apierror.Invalid("invalid query: parameter %s holds a NUL character", quoted(key))
 		}
 	}
 	return row.serve(w, &call{Request: r, name: name, version: version, query: query})
 }
 
-// fail answers with the error's status, or cuts the connection when the answer has begun, so that a client does not
-// take half an answer for a whole one.
+// fail responds with err. If the response has begun it aborts the connection, so that the client notices the
+// truncation.
 func (s *server) fail(w *recorder, r *http.Request, err error) {
 	status := httpStatus(err)
-	known := status == http.StatusNotImplemented || status == http.StatusServiceUnavailable // whom it concerns is told
+	known := status == http.StatusNotImplemented || status == http.StatusServiceUnavailable // expected; the client is told why
 	if status >= http.StatusInternalServerError && !known {
 		s.Log.Error("request failed", "method", r.Method, "path", clip(r.URL.Path), "status", status, "err", err)
 	} else {
@@ -121,7 +123,7 @@ func (s *server) fail(w *recorder, r *http.Request, err error) {
 	writeError(w, status, s.message(err))
 }
 
-// message is an error's text, and what the host has to say about it.
+// message returns the text of err with any hints appended.
 func (s *server) message(err error) string {
 	text := message(err) + s.elsewhere(err)
 	if s.Explain != nil {
@@ -132,7 +134,7 @@ func (s *server) message(err error) string {
 	return text
 }
 
-// recoverPanic keeps one broken request from taking the daemon, and every container's network, with it.
+// recoverPanic logs a handler's panic and turns it into a 500.
 func (s *server) recoverPanic(w *recorder, r *http.Request) {
 	p := recover()
 	if p == nil {
@@ -148,7 +150,7 @@ func (s *server) recoverPanic(w *recorder, r *http.Request) {
 	writeError(w, http.StatusInternalServerError, "internal error; the daemon's log has the details")
 }
 
-// recorder remembers whether the answer has begun. http.ResponseController reaches Flush and Hijack through Unwrap.
+// recorder records whether the response has begun. http.ResponseController reaches Flush and Hijack through Unwrap.
 type recorder struct {
 	http.ResponseWriter
 	begun bool
@@ -172,8 +174,8 @@ func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // shutdownGrace is how long calls may take to end once serving stops.
 const shutdownGrace = 5 * time.Second
 
-// Serve serves h on l until ctx ends, and returns when the last call has, hijacked ones included. It closes l. Streams
-// (attach, logs, events, wait) end at once; other calls get shutdownGrace.
+// Serve serves h on l until ctx ends, then closes l and waits for all calls, including hijacked ones. Streams (attach,
+// logs, events, wait) end at once; other calls get shutdownGrace.
 func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler) error {
 	if l.Addr().Network() == "tcp" {
 		h = refuseSites(h)
@@ -195,7 +197,7 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		BaseContext: func(net.Listener) context.Context {
 			return context.WithValue(context.WithValue(soft, softStop{}, soft), hardStop{}, hard)
 		},
-		ConnContext:       func(ctx context.Context, _ net.Conn) context.Context { return remembering(ctx) },
+		ConnContext:       func(ctx context.Context, _ net.Conn) context.Context { return withSwarmAsked(ctx) },
 		ReadHeaderTimeout: 30 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
@@ -209,7 +211,7 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		stop()
 	case <-ctx.Done():
 		grace, done := context.WithTimeout(hard, shutdownGrace)
-		_ = srv.Shutdown(grace) // what is left after the grace is cut below
+		_ = srv.Shutdown(grace) // calls that outlast the grace period are cancelled below
 		done()
 		<-failed
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // serviceRoutes are docker's services and tasks.
@@ -26,7 +28,7 @@ func (s *server) serviceRoutes() []route {
 	}
 }
 
-// inSwarm refuses what only members of a cluster can answer.
+// inSwarm wraps a handler that requires cluster membership.
 func (s *server) inSwarm(serve handler) handler {
 	return func(w http.ResponseWriter, c *call) error {
 		if s.System.SwarmState(c.Context()) == string(swarm.LocalNodeStateInactive) {
@@ -36,24 +38,24 @@ func (s *server) inSwarm(serve handler) handler {
 	}
 }
 
-// truth reads a parameter that docker reads strictly.
-func (c *call) truth(key string) (bool, error) {
+// strictFlag parses a boolean parameter for which docker rejects invalid values.
+func (c *call) strictFlag(key string) (bool, error) {
 	text := c.text(key)
 	if text == "" {
 		return false, nil
 	}
 	v, err := strconv.ParseBool(text)
 	if err != nil {
-		return false, invalid("invalid value for %s: %s: %v", key, clip(text), err)
+		return false, apierror.Invalid("invalid value for %s: %s: %v", key, clip(text), err)
 	}
 	return v, nil
 }
 
-// objectVersion reads the version that a change was made from.
+// objectVersion parses the version that an update is based on.
 func (c *call) objectVersion(noun string) (uint64, error) {
 	v, err := strconv.ParseUint(c.text("version"), 10, 64)
 	if err != nil {
-		return 0, invalid("invalid %s version '%s': %v", noun, clip(c.text("version")), err)
+		return 0, apierror.Invalid("invalid %s version '%s': %v", noun, clip(c.text("version")), err)
 	}
 	return v, nil
 }
@@ -66,7 +68,7 @@ func (s *server) serviceList(w http.ResponseWriter, c *call) error {
 
 	var status bool
 	if c.since(41) {
-		if status, err = c.truth("status"); err != nil {
+		if status, err = c.strictFlag("status"); err != nil {
 			return err
 		}
 	}
@@ -79,7 +81,7 @@ func (s *server) serviceList(w http.ResponseWriter, c *call) error {
 }
 
 func (s *server) serviceInspect(w http.ResponseWriter, c *call) error {
-	defaults, err := c.truth("insertDefaults")
+	defaults, err := c.strictFlag("insertDefaults")
 	if err != nil {
 		return err
 	}
@@ -94,7 +96,7 @@ func (s *server) serviceInspect(w http.ResponseWriter, c *call) error {
 func (c *call) serviceSpec(w http.ResponseWriter) (swarm.ServiceSpec, error) {
 	var req struct {
 		swarm.ServiceSpec
-		Networks []swarm.NetworkAttachmentConfig // deprecated since 1.44, and all that Portainer says
+		Networks []swarm.NetworkAttachmentConfig // deprecated since 1.44, but Portainer sends only this
 	}
 	if err := c.body(w, &req); err != nil {
 		return swarm.ServiceSpec{}, err
@@ -102,7 +104,7 @@ func (c *call) serviceSpec(w http.ResponseWriter) (swarm.ServiceSpec, error) {
 	if len(req.TaskTemplate.Networks) == 0 {
 		req.TaskTemplate.Networks = req.Networks
 	}
-	c.downgradeService(&req.ServiceSpec)
+	c.version.DowngradeService(&req.ServiceSpec)
 	return req.ServiceSpec, nil
 }
 
@@ -145,16 +147,10 @@ func (s *server) serviceUpdate(w http.ResponseWriter, c *call) error {
 
 // serviceRemove answers 200 without a body.
 func (s *server) serviceRemove(w http.ResponseWriter, c *call) error {
-	ctx, cancel := c.detached()
-	defer cancel()
-	if err := s.Service.ServiceRemove(ctx, c.name); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Service.ServiceRemove(ctx, c.name) })
 }
 
-// serviceRebalance is ours: docker's swarm has nothing like it.
+// serviceRebalance is a minictl extension.
 func (s *server) serviceRebalance(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Service.ServiceRebalance(ctx, c.name) })
 }

@@ -7,29 +7,29 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// ServiceBackend is what the routes of services and tasks need. ref is an ID, a name, or an unambiguous beginning of an ID.
+// ServiceBackend is what the service and task routes need. ref is a name, an ID or an unambiguous ID prefix.
 type ServiceBackend interface {
 	ServiceList(ctx context.Context, f Filters, status bool) ([]swarm.Service, error)
-	// ServiceInspect fills in, with defaults, what the spec leaves open.
+	// ServiceInspect fills in the spec's unset fields if defaults is true.
 	ServiceInspect(ctx context.Context, ref string, defaults bool) (swarm.Service, error)
 	ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o ServiceOptions) (swarm.ServiceCreateResponse, error)
-	// ServiceUpdate replaces a service's spec if version is still that of the one there is.
+	// ServiceUpdate replaces a service's spec if version is still current.
 	ServiceUpdate(ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o ServiceOptions) (swarm.ServiceUpdateResponse, error)
 	ServiceRemove(ctx context.Context, ref string) error
-	// ServiceRebalance has a service's replicas spread over the hosts again.
+	// ServiceRebalance redistributes a service's replicas over the hosts.
 	ServiceRebalance(ctx context.Context, ref string) error
 	TaskList(ctx context.Context, f Filters) ([]swarm.Task, error)
 	TaskInspect(ctx context.Context, ref string) (swarm.Task, error)
 }
 
-// ServiceOptions are what create and update are told beside the spec.
+// ServiceOptions are the parameters of service create and update.
 type ServiceOptions struct {
-	RegistryAuth     string // for the hosts that pull, as the header has it
-	RegistryAuthFrom string // an update's, where it brings none: spec or previous-spec
-	Rollback         string // previous: take the spec before the last update instead
+	RegistryAuth     string // the X-Registry-Auth header, for the hosts that pull
+	RegistryAuthFrom string // where an update without RegistryAuth takes it from: spec or previous-spec
+	Rollback         string // "previous" restores the spec from before the last update
 }
 
-// SecretBackend is what the routes of secrets need. Data never comes back.
+// SecretBackend is what the secret routes need. It never returns a secret's data.
 type SecretBackend interface {
 	SecretList(ctx context.Context, f Filters) ([]swarm.Secret, error)
 	SecretInspect(ctx context.Context, ref string) (swarm.Secret, error)
@@ -47,9 +47,9 @@ type ConfigBackend interface {
 	ConfigRemove(ctx context.Context, ref string) error
 }
 
-// LogBackend gives what the containers of services' tasks have written, whatever host they run on.
+// LogBackend collects the logs of tasks from the hosts that run them.
 type LogBackend interface {
-	// Write gives the lines of all tasks of a service, or of one task; the other ID is empty. raw leaves out the frames that
-	// tell stdout from stderr, for tasks with a terminal.
+	// Write writes the logs of a service or of one task; the other ID is empty. raw omits the stream framing, for tasks
+	// with a terminal.
 	Write(ctx context.Context, service, task string, opts LogsOptions, raw bool, w io.Writer) error
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // swarmRoutes let docker swarm init, join, leave and docker node ls work. Every host is a manager in docker's sense:
@@ -30,16 +32,16 @@ func (s *server) swarmRoutes() []route {
 	}
 }
 
-// swarmError gives docker's status on these routes: a host that is in the wrong state for the wish is 503 here, not 409.
+// swarmError maps wrong-state errors to 503 instead of 409, as docker does on the swarm routes.
 func swarmError(err error) error {
 	switch errdefs.Resolve(err) {
-	case errdefs.ErrFailedPrecondition, errdefs.ErrConflict, errdefs.ErrAlreadyExists: //nolint:errorlint // Resolve gives the class itself, never a wrapped one
+	case errdefs.ErrFailedPrecondition, errdefs.ErrConflict, errdefs.ErrAlreadyExists: //nolint:errorlint // Resolve returns a bare class
 		return errdefs.ErrUnavailable.WithMessage(message(err))
 	}
 	return err
 }
 
-// swarmInit refuses the options that would promise something; ListenAddr is ignored, since there is one port.
+// swarmInit rejects options that it cannot honour. It ignores ListenAddr, because the cluster port is fixed.
 func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	var req swarm.InitRequest
 	if err := c.body(w, &req); err != nil {
@@ -50,9 +52,9 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	case req.ForceNewCluster:
 		return s.swarmRecover(w, c)
 	case req.AutoLockManagers || req.Spec.EncryptionConfig.AutoLockManagers:
-		return notImplemented("--autolock is not supported; keep the daemon's data folder on an encrypted disk instead")
+		return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
 	case req.DataPathPort > math.MaxUint16:
-		return invalid("invalid data path port %d: must be below 65536", req.DataPathPort)
+		return apierror.Invalid("invalid data path port %d: must be below 65536", req.DataPathPort)
 	}
 
 	if err := checkAvailability(req.Availability); err != nil {
@@ -67,7 +69,7 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 		AddrPools: req.DefaultAddrPool, AddrPoolBits: int(req.SubnetSize),
 	})
 	if err == nil {
-		err = s.available(ctx, req.Availability)
+		err = s.setAvailability(ctx, req.Availability)
 	}
 	if err != nil {
 		return swarmError(err)
@@ -75,8 +77,8 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, res.NodeID)
 }
 
-// available sets whether this host, which has just become a member, takes services' tasks.
-func (s *server) available(ctx context.Context, a swarm.NodeAvailability) error {
+// setAvailability sets the availability of this host after it has become a member.
+func (s *server) setAvailability(ctx context.Context, a swarm.NodeAvailability) error {
 	if a == "" || a == swarm.NodeAvailabilityActive {
 		return nil
 	}
@@ -91,7 +93,7 @@ func (s *server) available(ctx context.Context, a swarm.NodeAvailability) error 
 	return nil
 }
 
-// swarmRecover is docker swarm init --force-new-cluster: a takeover that is not asked about.
+// swarmRecover serves docker swarm init --force-new-cluster, a recovery without confirmation.
 func (s *server) swarmRecover(w http.ResponseWriter, c *call) error {
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -102,7 +104,7 @@ func (s *server) swarmRecover(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, res.NodeID)
 }
 
-// swarmJoin takes the one token for both of docker's roles.
+// swarmJoin accepts the same token for docker's worker and manager roles.
 func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	var req swarm.JoinRequest
 	if err := c.body(w, &req); err != nil {
@@ -113,7 +115,7 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if len(req.RemoteAddrs) == 0 {
-		return invalid("at least 1 RemoteAddr is required to join")
+		return apierror.Invalid("at least 1 RemoteAddr is required to join")
 	}
 
 	ctx, cancel := c.detached()
@@ -121,7 +123,7 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 
 	err := s.joinAny(ctx, req)
 	if err == nil {
-		err = s.available(ctx, req.Availability)
+		err = s.setAvailability(ctx, req.Availability)
 	}
 	if err != nil {
 		return swarmError(err)
@@ -131,7 +133,7 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// joinAny tries one member after the other; only silence is a reason to ask the next.
+// joinAny tries the members in turn, moving on only if one is unavailable.
 func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error) {
 	for _, remote := range req.RemoteAddrs {
 		_, err = s.Cluster.ClusterJoin(ctx, ClusterJoinRequest{
@@ -147,13 +149,7 @@ func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error)
 
 // swarmLeave is clusterLeave with docker's statuses.
 func (s *server) swarmLeave(w http.ResponseWriter, c *call) error {
-	ctx, cancel := c.detached()
-	defer cancel()
-	if err := s.Cluster.ClusterLeave(ctx, c.flag("force")); err != nil {
-		return swarmError(err)
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterLeave(ctx, c.flag("force")) }))
 }
 
 // swarmUpdate rotates the token; there is no swarm-wide setting to change.
@@ -166,15 +162,16 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	ca := spec.CAConfig
 	switch {
 	case ca.SigningCACert != "" || ca.SigningCAKey != "" || len(ca.ExternalCAs) > 0:
-		return notImplemented("a certificate authority of your own (--ca-cert, --ca-key, --external-ca) is not supported; leave these out and the cluster makes a new one")
+		return apierror.Unsupported("a certificate authority of your own (--ca-cert, --ca-key, --external-ca) is not supported; " +
+			"leave these out and the cluster makes a new one")
 	case ca.NodeCertExpiry != 0:
-		return notImplemented("--cert-expiry is not supported; certificates are renewed in time by themselves")
+		return apierror.Unsupported("--cert-expiry is not supported; certificates are renewed automatically")
 	case spec.EncryptionConfig.AutoLockManagers || c.flag("rotateManagerUnlockKey"):
-		return notImplemented("--autolock is not supported; keep the daemon's data folder on an encrypted disk instead")
+		return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
 	case ca.ForceRotate > 0:
 		return s.swarmRotateCA(c)
 	case !c.flag("rotateWorkerToken") && !c.flag("rotateManagerToken"):
-		return notImplemented("updating the swarm's settings is not supported; a cluster has none")
+		return apierror.Unsupported("updating the swarm's settings is not supported; a cluster has none")
 	}
 
 	ctx, cancel := c.detached()
@@ -188,7 +185,7 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// swarmRotateCA is docker swarm ca --rotate, which then looks how far that is.
+// swarmRotateCA starts the rotation for docker swarm ca --rotate, which then polls for progress.
 func (s *server) swarmRotateCA(c *call) error {
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -216,7 +213,7 @@ func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
 		out.ClusterInfo = *info.Swarm.Cluster
 	}
 
-	// What services are run by is docker's defaults, and cannot be changed.
+	// The orchestration settings are fixed at docker's defaults.
 	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(5))
 	out.Spec.Dispatcher.HeartbeatPeriod = 5 * time.Second
 	r, err := s.Cluster.ClusterRotation(c.Context())
@@ -252,16 +249,10 @@ func (s *server) nodeInspect(w http.ResponseWriter, c *call) error {
 
 // nodeRemove drops a host that is gone; docker answers 200 without a body.
 func (s *server) nodeRemove(w http.ResponseWriter, c *call) error {
-	ctx, cancel := c.detached()
-	defer cancel()
-	if err := s.Cluster.NodeRemove(ctx, c.name, c.flag("force")); err != nil {
-		return swarmError(err)
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.NodeRemove(ctx, c.name, c.flag("force")) }))
 }
 
-// nodeUpdate takes the whole spec and the version of the one it was made from, so that nobody undoes another's change.
+// nodeUpdate takes the whole spec and the version that it is based on, so that concurrent updates are detected.
 func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 	var spec swarm.NodeSpec
 	if err := c.body(w, &spec); err != nil {
@@ -270,46 +261,38 @@ func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 
 	version, err := strconv.ParseUint(c.text("version"), 10, 64)
 	if err != nil {
-		return invalid("invalid node version %s: %v", shown(c.text("version")), errors.Unwrap(err))
+		return apierror.Invalid("invalid node version %s: %v", quoted(c.text("version")), errors.Unwrap(err))
 	}
 
 	if spec.Role != swarm.NodeRoleManager && spec.Role != swarm.NodeRoleWorker {
-		return invalid("invalid Role: %s", shown(string(spec.Role)))
+		return apierror.Invalid("invalid Role: %s", quoted(string(spec.Role)))
 	}
 	if spec.Availability == "" {
-		return invalid("invalid Availability: \"\"")
+		return apierror.Invalid("invalid Availability: \"\"")
 	}
 	if err := checkAvailability(spec.Availability); err != nil {
 		return err
 	}
 
-	ctx, cancel := c.detached()
-	defer cancel()
-
-	if err := s.Cluster.NodeUpdate(ctx, c.name, version, spec); err != nil {
-		return swarmError(err)
-	}
-
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.NodeUpdate(ctx, c.name, version, spec) }))
 }
 
-// errNoManager is docker's for questions about a swarm to a host without one.
+// errNoManager returns docker's error for a swarm request to a host outside a swarm.
 func errNoManager() error {
 	return errdefs.ErrUnavailable.WithMessage("This node is not a swarm manager. Use \"docker swarm init\" or " +
 		"\"docker swarm join\" to connect this node to swarm and try again.")
 }
 
-// checkAvailability refuses what is none of docker's words for whether a node takes services' tasks.
+// checkAvailability accepts docker's availability values and the empty string.
 func checkAvailability(a swarm.NodeAvailability) error {
 	switch a {
 	case "", swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 		return nil
 	}
-	return invalid("invalid Availability: %s", shown(string(a)))
+	return apierror.Invalid("invalid Availability: %s", quoted(string(a)))
 }
 
-// hostOf drops docker's optional port: ours is the same everywhere.
+// hostOf strips the optional port, because the cluster port is fixed.
 func hostOf(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		return host
@@ -317,7 +300,7 @@ func hostOf(addr string) string {
 	return addr
 }
 
-// remoteOf drops docker's port 2377, which nothing listens on here; any other is meant.
+// remoteOf strips docker's default port 2377, which minictl does not use. It keeps any other port.
 func remoteOf(addr string) string {
 	if host, port, err := net.SplitHostPort(addr); err == nil && port == "2377" {
 		return host

@@ -5,12 +5,14 @@ import (
 	"net/http"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
-// Repaired is how a warning begins that tells of what is over.
+// Repaired is the prefix of the warning about kernel state that another program changed and minictl has restored.
 const Repaired = "something else on this host has changed what minictl made in the kernel"
 
-// systemRoutes are what clients ask before anything else, and the page for people.
+// systemRoutes serve ping, version, info, events and the web page.
 func (s *server) systemRoutes() []route {
 	return []route{
 		{"GET", "/", s.webPage},
@@ -49,18 +51,17 @@ func (s *server) ping(w http.ResponseWriter, c *call) error {
 	return nil
 }
 
-// versionInfo fixes the API versions: they are this package's to know.
+// versionInfo adds the supported API versions to the back end's response.
 func (s *server) versionInfo(w http.ResponseWriter, c *call) error {
 	v, err := s.System.Version(c.Context())
 	if err != nil {
 		return err
 	}
-	v.APIVersion, v.MinAPIVersion = DefaultVersion, MinVersion
+	v.APIVersion, v.MinAPIVersion = compat.MaxVersion, compat.MinVersion
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// plugins lists those that docker installs and looks after itself. There are none, and pages such as Portainer's ask before they
-// show a service.
+// plugins lists docker's managed plugins, of which there are none. Portainer requests them before showing a service.
 func (s *server) plugins(w http.ResponseWriter, _ *call) error {
 	return writeJSON(w, http.StatusOK, []struct{}{})
 }
@@ -78,8 +79,8 @@ func (s *server) info(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, info)
 }
 
-// events streams until the back end's channel closes (at until) or the client goes. The back end must not block for
-// ever on a channel that nobody reads any more; its context ends with the call.
+// events streams until the back end closes its channel or the client disconnects. The back end must stop sending when
+// its context ends.
 func (s *server) events(w http.ResponseWriter, c *call) error {
 	f, err := c.filters()
 	if err != nil {
@@ -111,7 +112,7 @@ func (s *server) events(w http.ResponseWriter, c *call) error {
 		case <-c.Context().Done():
 			return nil
 		case m, ok := <-ch:
-			if !ok || enc.Encode(withLegacyNames(m)) != nil {
+			if !ok || enc.Encode(compat.NewEvent(m)) != nil {
 				return nil
 			}
 		}

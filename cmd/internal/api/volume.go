@@ -31,7 +31,7 @@ func (s *server) volumeList(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, volume.ListResponse{Volumes: orEmpty(list), Warnings: []string{}})
 }
 
-// volumeInspect answers null for labels and options that nobody gave, as docker does.
+// volumeInspect answers null for unset labels and options, as docker does.
 func (s *server) volumeInspect(w http.ResponseWriter, c *call) error {
 	v, err := s.Volume.VolumeInspect(c.Context(), c.name)
 	if err != nil {
@@ -40,7 +40,7 @@ func (s *server) volumeInspect(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// volumeCreate answers 201 with the volume, also when it was there already. An empty name asks for one of our making.
+// volumeCreate answers 201 even if the volume exists. An empty name creates an anonymous volume.
 func (s *server) volumeCreate(w http.ResponseWriter, c *call) error {
 	var req volume.CreateRequest
 	if err := c.body(w, &req); err != nil {
@@ -60,7 +60,7 @@ func (s *server) volumeRemove(w http.ResponseWriter, c *call) error {
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error { return s.Volume.VolumeRemove(ctx, c.name, c.flag("force")) })
 }
 
-// volumePrune took all unused volumes before API 1.42, and since then those without a name unless asked for all.
+// volumePrune removes all unused volumes before API 1.42. Since then it removes only anonymous ones by default.
 func (s *server) volumePrune(w http.ResponseWriter, c *call) error {
 	f, err := c.filters()
 	if err != nil {

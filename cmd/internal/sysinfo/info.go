@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/system"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
@@ -26,12 +26,12 @@ import (
 func (sys *System) Version(ctx context.Context) (system.VersionResponse, error) {
 	commit, built := built()
 	v := system.VersionResponse{
-		Platform: system.PlatformInfo{Name: "minictl"}, Version: sys.cfg.Version, APIVersion: api.DefaultVersion, MinAPIVersion: api.MinVersion,
+		Platform: system.PlatformInfo{Name: "minictl"}, Version: sys.cfg.Version, APIVersion: compat.MaxVersion, MinAPIVersion: compat.MinVersion,
 		Os: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: kernelVersion(),
 		GitCommit: commit, BuildTime: built,
 		Components: []system.ComponentVersion{
 			{Name: "Engine", Version: sys.cfg.Version, Details: map[string]string{
-				"ApiVersion": api.DefaultVersion, "MinAPIVersion": api.MinVersion, "Os": runtime.GOOS, "Arch": runtime.GOARCH,
+				"ApiVersion": compat.MaxVersion, "MinAPIVersion": compat.MinVersion, "Os": runtime.GOOS, "Arch": runtime.GOARCH,
 				"GoVersion": runtime.Version(), "KernelVersion": kernelVersion(), "Experimental": "false",
 				"GitCommit": commit, "BuildTime": built,
 			}},

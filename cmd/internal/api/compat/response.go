@@ -1,4 +1,4 @@
-package api
+package compat
 
 import (
 	"cmp"
@@ -16,23 +16,23 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// The types that we use are newer than the version that we announce. Fields that API 1.51 still has and the types no
-// longer do are added here, since scripts read them: docker inspect -f '{{.NetworkSettings.IPAddress}}'.
+// moby's Go types are newer than the API version that minictl announces. This file adds back the fields that API 1.51
+// still has, because scripts read them: docker inspect -f '{{.NetworkSettings.IPAddress}}'.
 
-// legacyInspect is a container as API 1.51 shows it. The outer field hides the inner one.
-type legacyInspect struct {
+// Container is a container as API 1.51 shows it. Its fields shadow those of the embedded type.
+type Container struct {
 	container.InspectResponse
 	GraphDriver     graphDriver
 	NetworkSettings *legacyNetworkSettings
 }
 
-// graphDriver is what the layers are kept with, as docker shows it of containerd's.
+// graphDriver describes layer storage, as docker does for containerd's image store.
 type graphDriver struct {
 	Data map[string]string
 	Name string
 }
 
-// legacyNetworkSettings repeats the default bridge's endpoint at the top, as docker did from before networks had names.
+// legacyNetworkSettings repeats the default bridge's endpoint at the top level.
 type legacyNetworkSettings struct {
 	Bridge                 string
 	HairpinMode            bool
@@ -51,9 +51,9 @@ type legacyNetworkSettings struct {
 	MacAddress          network.HardwareAddr
 }
 
-// withShortID adds a container's short ID and its hostname to the aliases that it has on networks of the user's: clients of
-// before API 1.45 look for them there. docker-compose 1 connects a container again that lacks them.
-func withShortID(info container.InspectResponse) {
+// addLegacyAliases adds the container's short ID and hostname to its aliases on user-defined networks. Clients before API
+// 1.45 expect them, and docker-compose 1 reconnects a container that lacks them.
+func addLegacyAliases(info container.InspectResponse) {
 	if info.NetworkSettings == nil || info.Config == nil || len(info.ID) < 12 {
 		return
 	}
@@ -69,9 +69,13 @@ func withShortID(info container.InspectResponse) {
 	}
 }
 
-// withLegacyNetwork fills the old fields from the network called bridge, the only one that they ever meant.
-func withLegacyNetwork(info container.InspectResponse) legacyInspect {
-	out := legacyInspect{InspectResponse: info, GraphDriver: graphDriver{Name: info.Driver}}
+// Container adds the legacy fields to an inspect response. The network fields describe the default bridge.
+func (v Version) Container(info container.InspectResponse) Container {
+	if !v.Since(45) {
+		addLegacyAliases(info)
+	}
+
+	out := Container{InspectResponse: info, GraphDriver: graphDriver{Name: info.Driver}}
 	if info.NetworkSettings == nil {
 		return out
 	}
@@ -85,17 +89,17 @@ func withLegacyNetwork(info container.InspectResponse) legacyInspect {
 	return out
 }
 
-// legacyEvent is an event as API 1.51 writes it: containers and images have their old names as well.
-type legacyEvent struct {
+// Event is an event as API 1.51 shows it, with the legacy fields of container and image events.
+type Event struct {
 	Status string `json:"status,omitempty"`
 	ID     string `json:"id,omitempty"`
 	From   string `json:"from,omitempty"`
 	events.Message
 }
 
-// withLegacyNames fills what docker fills: images have no from.
-func withLegacyNames(m events.Message) legacyEvent {
-	e := legacyEvent{Message: m}
+// NewEvent adds the legacy fields to an event. Image events have no From.
+func NewEvent(m events.Message) Event {
+	e := Event{Message: m}
 	switch m.Type {
 	case events.ContainerEventType:
 		e.Status, e.ID, e.From = string(m.Action), m.Actor.ID, m.Actor.Attributes["image"]
@@ -105,14 +109,14 @@ func withLegacyNames(m events.Message) legacyEvent {
 	return e
 }
 
-// legacyNetwork is a network in a list: docker's lists have the key, always empty.
-type legacyNetwork struct {
+// NetworkSummary is a network in a list. Docker always includes an empty Containers.
+type NetworkSummary struct {
 	network.Summary
 	Containers map[string]network.EndpointResource
 }
 
-// legacyImage is an image as API 1.51 shows it: some fields are there although they are empty.
-type legacyImage struct {
+// Image is an image as API 1.51 shows it, including fields that are present when empty.
+type Image struct {
 	image.InspectResponse
 	Parent          string
 	Comment         string
@@ -121,35 +125,36 @@ type legacyImage struct {
 	Config          map[string]any
 	GraphDriver     graphDriver
 	VirtualSize     int64          `json:",omitempty"` // until 1.43
-	Container       *string        `json:",omitempty"` // until 1.44, as the next one
+	Container       *string        `json:",omitempty"` // until 1.44, like ContainerConfig
 	ContainerConfig map[string]any `json:",omitempty"`
 }
 
-func withLegacyFields(c *call, info image.InspectResponse) (legacyImage, error) {
-	out := legacyImage{InspectResponse: info, Comment: info.Comment, Author: info.Author, GraphDriver: graphDriver{Name: "overlayfs"}}
-	if !c.since(44) {
+// Image adds the legacy fields that v has to an image's inspect response.
+func (v Version) Image(info image.InspectResponse) (Image, error) {
+	out := Image{InspectResponse: info, Comment: info.Comment, Author: info.Author, GraphDriver: graphDriver{Name: "overlayfs"}}
+	if !v.Since(44) {
 		out.VirtualSize = info.Size
 		out.Created = cmp.Or(info.Created, time.Time{}.Format(time.RFC3339Nano))
 	}
 
 	var err error
-	if out.Config, err = c.imageConfig(info.Config); err != nil {
+	if out.Config, err = v.imageConfig(info.Config); err != nil {
 		return out, err
 	}
-	if !c.since(45) {
-		// docker-compose 1 looks here for the volumes that a container made anew takes over.
+	if !v.Since(45) {
+		// docker-compose 1 reads this to find the volumes that a recreated container inherits.
 		out.Container, out.ContainerConfig = new(string), out.Config
 	}
 	return out, nil
 }
 
-// imageConfig adds to an image's configuration what the client's version has although it is not set: scripts and clients in
-// Python take a missing key for an error.
-func (c *call) imageConfig(config *dockerspec.DockerOCIImageConfig) (map[string]any, error) {
+// imageConfig returns config with all the keys that v includes when unset. Scripts and Python clients fail on a missing
+// key.
+func (v Version) imageConfig(config *dockerspec.DockerOCIImageConfig) (map[string]any, error) {
 	out := map[string]any{
 		"Cmd": nil, "Entrypoint": nil, "Env": nil, "Labels": nil, "OnBuild": nil, "User": "", "Volumes": nil, "WorkingDir": "",
 	}
-	if !c.since(50) { // a container's, always empty
+	if !v.Since(50) { // container fields, always empty
 		maps.Copy(out, map[string]any{
 			"Hostname": "", "Domainname": "", "Image": "",
 			"AttachStdin": false, "AttachStdout": false, "AttachStderr": false, "Tty": false, "OpenStdin": false, "StdinOnce": false,
@@ -169,22 +174,22 @@ func (c *call) imageConfig(config *dockerspec.DockerOCIImageConfig) (map[string]
 	return out, nil
 }
 
-// legacySummary is an image in a list. Clients of before API 1.44 reckon with the second size, the same as the first.
-type legacySummary struct {
+// ImageSummary is an image in a list. Clients before API 1.44 expect VirtualSize, which equals Size.
+type ImageSummary struct {
 	image.Summary
 	VirtualSize int64 `json:",omitempty"` // until 1.43
 }
 
-// summaries gives images as the client's version of the API lists them.
-func summaries(c *call, list []image.Summary) []legacySummary {
-	out := make([]legacySummary, 0, len(list))
+// Images converts an image list to the form of v. Manifests are kept only if requested, and if v has them.
+func (v Version) Images(list []image.Summary, manifests bool) []ImageSummary {
+	out := make([]ImageSummary, 0, len(list))
 	for _, i := range list {
-		if !c.since(47) || !c.flag("manifests") {
+		if !v.Since(47) || !manifests {
 			i.Manifests = nil
 		}
-		i.RepoTags, i.RepoDigests = orEmpty(i.RepoTags), orEmpty(i.RepoDigests)
-		one := legacySummary{Summary: i}
-		if !c.since(44) {
+		i.RepoTags, i.RepoDigests = append([]string{}, i.RepoTags...), append([]string{}, i.RepoDigests...) // never null
+		one := ImageSummary{Summary: i}
+		if !v.Since(44) {
 			one.VirtualSize = i.Size
 		}
 		out = append(out, one)

@@ -1,0 +1,128 @@
+package compat
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/apierror"
+)
+
+// DowngradeContainer rewrites a create request to what it means in v. It clears fields that are newer than v and
+// applies v's defaults. See docs/api/version-history.md in moby. No part of req may be nil.
+func (v Version) DowngradeContainer(req container.CreateRequest) error {
+	h := req.HostConfig
+	if !v.Since(40) && h.IpcMode == "" {
+		h.IpcMode = container.IPCModeShareable
+	}
+	if !v.Since(42) {
+		h.ConsoleSize = [2]uint{}
+	}
+	if !v.Since(43) {
+		h.Annotations = nil
+	}
+
+	if !v.Since(44) {
+		if req.Healthcheck != nil {
+			req.Healthcheck.StartInterval = 0
+		}
+		if ends := req.NetworkingConfig.EndpointsConfig; len(ends) > 1 {
+			return apierror.Invalid("Container cannot be connected to network endpoints: %s", strings.Join(slices.Sorted(maps.Keys(ends)), ", "))
+		}
+	}
+
+	for i := range h.Mounts {
+		if err := v.downgradeMount(&h.Mounts[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v Version) downgradeMount(m *mount.Mount) error {
+	if !v.Since(42) { // options of another mount type were ignored
+		if m.Type != mount.TypeBind {
+			m.BindOptions = nil
+		}
+		if m.Type != mount.TypeVolume {
+			m.VolumeOptions = nil
+		}
+		if m.Type != mount.TypeTmpfs {
+			m.TmpfsOptions = nil
+		}
+	}
+
+	o := m.BindOptions
+	if o == nil {
+		return nil
+	}
+
+	o.NonRecursive = o.NonRecursive && v.Since(40)
+	o.CreateMountpoint = o.CreateMountpoint && v.Since(42)
+	o.ReadOnlyNonRecursive = o.ReadOnlyNonRecursive && v.Since(44)
+	if o.ReadOnlyForceRecursive && !v.Since(44) { // ignoring it would leave submounts writable
+		return apierror.Invalid("BindOptions.ReadOnlyForceRecursive needs API v1.44 or newer")
+	}
+	return nil
+}
+
+// DowngradeService clears the fields of a service spec that are newer than v.
+func (v Version) DowngradeService(s *swarm.ServiceSpec) {
+	t := &s.TaskTemplate
+	if r := t.Resources; r != nil {
+		r.SwapBytes, r.MemorySwappiness = nil, nil // added in API 1.52
+		if r.Limits != nil && !v.Since(41) {
+			r.Limits.Pids = 0
+		}
+	}
+	if t.Placement != nil && !v.Since(40) {
+		t.Placement.MaxReplicas = 0
+	}
+
+	if !v.Since(41) {
+		s.Mode.ReplicatedJob, s.Mode.GlobalJob = nil, nil
+	}
+	if t.ContainerSpec != nil {
+		v.downgradeTask(t.ContainerSpec)
+	}
+}
+
+func (v Version) downgradeTask(s *swarm.ContainerSpec) {
+	if !v.Since(46) {
+		s.OomScoreAdj = 0
+		for i := range s.Mounts {
+			if o := s.Mounts[i].TmpfsOptions; o != nil {
+				o.Options = nil
+			}
+		}
+	}
+
+	if !v.Since(44) {
+		if p := s.Privileges; p != nil {
+			p.Seccomp, p.AppArmor, p.NoNewPrivileges = nil, nil, false
+		}
+		if s.Healthcheck != nil {
+			s.Healthcheck.StartInterval = 0
+		}
+	}
+
+	if !v.Since(41) {
+		s.CapabilityAdd, s.CapabilityDrop, s.Ulimits = nil, nil, nil
+	}
+
+	if !v.Since(40) {
+		s.Sysctls = nil
+		if s.Privileges != nil && s.Privileges.CredentialSpec != nil {
+			s.Privileges.CredentialSpec.Config = ""
+		}
+		for _, r := range s.Configs {
+			if r != nil {
+				r.Runtime = nil
+			}
+		}
+	}
+}
