@@ -1,12 +1,11 @@
 //go:debug containermaxprocs=0
 //go:debug updatemaxprocs=0
 
-// Command minictl-init is pid 1 of containers made with --init; it is embedded in minictl, which unpacks it and binds it
-// into them. It is a program of its own since the shim is ten times its size in memory.
+// Command minictl-init is pid 1 of containers created with --init. minictl embeds it and bind-mounts it into them. It
+// is separate from the shim, which needs ten times the memory.
 package main
 
-// For the settings above: a process as short as this need not read the list of all mounts to learn its share of the
-// processors, nor ask again every second.
+// The go:debug settings keep the runtime from reading the mount table for its CPU quota, and from polling that quota.
 
 import (
 	"os"

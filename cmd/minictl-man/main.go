@@ -1,4 +1,4 @@
-// Command minictl-man writes the man pages of all commands into a folder: a page a command, its example included.
+// Command minictl-man writes a man page for each command into a directory.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: minictl-man FOLDER")
+		fmt.Fprintln(os.Stderr, "usage: minictl-man DIRECTORY")
 		os.Exit(2)
 	}
 	if err := write(os.Args[1]); err != nil {
@@ -28,8 +28,8 @@ func main() {
 	}
 }
 
-// write makes pages that are the same wherever they are made: defaults that depend on the user's home say so, and the
-// date is SOURCE_DATE_EPOCH's when that is set.
+// write generates reproducible pages: the home directory appears as ~, and the date comes from SOURCE_DATE_EPOCH if
+// set.
 func write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -43,12 +43,13 @@ func write(dir string) error {
 
 func tree() *cobra.Command {
 	config.SetDir("~/.docker")
-	root := cli.New(cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: minictl.Version, Services: service.Commands}, daemon.Command(minictl.Version), daemon.WitnessCommand(minictl.Version))
+	streams := cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: minictl.Version, Services: service.Commands}
+	root := cli.New(streams, daemon.Command(minictl.Version), daemon.WitnessCommand(minictl.Version))
 	root.DisableAutoGenTag = true
 	return root
 }
 
-// escape keeps <name> in texts, which are markdown to the generator, from being taken for HTML.
+// escape protects <name> in help texts, which the generator would parse as HTML in markdown.
 func escape(cmd *cobra.Command) {
 	plain := strings.NewReplacer("<", `\<`).Replace
 	cmd.Short, cmd.Long = plain(cmd.Short), plain(cmd.Long)

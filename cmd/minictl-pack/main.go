@@ -1,4 +1,4 @@
-// Command minictl-pack compresses the daemon's program for the command line's, which carries it.
+// Command minictl-pack compresses the daemon binary for embedding in the CLI binary.
 package main
 
 import (
@@ -21,7 +21,7 @@ func main() {
 	}
 }
 
-// pack writes the compressed program, and its checksum and size. It leaves what is right as it is.
+// pack writes the compressed program and a file with its checksum and size, unless they are up to date.
 func pack(program, compressed, facts string) error {
 	text, err := os.ReadFile(program)
 	if err != nil {

@@ -5,8 +5,7 @@
 // embedded in minictl, which unpacks it.
 package main
 
-// For the settings above: a process as short as this need not read the list of all mounts to learn its share of the
-// processors, nor ask again every second.
+// The go:debug settings keep the runtime from reading the mount table for its CPU quota, and from polling that quota.
 
 import "github.com/minictl/minictl/runtime/shim"
 

@@ -1,11 +1,10 @@
 //go:debug updatemaxprocs=0
 
-// minictl runs containers on a handful of machines that reach each other by name: the command line and, as `minictl
-// daemon`, the daemon.
+// minictl runs containers on a few machines, where they reach each other by name. It is both the CLI and the daemon
+// (`minictl daemon`).
 package main
 
-// For the setting above: neither a process as short as a command nor the daemon has to ask each second how many processors
-// it may use.
+// The go:debug setting keeps the runtime from polling its CPU quota every second.
 
 import (
 	"context"

@@ -4,8 +4,7 @@
 
 package main
 
-// For the setting above: a process as short as a command need not read the list of all mounts to learn its share of the
-// processors.
+// The go:debug setting keeps each short command from reading the mount table for its CPU quota.
 
 import (
 	"os"
@@ -16,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/inside"
 )
 
-// daemonCommands stand for the daemon's in the program that make builds: it carries the one with the daemon, compressed.
+// daemonCommands returns placeholders that execute the embedded daemon binary. This is the variant that make builds.
 func daemonCommands() []*cobra.Command { return inside.Commands(os.Args) }
 
-// serviceCommands stand for docker's, which are in that program, too.
+// serviceCommands returns placeholders too: docker's service commands are linked into the daemon binary.
 func serviceCommands(*console.Console) []*cobra.Command { return inside.ServiceCommands(os.Args) }

@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/runtime/shim"
 )
 
-// daemonCommands are the daemon's own. Built by go alone, this program carries no other: the daemon then runs copies of it
-// as its containers' shims and inits, which know by their name what they are.
+// daemonCommands returns the real daemon commands. A plain go build embeds no shim or init, so the daemon runs copies
+// of this binary instead. Such a copy recognizes its role by its name, and never returns from here.
 func daemonCommands() []*cobra.Command {
 	switch name := filepath.Base(os.Args[0]); {
 	case strings.HasPrefix(name, "minictl-shim-"):
@@ -31,5 +31,5 @@ func daemonCommands() []*cobra.Command {
 	return []*cobra.Command{daemon.Command(version.Version), daemon.WitnessCommand(version.Version)}
 }
 
-// serviceCommands are docker's for services.
+// serviceCommands returns docker's service commands.
 func serviceCommands(c *console.Console) []*cobra.Command { return service.Commands(c) }

@@ -1,4 +1,4 @@
-// Package apierror makes errors whose text is docker's own, word for word, and whose class decides the HTTP status.
+// Package apierror creates errors that have docker's exact text and an errdefs class, which determines the HTTP status.
 package apierror
 
 import (
@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// classed is a text with a class that adds nothing to it: clients match on these texts.
+// classed is an error whose class does not appear in its text, because clients match on the text.
 type classed struct {
 	text  string
 	class error

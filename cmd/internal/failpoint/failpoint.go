@@ -1,7 +1,7 @@
 //go:build !failpoint
 
-// Package failpoint lets tests make a named step fail. In an ordinary build it is nothing at all.
+// Package failpoint lets tests make a named step fail. It does nothing without the failpoint build tag.
 package failpoint
 
-// Hit is a step a test may break. Without the build tag it always succeeds.
+// Hit marks a step that a test may break. In this build it always succeeds.
 func Hit(string) error { return nil }

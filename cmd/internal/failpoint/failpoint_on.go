@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// File says which step is armed: "NAME" makes it fail, "NAME kill" ends the process at once, "NAME wait" keeps it there for
-// as long as that is written. With "list" every step succeeds and adds its name as a line to File with ".seen" behind it.
+// File names the armed step. "NAME" makes the step fail, "NAME kill" kills the process there, and "NAME wait" blocks
+// there until the file changes. With "list", every step succeeds and appends its name to File + ".seen".
 const File = "/run/minictl-failpoint"
 
-// Hit is a step a test may break.
+// Hit marks a step that a test may break.
 func Hit(name string) error {
 	b, err := os.ReadFile(File)
 	if err != nil {
@@ -40,7 +40,7 @@ func Hit(name string) error {
 	return fmt.Errorf("failpoint %s", name)
 }
 
-// wait returns when File has something else.
+// wait blocks until the content of File differs from armed.
 func wait(armed []byte) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

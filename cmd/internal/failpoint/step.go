@@ -2,7 +2,7 @@ package failpoint
 
 import "fmt"
 
-// Step is one step of a longer work that a test can make fail. Its error names the step.
+// Step marks a step that a test can make fail. The error names the step.
 func Step(name string) error {
 	if err := Hit(name); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -10,5 +10,5 @@ func Step(name string) error {
 	return nil
 }
 
-// Reach is a step that cannot fail: a test can only end the daemon there.
+// Reach marks a step that cannot fail. A test can only kill or pause the daemon there.
 func Reach(name string) { _ = Hit(name) }

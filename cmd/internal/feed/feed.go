@@ -1,4 +1,4 @@
-// Package feed hands what happens, docker's events, to whoever listens, and keeps the last of it.
+// Package feed distributes docker events to subscribers and keeps the most recent ones.
 package feed
 
 import (
@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	// kept is how many past events `events --since` can show: docker's number.
-	kept = 256
-	// patience is how many events a listener may leave unread.
-	patience = 1024
+	// historySize is how many past events `events --since` can show, as in docker.
+	historySize = 256
+	// maxBacklog is how many events a subscriber may leave unread.
+	maxBacklog = 1024
 )
 
-// Feed hands events on in their order.
+// Feed delivers events in the order of publication.
 type Feed struct {
 	mu        sync.Mutex
 	past      []events.Message
 	listeners map[chan events.Message]struct{}
 }
 
-// New makes a feed in which nothing has happened.
+// New returns an empty feed.
 func New() *Feed { return &Feed{listeners: map[chan events.Message]struct{}{}} }
 
-// Publish says that something has happened now. It waits for nobody.
+// Publish timestamps m and sends it to all subscribers. It never blocks.
 func (f *Feed) Publish(m events.Message) {
 	now := time.Now()
 	m.Time, m.TimeNano = now.Unix(), now.UnixNano()
@@ -42,7 +42,7 @@ func (f *Feed) Publish(m events.Message) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if len(f.past) == kept {
+	if len(f.past) == historySize {
 		f.past = f.past[1:]
 	}
 
@@ -50,15 +50,15 @@ func (f *Feed) Publish(m events.Message) {
 	for l := range f.listeners {
 		select {
 		case l <- m:
-		default: // a listener that sleeps through a thousand events is cut off rather than waited for
+		default: // drop a subscriber whose backlog is full
 			delete(f.listeners, l)
 			close(l)
 		}
 	}
 }
 
-// subscribe returns the kept events from since to until, and a channel of those to come. Zero times are no bounds; without
-// either there is no question about the past.
+// subscribe returns the past events between since and until, and a channel of future events. A zero time is unbounded,
+// but if both are zero no past events are returned.
 func (f *Feed) subscribe(since, until time.Time) ([]events.Message, chan events.Message) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -69,7 +69,7 @@ func (f *Feed) subscribe(since, until time.Time) ([]events.Message, chan events.
 			past = append(past, m)
 		}
 	}
-	l := make(chan events.Message, patience)
+	l := make(chan events.Message, maxBacklog)
 	f.listeners[l] = struct{}{}
 	return past, l
 }
@@ -80,15 +80,15 @@ func (f *Feed) unsubscribe(l chan events.Message) {
 	delete(f.listeners, l)
 }
 
-// Listen gives a function that hands on past events since a time, then live ones, until its ctx ends or the until time has
-// come. Nothing that happens between the two calls is missed; the function must be called, once.
+// Listen subscribes to the events that match want. The caller must call send exactly once. It delivers past events from
+// since, then live events until ctx ends or until is reached. Events between Listen and send are not lost.
 func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx context.Context, out chan<- events.Message), err error) {
-	from, to, err := times(since, until)
+	from, to, err := parseRange(since, until)
 	if err != nil {
 		return nil, err
 	}
 
-	if err := known(want); err != nil {
+	if err := checkFilters(want); err != nil {
 		return nil, err
 	}
 
@@ -96,7 +96,7 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 	return func(ctx context.Context, out chan<- events.Message) {
 		defer f.unsubscribe(live)
 		for _, m := range past {
-			if !hand(ctx, out, want, m) {
+			if !deliver(ctx, out, want, m) {
 				return
 			}
 		}
@@ -109,7 +109,7 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 		for {
 			select {
 			case m, ok := <-live:
-				if !ok || !hand(ctx, out, want, m) {
+				if !ok || !deliver(ctx, out, want, m) {
 					return
 				}
 			case <-end:
@@ -121,8 +121,8 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 	}, nil
 }
 
-// hand gives false when ctx has ended.
-func hand(ctx context.Context, out chan<- events.Message, want filters.Set, m events.Message) bool {
+// deliver sends m to out if it matches want. It returns false if ctx ends first.
+func deliver(ctx context.Context, out chan<- events.Message, want filters.Set, m events.Message) bool {
 	if !match(want, m) {
 		return true
 	}
@@ -134,8 +134,8 @@ func hand(ctx context.Context, out chan<- events.Message, want filters.Set, m ev
 	}
 }
 
-// times reads since and until. Since 0 is the epoch: all that is kept.
-func times(since, until string) (from, to time.Time, err error) {
+// parseRange parses since and until. A since of "0" selects the whole history.
+func parseRange(since, until string) (from, to time.Time, err error) {
 	if from, err = filters.Time(since); err != nil {
 		return from, to, err
 	}
@@ -151,8 +151,8 @@ func times(since, until string) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// wholeSecond takes a time without a fraction for its whole second: the client that turns "until now" into one must not
-// miss what happened last.
+// wholeSecond extends a time without a fraction to the end of its second. A client that truncates "now" would otherwise
+// miss the latest events.
 func wholeSecond(t time.Time) time.Time {
 	if t.IsZero() || t.Nanosecond() != 0 {
 		return t

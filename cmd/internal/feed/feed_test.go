@@ -121,15 +121,15 @@ func TestListenersThatSleep(t *testing.T) {
 		awake(ctx, got)
 	}()
 
-	for range patience + 1 {
+	for range maxBacklog + 1 {
 		f.Publish(events.Message{Action: "last"})
 		<-got
 	}
 
-	all := make(chan events.Message, 2*patience)
+	all := make(chan events.Message, 2*maxBacklog)
 	asleep(ctx, all) // returns, though ctx has not ended
-	if len(all) != patience {
-		t.Errorf("handed %d events to one that slept, want %d", len(all), patience)
+	if len(all) != maxBacklog {
+		t.Errorf("handed %d events to one that slept, want %d", len(all), maxBacklog)
 	}
 
 	cancel()

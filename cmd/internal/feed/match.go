@@ -10,22 +10,25 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// known refuses filters that would otherwise let everything through.
-func known(f filters.Set) error {
-	return f.Only("type", "event", "scope", "label", "container", "network", "volume", "image", "daemon", "node", "service", "secret", "config", "plugin")
+// checkFilters rejects unknown filters, which would match everything.
+func checkFilters(f filters.Set) error {
+	return f.Only("type", "event", "scope", "label", "container", "network", "volume", "image",
+		"daemon", "node", "service", "secret", "config", "plugin")
 }
 
-// match reports whether an event passes the filters. Names and IDs fit by their beginning, as docker's do.
+// match reports whether an event passes the filters. Names and IDs match by prefix, as in docker.
 func match(f filters.Set, m events.Message) bool {
-	// Some actions are followed by a colon and what it was about, "exec_start: sh". Asked for without it, all of them fit.
-	action, _, open := strings.Cut(string(m.Action), ":")
-	open = open && slices.Contains([]string{string(events.ActionHealthStatus), string(events.ActionExecCreate), string(events.ActionExecStart)}, action)
+	// Some actions carry a detail, as in "exec_start: sh". A filter without the detail matches them all.
+	action, _, hasDetail := strings.Cut(string(m.Action), ":")
+	hasDetail = hasDetail && slices.Contains([]events.Action{
+		events.ActionHealthStatus, events.ActionExecCreate, events.ActionExecStart,
+	}, events.Action(action))
 	return f.Is("type", string(m.Type)) && f.Is("scope", m.Scope) && f.Labels("label", m.Actor.Attributes) &&
-		f.Any("event", func(v string) bool { return v == string(m.Action) || open && v == action }) &&
+		f.Any("event", func(v string) bool { return v == string(m.Action) || hasDetail && v == action }) &&
 		matchActor(f, m) && matchImage(f, m)
 }
 
-// matchActor reports whether an event is about one of the objects asked for by their own kind's filter.
+// matchActor applies the filters that name an object, such as container= and network=.
 func matchActor(f filters.Set, m events.Message) bool {
 	for _, kind := range []events.Type{
 		events.ContainerEventType, events.NetworkEventType, events.VolumeEventType, events.NodeEventType,
@@ -38,7 +41,7 @@ func matchActor(f filters.Set, m events.Message) bool {
 	return true
 }
 
-// matchImage reports whether an event is about an image or a container of one. The tag may be left out.
+// matchImage applies the image filter to image and container events. The tag is optional.
 func matchImage(f filters.Set, m events.Message) bool {
 	name := m.Actor.Attributes["image"]
 	if m.Type == events.ImageEventType {

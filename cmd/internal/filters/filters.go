@@ -1,4 +1,4 @@
-// Package filters reads what docker's lists, prunes and events are filtered by, and reports what fits.
+// Package filters evaluates the filters of docker's list, prune and events requests.
 package filters
 
 import (
@@ -10,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Set is the Engine API's filters parameter: key to the set of its values. All keys must fit; a key without values asks for
-// nothing.
+// Set is the Engine API's filters parameter, a set of values for each key. Every key must match; a key without values
+// matches everything.
 type Set map[string]map[string]bool
 
-// Only refuses a key that nobody would answer, with docker's words.
+// Only returns docker's error if f has a key other than keys.
 func (f Set) Only(keys ...string) error {
 	for k := range f {
 		if !slices.Contains(keys, k) {
@@ -24,7 +24,7 @@ func (f Set) Only(keys ...string) error {
 	return nil
 }
 
-// Any reports whether one of the asked values fits.
+// Any reports whether fits accepts any value of key.
 func (f Set) Any(key string, fits func(v string) bool) bool {
 	if len(f[key]) == 0 {
 		return true
@@ -37,19 +37,19 @@ func (f Set) Any(key string, fits func(v string) bool) bool {
 	return false
 }
 
-// Is reports whether the value is one of those asked for.
+// Is reports whether any value of key equals value.
 func (f Set) Is(key, value string) bool {
 	return f.Any(key, func(v string) bool { return v == value })
 }
 
-// Begins reports whether one of the asked values is the beginning of one of these.
+// Begins reports whether any value of key is a prefix of any of the strings.
 func (f Set) Begins(key string, of ...string) bool {
 	return f.Any(key, func(v string) bool {
 		return slices.ContainsFunc(of, func(s string) bool { return strings.HasPrefix(s, v) })
 	})
 }
 
-// Named reports whether one of the asked values, a part of it or a regular expression, fits one of the names or IDs.
+// Named reports whether any value of key matches any of names, as a substring or a regular expression.
 func (f Set) Named(key string, names ...string) bool {
 	return f.Any(key, func(v string) bool {
 		re, err := regexp.Compile(v)
@@ -59,7 +59,7 @@ func (f Set) Named(key string, names ...string) bool {
 	})
 }
 
-// Labels wants every asked label, unlike the others: "key" present, or "key=value" equal.
+// Labels reports whether have matches every value of key. A value is "label" or "label=value".
 func (f Set) Labels(key string, have map[string]string) bool {
 	for l := range f[key] {
 		k, v, pair := strings.Cut(l, "=")
@@ -71,12 +71,12 @@ func (f Set) Labels(key string, have map[string]string) bool {
 	return true
 }
 
-// Prunes reports whether a prune takes what has these labels: all of those after "label", and not all of those after "label!".
+// Prunes reports whether labels match all "label" filters and not all "label!" filters.
 func (f Set) Prunes(labels map[string]string) bool {
 	return f.Labels("label", labels) && (len(f["label!"]) == 0 || !f.Labels("label!", labels))
 }
 
-// Bool reads a key that is true or false; nil if it was not asked for.
+// Bool parses a boolean filter. It returns nil if key is absent.
 func (f Set) Bool(key string) (*bool, error) {
 	var out *bool
 	for s := range f[key] {
@@ -89,7 +89,7 @@ func (f Set) Bool(key string) (*bool, error) {
 	return out, nil
 }
 
-// Truth is Bool with what it is unless asked for.
+// Truth is like Bool, but returns otherwise if key is absent.
 func (f Set) Truth(key string, otherwise bool) (bool, error) {
 	v, err := f.Bool(key)
 	if v == nil {

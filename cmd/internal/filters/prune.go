@@ -6,13 +6,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
-// Prune is what the prunes of containers, images and networks can be limited by: labels and an age.
+// Prune selects the containers, images or networks to prune, by labels and age.
 type Prune struct {
 	set   Set
 	until time.Time // zero: any age
 }
 
-// NewPrune refuses filters that the noun does not have, and an until that is no time. more are the noun's own filters.
+// NewPrune validates prune filters. more lists the keys that are allowed besides label, label! and until.
 func NewPrune(f Set, more ...string) (Prune, error) {
 	p := Prune{set: f}
 	if err := f.Only(append(more, "label", "label!", "until")...); err != nil {
@@ -30,7 +30,7 @@ func NewPrune(f Set, more ...string) (Prune, error) {
 	return p, nil
 }
 
-// Takes reports whether something with these labels, created then, is to be removed.
+// Takes reports whether an object with these labels and this creation time should be pruned.
 func (p Prune) Takes(labels map[string]string, created time.Time) bool {
 	return p.set.Prunes(labels) && (p.until.IsZero() || created.Before(p.until))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Until reads a prune's bound: a time, or a duration that is counted back from now.
+// Until parses the until filter: a time, or a duration before now.
 func Until(s string) (time.Time, error) {
 	if d, err := time.ParseDuration(s); err == nil {
 		return time.Now().Add(-d), nil
@@ -18,8 +18,8 @@ func Until(s string) (time.Time, error) {
 	return Time(s)
 }
 
-// Time reads the API's times: Unix seconds with optional nanoseconds, RFC 3339 and what docker lets be left out of it
-// (the zone is then this host's), or empty for none.
+// Time parses an API timestamp: Unix seconds with optional nanoseconds, or RFC 3339 and docker's shortened forms of it.
+// The default zone is local. "" and "0" yield the zero time.
 func Time(s string) (time.Time, error) {
 	if s == "" || s == "0" {
 		return time.Time{}, nil

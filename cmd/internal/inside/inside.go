@@ -1,5 +1,5 @@
-// Package inside carries the daemon's program inside the command line's. A command lasts a few milliseconds, and most of
-// them would go by while the packages of a daemon that it does not run set themselves up.
+// Package inside embeds the compressed daemon binary in the CLI binary. Linking the daemon in would make every command,
+// which takes a few milliseconds, pay for initializing the daemon's packages.
 package inside
 
 import (
@@ -22,22 +22,22 @@ import (
 //go:embed daemon.*
 var files embed.FS
 
-// ErrMissing says that this binary was built without the daemon.
-var ErrMissing = errors.New("this binary was built without the daemon: build it with make")
+// errMissing means that this binary was built without the daemon.
+var errMissing = errors.New("this binary was built without the daemon: build it with make")
 
-// name is the file's, which is what the kernel calls the process.
+// name is the unpacked file's name, which becomes the process name.
 const name = "minictl"
 
 // program is one compressed program.
 type program struct {
 	compressed []byte
-	sum        string // of its content, in hexadecimal
+	sum        string // SHA-256 of the uncompressed program, in hexadecimal
 	size       int64  // in bytes
 }
 
-// Exec replaces this process by the daemon's program. It is kept in a folder below dir; when dir is "", or no place to keep
-// programs in, it is in memory only. Exec returns only when it failed.
-func Exec(dir string, args, env []string) error {
+// execDaemon replaces this process with the daemon, which it caches below dir. If dir is "" or unusable, the daemon runs from
+// memory. execDaemon returns only on failure.
+func execDaemon(dir string, args, env []string) error {
 	p, err := load(files)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func Exec(dir string, args, env []string) error {
 		if err == nil {
 			err = unix.Exec(path, args, env)
 		}
-		if !beyondRepair(err) {
+		if !unusableDir(err) {
 			return fmt.Errorf("start the daemon's program: %w", err)
 		}
 	}
@@ -59,14 +59,14 @@ func Exec(dir string, args, env []string) error {
 	return nil
 }
 
-// ExecOnce is Exec for what ends at once: it uses the program that a daemon keeps below dir, and leaves none there itself.
-func ExecOnce(dir string, args, env []string) error {
+// execOnce is like execDaemon, for short-lived commands. It uses a copy cached below dir, but does not create one.
+func execOnce(dir string, args, env []string) error {
 	p, err := load(files)
 	if err != nil {
 		return err
 	}
 	if path, ok := p.kept(dir); ok {
-		_ = unix.Exec(path, args, env) // of another user, or gone by now: there is one here
+		_ = unix.Exec(path, args, env) // on failure (another user's file, or removed), run from memory
 	}
 	if err := p.execInMemory(args, env); err != nil {
 		return fmt.Errorf("start the program with docker's commands: %w", err)
@@ -74,8 +74,8 @@ func ExecOnce(dir string, args, env []string) error {
 	return nil
 }
 
-// beyondRepair are the errors of a file system that is not ours to write to, or to run programs from.
-func beyondRepair(err error) bool {
+// unusableDir reports whether err means that a directory cannot be written to or executed from.
+func unusableDir(err error) bool {
 	for _, e := range []error{fs.ErrPermission, unix.EROFS, unix.ENOSPC, unix.EDQUOT} {
 		if errors.Is(err, e) {
 			return true
@@ -91,7 +91,7 @@ func load(from fs.FS) (program, error) {
 		p.compressed, err = fs.ReadFile(from, "daemon.zst")
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return p, ErrMissing
+		return p, errMissing
 	}
 	if err != nil {
 		return p, err
@@ -103,7 +103,7 @@ func load(from fs.FS) (program, error) {
 	return p, nil
 }
 
-// keep makes sure that the program is in a folder of its own below dir, and that no older one is, and gives its path.
+// keep unpacks the program below dir unless it is there, removes other versions, and returns its path.
 func (p program) keep(dir string) (string, error) {
 	path, ok := p.kept(dir)
 	if ok {
@@ -133,16 +133,15 @@ func (p program) keep(dir string) (string, error) {
 	return path, nil
 }
 
-// kept gives the program's path below dir, and whether it is there. A machine that lost power may have kept the name and not
-// the content.
+// kept returns the program's path below dir and reports whether it is there. It checks the size, because a power cut
+// may leave a truncated file.
 func (p program) kept(dir string) (path string, ok bool) {
 	path = filepath.Join(dir, p.sum[:16], name)
 	st, err := os.Stat(path)
 	return path, err == nil && st.Size() == p.size
 }
 
-// tidy removes the programs of other versions, as far as they can be: they take room and nothing else. One that runs stays
-// in the kernel until it ends.
+// tidy removes other versions, ignoring errors. Removing the file of a running program is harmless.
 func (p program) tidy(dir string) {
 	all, _ := os.ReadDir(dir)
 	for _, e := range all {

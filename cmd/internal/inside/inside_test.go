@@ -128,7 +128,7 @@ func TestLoad(t *testing.T) {
 	}
 
 	for _, from := range []fstest.MapFS{{}, {"daemon.facts": file(sum + " 17\n")}} {
-		if _, err := load(from); !errors.Is(err, ErrMissing) {
+		if _, err := load(from); !errors.Is(err, errMissing) {
 			t.Errorf("%v: %v", from, err)
 		}
 	}

@@ -1,26 +1,26 @@
-// Package typo finds what somebody meant who made a slip.
+// Package typo suggests corrections for mistyped names.
 package typo
 
 import "strings"
 
-// most is how many letters a slip changes at most.
-const most = 2
+// maxDistance is the largest edit distance that counts as a typo.
+const maxDistance = 2
 
-// Nearest is the name that word is most likely a slip of; empty when none is near. Capitals and underscores are no slip.
+// Nearest returns the name closest to word, or "" if none is close. It ignores case and treats _ as -.
 func Nearest(word string, names []string) string {
-	best, bestDistance := "", most+1
+	best, bestDistance := "", maxDistance+1
 	for _, name := range names {
-		if d := distance(plain(word), plain(name)); d < bestDistance {
+		if d := distance(normalize(word), normalize(name)); d < bestDistance {
 			best, bestDistance = name, d
 		}
 	}
 	return best
 }
 
-func plain(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "-")) }
+func normalize(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "-")) }
 
-// distance is the least number of letters to insert, drop, replace, or swap with the next one (Damerau and Levenshtein's, no
-// letter being touched twice).
+// distance returns the restricted Damerau-Levenshtein distance: the fewest insertions, deletions, replacements and
+// swaps of adjacent letters, with no letter edited twice.
 func distance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {

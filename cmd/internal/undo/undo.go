@@ -1,4 +1,4 @@
-// Package undo takes back the finished steps of a longer work when a later step fails.
+// Package undo rolls back the completed steps of an operation when a later step fails.
 package undo
 
 import (
@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// Timeout bounds what is undone after a failure or cleaned up after an exit, when the client's own context is gone.
+// Timeout limits a rollback or cleanup, which cannot rely on the client's context.
 const Timeout = 15 * time.Second
 
-// Steps are functions that each take back one finished step. The zero value is ready for use.
+// Steps is a stack of rollback functions. The zero value is ready for use.
 type Steps struct{ steps []func(context.Context) }
 
-// Add appends what takes back the step that has just succeeded.
+// Add registers the rollback of the step that has just succeeded.
 func (s *Steps) Add(fn func(context.Context)) { s.steps = append(s.steps, fn) }
 
 // Append adds all steps of another list, which must not be used afterwards.
 func (s *Steps) Append(other Steps) { s.steps = append(s.steps, other.steps...) }
 
-// Run takes back all steps, the last one first. ctx may be cancelled already: only its values are used.
+// Run rolls back all steps in reverse order. Only the values of ctx are used, so it may already be cancelled.
 func (s *Steps) Run(ctx context.Context) {
 	ctx, cancel := Detach(ctx)
 	defer cancel()
@@ -28,7 +28,7 @@ func (s *Steps) Run(ctx context.Context) {
 	s.steps = nil
 }
 
-// Detach returns a context with ctx's values that does not end with it, but after [Timeout].
+// Detach returns a context that has the values of ctx, ignores its cancellation, and expires after [Timeout].
 func Detach(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 }

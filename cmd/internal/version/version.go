@@ -1,5 +1,5 @@
 // Package version names this release of minictl.
 package version
 
-// Version is what `minictl version` and the API say; packages have it too.
+// Version is reported by `minictl version` and the API, and is the version of the Debian package.
 const Version = "0.1.0"
