@@ -162,7 +162,7 @@ func storeLeave(t *testing.T, w *walk, keys *keyServer) {
 	w.h2.StopDaemon()
 	fails(t, w.h2, 1, `--cluster-store`, "daemon")
 	w.h2.RestartDaemon()
-	wantMatch(t, "leave", w.h2.MustMinictl("cluster", "leave"), `--cluster-store `+keys.shown()+` comes into it again`)
+	wantMatch(t, "leave", w.h2.MustMinictl("cluster", "leave"), `--cluster-store `+keys.shown()+` joins it again`)
 
 	w.l.Eventually(soon, func() error {
 		if out := w.c.must(w.h1, "node", "ls"); strings.Contains(out, "host2") {

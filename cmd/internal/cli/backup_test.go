@@ -22,7 +22,7 @@ func TestClusterBackup(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("GET /cluster/backup", clitest.JSON(200, plain))
 	r := clitest.RunInput(t, d, "from standard input\n", "cluster", "backup", file)
-	if r.Code != 0 || r.Out != "" || !strings.HasPrefix(r.Err, "Wrote the cluster to "+file) || !strings.Contains(r.Err, "containers, local networks, volumes and images") {
+	if r.Code != 0 || r.Out != "" || !strings.HasPrefix(r.Err, "Wrote the cluster to "+file) || !strings.Contains(r.Err, "containers, local networks, volumes or images") {
 		t.Fatalf("got %+v", r)
 	}
 
@@ -95,7 +95,7 @@ func TestClusterRotateCA(t *testing.T) {
 		t.Errorf("got %+v, %d answers left", r, len(answers))
 	}
 
-	if r := clitest.Run(t, d, "cluster", "ca", "rotate", "-d"); r.Code != 0 || !strings.Contains(r.Out, "goes on by itself") {
+	if r := clitest.Run(t, d, "cluster", "ca", "rotate", "-d"); r.Code != 0 || !strings.Contains(r.Out, "continues in the background") {
 		t.Errorf("detached: %+v", r)
 	}
 	if q := d.Find(t, "POST", "/cluster/ca").Query; q.Has("finish") {

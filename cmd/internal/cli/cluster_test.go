@@ -140,7 +140,7 @@ func TestClusterTokenAndLeave(t *testing.T) {
 	}
 
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Store":"zk://h:2181/minictl"}`))
-	if r := clitest.Run(t, d, "cluster", "leave"); !strings.Contains(r.Out, "\nA daemon started with --cluster-store zk://h:2181/minictl comes into it again.\n") {
+	if r := clitest.Run(t, d, "cluster", "leave"); !strings.Contains(r.Out, "\nA daemon started with --cluster-store zk://h:2181/minictl joins it again.\n") {
 		t.Errorf("with an external store: %+v", r)
 	}
 }
@@ -158,8 +158,8 @@ func TestClusterRecover(t *testing.T) {
 	}{
 		{"n\n", nil, 1, question, "minictl: nothing was changed\n", []string{`{"DryRun":true}`}},
 		{"", nil, 1, question, "minictl: nothing was changed\n", []string{`{"DryRun":true}`}},
-		{"y\n", nil, 0, question + "This host decides for the cluster now (epoch 2.b).\n", "", []string{`{"DryRun":true}`, `{}`}},
-		{"", []string{"-f"}, 0, "This host decides for the cluster now (epoch 2.b).\n", "", []string{`{}`}},
+		{"y\n", nil, 0, question + "This host is the cluster's leader now (epoch 2.b).\n", "", []string{`{"DryRun":true}`, `{}`}},
+		{"", []string{"-f"}, 0, "This host is the cluster's leader now (epoch 2.b).\n", "", []string{`{}`}},
 	} {
 		d := clitest.Start(t)
 		var asked []string
@@ -214,7 +214,7 @@ func TestClusterRejoin(t *testing.T) {
 	if r := clitest.RunInput(t, d, "n\n", "cluster", "rejoin"); r.Code != 1 || strings.Contains(r.Out, "joined") || r.Err != "minictl: nothing was changed\n" {
 		t.Errorf("declined: %+v", r)
 	}
-	if r := clitest.Run(t, d, "cluster", "rejoin", "-f", "host2"); r.Code != 0 || !strings.Contains(r.Out, "joined the other side") {
+	if r := clitest.Run(t, d, "cluster", "rejoin", "-f", "host2"); r.Code != 0 || !strings.Contains(r.Out, "joined the other partition") {
 		t.Errorf("got %+v", r)
 	}
 	if b := d.Find(t, "POST", "/cluster/rejoin").Body; b != `{"Remote":"host2"}` {

@@ -8,13 +8,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// newCompletionCommand prints scripts that ask this program, which asks the daemon, for every word: live names.
+// newCompletionCommand returns minictl completion. Its scripts call minictl for every word, so names are always
+// current.
 func newCompletionCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish",
-		Short: "Print the script that completes commands, flags and names in a shell",
-		Long: "Print the script that completes commands, flags and the names of containers, images, networks, volumes and nodes\n" +
-			"in a shell. A package installs it; by hand it goes where the examples say.",
+		Short: "Print a shell completion script",
+		Long: "Print a shell script that completes commands, flags, and the names of containers, images, networks, volumes and\n" +
+			"nodes. The Debian package and make install set it up; the examples show how to install it manually.",
 		Example: `  minictl completion bash > /etc/bash_completion.d/minictl
   minictl completion zsh > "${fpath[1]}/_minictl"
   minictl completion fish > ~/.config/fish/completions/minictl.fish`,
@@ -25,7 +26,7 @@ func newCompletionCommand(c *console.Console) *cobra.Command {
 			root := cmd.Root()
 			switch args[0] {
 			case "bash":
-				fmt.Fprint(c.Out, withoutPackage)
+				fmt.Fprint(c.Out, bashFallbacks)
 				return root.GenBashCompletionV2(c.Out, true)
 			case "zsh":
 				return root.GenZshCompletion(c.Out)
@@ -37,9 +38,8 @@ func newCompletionCommand(c *console.Console) *cobra.Command {
 	}
 }
 
-// withoutPackage are the two functions of the package bash-completion that the script cannot do without, for a bash that has not
-// loaded it.
-const withoutPackage = `if ! declare -F _get_comp_words_by_ref >/dev/null; then
+// bashFallbacks defines the two functions that the script needs from bash-completion, in case that is not loaded.
+const bashFallbacks = `if ! declare -F _get_comp_words_by_ref >/dev/null; then
 _get_comp_words_by_ref() {
     local line=${COMP_LINE:0:COMP_POINT}
     read -ra words <<<"$line"

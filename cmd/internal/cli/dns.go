@@ -11,20 +11,21 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// hostResolver is where minictl dns looks unless told: the address that --host-dns' help shows.
+// hostResolver is the default server, the address suggested in the help of --host-dns.
 const hostResolver = "127.0.0.153"
 
-// newDNSCommand gives minictl dns.
+// newDNSCommand returns the minictl dns command.
 func newDNSCommand(c *console.Console) *cobra.Command {
 	var server string
 	cmd := &cobra.Command{
 		Use:   "dns [OPTIONS] [NAME]",
-		Short: "Say how programs of this host find containers by name, or find one",
-		Long: `With a daemon that was started with --host-dns 127.0.0.153, programs of this host find containers as NAME.minictl,
-NAME.NETWORK.minictl and NAME. Without a NAME the command says what to type so that they ask there; with one it asks.
+		Short: "Look up a container by name, or show how to set up the host's resolver",
+		Long: `If the daemon runs with --host-dns 127.0.0.153, programs on this host can resolve containers as NAME.minictl,
+NAME.NETWORK.minictl and NAME. Without NAME, this command shows how to configure the host's resolver. With NAME, it
+looks the name up.
 
-A container on an overlay of this host is given by its address on the gateway bridge, by which the host reaches it;
-those of other hosts by their address on the overlay, into which a host has no way.`,
+A local container on an overlay network resolves to its address on the gateway bridge, which the host can reach.
+Containers on other hosts resolve to their overlay addresses, which the host cannot reach.`,
 		Example: `  minictl dns
   minictl dns web1`,
 		Args:                  console.Between(0, 1),
@@ -38,20 +39,20 @@ those of other hosts by their address on the overlay, into which a host has no w
 		},
 	}
 
-	cmd.Flags().StringVar(&server, "server", hostResolver, "`address` that the daemon's --host-dns names")
+	cmd.Flags().StringVar(&server, "server", hostResolver, "Resolver `address`, as given to the daemon's --host-dns")
 	return cmd
 }
 
-// dnsHelp is what to type, with the server's address in it.
+// dnsHelp is a format string that takes the server's address.
 const dnsHelp = `The daemon serves names at %[1]s when it is started with --host-dns %[1]s, or with
 "host-dns": "%[1]s" in its configuration file.
 
-With systemd-resolved, names below minictl (web1.minictl) go there and nothing else:
+With systemd-resolved, send only names under .minictl (web1.minictl) there:
   mkdir -p /etc/systemd/resolved.conf.d
   printf '[Resolve]\nDNS=%[1]s\nDomains=~minictl\n' > /etc/systemd/resolved.conf.d/minictl.conf
   systemctl restart systemd-resolved
 
-Without it, make this the first line of /etc/resolv.conf; what is no container's name is asked of the next one:
+Otherwise, make this the first line of /etc/resolv.conf; other names fall through to the next server:
   nameserver %[1]s
 `
 

@@ -20,11 +20,11 @@ type signalled struct{ syscall.Signal }
 
 func (s signalled) Error() string { return "stopped by signal " + s.Signal.String() }
 
-// Main runs the command line args (without the program's name) and gives the exit code: 0, 1 for an error, a code of
-// docker's for run, exec and start, 128 plus its number for a signal. daemon are added as New does.
+// Main runs the CLI with args, which exclude the program name, and the daemon commands described at New. It returns the
+// exit code: 0, 1 for an error, docker's codes for run, exec and start, or 128 plus a signal number.
 //
-// A signal ends the context, so that commands put the terminal back and remove what they began; a second one ends the
-// process as if nobody listened.
+// The first signal cancels the context, so that commands can restore the terminal and clean up. A second one kills the
+// process.
 func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Command) int {
 	c := newConsole(s)
 	root := newRoot(c, s.Services, daemon...)
@@ -33,13 +33,13 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	defer stop()
 	cmd, err := root.ExecuteContextC(ctx)
 	explain := c.Explain
-	if slices.Contains(daemon, cmd) { // it asks no daemon: whom it cannot reach is another
+	if slices.Contains(daemon, cmd) { // its connection errors are not about the API socket
 		explain = api.Sentence
 	}
 	return exitCode(ctx, c, explain, err)
 }
 
-// exitCode prints err, if there is something to print, and finds its code. A container's own code comes without text.
+// exitCode prints err and returns its exit code. Nothing is printed for a container's own exit code.
 func exitCode(ctx context.Context, c *console.Console, explain func(error) string, err error) int {
 	if err == nil {
 		return 0
@@ -67,7 +67,7 @@ func withSignals(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	caught := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		if !signal.Ignored(s) { // nohup's wish, which Notify would undo
+		if !signal.Ignored(s) { // Notify would undo nohup
 			signal.Notify(caught, s)
 		}
 	}

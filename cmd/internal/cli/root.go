@@ -22,14 +22,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
 
-// Streams are the process's standard streams; files that are terminals are used as such.
+// Streams holds the standard streams and the parts of the CLI that depend on the binary.
 type Streams struct {
 	In       io.ReadCloser
 	Out, Err io.Writer
-	// Version is the program's, for version and the User-Agent header; empty is "dev".
+	// Version appears in minictl version and the User-Agent header. It defaults to "dev".
 	Version string
-	// Services makes docker's commands for services, which not every program has in it: service, stack, secret, config, and a
-	// node whose commands join ours. Package service has them, package inside what stands for them.
+	// Services returns the service, stack, secret and config commands, and a node command to merge with ours. Package
+	// service has the real commands, and package inside has placeholders.
 	Services func(*console.Console) []*cobra.Command
 }
 
@@ -40,8 +40,7 @@ const (
 	groupRest  = "rest"
 )
 
-// New builds the whole tree of commands. daemon are those that belong to the server's side, added as they are. Building
-// reads no file and dials nothing.
+// New builds the command tree and adds the server-side commands in daemon. It reads no files and opens no connections.
 func New(s Streams, daemon ...*cobra.Command) *cobra.Command {
 	return newRoot(newConsole(s), s.Services, daemon...)
 }
@@ -54,7 +53,7 @@ func newConsole(s Streams) *console.Console {
 	return c
 }
 
-// newRoot silences cobra's own error printing: Main prints one line, with the exit code that belongs to it.
+// newRoot builds the tree. It silences cobra's error output, because Main prints errors.
 func newRoot(c *console.Console, services func(*console.Console) []*cobra.Command, daemon ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "minictl [OPTIONS] COMMAND",
@@ -98,15 +97,15 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 		addServices(root, services(c))
 	}
 
-	anywhere(root)
+	inheritRootFlags(root)
 	addGroup(root, groupMain, daemon...)
 	refuseUnknown(root)
 	return root
 }
 
-// anywhere makes the root's flags known behind a command as well, by their long names: docker wants them in front, and
-// their letters mean something else behind some commands (run -c, history -H). They are not repeated in every help.
-func anywhere(root *cobra.Command) {
+// inheritRootFlags lets the root's flags follow a subcommand too, hidden from its help. Only the long names work there,
+// because shorthands would collide (run -c, history -H).
+func inheritRootFlags(root *cobra.Command) {
 	root.Flags().VisitAll(func(f *pflag.Flag) {
 		long := *f
 		long.Shorthand, long.Hidden = "", true
@@ -123,7 +122,7 @@ func addGroup(root *cobra.Command, group string, cmds ...*cobra.Command) {
 	}
 }
 
-// addServices adds docker's commands for services; what is below a noun that is there already joins it.
+// addServices adds the service commands. If root already has one of them, their subcommands are merged.
 func addServices(root *cobra.Command, cmds []*cobra.Command) {
 	for _, cmd := range cmds {
 		i := slices.IndexFunc(root.Commands(), func(there *cobra.Command) bool { return there.Name() == cmd.Name() })
@@ -137,7 +136,7 @@ func addServices(root *cobra.Command, cmds []*cobra.Command) {
 	}
 }
 
-// groupOf puts what a user types every day first in the help.
+// groupOf returns a command's help group. Everyday commands come first.
 func groupOf(name string) string {
 	switch name {
 	case "run", "exec", "ps", "logs", "pull", "images", "version", "info":

@@ -17,8 +17,7 @@ import (
 // exitUsage is docker's code for a bad flag of any command.
 const exitUsage = 125
 
-// refuseUnknown makes every command that only groups others say what it does not know, in one line; alone it prints
-// its help.
+// refuseUnknown makes every command group reject unknown subcommands in one line, and print its help if given none.
 func refuseUnknown(cmd *cobra.Command) {
 	if !cmd.HasSubCommands() {
 		return
@@ -41,7 +40,7 @@ func refuseUnknown(cmd *cobra.Command) {
 	}
 }
 
-// unknownCommand suggests what cobra finds near; its own error has three lines and no usage.
+// unknownCommand returns a one-line error that suggests a similar command.
 func unknownCommand(cmd *cobra.Command, name string) error {
 	instead := fmt.Sprintf("see '%s --help'", cmd.CommandPath())
 	s := cmd.SuggestionsFor(name)
@@ -55,7 +54,7 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 	return fmt.Errorf("unknown command %q: %s", strings.TrimPrefix(cmd.CommandPath()+" "+name, "minictl "), instead)
 }
 
-// flagError says what is wrong with a flag and what to type instead.
+// flagError adds a suggestion and docker's exit code to a flag error.
 func flagError(cmd *cobra.Command, err error) error {
 	instead := fmt.Sprintf("see '%s --help'", cmd.CommandPath())
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
@@ -64,13 +63,13 @@ func flagError(cmd *cobra.Command, err error) error {
 		}
 	}
 	what := err.Error()
-	if number := (*strconv.NumError)(nil); errors.As(err, &number) { // the value is named already, the function is nobody's business
+	if number := (*strconv.NumError)(nil); errors.As(err, &number) { // drop strconv's function name and the repeated value
 		what = strings.Replace(what, number.Error(), number.Err.Error(), 1)
 	}
 	return console.Exit(exitUsage, fmt.Errorf("%s: %s: %s", console.Name(cmd), what, instead))
 }
 
-// nearestFlag finds the flag that name is most likely a slip of; empty when none is near.
+// nearestFlag returns the visible flag closest to name, or "" if none is close.
 func nearestFlag(cmd *cobra.Command, name string) string {
 	var shown []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -81,7 +80,7 @@ func nearestFlag(cmd *cobra.Command, name string) string {
 	return typo.Nearest(name, shown)
 }
 
-// usage is the help's template for a terminal's width in columns; 0 is no terminal, which docker takes for 80.
+// usage returns the help template for a terminal width. A width of 0 means 80, as in docker.
 func usage(width uint) string {
 	return strings.ReplaceAll(usageTemplate, "WIDTH", strconv.Itoa(int(cmp.Or(width, 80))))
 }

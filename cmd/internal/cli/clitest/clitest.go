@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 )
 
-// Patience bounds every wait of a test on something that must happen.
+// Patience is the timeout for anything that a test expects to happen.
 const Patience = 10 * time.Second
 
 // Request is one request that the daemon got, without the API version in its path.
@@ -33,13 +33,13 @@ type Request struct {
 	Body         string
 }
 
-// Daemon answers as its handlers say; what has none is a 404 with docker's body.
+// Daemon is a fake daemon. Requests without a handler get a 404 with docker's body.
 type Daemon struct {
 	Host string
 	mux  *http.ServeMux
 	mu   sync.Mutex
 	seen []Request
-	news chan struct{} // closed and renewed at every request
+	news chan struct{} // closed and replaced on every request
 }
 
 // Start serves on a fresh socket until the test ends.
@@ -94,7 +94,7 @@ func (d *Daemon) serve(w http.ResponseWriter, r *http.Request) {
 // Handle answers pattern ("GET /containers/{id}/json") with h.
 func (d *Daemon) Handle(pattern string, h http.HandlerFunc) { d.mux.HandleFunc(pattern, h) }
 
-// Requests gives what has been asked so far, as "METHOD path".
+// Requests returns the requests so far, as "METHOD path".
 func (d *Daemon) Requests() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,13 +105,13 @@ func (d *Daemon) Requests() []string {
 	return out
 }
 
-// Find waits for a request to method and path, and gives the last one.
+// Find waits for a request to method and path, and returns the latest one.
 func (d *Daemon) Find(t testing.TB, method, path string) Request {
 	t.Helper()
 	return d.FindWhere(t, method+" "+path, func(r Request) bool { return r.Method == method && r.Path == path })
 }
 
-// FindWhere waits for a request that ok accepts, and gives the last one.
+// FindWhere waits for a request that ok accepts, and returns the latest one.
 func (d *Daemon) FindWhere(t testing.TB, what string, ok func(Request) bool) Request {
 	t.Helper()
 	deadline := time.After(Patience)
@@ -172,7 +172,7 @@ func Frame(stream byte, text string) string {
 	return string([]byte{stream, 0, 0, 0, byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}) + text
 }
 
-// Result is what a command line did.
+// Result is the output and exit code of a command.
 type Result struct {
 	Out, Err string
 	Code     int
@@ -184,14 +184,14 @@ func Run(t testing.TB, d *Daemon, args ...string) Result {
 	return RunInput(t, d, "", args...)
 }
 
-// RunInput runs args with the given standard input. Docker's configuration is an empty folder.
+// RunInput runs args with the given standard input and an empty docker configuration.
 func RunInput(t testing.TB, d *Daemon, in string, args ...string) Result {
 	t.Helper()
 	config.SetDir(t.TempDir())
 	return run(d, in, args)
 }
 
-// RunConfig runs args with docker's configuration folder dir.
+// RunConfig runs args with dir as docker's configuration directory.
 func RunConfig(t testing.TB, d *Daemon, dir string, args ...string) Result {
 	t.Helper()
 	config.SetDir(dir)
@@ -205,7 +205,7 @@ func run(d *Daemon, in string, args []string) Result {
 	return Result{out.String(), errs.String(), code}
 }
 
-// Log gives every request so far.
+// Log returns every request so far.
 func (d *Daemon) Log() []Request {
 	d.mu.Lock()
 	defer d.mu.Unlock()

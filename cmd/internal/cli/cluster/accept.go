@@ -15,9 +15,9 @@ import (
 func newAcceptCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NODE...",
-		Short: "Let nodes come back that a restored backup names",
-		Long: "Let nodes come back that were members when the backup was made that this cluster was restored from. One that was\n" +
-			"removed after that is a member again only if you accept it; minictl node rm forgets it.",
+		Short: "Allow nodes to rejoin a cluster restored from a backup",
+		Long: "Allow nodes listed in the backup to rejoin the restored cluster. Each must be accepted, because it may have been\n" +
+			"removed after the backup was taken. To forget a node instead, use minictl node rm.",
 		Example:               "  minictl cluster accept host2 host3",
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.None,
@@ -27,7 +27,7 @@ func newAcceptCommand(c *console.Console) *cobra.Command {
 				if err := cl.Accept(ctx, api.ClusterAcceptRequest{Node: node}); err != nil {
 					return err
 				}
-				fmt.Fprintf(c.Out, "%s may come back: run there minictl cluster rejoin\n", node)
+				fmt.Fprintf(c.Out, "%s may come back: run minictl cluster rejoin on it\n", node)
 			}
 			return nil
 		}),

@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-const notInBackup = "Not in it is what each host keeps for itself: containers, local networks, volumes and images."
+const notInBackup = "The backup does not include containers, local networks, volumes or images."
 
 // backupClient is what backup needs of the daemon.
 type backupClient interface {
@@ -27,9 +27,9 @@ func newBackupCommand(c *console.Console) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] FILE",
-		Short: "Write down what the cluster has decided, encrypted",
-		Long: "Write what the cluster has decided, its certificate authority and this node's key to FILE, encrypted by a passphrase\n" +
-			"(the format is age's). " + notInBackup,
+		Short: "Write an encrypted backup of the cluster's state",
+		Long: "Write the cluster's state, its certificate authority and this node's key to FILE, encrypted with a passphrase in\n" +
+			"the age format. " + notInBackup,
 		Example:               "  minictl cluster backup cluster.age\n  minictl cluster backup --passphrase-file /root/phrase /mnt/cluster.age",
 		Args:                  console.Exactly(1),
 		DisableFlagsInUseLine: true,
@@ -43,10 +43,11 @@ func newBackupCommand(c *console.Console) *cobra.Command {
 }
 
 func passphraseFlag(cmd *cobra.Command, from *string) {
-	cmd.Flags().StringVar(from, "passphrase-file", "", "Take the passphrase from the first line of a file (default: ask for it, or standard input)")
+	cmd.Flags().StringVar(from, "passphrase-file", "",
+		"Read the passphrase from the first line of a file (default: prompt, or read standard input)")
 }
 
-// runBackup asks the daemon first: one that refuses must not cost a passphrase.
+// runBackup contacts the daemon first, so that a refusal comes before the passphrase prompt.
 func runBackup(ctx context.Context, cl backupClient, c *console.Console, file, from string) error {
 	plain, err := cl.Backup(ctx)
 	if err != nil {
@@ -77,7 +78,8 @@ func runBackup(ctx context.Context, cl backupClient, c *console.Console, file, f
 		return err
 	}
 
-	fmt.Fprintf(c.Err, "Wrote the cluster to %s (%s). Whoever has it and its passphrase can act as the cluster.\n%s\n", file, size, notInBackup)
+	fmt.Fprintf(c.Err, "Wrote the cluster to %s (%s). Anyone with this file and its passphrase can act as the cluster.\n%s\n",
+		file, size, notInBackup)
 	return nil
 }
 
@@ -91,10 +93,11 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE",
-		Short: "Make this host the first of a cluster that was backed up",
-		Long: "Make this host, which must be in no cluster, the node that wrote the backup, and the one that decides. The other nodes\n" +
-			"are known and missing until each comes back: by minictl cluster accept here, and minictl cluster rejoin where it still\n" +
-			"is in its old cluster; by minictl cluster join otherwise. Containers that the hosts have, and that are on networks of the backup, go on.",
+		Short: "Restore a cluster from a backup onto this host",
+		Long: "Restore a cluster from a backup. This host must not be in a cluster. It takes the identity of the node that wrote\n" +
+			"the backup, and becomes the leader.\n\n" +
+			"The other nodes are listed as missing. To bring one back, run minictl cluster accept here and minictl cluster rejoin\n" +
+			"on that host, or minictl cluster join if it has left its old cluster. Containers on the backup's networks keep running.",
 		Example:               "  minictl cluster restore cluster.age\n  minictl cluster restore --advertise-addr eth0 cluster.age < phrase",
 		Args:                  console.Exactly(1),
 		DisableFlagsInUseLine: true,
@@ -105,14 +108,14 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
-		"Address or interface that other hosts reach this one by (default: the one in the backup, or the one that leads outside)")
+		"Address or interface advertised to other hosts (default: the one in the backup, or that of the default route)")
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
-		"Address or interface for the containers' traffic (default: --advertise-addr)")
+		"Address or interface for container traffic (default: --advertise-addr)")
 	passphraseFlag(cmd, &from)
 	return cmd
 }
 
-// runRestore says how the others come back: that is what is left to do.
+// runRestore restores the backup and explains how to bring the other hosts back.
 func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file, from string, req api.ClusterRestoreRequest) error {
 	f, err := os.Open(file)
 	if err != nil {
@@ -138,10 +141,10 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file,
 	fmt.Fprintf(c.Out, "This host is node %s (%s) of the cluster as it was %s, in epoch %s.\n", res.NodeName, res.NodeID,
 		res.Made.Local().Format("2006-01-02 15:04:05"), res.Epoch)
 	if len(res.Missing) > 0 {
-		fmt.Fprintf(c.Out, "Missing: %s. A host that is still to be a member comes back by two commands: here minictl cluster accept %s,\n"+
-			"and there minictl cluster rejoin. If it is in no cluster any more, run minictl node rm NODE here, and there the line that\n"+
-			"minictl cluster token prints.\n"+
-			"Whoever was removed since the backup has had the key of the cluster's authority: minictl cluster ca rotate replaces it.\n",
+		fmt.Fprintf(c.Out, "Missing: %s. To bring these hosts back, run minictl cluster accept %s here,\n"+
+			"then minictl cluster rejoin on each. If a host is no longer in a cluster, run minictl node rm NODE here,\n"+
+			"then join it with the command that minictl cluster token prints.\n"+
+			"Hosts removed since the backup still know the CA key: replace it with minictl cluster ca rotate.\n",
 			strings.Join(res.Missing, ", "), strings.Join(res.Missing, " "))
 	}
 	return nil

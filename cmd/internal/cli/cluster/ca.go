@@ -32,9 +32,10 @@ func newRotateCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [OPTIONS]",
 		Short: "Replace the certificate authority and every node's certificate",
-		Long: "Replace the certificate authority and every node's certificate, after a machine of the cluster has come into other\n" +
-			"hands: each has had the authority's key. First all hosts accept both, then they renew, then the old one goes. A host\n" +
-			"that is off meanwhile renews when it comes back. Join tokens made before are good no more.",
+		Long: "Replace the certificate authority (CA) and every node's certificate. Do this after a host was lost or compromised,\n" +
+			"because every member has the CA key.\n\n" +
+			"All hosts first trust both CAs, then renew their certificates, then drop the old CA. A host that is offline renews\n" +
+			"when it returns. Existing join tokens become invalid.",
 		Example:               "  minictl cluster ca rotate\n  minictl cluster ca rotate --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -44,12 +45,13 @@ func newRotateCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Return when it has begun")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "End a rotation that has begun without waiting for hosts that do not follow")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Return once the rotation has started")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Complete a rotation in progress without waiting for lagging hosts")
 	return cmd
 }
 
-// runRotate waits and says for whom. It goes on without this command.
+// runRotate starts a rotation and reports which hosts it waits for. The rotation continues if the command is
+// interrupted.
 func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach, force bool) error {
 	if err := cl.RotateCA(ctx, force); err != nil {
 		return err
@@ -58,7 +60,7 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 
-	said := ""
+	reported := ""
 	for !detach && !force {
 		r, err := cl.Rotation(ctx)
 		if err != nil {
@@ -68,9 +70,9 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 			break
 		}
 
-		if now := strings.Join(r.Waiting, ", "); now != said && now != "" {
-			fmt.Fprintf(c.Err, "Waiting for %s; to go on without: minictl cluster ca rotate --force\n", now)
-			said = now
+		if now := strings.Join(r.Waiting, ", "); now != reported && now != "" {
+			fmt.Fprintf(c.Err, "Waiting for %s; to finish without waiting: minictl cluster ca rotate --force\n", now)
+			reported = now
 		}
 
 		select {
@@ -81,10 +83,10 @@ func runRotate(ctx context.Context, cl rotateClient, c *console.Console, detach,
 	}
 
 	if detach && !force {
-		fmt.Fprintln(c.Out, "The rotation has begun and goes on by itself.")
+		fmt.Fprintln(c.Out, "The rotation has begun and continues in the background.")
 		return nil
 	}
 
-	fmt.Fprintln(c.Out, "The cluster has a new certificate authority. minictl cluster token prints the line that joins hosts now.")
+	fmt.Fprintln(c.Out, "The cluster has a new certificate authority. minictl cluster token prints the new join command.")
 	return nil
 }

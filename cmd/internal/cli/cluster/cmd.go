@@ -1,5 +1,4 @@
-// Package cluster has the commands that make hosts one cluster: init, join, token, leave, status, ps, ca, and for disasters
-// find, backup, restore, recover and rejoin.
+// Package cluster implements the minictl cluster commands: forming a cluster, inspecting it and recovering it.
 package cluster
 
 import (
@@ -24,17 +23,18 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// NewCommand gives minictl cluster.
+// NewCommand returns the minictl cluster command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster COMMAND", Short: "Manage the cluster of hosts",
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
-		newPsCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c), newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c))
+		newPsCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c),
+		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c))
 	return cmd
 }
 
-// withClient is WithClient with the client of the cluster's own routes.
-func withClient(c *console.Console, do func(ctx context.Context, cl *clusterapi.Client, args []string) error) func(*cobra.Command, []string) error {
+// withClient is like Console.WithClient, for the /cluster routes.
+func withClient(c *console.Console, do func(context.Context, *clusterapi.Client, []string) error) func(*cobra.Command, []string) error {
 	return c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 		return do(ctx, clusterapi.New(cl), args)
 	})
@@ -46,13 +46,13 @@ type initClient interface {
 	Status(ctx context.Context) (api.ClusterStatus, error)
 }
 
-// newInitCommand is the tutorial's first step. A host alone already is a cluster of one, so init only opens it to others.
+// newInitCommand returns cluster init. A single host is already a cluster of one, so init only opens it to others.
 func newInitCommand(c *console.Console) *cobra.Command {
 	var req api.ClusterInitRequest
 	var pools []net.IPNet
 	cmd := &cobra.Command{
 		Use:                   "init [OPTIONS]",
-		Short:                 "Make this host the first of a cluster",
+		Short:                 "Create a cluster with this host as its first node",
 		Example:               "  minictl cluster init\n  minictl cluster init --advertise-addr eth0",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -71,17 +71,19 @@ func newInitCommand(c *console.Console) *cobra.Command {
 
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
-		"Address or interface that other hosts reach this one by (default: the one that leads outside)")
+		"Address or interface advertised to other hosts (default: that of the default route)")
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
-		"Address or interface for the containers' traffic (default: --advertise-addr)")
-	fs.IPNetSliceVar(&pools, "default-addr-pool", nil, "Ranges that overlay networks are cut from, of IPv4, IPv6 or both (default 10.0.0.0/8 and a unique local range)")
-	fs.Lookup("default-addr-pool").DefValue = "" // an empty list, which the help would show
-	fs.IntVar(&req.AddrPoolBits, "default-addr-pool-mask-length", 0, "Prefix length of each network's part of --default-addr-pool (default 24; of IPv6: 64)")
-	fs.Uint16Var(&req.DataPathPort, "data-path-port", 0, "UDP port for the containers' traffic (default 4789)")
+		"Address or interface for container traffic (default: --advertise-addr)")
+	fs.IPNetSliceVar(&pools, "default-addr-pool", nil,
+		"IPv4 or IPv6 address pools for overlay subnets (default 10.0.0.0/8 and a unique local range)")
+	fs.Lookup("default-addr-pool").DefValue = "" // keep the help from showing an empty list
+	fs.IntVar(&req.AddrPoolBits, "default-addr-pool-mask-length", 0,
+		"Prefix length of subnets from --default-addr-pool (default 24; 64 for IPv6)")
+	fs.Uint16Var(&req.DataPathPort, "data-path-port", 0, "UDP port for container traffic (default 4789)")
 	return cmd
 }
 
-// runInit prints the whole line to paste on the next host: nothing is left to be looked up or put together.
+// runInit creates the cluster and prints the complete join command.
 func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterInitRequest) error {
 	res, err := cl.Init(ctx, req)
 	if err != nil {
@@ -92,13 +94,13 @@ func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterI
 	return nil
 }
 
-// writeJoin prints the line that another host needs, alone and indented, so that it is easily marked and pasted.
+// writeJoin prints the join command on a line of its own, for easy copying.
 func writeJoin(out io.Writer, expires time.Time, line string) {
 	fmt.Fprintf(out, "To add a host, run this there%s:\n\n    %s\n", within(expires, time.Now()), line)
 }
 
-// advertised asks for the address the daemon settled on, which the answer to init does not hold. The cluster is made
-// either way, so a failure only shortens the sentence.
+// advertised describes the address that the daemon chose, which the init response lacks. It returns "" on error, since
+// the cluster exists either way.
 func advertised(ctx context.Context, cl initClient, id string) string {
 	st, err := cl.Status(ctx)
 	if err != nil {
@@ -112,7 +114,7 @@ func advertised(ctx context.Context, cl initClient, id string) string {
 	return ""
 }
 
-// within words a token's remaining life: " within 24 hours"; empty when it does not end.
+// within describes a token's remaining lifetime, as in " within 24 hours". It returns "" if the token never expires.
 func within(expires, now time.Time) string {
 	if expires.IsZero() {
 		return ""
@@ -156,13 +158,13 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&req.Token, "token", "", "Token for entry into the cluster")
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
-		"Address or interface that other hosts reach this one by (default: the one that leads to HOST)")
+		"Address or interface advertised to other hosts (default: that of the route to HOST)")
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
-		"Address or interface for the containers' traffic (default: --advertise-addr)")
+		"Address or interface for container traffic (default: --advertise-addr)")
 	return cmd
 }
 
-// runJoin says how many nodes there are now: that is how a user knows it is the right cluster.
+// runJoin joins and prints the node count, which helps the user confirm that it is the right cluster.
 func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJoinRequest) error {
 	res, err := cl.Join(ctx, req)
 	if err != nil {
@@ -188,7 +190,7 @@ func newTokenCommand(c *console.Console) *cobra.Command {
 	var rotate, quiet bool
 	cmd := &cobra.Command{
 		Use:                   "token [OPTIONS]",
-		Short:                 "Print the line that joins another host",
+		Short:                 "Print the command that joins another host to the cluster",
 		Example:               "  minictl cluster token\n  minictl cluster token --rotate -q",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -198,12 +200,12 @@ func newTokenCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 
-	cmd.Flags().BoolVar(&rotate, "rotate", false, "Make a new token and refuse the former one")
-	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Print the token alone")
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "Create a new token and revoke the old one")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Only display the token")
 	return cmd
 }
 
-// runToken prints the line to paste, or with quiet what a script needs.
+// runToken prints the join command, or only the token if quiet is set.
 func runToken(ctx context.Context, cl tokenClient, out io.Writer, rotate, quiet bool) error {
 	t, err := cl.Token(ctx, rotate)
 	if err != nil {
@@ -224,7 +226,7 @@ func newLeaveCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:                   "leave [OPTIONS]",
-		Short:                 "Take this host out of its cluster",
+		Short:                 "Remove this host from its cluster",
 		Example:               "  minictl cluster leave\n  minictl cluster leave --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -233,7 +235,8 @@ func newLeaveCommand(c *console.Console) *cobra.Command {
 			return runLeave(ctx, cl, c.Out, force)
 		}),
 	}
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Leave even if the other hosts cannot be told, and stop containers that are on overlay networks")
+	cmd.Flags().BoolVarP(&force, "force", "f", false,
+		"Leave even if the other hosts are unreachable, and stop containers on overlay networks")
 	return cmd
 }
 
@@ -243,25 +246,25 @@ type leaveClient interface {
 	Leave(ctx context.Context, force bool) error
 }
 
-// runLeave tells a user whose daemon has an external store that its flag brings the host back, and one who left without
-// the others' knowledge how they come to know.
+// runLeave leaves the cluster. It warns that --cluster-store rejoins at the next start, or that the other hosts may not
+// have been notified.
 func runLeave(ctx context.Context, cl leaveClient, out io.Writer, force bool) error {
-	before, _ := cl.Status(ctx) // for the sentences only
+	before, _ := cl.Status(ctx) // only for the hints below
 	if err := cl.Leave(ctx, force); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "This host left the cluster.")
 	if before.Store != "" {
-		fmt.Fprintf(out, "A daemon started with --cluster-store %s comes into it again.\n", before.Store)
-	} else if name := untold(before); force && name != "" {
+		fmt.Fprintf(out, "A daemon started with --cluster-store %s joins it again.\n", before.Store)
+	} else if name := isolatedName(before); force && name != "" {
 		fmt.Fprintf(out, "The other hosts may not know that: if they still list it, run \"minictl node rm %s\" on one of them.\n", name)
 	}
 	return nil
 }
 
-// untold is this host's name if the others could hardly be told that it leaves: none answers, or nobody leads. Empty if
-// they could, or there are none.
-func untold(st api.ClusterStatus) string {
+// isolatedName returns this host's name if it has peers but cannot notify them, because none is reachable or there is
+// no leader. Otherwise it returns "".
+func isolatedName(st api.ClusterStatus) string {
 	self, others, heard := "", 0, 0
 	for _, n := range st.Nodes {
 		switch {
@@ -290,7 +293,7 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:                   "status [OPTIONS]",
-		Short:                 "Say how the cluster is, and what would happen if a host died",
+		Short:                 "Show the cluster's health and fault tolerance",
 		Example:               "  minictl cluster status\n  minictl cluster status --format json",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -303,8 +306,7 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// runStatus gives the verdict first, which is what one asks status for, then what it counts, and the hosts; how the cluster
-// decides, and what if a host dies, is for who reads on.
+// runStatus prints the verdict and its findings, then the hosts, then the details of quorum and fault tolerance.
 func runStatus(ctx context.Context, cl statusClient, c *console.Console, format string) error {
 	st, err := cl.Status(ctx)
 	if err != nil {
@@ -318,7 +320,7 @@ func runStatus(ctx context.Context, cl statusClient, c *console.Console, format 
 		return c.Table(func(out io.Writer) error { return table(out, st) }, "ID", "VERSION", "DATA PATH", "ENDPOINTS")
 	}
 
-	if st.Verdict == "" { // a witness's, or an older daemon's
+	if st.Verdict == "" { // a witness or an older daemon
 		words := slices.Clone(st.Summary)
 		for _, f := range st.Findings {
 			words = append(words, f.String())

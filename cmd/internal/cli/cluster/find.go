@@ -12,14 +12,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// newFindCommand is for hosts whose addresses have all changed at once; where one has moved the others follow by themselves.
+// newFindCommand returns cluster find.
 func newFindCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "find NODE ADDRESS",
-		Short: "Tell this host where another host of the cluster is now",
-		Long: "Tell this host at which address another host of the cluster is now. It is needed only when the addresses of all\n" +
-			"hosts have changed at the same time: one that has moved alone calls the others, and they follow. Hosts that have\n" +
-			"found each other tell each other of those they have found before, so with N hosts N-1 commands on one of them will do.",
+		Short: "Tell this host the new address of another node",
+		Long: "Tell this host the new address of another node. This is needed only if all hosts changed address at once: a single\n" +
+			"host that moves contacts the others itself. Hosts share the addresses they learn, so it is enough to run this on one\n" +
+			"host, once for each of the others.",
 		Example:               "  minictl cluster find host2 192.168.70.12",
 		Args:                  console.Exactly(2),
 		ValidArgsFunction:     complete.None,

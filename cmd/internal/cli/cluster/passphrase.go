@@ -12,11 +12,11 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// maxPassphrase bounds what is read of a file that may not be the one that was meant, in bytes.
+// maxPassphrase limits how many bytes are read, in case the wrong file was named.
 const maxPassphrase = 4096
 
-// passphrase takes it from a file's first line, from the terminal without showing it, or from the first line of standard
-// input. A new one is asked for twice: a slip would be noticed when it is too late.
+// passphrase reads a passphrase from the first line of file, from the terminal without echo, or from standard input. On
+// a terminal it asks for a new passphrase twice, to catch typos.
 func passphrase(ctx context.Context, c *console.Console, file string, isNew bool) (string, error) {
 	var in io.Reader = c.In
 	switch {

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// newPsCommand lists what docker's ps cannot: containers of all hosts.
+// newPsCommand returns cluster ps, which lists the containers of all hosts.
 func newPsCommand(c *console.Console) *cobra.Command {
 	var all bool
 	var format string
@@ -41,8 +41,8 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			}
 
 			if !all {
-				list = slices.DeleteFunc(list, func(b api.ClusterContainer) bool {
-					return b.State != "running" && b.State != "paused" && b.State != "restarting"
+				list = slices.DeleteFunc(list, func(ctr api.ClusterContainer) bool {
+					return ctr.State != "running" && ctr.State != "paused" && ctr.State != "restarting"
 				})
 			}
 			if format == "json" {
@@ -53,15 +53,15 @@ func newPsCommand(c *console.Console) *cobra.Command {
 	}
 
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all containers (default shows just running)")
-	cmd.Flags().StringVar(&format, "format", "", "Format output: 'table', or 'json' for an object a line")
+	cmd.Flags().StringVar(&format, "format", "", "Format output: 'table', or 'json' for one object per line")
 	return cmd
 }
 
 func writeLines(out io.Writer, list []api.ClusterContainer) error {
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)
-	for _, b := range list {
-		if err := enc.Encode(b); err != nil {
+	for _, ctr := range list {
+		if err := enc.Encode(ctr); err != nil {
 			return err
 		}
 	}
@@ -71,31 +71,32 @@ func writeLines(out io.Writer, list []api.ClusterContainer) error {
 func writeContainers(out io.Writer, list []api.ClusterContainer, now time.Time) error {
 	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)
 	fmt.Fprintln(w, "NAME\tHOST\tSTATUS\tIMAGE\tPORTS\tNETWORKS")
-	for _, b := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", b.Name, b.Host, state(b, now), b.Image, strings.Join(b.Ports, ", "), strings.Join(b.Networks, ", "))
+	for _, ctr := range list {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n",
+			ctr.Name, ctr.Host, state(ctr, now), ctr.Image, strings.Join(ctr.Ports, ", "), strings.Join(ctr.Networks, ", "))
 	}
 	return w.Flush()
 }
 
-// state is a container's state as docker's ps words it.
-func state(b api.ClusterContainer, now time.Time) string {
+// state formats a container's state as docker ps does.
+func state(ctr api.ClusterContainer, now time.Time) string {
 	since := ""
-	if !b.Since.IsZero() {
-		since = " " + units.HumanDuration(max(0, now.Sub(b.Since)))
+	if !ctr.Since.IsZero() {
+		since = " " + units.HumanDuration(max(0, now.Sub(ctr.Since)))
 	}
 
 	switch {
-	case b.HostDown:
-		return "Down with " + b.Host
-	case b.State == "running" && b.Health != "":
-		return "Up" + since + " (" + b.Health + ")"
-	case b.State == "running":
+	case ctr.HostDown:
+		return "Down with " + ctr.Host
+	case ctr.State == "running" && ctr.Health != "":
+		return "Up" + since + " (" + ctr.Health + ")"
+	case ctr.State == "running":
 		return "Up" + since
-	case b.State == "exited":
+	case ctr.State == "exited":
 		if since != "" {
 			since += " ago"
 		}
-		return fmt.Sprintf("Exited (%d)%s", b.ExitCode, since)
+		return fmt.Sprintf("Exited (%d)%s", ctr.ExitCode, since)
 	}
-	return strings.ToUpper(b.State[:min(1, len(b.State))]) + b.State[min(1, len(b.State)):]
+	return strings.ToUpper(ctr.State[:min(1, len(ctr.State))]) + ctr.State[min(1, len(ctr.State)):]
 }

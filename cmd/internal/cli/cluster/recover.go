@@ -24,9 +24,9 @@ func newRecoverCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "recover [OPTIONS]",
-		Short: "Let this host decide, after those that did are gone",
-		Long: "Let this host decide on networks and addresses, after the hosts that did are gone for good. What they have\n" +
-			"decided and not told this host is lost. Whoever of them returns joins again by itself, its containers running.",
+		Short: "Make this host the leader after the cluster has lost its quorum",
+		Long: "Make this host the leader after too many voters were lost for good. Changes that were not replicated to this host\n" +
+			"are lost. If the other hosts return, they rejoin automatically and their containers keep running.",
 		Example:               "  minictl cluster recover\n  minictl cluster recover --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -40,8 +40,7 @@ func newRecoverCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// runRecover asks with what it would mean: when who decides was heard last, and what is lost. What is refused is refused
-// before the question.
+// runRecover does a dry run first, so that the prompt can show the effects and a refusal comes before the prompt.
 func runRecover(ctx context.Context, cl recoverClient, c *console.Console, force bool) error {
 	if !force {
 		plan, err := cl.Recover(ctx, api.ClusterRecoverRequest{DryRun: true})
@@ -58,11 +57,11 @@ func runRecover(ctx context.Context, cl recoverClient, c *console.Console, force
 		return err
 	}
 
-	fmt.Fprintf(c.Out, "This host decides for the cluster now (epoch %s).\n", res.Epoch)
+	fmt.Fprintf(c.Out, "This host is the cluster's leader now (epoch %s).\n", res.Epoch)
 	return nil
 }
 
-// errDeclined is for a script whose input had ended: it takes nothing said for done.
+// errDeclined makes a declined prompt fail, so that a script without input does not mistake it for success.
 func errDeclined() error { return errors.New("nothing was changed") }
 
 // rejoinClient is what rejoin needs of the daemon.
@@ -74,10 +73,10 @@ func newRejoinCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "rejoin [OPTIONS] [NODE]",
-		Short: "Give up what this side of a twice taken over cluster has decided, and join the other",
-		Long: "After a takeover on both sides of a partition, give up what this side has decided since, and join the other\n" +
-			"side; NODE is one of its nodes, needed only if there are several other sides. Containers go on; what clashes\n" +
-			"with the other side is listed by minictl cluster status.",
+		Short: "Abandon this partition's state and join the other partition",
+		Long: "Abandon this partition's state and join the other partition, after minictl cluster recover was run in both. NODE is\n" +
+			"a node of the partition to join; it is needed only if there are several. Containers keep running, and minictl cluster\n" +
+			"status lists any conflicts.",
 		Example:               "  minictl cluster rejoin\n  minictl cluster rejoin host2",
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.None,
@@ -92,13 +91,13 @@ func newRejoinCommand(c *console.Console) *cobra.Command {
 }
 
 func runRejoin(ctx context.Context, cl rejoinClient, c *console.Console, force bool, node string) error {
-	const warning = "This host gives up what was decided on its side since the cluster has gone on apart. Its containers go on."
+	const warning = "This host gives up the changes made in its partition since the cluster split. Its containers keep running."
 	if ok, err := c.Confirm(ctx, force, warning); !ok {
 		return cmp.Or(err, errDeclined())
 	}
 	if err := cl.Rejoin(ctx, api.ClusterRejoinRequest{Remote: node}); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.Out, "This host joined the other side of the cluster. minictl cluster status lists what clashes, if anything does.")
+	fmt.Fprintln(c.Out, "This host joined the other partition. minictl cluster status lists any conflicts.")
 	return nil
 }

@@ -8,11 +8,11 @@ import (
 	"filippo.io/age"
 )
 
-// scryptWork is the binary logarithm of scrypt's cost (age-encryption.org/v1): a second and 256 MB for each passphrase tried.
+// scryptWork is log2 of the scrypt cost (age-encryption.org/v1). Each guess takes a second and 256 MB.
 const scryptWork = 18
 
-// seal encrypts what is written to the result, which must be closed, in the format of age with a passphrase: `age -d` opens
-// it too, should there be no minictl any more.
+// seal returns a writer that encrypts to w with a passphrase. The caller must close it. The format is age's, so that
+// `age -d` can open a backup without minictl.
 func seal(w io.Writer, passphrase string, work int) (io.WriteCloser, error) {
 	r, err := age.NewScryptRecipient(passphrase)
 	if err != nil {
@@ -22,8 +22,7 @@ func seal(w io.Writer, passphrase string, work int) (io.WriteCloser, error) {
 	return age.Encrypt(w, r)
 }
 
-// unseal is the inverse. Nothing that it gives out may be used before it has given all: the last piece tells whether the
-// file is whole.
+// unseal decrypts the output of seal. It reads everything first, because only the last chunk proves the file complete.
 func unseal(r io.Reader, passphrase string) ([]byte, error) {
 	id, err := age.NewScryptIdentity(passphrase)
 	if err != nil {

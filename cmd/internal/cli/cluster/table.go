@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// table has one line a node; the star marks this host.
+// table prints one row per node, and marks this host with a star.
 func table(out io.Writer, st api.ClusterStatus) error {
 	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)
 	fmt.Fprintln(w, "NODE\tID\tSTATUS\tROLE\tADDRESS\tDATA PATH\tENDPOINTS\tVERSION")
@@ -28,7 +28,7 @@ func table(out io.Writer, st api.ClusterStatus) error {
 	return w.Flush()
 }
 
-// dash shows that a value is missing on purpose: a host alone has no address for others.
+// dash replaces an empty value, such as the address of a single host, with "-".
 func dash(s string) string {
 	if s == "" {
 		return "-"

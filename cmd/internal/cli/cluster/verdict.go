@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// writeVerdict prints all that is wrong in one line, and then a line for each thing, with the command that helps below it.
+// writeVerdict prints the one-line verdict, then each finding with its remedy.
 func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 	colors := map[string]string{api.SeverityError: console.Red, api.SeverityWarning: console.Yellow, api.SeverityNote: console.Dim}
 	color := console.Green

@@ -1,5 +1,5 @@
-// Package clusterapi calls /cluster/*, the part of the daemon's API that moby's client does not know, over the same
-// connection as everything else.
+// Package clusterapi is the client for minictl's own API routes, which moby's client lacks. It uses that client's
+// dialer.
 package clusterapi
 
 import (
@@ -32,12 +32,12 @@ type Client struct {
 	host Dialer
 }
 
-// New makes a client of the daemon that d reaches.
+// New returns a client for the daemon that d reaches.
 func New(d Dialer) *Client {
 	dial := d.Dialer()
 	return &Client{host: d, http: &http.Client{Transport: &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-		DisableKeepAlives: true, // one request an invocation
+		DisableKeepAlives: true, // the process is short-lived
 	}}}
 }
 
@@ -62,7 +62,7 @@ func (c *Client) Leave(ctx context.Context, force bool) error {
 	return c.do(ctx, http.MethodPost, "/cluster/leave", q, nil, nil)
 }
 
-// Token gives what another host needs to join; rotate makes the former one worthless.
+// Token returns the join token. With rotate it revokes the old token and returns a new one.
 func (c *Client) Token(ctx context.Context, rotate bool) (out api.ClusterToken, err error) {
 	if rotate {
 		err = c.do(ctx, http.MethodPost, "/cluster/token", url.Values{"rotate": {"1"}}, nil, &out)
@@ -72,30 +72,30 @@ func (c *Client) Token(ctx context.Context, rotate bool) (out api.ClusterToken, 
 	return out, err
 }
 
-// Rebalance has a service's replicas spread over the hosts again.
+// Rebalance redistributes a service's replicas over the hosts.
 func (c *Client) Rebalance(ctx context.Context, service string) error {
 	return c.do(ctx, http.MethodPost, "/services/"+url.PathEscape(service)+"/rebalance", nil, nil, nil)
 }
 
-// Status gives the cluster as this host sees it.
+// Status returns this host's view of the cluster.
 func (c *Client) Status(ctx context.Context) (out api.ClusterStatus, err error) {
 	err = c.do(ctx, http.MethodGet, "/cluster/status", nil, nil, &out)
 	return out, err
 }
 
-// Containers lists those of all hosts.
+// Containers lists the containers of all hosts.
 func (c *Client) Containers(ctx context.Context) (out []api.ClusterContainer, err error) {
 	err = c.do(ctx, http.MethodGet, "/cluster/containers", nil, nil, &out)
 	return out, err
 }
 
-// Recover makes this host decide for the cluster, or says what that would mean.
+// Recover makes this host the leader after quorum was lost, or describes the effects in a dry run.
 func (c *Client) Recover(ctx context.Context, req api.ClusterRecoverRequest) (out api.ClusterRecoverResponse, err error) {
 	err = c.do(ctx, http.MethodPost, "/cluster/recover", nil, req, &out)
 	return out, err
 }
 
-// Rejoin gives up this side of a cluster that was taken over on both.
+// Rejoin abandons this partition of a cluster that was recovered in two places.
 func (c *Client) Rejoin(ctx context.Context, req api.ClusterRejoinRequest) error {
 	return c.do(ctx, http.MethodPost, "/cluster/rejoin", nil, req, nil)
 }
@@ -110,12 +110,12 @@ func (c *Client) Find(ctx context.Context, req api.ClusterFindRequest) error {
 	return c.do(ctx, http.MethodPost, "/cluster/find", nil, req, nil)
 }
 
-// Backup gives what the cluster has decided, secrets included, as it is to be given to Restore. The caller closes it.
+// Backup returns the cluster's state, including keys, in the form that Restore takes. The caller must close it.
 func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 	return c.send(ctx, http.MethodGet, "/cluster/backup", nil, nil)
 }
 
-// Restore makes the daemon's host the one that wrote the backup.
+// Restore gives the daemon's host the state and identity in the backup.
 func (c *Client) Restore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (out api.ClusterRestoreResponse, err error) {
 	q := url.Values{}
 	for key, v := range map[string]string{"advertise-addr": req.AdvertiseAddr, "data-path-addr": req.DataPathAddr} {
@@ -131,7 +131,7 @@ func (c *Client) Restore(ctx context.Context, req api.ClusterRestoreRequest, bac
 	return out, decode(body, "/cluster/restore", &out)
 }
 
-// RotateCA begins to replace the cluster's certificate authority, or with finish ends what was begun, without waiting.
+// RotateCA starts replacing the certificate authority. With finish it completes a rotation without waiting for hosts.
 func (c *Client) RotateCA(ctx context.Context, finish bool) error {
 	q := url.Values{}
 	if finish {
@@ -140,19 +140,19 @@ func (c *Client) RotateCA(ctx context.Context, finish bool) error {
 	return c.do(ctx, http.MethodPost, "/cluster/ca", q, nil, nil)
 }
 
-// Rotation tells how far that is.
+// Rotation returns the progress of a CA rotation.
 func (c *Client) Rotation(ctx context.Context) (out api.ClusterRotation, err error) {
 	err = c.do(ctx, http.MethodGet, "/cluster/ca", nil, nil, &out)
 	return out, err
 }
 
-// Doctor finds out what is wrong now.
+// Doctor runs the connectivity checks.
 func (c *Client) Doctor(ctx context.Context, req api.DoctorRequest) (out api.DoctorReport, err error) {
 	err = c.do(ctx, http.MethodPost, "/cluster/doctor", nil, req, &out)
 	return out, err
 }
 
-// do makes one request of JSON, and reads the answer into out unless that is nil.
+// do sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) do(ctx context.Context, method, path string, query url.Values, in, out any) error {
 	var body io.Reader
 	if in != nil {
@@ -199,13 +199,13 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	}
 	if resp.StatusCode >= http.StatusBadRequest {
 		defer resp.Body.Close()
-		return nil, refusal(resp)
+		return nil, responseError(resp)
 	}
 	return resp.Body, nil
 }
 
-// refusal has docker's wording and the class of the status code.
-func refusal(resp *http.Response) error {
+// responseError converts an error response, with docker's wording and the errdefs class of its status.
+func responseError(resp *http.Response) error {
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	var e common.ErrorResponse
 	if json.Unmarshal(b, &e) != nil || e.Message == "" {
@@ -217,7 +217,7 @@ func refusal(resp *http.Response) error {
 	return &daemonError{text: "Error response from daemon: " + e.Message, class: errhttp.ToNative(resp.StatusCode)}
 }
 
-// daemonError has docker's words in its text and errdefs' class beneath, as the errors of moby's client have.
+// daemonError has a text and an errdefs class, like the errors of moby's client.
 type daemonError struct {
 	text  string
 	class error
@@ -225,7 +225,7 @@ type daemonError struct {
 
 func (e *daemonError) Error() string { return e.text }
 
-// Unwrap gives the error's class, for errdefs.Is….
+// Unwrap returns the errdefs class.
 func (e *daemonError) Unwrap() error { return e.class }
 
 // unwrapURL drops `Get "http://…/cluster/status":` from a failed request's text.

@@ -20,7 +20,7 @@ const timeout = 2 * time.Second
 // Func is cobra's ValidArgsFunction.
 type Func = cobra.CompletionFunc
 
-// None says that nothing can be offered, not even file names.
+// None offers nothing, not even file names.
 func None(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	return nil, cobra.ShellCompDirectiveNoFileComp
 }
@@ -67,14 +67,14 @@ func Volumes(c *console.Console) Func {
 	})
 }
 
-// VolumeFlag offers what may stand before the first colon of -v: volume names, or, after a slash or a dot, files.
+// VolumeFlag completes the source of -v: a volume name, or a file after a leading slash or dot.
 func VolumeFlag(c *console.Console) Func { return beforeColon(Volumes(c), "") }
 
-// CopyPath offers what may stand for a file of cp: a container's name and a colon, or a file of this machine.
+// CopyPath completes an argument of cp: a container name with a colon, or a local file.
 func CopyPath(c *console.Console) Func { return beforeColon(Containers(c, true), ":") }
 
-// beforeColon offers a list's names, with end behind each, up to the first colon. After a slash or a dot, or where no
-// name fits, it is files.
+// beforeColon completes the part before the first colon with the names from list, each followed by end. It offers files
+// after a leading slash or dot, and also if end is set and no name matches.
 func beforeColon(list Func, end string) Func {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		switch {
@@ -118,7 +118,7 @@ func Nodes(c *console.Console) Func {
 	})
 }
 
-// First limits what to the first n arguments; what comes after is the container's own command line.
+// First applies the completion what to the first n arguments, and offers files after them.
 func First(n int, what Func) Func {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= n {

@@ -11,14 +11,13 @@ import (
 // NoArgs refuses any argument.
 func NoArgs(cmd *cobra.Command, args []string) error { return Between(0, 0)(cmd, args) }
 
-// Exactly wants n arguments.
+// Exactly requires n arguments.
 func Exactly(n int) cobra.PositionalArgs { return Between(n, n) }
 
-// AtLeast wants n arguments or more.
+// AtLeast requires n or more arguments.
 func AtLeast(n int) cobra.PositionalArgs { return Between(n, -1) }
 
-// Between wants low to high arguments; high -1 is without limit. The error is one line: what is wrong, the right form,
-// and where to read more.
+// Between requires low to high arguments; a high of -1 is unlimited. Its one-line error includes the usage.
 func Between(low, high int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) >= low && (high < 0 || len(args) <= high) {
@@ -29,7 +28,7 @@ func Between(low, high int) cobra.PositionalArgs {
 	}
 }
 
-// Name is the command as errors name it: its path without the program, whose name stands in front anyway.
+// Name returns the command's path without the program name, which already prefixes every error.
 func Name(cmd *cobra.Command) string {
 	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 }
@@ -53,8 +52,8 @@ func plural(how string, n int) string {
 	return fmt.Sprintf("%s %d arguments", how, n)
 }
 
-// EachError runs do for every name, prints the names that went well and the errors of those that did not, and names
-// the failures in the error at the end: docker's way for commands that take several objects.
+// EachError calls do for every name, as docker does for commands that take several objects. It prints each name that
+// succeeded and each error, and returns an error that lists the failed names.
 func (c *Console) EachError(names []string, what string, do func(name string) error) error {
 	var failed []string
 	for _, n := range names {
@@ -63,7 +62,7 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 			continue
 		}
 		if err != nil && len(names) == 1 {
-			return Exit(1, err) // one line says it all
+			return Exit(1, err) // no summary is needed
 		}
 		if err != nil {
 			fmt.Fprintln(c.Err, c.Explain(err))
@@ -82,5 +81,5 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 // quiet is an error that EachError neither prints nor counts.
 type quiet struct{ error }
 
-// Quiet marks err as one that --force makes harmless: the object is not named in the output, and nothing is reported.
+// Quiet marks err as harmless, as with --force. EachError then prints neither the name nor the error.
 func Quiet(err error) error { return quiet{err} }

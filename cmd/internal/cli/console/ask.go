@@ -11,7 +11,7 @@ import (
 	"github.com/moby/term"
 )
 
-// Confirm asks unless force is set; anything but y or yes is no, an end of input too.
+// Confirm prompts the user unless force is set. Anything but y or yes, including EOF, means no.
 func (c *Console) Confirm(ctx context.Context, force bool, warning string) (bool, error) {
 	if force {
 		return true, nil
@@ -24,11 +24,10 @@ func (c *Console) Confirm(ctx context.Context, force bool, warning string) (bool
 	return answer == "y" || answer == "yes", nil
 }
 
-// Ask writes a question to out and reads one line of the input, without its end. It ends with ctx too, so that a signal
-// need not wait for an answer.
+// Ask writes a question to out and returns one line of input, without its line ending. It returns early if ctx ends.
 func (c *Console) Ask(ctx context.Context, out io.Writer, question string) (string, error) {
 	if c.lines == nil {
-		c.lines = bufio.NewReader(c.In) // one for all questions: it may read ahead
+		c.lines = bufio.NewReader(c.In) // shared by all questions, because it reads ahead
 	}
 
 	fmt.Fprint(out, question)
@@ -46,12 +45,12 @@ func (c *Console) Ask(ctx context.Context, out io.Writer, question string) (stri
 	select {
 	case a := <-given:
 		return a.line, a.err
-	case <-ctx.Done(): // the reader waits until the program has ended
+	case <-ctx.Done(): // the goroutine stays blocked until the program exits
 		return "", ctx.Err()
 	}
 }
 
-// AskSecret is Ask on a terminal that does not show what is typed.
+// AskSecret is like Ask, with the terminal's echo turned off.
 func (c *Console) AskSecret(ctx context.Context, out io.Writer, question string) (string, error) {
 	state, err := term.SaveState(c.In.FD())
 	if err != nil {

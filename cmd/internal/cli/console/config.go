@@ -17,8 +17,8 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// Config gives docker's own configuration file (credentials, detach keys, proxies), read at the first call. A broken
-// file is reported and treated as empty: it must not stop a command that needs none of it.
+// Config returns docker's client configuration (credentials, detach keys, proxies), loading it on first use. A broken
+// file causes a warning and is treated as empty, so that commands that do not need it still work.
 func (c *Console) Config() *configfile.ConfigFile {
 	if c.config != nil {
 		return c.config
@@ -39,7 +39,7 @@ func (c *Console) Config() *configfile.ConfigFile {
 	return c.config
 }
 
-// load reads the file as people save it. One that is not there is empty.
+// load reads file in any encoding that textfile supports. A missing file counts as empty.
 func load(into *configfile.ConfigFile, file string) error {
 	text, err := textfile.Read(file)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(text)) == 0 {
@@ -57,51 +57,51 @@ func load(into *configfile.ConfigFile, file string) error {
 	return nil
 }
 
-// Store gives what keeps a registry's credentials. A file that could not be read is not written over.
+// Store returns the credential store for a registry. It fails if the configuration is broken, to avoid overwriting it.
 func (c *Console) Store(registry string) (credentials.Store, error) {
 	cfg := c.Config()
 	if c.broken != nil {
-		return nil, fmt.Errorf("%w: mend it first, it would be lost", c.broken)
+		return nil, fmt.Errorf("%w: fix it first, or it would be overwritten", c.broken)
 	}
-	if c.lacks(cfg.CredentialHelpers[registry]) || cfg.CredentialHelpers[registry] == "" && c.lacks(cfg.CredentialsStore) {
+	if c.missingHelper(cfg.CredentialHelpers[registry]) || cfg.CredentialHelpers[registry] == "" && c.missingHelper(cfg.CredentialsStore) {
 		return credentials.NewFileStore(cfg), nil
 	}
 	return cfg.GetCredentialsStore(registry), nil
 }
 
-// Credentials gives what the user has for a registry; empty: nothing.
+// Credentials returns the user's credentials for a registry, which may be empty.
 func (c *Console) Credentials(registry string) (types.AuthConfig, error) {
 	cfg := *c.Config()
-	if c.lacks(cfg.CredentialHelpers[registry]) {
+	if c.missingHelper(cfg.CredentialHelpers[registry]) {
 		cfg.CredentialHelpers = nil
 	}
-	if cfg.CredentialHelpers[registry] == "" && c.lacks(cfg.CredentialsStore) {
+	if cfg.CredentialHelpers[registry] == "" && c.missingHelper(cfg.CredentialsStore) {
 		cfg.CredentialsStore = ""
 	}
 	return cfg.GetAuthConfig(registry)
 }
 
-// AllCredentials gives those of every registry. A helper that fails is asked for registries that nobody may need: it has none.
+// AllCredentials returns the credentials for every registry. It ignores helper errors, since most will not be needed.
 func (c *Console) AllCredentials() map[string]types.AuthConfig {
 	all, _ := c.Usable().GetAllCredentials()
 	return all
 }
 
-// Usable is docker's configuration without the credential helpers that this machine does not have, for what asks it for
-// credentials by itself.
+// Usable returns the configuration without the credential helpers that are not installed. It is for docker's code,
+// which looks up credentials itself.
 func (c *Console) Usable() *configfile.ConfigFile {
 	cfg := *c.Config()
 	cfg.CredentialHelpers = maps.Clone(cfg.CredentialHelpers)
-	maps.DeleteFunc(cfg.CredentialHelpers, func(_, helper string) bool { return c.lacks(helper) })
-	if c.lacks(cfg.CredentialsStore) {
+	maps.DeleteFunc(cfg.CredentialHelpers, func(_, helper string) bool { return c.missingHelper(helper) })
+	if c.missingHelper(cfg.CredentialsStore) {
 		cfg.CredentialsStore = ""
 	}
 	return &cfg
 }
 
-// lacks tells whether a credential helper is named that this machine does not have, and warns of it once: a file that came from
-// another machine names that one's. What stands in the file itself is used instead.
-func (c *Console) lacks(helper string) bool {
+// missingHelper reports whether helper is configured but not installed, and warns once. This happens when the file was copied
+// from another machine. Callers fall back to the credentials in the file.
+func (c *Console) missingHelper(helper string) bool {
 	if helper == "" {
 		return false
 	}
@@ -110,12 +110,12 @@ func (c *Console) lacks(helper string) bool {
 		return false
 	}
 
-	if !c.lacking[helper] {
+	if !c.warnedHelpers[helper] {
 		c.Warn([]string{fmt.Sprintf("%s is not installed, which %s names: credentials are kept in that file", program, c.Config().Filename)})
 	}
-	if c.lacking == nil {
-		c.lacking = map[string]bool{}
+	if c.warnedHelpers == nil {
+		c.warnedHelpers = map[string]bool{}
 	}
-	c.lacking[helper] = true
+	c.warnedHelpers[helper] = true
 	return true
 }

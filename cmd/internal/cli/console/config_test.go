@@ -73,7 +73,7 @@ func TestStore(t *testing.T) {
 
 	const broken = `{"auths": {"reg:5000": ` + joe + `},}`
 	c, file, _ = at(t, broken)
-	if _, err := c.Store("reg:5000"); err == nil || !strings.Contains(err.Error(), "mend it first") {
+	if _, err := c.Store("reg:5000"); err == nil || !strings.Contains(err.Error(), "fix it first") {
 		t.Errorf("a broken file: %v", err)
 	}
 	if kept, err := os.ReadFile(file); err != nil || string(kept) != broken {

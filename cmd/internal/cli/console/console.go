@@ -1,5 +1,5 @@
-// Package console is what a command of the command line works with: the three streams, the daemon's client, docker's
-// configuration file, and the errors that carry an exit code.
+// Package console provides what every CLI command needs: the standard streams, the daemon's client, docker's
+// configuration file, and errors that carry an exit code.
 package console
 
 import (
@@ -22,32 +22,31 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
 )
 
-// Console is one invocation's surroundings. It belongs to one goroutine until a command hands its parts on.
+// Console is the environment of one invocation. Its methods are not safe for concurrent use.
 type Console struct {
 	In  *streams.In
 	Out *streams.Out
 	Err *streams.Out
-	// Daemon says where the daemon is.
+	// Daemon selects the daemon to connect to.
 	Daemon dial.Options
 	// Debug prints every request to the daemon on Err.
 	Debug bool
-	// Version is this program's.
+	// Version is the CLI's version.
 	Version string
 
-	client  *client.Client
-	config  *configfile.ConfigFile
-	broken  error           // why config could not be read
-	lacking map[string]bool // credential helpers that have been warned of
-	lines   *bufio.Reader   // of In, for Ask
+	client        *client.Client
+	config        *configfile.ConfigFile
+	broken        error           // why config could not be read
+	warnedHelpers map[string]bool // missing credential helpers already reported
+	lines         *bufio.Reader   // buffers In for Ask
 }
 
-// New wraps the streams; whether they are terminals is found out here, once.
+// New returns a Console on the given streams, and detects whether they are terminals.
 func New(in io.ReadCloser, out, err io.Writer) *Console {
 	return &Console{In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err)}
 }
 
-// Host is the daemon's address, such as unix:///run/minictl/minictl.sock or tcp://10.0.0.1:2376; empty while it cannot
-// be told.
+// Host returns the daemon's address, such as tcp://10.0.0.1:2376, or "" if it cannot be resolved.
 func (c *Console) Host() string {
 	t, err := c.Daemon.Resolve(c.Config())
 	if err != nil {
@@ -56,8 +55,7 @@ func (c *Console) Host() string {
 	return t.Host
 }
 
-// Client gives the daemon's client. Nothing is dialled before its first request, so that help and completion scripts
-// need no daemon.
+// Client returns the daemon's client. It does not connect before the first request, so help works without a daemon.
 func (c *Console) Client() (*client.Client, error) {
 	if c.client != nil {
 		return c.client, nil
@@ -85,7 +83,7 @@ func (c *Console) Client() (*client.Client, error) {
 	return cl, nil
 }
 
-// WithClient makes a command of what it does with the daemon.
+// WithClient adapts do to cobra's RunE, passing it the daemon's client.
 func (c *Console) WithClient(do func(ctx context.Context, cl *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		cl, err := c.Client()
@@ -96,10 +94,10 @@ func (c *Console) WithClient(do func(ctx context.Context, cl *client.Client, arg
 	}
 }
 
-// headersKey is a context's headers for requests.
+// headersKey is the context key for extra request headers.
 type headersKey struct{}
 
-// WithHeader makes the daemon's client add a header, in which minictl says what docker's API has no field for.
+// WithHeader returns a context whose requests carry an extra header, for data that docker's API has no field for.
 func WithHeader(ctx context.Context, key, value string) context.Context {
 	return context.WithValue(ctx, headersKey{}, http.Header{key: {value}})
 }
@@ -110,7 +108,7 @@ func addHeaders(r *http.Request) error {
 	return nil
 }
 
-// Warn prints what the daemon wants the user to know, beside the command's own output.
+// Warn prints warnings to standard error.
 func (c *Console) Warn(warnings []string) {
 	for _, w := range warnings {
 		if w != "" {
@@ -119,14 +117,13 @@ func (c *Console) Warn(warnings []string) {
 	}
 }
 
-// ExitError ends the program with Code. Err is printed when it is not nil; a nil Err is a container's own exit code,
-// about which there is nothing to say.
+// ExitError ends the program with Code, printing Err unless it is nil. Err is nil for a container's own exit code.
 type ExitError struct {
 	Code int
 	Err  error
 }
 
-// Error is the text that is printed; empty when the code says it all.
+// Error returns the text of Err, or "" if it is nil.
 func (e *ExitError) Error() string {
 	if e.Err == nil {
 		return ""
@@ -134,10 +131,10 @@ func (e *ExitError) Error() string {
 	return e.Err.Error()
 }
 
-// Unwrap gives the cause.
+// Unwrap returns Err.
 func (e *ExitError) Unwrap() error { return e.Err }
 
-// Exit wraps err with the exit code code; nil code means success.
+// Exit wraps err with an exit code. It returns nil if code is 0 and err is nil.
 func Exit(code int, err error) error {
 	if code == 0 && err == nil {
 		return nil
@@ -145,20 +142,20 @@ func Exit(code int, err error) error {
 	return &ExitError{Code: code, Err: err}
 }
 
-// Explain turns an error that a user meets often into one line that says what to do.
+// Explain returns the text of err, replacing connection errors with advice.
 func (c *Console) Explain(err error) string {
-	said, remote := dial.RemoteError(err)
+	remoteText, remote := dial.RemoteError(err)
 	if !remote && !unreachable(err) {
 		return err.Error()
 	}
 
 	host := c.Host()
 	head := "cannot reach the minictl daemon at " + host + ": "
-	if remote { // not asked again: ssh may want a password
-		if strings.Contains(said, "not found") {
-			said += ": minictl has to be installed there"
+	if remote { // do not probe: ssh may prompt for a password
+		if strings.Contains(remoteText, "not found") {
+			remoteText += ": minictl has to be installed there"
 		}
-		return head + said
+		return head + remoteText
 	}
 
 	switch cause := c.probe(); {
@@ -172,7 +169,7 @@ func (c *Console) Explain(err error) string {
 	return head + `is it running? start it with "minictl daemon"`
 }
 
-// unreachable knows both the client's own class and a failed dial from requests that the client does not make itself.
+// unreachable reports whether err is a connection failure, from moby's client or from a direct dial.
 func unreachable(err error) bool {
 	var op *net.OpError
 	return client.IsErrConnectionFailed(err) || errors.As(err, &op) && op.Op == "dial"

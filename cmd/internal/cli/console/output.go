@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// WriteTo writes what open gives to a file, or to the output when no file is named. A file takes its name only when all
-// of it has come, so that half an archive is never taken for a whole one.
+// WriteTo copies the stream from open to file, or to standard output if file is "" or "-". A regular file is renamed
+// into place when complete, so that a failure leaves no partial archive.
 func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) (err error) {
 	if file == "" || file == "-" {
 		if c.Out.IsTerminal() {
@@ -18,9 +18,9 @@ func (c *Console) WriteTo(file string, open func() (io.ReadCloser, error)) (err 
 		return copyAll(c.Out, open)
 	}
 
-	// What is there and no plain file, /dev/null or a pipe, is written to and not replaced.
+	// Write to special files, such as /dev/null or a pipe, instead of replacing them.
 	if st, err := os.Stat(file); err == nil && st.IsDir() {
-		return fmt.Errorf("%s is a folder: name a file", file)
+		return fmt.Errorf("%s is a directory: name a file", file)
 	} else if err == nil && !st.Mode().IsRegular() {
 		f, err := os.OpenFile(file, os.O_WRONLY, 0)
 		if err != nil {

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// probeTimeout bounds the second attempt that only serves the error's wording.
+// probeTimeout limits probe, which only improves an error message.
 const probeTimeout = time.Second
 
-// probe dials the daemon once more for the operating system's own error: the client hides it behind docker's wording.
+// probe dials the daemon again to get the system error, which moby's client hides.
 func (c *Console) probe() error {
 	cl, err := c.Client()
 	if err != nil {

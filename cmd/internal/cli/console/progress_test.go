@@ -26,7 +26,7 @@ func TestWatched(t *testing.T) {
 		var screen bytes.Buffer
 		c := New(io.NopCloser(strings.NewReader("")), io.Discard, &screen)
 		c.Err.SetIsTerminal(terminal)
-		n, err := io.Copy(io.Discard, struct{ io.Reader }{c.Watched(f)})
+		n, err := io.Copy(io.Discard, struct{ io.Reader }{c.WithProgress(f)})
 		if n != 3_000_000 || err != nil {
 			t.Errorf("%d bytes, %v", n, err)
 		}

@@ -20,26 +20,25 @@ const (
 	Dim    = "2"
 )
 
-// Colored tells whether somebody looks who sees colors: not at a pipe or a file, not with NO_COLOR (no-color.org), not at a
-// terminal that has none.
-func (c *Console) Colored() bool {
+// colored reports whether to use color: only on a terminal that supports it, and not with NO_COLOR (no-color.org).
+func (c *Console) colored() bool {
 	return c.Out.IsTerminal() && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
-// Paint colors a text where somebody sees it.
+// Paint colors text if color is enabled.
 func (c *Console) Paint(color, text string) string {
-	if !c.Colored() || text == "" {
+	if !c.colored() || text == "" {
 		return text
 	}
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
-// Say prints sentences, one a line; on a terminal no line is broken within a word.
+// Say prints text, wrapping it between words on a terminal.
 func (c *Console) Say(text string) {
 	_, width := c.Out.GetTtySize()
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
 		if width > 0 {
-			line = wrap(line, int(width)) //nolint:gosec // some hundred
+			line = wrap(line, int(width)) //nolint:gosec // a terminal width
 		}
 		fmt.Fprint(c.Out, line)
 	}
@@ -66,12 +65,13 @@ func wrap(line string, width int) string {
 	return b.String() + "\n"
 }
 
-// escape is what Paint adds.
+// escape matches the sequences that Paint adds.
 var escape = regexp.MustCompile("\x1b\\[[0-9]+m")
 
-// Table prints what list writes. Pipes and files get it as it is. On a terminal it is made to fit: IDs and ports are shortened,
-// then the columns named in spare left out, from the first on, then the widest cells cut; and states have colors.
-func (c *Console) Table(list func(io.Writer) error, spare ...string) error {
+// Table prints the table that list writes. Pipes and files get it unchanged. On a terminal, states are colored and the
+// table is narrowed to fit: first IDs and ports are shortened, then the optional columns are dropped in order, then the
+// widest cells are truncated.
+func (c *Console) Table(list func(io.Writer) error, optional ...string) error {
 	if !c.Out.IsTerminal() {
 		return list(c.Out)
 	}
@@ -88,25 +88,25 @@ func (c *Console) Table(list func(io.Writer) error, spare ...string) error {
 	}
 
 	if _, width := c.Out.GetTtySize(); width > 0 {
-		t.fit(int(width), spare) //nolint:gosec // some hundred
+		t.fit(int(width), optional) //nolint:gosec // a terminal width
 	}
 
 	_, err := io.WriteString(c.Out, t.render(c.Paint))
 	return err
 }
 
-// What docker has between two columns, and the least from the beginning of one to that of the next.
+// Docker's table layout: the padding between columns, and the minimum column width.
 const (
-	gap  = 3
-	step = 10
+	gap       = 3
+	minColumn = 10
 )
 
-// listing is a table taken apart: by columns, whose first cells are the headings.
+// listing is a table as a list of columns. The first cell of each is its heading.
 type listing [][]string
 
 var heading = regexp.MustCompile(`\S+( \S+)*`)
 
-// parseTable takes apart what a tabwriter has put together; false: it is no table.
+// parseTable splits tabwriter output into columns. It returns false if text is not a table.
 func parseTable(text string) (listing, bool) {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	places := heading.FindAllStringIndex(lines[0], -1)
@@ -116,9 +116,9 @@ func parseTable(text string) (listing, bool) {
 
 	t := make(listing, len(places))
 	for _, line := range lines {
-		at := 0 // columns of the terminal before line
+		at := 0 // terminal columns consumed so far
 		for i := range places {
-			end := len(lines[0]) + len(line) // the last column is as wide as it is
+			end := len(lines[0]) + len(line) // the last column takes the rest
 			if i+1 < len(places) {
 				end = places[i+1][0]
 			}
@@ -135,7 +135,7 @@ func (t listing) width() int {
 	last := len(t) - 1
 	sum := widest(t[last])
 	for _, column := range t[:last] {
-		sum += max(widest(column)+gap, step)
+		sum += max(widest(column)+gap, minColumn)
 	}
 	return sum
 }
@@ -147,14 +147,14 @@ func widest(column []string) (n int) {
 	return n
 }
 
-// The least that is left of an ID, which is docker's short form, and of any other cell.
+// The minimum widths of an ID (docker's short form) and of any other cell.
 const (
-	shortID  = 12
-	leastLen = 8
+	shortID = 12
+	minCell = 8
 )
 
-// fit makes a table as wide as that, or as narrow as it gets.
-func (t *listing) fit(width int, spare []string) {
+// fit narrows the table to width, as far as possible.
+func (t *listing) fit(width int, optional []string) {
 	if t.width() <= width {
 		return
 	}
@@ -172,7 +172,7 @@ func (t *listing) fit(width int, spare []string) {
 		}
 	}
 
-	for _, name := range spare {
+	for _, name := range optional {
 		if t.width() <= width {
 			return
 		}
@@ -182,16 +182,16 @@ func (t *listing) fit(width int, spare []string) {
 	for t.width() > width {
 		column := slices.MaxFunc(*t, func(a, b []string) int { return widest(a) - widest(b) })
 		n := widest(column)
-		if n <= leastLen {
+		if n <= minCell {
 			return
 		}
 		for i, cell := range column {
-			column[i] = runewidth.Truncate(cell, max(leastLen, n-(t.width()-width), n/2), "…")
+			column[i] = runewidth.Truncate(cell, max(minCell, n-(t.width()-width), n/2), "…")
 		}
 	}
 }
 
-// shortPorts leaves out what is usual: that a port is published on every address, once for IPv4 and once for IPv6.
+// shortPorts drops wildcard addresses, and the duplicates that this leaves for IPv4 and IPv6.
 func shortPorts(cell string) string {
 	var out []string
 	for p := range strings.SplitSeq(cell, ", ") {
@@ -203,8 +203,8 @@ func shortPorts(cell string) string {
 	return strings.Join(out, ", ")
 }
 
-// moods are how states look to who reads them. The first that matches counts.
-var moods = []struct {
+// stateColors maps states to colors. The first match wins.
+var stateColors = []struct {
 	state *regexp.Regexp
 	color string
 }{
@@ -218,10 +218,10 @@ func (t listing) render(paint func(color, text string) string) string {
 	for row := range t[0] {
 		var line strings.Builder
 		for _, column := range t {
-			cell, width := column[row], max(widest(column)+gap, step)
+			cell, width := column[row], max(widest(column)+gap, minColumn)
 			pad := strings.Repeat(" ", width-runewidth.StringWidth(cell))
 			if row > 0 && (column[0] == "STATUS" || column[0] == "STATE") {
-				for _, m := range moods {
+				for _, m := range stateColors {
 					if m.state.MatchString(cell) {
 						cell = paint(m.color, cell)
 						break

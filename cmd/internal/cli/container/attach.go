@@ -34,7 +34,7 @@ func newAttachCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// runAttach joins a container that runs already. It ends with the container's own code, as run does.
+// runAttach attaches to a running container and exits with its code, as run does.
 func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, o attachOptions, ref string) error {
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return err
@@ -64,7 +64,7 @@ func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	// Not next-exit: a container that ended since the inspection would never be heard of.
+	// Not next-exit, which would block forever if the container has exited since the inspection.
 	w := cl.ContainerWait(ctx, ctr.ID, client.ContainerWaitOptions{Condition: container.WaitConditionNotRunning})
 	conn, err := cl.ContainerAttach(ctx, ctr.ID, client.ContainerAttachOptions{Stream: true, Stdin: f.stdin,
 		Stdout: true, Stderr: true, DetachKeys: f.detachKeys})
@@ -87,7 +87,7 @@ func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, 
 	return exitStatus(w)
 }
 
-// redraw makes the program inside draw itself anew: only a change of size does, so there is one, and back.
+// redraw makes the container's program repaint, by changing the terminal size and changing it back.
 func redraw(ctx context.Context, c *console.Console, set func(context.Context, uint, uint) error) {
 	if h, w := c.Out.GetTtySize(); h != 0 || w != 0 {
 		_ = set(ctx, h+1, w+1) // a cosmetic step: the true size follows
@@ -95,7 +95,7 @@ func redraw(ctx context.Context, c *console.Console, set func(context.Context, u
 	stream.FollowSize(ctx, c.Out, set)
 }
 
-// attachable refuses what the daemon would accept and never answer.
+// attachable rejects states in which the daemon would accept the attach and then send nothing.
 func attachable(s *container.State) error {
 	switch {
 	case s == nil || !s.Running:

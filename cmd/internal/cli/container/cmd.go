@@ -7,12 +7,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// Commands gives the commands that stand at the top level, such as minictl run.
+// Commands returns the top-level commands, such as minictl run.
 func Commands(c *console.Console) []*cobra.Command {
 	return append(shared(c), newPsCommand(c), newRemoveCommand(c))
 }
 
-// NewCommand gives minictl container, with docker's names for the same commands.
+// NewCommand returns the minictl container command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "container COMMAND", Short: "Manage containers", Example: "  minictl container ls -a"}
 	cmd.AddCommand(shared(c)...)
@@ -24,7 +24,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// shared are spelled the same in both places. A command has one parent, so each place gets its own.
+// shared returns the commands that exist both at the top level and under container. A cobra command has one parent, so
+// each call creates new ones.
 func shared(c *console.Console) []*cobra.Command {
 	return []*cobra.Command{
 		newRunCommand(c), newCreateCommand(c), newStartCommand(c), newStopCommand(c), newRestartCommand(c),

@@ -19,11 +19,11 @@ type spec struct {
 	config  *container.Config
 	host    *container.HostConfig
 	network *network.NetworkingConfig
-	order   []string // of the networks, as the user named them
+	order   []string // network names, in the user's order
 }
 
-// build turns the flags and the command line behind them into the request. Only what the daemon cannot know (files on
-// this side, the shape of a flag) is checked here.
+// build converts the flags and arguments to a request. It checks only flag syntax and local files; the daemon checks
+// the rest.
 func (f *createFlags) build(fs *pflag.FlagSet, image string, args []string) (*spec, error) {
 	s := &spec{config: &container.Config{Image: image, Cmd: args}, host: &container.HostConfig{}}
 	steps := []func() error{
@@ -60,7 +60,7 @@ func (f *createFlags) build(fs *pflag.FlagSet, image string, args []string) (*sp
 	return s, nil
 }
 
-// apply reads the files named by flags here, because they are on this side and not on the daemon's.
+// apply reads the env and label files here, because they are on the client's machine.
 func (f *processFlags) apply(fs *pflag.FlagSet, c *container.Config, h *container.HostConfig) error {
 	env, err := readPairs(f.envFile.GetSlice(), f.env.GetSlice(), os.LookupEnv)
 	if err != nil {
@@ -79,20 +79,20 @@ func (f *processFlags) apply(fs *pflag.FlagSet, c *container.Config, h *containe
 	c.AttachStdout = f.attach.Len() == 0 || f.attach.Get("stdout")
 	c.AttachStderr = f.attach.Len() == 0 || f.attach.Get("stderr")
 
-	// A container whose input is ours ends its input when we go.
+	// Close the container's stdin when this client detaches.
 	c.StdinOnce = c.OpenStdin && c.AttachStdin
 	switch {
 	case f.entrypoint != "":
 		c.Entrypoint = []string{f.entrypoint}
 	case fs.Changed("entrypoint"):
-		c.Entrypoint = []string{""} // --entrypoint= : none at all, not the image's
+		c.Entrypoint = []string{""} // --entrypoint= clears the image's entrypoint
 	}
 
 	h.GroupAdd, h.Annotations, h.Umask = f.groups.GetSlice(), f.annotations.GetAll(), f.umask.Value()
 	return nil
 }
 
-// apply checks the modes by the API's own rule; docker's client does as well, so that a slip costs no round trip.
+// apply validates the namespace modes, as docker's client does, to save a round trip.
 func (f *securityFlags) apply(h *container.HostConfig) error {
 	h.PidMode, h.UTSMode = container.PidMode(f.pid), container.UTSMode(f.uts)
 	h.UsernsMode, h.CgroupnsMode = container.UsernsMode(f.userns), container.CgroupnsMode(f.cgroupns)
@@ -116,8 +116,7 @@ func (f *securityFlags) apply(h *container.HostConfig) error {
 	return f.applySecurityOpt(h)
 }
 
-// applySecurityOpt sends a seccomp profile's text, as the file is on this side, and turns systempaths=unconfined into
-// the two lists it stands for.
+// applySecurityOpt inlines a seccomp profile from its local file, and expands systempaths=unconfined to empty lists.
 func (f *securityFlags) applySecurityOpt(h *container.HostConfig) error {
 	for _, opt := range f.securityOpt.GetSlice() {
 		if opt == "systempaths=unconfined" {
@@ -133,7 +132,7 @@ func (f *securityFlags) applySecurityOpt(h *container.HostConfig) error {
 	return nil
 }
 
-// config gives nil when no flag was given: then the image's own check holds, which an empty one would hide.
+// config returns nil if no flag was given, so that the image's health check applies.
 func (f *healthFlags) config() (*container.HealthConfig, error) {
 	given := f.cmd != "" || f.interval != 0 || f.timeout != 0 || f.startPeriod != 0 || f.startBetween != 0 || f.retries != 0
 	switch {
@@ -162,7 +161,7 @@ func (f *healthFlags) config() (*container.HealthConfig, error) {
 	return h, nil
 }
 
-// apply keeps apart what was not said and what was said to be zero: for the stop timeout and init these differ.
+// apply sets the stop timeout and init only if their flags were given, because unset differs from zero.
 func (f *lifetimeFlags) apply(fs *pflag.FlagSet, c *container.Config, h *container.HostConfig) error {
 	policy, err := opts.ParseRestartPolicy(f.restart)
 	if err != nil {
@@ -183,7 +182,7 @@ func (f *lifetimeFlags) apply(fs *pflag.FlagSet, c *container.Config, h *contain
 	return nil
 }
 
-// checkAttach takes the names in any case, as docker does.
+// checkAttach accepts stream names in any case, as docker does.
 func checkAttach(v string) (string, error) {
 	s := strings.ToLower(v)
 	if !slices.Contains([]string{"stdin", "stdout", "stderr"}, s) {

@@ -62,8 +62,8 @@ func (f *storageFlags) apply(c *container.Config, h *container.HostConfig) error
 	return nil
 }
 
-// parseVolume reads -v's [SOURCE:]TARGET[:OPTIONS]. A source that starts with a dot is relative to this directory,
-// which only we know; everything else is for the daemon to judge.
+// parseVolume parses -v's [SOURCE:]TARGET[:OPTIONS]. It resolves a source that starts with a dot against the working
+// directory, and leaves other checks to the daemon.
 func parseVolume(v string) (bind string, anonymous bool, err error) {
 	if v == "" {
 		return "", false, fmt.Errorf("invalid volume %q: want [SOURCE:]TARGET[:OPTIONS]", v)
@@ -87,7 +87,7 @@ func parseVolume(v string) (bind string, anonymous bool, err error) {
 	return source + ":" + rest, false, nil
 }
 
-// parseSecurityOpt passes on what it does not know: the daemon refuses it by name.
+// parseSecurityOpt inlines a seccomp profile, and passes other options on for the daemon to check.
 func parseSecurityOpt(opt string) (string, error) {
 	if opt == "no-new-privileges" {
 		return opt, nil
@@ -123,7 +123,7 @@ func parseSecurityOpt(opt string) (string, error) {
 	return "seccomp=" + compact.String(), nil
 }
 
-// readPairs reads files of KEY=VALUE, and puts more behind them. A key alone has the value that lookup knows, if there is one.
+// readPairs returns the KEY=VALUE lines of files, followed by more. A bare key takes its value from lookup.
 func readPairs(files, more []string, lookup func(key string) (string, bool)) (out []string, err error) {
 	for _, file := range files {
 		text, err := textfile.Read(file)
@@ -160,7 +160,7 @@ func (f *deviceFlags) apply(r *container.Resources) error {
 	return nil
 }
 
-// isCDI knows a qualified name of the Container Device Interface, vendor.com/class=device, from a path.
+// isCDI reports whether device is a Container Device Interface name (vendor.com/class=device) rather than a path.
 func isCDI(device string) bool {
 	kind, name, ok := strings.Cut(device, "=")
 	return ok && name != "" && !strings.HasPrefix(kind, "/") && strings.Contains(kind, "/")
@@ -198,8 +198,8 @@ func validPermissions(s string) bool {
 	return true
 }
 
-// checkDeviceRule wants "TYPE MAJOR:MINOR ACCESS", the device cgroup's own form. The expression is compiled only when
-// the flag is used: start-up stays cheap.
+// checkDeviceRule requires the device cgroup's form, "TYPE MAJOR:MINOR ACCESS". It compiles the expression on use, to
+// keep start-up fast.
 func checkDeviceRule(v string) (string, error) {
 	if !regexp.MustCompile(`^[acb] (\d+|\*):(\d+|\*) [rwm]{1,3}$`).MatchString(v) {
 		return v, fmt.Errorf("invalid device cgroup format %q: want for example \"c 10:200 rwm\"", v)

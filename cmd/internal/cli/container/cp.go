@@ -31,7 +31,7 @@ func newCpCommand(c *console.Console) *cobra.Command {
 		Short: "Copy files/folders between a container and the local filesystem",
 		Long: `Copy files/folders between a container and the local filesystem
 
-Use '-' as the source to read a tar archive from stdin and extract it to a folder of the container.
+Use '-' as the source to read a tar archive from stdin and extract it to a directory of the container.
 Use '-' as the destination to write the container's files to stdout as a tar archive.`,
 		Example:               "  minictl cp web1:/etc/hosts .\n  minictl cp site/. web1:/usr/local/apache2/htdocs",
 		Args:                  console.Exactly(2),
@@ -59,7 +59,7 @@ type cpClient interface {
 	CopyToContainer(ctx context.Context, id string, o client.CopyToContainerOptions) (client.CopyToContainerResult, error)
 }
 
-// copier is one cp.
+// copier holds the state of one cp command.
 type copier struct {
 	cpOptions
 	cl cpClient
@@ -90,7 +90,7 @@ func runCp(ctx context.Context, c *console.Console, from, to string, o cpOptions
 	return cp.in(ctx, sourcePath, target, targetPath)
 }
 
-// splitPath tells CONTAINER:PATH from a local path, which is one that is absolute, begins with a dot or has no colon.
+// splitPath splits CONTAINER:PATH. An argument that is absolute, begins with a dot or has no colon is a local path.
 func splitPath(arg string) (container, p string) {
 	name, rest, found := strings.Cut(arg, ":")
 	if filepath.IsAbs(arg) || !found || strings.HasPrefix(name, ".") {
@@ -99,33 +99,33 @@ func splitPath(arg string) (container, p string) {
 	return name, rest
 }
 
-// errNoFolder and errFolder are docker's words.
+// These errors have docker's texts.
 var (
-	errNoFolder = errors.New("no such directory")
-	errFolder   = errors.New("cannot copy directory")
+	errNoDir   = errors.New("no such directory")
+	errCopyDir = errors.New("cannot copy directory")
 )
 
-// landing says where a copy goes and what it is called there.
-type landing struct {
-	folder string
-	name   string // of the copied path; "." for a folder's content alone
+// copyTarget is the directory that a copy goes into, and its name there.
+type copyTarget struct {
+	dir  string
+	name string // "." to copy only a directory's contents
 }
 
-// place is cp's rule: into a folder that is there, else under the destination's own name.
-func place(name string, isFolder bool, dest string, exists, destIsFolder bool) (landing, error) {
+// place applies cp's rule: copy into dest if it is an existing directory, and otherwise copy as dest.
+func place(name string, isDir bool, dest string, exists, destIsDir bool) (copyTarget, error) {
 	switch {
-	case exists && destIsFolder:
-		return landing{dest, name}, nil
-	case exists && isFolder:
-		return landing{}, errFolder
-	case !exists && !isFolder && assertsFolder(dest):
-		return landing{}, errNoFolder
+	case exists && destIsDir:
+		return copyTarget{dest, name}, nil
+	case exists && isDir:
+		return copyTarget{}, errCopyDir
+	case !exists && !isDir && assertsDir(dest):
+		return copyTarget{}, errNoDir
 	}
 	clean := path.Clean(dest)
-	return landing{path.Dir(clean), path.Base(clean)}, nil
+	return copyTarget{path.Dir(clean), path.Base(clean)}, nil
 }
 
-func assertsFolder(p string) bool {
+func assertsDir(p string) bool {
 	return strings.HasSuffix(p, "/") || strings.HasSuffix(p, "/.") || p == "."
 }
 
@@ -147,18 +147,18 @@ func (cp *copier) out(ctx context.Context, id, source, dest string) error {
 
 	if dest == "-" {
 		if cp.c.Out.IsTerminal() {
-			return errors.New("refusing to write an archive to a terminal: redirect it, or name a folder")
+			return errors.New("refusing to write an archive to a terminal: redirect it, or name a directory")
 		}
 		_, err := io.Copy(cp.c.Out, res.Content)
 		return err
 	}
 
-	real, exists, isFolder, err := localDest(dest)
+	real, exists, isDir, err := localDest(dest)
 	if err != nil {
 		return err
 	}
 
-	to, err := place(name, res.Stat.Mode.IsDir(), real, exists, isFolder)
+	to, err := place(name, res.Stat.Mode.IsDir(), real, exists, isDir)
 	if err != nil {
 		return fmt.Errorf("%s: %w", dest, err)
 	}
@@ -174,13 +174,13 @@ func (cp *copier) out(ctx context.Context, id, source, dest string) error {
 
 // in copies to a container.
 func (cp *copier) in(ctx context.Context, source, id, dest string) error {
-	real, exists, isFolder, err := cp.containerDest(ctx, id, dest)
+	real, exists, isDir, err := cp.containerDest(ctx, id, dest)
 	if err != nil {
 		return err
 	}
 
 	if source == "-" {
-		if !isFolder {
+		if !isDir {
 			return fmt.Errorf("destination \"%s:%s\" must be a directory", id, dest)
 		}
 		return cp.put(ctx, id, real, cp.c.In)
@@ -192,7 +192,7 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 	}
 	defer src.root.Close()
 
-	to, err := place(src.name, src.isFolder, real, exists, isFolder)
+	to, err := place(src.name, src.isDir, real, exists, isDir)
 	if err != nil {
 		return fmt.Errorf("%s:%s: %w", id, dest, err)
 	}
@@ -201,9 +201,9 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 	defer archive.Close()
 
 	counted := &byteCount{r: archive}
-	if err := cp.put(ctx, id, to.folder, counted); err != nil {
+	if err := cp.put(ctx, id, to.dir, counted); err != nil {
 		if why := failed(); why != nil {
-			return why // the reason why the archive ended before its end
+			return why // the cause of the truncated archive
 		}
 		return err
 	}
@@ -212,14 +212,14 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 	return nil
 }
 
-func (cp *copier) put(ctx context.Context, id, folder string, content io.Reader) error {
-	_, err := cp.cl.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: folder, Content: content, CopyUIDGID: cp.archive})
+func (cp *copier) put(ctx context.Context, id, dir string, content io.Reader) error {
+	_, err := cp.cl.CopyToContainer(ctx, id, client.CopyToContainerOptions{DestinationPath: dir, Content: content, CopyUIDGID: cp.archive})
 	return err
 }
 
-// containerDest finds what a destination is, and where it is if it is a link. One that cannot be asked about is taken
-// for new: the copy itself will say what is wrong.
-func (cp *copier) containerDest(ctx context.Context, id, dest string) (real string, exists, isFolder bool, err error) {
+// containerDest stats a destination, following a symlink. If that fails it assumes a new path, and the copy reports any
+// real error.
+func (cp *copier) containerDest(ctx context.Context, id, dest string) (real string, exists, isDir bool, err error) {
 	st, err := cp.cl.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: dest})
 	if err != nil {
 		return dest, false, false, nil

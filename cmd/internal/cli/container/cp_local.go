@@ -14,14 +14,14 @@ import (
 
 // localSource is a local path that is copied.
 type localSource struct {
-	root     *tree.Root
-	path     string // below root
-	name     string // what it is called, "." for a folder's content alone
-	isFolder bool
+	root  *tree.Root
+	path  string // below root
+	name  string // name in the archive; "." for only a directory's contents
+	isDir bool
 }
 
-// openLocal finds a source. A link is copied as a link unless follow or a slash at its end says otherwise; the copy has
-// the link's name.
+// openLocal opens a source. It follows a symlink only if follow is set or p ends in a slash. The copy keeps the link's
+// name.
 func openLocal(p string, follow bool) (*localSource, error) {
 	abs, err := absolute(p)
 	if err != nil {
@@ -34,24 +34,24 @@ func openLocal(p string, follow bool) (*localSource, error) {
 	}
 
 	s := &localSource{name: tree.ArchiveName(tree.Clean(abs))}
-	if st.Mode()&fs.ModeSymlink != 0 && follow || assertsFolder(abs) {
+	if st.Mode()&fs.ModeSymlink != 0 && follow || assertsDir(abs) {
 		if abs, err = filepath.EvalSymlinks(abs); err != nil {
 			return nil, err
 		}
 		if st, err = os.Stat(abs); err != nil {
 			return nil, err
 		}
-		if assertsFolder(p) && !st.IsDir() {
+		if assertsDir(p) && !st.IsDir() {
 			return nil, fmt.Errorf("%s: not a directory", p)
 		}
 	}
 
-	s.isFolder, s.path = st.IsDir(), filepath.Base(abs)
+	s.isDir, s.path = st.IsDir(), filepath.Base(abs)
 	s.root, err = tree.Open(filepath.Dir(abs))
 	return s, err
 }
 
-// pack makes the archive as it is read. failed tells, once it has ended, why it ended early.
+// pack streams the source as an archive. failed stops the packing and returns its error, if any.
 func (s *localSource) pack(ctx context.Context, name string) (archive io.ReadCloser, failed func() error) {
 	r, w := io.Pipe()
 	done := make(chan error, 1)
@@ -69,7 +69,7 @@ func (s *localSource) pack(ctx context.Context, name string) (archive io.ReadClo
 	}
 }
 
-// absolute is filepath.Abs that keeps what stands at the end: "x/" and "x/." are not "x".
+// absolute is like filepath.Abs, but keeps a trailing "/" or "/.", which change what cp does.
 func absolute(p string) (string, error) {
 	abs, err := filepath.Abs(p)
 	if err != nil {
@@ -84,11 +84,11 @@ func absolute(p string) (string, error) {
 	return abs, nil
 }
 
-// maxLinks bounds the links that one destination may lead through, as the kernel does.
+// maxLinks limits the symlinks followed for one destination, as the kernel does.
 const maxLinks = 40
 
-// localDest finds what a destination is. Links are followed, also one that leads to what is not there yet.
-func localDest(dest string) (real string, exists, isFolder bool, err error) {
+// localDest stats a destination. It follows symlinks, including dangling ones.
+func localDest(dest string) (real string, exists, isDir bool, err error) {
 	real, err = absolute(dest)
 	for range maxLinks {
 		if err != nil {
@@ -126,10 +126,10 @@ func parentExists(p string) error {
 	return nil
 }
 
-// unpackLocal lays a container's archive down. The container is not trusted: nothing leaves the folder, whatever the
-// archive says, and all belongs to whoever copies.
-func unpackLocal(ctx context.Context, archive io.Reader, name string, to landing) error {
-	root, err := tree.Open(to.folder)
+// unpackLocal extracts a container's archive. The container is untrusted, so no entry may escape the directory, and all
+// files belong to the current user.
+func unpackLocal(ctx context.Context, archive io.Reader, name string, to copyTarget) error {
+	root, err := tree.Open(to.dir)
 	if err != nil {
 		return err
 	}

@@ -21,27 +21,27 @@ func TestSplitPath(t *testing.T) {
 // docker's table of where a copy goes.
 func TestPlace(t *testing.T) {
 	for _, c := range []struct {
-		what                 string
-		name                 string
-		folder               bool
-		dest                 string
-		exists, destIsFolder bool
-		want                 landing
-		err                  error
+		what              string
+		name              string
+		folder            bool
+		dest              string
+		exists, destIsDir bool
+		want              copyTarget
+		err               error
 	}{
-		{"file to a new name", "a", false, "/d/b", false, false, landing{"/d", "b"}, nil},
-		{"file to a folder that is not there", "a", false, "/d/b/", false, false, landing{}, errNoFolder},
-		{"file over a file", "a", false, "/d/b", true, false, landing{"/d", "b"}, nil},
-		{"file into a folder", "a", false, "/d/b", true, true, landing{"/d/b", "a"}, nil},
-		{"folder to a new name", "a", true, "/d/b", false, false, landing{"/d", "b"}, nil},
-		{"folder to a new name with a slash", "a", true, "/d/b/", false, false, landing{"/d", "b"}, nil},
-		{"folder over a file", "a", true, "/d/b", true, false, landing{}, errFolder},
-		{"folder into a folder", "a", true, "/d/b", true, true, landing{"/d/b", "a"}, nil},
-		{"content to a new name", ".", true, "/d/b", false, false, landing{"/d", "b"}, nil},
-		{"content into a folder", ".", true, "/d/b", true, true, landing{"/d/b", "."}, nil},
-		{"to the root", "a", true, "/", true, true, landing{"/", "a"}, nil},
+		{"file to a new name", "a", false, "/d/b", false, false, copyTarget{"/d", "b"}, nil},
+		{"file to a directory that is not there", "a", false, "/d/b/", false, false, copyTarget{}, errNoDir},
+		{"file over a file", "a", false, "/d/b", true, false, copyTarget{"/d", "b"}, nil},
+		{"file into a directory", "a", false, "/d/b", true, true, copyTarget{"/d/b", "a"}, nil},
+		{"folder to a new name", "a", true, "/d/b", false, false, copyTarget{"/d", "b"}, nil},
+		{"folder to a new name with a slash", "a", true, "/d/b/", false, false, copyTarget{"/d", "b"}, nil},
+		{"folder over a file", "a", true, "/d/b", true, false, copyTarget{}, errCopyDir},
+		{"folder into a directory", "a", true, "/d/b", true, true, copyTarget{"/d/b", "a"}, nil},
+		{"content to a new name", ".", true, "/d/b", false, false, copyTarget{"/d", "b"}, nil},
+		{"content into a directory", ".", true, "/d/b", true, true, copyTarget{"/d/b", "."}, nil},
+		{"to the root", "a", true, "/", true, true, copyTarget{"/", "a"}, nil},
 	} {
-		got, err := place(c.name, c.folder, c.dest, c.exists, c.destIsFolder)
+		got, err := place(c.name, c.folder, c.dest, c.exists, c.destIsDir)
 		if got != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %v, %v", c.what, got, err)
 		}
@@ -65,9 +65,9 @@ func TestLocalDest(t *testing.T) {
 	link("missing", "dangling")
 	link("loop", "loop")
 	for _, c := range []struct {
-		dest, real       string
-		exists, isFolder bool
-		fails            bool
+		dest, real    string
+		exists, isDir bool
+		fails         bool
 	}{
 		{"folder", "folder", true, true, false},
 		{"toFolder", "folder", true, true, false},
@@ -76,9 +76,9 @@ func TestLocalDest(t *testing.T) {
 		{"none/new", "", false, false, true},
 		{"loop", "", false, false, true},
 	} {
-		real, exists, isFolder, err := localDest(c.dest)
-		if (err != nil) != c.fails || err == nil && (real != filepath.Join(dir, c.real) || exists != c.exists || isFolder != c.isFolder) {
-			t.Errorf("%s: %s %v %v %v", c.dest, real, exists, isFolder, err)
+		real, exists, isDir, err := localDest(c.dest)
+		if (err != nil) != c.fails || err == nil && (real != filepath.Join(dir, c.real) || exists != c.exists || isDir != c.isDir) {
+			t.Errorf("%s: %s %v %v %v", c.dest, real, exists, isDir, err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/image"
 )
 
-// When --pull fetches the image.
+// Values of --pull.
 const (
 	pullAlways  = "always"
 	pullMissing = "missing"
@@ -38,7 +38,7 @@ type createOptions struct {
 }
 
 func (o *createOptions) add(fs *pflag.FlagSet) {
-	fs.SetInterspersed(false) // what follows the image is the container's
+	fs.SetInterspersed(false) // flags after the image belong to the container's command
 	fs.StringVar(&o.name, "name", "", "Assign a name to the container")
 	fs.StringVar(&o.pull, "pull", pullMissing, `Pull image before running ("always", "missing", "never")`)
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Suppress the pull output")
@@ -91,7 +91,7 @@ func completeCreateFlags(c *console.Console, cmd *cobra.Command) {
 		"restart": cobra.FixedCompletions([]string{"no", "always", "on-failure", "unless-stopped"},
 			cobra.ShellCompDirectiveNoFileComp),
 	} {
-		_ = cmd.RegisterFlagCompletionFunc(flag, f) // errs only for a flag that does not exist
+		_ = cmd.RegisterFlagCompletionFunc(flag, f) // fails only for an unknown flag
 	}
 }
 
@@ -115,8 +115,8 @@ type createClient interface {
 	image.Puller
 }
 
-// spec checks the flags and builds the request; the proxies of docker's configuration file become variables, which
-// the user's own override.
+// spec validates the flags and builds the request. It adds proxy variables from docker's configuration file, unless the
+// user has set them.
 func (o *createOptions) spec(c *console.Console, fs *pflag.FlagSet) (*spec, error) {
 	switch o.pull {
 	case pullAlways, pullMissing, pullNever:
@@ -138,7 +138,7 @@ func (o *createOptions) spec(c *console.Console, fs *pflag.FlagSet) (*spec, erro
 	return s, nil
 }
 
-// create makes the container, pulling the image when the daemon does not have it. Its warnings go to stderr.
+// create creates the container, pulling the image if needed. It prints warnings to stderr.
 func create(ctx context.Context, cl createClient, c *console.Console, s *spec, o *createOptions) (string, error) {
 	named, err := namedImage(s.config.Image)
 	if err != nil {
@@ -189,7 +189,7 @@ func create(ctx context.Context, cl createClient, c *console.Console, s *spec, o
 	return res.ID, cid.write(res.ID)
 }
 
-// namedImage gives the full name with its tag; nil when image is an ID, which nobody can pull.
+// namedImage returns the full name with its tag, or nil if image is an ID, which cannot be pulled.
 func namedImage(image string) (reference.Named, error) {
 	ref, err := reference.ParseAnyReference(image)
 	if err != nil {
@@ -212,7 +212,7 @@ func parsePlatform(s string) (*ocispec.Platform, error) {
 	return &p, nil
 }
 
-// proxyEnv gives the proxy variables of docker's configuration file that env does not set itself.
+// proxyEnv returns the proxy variables from docker's configuration file that env does not set.
 func proxyEnv(c *console.Console, env []string) []string {
 	given := map[string]*string{}
 	for _, e := range env {
@@ -227,14 +227,14 @@ func proxyEnv(c *console.Console, env []string) []string {
 	return out
 }
 
-// cidFile is --cidfile's: made before the container, so that a file that is there already stops everything, and
-// removed again when no container came of it.
+// cidFile is the file named by --cidfile. It is created first, so that an existing file aborts the command, and removed
+// if no container is created.
 type cidFile struct {
 	path    string
 	written bool
 }
 
-// openCIDFile creates with O_EXCL: of two commands with one file, one gets it.
+// openCIDFile creates the file with O_EXCL, so that only one of two concurrent commands gets it.
 func openCIDFile(path string) (*cidFile, error) {
 	if path == "" {
 		return &cidFile{}, nil
@@ -262,7 +262,7 @@ func (f *cidFile) write(id string) error {
 
 func (f *cidFile) close() {
 	if f.path != "" && !f.written {
-		_ = os.Remove(f.path) // nothing depends on it
+		_ = os.Remove(f.path) // best effort
 	}
 }
 

@@ -40,7 +40,7 @@ func newExecCommand(c *console.Console) *cobra.Command {
 	}
 
 	fs := cmd.Flags()
-	fs.SetInterspersed(false) // what follows the container is the command's
+	fs.SetInterspersed(false) // flags after the container belong to the command
 	fs.BoolVarP(&o.interactive, "interactive", "i", false, "Keep STDIN open even if not attached")
 	fs.BoolVarP(&o.tty, "tty", "t", false, "Allocate a pseudo-TTY")
 	fs.BoolVarP(&o.detach, "detach", "d", false, "Detached mode: run command in the background")
@@ -67,7 +67,7 @@ func runExec(ctx context.Context, cl execClient, c *console.Console, o *execOpti
 	}
 
 	if !o.detach {
-		// "No such container" is worth more than "not a terminal", so it comes first.
+		// Check this first: "No such container" is more useful than "not a terminal".
 		if _, err := cl.ContainerInspect(ctx, o.container, client.ContainerInspectOptions{}); err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (o *execOptions) request(c *console.Console) (client.ExecCreateOptions, err
 	return r, nil
 }
 
-// attach runs the command with its streams ours, and gives its exit code.
+// attach runs the command on this process's streams, and returns its exit code as an error.
 func (o *execOptions) attach(ctx context.Context, cl execClient, c *console.Console, id string,
 	request client.ExecCreateOptions) error {
 	conn, err := cl.ExecAttach(ctx, id, client.ExecAttachOptions{TTY: o.tty, ConsoleSize: request.ConsoleSize})

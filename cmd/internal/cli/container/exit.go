@@ -17,14 +17,14 @@ const (
 	exitNotFound     = 127 // no such command in the image
 )
 
-// startError gives a failed start its exit code, which the daemon's text (runc's own) tells.
+// startError adds the exit code for a failed start, derived from runc's error text.
 func startError(err error) error {
 	var coded *console.ExitError
 	if err == nil || errors.As(err, &coded) {
 		return err
 	}
 	if client.IsErrConnectionFailed(err) {
-		return console.Exit(exitDaemon, err) // its text speaks of the socket, not of the command
+		return console.Exit(exitDaemon, err) // "no such file" here is about the socket
 	}
 	return console.Exit(startCode(err.Error()), err)
 }

@@ -124,7 +124,7 @@ type pruneClient interface {
 	ContainerPrune(ctx context.Context, o client.ContainerPruneOptions) (client.ContainerPruneResult, error)
 }
 
-// Prune removes stopped containers, lists them on out and gives the bytes that came free.
+// Prune removes stopped containers, lists them on out and returns the bytes reclaimed.
 func Prune(ctx context.Context, cl pruneClient, out io.Writer, f client.Filters) (uint64, error) {
 	res, err := cl.ContainerPrune(ctx, client.ContainerPruneOptions{Filters: f})
 	if err != nil {

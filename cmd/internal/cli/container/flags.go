@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// createFlags are all the flags of run and create that end up in the container's Config, HostConfig and endpoints.
-// They are grouped as the daemon's structures are; what the daemon cannot do it refuses by name.
+// createFlags are the flags of run and create that set the container's Config, HostConfig and endpoints. The CLI
+// accepts all of docker's flags; the daemon refuses those that it does not support.
 type createFlags struct {
 	process  processFlags
 	security securityFlags
@@ -34,7 +34,7 @@ func newCreateFlags(fs *pflag.FlagSet) *createFlags {
 	return f
 }
 
-// processFlags say what runs, with which streams and surroundings.
+// processFlags configure the process, its streams and its environment.
 type processFlags struct {
 	attach, env, envFile, labels, labelFile, groups opts.ListOpts
 	interactive, tty                                bool
@@ -68,7 +68,7 @@ func (f *processFlags) add(fs *pflag.FlagSet) {
 	fs.Var(&f.umask, "umask", "Set umask for the container")
 }
 
-// securityFlags say what the process may do and which namespaces it shares.
+// securityFlags configure privileges and shared namespaces.
 type securityFlags struct {
 	capAdd, capDrop, securityOpt                  opts.ListOpts
 	privileged, readOnly                          bool
@@ -96,7 +96,7 @@ func (f *securityFlags) add(fs *pflag.FlagSet) {
 	fs.Var(f.sysctls, "sysctl", "Sysctl options")
 }
 
-// storageFlags say what is mounted, and where the output goes.
+// storageFlags configure mounts and logging.
 type storageFlags struct {
 	volumes, volumesFrom, tmpfs, storageOpt, logOpt opts.ListOpts
 	mounts                                          opts.MountOpt
@@ -138,7 +138,7 @@ func (f *healthFlags) add(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.none, "no-healthcheck", false, "Disable any container-specified HEALTHCHECK")
 }
 
-// lifetimeFlags say how the container ends and what happens then.
+// lifetimeFlags configure stopping, restarting and removal.
 type lifetimeFlags struct {
 	restart, stopSignal, cidFile string
 	stopTimeout                  int

@@ -65,7 +65,7 @@ func (f *limitFlags) addIO(fs *pflag.FlagSet) {
 	fs.Var(&f.writeIOps, "device-write-iops", "Limit write rate (IO per second) to a device")
 }
 
-// apply sets pointers only for flags that were given: an absent limit and a limit of zero are different wishes.
+// apply sets pointers only for flags that were given, because an absent limit differs from zero.
 func (f *limitFlags) apply(fs *pflag.FlagSet, h *container.HostConfig) error {
 	r := &h.Resources
 	if fs.Changed("memory-swappiness") {

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// networkFlags say which networks the container joins, as whom, and which of its ports are published.
+// networkFlags configure networks, addresses, names and published ports.
 type networkFlags struct {
 	networks                          opts.NetworkOpt
 	aliases, links, linkLocal         opts.ListOpts
@@ -53,11 +53,11 @@ func (f *networkFlags) add(fs *pflag.FlagSet) {
 	fs.Var(&f.dnsOptions, "dns-opt", "Set DNS options")
 
 	for _, old := range []string{"net", "net-alias", "dns-opt"} {
-		_ = fs.MarkHidden(old) // errs only for a flag that does not exist
+		_ = fs.MarkHidden(old) // fails only for an unknown flag
 	}
 }
 
-// applyPorts expands -p and --expose (ranges, addresses, protocols) into single ports, and sets the names.
+// applyPorts expands -p and --expose into single ports, and sets the network mode, links and DNS options.
 func (f *networkFlags) applyPorts(c *container.Config, h *container.HostConfig) error {
 	specs := make([]string, 0, f.publish.Len())
 	for _, p := range f.publish.GetSlice() {
@@ -102,7 +102,7 @@ func (f *networkFlags) applyPorts(c *container.Config, h *container.HostConfig) 
 	return nil
 }
 
-// portBindings is docker's older type in the API's newer one.
+// portBindings converts go-connections' type to the API's.
 func portBindings(in []nat.PortBinding) ([]network.PortBinding, error) {
 	out := make([]network.PortBinding, 0, len(in))
 	for _, b := range in {
@@ -135,8 +135,7 @@ func shortPort(p string) (string, error) {
 	return given["published"] + ":" + given["target"] + "/" + given["protocol"], nil
 }
 
-// endpoints gives every --network its settings. The flags that name no network (--ip, --network-alias …) are the
-// first one's, as before docker knew several.
+// endpoints returns the settings of each --network. Flags that name no network, such as --ip, apply to the first.
 func (f *networkFlags) endpoints() (map[string]*network.EndpointSettings, error) {
 	wanted := f.networks.Value()
 	if len(wanted) == 0 {
@@ -162,7 +161,7 @@ func (f *networkFlags) endpoints() (map[string]*network.EndpointSettings, error)
 
 		out[n.Target] = ep
 		if len(f.networks.Value()) == 1 && reflect.ValueOf(*ep).IsZero() {
-			delete(out, n.Target) // nothing to say beyond NetworkMode, which names it: docker's wire form
+			delete(out, n.Target) // like docker, send only NetworkMode
 		}
 
 		defined := container.NetworkMode(n.Target).IsUserDefined()
@@ -175,7 +174,7 @@ func (f *networkFlags) endpoints() (map[string]*network.EndpointSettings, error)
 	return out, nil
 }
 
-// mergeInto adds the flags without a network to n, and refuses the same thing said twice.
+// mergeInto adds the flags that name no network to n. It rejects settings that n already has.
 func (f *networkFlags) mergeInto(n *opts.NetworkAttachmentOpts) error {
 	ip, _ := netip.AddrFromSlice(f.ip)
 	ip6, _ := netip.AddrFromSlice(f.ip6)
@@ -196,7 +195,7 @@ func (f *networkFlags) mergeInto(n *opts.NetworkAttachmentOpts) error {
 	}
 
 	n.Aliases = append(n.Aliases, f.aliases.GetSlice()...)
-	// On the default bridge a link is HostConfig's old kind, with environment variables; elsewhere an alias.
+	// On the default bridge, links are the legacy kind in HostConfig. Elsewhere they are aliases.
 	if container.NetworkMode(n.Target).IsUserDefined() {
 		n.Links = append(n.Links, f.links.GetSlice()...)
 	}
@@ -215,7 +214,7 @@ func (f *networkFlags) mergeInto(n *opts.NetworkAttachmentOpts) error {
 	return nil
 }
 
-// endpoint refuses names on networks without a resolver, where the daemon would have nobody to tell them to.
+// endpoint converts one --network. It rejects aliases and links on predefined networks, which have no resolver.
 func endpoint(n opts.NetworkAttachmentOpts) (*network.EndpointSettings, error) {
 	if strings.TrimSpace(n.Target) == "" {
 		return nil, errors.New("no name set for network")
@@ -232,7 +231,7 @@ func endpoint(n opts.NetworkAttachmentOpts) (*network.EndpointSettings, error) {
 
 	ep := &network.EndpointSettings{Links: n.Links, DriverOpts: n.DriverOpts, GwPriority: n.GwPriority}
 	if len(n.Aliases) > 0 {
-		ep.Aliases = n.Aliases // docker's parser gives an empty list where there is none
+		ep.Aliases = n.Aliases // docker's parser returns an empty list instead of nil
 	}
 
 	if n.IPv4Address.IsValid() || n.IPv6Address.IsValid() || len(n.LinkLocalIPs) > 0 {

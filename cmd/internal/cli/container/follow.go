@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/stream"
 )
 
-// followClient is what following a container from before its start to its end needs of the daemon.
+// followClient is what follow needs of the daemon.
 type followClient interface {
 	ContainerAttach(ctx context.Context, id string, o client.ContainerAttachOptions) (client.ContainerAttachResult, error)
 	ContainerWait(ctx context.Context, id string, o client.ContainerWaitOptions) client.ContainerWaitResult
@@ -28,21 +28,21 @@ type follow struct {
 	id                         string
 	tty, stdin, stdout, stderr bool
 	detachKeys                 string
-	signals                    bool // pass ours on
+	signals                    bool // forward signals to the container
 	removed                    bool // wait for its removal, not only its end (--rm)
 }
 
-// errNotStarted wraps what kept the container from starting.
+// errNotStarted wraps the error that kept the container from starting.
 type errNotStarted struct{ error }
 
 func (e errNotStarted) Unwrap() error { return e.error }
 
-// run returns errNotStarted for what happened before the container ran, an ExitError with its code after, nil for
-// code 0 and for a user who detached.
+// run returns errNotStarted if the container never ran, and an ExitError for a non-zero exit code. It returns nil for
+// code 0 or if the user detached.
 func (f follow) run(ctx context.Context, cl followClient, c *console.Console) error {
 	if f.signals {
 		defer f.forward(ctx, cl)()
-		ctx = context.WithoutCancel(ctx) // the signal is the container's to act upon
+		ctx = context.WithoutCancel(ctx) // a signal goes to the container and must not end the command
 	}
 	streamCtx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -58,7 +58,7 @@ func (f follow) run(ctx context.Context, cl followClient, c *console.Console) er
 	exited := f.wait(ctx, cl)
 	if _, err := cl.ContainerStart(ctx, f.id, client.ContainerStartOptions{}); err != nil {
 		stop()
-		<-streamed // the terminal is itself again before anything is printed
+		<-streamed // restore the terminal before printing
 		return errNotStarted{err}
 	}
 	if f.tty {
@@ -67,7 +67,7 @@ func (f follow) run(ctx context.Context, cl followClient, c *console.Console) er
 	return f.end(stop, streamed, exited)
 }
 
-// end waits for both the stream's and the container's end: output still in flight is shown, and the code is returned.
+// end waits for both the stream and the container, so that no output is lost, and returns the exit status.
 func (f follow) end(stop func(), streamed <-chan error, exited <-chan error) error {
 	select {
 	case err := <-streamed:
@@ -101,7 +101,7 @@ func (f follow) session(c *console.Console, conn client.HijackedResponse) *strea
 	return s
 }
 
-// wait registers at the daemon before it returns; the channel gets one value: nil for code 0, else an ExitError.
+// wait registers with the daemon before it returns. The channel receives nil for code 0, or an ExitError.
 func (f follow) wait(ctx context.Context, cl followClient) <-chan error {
 	condition := container.WaitConditionNextExit
 	if f.removed {
@@ -113,7 +113,7 @@ func (f follow) wait(ctx context.Context, cl followClient) <-chan error {
 	return out
 }
 
-// exitStatus turns a failed wait into the daemon's code: it must not look like the container's own success.
+// exitStatus returns the container's exit code as an error. A failed wait yields exitDaemon, never success.
 func exitStatus(w client.ContainerWaitResult) error {
 	select {
 	case r := <-w.Result:
@@ -140,7 +140,7 @@ func (f follow) resizer(cl followClient) func(context.Context, uint, uint) error
 	}
 }
 
-// checkTTY refuses a terminal for the container when our own input is none: keys could never reach it as typed.
+// checkTTY rejects an interactive TTY if standard input is not a terminal.
 func checkTTY(in *streams.In, stdin, tty bool) error {
 	if tty && stdin && !in.IsTerminal() {
 		return errors.New("cannot attach stdin to a TTY-enabled container because stdin is not a terminal: leave out -t")

@@ -14,15 +14,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// endOptions are stop's and restart's.
-type endOptions struct {
+// stopOptions are the flags of stop and restart.
+type stopOptions struct {
 	signal     string
 	seconds    int
 	oldSeconds int
 }
 
-// add returns a function that gives the wait in seconds, nil when no flag said one: then it is the container's own.
-func (o *endOptions) add(cmd *cobra.Command) func() (*int, error) {
+// add registers the flags. The returned function yields the timeout in seconds, or nil for the container's default.
+func (o *stopOptions) add(cmd *cobra.Command) func() (*int, error) {
 	fs := cmd.Flags()
 	fs.StringVarP(&o.signal, "signal", "s", "", "Signal to send to the container")
 	fs.IntVarP(&o.seconds, "timeout", "t", 0, "Seconds to wait before killing the container")
@@ -42,9 +42,9 @@ func (o *endOptions) add(cmd *cobra.Command) func() (*int, error) {
 	}
 }
 
-// newStopCommand sends no timeout unless told: the container's own (run --stop-timeout) is the daemon's to know.
+// newStopCommand returns minictl stop. Without a timeout flag, the daemon uses the container's --stop-timeout.
 func newStopCommand(c *console.Console) *cobra.Command {
-	var o endOptions
+	var o stopOptions
 	cmd := each("stop [OPTIONS] CONTAINER [CONTAINER...]", "Stop one or more running containers",
 		"  minictl stop web1\n  minictl stop -t 30 db", complete.Containers(c, false))
 	seconds := o.add(cmd)
@@ -62,7 +62,7 @@ func newStopCommand(c *console.Console) *cobra.Command {
 }
 
 func newRestartCommand(c *console.Console) *cobra.Command {
-	var o endOptions
+	var o stopOptions
 	cmd := each("restart [OPTIONS] CONTAINER [CONTAINER...]", "Restart one or more containers",
 		"  minictl restart web1", complete.Containers(c, true))
 	seconds := o.add(cmd)
@@ -93,7 +93,7 @@ func newKillCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// newRemoveCommand makes rm -f of what is not there a success: clean-up scripts run twice.
+// newRemoveCommand returns minictl rm. With -f a missing container is not an error, so cleanup scripts can run twice.
 func newRemoveCommand(c *console.Console) *cobra.Command {
 	var o client.ContainerRemoveOptions
 	cmd := each("rm [OPTIONS] CONTAINER [CONTAINER...]", "Remove one or more containers",
@@ -147,7 +147,7 @@ type waitClient interface {
 	ContainerWait(ctx context.Context, id string, o client.ContainerWaitOptions) client.ContainerWaitResult
 }
 
-// runWait goes on after a failure, so that every line of the output has its container until the first error.
+// runWait prints each container's exit code. It continues after a failure and returns all errors.
 func runWait(ctx context.Context, cl waitClient, c *console.Console, refs []string) error {
 	var errs []error
 	for _, ref := range refs {
@@ -174,7 +174,7 @@ func waitOne(ctx context.Context, cl waitClient, ref string) (int64, error) {
 	}
 }
 
-// each is a command that takes one or more containers.
+// each returns a command that takes one or more containers.
 func each(use, short, example string, names complete.Func) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Example: example,

@@ -42,7 +42,7 @@ func newUnpauseCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// newTopCommand takes ps's options after the container as they are, with or without a dash.
+// newTopCommand returns minictl top. It passes arguments after the container to ps unchanged.
 func newTopCommand(c *console.Console) *cobra.Command {
 	cmd := each("top CONTAINER [ps OPTIONS]", "Display the running processes of a container",
 		"  minictl top web1\n  minictl top web1 -o pid,rss,cmd", complete.First(1, complete.Containers(c, false)))
@@ -57,7 +57,7 @@ func newTopCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// writeTop has docker's columns.
+// writeTop prints the processes in docker's layout.
 func writeTop(out io.Writer, res client.ContainerTopResult) error {
 	w := tabwriter.NewWriter(out, 20, 1, 3, ' ', 0)
 	for _, row := range append([][]string{res.Titles}, res.Processes...) {
@@ -66,7 +66,7 @@ func writeTop(out io.Writer, res client.ContainerTopResult) error {
 	return w.Flush()
 }
 
-// updateFlags are those of the limits that can change while a container runs.
+// updateFlags are the settings that can change while a container runs.
 type updateFlags struct {
 	limits  limitFlags
 	restart string
@@ -84,7 +84,7 @@ func (f *updateFlags) add(fs *pflag.FlagSet) {
 	fs.StringVar(&f.restart, "restart", "", "Restart policy to apply when a container exits")
 }
 
-func (f *updateFlags) wish(fs *pflag.FlagSet) (client.ContainerUpdateOptions, error) {
+func (f *updateFlags) request(fs *pflag.FlagSet) (client.ContainerUpdateOptions, error) {
 	var (
 		h      container.HostConfig
 		policy container.RestartPolicy
@@ -113,7 +113,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	f.add(cmd.Flags())
 
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		o, err := f.wish(cmd.Flags())
+		o, err := f.request(cmd.Flags())
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// inspectClient is what commands need that look at one container.
+// inspectClient inspects one container.
 type inspectClient interface {
 	ContainerInspect(ctx context.Context, id string, o client.ContainerInspectOptions) (client.ContainerInspectResult, error)
 }
@@ -74,7 +74,7 @@ type logsClient interface {
 	ContainerLogs(ctx context.Context, id string, o client.ContainerLogsOptions) (client.ContainerLogsResult, error)
 }
 
-// runLogs looks at the container first: only its configuration tells whether the log is one stream or two.
+// runLogs inspects the container first, to learn whether its log is raw or multiplexed.
 func runLogs(ctx context.Context, cl logsClient, out, errs io.Writer, ref string, o client.ContainerLogsOptions) error {
 	res, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{})
 	if err != nil {
@@ -130,7 +130,7 @@ func runPort(ctx context.Context, cl inspectClient, out io.Writer, ref, port str
 	return err
 }
 
-// portLines gives "80/tcp -> 0.0.0.0:8080" for all ports, or only the right side for the one asked for.
+// portLines returns lines such as "80/tcp -> 0.0.0.0:8080". If port is set, it returns only that port's host addresses.
 func portLines(ports network.PortMap, ref, port string) ([]string, error) {
 	var lines []string
 	if port != "" {

@@ -61,8 +61,9 @@ func newPsCommand(c *console.Console) *cobra.Command {
 				return err
 			}
 
-			// None of those that run is this host's. An older daemon does not know.
-			if all, err := clusterapi.New(cl).Containers(cmd.Context()); err == nil && slices.ContainsFunc(all, func(b api.ClusterContainer) bool { return b.State == "running" }) {
+			// Nothing runs on this host, so point to the others. Errors are ignored: an older daemon lacks the route.
+			running := func(ctr api.ClusterContainer) bool { return ctr.State == "running" }
+			if all, err := clusterapi.New(cl).Containers(cmd.Context()); err == nil && slices.ContainsFunc(all, running) {
 				fmt.Fprintln(c.Err, "Other hosts run containers: minictl cluster ps")
 			}
 			return nil
@@ -86,8 +87,7 @@ type listClient interface {
 	ContainerList(ctx context.Context, o client.ContainerListOptions) (client.ContainerListResult, error)
 }
 
-// runPs leaves filtering to the daemon and layout to docker's own formatter, so that columns and template fields are
-// exactly docker's. It tells how many there are.
+// runPs prints the containers with docker's own formatter, and returns their number.
 func runPs(ctx context.Context, cl listClient, out io.Writer, o psOptions) (found int, err error) {
 	if o.latest && o.last == -1 {
 		o.last = 1
@@ -98,7 +98,7 @@ func runPs(ctx context.Context, cl listClient, out io.Writer, o psOptions) (foun
 		return 0, err
 	}
 
-	// Sizes are costly: asked for only when shown.
+	// Sizes are expensive, so request them only if they are shown.
 	if usesSize && !o.quiet && !o.sizeGiven {
 		o.size = true
 	}
@@ -119,7 +119,7 @@ func runPs(ctx context.Context, cl listClient, out io.Writer, o psOptions) (foun
 	}, res.Items)
 }
 
-// checkPsFormat runs the template on nothing, which finds a mistake even when there is no container to list.
+// checkPsFormat runs the template on an empty row, to report mistakes even if there are no containers.
 func checkPsFormat(format string) (usesSize bool, err error) {
 	if format == "" {
 		return false, nil

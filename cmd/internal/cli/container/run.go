@@ -61,15 +61,15 @@ type runClient interface {
 	ContainerRemove(ctx context.Context, id string, o client.ContainerRemoveOptions) (client.ContainerRemoveResult, error)
 }
 
-// runRun is create, attach, wait, start. When it fails before the container runs it removes it again: a second try with
-// the same name must not fail for another reason.
+// runRun creates, attaches, waits and starts. If the container never runs it is removed, so that a retry can reuse the
+// name.
 func runRun(ctx context.Context, cl runClient, c *console.Console, fs *pflag.FlagSet, o *runOptions) error {
 	s, err := o.spec(c, fs)
 	if err != nil {
 		return console.Exit(exitDaemon, err)
 	}
 
-	if err := o.shapeStreams(c, s); err != nil {
+	if err := o.configureStreams(c, s); err != nil {
 		return console.Exit(exitDaemon, err)
 	}
 
@@ -97,8 +97,8 @@ func runRun(ctx context.Context, cl runClient, c *console.Console, fs *pflag.Fla
 	return err
 }
 
-// shapeStreams settles what is attached, before anything exists that would have to be removed again.
-func (o *runOptions) shapeStreams(c *console.Console, s *spec) error {
+// configureStreams decides which streams are attached. It runs before create, so that an error leaves nothing behind.
+func (o *runOptions) configureStreams(c *console.Console, s *spec) error {
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (o *runOptions) follow(id string, c *console.Console, s *spec) follow {
 	}
 }
 
-// detachKeys gives the flag's, else those of docker's configuration file.
+// detachKeys returns flag if it is set, or else the keys from docker's configuration file.
 func detachKeys(c *console.Console, flag string) string {
 	if flag != "" {
 		return flag
@@ -133,8 +133,7 @@ func detachKeys(c *console.Console, flag string) string {
 	return c.Config().DetachKeys
 }
 
-// discard removes a container that was created and never ran: run either runs or leaves nothing. It works on even
-// when the reason was the user's interrupt.
+// discard removes a container that never ran. It ignores the cancellation of ctx, so it also works after an interrupt.
 func discard(ctx context.Context, cl runClient, id string, s *spec) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()

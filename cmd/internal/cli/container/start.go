@@ -38,13 +38,13 @@ func newStartCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// inspectFollowClient is what following a container that is there already needs.
+// inspectFollowClient is what following an existing container needs.
 type inspectFollowClient interface {
 	followClient
 	ContainerInspect(ctx context.Context, id string, o client.ContainerInspectOptions) (client.ContainerInspectResult, error)
 }
 
-// runStart without flags starts many and waits for none; attached it is the second half of run, for one.
+// runStart starts containers without waiting. With -a or -i it follows a single container, as run does.
 func runStart(ctx context.Context, cl inspectFollowClient, c *console.Console, o startOptions, refs []string) error {
 	if !o.attach && !o.interactive {
 		return c.EachError(refs, "start containers", func(ref string) error {

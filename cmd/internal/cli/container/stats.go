@@ -19,8 +19,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// statsPace is how often the table is drawn anew, and the list of containers asked for.
-const statsPace = 500 * time.Millisecond
+// statsInterval is how often the table and the list of containers are refreshed.
+const statsInterval = 500 * time.Millisecond
 
 type statsOptions struct {
 	all, once, noTrunc bool
@@ -62,7 +62,7 @@ type statsClient interface {
 
 func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string, o statsOptions) error {
 	b := &board{cl: cl, stream: !o.once, rows: map[string]container.StatsResponse{}}
-	for _, ref := range refs { // a wrong name is said before anything is drawn
+	for _, ref := range refs { // report a wrong name before drawing
 		if _, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{}); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string,
 		return b.draw(out, o)
 	}
 
-	tick := time.NewTicker(statsPace)
+	tick := time.NewTicker(statsInterval)
 	defer tick.Stop()
 
 	for {
@@ -95,7 +95,7 @@ func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string,
 			return err
 		}
 
-		// Home, the frame with each line's rest cleared, then everything below it: no flicker.
+		// Overwrite the screen line by line instead of clearing it, to avoid flicker.
 		if _, err := fmt.Fprintf(out, "\x1b[H%s\x1b[J", bytes.ReplaceAll(frame.Bytes(), []byte("\n"), []byte("\x1b[K\n"))); err != nil {
 			return err
 		}
@@ -105,18 +105,18 @@ func runStats(ctx context.Context, cl statsClient, out io.Writer, refs []string,
 	}
 }
 
-// board is what is known of the containers on show.
+// board holds the latest sample of each displayed container.
 type board struct {
 	cl        statsClient
 	stream    bool
 	followers sync.WaitGroup
 
 	mu    sync.Mutex
-	order []string // names or IDs, as they are asked for
+	order []string // names or IDs, in display order
 	rows  map[string]container.StatsResponse
 }
 
-// follow begins to read the statistics of what is new and forgets what is gone. Names that were given stay.
+// follow starts reading statistics for new containers and drops those that are gone. Containers in refs always stay.
 func (b *board) follow(ctx context.Context, refs []string, all bool) error {
 	want := refs
 	if len(refs) == 0 {
@@ -151,7 +151,7 @@ func (b *board) follow(ctx context.Context, refs []string, all bool) error {
 	return nil
 }
 
-// read takes samples until the daemon or ctx ends them.
+// read stores samples until the stream or ctx ends.
 func (b *board) read(ctx context.Context, ref string) {
 	res, err := b.cl.ContainerStats(ctx, ref, client.ContainerStatsOptions{Stream: b.stream, IncludePreviousSample: !b.stream})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // statsTable has docker's columns.
 const statsTable = "table {{.ID}}\t{{.Name}}\t{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}\t{{.NetIO}}\t{{.BlockIO}}\t{{.PIDs}}"
 
-// unknown is shown for what is not known (yet), as docker does.
+// unknown is docker's placeholder for a missing value.
 const unknown = "--"
 
 func statsHeader() *statsRow {
@@ -33,10 +33,10 @@ type statsRow struct {
 // MarshalJSON serves --format json.
 func (r *statsRow) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 
-// Container is what the user called it.
+// Container returns the name or ID that the user gave.
 func (r *statsRow) Container() string { return r.ref }
 
-// Name is its name.
+// Name returns the container's name.
 func (r *statsRow) Name() string {
 	if r.s.Name == "" {
 		return unknown
@@ -44,7 +44,7 @@ func (r *statsRow) Name() string {
 	return strings.TrimPrefix(r.s.Name, "/")
 }
 
-// ID is its ID, short unless told otherwise.
+// ID returns the container's ID, truncated unless --no-trunc is set.
 func (r *statsRow) ID() string {
 	if r.trunc {
 		return formatter.TruncateID(r.s.ID)
@@ -52,7 +52,7 @@ func (r *statsRow) ID() string {
 	return r.s.ID
 }
 
-// CPUPerc is the share of one processor that it used since the sample before: 200% are two whole ones.
+// CPUPerc returns the CPU usage since the previous sample, where 100% is one processor.
 func (r *statsRow) CPUPerc() string {
 	now, before := r.s.CPUStats, r.s.PreCPUStats
 	machine := float64(now.SystemUsage) - float64(before.SystemUsage)
@@ -63,7 +63,7 @@ func (r *statsRow) CPUPerc() string {
 	return percent(own / machine * float64(now.OnlineCPUs) * 100)
 }
 
-// memory leaves out cached files that the kernel would drop at once, which v1 and v2 name differently.
+// memory returns the usage without inactive file cache, which cgroup v1 and v2 name differently.
 func (r *statsRow) memory() float64 {
 	m := r.s.MemoryStats
 	idle, v1 := m.Stats["total_inactive_file"]
@@ -81,7 +81,7 @@ func (r *statsRow) MemUsage() string {
 	return units.BytesSize(r.memory()) + " / " + units.BytesSize(float64(r.s.MemoryStats.Limit))
 }
 
-// MemPerc is the former's share of the latter.
+// MemPerc returns the memory usage as a percentage of the limit.
 func (r *statsRow) MemPerc() string {
 	if r.s.MemoryStats.Limit == 0 {
 		return percent(0)

@@ -1,4 +1,4 @@
-// Package contexts has the commands about contexts: named daemons, kept where docker keeps its own.
+// Package contexts implements minictl context. Contexts are named daemons, kept in docker's context store.
 package contexts
 
 import (
@@ -18,12 +18,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
 )
 
-// NewCommand gives minictl context.
+// NewCommand returns the minictl context command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "context COMMAND", Short: "Manage contexts: named daemons on this and other machines",
-		Long: "Manage contexts: named daemons on this and other machines. They are docker's own: what \"docker context create\"\n" +
-			"made is found here and the other way round. Which one is used by default is each program's own choice.",
+		Long: "Manage contexts: named daemons on this and other machines. Contexts are shared with the docker CLI, but each\n" +
+			"program selects its current context separately.",
 		Example: "  minictl context create lab --docker host=ssh://root@host1\n  minictl context use lab",
 	}
 	cmd.AddCommand(newCreateCommand(c), newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newShowCommand(c), newUseCommand(c),
@@ -31,7 +31,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// names completes with the contexts there are.
+// names completes context names.
 func names(withDefault bool) complete.Func {
 	return func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		found, err := store.Names(dial.Contexts())
@@ -80,7 +80,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// list shows a context that cannot be read as well, with what is wrong: it is one to be removed.
+// list returns all contexts. It includes broken ones with their error, so that the user can remove them.
 func list(c *console.Console) ([]*formatter.ClientContext, error) {
 	metas, err := dial.Contexts().List()
 	if err != nil {
@@ -153,7 +153,7 @@ func newUseCommand(c *console.Console) *cobra.Command {
 			fmt.Fprintf(c.Err, "Current context is now %q\n", args[0])
 			for _, env := range []string{dial.HostEnv, dial.ContextEnv} {
 				if os.Getenv(env) != "" {
-					c.Warn([]string{fmt.Sprintf("%s is set and goes before it", env)})
+					c.Warn([]string{fmt.Sprintf("%s is set and takes precedence", env)})
 				}
 			}
 			return nil
@@ -180,7 +180,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// remove leaves no choice of a context that is not there behind.
+// remove deletes a context. If it is the current one, the default context becomes current.
 func remove(c *console.Console, name string, force bool) error {
 	if name == dial.DefaultContext {
 		return errors.New(`context "default" cannot be removed`)

@@ -54,7 +54,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 
 func runCreate(c *console.Console, name string, o createOptions) error {
 	s := dial.Contexts()
-	if err := free(s, name); err != nil {
+	if err := checkNewName(s, name); err != nil {
 		return err
 	}
 
@@ -83,8 +83,8 @@ func runCreate(c *console.Console, name string, o createOptions) error {
 	return s.ResetEndpointTLSMaterial(name, docker.DockerEndpoint, ep.TLSData.ToStoreTLSData())
 }
 
-// free refuses a name that is none, or that a context has.
-func free(s *store.ContextStore, name string) error {
+// checkNewName rejects a name that is invalid or in use.
+func checkNewName(s *store.ContextStore, name string) error {
 	if err := store.ValidateContextName(name); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func free(s *store.ContextStore, name string) error {
 	return err
 }
 
-// find is where the endpoint comes from: what --docker says, the context of --from, or else the one in force.
+// find returns the endpoint from --docker, from the context named by --from, or else from the current context.
 func (o *createOptions) find(c *console.Console, s *store.ContextStore) (docker.Endpoint, error) {
 	from := o.from
 	if from == "" && len(o.endpoint) == 0 {

@@ -11,26 +11,26 @@ import (
 	"github.com/docker/cli/cli/context/store"
 )
 
-// DefaultContext is the name for no context: what the flags, the environment and this machine's socket say.
+// DefaultContext names the implicit context, which uses the flags, the environment or the local socket.
 const DefaultContext = "default"
 
-// Our part of docker's configuration file, where docker leaves room for other programs: which context is ours. Docker's
-// own currentContext means the engine docker is to talk to.
+// minictl stores its current context in the plugins section of docker's configuration file. Docker's own currentContext
+// selects docker's engine, and is left alone.
 const (
 	plugin        = "minictl"
 	currentOption = "context"
 )
 
-// Meta is what a context says about itself: docker's Description, and whatever else is kept there.
+// Meta is a context's metadata: docker's Description and any other keys.
 type Meta = map[string]any
 
-// Contexts is docker's own context store, so that what either program makes the other finds.
+// Contexts returns docker's context store, which both programs share.
 func Contexts() *store.ContextStore {
 	return store.New(config.ContextStoreDir(), store.NewConfig(func() any { return &Meta{} },
 		store.EndpointTypeGetter(docker.DockerEndpoint, func() any { return &docker.EndpointMeta{} })))
 }
 
-// ContextName is the context in force.
+// ContextName returns the name of the current context.
 func (o *Options) ContextName(cfg *configfile.ConfigFile) string {
 	switch {
 	case o.Host != "":
@@ -75,15 +75,15 @@ func fromContext(name string) (Target, error) {
 	}
 
 	ep.Host = cmp.Or(ep.Host, DefaultHost)
-	t, err := to(ep)
+	t, err := newTarget(ep)
 	if err != nil {
 		return t, fmt.Errorf("context %q: %w", name, err)
 	}
 	return t, nil
 }
 
-// CheckEndpoint refuses an endpoint that no client can be made for.
+// CheckEndpoint returns an error if no client can be created for ep.
 func CheckEndpoint(ep docker.Endpoint) error {
-	_, err := to(ep)
+	_, err := newTarget(ep)
 	return err
 }

@@ -1,5 +1,5 @@
-// Package dial finds the daemon that a command line means and how it is reached: by flags, environment or one of
-// docker's contexts, over a socket, TCP, TLS or ssh.
+// Package dial selects the daemon, from flags, environment or a docker context, and connects over a unix socket, TCP,
+// TLS or ssh.
 package dial
 
 import (
@@ -22,20 +22,20 @@ import (
 	"github.com/minictl/minictl/textfile"
 )
 
-// DefaultHost is where the daemon listens when nothing says otherwise.
+// DefaultHost is the daemon's default address.
 const DefaultHost = "unix:///run/minictl/minictl.sock"
 
-// Environment variables. DOCKER_HOST and DOCKER_CONTEXT are not read: on a machine that has docker as well they mean the
-// other engine. Docker's DOCKER_TLS_VERIFY and DOCKER_CERT_PATH are, for they only say how, never whom.
+// Environment variables. DOCKER_HOST and DOCKER_CONTEXT are ignored, because they select docker's engine.
+// DOCKER_TLS_VERIFY and DOCKER_CERT_PATH are honoured, because they only configure the connection.
 const (
 	HostEnv    = "MINICTL_HOST"
 	ContextEnv = "MINICTL_CONTEXT"
 )
 
-// Options are the flags that say where the daemon is.
+// Options are the flags that select the daemon.
 type Options struct {
 	Host, Context string
-	ConfigDir     string // docker's configuration folder
+	ConfigDir     string // docker's configuration directory
 	tls, verify   bool
 	ca, cert, key string
 	flags         *pflag.FlagSet
@@ -56,14 +56,14 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.key, "tlskey", filepath.Join(certs, "key.pem"), "Path to TLS key file")
 }
 
-// Target is a daemon and the way to it.
+// Target is a daemon's address and the client options that reach it.
 type Target struct {
 	Host string       // as the user gave it, for messages
 	Opts []client.Opt // for the client
 }
 
-// Resolve finds the daemon. The first of these that is given decides: --host, --context, MINICTL_HOST, MINICTL_CONTEXT,
-// the context chosen by "minictl context use", and last this machine's own socket.
+// Resolve selects the daemon. In order of precedence it uses --host, --context, MINICTL_HOST, MINICTL_CONTEXT, the
+// context from "minictl context use", and the local socket.
 func (o *Options) Resolve(cfg *configfile.ConfigFile) (Target, error) {
 	if o.Host != "" && o.Context != "" {
 		return Target{}, errors.New("conflicting options: cannot specify both --host and --context")
@@ -74,11 +74,11 @@ func (o *Options) Resolve(cfg *configfile.ConfigFile) (Target, error) {
 	return o.direct(o.DefaultHost())
 }
 
-// DefaultHost is where the default context leads.
+// DefaultHost returns the address of the default context.
 func (o *Options) DefaultHost() string { return cmp.Or(o.Host, os.Getenv(HostEnv), DefaultHost) }
 
-// direct leads to an address that was given without a context. TLS that only the environment wishes for is not for a
-// socket of this machine or ssh.
+// direct returns the target for an address given without a context. TLS settings from the environment apply only to
+// TCP.
 func (o *Options) direct(host string) (Target, error) {
 	ep := docker.Endpoint{EndpointMeta: docker.EndpointMeta{Host: host}}
 	isTCP := strings.HasPrefix(host, "tcp://")
@@ -92,7 +92,7 @@ func (o *Options) direct(host string) (Target, error) {
 		}
 		ep.TLSData, ep.SkipTLSVerify = data, !o.verify
 	}
-	return to(ep)
+	return newTarget(ep)
 }
 
 // wantsTLS is docker's rule: --tlsverify in any form asks for TLS, --tlsverify=false for TLS without verification.
@@ -100,7 +100,7 @@ func (o *Options) wantsTLS() bool { return o.tls || o.verify || o.changed("tlsve
 
 func (o *Options) changed(flag string) bool { return o.flags != nil && o.flags.Changed(flag) }
 
-// tlsData reads the three files. One in its default place may be missing, except for the CA when it is to verify with.
+// tlsData reads the CA, certificate and key. Files at default paths may be missing, except the CA with --tlsverify.
 func (o *Options) tlsData() (*clicontext.TLSData, error) {
 	given := func(flag, path string) string {
 		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) && !o.changed(flag) {
@@ -115,7 +115,7 @@ func (o *Options) tlsData() (*clicontext.TLSData, error) {
 	return TLSFiles(ca, given("tlscert", o.cert), given("tlskey", o.key))
 }
 
-// TLSFiles reads an authority, a certificate and its key, each if it is named; nil: none is.
+// TLSFiles reads a CA, a certificate and a key, skipping empty paths. It returns nil if all are empty.
 func TLSFiles(ca, cert, key string) (*clicontext.TLSData, error) {
 	var data clicontext.TLSData
 	for file, into := range map[string]*[]byte{ca: &data.CA, cert: &data.Cert, key: &data.Key} {
@@ -135,8 +135,8 @@ func TLSFiles(ca, cert, key string) (*clicontext.TLSData, error) {
 	return &data, nil
 }
 
-// to makes the client's options for an endpoint.
-func to(ep docker.Endpoint) (Target, error) {
+// newTarget returns the target for an endpoint.
+func newTarget(ep docker.Endpoint) (Target, error) {
 	t := Target{Host: ep.Host}
 	u, err := url.Parse(ep.Host)
 	if err != nil {

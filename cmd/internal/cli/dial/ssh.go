@@ -46,7 +46,7 @@ type halfCloser interface {
 	CloseWrite() error
 }
 
-// sshConn says why ssh has ended also when it did so before it was written to: only reading tells.
+// sshConn makes Write report why ssh exited. The underlying connection reports that only from Read.
 type sshConn struct{ halfCloser }
 
 func (c sshConn) Write(b []byte) (int, error) {
@@ -59,12 +59,11 @@ func (c sshConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// RemoteError is what ssh or the program on the other host said, in one line, out of the client's error for a connection
-// over ssh.
+// RemoteError extracts the stderr of ssh or of the remote minictl from a connection error, as one line.
 func RemoteError(err error) (string, bool) {
-	_, said, ok := strings.Cut(err.Error(), "stderr=")
+	_, stderr, ok := strings.Cut(err.Error(), "stderr=")
 	var lines []string
-	for line := range strings.Lines(said) {
+	for line := range strings.Lines(stderr) {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "minictl: "))
 		if line != "" && !slices.Contains(lines, line) {
 			lines = append(lines, line)

@@ -48,9 +48,10 @@ func newBuildCommand(c *console.Console) *cobra.Command {
 	}
 
 	cmd := &cobra.Command{
-		Use:                   "build [OPTIONS] PATH | URL | -",
-		Short:                 "Build an image from a Dockerfile",
-		Long:                  "Build an image from a Dockerfile. The daemon has a BuildKit do it: buildkitd must run on its host, or be named with\nminictl daemon --buildkit.",
+		Use:   "build [OPTIONS] PATH | URL | -",
+		Short: "Build an image from a Dockerfile",
+		Long: "Build an image from a Dockerfile. Building needs BuildKit: run buildkitd on the daemon's host, or give its address\n" +
+			"to minictl daemon --buildkit.",
 		Example:               "  minictl build -t site:1 .\n  minictl build -t site:1 -f deploy/Dockerfile --build-arg VERSION=1.2 .",
 		Args:                  console.Exactly(1),
 		DisableFlagsInUseLine: true,
@@ -100,7 +101,7 @@ func runBuild(ctx context.Context, cl buildClient, c *console.Console, where str
 		return err
 	}
 
-	if o.idFile != "" { // a stale one would be taken for this build's
+	if o.idFile != "" { // a stale file would look like this build's result
 		if err := os.Remove(o.idFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -129,7 +130,7 @@ func runBuild(ctx context.Context, cl buildClient, c *console.Console, where str
 	return os.WriteFile(o.idFile, []byte(id), 0o666)
 }
 
-// showBuild prints the daemon's lines and gives the image's ID, which a quiet build prints alone.
+// showBuild prints the build output and returns the image ID. A quiet build prints only the ID.
 func showBuild(in io.Reader, out io.Writer, quiet bool) (id string, err error) {
 	if quiet {
 		var text strings.Builder
@@ -150,7 +151,7 @@ func showBuild(in io.Reader, out io.Writer, quiet bool) (id string, err error) {
 	return id, err
 }
 
-// request is the flags as the API has them, with all credentials: only the Dockerfile knows which registries it needs.
+// request converts the flags. It includes all credentials, because the Dockerfile may use any registry.
 func (o buildOptions) request(c *console.Console) (client.ImageBuildOptions, error) {
 	cfg := c.Config()
 	req := client.ImageBuildOptions{
@@ -171,14 +172,15 @@ func (o buildOptions) request(c *console.Console) (client.ImageBuildOptions, err
 
 	for host, a := range c.AllCredentials() {
 		req.AuthConfigs[host] = registry.AuthConfig{
-			Username: a.Username, Password: a.Password, Auth: a.Auth, ServerAddress: a.ServerAddress, IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken,
+			Username: a.Username, Password: a.Password, Auth: a.Auth, ServerAddress: a.ServerAddress,
+			IdentityToken: a.IdentityToken, RegistryToken: a.RegistryToken,
 		}
 	}
 	return req, nil
 }
 
-// buildContext is what is sent: a folder without what its .dockerignore names, an archive, a repository. done removes what
-// it made, and is to be called after an error, too.
+// buildContext returns the context to upload, from a directory, an archive or a git repository. The caller must call
+// done to remove temporary files, even after an error.
 func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadCloser, dockerfile string, done func(), err error) {
 	done = func() {}
 	kind, err := dockerbuild.DetectContextType(where)
@@ -206,12 +208,12 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 		return nil, "", done, fmt.Errorf("unable to prepare context: %w", err)
 	}
 
-	var apart io.ReadCloser // a Dockerfile that is not in the context
+	var external io.ReadCloser // a Dockerfile that is not in the context
 	switch {
 	case o.file == "-":
-		apart = c.In
+		external = c.In
 	case in == nil && strings.HasPrefix(dockerfile, ".."+string(filepath.Separator)):
-		if apart, err = os.Open(o.file); err != nil {
+		if external, err = os.Open(o.file); err != nil {
 			return nil, "", done, err
 		}
 	}
@@ -222,8 +224,8 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 		}
 	}
 
-	if apart != nil {
-		if in, dockerfile, err = dockerbuild.AddDockerfileToBuildContext(apart, in); err != nil {
+	if external != nil {
+		if in, dockerfile, err = dockerbuild.AddDockerfileToBuildContext(external, in); err != nil {
 			return nil, "", done, err
 		}
 	}
@@ -233,7 +235,7 @@ func buildContext(c *console.Console, where string, o buildOptions) (in io.ReadC
 	return in, filepath.ToSlash(dockerfile), done, err
 }
 
-// pack makes a tar of a folder.
+// pack archives a directory, honouring its .dockerignore.
 func pack(dir, dockerfile string, fromStdin bool) (io.ReadCloser, error) {
 	text, err := textfile.Read(filepath.Join(dir, ".dockerignore"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

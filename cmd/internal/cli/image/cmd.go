@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// Commands gives the commands that stand at the top level, such as minictl pull.
+// Commands returns the top-level commands, such as minictl pull.
 func Commands(c *console.Console) []*cobra.Command {
 	ls := newListCommand(c)
 	ls.Use = "images [OPTIONS] [REPOSITORY[:TAG]]"
@@ -31,7 +31,7 @@ func Commands(c *console.Console) []*cobra.Command {
 	return append(shared(c), ls, rm)
 }
 
-// NewCommand gives minictl image.
+// NewCommand returns the minictl image command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "image COMMAND", Short: "Manage images", Example: "  minictl image ls"}
 	cmd.AddCommand(shared(c)...)
@@ -43,9 +43,13 @@ func NewCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// shared are spelled the same in both places. A command has one parent, so each place gets its own.
+// shared returns the commands that exist both at the top level and under image. A cobra command has one parent, so each
+// call creates new ones.
 func shared(c *console.Console) []*cobra.Command {
-	return []*cobra.Command{newPullCommand(c), newLoadCommand(c), newImportCommand(c), newTagCommand(c), newBuildCommand(c), newPushCommand(c), newSaveCommand(c), newHistoryCommand(c)}
+	return []*cobra.Command{
+		newPullCommand(c), newLoadCommand(c), newImportCommand(c), newTagCommand(c),
+		newBuildCommand(c), newPushCommand(c), newSaveCommand(c), newHistoryCommand(c),
+	}
 }
 
 func newLoadCommand(c *console.Console) *cobra.Command {
@@ -81,7 +85,7 @@ type loadClient interface {
 	ImageLoad(ctx context.Context, in io.Reader, o ...client.ImageLoadOption) (client.ImageLoadResult, error)
 }
 
-// runLoad refuses to wait for an archive that a user would have to type.
+// runLoad loads an archive from a file or from standard input, unless that is a terminal.
 func runLoad(ctx context.Context, cl loadClient, c *console.Console, input string, quiet bool, platform *ocispec.Platform) error {
 	var in io.Reader = c.In
 	if input != "" && input != "-" {
@@ -95,7 +99,7 @@ func runLoad(ctx context.Context, cl loadClient, c *console.Console, input strin
 		return errors.New("requested load from stdin, but stdin is a terminal: name the archive with -i FILE")
 	}
 
-	// Progress makes sense on a terminal only; what was loaded is said either way.
+	// Show progress only on a terminal. The loaded images are listed either way.
 	o := []client.ImageLoadOption{client.ImageLoadWithQuiet(quiet || !c.Out.IsTerminal())}
 	if platform != nil {
 		o = append(o, client.ImageLoadWithPlatforms(*platform))
@@ -163,7 +167,7 @@ func runImport(ctx context.Context, cl importClient, c *console.Console, from, r
 	}
 
 	if source.Source != nil {
-		source.Source = c.Watched(source.Source)
+		source.Source = c.WithProgress(source.Source)
 	}
 
 	res, err := cl.ImageImport(ctx, source, ref, o)
@@ -212,12 +216,12 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// inspectClient is what looking at one image needs of the daemon.
+// inspectClient inspects one image.
 type inspectClient interface {
 	ImageInspect(ctx context.Context, ref string, o ...client.ImageInspectOption) (client.ImageInspectResult, error)
 }
 
-// Getter finds an image for the inspect commands; platform nil is the daemon's own.
+// Getter finds an image for the inspect commands. A nil platform means the daemon's.
 func Getter(ctx context.Context, cl inspectClient, platform *ocispec.Platform) inspect.Getter {
 	return func(ref string) (any, []byte, error) {
 		var raw bytes.Buffer
@@ -264,7 +268,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// runRemove tries all images; with force a missing one is a note and not a failure.
+// runRemove tries all images. With force, a missing image is reported but is not a failure.
 func runRemove(ctx context.Context, cl removeClient, c *console.Console, refs []string, o client.ImageRemoveOptions) error {
 	var errs []error
 	for _, ref := range refs {

@@ -25,7 +25,7 @@ type Puller interface {
 	ImagePull(ctx context.Context, ref string, o client.ImagePullOptions) (client.ImagePullResponse, error)
 }
 
-// PullOptions say what is pulled and where its progress goes.
+// PullOptions configure Pull.
 type PullOptions struct {
 	Platform string // os[/arch[/variant]]; empty is the daemon's own
 	All      bool
@@ -56,7 +56,7 @@ func newPullCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// runPull says which tag it took when none was given, and at the end the full name, as docker does.
+// runPull pulls an image and prints its full name, as docker does.
 func runPull(ctx context.Context, cl Puller, c *console.Console, name string, o PullOptions) error {
 	ref, err := tagged(name, o.All, o.Quiet, o.Out)
 	if err != nil {
@@ -69,7 +69,7 @@ func runPull(ctx context.Context, cl Puller, c *console.Console, name string, o 
 	return nil
 }
 
-// tagged gives an image's full name, with the default tag unless all are meant, and says so.
+// tagged returns an image's full name. Unless all is set, it adds a missing default tag and reports that on out.
 func tagged(name string, all, quiet bool, out io.Writer) (reference.Named, error) {
 	ref, err := reference.ParseNormalizedNamed(name)
 	switch {
@@ -117,13 +117,13 @@ func Pull(ctx context.Context, cl Puller, c *console.Console, ref string, o Pull
 	return show(resp, out)
 }
 
-// show prints the daemon's progress lines; an error among them is the error.
+// show prints the daemon's progress stream, and returns any error in it.
 func show(in io.Reader, out io.Writer) error {
 	fd, terminal := terminalOf(out)
 	return jsonmessage.DisplayJSONMessagesStream(in, out, fd, terminal, nil)
 }
 
-// terminalOf looks through docker's stream wrapper, which knows what it wraps.
+// terminalOf returns the descriptor behind docker's stream wrapper, and reports whether it is a terminal.
 func terminalOf(out io.Writer) (uintptr, bool) {
 	t, ok := out.(interface {
 		FD() uintptr
@@ -135,7 +135,7 @@ func terminalOf(out io.Writer) (uintptr, bool) {
 	return t.FD(), t.IsTerminal()
 }
 
-// credentials gives the encoded X-Registry-Auth header for ref's registry; empty credentials are sent as such.
+// credentials returns the X-Registry-Auth header for ref's registry, even if the credentials are empty.
 func credentials(c *console.Console, ref string) (string, error) {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {

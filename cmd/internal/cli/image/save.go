@@ -47,7 +47,7 @@ func newSaveCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// variant reads a --platform flag; nil without one.
+// variant parses a --platform flag. It returns nil if the flag is empty.
 func variant(flag string) (*ocispec.Platform, error) {
 	if flag == "" {
 		return nil, nil
@@ -98,7 +98,7 @@ func newHistoryCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// writeHistory has docker's columns; docker's own are not exported.
+// writeHistory prints docker's history columns. Docker does not export its formatter.
 func writeHistory(out io.Writer, items []mobyimage.HistoryResponseItem, o historyOptions) error {
 	format := formatter.Format(o.format)
 	switch {
@@ -135,10 +135,10 @@ type step struct {
 	trunc, human bool
 }
 
-// MarshalJSON gives the columns.
+// MarshalJSON serves --format json.
 func (s *step) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(s) }
 
-// ID is the image's for the last step, "<missing>" for those before.
+// ID returns the image ID for the last step, and "<missing>" for earlier ones.
 func (s *step) ID() string {
 	if s.trunc {
 		return formatter.TruncateID(s.h.ID)
@@ -149,7 +149,7 @@ func (s *step) ID() string {
 // CreatedAt is when the step was made.
 func (s *step) CreatedAt() string { return time.Unix(s.h.Created, 0).Format(time.RFC3339) }
 
-// CreatedSince is how long ago that was; builds that are to be reproducible say 1970, which means nothing.
+// CreatedSince returns the step's age, or "N/A" for the placeholder dates of reproducible builds.
 func (s *step) CreatedSince() string {
 	const year2000 = 946684800
 	if !s.human {
@@ -170,7 +170,7 @@ func (s *step) CreatedBy() string {
 	return text
 }
 
-// Size is what the step's layer takes.
+// Size returns the size of the step's layer.
 func (s *step) Size() string {
 	if s.human {
 		return units.HumanSizeWithPrecision(float64(s.h.Size), 3)
@@ -178,7 +178,7 @@ func (s *step) Size() string {
 	return strconv.FormatInt(s.h.Size, 10)
 }
 
-// Comment is what whoever made it wrote.
+// Comment returns the commit message.
 func (s *step) Comment() string { return s.h.Comment }
 
 func newPruneCommand(c *console.Console) *cobra.Command {
@@ -220,7 +220,7 @@ type pruneClient interface {
 	ImagePrune(ctx context.Context, o client.ImagePruneOptions) (client.ImagePruneResult, error)
 }
 
-// Prune removes unused images, those without a name or all, lists them on out and gives the bytes that came free.
+// Prune removes dangling images, or all unused ones. It lists them on out and returns the bytes reclaimed.
 func Prune(ctx context.Context, cl pruneClient, out io.Writer, f client.Filters, all bool) (uint64, error) {
 	f = f.Clone()
 	f.Add("dangling", strconv.FormatBool(!all))

@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// FormatHelp documents --format of the inspect commands. The example is one that the command's own objects know.
+// FormatHelp returns the help for an inspect command's --format, with the given example template.
 func FormatHelp(example string) string {
 	return "Format output: 'json' (compact JSON) or a Go template such as '" + example + "'"
 }
@@ -22,7 +22,7 @@ func FormatHelp(example string) string {
 // badTemplate is docker's exit code for a template that does not parse.
 const badTemplate = 64
 
-// parse gives a template that prints one object; 'json' is one, too. The error has docker's exit code.
+// parse parses a template for one object, or "json". Its error carries docker's exit code.
 func parse(format string) (*template.Template, error) {
 	if format == "json" {
 		format = "{{json .}}"
@@ -34,7 +34,7 @@ func parse(format string) (*template.Template, error) {
 	return t, nil
 }
 
-// Print prints an object that is no list through a template, in a line of its own.
+// Print prints a single object through a template, followed by a newline.
 func Print(out io.Writer, v any, format string) error {
 	t, err := parse(format)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// NewCommand gives minictl network.
+// NewCommand returns the minictl network command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "network COMMAND", Short: "Manage networks",
 		Example: "  minictl network create -d overlay ov_net1\n  minictl network ls"}
@@ -49,7 +49,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// inspectClient is what looking at one network needs of the daemon.
+// inspectClient inspects one network.
 type inspectClient interface {
 	NetworkInspect(ctx context.Context, id string, o client.NetworkInspectOptions) (client.NetworkInspectResult, error)
 }

@@ -50,7 +50,7 @@ func newCreateCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// add takes all of docker's flags; those this daemon cannot honour it refuses by name, which the client need not repeat.
+// add registers all of docker's flags. The daemon refuses those that it does not support.
 func (o *createOptions) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&o.driver, "driver", "d", "bridge", "Driver to manage the network")
@@ -81,7 +81,7 @@ func (o *createOptions) request(cmd *cobra.Command) (client.NetworkCreateOptions
 		Options: o.driverOpts.GetAll(), Labels: opts.ConvertKVStringsToMap(o.labels.GetSlice()),
 	}
 
-	// Unsaid is the daemon's default, which is not the same as saying the flag's.
+	// Send these only if given, because the daemon's defaults may differ from the flags'.
 	if cmd.Flags().Changed("ipv4") {
 		r.EnableIPv4 = &o.ipv4
 	}
@@ -149,7 +149,7 @@ func newConnectCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// endpoint leaves IPAMConfig out when no address is asked for: an empty one reads as a wish to some daemons.
+// endpoint omits IPAMConfig if no address is requested, because some daemons treat an empty one as a request.
 func (o *connectOptions) endpoint() (*network.EndpointSettings, error) {
 	ipam := &network.EndpointIPAMConfig{IPv4Address: o.ip.Addr, IPv6Address: o.ip6.Addr}
 	for _, s := range o.linkLocal {

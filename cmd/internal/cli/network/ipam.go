@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ipamOptions are create's flags about addresses. They come as four lists; which range, gateway and auxiliary address
-// belongs to which subnet follows from the addresses themselves.
+// ipamOptions are create's address flags. Each range, gateway and auxiliary address belongs to the subnet that contains
+// it.
 type ipamOptions struct {
 	driver                    string
 	subnets, ranges, gateways []string
@@ -29,7 +29,7 @@ func (o *ipamOptions) add(fs *pflag.FlagSet) {
 	fs.Var(o.driverOpts, "ipam-opt", "Set IPAM driver specific options")
 }
 
-// config checks only which belongs to which; whether a pool is sound and free the daemon decides for all clients alike.
+// config groups the flags by subnet. The daemon checks that the subnets are valid and free.
 func (o *ipamOptions) config() (*network.IPAM, error) {
 	if len(o.subnets) < len(o.ranges) || len(o.subnets) < len(o.gateways) {
 		return nil, errors.New("every ip-range or gateway must have a corresponding subnet")
@@ -52,7 +52,7 @@ func (o *ipamOptions) config() (*network.IPAM, error) {
 	return &network.IPAM{Driver: o.driver, Config: pools, Options: o.driverOpts.GetAll()}, nil
 }
 
-// parseSubnets keeps the order given: the first is the one containers get addresses of.
+// parseSubnets preserves the order, because addresses are allocated from the first subnet first.
 func parseSubnets(subnets []string) ([]network.IPAMConfig, error) {
 	pools := make([]network.IPAMConfig, 0, len(subnets))
 	for _, s := range subnets {
@@ -68,8 +68,8 @@ func parseSubnets(subnets []string) ([]network.IPAMConfig, error) {
 	return pools, nil
 }
 
-// holding finds the subnet that a lies in; nil when none.
-func holding(pools []network.IPAMConfig, a netip.Addr) *network.IPAMConfig {
+// subnetOf returns the pool that contains a, or nil.
+func subnetOf(pools []network.IPAMConfig, a netip.Addr) *network.IPAMConfig {
 	i := slices.IndexFunc(pools, func(c network.IPAMConfig) bool { return c.Subnet.Contains(a) })
 	if i < 0 {
 		return nil
@@ -83,7 +83,7 @@ func (o *ipamOptions) placeRanges(pools []network.IPAMConfig) error {
 		if err != nil {
 			return fmt.Errorf("invalid ip-range %s: want for example 10.22.1.128/25", r)
 		}
-		c := holding(pools, p.Addr())
+		c := subnetOf(pools, p.Addr())
 		switch {
 		case c == nil:
 			return fmt.Errorf("no matching subnet for range %s", r)
@@ -101,7 +101,7 @@ func (o *ipamOptions) placeGateways(pools []network.IPAMConfig) error {
 		if err != nil {
 			return fmt.Errorf("invalid gateway %s: want an IP address", g)
 		}
-		c := holding(pools, a)
+		c := subnetOf(pools, a)
 		switch {
 		case c == nil:
 			return fmt.Errorf("no matching subnet for gateway %s", g)
@@ -124,7 +124,7 @@ func (o *ipamOptions) placeAux(pools []network.IPAMConfig) error {
 			return fmt.Errorf("invalid aux-address %s=%s: want an IP address", name, value)
 		}
 
-		c := holding(pools, a)
+		c := subnetOf(pools, a)
 		if c == nil {
 			return fmt.Errorf("no matching subnet for aux-address %s", value)
 		}

@@ -134,16 +134,16 @@ func (r *row) Driver() string { return r.n.Driver }
 // Scope is local, or global for a network that all hosts share.
 func (r *row) Scope() string { return r.n.Scope }
 
-// IPv4 says whether endpoints get IPv4 addresses.
+// IPv4 reports whether endpoints get IPv4 addresses.
 func (r *row) IPv4() string { return strconv.FormatBool(r.n.EnableIPv4) }
 
-// IPv6 says whether endpoints get IPv6 addresses.
+// IPv6 reports whether endpoints get IPv6 addresses.
 func (r *row) IPv6() string { return strconv.FormatBool(r.n.EnableIPv6) }
 
-// Internal says whether the outside is unreachable.
+// Internal reports whether the network has no external access.
 func (r *row) Internal() string { return strconv.FormatBool(r.n.Internal) }
 
-// CreatedAt is Go's text of the time, as docker's.
+// CreatedAt returns the creation time in Go's default format, as docker does.
 func (r *row) CreatedAt() string { return r.n.Created.String() }
 
 // Labels are all labels, sorted.

@@ -1,4 +1,4 @@
-// Package node has the commands about the cluster's hosts: ls, inspect, update and rm. Docker's own about tasks and roles join them.
+// Package node implements minictl node ls, inspect, update and rm. Package service adds ps, promote and demote.
 package node
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/filters"
 )
 
-// NewCommand gives minictl node.
+// NewCommand returns the minictl node command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "node COMMAND", Short: "Manage the cluster's hosts", Example: "  minictl node ls\n  minictl node rm host3"}
 	cmd.AddCommand(newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newUpdateCommand(c))
@@ -51,10 +51,10 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rm [OPTIONS] NODE [NODE...]",
 		Aliases: []string{"remove"},
-		Short:   "Remove one or more hosts that are gone for good from the cluster",
-		Long: "Remove one or more hosts that are gone for good from the cluster: their addresses are free again, their\n" +
-			"containers' names are forgotten. A host that is alive leaves by itself: minictl cluster leave, on it. One that is in\n" +
-			"other hands is cut off with --force; the join tokens and the gossip key that it knows are then worth nothing.",
+		Short:   "Remove one or more hosts from the cluster",
+		Long: "Remove hosts that will not return, releasing their addresses and container names. To remove a running host, use\n" +
+			"minictl cluster leave on it. Use --force to cut off a compromised host; this also replaces the join tokens and the\n" +
+			"gossip key.",
 		Example:               "  minictl node rm host3\n  minictl node rm --force stolen",
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.Nodes(c),
@@ -65,14 +65,14 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 				return err
 			})
 			if err == nil && force {
-				fmt.Fprintln(c.Err, "If it was in other hands: whoever had it could let more hosts in. Look for strangers with minictl node ls,\n"+
-					"then replace the authority, whose key it has: minictl cluster ca rotate")
+				fmt.Fprintln(c.Err, "If the host was compromised, it may have admitted others. Check minictl node ls for unknown nodes,\n"+
+					"then replace the certificate authority, whose key it has: minictl cluster ca rotate")
 			}
 			return err
 		}),
 	}
 
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Remove a host that is alive, too")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Remove the host even if it is running")
 	return cmd
 }
 
@@ -81,7 +81,7 @@ type nodeClient interface {
 	NodeInspect(ctx context.Context, id string, o client.NodeInspectOptions) (client.NodeInspectResult, error)
 }
 
-// statusClient lists them, and knows which one we talk to.
+// statusClient lists the nodes and identifies the daemon's own.
 type statusClient interface {
 	Status(ctx context.Context) (api.ClusterStatus, error)
 }
@@ -141,8 +141,8 @@ type specClient interface {
 	NodeList(ctx context.Context, o client.NodeListOptions) (client.NodeListResult, error)
 }
 
-// runList takes the cluster's own status: docker's node objects know managers and workers, ours vote or learn. Only whether
-// a node takes services' tasks is theirs.
+// runList lists nodes from the cluster status, because docker's node objects lack the voter and learner roles. Only
+// availability comes from docker's objects.
 func runList(ctx context.Context, st statusClient, specs specClient, out io.Writer, o listOptions) error {
 	want := filters.Set(o.filter.Value())
 	if err := want.Only("id", "name", "role", "status"); err != nil {
@@ -181,8 +181,8 @@ func runList(ctx context.Context, st statusClient, specs specClient, out io.Writ
 	})
 }
 
-// checkFilters refuses what no node can be, with docker's words. What a node is can be asked for: with an external store
-// there are other roles.
+// checkFilters rejects unknown roles and states, with docker's wording. It accepts any value that a node has, because
+// external stores add roles.
 func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
 	roles, states := []string{"voter", "learner", "witness"}, []string{"ready", "down"}
 	for _, n := range nodes {
@@ -203,7 +203,7 @@ func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
 	return nil
 }
 
-// matches follows docker: id and name fit by their beginning.
+// matches applies the filters. IDs and names match by prefix, as in docker.
 func matches(f filters.Set, n api.ClusterNodeStatus) bool {
 	return f.Begins("id", n.ID) && f.Begins("name", n.Name) &&
 		f.Any("role", func(v string) bool { return strings.EqualFold(n.Role, v) }) &&

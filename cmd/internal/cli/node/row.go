@@ -42,7 +42,7 @@ func (r *row) MarshalJSON() ([]byte, error) { return formatter.MarshalJSON(r) }
 // ID is the node's whole ID.
 func (r *row) ID() string { return r.n.ID }
 
-// Self says whether it is the host we talk to.
+// Self reports whether the node is the daemon's own.
 func (r *row) Self() bool { return r.self }
 
 // Hostname is the node's name.
@@ -51,7 +51,7 @@ func (r *row) Hostname() string { return r.n.Name }
 // Status is Ready or Down.
 func (r *row) Status() string { return r.n.Status }
 
-// Availability says whether the node takes services' tasks: Active, Pause or Drain.
+// Availability is Active, Pause or Drain.
 func (r *row) Availability() string { return formatter.PrettyPrint(r.availability) }
 
 // Role is voter or learner; the leader is marked.
@@ -62,7 +62,7 @@ func (r *row) Role() string {
 	return r.n.Role
 }
 
-// ManagerStatus is docker's word for the same: Leader, Reachable, or empty for one that does not vote.
+// ManagerStatus is the role in docker's terms: Leader, Reachable, Unreachable, or empty for a non-voter.
 func (r *row) ManagerStatus() string {
 	switch {
 	case r.n.Leader:
@@ -81,7 +81,7 @@ func (r *row) Address() string { return r.n.Addr }
 // DataPathAddress is where the containers' traffic goes.
 func (r *row) DataPathAddress() string { return r.n.DataPathAddr }
 
-// Endpoints counts the node's endpoints on networks that all hosts share.
+// Endpoints counts the node's endpoints on global networks.
 func (r *row) Endpoints() int { return r.n.Endpoints }
 
 // EngineVersion is the daemon's version.

@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// updateOptions are node update's.
+// updateOptions are the flags of node update.
 type updateOptions struct {
 	add                opts.ListOpts // key=value
 	remove             []string
@@ -29,7 +29,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	o := updateOptions{add: opts.NewListOpts(nil)}
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS] self|NODE",
-		Short:                 "Change a host's labels, role, or whether it takes services' tasks",
+		Short:                 "Update a node's labels, role or availability",
 		Example:               "  minictl node update --label-add rack=7 host2\n  minictl node update --availability drain host2",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Nodes(c),
@@ -42,9 +42,10 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.Var(&o.add, "label-add", "Add or change a label (key=value)")
 	fs.StringSliceVar(&o.remove, "label-rm", nil, "Remove a label by its key")
-	fs.StringVar(&o.availability, "availability", "", "Whether services' tasks run there: active, pause (no new ones), drain (none)")
+	fs.StringVar(&o.availability, "availability", "", "Availability for service tasks: active, pause (no new tasks), drain (no tasks)")
 	fs.StringVar(&o.role, "role", "", `Role of the node ("worker", "manager")`)
-	_ = cmd.RegisterFlagCompletionFunc("availability", cobra.FixedCompletions([]string{"active", "pause", "drain"}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("availability",
+		cobra.FixedCompletions([]string{"active", "pause", "drain"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions([]string{"worker", "manager"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

@@ -1,5 +1,4 @@
-// Package registry has the commands about registries: login and logout. Credentials stay with the user, where docker's
-// own clients keep and find them.
+// Package registry implements minictl login and logout. Credentials are stored on the client, where docker stores them.
 package registry
 
 import (
@@ -22,7 +21,7 @@ import (
 // hub is the key under which docker login has always kept the default registry's credentials.
 const hub = "https://index.docker.io/v1/"
 
-// Commands gives the commands that stand at the top level.
+// Commands returns the top-level commands.
 func Commands(c *console.Console) []*cobra.Command {
 	return []*cobra.Command{newLoginCommand(c), newLogoutCommand(c)}
 }
@@ -35,10 +34,11 @@ type loginOptions struct {
 func newLoginCommand(c *console.Console) *cobra.Command {
 	var o loginOptions
 	cmd := &cobra.Command{
-		Use:                   "login [OPTIONS] [SERVER]",
-		Short:                 "Authenticate to a registry",
-		Long:                  "Authenticate to a registry.\nDefaults to Docker Hub if no server is specified.",
-		Example:               "  minictl login -u joe registry.example:5000\n  minictl login -u joe --password-stdin registry.example:5000 < token",
+		Use:   "login [OPTIONS] [SERVER]",
+		Short: "Authenticate to a registry",
+		Long:  "Authenticate to a registry.\nDefaults to Docker Hub if no server is specified.",
+		Example: "  minictl login -u joe registry.example:5000\n" +
+			"  minictl login -u joe --password-stdin registry.example:5000 < token",
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
@@ -99,7 +99,7 @@ func runLogin(ctx context.Context, cl loginClient, c *console.Console, addr stri
 	return nil
 }
 
-// complete asks for what the flags left out.
+// complete reads or prompts for the credentials that the flags did not supply.
 func (o *loginOptions) complete(ctx context.Context, c *console.Console) error {
 	switch {
 	case o.fromStdin:
@@ -158,7 +158,7 @@ func newLogoutCommand(c *console.Console) *cobra.Command {
 	}
 }
 
-// runLogout forgets all forms under which an address may have been kept.
+// runLogout erases the credentials under every spelling of addr.
 func runLogout(c *console.Console, addr string) error {
 	host := addr
 	keys := []string{addr}

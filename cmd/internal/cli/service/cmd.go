@@ -1,15 +1,15 @@
-// Package service has docker's own commands for services: service, stack, secret, config, and those of node that are about
-// tasks and roles. They are docker's packages on our client, 8,000 lines with every flag, text and wait, kept by others.
+// Package service adapts docker's own service, stack, secret and config commands, and node ps, promote and demote, to
+// minictl's client. Reusing these 8,000 lines keeps every flag and message the same as docker's.
 //
-// Only the program that has the daemon in it imports them; in the command line's own, package inside stands for them and
-// becomes that program. Processor time on a busy machine of two cores, where docker's own "service ls" takes 46 ms:
+// Only the daemon binary imports this package, because it slows down start-up. The CLI binary has placeholders (package
+// inside) that execute the daemon binary. CPU time on a busy two-core machine, where docker's "service ls" takes 46 ms:
 //
 //	minictl --version                              26 ms, a program of 14 MB
 //	the same with docker's commands imported       46 ms, 29 MB
 //	minictl service ls, where a daemon runs        26 + 76 ms
 //	minictl service ls, which has to unpack first  380 ms
 //
-// The daemon's program grows by 10 MB of 55, and by 3 MB as minictl carries it.
+// The package accounts for 10 MB of the daemon binary's 55 MB, or 3 MB compressed.
 package service
 
 import (
@@ -24,9 +24,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// Commands gives service, stack, secret and config, and a node that has only what ours lacks.
+// Commands returns service, stack, secret and config, and a node command with the subcommands that package node lacks.
 func Commands(c *console.Console) []*cobra.Command {
-	docker, s := &cobra.Command{}, &surroundings{c: c}
+	docker, s := &cobra.Command{}, &dockerCLI{c: c}
 	commands.AddCommands(docker, s)
 
 	var taken []*cobra.Command
@@ -44,14 +44,14 @@ func Commands(c *console.Console) []*cobra.Command {
 		docker.RemoveCommand(cmd)
 		cmd.Use = cmd.Name() + " COMMAND"
 		cmd.Short = strings.Replace(cmd.Short, "Swarm ", "", 1)
-		cmd.SetHelpFunc(nil) // stack's asks docker's own root for leave
+		cmd.SetHelpFunc(nil) // stack's help function needs docker's root command
 		s.adapt(cmd, cmd.Name())
 		taken = append(taken, cmd)
 	}
 	return taken
 }
 
-// keep removes all commands below cmd but these.
+// keep removes all subcommands of cmd except those named.
 func keep(cmd *cobra.Command, names ...string) {
 	for _, sub := range cmd.Commands() {
 		if !slices.Contains(names, sub.Name()) {
@@ -60,8 +60,8 @@ func keep(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// adapt gives a command and those below it examples, and has them fail as ours do.
-func (s *surroundings) adapt(cmd *cobra.Command, path string) {
+// adapt adds examples and minictl's error handling to cmd and its subcommands.
+func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 	for _, sub := range cmd.Commands() {
 		s.adapt(sub, path+" "+sub.Name())
 	}
@@ -85,7 +85,7 @@ func (s *surroundings) adapt(cmd *cobra.Command, path string) {
 	}
 }
 
-// plain takes the program's name off an error, which is printed before every one.
+// plain strips the program name from an error, because Main adds it.
 func plain(err error) error {
 	if err == nil {
 		return nil

@@ -1,6 +1,6 @@
 package service
 
-// examples are what the help of each command shows, by its path.
+// examples maps command paths to the examples in their help.
 var examples = map[string]string{
 	"service": "  minictl service create --name web --replicas 3 -p 80:80 shop:1\n  minictl service ls",
 	"service create": "  minictl service create --name web --replicas 3 --network shop -p 80:80 --update-order start-first shop:1\n" +
@@ -16,9 +16,10 @@ var examples = map[string]string{
 	"service update": "  minictl service update --image shop:2 web\n" +
 		"  minictl service update --secret-rm key1 --secret-add source=key2,target=key web",
 
-	"stack":          "  minictl stack deploy -c docker-stack.yml shop\n  minictl stack ls",
-	"stack config":   "  minictl stack config -c docker-stack.yml -c production.yml",
-	"stack deploy":   "  minictl stack deploy -c docker-stack.yml shop\n  minictl stack deploy --prune --with-registry-auth -c docker-stack.yml shop",
+	"stack":        "  minictl stack deploy -c docker-stack.yml shop\n  minictl stack ls",
+	"stack config": "  minictl stack config -c docker-stack.yml -c production.yml",
+	"stack deploy": "  minictl stack deploy -c docker-stack.yml shop\n" +
+		"  minictl stack deploy --prune --with-registry-auth -c docker-stack.yml shop",
 	"stack ls":       "  minictl stack ls",
 	"stack ps":       "  minictl stack ps shop",
 	"stack rm":       "  minictl stack rm shop",

@@ -12,12 +12,12 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// lastLines are shown of what a failed replica wrote.
+// lastLines is how many log lines of a failed replica are shown.
 const lastLines = "20"
 
-// watch runs a command that waits for a service to be as wished. Docker's says only that a replica failed; which one, why, and
-// what it last wrote is told here.
-func (s *surroundings) watch(ctx context.Context, service string, run func() error) error {
+// watch runs a command that waits for a service to converge. If a replica fails meanwhile, it prints the host, the
+// reason and the last log lines, which docker's command omits.
+func (s *dockerCLI) watch(ctx context.Context, service string, run func() error) error {
 	cl := s.Client()
 	before := failures(ctx, cl, service)
 	err := run()
@@ -27,12 +27,12 @@ func (s *surroundings) watch(ctx context.Context, service string, run func() err
 	})
 	if len(fresh) > 0 {
 		last := slices.MaxFunc(fresh, func(a, b swarm.Task) int { return a.Status.Timestamp.Compare(b.Status.Timestamp) })
-		s.tell(ctx, cl, service, last)
+		s.reportFailure(ctx, cl, service, last)
 	}
 	return err
 }
 
-// failures are the service's tasks that have failed. What cannot be learned is none: the command itself says what is wrong.
+// failures returns the service's failed tasks. It ignores errors, which the command itself reports.
 func failures(ctx context.Context, cl client.APIClient, service string) []swarm.Task {
 	res, err := cl.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", service)})
 	if err != nil {
@@ -43,7 +43,7 @@ func failures(ctx context.Context, cl client.APIClient, service string) []swarm.
 	})
 }
 
-func (s *surroundings) tell(ctx context.Context, cl client.APIClient, service string, t swarm.Task) {
+func (s *dockerCLI) reportFailure(ctx context.Context, cl client.APIClient, service string, t swarm.Task) {
 	host := t.NodeID
 	if res, err := cl.NodeInspect(ctx, t.NodeID, client.NodeInspectOptions{}); err == nil {
 		host = res.Node.Description.Hostname
@@ -52,7 +52,7 @@ func (s *surroundings) tell(ctx context.Context, cl client.APIClient, service st
 
 	lines, err := cl.TaskLogs(ctx, t.ID, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
 	if err != nil {
-		return // it may never have begun
+		return // the task may never have started
 	}
 	defer lines.Close()
 	if t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {

@@ -9,13 +9,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// rebalance is service rebalance, which docker does not have.
+// rebalance returns the service rebalance command, a minictl extension.
 func rebalance(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rebalance SERVICE [SERVICE...]",
-		Short: "Spread the replicas of services over the hosts again, one at a time",
-		Long: "Spread the replicas of services over the hosts again, when one has come back or is new. Each replica runs on its new host " +
-			"before it ends on the old one, so no request is lost; replicas with a volume stay where it is.",
+		Short: "Redistribute the replicas of services over the hosts",
+		Long: "Redistribute the replicas of services, one at a time, after a host has joined or returned. Each replica starts on\n" +
+			"its new host before it stops on the old one, so no request is lost. Replicas with a local volume do not move.",
 		Args: console.AtLeast(1),
 		RunE: func(cmd *cobra.Command, services []string) error {
 			cl, err := c.Client()

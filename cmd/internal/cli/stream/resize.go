@@ -16,8 +16,7 @@ const (
 	resizePause    = 10 * time.Millisecond
 )
 
-// FollowSize tells the container the terminal's size now and at every change, until ctx ends. A size of 0×0 is no
-// terminal and is never sent.
+// FollowSize calls set with the terminal's size, now and on every change, until ctx ends. It never sends 0×0.
 func FollowSize(ctx context.Context, out *streams.Out, set func(ctx context.Context, height, width uint) error) {
 	if !out.IsTerminal() {
 		return
@@ -39,7 +38,7 @@ func FollowSize(ctx context.Context, out *streams.Out, set func(ctx context.Cont
 	}()
 }
 
-// firstSize tries for about half a second; after that the next change of size will do.
+// firstSize sends the initial size, retrying for about half a second.
 func firstSize(ctx context.Context, out *streams.Out, set func(context.Context, uint, uint) error) {
 	for i := range resizeAttempts {
 		if send(ctx, out, set) == nil {

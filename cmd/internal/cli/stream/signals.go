@@ -9,13 +9,13 @@ import (
 	msignal "github.com/moby/sys/signal"
 )
 
-// ForwardSignals gives every signal we get to send, by docker's name ("TERM"), until the returned function is called.
-// Not passed on: those about ourselves (our children, our pipe, the Go runtime's SIGURG) and the terminal's size.
+// ForwardSignals passes received signals to send, by docker's names ("TERM"), until stop is called. It skips SIGCHLD,
+// SIGPIPE, SIGURG and SIGWINCH, which concern only this process.
 func ForwardSignals(ctx context.Context, send func(ctx context.Context, signal string) error) (stop func()) {
 	caught := make(chan os.Signal, 16)
 	ignored := map[os.Signal]bool{}
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
-		ignored[s] = signal.Ignored(s) // nohup's wish holds for the container too
+		ignored[s] = signal.Ignored(s) // nohup protects the container too
 	}
 
 	signal.Notify(caught)
@@ -27,7 +27,7 @@ func ForwardSignals(ctx context.Context, send func(ctx context.Context, signal s
 			select {
 			case s := <-caught:
 				if name := signalName(s); name != "" && !ignored[s] {
-					_ = send(ctx, name) // the container may be gone; its exit code tells
+					_ = send(ctx, name) // the container may have exited
 				}
 			case <-ctx.Done():
 				return

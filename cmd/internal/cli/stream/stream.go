@@ -1,5 +1,5 @@
-// Package stream joins the user's terminal to a container's standard streams: raw mode and its restoration, the
-// detach keys, the terminal's size, and signals passed on.
+// Package stream connects the user's terminal to a container's standard streams. It handles raw mode, detach keys,
+// resizing and signal forwarding.
 package stream
 
 import (
@@ -15,19 +15,19 @@ import (
 	"github.com/moby/term"
 )
 
-// DefaultDetachKeys is docker's sequence.
-const DefaultDetachKeys = "ctrl-p,ctrl-q"
+// defaultDetachKeys is docker's sequence.
+const defaultDetachKeys = "ctrl-p,ctrl-q"
 
-// ErrDetached says that the user typed the detach keys: the container goes on without us.
+// ErrDetached means that the user typed the detach keys. The container keeps running.
 var ErrDetached = errors.New("detached from the container")
 
-// Session is one attachment. In nil sends nothing; Out or Err nil drop that stream.
+// Session is one attachment. A nil In sends no input; a nil Out or Err discards that stream.
 type Session struct {
 	In       *streams.In
 	Out, Err io.Writer
 	Conn     client.HijackedResponse
 	TTY      bool // one raw stream instead of docker's frames, and a raw terminal on our side
-	// DetachKeys is docker's notation; empty means DefaultDetachKeys. Only a TTY session looks for them.
+	// DetachKeys is docker's notation; empty means defaultDetachKeys. Only a TTY session looks for them.
 	DetachKeys string
 }
 
@@ -37,7 +37,7 @@ func CheckDetachKeys(keys string) error {
 		return nil
 	}
 	if _, err := term.ToBytes(keys); err != nil {
-		return fmt.Errorf("detach keys %q: %w: want for example %q", keys, err, DefaultDetachKeys)
+		return fmt.Errorf("detach keys %q: %w: want for example %q", keys, err, defaultDetachKeys)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (s *Session) Run(ctx context.Context) error {
 			if s.Out == nil && s.Err == nil {
 				return nil
 			}
-			// End of input is not the end: the output may go on for long.
+			// Output may continue after the input has ended.
 			stdin = nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -87,7 +87,7 @@ func (s *Session) prepareInput() (io.Reader, func(), error) {
 
 	keys := s.DetachKeys
 	if keys == "" {
-		keys = DefaultDetachKeys
+		keys = defaultDetachKeys
 	}
 
 	sequence, err := term.ToBytes(keys)
@@ -101,7 +101,7 @@ func (s *Session) prepareInput() (io.Reader, func(), error) {
 	return term.NewEscapeProxy(s.In, sequence), sync.OnceFunc(s.In.RestoreTerminal), nil
 }
 
-// copyOutput drops a stream that is not wanted and still reads it: the frames of both come over one connection.
+// copyOutput demultiplexes the output. Unwanted streams must still be read, because both share one connection.
 func (s *Session) copyOutput() error {
 	out, errs := s.Out, s.Err
 	if out == nil {

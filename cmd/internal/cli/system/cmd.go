@@ -7,12 +7,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// Commands gives the commands that stand at the top level.
+// Commands returns the top-level commands.
 func Commands(c *console.Console, version string) []*cobra.Command {
 	return []*cobra.Command{newVersionCommand(c, version), newInfoCommand(c), newEventsCommand(c), newInspectCommand(c)}
 }
 
-// NewCommand gives minictl system, with docker's names for the same commands.
+// NewCommand returns the minictl system command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "system COMMAND", Short: "Show the daemon's state", Example: "  minictl system info"}
 	cmd.AddCommand(newInfoCommand(c), newEventsCommand(c), newDfCommand(c), newPruneCommand(c), newDialStdioCommand(c))

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// newDialStdioCommand is the far end of -H ssh://. It is no command for people.
+// newDialStdioCommand returns the hidden command that -H ssh:// runs on the remote host.
 func newDialStdioCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
 		Use:                   "dial-stdio",
@@ -34,8 +34,7 @@ func newDialStdioCommand(c *console.Console) *cobra.Command {
 	}
 }
 
-// proxy copies both ways. The end of the input is passed on as such; the end of the daemon's stream ends it all, whether
-// or not there is more input.
+// proxy copies both ways until the daemon's stream ends. EOF on in becomes a half-close.
 func proxy(ctx context.Context, conn net.Conn, in io.Reader, out io.Writer) error {
 	up, down := make(chan error, 1), make(chan error, 1)
 	go func() {

@@ -51,7 +51,7 @@ func runDf(ctx context.Context, cl dfClient, out io.Writer, format string, verbo
 	if err != nil {
 		return err
 	}
-	if du.Images.ActiveCount == 0 { // the client counts only what no two images share, though all of it can go
+	if du.Images.ActiveCount == 0 { // moby's client omits shared layers, but with no image in use they are reclaimable too
 		du.Images.Reclaimable = du.Images.TotalSize
 	}
 
@@ -96,7 +96,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// warning says what will go.
+// warning lists what will be removed.
 func (o *pruneOptions) warning() string {
 	lines := []string{"WARNING! This will remove:", "  - all stopped containers", "  - all networks not used by at least one container"}
 	if o.volumes {
@@ -109,8 +109,8 @@ func (o *pruneOptions) warning() string {
 	return strings.Join(append(lines, images), "\n") + "\n"
 }
 
-// runPrune goes in docker's order: what holds others first. It goes on where something cannot be removed: an overlay that
-// nobody can decide on is no reason to keep images.
+// runPrune prunes in docker's order, users before what they use. It continues after errors, so that images are pruned
+// even if overlay networks cannot be for lack of a leader.
 func runPrune(ctx context.Context, cl *client.Client, out io.Writer, o pruneOptions) error {
 	f := o.filter.Value()
 	freed, failed := container.Prune(ctx, cl, out, f)

@@ -86,7 +86,7 @@ func eventWriter(format string) (func(io.Writer, events.Message) error, error) {
 	if format == "" {
 		return writeEvent, nil
 	}
-	// A wrong field name shows now and not at the first event.
+	// Report a wrong field name now, not at the first event.
 	if err := inspect.Print(io.Discard, &events.Message{}, format); err != nil {
 		return nil, err
 	}

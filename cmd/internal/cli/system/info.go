@@ -44,7 +44,7 @@ type infoClient interface {
 	Info(ctx context.Context, o client.InfoOptions) (client.SystemInfoResult, error)
 }
 
-// storeClient knows which store decides for the cluster; docker's Info has lost the field for it.
+// storeClient reports the external cluster store, for which docker's Info no longer has a field.
 type storeClient interface {
 	Status(ctx context.Context) (api.ClusterStatus, error)
 }
@@ -61,7 +61,7 @@ func runInfo(ctx context.Context, cl infoClient, st storeClient, c *console.Cons
 	fmt.Fprintf(c.Out, "Client:\n Version:    %s\n Context:    %s\n Debug Mode: %t\n\n", c.Version, c.Daemon.ContextName(c.Config()), c.Debug)
 	var cluster api.ClusterStatus
 	if res.Info.Swarm.LocalNodeState == swarm.LocalNodeStateActive {
-		cluster, _ = st.Status(ctx) // a line less is better than no answer
+		cluster, _ = st.Status(ctx) // on error, omit the store
 	}
 
 	writeInfo(c.Out, res.Info, cluster.Store)
@@ -71,7 +71,7 @@ func runInfo(ctx context.Context, cl infoClient, st storeClient, c *console.Cons
 	return nil
 }
 
-// writeInfo prints the lines that say something about this daemon; docker's order and names.
+// writeInfo prints the fields that are set, with docker's names and in docker's order.
 func writeInfo(out io.Writer, i system.Info, store string) {
 	line := func(indent int, name string, value any) {
 		if s := fmt.Sprint(value); s != "" && s != "0" {

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
 
-// kind is a sort of object and the way to find one.
+// kind is an object type and its lookup function.
 type kind struct {
 	name string
 	get  inspect.Getter
@@ -62,7 +62,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// kinds are in docker's order: a container's name wins over an image's.
+// kinds returns the object types in docker's lookup order: a container's name wins over an image's.
 func kinds(ctx context.Context, cl *client.Client, size bool) []kind {
 	return []kind{
 		{"container", container.Getter(ctx, cl, size)},
@@ -89,8 +89,8 @@ func choose(all []kind, only string, given bool) ([]kind, error) {
 	return all[i : i+1], nil
 }
 
-// first tries the kinds in turn. What a daemon does not know at all (nodes of a single host) counts as not
-// found, unless it was asked for by name.
+// first tries the kinds in turn. Unless exact is set, it skips those that the daemon cannot serve, such as nodes
+// outside a cluster.
 func first(kinds []kind, exact bool) inspect.Getter {
 	return func(ref string) (any, []byte, error) {
 		for _, k := range kinds {
@@ -103,7 +103,7 @@ func first(kinds []kind, exact bool) inspect.Getter {
 	}
 }
 
-// skippable errors say that this kind of object has none of that name.
+// skippable reports whether err means that the lookup should go on to the next kind.
 func skippable(err error) bool {
 	return errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsUnavailable(err) ||
 		strings.Contains(err.Error(), "not supported") || strings.Contains(err.Error(), "invalid reference format")

@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// clientVersion is this side of version's answer; the fields are docker's.
+// clientVersion is the client section of the output, with docker's fields.
 type clientVersion struct {
 	Version    string
 	APIVersion string `json:"ApiVersion"`
@@ -57,9 +57,9 @@ type versionClient interface {
 	ServerVersion(ctx context.Context, o client.ServerVersionOptions) (client.ServerVersionResult, error)
 }
 
-// runVersion shows this side even when the daemon does not answer; that error comes after it.
+// runVersion prints the client's version even if the daemon is unreachable, and then returns that error.
 func runVersion(ctx context.Context, cl versionClient, out io.Writer, this clientVersion, format string) error {
-	server, serverErr := cl.ServerVersion(ctx, client.ServerVersionOptions{}) // first: it settles the API's version
+	server, serverErr := cl.ServerVersion(ctx, client.ServerVersionOptions{}) // first, to negotiate the API version
 	this.APIVersion, this.GoVersion, this.Os, this.Arch = cl.ClientVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH
 	v := versions{Client: this}
 	if serverErr == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// NewCommand gives minictl volume.
+// NewCommand returns the minictl volume command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume COMMAND", Short: "Manage volumes",
 		Example: "  minictl volume create data\n  minictl run -d -v data:/var/lib/db --name db busybox sleep 600"}
@@ -37,7 +37,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// inspectClient is what looking at one volume needs of the daemon.
+// inspectClient inspects one volume.
 type inspectClient interface {
 	VolumeInspect(ctx context.Context, name string, o client.VolumeInspectOptions) (client.VolumeInspectResult, error)
 }
@@ -50,7 +50,7 @@ func Getter(ctx context.Context, cl inspectClient) inspect.Getter {
 	}
 }
 
-// newRemoveCommand leaves --force to the daemon: it makes a volume that is not there a success.
+// newRemoveCommand returns volume rm. With --force, the daemon ignores missing volumes.
 func newRemoveCommand(c *console.Console) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{

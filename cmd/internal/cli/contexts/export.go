@@ -33,7 +33,7 @@ func newExportCommand(c *console.Console) *cobra.Command {
 	}
 }
 
-// runExport writes a file that is not there yet and that only the user may read: it can hold a key.
+// runExport creates a new file that only the user can read, because a context may hold a private key.
 func runExport(c *console.Console, name, file string) (err error) {
 	s := dial.Contexts()
 	if _, err := s.GetMetadata(name); err != nil {
@@ -90,7 +90,7 @@ func newImportCommand(c *console.Console) *cobra.Command {
 			}
 
 			s := dial.Contexts()
-			if err := free(s, args[0]); err != nil {
+			if err := checkNewName(s, args[0]); err != nil {
 				return fmt.Errorf("import context %q: %w", args[0], err)
 			}
 
@@ -110,7 +110,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS] CONTEXT",
 		Short:                 "Update a context",
-		Long:                  "Update a context. --docker takes what it takes for create, and replaces what was there.",
+		Long:                  "Update a context. --docker accepts the same keys as for create, and replaces the endpoint.",
 		Example:               "  minictl context update lab --description 'the lab' --docker host=ssh://root@host2",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.First(1, names(false)),

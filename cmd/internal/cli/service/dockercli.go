@@ -1,0 +1,57 @@
+package service
+
+import (
+	"net/http"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/config/configfile"
+	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// dockerCLI implements docker's command.Cli on a Console, so that --host, contexts, TLS and credentials work as in
+// other commands. The embedded interface is nil: the adapted commands call only the methods below.
+type dockerCLI struct {
+	command.Cli
+	c    *console.Console
+	auth bool // the command needs registry credentials
+}
+
+// Client returns the daemon's client. On error it returns a client whose requests fail, which only completion can
+// reach.
+func (s *dockerCLI) Client() client.APIClient {
+	cl, err := s.c.Client()
+	if err == nil {
+		return cl
+	}
+	broken, err := client.New(client.WithHTTPClient(&http.Client{Transport: failing{err}}))
+	if err != nil {
+		panic(err) // the options are always valid
+	}
+	return broken
+}
+
+// failing is an http.RoundTripper that always fails.
+type failing struct{ error }
+
+// RoundTrip returns the error.
+func (f failing) RoundTrip(*http.Request) (*http.Response, error) { return nil, f.error }
+
+// In is the standard input.
+func (s *dockerCLI) In() *streams.In { return s.c.In }
+
+// Out is the standard output.
+func (s *dockerCLI) Out() *streams.Out { return s.c.Out }
+
+// Err is the standard error.
+func (s *dockerCLI) Err() *streams.Out { return s.c.Err }
+
+// ConfigFile returns docker's configuration. It checks for missing credential helpers only if credentials are needed.
+func (s *dockerCLI) ConfigFile() *configfile.ConfigFile {
+	if s.auth {
+		return s.c.Usable()
+	}
+	return s.c.Config()
+}
