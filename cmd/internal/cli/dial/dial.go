@@ -118,7 +118,7 @@ func (o *Options) tlsData() (*clicontext.TLSData, error) {
 // TLSFiles reads a CA, a certificate and a key, skipping empty paths. It returns nil if all are empty.
 func TLSFiles(ca, cert, key string) (*clicontext.TLSData, error) {
 	var data clicontext.TLSData
-	for file, into := range map[string]*[]byte{ca: &data.CA, cert: &data.Cert, key: &data.Key} {
+	for into, file := range map[*[]byte]string{&data.CA: ca, &data.Cert: cert, &data.Key: key} {
 		if file == "" {
 			continue
 		}
