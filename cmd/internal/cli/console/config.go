@@ -57,11 +57,21 @@ func load(into *configfile.ConfigFile, file string) error {
 	return nil
 }
 
-// Store returns the credential store for a registry. It fails if the configuration is broken, to avoid overwriting it.
-func (c *Console) Store(registry string) (credentials.Store, error) {
+// WritableConfig is like Config, for callers that save the file. It fails if the file is broken, because saving would
+// replace the user's settings and credentials with an empty configuration.
+func (c *Console) WritableConfig() (*configfile.ConfigFile, error) {
 	cfg := c.Config()
 	if c.broken != nil {
 		return nil, fmt.Errorf("%w: fix it first, or it would be overwritten", c.broken)
+	}
+	return cfg, nil
+}
+
+// Store returns the credential store for a registry.
+func (c *Console) Store(registry string) (credentials.Store, error) {
+	cfg, err := c.WritableConfig()
+	if err != nil {
+		return nil, err
 	}
 	if c.missingHelper(cfg.CredentialHelpers[registry]) || cfg.CredentialHelpers[registry] == "" && c.missingHelper(cfg.CredentialsStore) {
 		return credentials.NewFileStore(cfg), nil

@@ -145,7 +145,12 @@ func newUseCommand(c *console.Console) *cobra.Command {
 					return err
 				}
 			}
-			if err := dial.UseContext(c.Config(), args[0]); err != nil {
+
+			cfg, err := c.WritableConfig()
+			if err != nil {
+				return err
+			}
+			if err := dial.UseContext(cfg, args[0]); err != nil {
 				return err
 			}
 

@@ -1,0 +1,37 @@
+package cli_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/cli/clitest"
+)
+
+// configDir returns a docker configuration directory whose config.json holds text.
+func configDir(t *testing.T, text string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// A config.json with a syntax error still holds the user's credentials.
+func TestContextUseKeepsBrokenConfig(t *testing.T) {
+	noWhere(t)
+	const broken = `{"auths": {"reg:5000": {"auth": "am9lOnNlY3JldA=="}},}`
+	dir := configDir(t, broken)
+	if r := plain(t, dir, "context", "create", "lab", "--docker", "host="+clitest.Start(t).Host); r.Code != 0 {
+		t.Fatalf("context create: %+v", r)
+	}
+
+	if r := plain(t, dir, "context", "use", "lab"); r.Code != 1 || !strings.Contains(r.Err, "fix it first") {
+		t.Errorf("context use: %+v", r)
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "config.json")); err != nil || string(got) != broken {
+		t.Errorf("config.json holds %q (%v), want it unchanged", got, err)
+	}
+}
