@@ -19,6 +19,28 @@ func configDir(t *testing.T, text string) string {
 	return dir
 }
 
+// Scripts pass the output of -q to other commands, so a format in config.json must not affect it.
+func TestQuietIgnoresConfiguredFormat(t *testing.T) {
+	const short = "0123456789ab"
+	d := clitest.Start(t)
+	d.Handle("GET /containers/json", clitest.JSON(200, `[{"Id":"`+short+`"}]`))
+	d.Handle("GET /images/json", clitest.JSON(200, `[{"Id":"`+short+`","RepoTags":["web:1"]}]`))
+	d.Handle("GET /networks", clitest.JSON(200, `[{"Id":"`+short+`"}]`))
+	d.Handle("GET /volumes", clitest.JSON(200, `{"Volumes":[{"Name":"`+short+`"}]}`))
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Nodes":[{"ID":"`+short+`"}]}`))
+	dir := configDir(t, `{"psFormat": "x", "imagesFormat": "x", "networksFormat": "x", "volumesFormat": "x", "nodesFormat": "x"}`)
+
+	for _, noun := range []string{"container", "image", "network", "volume", "node"} {
+		if r := clitest.RunConfig(t, d, dir, noun, "ls"); r.Out != "x\n" {
+			t.Errorf("%s ls: %+v", noun, r)
+		}
+		if r := clitest.RunConfig(t, d, dir, noun, "ls", "-q"); r.Out != short+"\n" {
+			t.Errorf("%s ls -q: %+v", noun, r)
+		}
+	}
+}
+
 // A config.json with a syntax error still holds the user's credentials.
 func TestContextUseKeepsBrokenConfig(t *testing.T) {
 	noWhere(t)

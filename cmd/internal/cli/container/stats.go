@@ -181,12 +181,7 @@ func (b *board) draw(out io.Writer, o statsOptions) error {
 	}
 
 	ctx := formatter.Context{Output: out, Format: format, Trunc: !o.noTrunc}
-	return ctx.Write(statsHeader(), func(write func(formatter.SubContext) error) error {
-		for _, ref := range b.order {
-			if err := write(&statsRow{ref: ref, s: b.rows[ref], trunc: !o.noTrunc}); err != nil {
-				return err
-			}
-		}
-		return nil
+	return console.WriteRows(ctx, statsHeader(), b.order, func(ref string) *statsRow {
+		return &statsRow{ref: ref, s: b.rows[ref], trunc: !o.noTrunc}
 	})
 }

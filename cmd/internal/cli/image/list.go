@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/docker/cli/cli/command/formatter"
-	"github.com/docker/cli/opts"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
@@ -14,13 +13,13 @@ import (
 )
 
 type listOptions struct {
-	all, digests, noTrunc, quiet bool
-	format, reference            string
-	filter                       opts.FilterOpt
+	console.ListOptions
+	all, digests bool
+	reference    string
 }
 
 func newListCommand(c *console.Console) *cobra.Command {
-	o := listOptions{filter: opts.NewFilterOpt()}
+	var o listOptions
 	cmd := &cobra.Command{
 		Use:                   "ls [OPTIONS] [REPOSITORY[:TAG]]",
 		Short:                 "List images",
@@ -32,24 +31,16 @@ func newListCommand(c *console.Console) *cobra.Command {
 			if len(args) > 0 {
 				o.reference = args[0]
 			}
-			if o.format == "" {
-				o.format = c.Config().ImagesFormat
-			}
-			list := func(out io.Writer) error { return runList(ctx, cl, out, o) }
-			if o.format != "" || o.noTrunc {
-				return list(c.Out)
-			}
-			return c.Table(list, "CREATED")
+			list := func(out io.Writer, format string) error { return runList(ctx, cl, out, format, o) }
+			return c.List(o.ListOptions, c.Config().ImagesFormat, list, "CREATED")
 		}),
 	}
 
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.all, "all", "a", false, "Show all images (default hides intermediate images)")
 	fs.BoolVar(&o.digests, "digests", false, "Show digests")
-	fs.BoolVar(&o.noTrunc, "no-trunc", false, "Don't truncate output")
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only show image IDs")
-	fs.StringVar(&o.format, "format", "", console.FormatHelp)
-	fs.VarP(&o.filter, "filter", "f", "Filter output based on conditions provided")
+	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Don't truncate output")
+	o.AddFlags(fs, "Only show image IDs", "Filter output based on conditions provided")
 	return cmd
 }
 
@@ -58,8 +49,8 @@ type listClient interface {
 	ImageList(ctx context.Context, o client.ImageListOptions) (client.ImageListResult, error)
 }
 
-func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) error {
-	filters := o.filter.Value()
+func runList(ctx context.Context, cl listClient, out io.Writer, format string, o listOptions) error {
+	filters := o.Filter.Value()
 	if o.reference != "" {
 		filters.Add("reference", o.reference)
 	}
@@ -69,14 +60,9 @@ func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) e
 		return err
 	}
 
-	format := o.format
-	if format == "" {
-		format = formatter.TableFormatKey
-	}
-
 	return formatter.ImageWrite(formatter.ImageContext{
-		Context: formatter.Context{Output: out, Trunc: !o.noTrunc,
-			Format: formatter.NewImageFormat(format, o.quiet, o.digests)},
+		Context: formatter.Context{Output: out, Trunc: !o.NoTrunc,
+			Format: formatter.NewImageFormat(format, o.Quiet, o.digests)},
 		Digest: o.digests,
 	}, res.Items)
 }

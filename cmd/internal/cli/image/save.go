@@ -118,13 +118,8 @@ func writeHistory(out io.Writer, items []mobyimage.HistoryResponseItem, o histor
 	}
 
 	fc := formatter.Context{Output: out, Format: format, Trunc: !o.noTrunc}
-	return fc.Write(head, func(row func(formatter.SubContext) error) error {
-		for _, h := range items {
-			if err := row(&step{h: h, trunc: !o.noTrunc, human: o.human}); err != nil {
-				return err
-			}
-		}
-		return nil
+	return console.WriteRows(fc, head, items, func(h mobyimage.HistoryResponseItem) *step {
+		return &step{h: h, trunc: !o.noTrunc, human: o.human}
 	})
 }
 

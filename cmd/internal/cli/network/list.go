@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/command/formatter"
-	"github.com/docker/cli/opts"
 	"github.com/fvbommel/sortorder"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
@@ -21,14 +20,8 @@ import (
 
 const defaultTable = "table {{.ID}}\t{{.Name}}\t{{.Driver}}\t{{.Scope}}"
 
-type listOptions struct {
-	quiet, noTrunc bool
-	format         string
-	filter         opts.FilterOpt
-}
-
 func newListCommand(c *console.Console) *cobra.Command {
-	o := listOptions{filter: opts.NewFilterOpt()}
+	var o console.ListOptions
 	cmd := &cobra.Command{
 		Use:     "ls [OPTIONS]",
 		Aliases: []string{"list"},
@@ -39,22 +32,14 @@ func newListCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			if o.format == "" {
-				o.format = c.Config().NetworksFormat
-			}
-			list := func(out io.Writer) error { return runList(ctx, cl, out, o) }
-			if o.format != "" || o.noTrunc {
-				return list(c.Out)
-			}
-			return c.Table(list)
+			list := func(out io.Writer, format string) error { return runList(ctx, cl, out, format, o) }
+			return c.List(o, c.Config().NetworksFormat, list)
 		}),
 	}
 
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only display network IDs")
-	fs.BoolVar(&o.noTrunc, "no-trunc", false, "Do not truncate the output")
-	fs.StringVar(&o.format, "format", "", console.FormatHelp)
-	fs.VarP(&o.filter, "filter", "f", `Provide filter values (e.g. "driver=bridge")`)
+	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Do not truncate the output")
+	o.AddFlags(fs, "Only display network IDs", `Provide filter values (e.g. "driver=bridge")`)
 	return cmd
 }
 
@@ -64,8 +49,8 @@ type listClient interface {
 }
 
 // runList sorts by name in natural order (net2 before net10), as docker does.
-func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) error {
-	res, err := cl.NetworkList(ctx, client.NetworkListOptions{Filters: o.filter.Value()})
+func runList(ctx context.Context, cl listClient, out io.Writer, format string, o console.ListOptions) error {
+	res, err := cl.NetworkList(ctx, client.NetworkListOptions{Filters: o.Filter.Value()})
 	if err != nil {
 		return err
 	}
@@ -77,22 +62,17 @@ func runList(ctx context.Context, cl listClient, out io.Writer, o listOptions) e
 		return sortorder.NaturalCompare(a.Name, b.Name)
 	})
 
-	ctxt := formatter.Context{Output: out, Trunc: !o.noTrunc, Format: listFormat(o.format, o.quiet)}
-	return ctxt.Write(header(), func(write func(formatter.SubContext) error) error {
-		for _, n := range res.Items {
-			if err := write(&row{trunc: ctxt.Trunc, n: n}); err != nil {
-				return err
-			}
-		}
-		return nil
+	ctxt := formatter.Context{Output: out, Trunc: !o.NoTrunc, Format: listFormat(format, o.Quiet)}
+	return console.WriteRows(ctxt, header(), res.Items, func(n network.Summary) *row {
+		return &row{trunc: ctxt.Trunc, n: n}
 	})
 }
 
 func listFormat(format string, quiet bool) formatter.Format {
 	switch {
-	case quiet && (format == "" || format == formatter.TableFormatKey):
+	case quiet && format == formatter.TableFormatKey:
 		return formatter.DefaultQuietFormat
-	case format == "" || format == formatter.TableFormatKey:
+	case format == formatter.TableFormatKey:
 		return defaultTable
 	case format == formatter.RawFormatKey:
 		return `network_id: {{.ID}}\nname: {{.Name}}\ndriver: {{.Driver}}\nscope: {{.Scope}}\n`

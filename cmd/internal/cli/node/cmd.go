@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/command/formatter"
-	"github.com/docker/cli/opts"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -101,14 +100,8 @@ func Getter(ctx context.Context, cl nodeClient, st statusClient) inspect.Getter 
 	}
 }
 
-type listOptions struct {
-	quiet  bool
-	format string
-	filter opts.FilterOpt
-}
-
 func newListCommand(c *console.Console) *cobra.Command {
-	o := listOptions{filter: opts.NewFilterOpt()}
+	var o console.ListOptions
 	cmd := &cobra.Command{
 		Use:                   "ls [OPTIONS]",
 		Aliases:               []string{"list"},
@@ -118,21 +111,12 @@ func newListCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			if o.format == "" {
-				o.format = c.Config().NodesFormat
-			}
-			list := func(out io.Writer) error { return runList(ctx, clusterapi.New(cl), cl, out, o) }
-			if o.format != "" {
-				return list(c.Out)
-			}
-			return c.Table(list, "VERSION", "ID")
+			list := func(out io.Writer, format string) error { return runList(ctx, clusterapi.New(cl), cl, out, format, o) }
+			return c.List(o, c.Config().NodesFormat, list, "VERSION", "ID")
 		}),
 	}
 
-	fs := cmd.Flags()
-	fs.BoolVarP(&o.quiet, "quiet", "q", false, "Only display IDs")
-	fs.StringVar(&o.format, "format", "", console.FormatHelp)
-	fs.VarP(&o.filter, "filter", "f", "Filter output: id=, name=, role=voter|learner|witness, status=ready|down")
+	o.AddFlags(cmd.Flags(), "Only display IDs", "Filter output: id=, name=, role=voter|learner|witness, status=ready|down")
 	return cmd
 }
 
@@ -143,8 +127,8 @@ type specClient interface {
 
 // runList lists nodes from the cluster status, because docker's node objects lack the voter and learner roles. Only
 // availability comes from docker's objects.
-func runList(ctx context.Context, st statusClient, specs specClient, out io.Writer, o listOptions) error {
-	want := filters.Set(o.filter.Value())
+func runList(ctx context.Context, st statusClient, specs specClient, out io.Writer, format string, o console.ListOptions) error {
+	want := filters.Set(o.Filter.Value())
 	if err := want.Only("id", "name", "role", "status"); err != nil {
 		return fmt.Errorf("%w: want id, name, role or status", err)
 	}
@@ -170,14 +154,9 @@ func runList(ctx context.Context, st statusClient, specs specClient, out io.Writ
 
 	nodes := slices.DeleteFunc(s.Nodes, func(n api.ClusterNodeStatus) bool { return !matches(want, n) })
 	slices.SortStableFunc(nodes, func(a, b api.ClusterNodeStatus) int { return strings.Compare(a.Name, b.Name) })
-	ctxt := formatter.Context{Output: out, Format: listFormat(o.format, o.quiet)}
-	return ctxt.Write(header(), func(write func(formatter.SubContext) error) error {
-		for _, n := range nodes {
-			if err := write(&row{n: n, self: n.ID == s.Self, availability: availability[n.ID]}); err != nil {
-				return err
-			}
-		}
-		return nil
+	ctxt := formatter.Context{Output: out, Format: listFormat(format, o.Quiet)}
+	return console.WriteRows(ctxt, header(), nodes, func(n api.ClusterNodeStatus) *row {
+		return &row{n: n, self: n.ID == s.Self, availability: availability[n.ID]}
 	})
 }
 

@@ -12,9 +12,9 @@ const defaultTable = "table {{.ID}}{{if .Self}} *{{else}}  {{end}}\t{{.Hostname}
 
 func listFormat(format string, quiet bool) formatter.Format {
 	switch {
-	case quiet && (format == "" || format == formatter.TableFormatKey):
+	case quiet && format == formatter.TableFormatKey:
 		return formatter.DefaultQuietFormat
-	case format == "" || format == formatter.TableFormatKey:
+	case format == formatter.TableFormatKey:
 		return defaultTable
 	}
 	return formatter.Format(format)

@@ -1,0 +1,54 @@
+package console
+
+import (
+	"cmp"
+	"io"
+
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/cli/opts"
+	"github.com/spf13/pflag"
+)
+
+// FormatHelp documents --format of the listings.
+const FormatHelp = `Format output: 'table', 'table TEMPLATE', 'json', or a Go template such as '{{.ID}} {{.Name}}'`
+
+// ListOptions are the flags that the ls commands share.
+type ListOptions struct {
+	Quiet, NoTrunc bool
+	Format         string
+	Filter         opts.FilterOpt
+}
+
+// AddFlags registers --quiet, --format and --filter. Commands that have --no-trunc register it themselves.
+func (o *ListOptions) AddFlags(fs *pflag.FlagSet, quietHelp, filterHelp string) {
+	o.Filter = opts.NewFilterOpt()
+	fs.BoolVarP(&o.Quiet, "quiet", "q", false, quietHelp)
+	fs.StringVar(&o.Format, "format", "", FormatHelp)
+	fs.VarP(&o.Filter, "filter", "f", filterHelp)
+}
+
+// List calls list with the format to print in: that of --format, else the one configured in config.json, else "table".
+// As in docker, --quiet ignores the configured format. The default table goes through [Console.Table], which may drop the
+// optional columns.
+func (c *Console) List(o ListOptions, configured string, list func(out io.Writer, format string) error, optional ...string) error {
+	format := o.Format
+	if format == "" && !o.Quiet {
+		format = configured
+	}
+	if format != "" || o.NoTrunc {
+		return list(c.Out, cmp.Or(format, formatter.TableFormatKey))
+	}
+	return c.Table(func(out io.Writer) error { return list(out, formatter.TableFormatKey) }, optional...)
+}
+
+// WriteRows prints one row for each item through docker's formatter.
+func WriteRows[T any, Row formatter.SubContext](f formatter.Context, header Row, items []T, row func(T) Row) error {
+	return f.Write(header, func(write func(formatter.SubContext) error) error {
+		for _, item := range items {
+			if err := write(row(item)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
