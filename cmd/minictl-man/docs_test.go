@@ -1,20 +1,31 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 )
 
-var update = flag.Bool("update", false, "write docs/commands.md anew")
+var update = flag.Bool("update", false, "regenerate docs/commands.md")
 
-// manual are the pages that users read.
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// manual returns the text of the manual's pages, by path.
 func manual(t *testing.T) map[string]string {
 	t.Helper()
 	paths := []string{"../../README.md", "../../ARCHITECTURE.md"}
@@ -28,16 +39,12 @@ func manual(t *testing.T) map[string]string {
 
 	pages := map[string]string{}
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages[path] = string(text)
+		pages[path] = read(t, path)
 	}
 	return pages
 }
 
-// TestCommandsPage holds the page of all commands to the command tree.
+// TestCommandsPage checks that docs/commands.md matches the command tree.
 func TestCommandsPage(t *testing.T) {
 	const path = "../../docs/commands.md"
 	want := commandsPage(tree())
@@ -48,17 +55,18 @@ func TestCommandsPage(t *testing.T) {
 	}
 	got, err := os.ReadFile(path)
 	if err != nil || string(got) != want {
-		t.Errorf("%s is not of today (%v): go test ./cmd/minictl-man -update", path, err)
+		t.Errorf("%s is out of date (%v): go test ./cmd/minictl-man -update", path, err)
 	}
 }
 
-// commandsPage lists what each command is for, those of a noun together.
+// commandsPage generates docs/commands.md, with one table for each command group.
 func commandsPage(root *cobra.Command) string {
 	var b strings.Builder
-	b.WriteString("# Commands\n\n`minictl COMMAND --help`, and `man minictl-COMMAND`, have flags and examples. This page is made of the command tree.\n")
+	b.WriteString("# Commands\n\nFor flags and examples, run `minictl COMMAND --help` or `man minictl-COMMAND`.\n" +
+		"This page is generated from the command tree.\n")
 	var list func(cmd *cobra.Command)
 	list = func(cmd *cobra.Command) {
-		fmt.Fprintf(&b, "\n## %s\n\n| command | what it does |\n|---|---|\n", cmd.CommandPath())
+		fmt.Fprintf(&b, "\n## %s\n\n| Command | Description |\n|---|---|\n", cmd.CommandPath())
 		var groups []*cobra.Command
 		for _, sub := range cmd.Commands() {
 			switch {
@@ -78,32 +86,90 @@ func commandsPage(root *cobra.Command) string {
 	return b.String()
 }
 
-// TestCommandsInTheManual: what the pages say to type exists, flags included.
+// shellWord matches a word of a command line, keeping quoted text and $(...) together.
+var shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\$\([^)]*\)|\S)+`)
+
+// checkCommandLine returns an error if line, the text after "minictl", names an unknown command or flag.
+func checkCommandLine(root *cobra.Command, line string) error {
+	cmd, words := root, shellWord.FindAllString(line, -1)
+	for i := 0; i < len(words); i++ {
+		switch word := words[i]; {
+		case slices.Contains([]string{"#", "|", "&&", "<", ">", "--help"}, word):
+			return nil
+		case len(word) > 1 && word[0] == '-':
+			takesNext, err := checkFlag(cmd, word)
+			if err != nil {
+				return err
+			}
+			if takesNext {
+				i++
+			}
+		case cmd.HasSubCommands():
+			if strings.ToUpper(word) == word {
+				return nil // a placeholder
+			}
+			sub, _, err := cmd.Find([]string{word})
+			if err != nil || sub == cmd {
+				return fmt.Errorf("%s has no command %s", cmd.CommandPath(), word)
+			}
+			cmd = sub
+		case strings.Contains(cmd.Use, "[ARG...]"), strings.Contains(cmd.Use, "[ps OPTIONS]"):
+			return nil // the rest belongs to another program
+		}
+	}
+	return nil
+}
+
+// checkFlag checks a word such as --name or -itd, and reports whether the next word is its value.
+func checkFlag(cmd *cobra.Command, word string) (takesNext bool, err error) {
+	if long, ok := strings.CutPrefix(word, "--"); ok {
+		name, _, hasValue := strings.Cut(long, "=")
+		f := cmd.Flag(name)
+		if f == nil {
+			return false, fmt.Errorf("%s has no flag --%s", cmd.CommandPath(), name)
+		}
+		return !hasValue && f.NoOptDefVal == "", nil
+	}
+
+	for i := 1; i < len(word); i++ {
+		f := cmd.Flags().ShorthandLookup(word[i : i+1])
+		if f == nil {
+			return false, fmt.Errorf("%s has no flag -%c", cmd.CommandPath(), word[i])
+		}
+		if f.NoOptDefVal == "" {
+			return i == len(word)-1, nil
+		}
+	}
+	return false, nil
+}
+
+func TestCheckCommandLine(t *testing.T) {
+	root := tree()
+	for line, valid := range map[string]bool{
+		"-H ssh://host1 ps -aq":           true,
+		"run --name a busybox ping -Z":    true,
+		"rm -f $(minictl ps -aq) # or -Z": true,
+		"nosuch":                          false,
+		"cluster nosuch":                  false,
+		"run --name a --nosuch busybox":   false,
+		"run -itZ busybox":                false,
+		"network create name --nosuch=1":  false,
+	} {
+		if err := checkCommandLine(root, line); (err == nil) != valid {
+			t.Errorf("minictl %s: error %v, want valid = %t", line, err, valid)
+		}
+	}
+}
+
 func TestCommandsInTheManual(t *testing.T) {
 	root := tree()
-	command := regexp.MustCompile("(?m)^    (?:host\\d# )?minictl ([^#|\n]*)|`minictl ([^`]*)`")
+	command := regexp.MustCompile("(?m)^    (?:host\\d# |.*\\| )?minictl (.*)|`minictl\\s([^`]*)`")
 	found := 0
 	for path, text := range manual(t) {
 		for _, m := range command.FindAllStringSubmatch(text, -1) {
-			line := m[1] + m[2]
-			words := strings.Fields(line)
-			if len(words) == 0 || strings.ToUpper(words[0]) == words[0] {
-				continue // the program itself, or a placeholder
-			}
-
 			found++
-			cmd, rest, err := root.Find(words)
-			if err != nil || cmd == root {
-				t.Errorf("%s: minictl %s: %v", path, line, err)
-				continue
-			}
-
-			for _, word := range rest {
-				name, long := strings.CutPrefix(word, "--")
-				name, _, _ = strings.Cut(name, "=")
-				if long && name != "" && cmd.Flag(name) == nil {
-					t.Errorf("%s: minictl %s: no --%s", path, line, name)
-				}
+			if err := checkCommandLine(root, m[1]+m[2]); err != nil {
+				t.Errorf("%s: %s: %v", path, m[0], err)
 			}
 		}
 	}
@@ -113,23 +179,65 @@ func TestCommandsInTheManual(t *testing.T) {
 	}
 }
 
-// TestLinksInTheManual: they lead to files that are there.
-func TestLinksInTheManual(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)#:]+)(?:#[^)]*)?\)`)
+func TestExamplesInTheHelp(t *testing.T) {
+	root := tree()
+	command := regexp.MustCompile(` minictl ([^|\n]*)`)
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		for _, m := range command.FindAllStringSubmatch(cmd.Example, -1) {
+			if err := checkCommandLine(root, m[1]); err != nil {
+				t.Errorf("example of %s: %v", cmd.CommandPath(), err)
+			}
+		}
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+	}
+	visit(root)
+}
+
+func TestMakeTargetsInTheManual(t *testing.T) {
+	makefile := read(t, "../../Makefile")
+	target := regexp.MustCompile("(?m)(?:^    |`|&& )make ([a-z-]+)")
 	for path, text := range manual(t) {
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
-			if _, err := os.Stat(filepath.Join(filepath.Dir(path), m[1])); err != nil {
-				t.Errorf("%s: %v", path, err)
+		for _, m := range target.FindAllStringSubmatch(text, -1) {
+			if !strings.Contains(makefile, "\n"+m[1]+":") {
+				t.Errorf("%s: the Makefile has no target %s", path, m[1])
 			}
 		}
 	}
 }
 
-// TestPagesAreListed: the README's table leads to every page, ARCHITECTURE.md's to those of the design.
+// TestLinksInTheManual checks that relative links lead to existing files and headings.
+func TestLinksInTheManual(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
+	for path, text := range manual(t) {
+		for _, m := range link.FindAllStringSubmatch(text, -1) {
+			target := filepath.Join(filepath.Dir(path), cmp.Or(m[1], filepath.Base(path)))
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", path, err)
+			} else if m[2] != "" && !slices.Contains(anchors(read(t, target)), m[2]) {
+				t.Errorf("%s: %s has no heading #%s", path, target, m[2])
+			}
+		}
+	}
+}
+
+// anchors returns the fragments that GitHub derives from a page's headings.
+func anchors(page string) (fragments []string) {
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)`).FindAllStringSubmatch(page, -1) {
+		fragments = append(fragments, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return fragments
+}
+
+// TestPagesAreListed checks that the README or ARCHITECTURE.md links to every page.
 func TestPagesAreListed(t *testing.T) {
 	pages := manual(t)
+	index := pages["../../README.md"] + pages["../../ARCHITECTURE.md"]
 	for path := range pages {
-		if page, ok := strings.CutPrefix(path, "../../"); ok && page != "README.md" && !strings.Contains(pages["../../README.md"]+pages["../../ARCHITECTURE.md"], "]("+page+")") {
+		if page := strings.TrimPrefix(path, "../../"); page != "README.md" && !strings.Contains(index, "]("+page+")") {
 			t.Errorf("%s is in no table of pages", page)
 		}
 	}
