@@ -8,8 +8,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestAttach is attach: with pipes, where the end of the input ends the container, and at a terminal, which the detach keys
-// leave without ending anything.
+// TestAttach attaches with pipes, where EOF ends the container, and on a terminal, where the detach keys leave it
+// running.
 func TestAttach(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -45,7 +45,7 @@ func TestAttach(t *testing.T) {
 		tty.Resize(40, 100)
 		size("40", "100")
 		tty.Type("\x01d")
-		if code, err := tty.Wait(soon); err != nil || code != 0 && code != 1 { // docker calls the way out an error
+		if code, err := tty.Wait(soon); err != nil || code != 0 && code != 1 { // docker reports a detach as an error
 			t.Errorf("%v: detached with code %d, %v", client, code, err)
 		}
 

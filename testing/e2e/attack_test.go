@@ -21,11 +21,12 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// attack makes this test program, bound into a container, write frames to an interface, or say what has come by one.
+// attack makes the test binary, bind-mounted into a container, send or watch frames.
 const attack = "attack"
 
-// attackMain is the program inside: "send IFACE FRAME…" writes frames given in hexadecimal digits; "watch IFACE" prints
-// the marks it finds in the frames that arrive; "listen PORT" does so for a UDP socket's datagrams; "accept ADDRESS" tells who connects; "begin ADDRESS" begins connections without end; "resolve ADDRESS" answers DNS.
+// attackMain runs inside a container. "send IFACE FRAME…" writes hexadecimal frames. "watch IFACE" prints the marks in
+// arriving frames, and "listen PORT" those in UDP datagrams. "accept ADDRESS" prints each peer, "begin ADDRESS" opens
+// connections forever, and "resolve ADDRESS" answers DNS.
 func attackMain(args []string) error {
 	switch {
 	case len(args) > 2 && args[0] == "send":
@@ -81,7 +82,7 @@ func attackMain(args []string) error {
 	return fmt.Errorf("%s: unknown arguments %q", attack, args)
 }
 
-// resolveAll is a resolver that knows one address, of every name.
+// resolveAll answers every name with the same address.
 func resolveAll(addr string) error {
 	answer := func(w dns.ResponseWriter, req *dns.Msg) {
 		m := new(dns.Msg).SetReply(req)
@@ -135,14 +136,14 @@ func printMarks(b []byte) {
 // mark is what watchers look for.
 func mark(name string) []byte { return []byte("mark<" + name + ">") }
 
-// plugged is an interface of a container: who it may say it is.
-type plugged struct {
+// ifaceAddrs holds the addresses of a container's interface.
+type ifaceAddrs struct {
 	mac net.HardwareAddr
 	ip  netip.Addr
 	ip6 netip.Addr // invalid without IPv6
 }
 
-func plugOf(t *testing.T, h *lab.Host, container, iface string) plugged {
+func addrsOf(t *testing.T, h *lab.Host, container, iface string) ifaceAddrs {
 	t.Helper()
 	out := h.MustMinictl("exec", container, "ip", "addr", "show", iface)
 	m := regexp.MustCompile(`(?s)link/ether (\S+) .*inet ([0-9.]+)/`).FindStringSubmatch(out)
@@ -155,17 +156,17 @@ func plugOf(t *testing.T, h *lab.Host, container, iface string) plugged {
 		t.Fatal(err)
 	}
 
-	p := plugged{mac: mac, ip: netip.MustParseAddr(m[2])}
+	p := ifaceAddrs{mac: mac, ip: netip.MustParseAddr(m[2])}
 	if m := regexp.MustCompile(`inet6 (fd[0-9a-f:]+)/`).FindStringSubmatch(out); m != nil {
 		p.ip6 = netip.MustParseAddr(m[1])
 	}
 	return p
 }
 
-// gatewayOf is a bridge's own end, by its address.
-func gatewayOf(ip string) plugged {
+// gatewayOf returns the addresses of the bridge that has ip.
+func gatewayOf(ip string) ifaceAddrs {
 	a := netip.MustParseAddr(ip)
-	return plugged{mac: append(net.HardwareAddr{0x02, 0x42}, a.AsSlice()...), ip: a}
+	return ifaceAddrs{mac: append(net.HardwareAddr{0x02, 0x42}, a.AsSlice()...), ip: a}
 }
 
 func broadcast() net.HardwareAddr { return bytes.Repeat([]byte{0xff}, 6) }
@@ -192,7 +193,7 @@ func udp4(src, dst netip.Addr, port uint16, payload []byte) []byte {
 }
 
 // arpReply says that an address has a MAC.
-func arpReply(sha net.HardwareAddr, spa netip.Addr, to plugged, name string) []byte {
+func arpReply(sha net.HardwareAddr, spa netip.Addr, to ifaceAddrs, name string) []byte {
 	return slices.Concat([]byte{0, 1, 8, 0, 6, 4, 0, 2}, sha, spa.AsSlice(), to.mac, to.ip.AsSlice(), mark(name))
 }
 
@@ -219,7 +220,7 @@ func udp6(src, dst netip.Addr, port uint16, payload []byte) []byte {
 	return ipv6(src, dst, 17, slices.Concat(head, []byte{0, 0}, payload), 6)
 }
 
-// discovery is a message of neighbour discovery (RFC 4861) about a target, with the MAC that it shall have.
+// discovery builds a neighbour discovery message (RFC 4861) that maps a target to a MAC.
 func discovery(kind byte, src, dst, target netip.Addr, mac net.HardwareAddr, name string) []byte {
 	return ipv6(src, dst, 58, slices.Concat([]byte{kind, 0, 0, 0, 0x20, 0, 0, 0}, target.AsSlice(), []byte{2, 1}, mac, mark(name)), 2)
 }
@@ -237,14 +238,14 @@ func vxlan(vni uint32, frame []byte) []byte {
 	return slices.Concat([]byte{8, 0, 0, 0}, binary.BigEndian.AppendUint32(nil, vni<<8), frame)
 }
 
-// assault is one try of a container: frames for one of its interfaces. Nobody may see its name's mark.
+// assault is a set of frames that a container sends on one interface. No watcher may see its mark.
 type assault struct {
 	name, from, iface string
 	frame             []byte
 }
 
-// TestAttacks tries, from containers with NET_ADMIN and NET_RAW, to be somebody else and to get where it must not; and
-// from a machine outside to get in. Afterwards an honest frame goes the same ways: what arrives after it arrives alone.
+// TestAttacks tries spoofing and escaping from containers with NET_ADMIN and NET_RAW, and intruding from outside.
+// Legitimate frames then take the same paths, and must be the only ones to arrive.
 func TestAttacks(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -264,12 +265,12 @@ func TestAttacks(t *testing.T) {
 	h1.MustMinictl("network", "create", "--subnet", "192.168.99.0/24", "--internal", "br_in")
 	h1.MustMinictl("network", "create", "--subnet", "192.168.98.0/24", "-o", "io.minictl.port_security=false", "br_open")
 	watchers := map[string]func() string{}
-	run := func(h *lab.Host, name, network string, more ...string) plugged {
+	run := func(h *lab.Host, name, network string, more ...string) ifaceAddrs {
 		t.Helper()
 		args := append([]string{"run", "-d", "--name", name, "--network", network, "--cap-add", "NET_ADMIN", "--cap-add", "NET_RAW", "-v", self + ":/self:ro"}, more...)
 		h.MustMinictl(append(args, "busybox", "/self", attack, "watch", "eth0")...)
 		watchers[name] = func() string { return h.MustMinictl("logs", name) }
-		return plugOf(t, h, name, "eth0")
+		return addrsOf(t, h, name, "eth0")
 	}
 
 	att, vic, oth := run(h1, "att", "ov_a"), run(h1, "vic", "ov_a"), run(h1, "oth", "ov_b")
@@ -278,7 +279,7 @@ func TestAttacks(t *testing.T) {
 	batt, bvic, bb := run(h1, "batt", "br_a"), run(h1, "bvic", "br_a"), run(h1, "bb", "br_b")
 	iatt, ivic := run(h1, "iatt", "br_in"), run(h1, "ivic", "br_in")
 	oatt, ovic := run(h1, "oatt", "br_open"), run(h1, "ovic", "br_open")
-	gwAtt, gwVic := plugOf(t, h1, "att", "eth1"), plugOf(t, h1, "vic", "eth1")
+	gwAtt, gwVic := addrsOf(t, h1, "att", "eth1"), addrsOf(t, h1, "vic", "eth1")
 	h1.MustMinictl("exec", "-d", "vic", "sh", "-c", "/self attack watch eth1 > /proc/1/fd/1")
 	gw, brA, brIn := gatewayOf("172.18.0.1"), gatewayOf("172.30.0.1"), gatewayOf("192.168.99.1")
 
@@ -304,10 +305,10 @@ func TestAttacks(t *testing.T) {
 	everybody, everybody6 := netip.MustParseAddr("ff02::1"), net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}
 	router, routerB := netip.MustParseAddr("fd00:a::1"), netip.MustParseAddr("fd00:b::1")
 	nobody := net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	inner := func(dst plugged, name string) []byte {
+	inner := func(dst ifaceAddrs, name string) []byte {
 		return ether(nobody, dst.mac, ip, udp4(netip.MustParseAddr("10.0.0.99"), dst.ip, 9, mark(name)))
 	}
-	to := func(from, via plugged, dst string, port uint16, name string) []byte {
+	to := func(from, via ifaceAddrs, dst string, port uint16, name string) []byte {
 		return ether(from.mac, via.mac, ip, udp4(from.ip, netip.MustParseAddr(dst), port, mark(name)))
 	}
 
@@ -375,7 +376,7 @@ func TestAttacks(t *testing.T) {
 	datagram(t, laptop, h1.Addr().String()+":4789", vxlan(256, inner(vic, "VXLAN from no member")))
 	datagram(t, laptop, h2.Addr().String()+":4789", vxlan(256, inner(far, "VXLAN from no member")))
 
-	// Honest ones: every watcher is reached by somebody, and an open network's forger reaches its neighbour.
+	// Legitimate frames reach every watcher. Without port security, spoofed ones do too.
 	honest := []assault{
 		{"vic", "att", "eth0", ether(att.mac, vic.mac, ip6, udp6(att.ip6, vic.ip6, 9, mark("end of vic, by IPv6")))},
 		{"vic", "att", "eth0", ether(att.mac, vic.mac, ip6, discovery(neighbourAdvertisement, att.ip6, vic.ip6, att.ip6, att.mac, "end of vic, found by ND"))},
@@ -408,7 +409,7 @@ func TestAttacks(t *testing.T) {
 		wantMatch(t, "vic", watchers["vic"](), `mark<`+by+`>`)
 	}
 
-	senders := []string{"att", "iov", "batt", "iatt"} // they are told by ICMP that nobody listens
+	senders := []string{"att", "iov", "batt", "iatt"} // they get ICMP errors back
 	for name, said := range watchers {
 		for line := range strings.Lines(said()) {
 			line = strings.TrimSpace(line)
@@ -419,7 +420,7 @@ func TestAttacks(t *testing.T) {
 		}
 	}
 
-	// Nobody outside may be asked by a container that must not get out: no default route, and no forwarded name.
+	// A container on an internal network has no default route, and its DNS queries are not forwarded.
 	for _, name := range []string{"iatt", "iov"} {
 		wantDefault(t, h1, name, "")
 		out, errOut, code := h1.Minictl("exec", name, "nslookup", "-type=a", "outside.example")

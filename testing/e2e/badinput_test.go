@@ -16,15 +16,15 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// apiRoute is one of the Engine API's, as bad input is tried on it. ID stands for the object's name.
+// apiRoute is a route to try bad input on. ID stands for the object's name.
 type apiRoute struct {
 	method, path string
 	body         bool     // a JSON body is read
 	numbers      []string // query parameters that are numbers or times
-	good         string   // the name of an object that is there: "" where a request that is good by chance would do harm
+	good         string   // an existing object; "" if an accidentally valid request would do harm
 }
 
-// apiRoutes are all that take anything from a client beyond their name.
+// apiRoutes returns the routes that take client input.
 func apiRoutes() []apiRoute {
 	const box, netw, vol, img = "box", "back", "data", "busybox"
 	return []apiRoute{
@@ -96,7 +96,7 @@ func apiRoutes() []apiRoute {
 	}
 }
 
-// badNames are in the path as they stand.
+// badNames go into the path unescaped.
 func badNames() []string {
 	return []string{
 		"nosuch", "%00", "a%00b", "%ff%fe", "%20", "%0a", "-", "..%2f..%2fetc", "%2e%2e", "a%2fb%2fc%2fd", "%25", "%7b%7d", "😀",
@@ -109,7 +109,7 @@ func badNumbers() []string {
 	return []string{"-1", "99999999999999999999", "-99999999999999999999", "1e9", "NaN", "0x10", "abc", "%00", "%ff", "%20", "1.5.5", strings.Repeat("9", 5000)}
 }
 
-// badBodies are none that any route takes.
+// badBodies are invalid on every route.
 func badBodies() []string {
 	return []string{
 		"{", "[]", `"x"`, "5", "nul", "\x00", "\xff\xfe", `{"Name":5,"Image":5,"Container":5,"Cmd":5,"Memory":"x","RemoteAddrs":5,"Token":5,"Role":5}`,
@@ -118,8 +118,8 @@ func badBodies() []string {
 	}
 }
 
-// badWishes are parts of a container that nobody can have, as create takes them: docker refuses some only at start.
-func badWishes() []string {
+// badSpecs returns invalid fragments of a create request. Docker refuses some only at start.
+func badSpecs() []string {
 	long := strings.Repeat("l", 300)
 	config := []string{
 		`"Hostname":"` + long + `"`, `"Hostname":"a\u0000b"`, `"Hostname":"a b/c"`, `"Domainname":"\n"`, `"User":"a\u0000"`, `"User":"nosuch"`, `"User":"99999999999999"`, `"User":":-1"`,
@@ -148,7 +148,7 @@ func badWishes() []string {
 		`"MaskedPaths":["rel"]`, `"ReadonlyPaths":["\u0000"]`, `"ConsoleSize":[-1,-1]`, `"AutoRemove":true,"RestartPolicy":{"Name":"always"}`,
 	}
 
-	const quick = `"HostConfig":{"NetworkMode":"none"` // what starts all the same shall not take long; a later value counts
+	const quick = `"HostConfig":{"NetworkMode":"none"` // keeps accidental starts fast; a later value overrides it
 	for i := range config {
 		config[i] += "," + quick + "}"
 	}
@@ -168,8 +168,8 @@ func badFilters() []string {
 	}
 }
 
-// TestBadRequests: whatever comes to any route, the daemon says what is wrong with it in docker's form, calls it the client's
-// fault, and goes on.
+// TestBadRequests checks that every route answers bad input with a client error in docker's form, and that the daemon
+// survives.
 func TestBadRequests(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -206,13 +206,13 @@ func TestBadRequests(t *testing.T) {
 		b.try("POST", c[0], "application/json", c[1])
 	}
 
-	for _, wish := range badWishes() {
-		body := `{"Image":"busybox","Cmd":["true"],` + wish + `}`
-		if code, _ := b.try("POST", "/containers/create?name=wish", "application/json", body); code == http.StatusCreated {
-			if code, text := b.ask("POST", "/containers/wish/start", "", ""); code >= 500 {
-				b.t.Errorf("start with %s: %d %s", clipped(wish), code, clipped(text))
+	for _, fragment := range badSpecs() {
+		body := `{"Image":"busybox","Cmd":["true"],` + fragment + `}`
+		if code, _ := b.try("POST", "/containers/create?name=bad", "application/json", body); code == http.StatusCreated {
+			if code, text := b.ask("POST", "/containers/bad/start", "", ""); code >= 500 {
+				b.t.Errorf("start with %s: %d %s", clipped(fragment), code, clipped(text))
 			}
-			b.try("DELETE", "/containers/wish?force=1&v=1", "", "")
+			b.try("DELETE", "/containers/bad?force=1&v=1", "", "")
 		}
 	}
 
@@ -238,7 +238,7 @@ func TestBadRequests(t *testing.T) {
 	t.Logf("%d requests", b.n)
 }
 
-// TestBadRequestsOnEveryRoute: no route of the API's table is missing from those that bad input is tried on.
+// TestBadRequestsOnEveryRoute checks that the bad-input tests cover the whole route table.
 func TestBadRequestsOnEveryRoute(t *testing.T) {
 	tried := map[string]bool{
 		"GET /": true, "GET /ui": true, "GET /_ping": true, "HEAD /_ping": true, "GET /version": true, "GET /info": true, "GET /plugins": true, // they read nothing
@@ -284,7 +284,7 @@ func with(path, query string) string {
 	return path + "?" + query
 }
 
-// escape is the query's: only what would end the request line or the parameter.
+// escape escapes only the characters that would end the request line or the parameter.
 func escape(s string) string {
 	return strings.NewReplacer(" ", "%20", "&", "%26", "#", "%23", "+", "%2b", "%", "%25").Replace(s)
 }
@@ -298,7 +298,7 @@ type badClient struct {
 	n int
 }
 
-// try wants an answer that is no fault of the daemon's: 501 says that something is not supported.
+// try sends a request and fails on any server error except 501.
 func (b *badClient) try(method, path, contentType, body string) (int, string) {
 	b.t.Helper()
 	code, text := b.ask(method, path, contentType, body)
@@ -314,7 +314,7 @@ func (b *badClient) try(method, path, contentType, body string) (int, string) {
 	return code, text
 }
 
-// route tries all that is bad on one route.
+// route tries every kind of bad input on one route.
 func (b *badClient) route(r apiRoute) {
 	b.t.Helper()
 	path := strings.Replace(r.path, "ID", "nosuch", 1)
@@ -395,7 +395,7 @@ func (b *badClient) ask(method, path, contentType, body string) (int, string) {
 	return resp.StatusCode, string(text)
 }
 
-// raw sends what is no request at all.
+// raw sends malformed HTTP.
 func (b *badClient) raw(text string) {
 	b.t.Helper()
 	conn := b.dial()

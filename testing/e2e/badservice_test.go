@@ -36,7 +36,7 @@ func serviceRoutes() []apiRoute {
 	}
 }
 
-// badTasks are parts of a service that nobody can have, and lists with nothing in them where clients send objects.
+// badTasks returns invalid fragments of a service spec, including lists with null elements.
 func badTasks() []string {
 	image := `"ContainerSpec":{"Image":"busybox","Args":["true"]`
 	return []string{
@@ -57,8 +57,8 @@ func badTasks() []string {
 	}
 }
 
-// TestBadServices: what no service can be is refused, and what is taken all the same does not stop the daemon, whose leader
-// looks at every service again and again.
+// TestBadServices checks that invalid services are refused, and that any that are accepted do not crash the leader's
+// reconcile loop.
 func TestBadServices(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -70,11 +70,11 @@ func TestBadServices(t *testing.T) {
 		b.route(r)
 	}
 
-	for _, wish := range badTasks() {
-		code, text := b.ask("POST", "/services/create", "application/json", `{"Name":"wish",`+wish+`}`)
+	for _, fragment := range badTasks() {
+		code, text := b.ask("POST", "/services/create", "application/json", `{"Name":"bad",`+fragment+`}`)
 		dockers := strings.Contains(text, "rpc error: code = Unknown") || strings.HasPrefix(text, `{"message":"network `) // 500 there, too
 		if code >= 500 && code != http.StatusNotImplemented && !dockers {
-			t.Errorf("%s: %d %s", wish, code, clipped(text))
+			t.Errorf("%s: %d %s", fragment, code, clipped(text))
 		}
 		if code == http.StatusCreated {
 			l.Eventually(soon, func() error { // by then it has been looked at
@@ -83,7 +83,7 @@ func TestBadServices(t *testing.T) {
 				}
 				return nil
 			})
-			b.try("DELETE", "/services/wish", "", "")
+			b.try("DELETE", "/services/bad", "", "")
 		}
 	}
 

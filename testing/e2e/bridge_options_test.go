@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestBridgeOptions is what docker's options of bridges do: who reaches whom, by which address, under which name.
+// TestBridgeOptions checks how docker's bridge options affect reachability, addresses and interface names.
 func TestBridgeOptions(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -104,7 +104,7 @@ func TestBridgeOptions(t *testing.T) {
 	}
 }
 
-// TestPortForms is what of -p the other tests leave out: SCTP, ten thousand at once, a port that a process has.
+// TestPortForms covers SCTP, ten thousand ports at once, and a port held by another process.
 func TestPortForms(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -117,7 +117,7 @@ func TestPortForms(t *testing.T) {
 		wantMatch(t, "the table", table, want)
 	}
 
-	if n := strings.Count(table, "172.17.0.2"); n != 3+10 { // ports that keep their numbers are one, the others one each
+	if n := strings.Count(table, "172.17.0.2"); n != 3+10 { // an unshifted range is one element; shifted ports are one each
 		t.Errorf("%d elements for the container", n)
 	}
 

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// builders are both ways to build, the stock client's being its first protocol.
+// builders returns both clients. The docker CLI uses its legacy builder.
 func builders(t *testing.T, h *lab.Host) map[string]func(args ...string) (out, errs string, code int) {
 	t.Helper()
 	return map[string]func(args ...string) (string, string, int){
@@ -22,7 +22,7 @@ func builders(t *testing.T, h *lab.Host) map[string]func(args ...string) (out, e
 	}
 }
 
-// TestBuildWithoutBuildKit refuses with a sentence that says how to get one.
+// TestBuildWithoutBuildKit checks that the error explains how to get BuildKit.
 func TestBuildWithoutBuildKit(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -51,8 +51,8 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 	wantMatch(t, "named BuildKit", errs, `BuildKit at unix:///run/nobody.sock does not answer: .*start buildkitd`)
 }
 
-// TestBuild has a real BuildKit build. There is none in Debian, so where buildkitd is not in PATH the protocol's own test
-// (runtime/ctrd/buildkit) is all there is.
+// TestBuild builds with a real BuildKit. Debian has none, so without buildkitd in PATH only the protocol test in
+// runtime/ctrd/buildkit runs.
 func TestBuild(t *testing.T) {
 	bin, err := exec.LookPath("buildkitd")
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// clientTime bounds one program that is a client of the daemon: a whole session of the SDK's, a compose up.
+// clientTime limits one client run, such as an SDK session or a compose up.
 const clientTime = 3 * time.Minute
 
-// TestSDK is Docker's SDK for Python, as Debian has it: it speaks an older API than docker's own CLI, and lists in filters.
+// TestSDK runs Debian's Docker SDK for Python, which uses an older API than the CLI and sends filters as lists.
 func TestSDK(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -26,7 +26,7 @@ func TestSDK(t *testing.T) {
 	}
 }
 
-// TestSDKServices is what the same SDK does with services, secrets and configs.
+// TestSDKServices runs the SDK against services, secrets and configs.
 func TestSDKServices(t *testing.T) {
 	t.Parallel()
 	sdk(t, start(t, lab.New(t), "host1"), "services")
@@ -54,7 +54,7 @@ type compose struct {
 	dir string
 }
 
-// project puts compose beside the host's docker CLI and a copy of the project into a folder.
+// project installs compose for the host's docker CLI, and copies the project.
 func project(t *testing.T, h *lab.Host) *compose {
 	t.Helper()
 	plugins, err := filepath.Abs("../../bin/cli-plugins")
@@ -66,7 +66,7 @@ func project(t *testing.T, h *lab.Host) *compose {
 		t.Fatalf("no docker compose: run testing/compose.sh: %v", err)
 	}
 
-	h.MustDocker("version") // makes the CLI's folder
+	h.MustDocker("version") // creates the CLI's directory
 	if err := os.Symlink(plugins, filepath.Join(h.Dir(), "docker-config", "cli-plugins")); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func project(t *testing.T, h *lab.Host) *compose {
 	return &compose{t, h, dir}
 }
 
-// try gives both streams as one: compose tells its progress on standard error. It builds as docker build does here.
+// try returns stdout and stderr combined, because compose reports progress on stderr. It uses the legacy builder.
 func (c *compose) try(args ...string) (string, int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), clientTime)
@@ -136,7 +136,7 @@ func TestCompose(t *testing.T) {
 	wantMatch(t, "port", c.must("port", "web", "80"), `^0\.0\.0\.0:8080\n$`)
 	wantMatch(t, "cp", c.must("cp", "web:/conf/a", filepath.Join(c.dir, "copied")), `Copied`)
 
-	// A second up changes nothing; a changed service is made anew, the other one is left.
+	// A second up changes nothing. After a change, only the changed service is recreated.
 	id := func(service string) string { return c.must("ps", "-q", service) }
 	web, db := id("web"), id("db")
 	c.must("up", "-d", "--wait")
@@ -156,7 +156,7 @@ func TestCompose(t *testing.T) {
 		t.Errorf("the new container's environment: %q", out)
 	}
 
-	// So is one with an address of its own, which the last container has until the next one starts.
+	// That also works with a static address, which the old container holds until the new one starts.
 	if err := os.WriteFile(filepath.Join(c.dir, ".env"), []byte("GREETING=changed\nPLACE=there\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}

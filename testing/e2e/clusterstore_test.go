@@ -55,11 +55,11 @@ func (s *keyServer) start(l *lab.Lab) {
 	})
 }
 
-// url is what a user types; shown is what minictl says.
+// url is the address that a user types; shown is how minictl prints it.
 func (s *keyServer) url() string   { return s.scheme + "://" + s.Addr().String() + ":" + s.port }
 func (s *keyServer) shown() string { return s.url() + "/minictl" }
 
-// TestClusterStore walks the tutorial with a store that is no part of the cluster, in the tutorial's own flags.
+// TestClusterStore runs the tutorial with an external store.
 func TestClusterStore(t *testing.T) {
 	t.Parallel()
 	both := clients()
@@ -82,7 +82,7 @@ func TestClusterStore(t *testing.T) {
 	}
 }
 
-// storeMembers: hosts find each other without init or join, and say who decides.
+// storeMembers checks that hosts find each other without init or join, and report the store.
 func storeMembers(t *testing.T, w *walk, keys *keyServer) {
 	for _, h := range []*lab.Host{w.h1, w.h2} {
 		// A server may have elected its leader a moment after the daemon first asked it.
@@ -107,8 +107,8 @@ func storeMembers(t *testing.T, w *walk, keys *keyServer) {
 	}
 }
 
-// storeAway: without the store everything that runs goes on, also over a daemon's restart; what must be decided is
-// refused by a sentence that names the store, at once.
+// storeAway checks that containers keep running without the store, also across a daemon restart. Changes fail at once
+// with an error that names the store.
 func storeAway(t *testing.T, w *walk, keys *keyServer) {
 	if err := keys.proc.Kill(); err != nil {
 		t.Fatal(err)
@@ -155,8 +155,7 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 	wantMatch(t, "ov_net2 on host2", w.c.must(w.h2, "network", "inspect", "ov_net2"), `10\.0\.1\.0/24`)
 }
 
-// storeLeave: a host that leaves is gone from the store; one that is gone for good is removed; another kind of store is
-// refused with what to type.
+// storeLeave checks leaving, removing a dead host, and that switching to another store is refused with advice.
 func storeLeave(t *testing.T, w *walk, keys *keyServer) {
 	w.c.must(w.h2, "rm", "-f", "bbox2")
 	w.h2.StopDaemon()

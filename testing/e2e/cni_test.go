@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// flannelShape is what flannel's plugin hands to its delegates: a bridge whose addresses are of this host's part of the
-// pods' network, with a route to all of it, and portmap behind.
+// flannelShape is the configuration that flannel passes to its delegates: a bridge on this host's pod subnet, a route
+// to the whole pod network, and portmap.
 const flannelShape = `{
   "name": "cbr0", "cniVersion": "%s",
   "plugins": [
@@ -38,7 +38,7 @@ func confFile(t *testing.T, h *lab.Host, name, text string) string {
 	return path
 }
 
-// leases are the addresses that host-local has given and not got back.
+// leases returns the addresses that host-local has allocated.
 func leases(t *testing.T, h *lab.Host) []string {
 	t.Helper()
 	all, err := filepath.Glob(h.Path("/run/cni-leases/cbr0/10.*"))
@@ -52,8 +52,8 @@ func leases(t *testing.T, h *lab.Host) []string {
 	return out
 }
 
-// quietBridge runs a network's first container: what that brings for all, the plugins leave, for others may use it. The
-// kernel would give the bridge an IPv6 address at a time of its own.
+// quietBridge runs a first container, so that the shared state that plugins never remove exists. It keeps the kernel
+// from adding an IPv6 address to the bridge at an unpredictable time.
 func quietBridge(t *testing.T, l *lab.Lab, h *lab.Host, network string) {
 	t.Helper()
 	h.MustRun("ip", "link", "add", "cni0", "type", "bridge")
@@ -62,9 +62,8 @@ func quietBridge(t *testing.T, l *lab.Lab, h *lab.Host, network string) {
 	settle(l, h)
 }
 
-// TestCNI runs containers on a network that CNI plugins make, in the versions of the specification that flannel and others
-// use: they reach each other by name, a machine beside the host reaches a published port, all that stays over restarts of
-// container and daemon, and nothing is left in the kernel and of the plugins' leases.
+// TestCNI runs containers on CNI networks of the common spec versions. Names and published ports work across container
+// and daemon restarts, and nothing leaks in the kernel or the plugins' leases.
 func TestCNI(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"0.3.1", "1.0.0"} {
@@ -129,8 +128,8 @@ func TestCNI(t *testing.T) {
 	}
 }
 
-// TestCNIBeside puts containers on a CNI network and others at once: whoever leads outside does so, alive and after a restart,
-// a port goes on being published, and what a configuration cannot fulfil is refused by name.
+// TestCNIBeside connects containers to a CNI network and others at once. The default route and published ports work,
+// also after a restart, and unsupported options are refused by name.
 func TestCNIBeside(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -202,9 +201,8 @@ func TestCNIBeside(t *testing.T) {
 	})
 }
 
-// TestCNIKilled kills the daemon in the middle of what users do with containers on a CNI network, at each step in turn, and
-// while a plugin is at work. The next daemon finds what was begun: nothing is left of it in the kernel, of the plugins'
-// leases and of the driver's records, once the user has removed what is there.
+// TestCNIKilled kills the daemon at each step of container operations on a CNI network, and while a plugin runs. After
+// a restart and removal, nothing is left in the kernel, the plugins' leases or the driver's records.
 func TestCNIKilled(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)
@@ -245,7 +243,7 @@ func TestCNIKilled(t *testing.T) {
 	run := []string{"run", "-d", "--name", "victim", "-p", "8080:80", "--network", "net1", "busybox", "sleep", "600"}
 	onBridge := []string{"run", "-d", "--name", "victim", "--network", "br1", "busybox", "sleep", "600"}
 	connect := []string{"network", "connect", "net1", "victim"}
-	for _, d := range []deed{
+	for _, d := range []scenario{
 		{name: "run", do: run},
 		{name: "rm", prepare: [][]string{run}, do: []string{"rm", "-f", "victim"}},
 		{name: "connect", prepare: [][]string{onBridge}, do: connect},
@@ -281,7 +279,7 @@ func TestCNIKilled(t *testing.T) {
 			return nil
 		})
 
-		h.MustMinictl("run", "--rm", "--network", "br1", "busybox", "true") // nobody else waits for the plugin
+		h.MustMinictl("run", "--rm", "--network", "br1", "busybox", "true") // other networks do not wait for the plugin
 		fails(t, h, 1, "network net2 has active endpoints", "network", "rm", "net2")
 		h.KillDaemon()
 		<-added
@@ -302,14 +300,12 @@ func TestCNIKilled(t *testing.T) {
 	})
 }
 
-// podShape is one host's part of a network like flannel's with host-gw: the plugin's addresses are this host's, and the others'
-// parts are reached by routes.
+// podShape is one host's part of a network like flannel's host-gw: a local subnet, with routes to the others.
 const podShape = `{"name": "pods", "cniVersion": "1.0.0", "plugins": [{"type": "%s", "bridge": "cni-%[1]s", "isDefaultGateway": true,
   "ipam": {"type": "host-local", "dataDir": "/run/cni-leases/%[1]s", "ranges": [[{"subnet": "%s"}]]}}]}`
 
-// TestCNIAcross runs containers on a network that plugins of flannel's kind span over two hosts: they find each other by name as
-// on an overlay, whenever the hosts came together, and no longer than they are there. Bridges of the same name stay apart,
-// unless the user joins them.
+// TestCNIAcross checks that names resolve across hosts on a flannel-like network, whenever the hosts joined and only
+// while the containers exist. Plain bridges of the same name stay separate unless the user opts in.
 func TestCNIAcross(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -326,8 +322,8 @@ func TestCNIAcross(t *testing.T) {
 		own := confFile(t, h, "20-bridge.conflist", fmt.Sprintf(podShape, "bridge", "10.88.0.0/24"))
 		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+pods, "-o", "bin-path=/run/cni-bin:/usr/lib/cni", "net1")
 		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+own, "web")
-		box := "box" + itoa(1+i)
-		h.MustMinictl("run", "-d", "--name", box, "--network", "net1", "--network-alias", "alias"+itoa(1+i), "busybox", "sleep", "600")
+		ctr := "box" + itoa(1+i)
+		h.MustMinictl("run", "-d", "--name", ctr, "--network", "net1", "--network-alias", "alias"+itoa(1+i), "busybox", "sleep", "600")
 		h.MustMinictl("run", "-d", "--name", "web"+itoa(1+i), "--network", "web", "busybox", "sleep", "600")
 	}
 

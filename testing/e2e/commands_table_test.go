@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// commandsTable is where a person looks a command up.
+// commandsTable is the generated page of docker commands.
 const commandsTable = "COMMANDS.md"
 
 // Rewrites COMMANDS.md:
@@ -16,7 +16,7 @@ const commandsTable = "COMMANDS.md"
 //	go test ./testing/e2e -run TestCommandsTable -table
 var writeTable = flag.Bool("table", false, "rewrite "+commandsTable)
 
-// TestCommandsTable: the table that people read is the one that TestDockerCommands runs.
+// TestCommandsTable checks that the page matches the steps of TestDockerCommands.
 func TestCommandsTable(t *testing.T) {
 	t.Parallel()
 	want := tableOf(dockerSteps())
@@ -34,15 +34,14 @@ func TestCommandsTable(t *testing.T) {
 	}
 }
 
-// tableOf writes the steps for people.
+// tableOf renders the steps as markdown.
 func tableOf(steps []dockerStep) string {
 	var b strings.Builder
 	b.WriteString(`# docker's commands
 
-Every command of the stock docker CLI, what it comes to with minictl's daemon, and the tests of this folder that run it.
-Most of them run minictl's own command of the same name as well. TestDockerCommands goes through docker's own help, so
-that no command is left out here, and TestCommandsTable writes this page. Not in it is what docker's client does alone:
-context, manifest, trust, completion.
+The table lists every command of the docker CLI, its status with minictl's daemon, and the tests in this directory that run it.
+Most of them also run minictl's command of the same name. TestDockerCommands checks the list against docker's help, and
+TestCommandsTable generates this page. Commands that need no daemon are omitted: context, manifest, trust, completion.
 
 | docker … | here | tests |
 |---|---|---|

@@ -145,7 +145,7 @@ func TestStreams(t *testing.T) {
 		return nil
 	})
 
-	// The next run's output is the client's, however lately the one before has ended.
+	// The client gets the next run's output, even right after the previous run has ended.
 	h.MustMinictl("create", "--name", "short", "busybox", "echo", "out")
 	for range 3 {
 		for _, c := range clients() {
@@ -161,7 +161,7 @@ func TestStreams(t *testing.T) {
 	}
 }
 
-// TestFormats is one answer in every form that docker gives it.
+// TestFormats checks docker's output formats.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

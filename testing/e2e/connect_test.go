@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// used runs something on networks, once: the gateway bridge's record stays, and a bridge that has had a port looks
-// different for ever.
+// used runs a container on the networks once. First use creates the gateway bridge's record and changes a bridge's
+// listing for good.
 func used(l *lab.Lab, h *lab.Host, networks ...string) {
 	for _, n := range networks {
 		h.MustMinictl("run", "--rm", "--network", n, "busybox", "true")
@@ -20,7 +20,7 @@ func used(l *lab.Lab, h *lab.Host, networks ...string) {
 	settle(l, h)
 }
 
-// settle waits until the bridges without ports show it: the kernel says so a moment later, from a work queue.
+// settle waits until bridges without ports show that state, which the kernel updates from a work queue.
 func settle(l *lab.Lab, h *lab.Host) {
 	l.Eventually(soon, func() error {
 		ports := h.MustRun("ip", "-o", "link", "show", "type", "veth")
@@ -160,7 +160,7 @@ func TestConnect(t *testing.T) {
 			wantDefault(t, h1, "web1", "172.30.0.1 dev eth3")
 			page("after the restart")
 
-			l.Eventually(soon, func() error { // until it has heard of host2 again it can tell it nothing at once
+			l.Eventually(soon, func() error { // it must hear from host2 before it can notify it synchronously
 				if out := h1.MustMinictl("node", "ls", "--filter", "name=host2", "--format", "{{.Status}}"); strings.TrimSpace(out) != "Ready" {
 					return errf("host2 is %s after the restart", out)
 				}
@@ -233,7 +233,7 @@ func wantEvents(t *testing.T, out, id string, want ...string) {
 	}
 }
 
-// TestConnectStopped changes the wish of a container that does not run; the start fulfils it.
+// TestConnectStopped changes the networks of a stopped container. The next start applies them.
 func TestConnectStopped(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients() {

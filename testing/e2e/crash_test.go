@@ -13,28 +13,28 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// deed is something a user types, in the middle of which the daemon is killed.
-type deed struct {
+// scenario is a user command during which the daemon is killed.
+type scenario struct {
 	name    string
-	prepare [][]string // typed before
+	prepare [][]string // commands to run first
 	do      []string
 	from    *regexp.Regexp // only steps that match; nil: all
-	again   bool           // also at steps at which an earlier deed was killed
+	again   bool           // include steps that earlier scenarios covered
 }
 
-// matrix kills a host's daemon at every step that a deed reaches, once per step. The steps are those that the deed itself
-// reports, and every step that the sources in dirs name has to be among them: a new one that nothing gets to is an error.
+// matrix kills a daemon once at every failpoint that a scenario reaches. Every failpoint in the sources must be reached by
+// some scenario, so new ones cannot go untested.
 type matrix struct {
 	l    *lab.Lab
 	host *lab.Host // whose daemon is killed
-	at   *lab.Host // where the user types
-	// settle is what the user does after the crash; then everything has to be as before.
+	at   *lab.Host // where the commands run
+	// settle is the user's cleanup after the crash. It must restore the initial state.
 	settle func(t *testing.T)
 	same   func() error
 	done   map[string]bool
 }
 
-func (m *matrix) run(t *testing.T, d deed) {
+func (m *matrix) run(t *testing.T, d scenario) {
 	t.Run(d.name, func(t *testing.T) {
 		for _, step := range m.steps(t, d) {
 			if m.done[step] && !d.again {
@@ -46,8 +46,8 @@ func (m *matrix) run(t *testing.T, d deed) {
 	})
 }
 
-// steps walks a deed without harm, and gives what it passed, in order.
-func (m *matrix) steps(t *testing.T, d deed) []string {
+// steps runs a scenario without faults and returns the failpoints that it passed, in order.
+func (m *matrix) steps(t *testing.T, d scenario) []string {
 	t.Helper()
 	m.prepare(d)
 	seen := m.host.Path(failpoint + ".seen")
@@ -73,13 +73,13 @@ func (m *matrix) steps(t *testing.T, d deed) []string {
 	return out
 }
 
-func (m *matrix) prepare(d deed) {
+func (m *matrix) prepare(d scenario) {
 	for _, args := range d.prepare {
 		m.at.MustMinictl(args...)
 	}
 }
 
-func (m *matrix) kill(t *testing.T, d deed, step string) {
+func (m *matrix) kill(t *testing.T, d scenario, step string) {
 	m.prepare(d)
 	arm(t, m.host, step+" kill")
 	if out, errOut, code := m.at.Minictl(d.do...); code == 0 && m.at == m.host {
@@ -100,7 +100,7 @@ func (m *matrix) settled(t *testing.T) {
 	m.l.Eventually(patient, m.same)
 }
 
-// steps finds the names of all failpoints in the sources of a folder.
+// steps returns the names of all failpoints in a directory's sources.
 func steps(t *testing.T, dir string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("..", "..", dir, "*.go"))
@@ -130,7 +130,7 @@ func (m *matrix) wantAll(t *testing.T, dir string) {
 	}
 }
 
-// traces is what a container leaves on a host besides what the kernel lists: snapshots, folders, sockets.
+// traces lists what containers leave on disk: snapshots, directories and sockets.
 func traces(h *lab.Host) []string {
 	var out []string
 	for _, pattern := range []string{
@@ -147,7 +147,7 @@ func traces(h *lab.Host) []string {
 	return out
 }
 
-// state is all that has to be as before once what a deed made is removed.
+// state is everything that must be unchanged after a scenario's cleanup.
 type state struct {
 	kernel []lab.Snapshot
 	traces []string
@@ -164,7 +164,7 @@ func stateOf(h *lab.Host, all ...*lab.Host) state {
 	return s
 }
 
-// unlike says what is not as before.
+// unlike describes the differences from an earlier state.
 func (s state) unlike(now state) error {
 	for i, k := range s.kernel {
 		if diff := lab.Diff(k, now.kernel[i]); diff != "" {
@@ -182,9 +182,8 @@ func (s state) unlike(now state) error {
 	return nil
 }
 
-// TestKilledAtEachStep kills the daemon in the middle of what users do with containers and networks, at each step in
-// turn. The next daemon adopts, repairs or removes: what says that it runs works, what is left can be removed, and then
-// kernel, disk and cluster hold what they held before.
+// TestKilledAtEachStep kills the daemon at each step of container and network operations. After a restart, containers
+// reported as running work, and removing the rest restores the kernel, the disk and the cluster state.
 func TestKilledAtEachStep(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)
@@ -214,7 +213,7 @@ func TestKilledAtEachStep(t *testing.T) {
 			}
 		}
 
-		l.Eventually(soon, func() error { // a network is removed only while somebody decides
+		l.Eventually(soon, func() error { // removing a network needs a leader
 			for _, n := range lines(h1.MustMinictl("network", "ls", "-q", "-f", "name=fresh")) {
 				if _, errOut, code := h1.Minictl("network", "rm", n); code != 0 {
 					return errf("network rm: %s", errOut)
@@ -226,7 +225,7 @@ func TestKilledAtEachStep(t *testing.T) {
 
 	run := []string{"run", "-d", "--name", "victim", "-v", "/v", "-p", "8080:80", "--network", "ov_net1", "--network", "name=ov_net2,ip=10.0.9.77", "busybox", "sleep", "600"}
 	onBridge := append([][]string{run}, []string{"network", "connect", "br_net", "victim"})
-	for _, d := range []deed{
+	for _, d := range []scenario{
 		{name: "run", do: run},
 		{name: "rm", prepare: [][]string{run}, do: []string{"rm", "-f", "-v", "victim"}},
 		{name: "stop", prepare: [][]string{run}, do: []string{"stop", "-t", "0", "victim"}},
@@ -245,8 +244,7 @@ func TestKilledAtEachStep(t *testing.T) {
 	}
 }
 
-// wantWorking wants a container that says it runs to be whole: reached by name on each overlay from the other host, which
-// it reaches too.
+// wantWorking checks that a running container and the other host reach each other by name on each overlay.
 func wantWorking(t *testing.T, l *lab.Lab, h1, h2 *lab.Host) {
 	t.Helper()
 	for _, n := range lines(h1.MustMinictl("inspect", "-f", `{{range $k, $v := .NetworkSettings.Networks}}{{println $k}}{{end}}`, "victim")) {
@@ -265,8 +263,8 @@ func wantWorking(t *testing.T, l *lab.Lab, h1, h2 *lab.Host) {
 	}
 }
 
-// TestKilledInCluster kills the daemon at each step of founding a cluster, joining, admitting and leaving. The user types
-// the same again: it works, or it says that it is done; and who has left has left no trace.
+// TestKilledInCluster kills the daemon at each step of init, join, admission and leave. Repeating the command succeeds
+// or reports that it is already done, and a host that left leaves no trace.
 func TestKilledInCluster(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)
@@ -287,7 +285,7 @@ func TestKilledInCluster(t *testing.T) {
 		}
 	}
 
-	// again types what may have been done before the crash, or not.
+	// again repeats a command that may have completed before the crash.
 	again := func(t *testing.T, h *lab.Host, args ...string) {
 		t.Helper()
 		l.Eventually(soon, func() error {
@@ -332,7 +330,7 @@ func TestKilledInCluster(t *testing.T) {
 		h2.MustMinictl("cluster", "leave")
 		h1.MustMinictl("cluster", "leave")
 	}
-	m.run(t, deed{name: "init", do: init})
+	m.run(t, scenario{name: "init", do: init})
 	h1.MustMinictl(init...)
 	founded := []lab.Snapshot{h1.Snapshot(), h2.Snapshot()}
 	m.same = func() error { return same(founded, 1)() }
@@ -345,18 +343,18 @@ func TestKilledInCluster(t *testing.T) {
 
 	join := append(joinArgs(t, h1), "192.168.66.11")
 	m.at = h2
-	m.run(t, deed{name: "admit", do: join})
+	m.run(t, scenario{name: "admit", do: join})
 	m.host = h2
-	m.run(t, deed{name: "join", do: join})
-	m.run(t, deed{name: "leave", prepare: [][]string{join}, do: []string{"cluster", "leave"}})
+	m.run(t, scenario{name: "join", do: join})
+	m.run(t, scenario{name: "leave", prepare: [][]string{join}, do: []string{"cluster", "leave"}})
 	m.wantAll(t, "cluster")
 }
 
-// rejoinSteps begin the names of the steps that no user's command gets to: TestKilledJoiningAgain does.
+// rejoinSteps is the prefix of the failpoints that no command reaches. TestKilledJoiningAgain covers them.
 const rejoinSteps = "rejoin-"
 
-// TestKilledJoiningAgain kills the daemon of a host at each step of giving its side up after a takeover. The next daemon
-// goes on with it: the hosts are one cluster, containers run, and what was made on the side that is given up is there.
+// TestKilledJoiningAgain kills a daemon at each step of rejoining after a takeover. The next daemon completes the
+// rejoin, containers keep running, and objects from the abandoned partition survive.
 func TestKilledJoiningAgain(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)
@@ -367,7 +365,7 @@ func TestKilledJoiningAgain(t *testing.T) {
 		h.MustMinictl("run", "-d", "--name", fmt.Sprint("bbox", i+1), "--network", "ov_net1", "busybox", "sleep", "600")
 	}
 
-	taker, loser = loser, taker // the first that gives its side up is the one that decides
+	taker, loser = loser, taker // the original leader rejoins first
 	for i, step := range steps(t, "cluster") {
 		if !strings.HasPrefix(step, rejoinSteps) {
 			continue
@@ -395,7 +393,7 @@ func TestKilledJoiningAgain(t *testing.T) {
 			return nil
 		})
 
-		noTwins(t, l, 2, taker, loser)
+		wantUniqueAddresses(t, l, 2, taker, loser)
 		for _, h := range []*lab.Host{taker, loser} {
 			reaches(t, l, h, lines(h.MustMinictl("ps", "--format", "{{.Names}}"))[0], "bbox1", "bbox2")
 		}
@@ -403,8 +401,8 @@ func TestKilledJoiningAgain(t *testing.T) {
 	}
 }
 
-// TestSlowToClear: what a container used may take longer to be given back than its process may take to end, on an overloaded
-// disk for one. That is waited for, and is no process that hangs.
+// TestSlowToClear checks that cleanup that outlasts the stop timeout, as on an overloaded disk, is awaited and not
+// mistaken for a hung process.
 func TestSlowToClear(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)

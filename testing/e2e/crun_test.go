@@ -24,7 +24,7 @@ func withCrun(t *testing.T, l *lab.Lab, name string) *lab.Host {
 	return h
 }
 
-// TestCrun: a host without runc works, and says by what.
+// TestCrun checks that a host without runc works and reports its runtime.
 func TestCrun(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -38,7 +38,7 @@ func TestCrun(t *testing.T) {
 		t.Errorf("made by %s", got)
 	}
 
-	// What an ended container is told of is the shim's own affair; what goes through crun is each of these.
+	// Each of these operations goes through crun.
 	wantMatch(t, "exec", h.MustDocker("exec", "-e", "A=b", "-u", "nobody", "-w", "/tmp", "web", "sh", "-c", "id -un; pwd; echo $A"), `^nobody\n/tmp\nb\n$`)
 	h.MinictlTTY("exec", "-it", "web", "sh", "-c", "tty; stty size").Expect("24 80", soon)
 	wantMatch(t, "top", h.MustDocker("top", "web"), `sleep 6000`)
@@ -52,7 +52,7 @@ func TestCrun(t *testing.T) {
 	wantMatch(t, "after the daemon's restart", h.MustDocker("exec", "web", "hostname"), `^[0-9a-f]{12}\n$`)
 	h.MustDocker("rm", "-f", "web")
 
-	// Clients tell by the words what has failed.
+	// Clients derive the exit code from the error text.
 	fails(t, h, 127, `exec: "nope": executable file not found in \$PATH`, "run", "--rm", "busybox", "nope")
 	fails(t, h, 126, `permission denied`, "run", "--rm", "busybox", "/etc")
 	fails(t, h, 125, `unknown or invalid runtime name: runc: this host has crun`, "run", "--rm", "--runtime", "runc", "busybox", "true")
@@ -61,7 +61,7 @@ func TestCrun(t *testing.T) {
 	}
 }
 
-// TestRuntimes: where both programs are, a container has the one that it asks for, and keeps going when that is removed.
+// TestRuntimes checks that a container gets the runtime that it requests, and survives that runtime's removal.
 func TestRuntimes(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

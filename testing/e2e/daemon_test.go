@@ -31,7 +31,7 @@ func TestDaemonTLS(t *testing.T) {
 		return []string{"--tlsverify", "--tlscacert", filepath.Join(dir, "ca.pem"), "--tlscert", filepath.Join(dir, "cert.pem"), "--tlskey", filepath.Join(dir, "key.pem")}
 	}
 
-	// What would give the host away does not start.
+	// Settings that would expose the host are refused.
 	fails(t, h1, 1, `whoever reaches it is root on this host: add --tlsverify`, "daemon", "-H", "tcp://0.0.0.0:2375")
 	h1.Daemon(append([]string{"-H", "unix://" + lab.Socket, "-H", "tcp://0.0.0.0:2376"}, files(mine)...)...)
 	loadImages(t, h1)
@@ -161,8 +161,8 @@ func TestDaemonConfiguration(t *testing.T) {
 	hear("STOPPING=1")
 }
 
-// TestDefaultBridge has dockerd's settings of the default bridge, of networks and of resolvers in daemon.json: they hold for
-// those that do not say, as late as no container is on the bridge.
+// TestDefaultBridge checks the default bridge, network and DNS settings in daemon.json. Bridge changes apply once no
+// container uses the bridge.
 func TestDefaultBridge(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -277,7 +277,7 @@ func TestDaemonCleanup(t *testing.T) {
 	h.MustMinictl("run", "-d", "--name", "web1", "--network", "ov_net1", "-p", "8080:80", "-v", "scratch:/s", "httpd")
 	h.MustMinictl("run", "-d", "--name", "bbox1", "--shm-size", "1m", "busybox", "sleep", "600")
 
-	// As docker and systemd do inside a container. What is frozen does not die by a signal alone.
+	// Docker and systemd do this inside a container. A signal alone does not kill a frozen process.
 	h.MustMinictl("run", "-d", "--name", "nested", "--privileged", "busybox", "sh", "-c", `for d in /sys/fs/cgroup /sys/fs/cgroup/*; do
   [ -e $d/cgroup.procs ] && mkdir -p $d/own || continue
   for f in cpuset.cpus cpuset.mems; do cat $d/$f >$d/own/$f; done 2>/dev/null
@@ -317,7 +317,7 @@ echo moved; exec sleep 600`)
 		t.Errorf("purge left %s", got)
 	}
 
-	// Another engine that came later found forwarding on, and goes on needing it.
+	// Another engine started later and relies on forwarding staying on.
 	h.MustRun("ip", "link", "add", "other0", "type", "bridge")
 	h.Daemon()
 	loadImages(t, h)

@@ -9,9 +9,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestDamagedContainerd: a database of containerd's that a loss of power has torn, cut or taken away keeps the daemon from
-// starting, by a sentence with the file's name, before containerd removes what it has no entry of. What runs goes on, and
-// is taken up again once the file is back.
+// TestDamagedContainerd checks that a torn, truncated or missing containerd database stops the daemon with an error
+// naming the file, before containerd collects garbage. Containers keep running and are adopted once the file is back.
 func TestDamagedContainerd(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -49,7 +48,7 @@ func TestDamagedContainerd(t *testing.T) {
 	}
 
 	h.MustMinictl("exec", "web", "cat", "/kept")
-	// What the sentence says, done.
+	// Follow the error's advice.
 	h.StopDaemon()
 	h.MustMinictl("daemon", "--cleanup", "--force")
 	h.MustRun("mv", root, root+".damaged")

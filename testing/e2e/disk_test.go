@@ -10,9 +10,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestFullFileSystem: the disk under /var/lib/minictl is full, or has no room for one more file. What is asked of the host
-// fails by a sentence that names the place and what to do, and leaves nothing; what runs goes on, names too; whatever is
-// there can be removed, and when there is room all the rest works, without a restart.
+// TestFullFileSystem exhausts the space or inodes under /var/lib/minictl. Requests fail cleanly with advice, containers
+// and names keep working, and removal works. Once there is space, everything works without a restart.
 func TestFullFileSystem(t *testing.T) {
 	refused := []string{
 		"run -d --name NAME --network none busybox sleep 1000000",
@@ -68,7 +67,7 @@ func TestFullFileSystem(t *testing.T) {
 			h1.MustMinictl(append([]string{"volume", "rm"}, volumes...)...)
 			h1.MustMinictl("network", "rm", "near")
 
-			// The cluster may have no room to decide on its networks: this keeps nothing else.
+			// A failure to prune cluster networks must not block the rest.
 			if _, errOut, code := h1.Minictl("system", "prune", "-af", "--volumes"); code != 0 && (code != 1 || !strings.Contains(errOut, "remove network unused: ")) {
 				t.Errorf("system prune: exit %d: %s", code, errOut)
 			}
@@ -93,8 +92,7 @@ func TestFullFileSystem(t *testing.T) {
 	}
 }
 
-// refusedWhenFull makes things until there is no room for one more, since the databases use up what their files have,
-// reads the refusal, and removes those that were made.
+// refusedWhenFull creates objects until the databases' free pages run out, checks the error, and removes them.
 func refusedWhenFull(t *testing.T, h *lab.Host, make string) {
 	t.Helper()
 	remove := map[string][]string{"run": {"rm", "-f"}, "create": {"rm"}, "network": {"network", "rm"}, "volume": {"volume", "rm"}}
@@ -118,7 +116,7 @@ func refusedWhenFull(t *testing.T, h *lab.Host, make string) {
 	t.Errorf("%s: never refused", make)
 }
 
-// held lists what a host's user has, and what the host keeps for it.
+// held lists a host's objects and their files.
 func held(h *lab.Host) []string {
 	var all []string
 	for _, args := range [][]string{

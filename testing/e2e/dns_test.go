@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestNamesForTheHost lets the host's own programs find containers, by addresses that lead there.
+// TestNamesForTheHost checks that programs on the host resolve containers to reachable addresses.
 func TestNamesForTheHost(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -41,8 +41,7 @@ func TestNamesForTheHost(t *testing.T) {
 	wantMatch(t, "what to type", h1.MustMinictl("dns"), `(?s)Domains=~minictl.*nameserver 127\.0\.0\.153`)
 }
 
-// TestContainerFiles is what becomes of /etc/hosts and /etc/resolv.conf: the host by its name, and a user's edits, over
-// restarts and changes of networks.
+// TestContainerFiles checks /etc/hosts and /etc/resolv.conf, including user edits, across restarts and network changes.
 func TestContainerFiles(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -79,7 +78,7 @@ func TestContainerFiles(t *testing.T) {
 	wantMatch(t, "the user's resolver settings", conf(), `(?s)nameserver 127\.0\.0\.11\nsearch example\noptions timeout:3 ndots:0\n`)
 	wantMatch(t, "a name by the search list", h.MustMinictl("exec", "box", "ping", "-c", "1", "outside"), ` 0% packet loss`)
 
-	// A resolver that the user chose may be a container, also where nothing leads outside.
+	// A custom resolver may be a container, even on an internal network.
 	h.MustMinictl("network", "create", "-d", "overlay", "--internal", "--subnet", "10.77.0.0/24", "ov_in")
 	h.MustMinictl("run", "-d", "--name", "resolver", "--network", "ov_in", "--ip", "10.77.0.53", "-v", self(t)+":/self:ro", "busybox", "/self", attack, "resolve", "192.0.2.99")
 	l.Eventually(soon, func() error {
@@ -106,8 +105,8 @@ func TestContainerFiles(t *testing.T) {
 	}
 }
 
-// TestHostResolvers is how containers ask where the host's own resolver listens on loopback, of which they reach nothing:
-// the servers behind systemd-resolved, else that resolver by way of the daemon. What changes is followed.
+// TestHostResolvers covers host resolvers on loopback, which containers cannot reach. Containers use systemd-resolved's
+// upstream servers, or go through the daemon, and follow changes.
 func TestHostResolvers(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

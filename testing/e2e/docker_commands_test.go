@@ -13,26 +13,25 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// dockerStep is one of the docker CLI's commands, as TestDockerCommands runs it and what it must say; or else the test that
-// drives it.
+// dockerStep is a docker CLI command with its expected result, or the name of another test that covers it.
 type dockerStep struct {
 	command string // noun and verb
-	args    string // what follows, split at spaces; TMP stands for a folder
+	args    string // split at spaces; TMP stands for a directory
 	input   string
 	code    int
 	want    string // pattern of both streams
-	test    string // that drives the command, or drives it further
-	note    string // for people, where "works" and "refused" are not the truth
+	test    string // another test that covers the command
+	note    string // replaces "works" or "refused" in the table
 }
 
-// dockerSteps are all of them, in an order in which each finds what it needs. Commands with a code but 0 are refused, each
-// with a sentence that names what it asks for.
+// dockerSteps returns all steps in dependency order. A non-zero code means that the command is refused with an
+// explanation.
 func dockerSteps() []dockerStep {
 	const (
 		swarm    = "TestSwarmCommands"
 		services = "TestServiceCommands"
 		builds   = "works where a BuildKit daemon is reachable, else refused with a sentence that says how to get one"
-		chosen   = "refused: the cluster itself chooses who decides"
+		chosen   = "refused: the cluster chooses its voters automatically"
 	)
 
 	return []dockerStep{
@@ -166,8 +165,7 @@ func TestDockerCommands(t *testing.T) {
 	}
 }
 
-// dockersOwn are the commands that docker's help lists, by noun and verb. Those of the client alone are left out: they ask no
-// daemon, or a registry, for what is in a file.
+// dockersOwn returns the commands in docker's help, except those that need no daemon.
 func dockersOwn(t *testing.T) []string {
 	t.Helper()
 	var out []string
@@ -190,7 +188,7 @@ func dockersOwn(t *testing.T) []string {
 	return out
 }
 
-// spelledOut is what a short command is short for.
+// spelledOut expands a top-level command to its noun and verb.
 func spelledOut(command string) string {
 	switch command {
 	case "ps":

@@ -7,8 +7,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestDrift has another program on a host change what minictl made in the kernel: rules flushed, links deleted, rows of an
-// overlay replaced. All of it comes back, is counted, and shown.
+// TestDrift flushes rules, deletes links and replaces overlay entries. minictl must repair, count and report all of it.
 func TestDrift(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -95,14 +94,14 @@ func TestDrift(t *testing.T) {
 		return nil
 	})
 
-	// Docker forwards only what it knows, and leaves a chain to others, which is used.
+	// Docker drops unknown forwarded traffic, so minictl uses its DOCKER-USER chain.
 	h1.MustRun("nft", "add", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "DOCKER-USER")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "FORWARD", "{ type filter hook forward priority 0; policy drop; }")
 	h1.MustRun("nft", "add", "rule", "ip", "filter", "FORWARD", "jump", "DOCKER-USER")
 	l.Eventually(patient, works)
 
-	// An administrator's rules are not touched, but told.
+	// An administrator's rules are reported but not changed.
 	h1.MustRun("nft", "delete", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "table", "ip", "filter")
 	h1.MustRun("nft", "add", "chain", "ip", "filter", "FORWARD", "{ type filter hook forward priority 0; policy drop; }")

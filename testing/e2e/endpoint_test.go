@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestSeveralNetworks gives one run several networks: the order, who gives the default route, the old flags for the first
-// of them, the options of endpoints.
+// TestSeveralNetworks runs a container on several networks. It checks interface order, the default route, flags that
+// apply to the first network, and endpoint options.
 func TestSeveralNetworks(t *testing.T) {
 	t.Parallel()
 	for _, c := range recentClients(t) {
@@ -65,8 +65,7 @@ func TestSeveralNetworks(t *testing.T) {
 	}
 }
 
-// TestLinks gives one container names of its own for another: on both hosts, before the shared ones, following the other
-// container.
+// TestLinks checks that link aliases work on both hosts, take precedence over shared names, and follow their target.
 func TestLinks(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -83,7 +82,7 @@ func TestLinks(t *testing.T) {
 	wantResolve(t, h2, "free", "db", "10.0.0.3")
 	wantResolve(t, h2, "free", "front", "")
 	h1.MustMinictl("rename", "web1", "web2")
-	wantResolve(t, h2, "linked", "db", "10.0.0.3") // nobody is called web1: the shared name
+	wantResolve(t, h2, "linked", "db", "10.0.0.3") // web1 does not exist, so the shared name applies
 	h1.MustMinictl("rename", "web2", "web1")
 	h2.KillDaemon()
 	h2.Daemon()
@@ -119,8 +118,8 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestStaticAddress: what a user asked for is taken when the container starts and free for others who ask when it stops, in the
-// whole cluster, over restarts; nobody gets it by chance, and who wants it while it is taken is told who has it.
+// TestStaticAddress checks that a static address is held cluster-wide from start to stop, across restarts. It is never
+// allocated automatically, and a conflict names the holder.
 func TestStaticAddress(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -135,7 +134,7 @@ func TestStaticAddress(t *testing.T) {
 		h.MustMinictl("rm", "thief")
 	}
 
-	// Created, never started: nobody else gets it by chance, who asks for it does.
+	// Created but never started: others get the address only by requesting it.
 	h1.MustMinictl("create", "--name", "web1", "--network", "ov_net1", "--ip", "10.0.0.2", "busybox", "sleep", "600")
 	h1.MustDocker("create", "--name", "loc1", "--network", "br_net", "--ip", "172.30.0.2", "busybox", "sleep", "600")
 	h2.MustMinictl("run", "-d", "--name", "dyn", "--network", "ov_net1", "busybox", "sleep", "600")
@@ -179,7 +178,7 @@ func TestStaticAddress(t *testing.T) {
 		wantMatch(t, "by chance", h1.MustMinictl("run", "--rm", "--network", "br_net", "busybox", "ip", "addr"), `inet 172\.30\.0\.4/16`)
 	}
 
-	// With the removal and with the disconnect it is an address like any other.
+	// Removal and disconnect return the address to the pool.
 	h1.MustMinictl("rm", "web1", "loc1")
 	wantMatch(t, "after rm", h2.MustMinictl("run", "--rm", "--network", "ov_net1", "busybox", "ip", "addr"), `inet 10\.0\.0\.2/24`)
 	h1.MustMinictl("create", "--name", "loc2", "--network", "br_net", "--ip", "172.30.0.2", "busybox", "sleep", "600")
@@ -194,7 +193,7 @@ func TestStaticAddress(t *testing.T) {
 	fails(t, h1, 1, `network ov_net1 not found`, "start", "web3")
 	h1.MustMinictl("rm", "web3")
 
-	// Where the others come from: the range, without what is somebody's already. And the MAC address is for the asking.
+	// Automatic addresses come from the range and skip those in use. The MAC address can be set too.
 	for i, c := range clients() {
 		driver := []string{"bridge", "overlay"}[i]
 		c.must(h1, "network", "create", "-d", driver, "--subnet", "10.50.0.0/24", "--ip-range", "10.50.0.128/25",
@@ -210,8 +209,7 @@ func TestStaticAddress(t *testing.T) {
 	}
 }
 
-// TestLeftovers starts a daemon on what one that died half way left: a disconnect not carried out, a record that nothing
-// stands behind.
+// TestLeftovers starts a daemon on the remains of a crash: an unfinished disconnect and an orphaned record.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -222,7 +220,7 @@ func TestLeftovers(t *testing.T) {
 	h2.MustMinictl("run", "-d", "--name", "bbox2", "--network", "ov_net2", "busybox", "sleep", "600")
 	wantResolve(t, h2, "bbox2", "web1", "10.0.1.2")
 	h1.KillDaemon()
-	unwish(t, h1.Path("/var/lib/minictl/state.db"), "ov_net2")
+	dropFromSpecs(t, h1.Path("/var/lib/minictl/state.db"), "ov_net2")
 	addRecord(t, h1.Path("/var/lib/minictl/cluster/records.json"), "ov_net2", "ghost", "10.0.1.66")
 	h1.Daemon()
 	wantInterfaces(t, h1, "web1", "eth0 10.0.0.2/24, eth2 172.18.0.2/16")
@@ -236,8 +234,8 @@ func TestLeftovers(t *testing.T) {
 	h2.MustMinictl("run", "--rm", "--network", "ov_net2", "--ip", "10.0.1.2", "busybox", "true") // free again
 }
 
-// unwish takes a network out of every container's wish, as a disconnect does before anything else.
-func unwish(t *testing.T, path, network string) {
+// dropFromSpecs removes a network from every container's spec, which is the first step of a disconnect.
+func dropFromSpecs(t *testing.T, path, network string) {
 	t.Helper()
 	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second})
 	if err != nil {
@@ -373,7 +371,7 @@ func TestNodeRemove(t *testing.T) {
 				return nil
 			})
 
-			// A container on a dead host can be let go alone, by force; then the host with all it had.
+			// Force-disconnect one container of the dead host, then remove the host.
 			c.must(h1, "network", "disconnect", "-f", "ov_net1", "gone1")
 			c.must(h2, "run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.4", "busybox", "true")
 			_, errOut, code := c.try(h2, "run", "--rm", "--network", "ov_net1", "--ip", "10.0.0.5", "busybox", "true")
@@ -396,8 +394,8 @@ func TestNodeRemove(t *testing.T) {
 	}
 }
 
-// TestRoutesOfEveryHost chooses no subnet that some host routes elsewhere, also one that has changed a moment ago. That a VPN
-// leads everything there, and the whole pool once more, keeps nobody from a network, nor a daemon from starting.
+// TestRoutesOfEveryHost checks that automatic subnets avoid every host's routes, even new ones. A VPN's routes for
+// everything, or for the whole pool, block neither network creation nor daemon start.
 func TestRoutesOfEveryHost(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -428,7 +426,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 		return nil
 	})
 
-	// Local networks keep off them too; each host's gateway bridge may stand where the others' stand.
+	// Local networks avoid them too, but gateway bridges may share a subnet across hosts.
 	h2.MustRun("ip", "route", "add", "172.19.0.0/16", "via", "192.168.66.1", "dev", "eth0", "onlink")
 	l.Eventually(soon, func() error {
 		h1.MustMinictl("network", "create", "br_net")

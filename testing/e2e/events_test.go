@@ -8,13 +8,12 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// actions gives the actions of one kind of object, in the order they happened, with the attributes in the format.
+// actions returns the formatted events of one object type, in order.
 func actions(h *lab.Host, kind, of, format string) string {
 	return strings.Join(lines(h.MustDocker("events", "--since", "0", "--until", "0s", "--filter", "type="+kind, "--filter", kind+"="+of, "--format", format)), " ")
 }
 
-// TestEventOrder is the order in which clients hear of what happens to a container. Compose's up, --wait and watch tell by
-// it whether a container ended, was stopped, or comes back.
+// TestEventOrder checks the order of container events. Compose relies on it to tell an exit from a stop or a restart.
 func TestEventOrder(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -160,8 +159,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 	h.MustDocker("network", "disconnect", "front", "one")
 	h.MustDocker("rm", "-f", "one")
 
-	// What a run's end takes with it has gone when its end is told: die, then stop or destroy. Of the beginning docker's
-	// own order has changed between versions.
+	// Cleanup events precede die, which precedes stop or destroy. Docker's order at start varies between versions.
 	h.MustDocker("run", "-d", "--name", "two", "--network", "back", "-v", "data:/data", "busybox", "sleep", "600")
 	h.MustDocker("stop", "-t", "0", "two")
 	h.MustDocker("rm", "two")
@@ -183,7 +181,7 @@ func TestEventsOfOtherObjects(t *testing.T) {
 		}
 	}
 
-	// Times may have fractions: of two events the first alone is from before the second.
+	// Fractional times can separate two events.
 	stamps := lines(h.MustDocker("events", "--since", "0", "--until", "0s", "--filter", "container=two", "--format", "{{.TimeNano}}"))
 	second := func(nano string) string { return nano[:len(nano)-9] + "." + nano[len(nano)-9:] }
 	first, last := second(stamps[0]), second(stamps[len(stamps)-1])

@@ -9,7 +9,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestBadInput gives one line that says what, why and what to type instead, docker's exit code, and leaves nothing behind.
+// TestBadInput checks that bad input yields a one-line error with advice and docker's exit code, and leaves nothing
+// behind.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -72,7 +73,7 @@ func TestNoDaemon(t *testing.T) {
 	fails(t, h, 125, `unix:///run/minictl/minictl\.sock.*minictl daemon`, "run", "busybox")
 }
 
-// TestJoinRefused is what the cluster says to those it does not take.
+// TestJoinRefused checks the errors of rejected joins.
 func TestJoinRefused(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -89,7 +90,7 @@ func TestJoinRefused(t *testing.T) {
 	h1.MustMinictl("cluster", "token", "--rotate")
 	fails(t, h3, 1, `token`, append(token, "192.168.66.11")...)
 
-	// Through the member that is not the one that decides.
+	// Through a member that is not the leader.
 	h3.MustMinictl(append(joinArgs(t, h2), "192.168.66.12")...)
 	for _, h := range []*lab.Host{h1, h2, h3} {
 		l.Eventually(soon, func() error {
@@ -133,7 +134,7 @@ func TestFailedSteps(t *testing.T) {
 	}
 }
 
-// TestRestart ends the daemon every way there is: containers, names, ports and logs go on.
+// TestRestart stops the daemon in every way. Containers, names, ports and logs keep working.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -205,7 +206,7 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestSecondDaemon is refused by a sentence that names the first.
+// TestSecondDaemon checks that a second daemon fails with an error that names the first.
 func TestSecondDaemon(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -21,8 +21,8 @@ func TestCopy(t *testing.T) {
 	h.MustMinictl("create", "--name", "idle", "-v", "/run/vol:/vol", "--user", "1000:2000", "busybox", "sleep", "600")
 
 	for _, c := range recentClients(t) {
-		for _, box := range []string{"live", "idle"} {
-			t.Run(c.name+" "+box, func(t *testing.T) { copies(t, h, c, box) })
+		for _, ctr := range []string{"live", "idle"} {
+			t.Run(c.name+" "+ctr, func(t *testing.T) { copies(t, h, c, ctr) })
 		}
 	}
 
@@ -61,8 +61,8 @@ func TestCopy(t *testing.T) {
 	t.Run("read-only", func(t *testing.T) {
 		h.MustMinictl("run", "-d", "--name", "ro", "--read-only", "-v", "/run/vol:/vol", "busybox", "sleep", "600")
 		h.MustMinictl("create", "--name", "ro2", "--read-only", "-v", "/run/vol:/vol:ro", "busybox", "sleep", "600")
-		for _, box := range []string{"ro", "ro2"} {
-			fails(t, h, 1, `marked read-only`, "cp", "/run/src/one", box+":/etc/one")
+		for _, ctr := range []string{"ro", "ro2"} {
+			fails(t, h, 1, `marked read-only`, "cp", "/run/src/one", ctr+":/etc/one")
 		}
 		h.MustMinictl("cp", "/run/src/one", "ro:/vol/one")
 		fails(t, h, 1, `marked read-only`, "cp", "/run/src/one", "ro2:/vol/two")
@@ -96,7 +96,7 @@ func TestCopy(t *testing.T) {
 }
 
 // copies tries every form of cp on one container.
-func copies(t *testing.T, h *lab.Host, c cli, box string) {
+func copies(t *testing.T, h *lab.Host, c cli, ctr string) {
 	same := func(what, a, b string) {
 		t.Helper()
 		if out, errs, code := h.Run(t.Context(), "diff", "-r", "--no-dereference", a, b); code != 0 {
@@ -105,12 +105,12 @@ func copies(t *testing.T, h *lab.Host, c cli, box string) {
 	}
 
 	sh(h, "rm -rf /run/got; mkdir -p /run/got/there")
-	c.must(h, "cp", "/run/src", box+":/tmp/new")   // not there yet: under this name
-	c.must(h, "cp", "/run/src", box+":/tmp/new")   // a folder: below it
-	c.must(h, "cp", "/run/src/.", box+":/tmp/new") // the content alone
-	c.must(h, "cp", box+":/tmp/new/src", "/run/got/fresh")
-	c.must(h, "cp", box+":/tmp/new/src", "/run/got/there")
-	c.must(h, "cp", box+":/tmp/new/src/.", "/run/got/there/content")
+	c.must(h, "cp", "/run/src", ctr+":/tmp/new")   // not there yet: under this name
+	c.must(h, "cp", "/run/src", ctr+":/tmp/new")   // an existing directory: copy into it
+	c.must(h, "cp", "/run/src/.", ctr+":/tmp/new") // the content alone
+	c.must(h, "cp", ctr+":/tmp/new/src", "/run/got/fresh")
+	c.must(h, "cp", ctr+":/tmp/new/src", "/run/got/there")
+	c.must(h, "cp", ctr+":/tmp/new/src/.", "/run/got/there/content")
 	same("fresh", "/run/src", "/run/got/fresh")
 	same("there", "/run/src", "/run/got/there/src")
 	same("content", "/run/src", "/run/got/there/content")
@@ -118,44 +118,44 @@ func copies(t *testing.T, h *lab.Host, c cli, box string) {
 		t.Errorf("mode and size: %s", got)
 	}
 
-	// One file: into a folder, under a name, over a file, through a link.
-	c.must(h, "cp", "/run/src/sub/two", box+":/tmp/new/one")
-	c.must(h, "cp", box+":/tmp/new/one", "/run/got/there")
-	c.must(h, "cp", box+":/tmp/new/link", "/run/got/link")
-	c.must(h, "cp", "-L", box+":/tmp/new/link", "/run/got/followed")
+	// One file: into a directory, under a new name, over a file, through a link.
+	c.must(h, "cp", "/run/src/sub/two", ctr+":/tmp/new/one")
+	c.must(h, "cp", ctr+":/tmp/new/one", "/run/got/there")
+	c.must(h, "cp", ctr+":/tmp/new/link", "/run/got/link")
+	c.must(h, "cp", "-L", ctr+":/tmp/new/link", "/run/got/followed")
 	if got := sh(h, "cat /run/got/there/one; readlink /run/got/link; cat /run/got/followed"); got != "two\none\ntwo\n" {
 		t.Errorf("files: %q", got)
 	}
 
-	c.must(h, "cp", "-L", "/run/src/link", box+":/tmp/new/plain")
-	c.must(h, "cp", box+":/tmp/new/plain", "/run/got/plain")
+	c.must(h, "cp", "-L", "/run/src/link", ctr+":/tmp/new/plain")
+	c.must(h, "cp", ctr+":/tmp/new/plain", "/run/got/plain")
 	same("a link followed", "/run/src/one", "/run/got/plain")
 
 	// What is mounted is seen, and written to.
-	c.must(h, "cp", "/run/src/one", box+":/vol/"+c.name+box)
-	if got := sh(h, "cat /run/vol/"+c.name+box); got != "one\n" {
+	c.must(h, "cp", "/run/src/one", ctr+":/vol/"+c.name+ctr)
+	if got := sh(h, "cat /run/vol/"+c.name+ctr); got != "one\n" {
 		t.Errorf("the volume holds %q", got)
 	}
 
-	c.must(h, "cp", box+":/vol/"+c.name+box, "/run/got/fromvol")
+	c.must(h, "cp", ctr+":/vol/"+c.name+ctr, "/run/got/fromvol")
 	same("from the volume", "/run/src/one", "/run/got/fromvol")
 
 	// With -a all belongs to the container's user.
-	c.must(h, "cp", "-a", "/run/src/one", box+":/vol/mine")
-	if got := sh(h, "stat -c %u:%g /run/vol/mine /run/vol/"+c.name+box); got != "1000:2000\n0:0\n" {
+	c.must(h, "cp", "-a", "/run/src/one", ctr+":/vol/mine")
+	if got := sh(h, "stat -c %u:%g /run/vol/mine /run/vol/"+c.name+ctr); got != "1000:2000\n0:0\n" {
 		t.Errorf("owners: %s", got)
 	}
-	if _, errs, code := c.try(h, "cp", box+":/nope", "/run/got"); code != 1 || !strings.Contains(errs, "Could not find the file /nope in container "+box) {
+	if _, errs, code := c.try(h, "cp", ctr+":/nope", "/run/got"); code != 1 || !strings.Contains(errs, "Could not find the file /nope in container "+ctr) {
 		t.Errorf("missing: %d %s", code, errs)
 	}
 
-	if box == "live" {
-		h.MustMinictl("exec", "-u", "0", box, "rm", "-r", "/tmp/new")
+	if ctr == "live" {
+		h.MustMinictl("exec", "-u", "0", ctr, "rm", "-r", "/tmp/new")
 		return
 	}
 
-	h.MustMinictl("rm", box) // its files cannot be removed from inside
-	h.MustMinictl("create", "--name", box, "-v", "/run/vol:/vol", "--user", "1000:2000", "busybox", "sleep", "600")
+	h.MustMinictl("rm", ctr) // its files cannot be removed from inside
+	h.MustMinictl("create", "--name", ctr, "-v", "/run/vol:/vol", "--user", "1000:2000", "busybox", "sleep", "600")
 }
 
 // TestDiffExportCommit looks at what a container changed, takes it out whole, and makes an image of it.
@@ -167,15 +167,15 @@ func TestDiffExportCommit(t *testing.T) {
 
 	for _, c := range recentClients(t) {
 		t.Run(c.name, func(t *testing.T) {
-			box, image := c.name+"box", "site:"+c.name
-			c.must(h, "run", "-d", "--name", box, "-e", "A=1", "--label", "l=1", "-v", "/run:/data/deep", "busybox", "sh", "-c", "sleep 600")
-			if got := c.must(h, "diff", box); got != "C /data\n" && got != "A /data\nA /data/deep\n" {
+			ctr, image := c.name+"box", "site:"+c.name
+			c.must(h, "run", "-d", "--name", ctr, "-e", "A=1", "--label", "l=1", "-v", "/run:/data/deep", "busybox", "sh", "-c", "sleep 600")
+			if got := c.must(h, "diff", ctr); got != "C /data\n" && got != "A /data\nA /data/deep\n" {
 				t.Errorf("nothing was changed yet: %s", got)
 			}
 
-			c.must(h, "exec", box, "sh", "-c", "echo x >/root/new; mkdir -p /srv/a; echo y >/srv/a/b; rm /etc/group; echo z >>/etc/passwd; rm -r /var; mkdir /var")
+			c.must(h, "exec", ctr, "sh", "-c", "echo x >/root/new; mkdir -p /srv/a; echo y >/srv/a/b; rm /etc/group; echo z >>/etc/passwd; rm -r /var; mkdir /var")
 			want := "C /etc\nD /etc/group\nC /etc/passwd\nC /root\nA /root/new\nA /srv\nA /srv/a\nA /srv/a/b\n"
-			got := c.must(h, "diff", box)
+			got := c.must(h, "diff", ctr)
 			for line := range strings.Lines(want) {
 				if !strings.Contains(got, line) {
 					t.Errorf("diff has no %q:\n%s", line, got)
@@ -186,15 +186,15 @@ func TestDiffExportCommit(t *testing.T) {
 				t.Errorf("diff shows what runc makes:\n%s", got)
 			}
 
-			c.must(h, "export", "-o", "/run/"+box+".tar", box)
-			list := sh(h, "tar -tf /run/"+box+".tar")
+			c.must(h, "export", "-o", "/run/"+ctr+".tar", ctr)
+			list := sh(h, "tar -tf /run/"+ctr+".tar")
 			wantMatch(t, "export", list, `(?m)^srv/a/b$`)
 			wantMatch(t, "export", list, `(?m)^bin/busybox$`)
 			if strings.Contains(list, "\netc/group\n") || strings.Contains(list, "data/deep/minictl") {
 				t.Errorf("export holds what is deleted, or mounted:\n%s", list)
 			}
 
-			id := strings.TrimSpace(c.must(h, "commit", "-m", "with a page", "-a", "Joe", "-c", "ENV B=2", "-c", `CMD ["cat","/root/new"]`, box, image))
+			id := strings.TrimSpace(c.must(h, "commit", "-m", "with a page", "-a", "Joe", "-c", "ENV B=2", "-c", `CMD ["cat","/root/new"]`, ctr, image))
 			if out := c.must(h, "run", "--rm", image); out != "x\n" {
 				t.Errorf("the new image says %q", out)
 			}
@@ -207,20 +207,20 @@ func TestDiffExportCommit(t *testing.T) {
 			wantMatch(t, "history", c.must(h, "history", image), `(?m)^`+id[7:19]+` .*sh -c sleep 600.*with a page`)
 
 			// It was paused, and goes on.
-			wantMatch(t, "state", h.MustMinictl("inspect", "-f", "{{.State.Status}}", box), "running")
-			c.must(h, "exec", box, "true")
+			wantMatch(t, "state", h.MustMinictl("inspect", "-f", "{{.State.Status}}", ctr), "running")
+			c.must(h, "exec", ctr, "true")
 
 			// Stopped, as well, and after a restart of the daemon.
-			c.must(h, "stop", "-t", "0", box)
+			c.must(h, "stop", "-t", "0", ctr)
 			h.StopDaemon()
 			h.RestartDaemon()
-			if again := c.must(h, "diff", box); again != got {
+			if again := c.must(h, "diff", ctr); again != got {
 				t.Errorf("diff of the stopped container:\n%s\nwas\n%s", again, got)
 			}
 
-			c.must(h, "commit", "--pause=false", box)
-			c.must(h, "export", "-o", "/run/"+box+"2.tar", box)
-			if again := sh(h, "tar -tf /run/"+box+"2.tar"); again != list {
+			c.must(h, "commit", "--pause=false", ctr)
+			c.must(h, "export", "-o", "/run/"+ctr+"2.tar", ctr)
+			if again := sh(h, "tar -tf /run/"+ctr+"2.tar"); again != list {
 				t.Error("the export of the stopped container differs")
 			}
 			if out := c.must(h, "run", "--rm", image); out != "x\n" {
@@ -228,13 +228,13 @@ func TestDiffExportCommit(t *testing.T) {
 			}
 
 			// What was exported can be imported.
-			c.must(h, "import", "/run/"+box+".tar", "flat:"+c.name)
+			c.must(h, "import", "/run/"+ctr+".tar", "flat:"+c.name)
 			if out := c.must(h, "run", "--rm", "flat:"+c.name, "cat", "/srv/a/b"); out != "y\n" {
 				t.Errorf("imported: %q", out)
 			}
 
-			c.must(h, "rm", box)
-			sh(h, "rm /run/"+box+"*.tar")
+			c.must(h, "rm", ctr)
+			sh(h, "rm /run/"+ctr+"*.tar")
 		})
 	}
 

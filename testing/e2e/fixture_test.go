@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	lab.Main(m)
 }
 
-// udpEcho makes this test program, bound into a container, answer datagrams on port 53 with where they came from.
+// udpEcho makes the test binary, bind-mounted into a container, answer datagrams on port 53 with their source.
 const udpEcho = "udp-echo"
 
 func echo() error {
@@ -67,10 +67,10 @@ func awaitListener(t *testing.T, l *lab.Lab, h *lab.Host, name string, port int)
 	})
 }
 
-// soon bounds the waits for what other hosts learn by themselves.
+// soon is the timeout for changes to reach other hosts.
 const soon = 30 * time.Second
 
-// patient bounds the waits for what takes its share of a busy machine.
+// patient is the timeout for work that slows down on a busy machine.
 const patient = 2 * time.Minute
 
 // imageDir is where make images puts the images.
@@ -155,7 +155,7 @@ func breakable(t *testing.T) *lab.Lab {
 // failpoint is the file that says which step of a host's daemon is armed; see the package of that name.
 const failpoint = "/run/minictl-failpoint"
 
-// arm makes a step of a host's daemon fail, or with " kill" behind its name end the daemon.
+// arm makes a step of a host's daemon fail. With the suffix " kill" it kills the daemon there.
 func arm(t *testing.T, h *lab.Host, step string) {
 	t.Helper()
 	if err := os.WriteFile(h.Path(failpoint), []byte(step), 0o644); err != nil {
@@ -177,7 +177,7 @@ func wantMatch(t *testing.T, what, got, pattern string) {
 	}
 }
 
-// lines gives the output without trailing space.
+// lines splits output into lines, ignoring trailing space.
 func lines(s string) []string {
 	var out []string
 	for l := range strings.Lines(s) {
@@ -188,7 +188,7 @@ func lines(s string) []string {
 	return out
 }
 
-// fails wants a command that fails with a code and says something.
+// fails checks that a command fails with the given code and message.
 func fails(t *testing.T, h *lab.Host, code int, pattern string, args ...string) {
 	t.Helper()
 	out, errOut, got := h.Minictl(args...)

@@ -8,8 +8,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestHalt: before a host goes down its containers end as stop ends them, and at the next boot those come back that their
-// restart policy wants. The daemon may have ended before them.
+// TestHalt checks that a host shutdown stops containers gracefully, even if the daemon has exited, and that restart
+// policies apply at the next boot.
 func TestHalt(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

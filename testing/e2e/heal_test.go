@@ -97,8 +97,8 @@ func TestServicesHeal(t *testing.T) {
 	t.Logf("the service was whole again after %.1f s", time.Since(began).Seconds())
 }
 
-// TestServicesOutliveTakeover has both sides of a cut link change services, one of them after it has taken the cluster over:
-// what that one has decided counts, and the other's replica of before runs on.
+// TestServicesOutliveTakeover changes services in both partitions, one of which has taken over. Its changes win, and
+// the other's existing replica keeps running.
 func TestServicesOutliveTakeover(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -127,7 +127,7 @@ func TestServicesOutliveTakeover(t *testing.T) {
 	}
 }
 
-// replicas are the containers of the hosts' tasks that run.
+// replicas returns the running task containers on the hosts.
 func replicas(hosts ...*lab.Host) []string {
 	var ids []string
 	for _, h := range hosts {
@@ -136,7 +136,7 @@ func replicas(hosts ...*lab.Host) []string {
 	return ids
 }
 
-// nodeIs wants a word in what a host says of another.
+// nodeIs checks the state that one host reports for another.
 func nodeIs(asked, h *lab.Host, word string) error {
 	out, errOut, _ := asked.Docker("node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.ManagerStatus}}")
 	for line := range strings.Lines(out) {
@@ -147,7 +147,7 @@ func nodeIs(asked, h *lab.Host, word string) error {
 	return errf("%s is not %s: %s%s", h.Name(), word, out, errOut)
 }
 
-// replicasRun wants so many replicas that run, not counting those of some hosts.
+// replicasRun checks the number of running replicas, ignoring some hosts.
 func replicasRun(asked *lab.Host, want int, but ...*lab.Host) error {
 	out, errOut, _ := asked.Docker("service", "ps", "--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}", "web")
 	n := 0

@@ -18,7 +18,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestHealth: a check's verdict is where docker's users look for it, and outlives the daemon.
+// TestHealth checks that health status appears where docker shows it, and survives a daemon restart.
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	for _, c := range recentClients(t) {
@@ -65,7 +65,7 @@ func TestHealth(t *testing.T) {
 				}
 			}
 
-			// Without a probe in between, so that the fact itself must have been kept.
+			// No probe runs in between, so the status must have been stored.
 			c.must(h, "run", "-d", "--name", "slow", "--health-cmd", "true", "--health-interval", "1h", "--health-start-period", "1h", "--health-start-interval", "100ms", "busybox", "sleep", "600")
 			c.until(l, h, "slow", "{{.State.Health.Status}}", "healthy")
 			at := health(t, h, "slow").Log[0].Start
@@ -75,7 +75,7 @@ func TestHealth(t *testing.T) {
 				t.Errorf("after the daemon's restart: %+v", s)
 			}
 			c.must(h, "exec", "web", "touch", "/ok")
-			c.until(l, h, "web", "{{.State.Health.Status}}", "healthy") // it is looked at again
+			c.until(l, h, "web", "{{.State.Health.Status}}", "healthy") // probing has resumed
 
 			c.must(h, "run", "-d", "--name", "hangs", "--health-cmd", "sleep 600", "--health-interval", "100ms", "--health-timeout", "200ms", "--health-retries", "1", "busybox", "sleep", "600")
 			c.until(l, h, "hangs", "{{.State.Health.Status}}", "unhealthy")

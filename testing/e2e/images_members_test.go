@@ -23,7 +23,7 @@ func TestImageOfAnotherHost(t *testing.T) {
 	}
 	wantMatch(t, "run", h2.MustMinictl("run", "--rm", "shop:1", "cat", "/page"), `(?m)^from host1$`)
 
-	for _, h := range []*lab.Host{h1, h2} { // the registry's word stays when nobody has it
+	for _, h := range []*lab.Host{h1, h2} { // if no host has the image, the registry's error is reported
 		if _, errs, code := h.Minictl("pull", "shop:2"); code != 1 || strings.Contains(errs, "host1") {
 			t.Errorf("an image that nobody has: %d, %s", code, errs)
 		}

@@ -84,7 +84,7 @@ func TestPortOnEveryHost(t *testing.T) {
 	fails(t, h3, 125, `port is already allocated: service web`, "run", "-p", "80:80", "busybox")
 	h3.MustMinictl("run", "--rm", "busybox", "wget", "-qO-", "http://"+h1.Addr().String()+"/cgi-bin/who")
 
-	// Daemons that go and come back cost no connection, whoever hands it over.
+	// Daemon restarts drop no connection, whichever host forwards it.
 	var outside []*lab.Process
 	for _, h := range hosts {
 		l.Eventually(soon, func() error {

@@ -59,8 +59,7 @@ func layered(t *testing.T, arch string, bodies ...string) bake.Image {
 	return img
 }
 
-// TestInsecureRegistry pulls over plain HTTP where the operator allowed it, all platforms' ways, and goes on with a pull
-// that a crash interrupted.
+// TestInsecureRegistry pulls over plain HTTP where allowed, for several platforms, and resumes a pull after a crash.
 func TestInsecureRegistry(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -140,7 +139,7 @@ func TestInsecureRegistry(t *testing.T) {
 
 			c.must(h, "pull", "-a", addr+"/library/multi")
 			c.must(h, "rmi", name)
-			// The mirror has what the hub is asked for.
+			// Pulls from docker.io go to the mirror.
 			wantMatch(t, "mirror", c.must(h, "pull", "multi:1"), "Status: Downloaded newer image for multi:1")
 			c.must(h, "rmi", "multi:1")
 		})

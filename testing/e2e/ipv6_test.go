@@ -85,8 +85,8 @@ func TestIPv6(t *testing.T) {
 		t.Error("a port published on [::] answers on IPv4")
 	}
 
-	// A container of IPv6 alone has no port on an address of IPv4; one of IPv4 alone is reached by IPv6 as well, and on
-	// ::1 by the host alone.
+	// An IPv6-only container has no IPv4 port. An IPv4-only one is also reachable over IPv6, and on ::1 from the host
+	// only.
 	h1.MustMinictl("run", "-d", "--name", "s1", "--network", "br6only", "-p", "0.0.0.0:8082:80", "-p", "8083:80", "httpd")
 	if out := h1.MustDocker("port", "s1"); out != "80/tcp -> [::]:8083\n" {
 		t.Errorf("ports of a container of IPv6 alone: %q", out)

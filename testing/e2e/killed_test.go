@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// clean waits until kernel and disk hold what they held.
+// clean waits until the kernel and the disk are back in their earlier state.
 func clean(l *lab.Lab, h *lab.Host, before lab.Snapshot, was []string) {
 	l.Eventually(patient, func() error {
 		if diff := lab.Diff(before, h.Snapshot()); diff != "" {
@@ -44,8 +44,8 @@ func killShim(t *testing.T, h *lab.Host, name string) {
 	t.Fatalf("%s has no shim", name)
 }
 
-// TestShimKilled ends the process between the daemon and a container with SIGKILL. The container ends with it, says so,
-// and comes back if its restart policy wants that; nothing of it stays.
+// TestShimKilled kills a container's shim. The container exits and reports why, its restart policy applies, and nothing
+// leaks.
 func TestShimKilled(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -124,8 +124,8 @@ func shimOf(t *testing.T, h *lab.Host) {
 	t.Fatal("no shim")
 }
 
-// TestShimSilent: a container's shim does not answer when the daemon starts. The container keeps its network, and is taken up
-// when it does.
+// TestShimSilent starts the daemon while a shim hangs. The container keeps its network, and is adopted once the shim
+// answers.
 func TestShimSilent(t *testing.T) {
 	t.Parallel()
 	l := breakable(t)
@@ -164,8 +164,8 @@ func TestShimSilent(t *testing.T) {
 	clean(l, h, before, was)
 }
 
-// TestRuncKilled has runc die in the middle of each of its commands, before and after it has done its work. What is
-// typed fails or works; then the container can be removed, and nothing of it stays.
+// TestRuncKilled kills runc before and after each of its commands. The user's command may fail, but the container can
+// be removed without leaks.
 func TestRuncKilled(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

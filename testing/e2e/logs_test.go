@@ -16,10 +16,10 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// endless counts lines until somebody makes /stop.
+// endless prints numbered lines until /stop exists.
 const endless = "i=0; while [ ! -e /stop ]; do echo line $i; i=$((i+1)); usleep 500; done; echo last $i"
 
-// counted wants every line from 0, or with tail from any, up to the last, each once.
+// counted checks that each line appears once, from 0 (or anywhere, with tail) to the last.
 func counted(t *testing.T, what, log string, tail bool) {
 	t.Helper()
 	all := lines(log)
@@ -107,7 +107,7 @@ func TestLogDrivers(t *testing.T) {
 	}
 }
 
-// TestLogsOutside sends output to the journal and to syslog: each hears whose it is, and logs shows it as well.
+// TestLogsOutside checks that journald and syslog receive tagged output, and that logs still shows it.
 func TestLogsOutside(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -148,7 +148,7 @@ func TestLogsOutside(t *testing.T) {
 	}
 }
 
-// TestLongLines: a line of any length is one line again, with one time before it.
+// TestLongLines checks that a long line is reassembled, with one timestamp.
 func TestLongLines(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -171,8 +171,7 @@ func TestLongLines(t *testing.T) {
 	}
 }
 
-// TestLogsUnderFire: while a container writes, its log rotates and its daemon is killed twice, a follower with either
-// client gets each line once, and so does who reads afterwards.
+// TestLogsUnderFire rotates a busy log and kills the daemon twice. Followers and later readers get each line once.
 func TestLogsUnderFire(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -286,7 +285,7 @@ func TestFullDisk(t *testing.T) {
 	h.MustMinictl("rm", "-f", "chatty")
 }
 
-// TestLoudLog: a container that writes without end to a log without one leaves others the last of the disk.
+// TestLoudLog checks that an unlimited log cannot fill the disk completely.
 func TestLoudLog(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestMacvlan puts containers on the host's own wire: a machine there reaches them by their addresses, they reach each
-// other by name, and nothing of them stays.
+// TestMacvlan puts containers on the host's LAN. A machine there reaches them, they resolve each other, and nothing
+// leaks.
 func TestMacvlan(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -50,7 +50,7 @@ func TestManyAtOnce(t *testing.T) {
 		}
 	}
 
-	// In order, unless a host was kept waiting and took of its reserve, which stands at the subnet's other end.
+	// Addresses are sequential, unless a delayed host used its reserved addresses at the top of the subnet.
 	inOrder := true
 	for a, name := range addresses {
 		if netip.MustParsePrefix(a).Addr().Compare(netip.MustParseAddr("10.0.0.128")) > 0 {

@@ -20,9 +20,8 @@ func phrase(t *testing.T, h *lab.Host, text string, args ...string) (stdout, std
 	return h.RunInput(t.Context(), text+"\n", append([]string{bin}, args...)...)
 }
 
-// TestBackup is a host that loses what it has of the cluster, and with it everything that the cluster has decided: it is
-// restored, its own containers start again, and the other host, whose containers ran all the time, joins
-// again when it is told to. Services and their secrets are in the backup.
+// TestBackup destroys a host's cluster state and restores it, including services and secrets. Its containers start
+// again, and the other host rejoins on command while its containers keep running.
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -65,7 +64,7 @@ func TestBackup(t *testing.T) {
 	wantMatch(t, "restore", out, `(?s)This host is node host1 .*Missing: host2\. .*minictl cluster accept host2.*minictl cluster rejoin.*minictl cluster ca rotate`)
 	h1.MustMinictl("start", "bbox1")
 
-	// What host2 may have given out since is not known here yet.
+	// Addresses that host2 has allocated since are not known here yet.
 	wantMatch(t, "an address from the middle", addressOf(h1, "bbox1"), inTheMiddle)
 	says(t, l, h2, "minictl cluster rejoin")
 
@@ -79,7 +78,7 @@ func TestBackup(t *testing.T) {
 	oneCluster(t, l, h1, h2)
 	reaches(t, l, h1, "bbox1", "bbox2", "later2")
 	reaches(t, l, h2, "later2", "bbox1", "bbox2")
-	noTwins(t, l, 3, h1, h2)
+	wantUniqueAddresses(t, l, 3, h1, h2)
 	whole(t, l, 8, 3, h1, h2)
 
 	l.Eventually(soon, func() error {
@@ -113,7 +112,7 @@ func refusedBackup(t *testing.T, h *lab.Host, file string) string {
 	return errOut
 }
 
-// TestRevoke cuts off a host that is up and will not leave, replaces what it knew, and lets it in again as a new node.
+// TestRevoke removes a running host by force, rotates the keys that it knew, and admits it again as a new node.
 func TestRevoke(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -148,8 +147,8 @@ func TestRevoke(t *testing.T) {
 	reaches(t, l, h3, "again3", "bbox1", "bbox2")
 }
 
-// TestAddressChanges gives hosts other addresses, with their daemons running and not: names, packets and decisions follow.
-// Then a host's disk is copied to another machine: the copy is refused until it is made a node of its own.
+// TestAddressChanges changes host addresses, with and without running daemons. Names, packets and raft follow. A clone
+// of a host's disk is refused until it gets its own identity.
 func TestAddressChanges(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

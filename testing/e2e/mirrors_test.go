@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestMirrors: mirrors that are not there, have nothing or are broken are asked in their order, and then docker.io itself.
+// TestMirrors checks that unreachable, empty and broken mirrors are tried in order, before docker.io.
 func TestMirrors(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -87,7 +87,7 @@ func static(b bake.Blobs) http.Handler {
 	})
 }
 
-// roll keeps who was asked.
+// roll records which servers were contacted.
 type roll struct {
 	mu  sync.Mutex
 	all []string
@@ -105,7 +105,7 @@ func (l *roll) reset() {
 	l.all = nil
 }
 
-// first gives each once, in the order in which they came first.
+// first returns the servers in order of first contact.
 func (l *roll) first() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestOutputIsDockers: what the commands that only look print is docker's, byte for byte, and so is the exit code.
+// TestOutputIsDockers checks that read-only commands match docker's output and exit code exactly.
 func TestOutputIsDockers(t *testing.T) {
 	t.Parallel()
 	ours, theirs := clients()[0], recentClients(t)[len(recentClients(t))-1]
@@ -39,7 +39,7 @@ func TestOutputIsDockers(t *testing.T) {
 	}
 }
 
-// age is how docker says how long something has been; between two commands it changes, and with it the columns' width.
+// age matches docker's relative times, which can change between two commands and shift the columns.
 var age = regexp.MustCompile(`(Less than a second|\d+ seconds?|About a minute|\d+ minutes?)( ago)?`)
 
 func likeness(args []string, out string) string {

@@ -13,11 +13,11 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// object is one of JSON's, as a program in a browser has it.
+// object is a decoded JSON object.
 type object = map[string]any
 
-// TestPortainer replays what Portainer asks of a swarm whose socket it has, without an agent: for its snapshots, for its pages of
-// the swarm, and when a service's buttons are pressed. What its pages read without looking whether it is there, has to be there.
+// TestPortainer replays the requests that Portainer makes without an agent: snapshots, swarm pages and service actions.
+// Every field that its pages read unconditionally must be present.
 func TestPortainer(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -93,7 +93,7 @@ func TestPortainer(t *testing.T) {
 	}
 }
 
-// formOfService is what the page for a new service sends: all that it has, empty or not.
+// formOfService is the request of Portainer's new-service form, including its empty fields.
 func formOfService(network string) object {
 	return object{
 		"Name": "web", "Labels": object{"com.docker.stack.namespace": "shop"}, "Mode": object{"Replicated": object{"Replicas": 2}},
@@ -110,13 +110,13 @@ func formOfService(network string) object {
 	}
 }
 
-// portainer is its server, which hands on what the browser asks, without a version of the API.
+// portainer imitates Portainer's server, which forwards requests without an API version.
 type portainer struct {
 	t *testing.T
 	h *lab.Host
 }
 
-// read gives an answer's text.
+// read returns a response body.
 func (p portainer) read(method, path string, body any) []byte {
 	p.t.Helper()
 	sent, err := json.Marshal(body)
@@ -143,7 +143,7 @@ func (p portainer) read(method, path string, body any) []byte {
 	return got
 }
 
-// ask gives an answer that is JSON.
+// ask decodes a JSON response.
 func (p portainer) ask(method, path string, body any) (out any) {
 	p.t.Helper()
 	if text := p.read(method, path, body); json.Unmarshal(text, &out) != nil {
@@ -152,7 +152,7 @@ func (p portainer) ask(method, path string, body any) (out any) {
 	return out
 }
 
-// get gives one object, which has to have some fields.
+// get returns one object and checks that it has the given fields.
 func (p portainer) get(path string, fields ...string) any {
 	p.t.Helper()
 	out := p.ask("GET", path, nil)
@@ -164,7 +164,7 @@ func (p portainer) get(path string, fields ...string) any {
 	return out
 }
 
-// list gives objects, each of which has to have some fields.
+// list returns objects and checks that each has the given fields.
 func (p portainer) list(path string, fields ...string) []any {
 	p.t.Helper()
 	out, ok := p.ask("GET", path, nil).([]any)
@@ -215,7 +215,7 @@ func (p portainer) press(service, query string, change func(spec object)) {
 	p.ask("POST", fmt.Sprintf("%s/update?%sversion=%.0f", service, query, at(s, "Version.Index")), spec)
 }
 
-// at is what lies in an object at a path, nil where there is nothing.
+// at returns the value at a path in an object, or nil.
 func at(v any, path string) any {
 	for part := range strings.SplitSeq(path, ".") {
 		o, _ := v.(object)

@@ -84,7 +84,7 @@ func TestPortsAgain(t *testing.T) {
 				t.Errorf("5000 is at %s again", got)
 			}
 
-			// The old name's claims are the new name's, and free with its end.
+			// Port reservations follow a rename, and are released with the container.
 			c.must(h, "rename", "web", "renamed")
 			_, errOut, _ = c.try(h, "run", "--rm", "-p", "8080:80", "busybox", "true")
 			wantMatch(t, "a taken port", errOut, `8080 failed: port is already allocated: renamed holds it`)
@@ -97,8 +97,7 @@ func TestPortsAgain(t *testing.T) {
 	}
 }
 
-// TestUDPStreams wants a UDP stream that goes on to reach the container that has the port now, not the one that had it
-// when the kernel saw its first packet.
+// TestUDPStreams checks that an ongoing UDP stream follows its port to a new container, despite conntrack.
 func TestUDPStreams(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -127,7 +126,7 @@ func TestUDPStreams(t *testing.T) {
 	answered := func(what string) {
 		t.Helper()
 		for _, conn := range streams {
-			l.Eventually(10*time.Second, func() error { return echoed(conn, what) }) // less than the kernel remembers a stream
+			l.Eventually(10*time.Second, func() error { return echoed(conn, what) }) // shorter than the conntrack timeout
 		}
 	}
 
@@ -147,7 +146,7 @@ func TestUDPStreams(t *testing.T) {
 	h.MustMinictl("network", "disconnect", "br_a", "second")
 	answered("moved back")
 
-	// To a network without IPv6, where the daemon itself leads there, and back to the rules.
+	// To a network without IPv6, where the daemon proxies, and back to NAT.
 	h.MustMinictl("network", "connect", "bridge", "second")
 	h.MustMinictl("network", "disconnect", "br_net", "second")
 	answered("without IPv6")

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestProgram starts the daemon as a user does, by the program that is installed: it keeps the daemon's on the disk, where
-// the next start finds it, and without a place for it runs all the same. What ends at once leaves nothing.
+// TestProgram starts the daemon through the installed binary, which caches the unpacked daemon on disk or runs it from
+// memory. Short-lived commands leave nothing behind.
 func TestProgram(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -35,7 +35,7 @@ func TestProgram(t *testing.T) {
 	h.MustMinictl("daemon", "--help")
 	h.MustRun("test", "!", "-e", programs)
 
-	// run starts the daemon, gives the program that runs then, and ends it.
+	// run starts the daemon, stops it, and returns the executable that it ran.
 	run := func(flags ...string) string {
 		t.Helper()
 		p := h.Start(append([]string{bin, "daemon"}, flags...)...)

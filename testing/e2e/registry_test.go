@@ -202,7 +202,7 @@ func TestSaveAndHistory(t *testing.T) {
 	}
 }
 
-// TestPrune frees what nobody uses, and says how much that was.
+// TestPrune checks that prune removes unused objects and reports the space reclaimed.
 func TestPrune(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -257,7 +257,7 @@ func TestPrune(t *testing.T) {
 				t.Errorf("images left: %s", got)
 			}
 
-			l.Eventually(soon, func() error { // the collector's second look
+			l.Eventually(soon, func() error { // the second garbage collection
 				if left := sh(h, "ls /var/lib/minictl/containerd/io.containerd.content.v1.content/blobs/sha256 | wc -l; ls /var/lib/minictl/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots | wc -l"); left != "0\n0\n" {
 					return errf("blobs and layers left: %q", left)
 				}

@@ -29,8 +29,8 @@ func pluginMain(args []string) error {
 	return plugin.Serve(ctx, args[0], plugin.New(o))
 }
 
-// third is a plugin that runs on a host.
-type third struct {
+// testPlugin is a plugin that runs on a host.
+type testPlugin struct {
 	plugin.Control
 	t    *testing.T
 	l    *lab.Lab
@@ -40,14 +40,14 @@ type third struct {
 }
 
 // startPlugin starts one, and waits until it answers.
-func startPlugin(t *testing.T, l *lab.Lab, h *lab.Host, name string, o plugin.Options) *third {
+func startPlugin(t *testing.T, l *lab.Lab, h *lab.Host, name string, o plugin.Options) *testPlugin {
 	t.Helper()
-	p := &third{t: t, l: l, h: h, name: name}
+	p := &testPlugin{t: t, l: l, h: h, name: name}
 	p.start(o)
 	return p
 }
 
-func (p *third) start(o plugin.Options) {
+func (p *testPlugin) start(o plugin.Options) {
 	p.t.Helper()
 	text, err := json.Marshal(o)
 	if err != nil {
@@ -68,16 +68,16 @@ func (p *third) start(o plugin.Options) {
 	})
 }
 
-// set changes how it is.
-func (p *third) set(o plugin.Options) {
+// set changes the plugin's options.
+func (p *testPlugin) set(o plugin.Options) {
 	p.t.Helper()
 	if err := p.Set(context.Background(), o); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// heard are the calls since the last time, with what differs from run to run taken out.
-func (p *third) heard() string {
+// heard returns the calls since it was last called, without the parts that vary between runs.
+func (p *testPlugin) heard() string {
 	p.t.Helper()
 	calls, err := p.Calls(context.Background())
 	if err != nil {
@@ -86,14 +86,14 @@ func (p *third) heard() string {
 	return strings.Join(calls, "\n")
 }
 
-func (p *third) signal(s syscall.Signal) {
+func (p *testPlugin) signal(s syscall.Signal) {
 	p.t.Helper()
 	if err := p.p.Signal(s); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-func (p *third) books() plugin.Books {
+func (p *testPlugin) books() plugin.Books {
 	p.t.Helper()
 	b, err := p.Books(context.Background())
 	if err != nil {
@@ -102,8 +102,8 @@ func (p *third) books() plugin.Books {
 	return b
 }
 
-// wantEmpty checks that the plugin has been told of every end.
-func (p *third) wantEmpty() {
+// wantEmpty checks that the plugin has received every deletion.
+func (p *testPlugin) wantEmpty() {
 	p.t.Helper()
 	if b := p.books(); !b.Empty() {
 		p.t.Errorf("plugin %s still has %+v", p.name, b)
@@ -113,8 +113,8 @@ func (p *third) wantEmpty() {
 // sandboxKey differs from run to run.
 var sandboxKey = regexp.MustCompile(`/run/minictl/netns/[0-9a-f]{12}`)
 
-// TestRemoteDriver runs containers on a network that another program makes, by libnetwork's protocol: they reach each
-// other by name, the plugin hears docker's calls in docker's order, and nothing stays on either side.
+// TestRemoteDriver runs containers on a libnetwork plugin's network. Names resolve, the plugin gets docker's calls in
+// docker's order, and neither minictl nor the plugin leaks state.
 func TestRemoteDriver(t *testing.T) {
 	t.Parallel()
 	want, err := os.ReadFile("testdata/remote_calls.golden")
@@ -132,7 +132,7 @@ func TestRemoteDriver(t *testing.T) {
 				must = h.MustDocker
 			}
 
-			// One of ours that has the gateway bridge made: it stays.
+			// Create the gateway bridge first, because it is never removed.
 			p := startPlugin(t, l, h, "third", plugin.Options{})
 			must("network", "create", "-d", "third", "--subnet", "10.7.0.0/24", "net0")
 			must("run", "--rm", "--network", "net0", "busybox", "true")
@@ -174,7 +174,7 @@ func TestRemoteDriver(t *testing.T) {
 	}
 }
 
-// TestRemoteGateway has a plugin decide where an endpoint leads, how it is called and which routes it has.
+// TestRemoteGateway lets a plugin choose an endpoint's gateway, interface name and routes.
 func TestRemoteGateway(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -196,7 +196,7 @@ func TestRemoteGateway(t *testing.T) {
 	wantMatch(t, "calls", p.heard(), `ProgramExternalConnectivity .*"Proto":6,"IP":"","Port":80,"HostIP":"","HostPort":8080`)
 	wantMatch(t, "port", h.MustMinictl("port", "box1"), `80/tcp -> 0.0.0.0:8080`)
 
-	// Another network takes the way out over, and gives it back.
+	// Another network takes over the default route, and returns it.
 	h.MustMinictl("network", "connect", "--gw-priority", "1", "aside", "box1")
 	wantDefault(t, h, "box1", "10.8.0.1 dev eth0")
 	wantMatch(t, "calls", p.heard(), `RevokeExternalConnectivity`)
@@ -205,7 +205,7 @@ func TestRemoteGateway(t *testing.T) {
 	wantDefault(t, h, "box1", "10.9.0.1 dev third0")
 	wantMatch(t, "calls", p.heard(), `ProgramExternalConnectivity`)
 
-	// What the plugin decided is known over a restart of the daemon, and it is not asked again.
+	// The plugin's choices survive a daemon restart without another call.
 	h.KillDaemon()
 	h.Daemon()
 	wantDefault(t, h, "box1", "10.9.0.1 dev third0")
@@ -216,7 +216,7 @@ func TestRemoteGateway(t *testing.T) {
 	h.MustMinictl("rm", "-f", "box1")
 	wantMatch(t, "calls", p.heard(), `(?s)Revoke.*Leave.*DeleteEndpoint`)
 
-	// A plugin may want no way out at all, or find it by itself.
+	// A plugin may disable external access, or provide it itself.
 	p.set(plugin.Options{NoService: true})
 	h.MustMinictl("run", "-d", "--name", "box2", "--network", "net1", "busybox", "sleep", "600")
 	wantInterfaces(t, h, "box2", "eth0 10.9.0.2/24")
@@ -305,9 +305,8 @@ func TestRemoteIPAM(t *testing.T) {
 	p.wantEmpty()
 }
 
-// TestRemoteKnown runs containers on networks of plugins with the ways of weave's and Calico's: one pool for all networks,
-// which the host has a route into; options refused that docker did not always send; addresses without a subnet; questions
-// to the engine while it waits for the plugin.
+// TestRemoteKnown imitates the quirks of Weave's and Calico's plugins: one routed pool for all networks, rejection of
+// newer options, addresses without a subnet, and API calls made while the engine waits for the plugin.
 func TestRemoteKnown(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -352,8 +351,8 @@ func TestRemoteKnown(t *testing.T) {
 	}
 }
 
-// TestRemoteFailures lets a plugin refuse, talk nonsense, hang and die, at each step: the user reads whose fault it is, and
-// nothing stays half made on either side.
+// TestRemoteFailures makes a plugin refuse, answer nonsense, hang and die at each step. The error names the plugin, and
+// nothing stays half created.
 func TestRemoteFailures(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -431,15 +430,15 @@ func TestRemoteFailures(t *testing.T) {
 }
 
 // wantNoEndpoints checks that a plugin has a network, and nothing on it but the gateway's address.
-func wantNoEndpoints(t *testing.T, p *third) {
+func wantNoEndpoints(t *testing.T, p *testPlugin) {
 	t.Helper()
 	if b := p.books(); len(b.Endpoints)+len(b.Joined) > 0 || len(b.Addresses) > 1 || len(b.Networks) != 1 {
 		t.Errorf("plugin %s has %+v", p.name, b)
 	}
 }
 
-// TestRemoteGone lets the plugin hang and die under running containers: they go on, everything can be removed, what the
-// plugin still has is named, and it is told when it answers again.
+// TestRemoteGone makes the plugin hang and die under running containers. They keep running and can be removed. Pending
+// deletions are reported, and sent when the plugin returns.
 func TestRemoteGone(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -502,7 +501,7 @@ func TestRemoteGone(t *testing.T) {
 	h.MustMinictl("rm", "-f", "box1", "box2")
 	fails(t, h, 1, `remove network net1: plugin "third" not found`, "network", "rm", "net1")
 
-	// Another one takes its place, which knows of nothing: it complains, and all is forgotten.
+	// A new plugin without state replaces it. It rejects the pending deletions, which are then dropped.
 	p.start(plugin.Options{})
 	l.Eventually(soon, func() error {
 		if w := h.MustMinictl("info", "--format", "{{.Warnings}}"); strings.Contains(w, "plugin") {
@@ -518,7 +517,7 @@ func TestRemoteGone(t *testing.T) {
 	h.MustMinictl("network", "rm", "net1")
 	p.wantEmpty()
 
-	for _, link := range lines(h.MustRun("sh", "-c", "ls /sys/class/net")) { // what the dead one made is nobody's now
+	for _, link := range lines(h.MustRun("sh", "-c", "ls /sys/class/net")) { // the dead plugin's links are orphans
 		if strings.HasPrefix(link, "pn") || strings.HasPrefix(link, "pp") {
 			h.MustRun("ip", "link", "del", link)
 		}
@@ -529,8 +528,8 @@ func TestRemoteGone(t *testing.T) {
 	}
 }
 
-// TestRemoteCluster runs a network of all hosts that a plugin on each makes: the cluster decides about names and addresses,
-// the plugins about packets, for which they are told of the hosts.
+// TestRemoteCluster runs a global network with a plugin on each host. The cluster allocates names and addresses; the
+// plugins are notified of the hosts and carry the packets.
 func TestRemoteCluster(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -547,7 +546,7 @@ func TestRemoteCluster(t *testing.T) {
 	wantMatch(t, "calls", p1.heard(), `(?s)AllocateNetwork .*"color":"blue".*CreateNetwork .*"com.docker.network.generic":\{"allocated":"yes","color":"blue"\}.*"AddressSpace":"GlobalDefault"`)
 	wantMatch(t, "calls", p2.heard(), `CreateNetwork .*"allocated":"yes"`)
 	both := []string{h1.Addr().String(), h2.Addr().String()}
-	for _, p := range []*third{p1, p2} {
+	for _, p := range []*testPlugin{p1, p2} {
 		l.Eventually(soon, func() error {
 			if got := p.books().Nodes; !slices.Equal(got, both) {
 				return errf("the plugin knows the nodes %v, want %v", got, both)
@@ -572,7 +571,7 @@ func TestRemoteCluster(t *testing.T) {
 	h2.MustMinictl("rm", "box2")
 	h1.MustMinictl("rm", "-f", "box1")
 	h2.MustMinictl("network", "rm", "net1")
-	for _, p := range []*third{p1, p2} {
+	for _, p := range []*testPlugin{p1, p2} {
 		b := p.books()
 		b.Allocated = nil
 		if !b.Empty() {

@@ -56,7 +56,7 @@ func TestRename(t *testing.T) {
 	wantMatch(t, "after the daemon's restart", ask(h2, "other", name), `Address: +10\.0\.0\.2`)
 }
 
-// TestSharedNetwork: who is on another container's network has that one's names and resolver.
+// TestSharedNetwork checks that a container in another's network namespace shares its names and resolver.
 func TestSharedNetwork(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

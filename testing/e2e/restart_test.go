@@ -33,7 +33,7 @@ func happened(h *lab.Host, name string) string {
 	return strings.Join(lines(out), " ")
 }
 
-// TestRestartPolicy: what ends starts again as its policy says, and stays away when a user says so.
+// TestRestartPolicy checks that containers restart according to their policy, but not after the user stops them.
 func TestRestartPolicy(t *testing.T) {
 	t.Parallel()
 	for _, c := range recentClients(t) {
@@ -86,7 +86,7 @@ func TestRestartPolicy(t *testing.T) {
 			c.until(l, h, "always", "{{.State.Status}} {{ge .RestartCount 4}}", "restarting true")
 			c.must(h, "rm", "-f", "always")
 
-			// A user's stop and kill of one that runs are respected, a signal of another kind is not taken for one.
+			// A user's stop or kill suspends the policy; other signals do not.
 			c.must(h, "run", "-d", "--name", "runs", "--restart", "unless-stopped", "busybox", "sh", "-c", "trap 'exit 4' USR1; trap 'exit 0' TERM; while :; do sleep 60 & wait $!; done")
 			c.must(h, "kill", "-s", "USR1", "runs")
 			c.until(l, h, "runs", "{{.State.Status}} {{.RestartCount}}", "running 1")
@@ -127,7 +127,7 @@ func TestRestartPolicy(t *testing.T) {
 	}
 }
 
-// TestRestartPolicyReboot: the daemon's end changes nothing; after the machine's, what is to run runs again.
+// TestRestartPolicyReboot checks that a daemon restart changes nothing, and that policies apply after a reboot.
 func TestRestartPolicyReboot(t *testing.T) {
 	t.Parallel()
 	c := clients()[0]

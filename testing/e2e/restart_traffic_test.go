@@ -11,9 +11,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestRestartUnderTraffic restarts the daemon of one host, of the other, and of both at once, while packets flow: nothing of
-// it is lost. Connections go on, through the overlay and through published ports, new ones come in while there is no daemon,
-// questions wait in their socket until there is one, and nothing in the kernel is made anew.
+// TestRestartUnderTraffic restarts each daemon, then both, under traffic. Overlay and published connections survive,
+// new ones succeed, DNS queries wait in their socket, and nothing in the kernel is recreated.
 func TestRestartUnderTraffic(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -59,7 +58,7 @@ func TestRestartUnderTraffic(t *testing.T) {
 	})
 }
 
-// trafficWorld is two hosts with a server each, and who looks from outside.
+// trafficWorld is two hosts with a server each, and an external client.
 type trafficWorld struct {
 	l      *lab.Lab
 	hosts  []*lab.Host
@@ -72,13 +71,13 @@ type trafficWorld struct {
 
 // restart ends the daemons of some hosts and starts them again, under traffic from and to all.
 func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end func(*lab.Host)) {
-	var boxes []func(t *testing.T)
+	var checks []func(t *testing.T)
 	var sockets = map[*lab.Host]string{}
 	for i, h := range w.hosts {
 		far := w.hosts[1-i]
 		run := func(name string, args ...string) {
 			h.MustMinictl(append([]string{"run", "-d", "--name", name, "--network", "ov_net1", "-v", self(t) + ":/traffic:ro", "busybox", "/traffic", traffic}, args...)...)
-			boxes = append(boxes, func(t *testing.T) {
+			checks = append(checks, func(t *testing.T) {
 				if code := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.State.ExitCode}}", name)); code != "0" {
 					t.Errorf("%s: code %s", name, code)
 				}
@@ -177,12 +176,12 @@ func (w *trafficWorld) restart(t *testing.T, hosts []*lab.Host, again bool, end 
 			t.Errorf("from outside: code %d, %v; all of this name have written: %s", code, err, p.Output())
 		}
 	}
-	for _, look := range boxes {
+	for _, look := range checks {
 		look(t)
 	}
 }
 
-// kernel is what a host's kernel holds of links, rows and rules, with the links' numbers.
+// kernel lists a host's links, forwarding entries and rules, with link indexes.
 func (w *trafficWorld) kernel(h *lab.Host) string {
 	var out []string
 	s := h.Snapshot()
@@ -203,13 +202,13 @@ func (w *trafficWorld) kernel(h *lab.Host) string {
 	return strings.Join(out, "\n")
 }
 
-// watcher has a host's kernel tell of links, rows and rules that come and go.
+// watcher monitors changes to a host's links, forwarding entries and rules.
 type watcher struct {
 	w     *trafficWorld
 	h     *lab.Host
 	procs []*lab.Process
 	marks int
-	read  []int // how much of what each has written is from before
+	read  []int // how much of each monitor's output has been consumed
 }
 
 func (w *trafficWorld) watch(h *lab.Host) *watcher {
@@ -227,8 +226,8 @@ func (w *trafficWorld) watch(h *lab.Host) *watcher {
 	return k
 }
 
-// gone gives what was taken out of the kernel since it was last called. All of it has been written when what is made and
-// taken out here has.
+// gone returns what was deleted from the kernel since the last call. It creates and deletes markers to flush the
+// monitors.
 func (k *watcher) gone() (events []string) {
 	k.marks++
 	name := "mark" + itoa(k.marks)

@@ -12,9 +12,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestAddressReused has an address go from a container on one host to one on another and back, twenty times, at once and
-// while a third host sends to it all the time. From the moment that run returns, who has the address now answers, and nothing
-// goes to the host that had it.
+// TestAddressReused moves an address between two hosts twenty times while a third sends to it. Once run returns, the
+// new holder answers and the old host receives nothing.
 func TestAddressReused(t *testing.T) {
 	t.Parallel()
 	const addr = "10.0.0.77"
@@ -46,7 +45,7 @@ func TestAddressReused(t *testing.T) {
 		return packets
 	}
 
-	// answers are those to what was sent since, by who gave them.
+	// answers returns the replies to packets sent since then, by responder.
 	answers := func(since time.Time) map[string]int {
 		b, err := os.ReadFile(filepath.Join(dir, "answers"))
 		if err != nil {
@@ -75,8 +74,8 @@ func TestAddressReused(t *testing.T) {
 		run(now, "holder", "--ip", addr, "busybox", "/traffic", traffic, "who", who)
 		since := time.Now()
 
-		// One packet, sent once: it does not wait for rows that come a moment later. Not the pinger's: its kernel asks for an
-		// address that nobody had once a second, and lets go of what has waited longest.
+		// Send one packet without retries, so that late forwarding entries fail the test. The pinger cannot do this:
+		// its kernel retries an unresolved address only once a second, and drops the oldest queued packets.
 		if out, errOut, code := h3.Minictl("exec", "looker", "ping", "-c", "1", "-W", "30", addr); code != 0 {
 			t.Errorf("round %d: %s%s", round, out, errOut)
 		}

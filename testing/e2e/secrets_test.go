@@ -11,7 +11,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestSecretsAtRest: no file that the cluster keeps shows a secret, on any host; the key lies beside them, for root alone.
+// TestSecretsAtRest checks that no cluster file on any host holds a secret in the clear, and that only root can read
+// the key.
 func TestSecretsAtRest(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

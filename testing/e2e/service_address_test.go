@@ -28,7 +28,7 @@ func TestServiceAddress(t *testing.T) {
 	}
 	wantResolve(t, h1, "client-host1", "web", "")
 
-	for _, h := range hosts { // what a daemon was told to serve, the next one goes on with
+	for _, h := range hosts { // a restarted daemon resumes the stored service membership
 		h.StopDaemon()
 		serves(t, h.Path("/var/lib/minictl/state.db"), "replica-"+h.Name(), map[string]any{
 			"id": "service1", "name": "web", "networks": []any{map[string]any{"id": network, "names": []string{"web", "www"}, "vip": vip}},
@@ -81,7 +81,7 @@ func TestServiceAddress(t *testing.T) {
 	}
 }
 
-// serves writes down, while no daemon runs, that a container answers for a service.
+// serves records, while the daemon is stopped, that a container is a service's back end.
 func serves(t *testing.T, path, name string, service map[string]any) {
 	t.Helper()
 	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second})

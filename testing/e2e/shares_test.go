@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// beginAll begins ever new connections with an address, by UDP, whatever becomes of them.
+// beginAll opens new UDP flows to an address forever.
 func beginAll(addr string) error {
 	to := net.ParseIP(addr)
 	for {
@@ -26,8 +26,8 @@ func beginAll(addr string) error {
 	}
 }
 
-// TestSharedConnections has a container begin as many connections as it can: it is refused more at once, and told of, and others go
-// on as if nothing was.
+// TestSharedConnections lets a container open as many connections as it can. Further ones are refused at once and
+// reported, and other containers are unaffected.
 func TestSharedConnections(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -36,7 +36,7 @@ func TestSharedConnections(t *testing.T) {
 	awaitWatcher(l, server)
 	h.MustMinictl("run", "-d", "--name", "loud", "-v", self(t)+":/self:ro", "busybox", "/self", attack, "begin", outside.Addr().String())
 	h.MustMinictl("run", "-d", "--name", "quiet", "busybox", "sleep", "600")
-	// However slowly it is done here, what it has begun must not run out meanwhile.
+	// The flows must not expire during the test, however slow it is.
 	h.MustRun("sysctl", "-qw", "net.netfilter.nf_conntrack_udp_timeout=3600")
 
 	connect := func(name string) (string, int) {

@@ -12,8 +12,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// sshServer starts OpenSSH's server on a host, at a port of its own, for root with one key. It gives a folder with a program
-// ssh in it: OpenSSH's client with that key, and nothing of the caller's own configuration.
+// sshServer starts sshd on a host, on its own port, with one key for root. It returns a directory with an ssh wrapper
+// that uses that key and ignores the user's configuration.
 func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 	t.Helper()
 	server, err := filepath.Abs("../../bin/sshd")
@@ -49,7 +49,7 @@ func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) 
 		h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, key))
 	}
 
-	far := filepath.Join(dir, "far") // what is in the PATH of who comes in
+	far := filepath.Join(dir, "far") // the PATH of ssh sessions
 	if err := os.MkdirAll(far, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func sshServer(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) 
 	}
 
 	write("sshd_config", config, 0o600)
-	// It wants a user and a folder of its own, which the machine that lends the host its files need not have.
+	// sshd needs its own user and directory, which this machine may lack.
 	write("passwd", "root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n", 0o644)
 	script := fmt.Sprintf("mkdir -p /run/sshd && mount --bind %s/passwd /etc/passwd && LD_LIBRARY_PATH=%s exec %s/sshd -D -e -f %s/sshd_config", dir, server, server, dir)
 	p := h.Start("unshare", "-m", "sh", "-ec", script)

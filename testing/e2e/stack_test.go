@@ -45,7 +45,7 @@ func TestFirstService(t *testing.T) {
 		wantMatch(t, "a replica on each host", nodes, `(?m)^shop:2 `+h.Name()+`$`)
 	}
 
-	// What does not come up stops nothing, and is said.
+	// A failing update stops no replica, and is reported.
 	out, said, _ := h2.Minictl("service", "update", "--args", "sh -c 'echo no such shop; exit 3'", "--update-failure-action", "rollback", "web")
 	wantMatch(t, "a failed update", out+said, `(?s)rollback completed.*A replica of web failed on host\d: task: non-zero exit \(3\)\nno such shop`)
 	version("2")
@@ -70,7 +70,7 @@ func TestFirstService(t *testing.T) {
 	h3.MustDocker("service", "scale", "web=5")
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` 5/5 `)
 	h3.MustDocker("service", "rollback", "web")
-	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` \d/3 `) // those that still end are counted
+	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` \d/3 `) // stopping replicas still count
 }
 
 // TestVotingStack deploys docker's example of a stack, changes it, removes it, and has it back at once.

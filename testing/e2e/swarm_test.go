@@ -8,8 +8,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestSwarmCommands is docker's own words for the cluster, from init to leave: pools, labels, tokens, and what is
-// refused.
+// TestSwarmCommands runs docker's swarm commands from init to leave: pools, labels, tokens and refusals.
 func TestSwarmCommands(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -30,8 +30,8 @@ func reaches(t *testing.T, l *lab.Lab, h *lab.Host, from string, names ...string
 	}
 }
 
-// networkFacts are what network inspect tells of addresses.
-type networkFacts struct {
+// networkUsage holds the address fields of network inspect.
+type networkUsage struct {
 	Containers map[string]struct{ Name, IPv4Address string }
 	Status     struct {
 		IPAM struct {
@@ -41,16 +41,16 @@ type networkFacts struct {
 	Reserves map[string][]netip.Addr
 }
 
-func networkOf(t *testing.T, h *lab.Host) networkFacts {
+func networkOf(t *testing.T, h *lab.Host) networkUsage {
 	t.Helper()
-	return inspect[networkFacts](t, h.MustMinictl("network", "inspect", "ov_net1"))
+	return inspect[networkUsage](t, h.MustMinictl("network", "inspect", "ov_net1"))
 }
 
-// inTheMiddle are the addresses of 10.0.0.0/24 that a side begins with while hosts are missing since a takeover.
+// inTheMiddle matches the addresses of 10.0.0.0/24 that are allocated first while hosts are missing after a takeover.
 const inTheMiddle = `^10\.0\.0\.(6[4-9]|[7-9][0-9]|1[0-8][0-9]|19[01])$`
 
-// noTwins wants every address of the network to belong to one container, the same on all hosts.
-func noTwins(t *testing.T, l *lab.Lab, want int, hosts ...*lab.Host) {
+// wantUniqueAddresses checks that every address belongs to one container, and that all hosts agree.
+func wantUniqueAddresses(t *testing.T, l *lab.Lab, want int, hosts ...*lab.Host) {
 	t.Helper()
 	for _, h := range hosts {
 		l.Eventually(soon, func() error {
@@ -69,7 +69,7 @@ func noTwins(t *testing.T, l *lab.Lab, want int, hosts ...*lab.Host) {
 	}
 }
 
-// whole waits until every host has its reserve again, and everything used is decided.
+// whole waits until every host has its reserved addresses again, and every address in use is in the store.
 func whole(t *testing.T, l *lab.Lab, size, used int, hosts ...*lab.Host) {
 	t.Helper()
 	for _, h := range hosts {
@@ -90,8 +90,8 @@ func whole(t *testing.T, l *lab.Lab, size, used int, hosts ...*lab.Host) {
 	}
 }
 
-// TestVoterDies is failure mode 1: with the only host that decides switched off, the other goes on at once: run, create,
-// start, stop, rm, names, packets. What it gave out is an address like any other when the host is back.
+// TestVoterDies is failure mode 1. With the only voter off, run, create, start, stop, rm, names and packets keep
+// working on the other host. Reserved addresses that it used become normal leases when the voter returns.
 func TestVoterDies(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients() {
@@ -140,7 +140,7 @@ func TestVoterDies(t *testing.T) {
 			c.must(h2, "rm", "-f", "bbox4")
 			h1.Boot()
 			h1.RestartDaemon()
-			noTwins(t, l, 3, h1, h2) // bbox2, bbox3, made
+			wantUniqueAddresses(t, l, 3, h1, h2) // bbox2, bbox3, made
 			whole(t, l, 8, 3, h1, h2)
 			h1.MustMinictl("start", "bbox1")
 			reaches(t, l, h1, "bbox1", "bbox2", "bbox3", "made")
@@ -152,8 +152,8 @@ func TestVoterDies(t *testing.T) {
 	}
 }
 
-// TestPowerCut is the other half of failure mode 1: both hosts lose power and come back, in either order. Whoever is first
-// has its containers running before the other is there.
+// TestPowerCut is the other half of failure mode 1: both hosts lose power and return in either order. The first starts
+// its containers without waiting for the second.
 func TestPowerCut(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -178,15 +178,15 @@ func TestPowerCut(t *testing.T) {
 		second.RestartDaemon()
 		clients()[0].until(l, second, own[second], "{{.State.Status}}", "running")
 		oneCluster(t, l, h1, h2)
-		noTwins(t, l, 2, h1, h2)
+		wantUniqueAddresses(t, l, 2, h1, h2)
 		whole(t, l, 8, 2, h1, h2)
 		reaches(t, l, first, own[first], own[second])
 		reaches(t, l, second, own[second], own[first])
 	}
 }
 
-// TestPartition is failure mode 2 with two hosts: both sides start containers, none share an address, and when the link
-// is back each side knows the other's.
+// TestPartition is failure mode 2 with two hosts. Both partitions start containers without address conflicts, and learn
+// of each other's after healing.
 func TestPartition(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -209,14 +209,14 @@ func TestPartition(t *testing.T) {
 	reaches(t, l, h2, "during2b", "before2", "during2c")
 	reaches(t, l, h1, "during1b", "before1", "during1c")
 	l.HealAll()
-	noTwins(t, l, 6, h1, h2)
+	wantUniqueAddresses(t, l, 6, h1, h2)
 	whole(t, l, 8, 6, h1, h2)
 	reaches(t, l, h1, "during1b", "before2", "during2b", "during2c")
 	reaches(t, l, h2, "during2b", "before1", "during1b", "during1c")
 }
 
-// TestPartitionOfFour is failure mode 2 with four hosts, three of which decide, and two on each side: the side that has two of
-// the three goes on deciding, the other gives from its reserves and says who is missing; then all are as one again.
+// TestPartitionOfFour is failure mode 2 with four hosts, three of them voters, split in half. The half with two voters
+// keeps its quorum. The other uses reserved addresses and names the missing hosts, until the partition heals.
 func TestPartitionOfFour(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -281,7 +281,7 @@ func TestPartitionOfFour(t *testing.T) {
 	reaches(t, l, few[0], "c10", "c11", "d11")
 	l.HealAll()
 	oneCluster(t, l, hosts...)
-	noTwins(t, l, 8, hosts...)
+	wantUniqueAddresses(t, l, 8, hosts...)
 	whole(t, l, 8, 8, hosts...)
 	reaches(t, l, most[0], "c00", "c10", "c11", "d11")
 	reaches(t, l, few[1], "c11", "c00", "d01", "d10")
@@ -298,14 +298,14 @@ func TestPartitionOfFour(t *testing.T) {
 	}
 }
 
-// clusterFacts are what cluster status tells.
-type clusterFacts struct {
+// clusterStatus holds the output of cluster status.
+type clusterStatus struct {
 	Epoch, State, Leader, Self string
 	Summary                    []string
 	Nodes                      []struct{ Name, Status, Role string }
 }
 
-func statusOf(t *testing.T, h *lab.Host) (s clusterFacts) {
+func statusOf(t *testing.T, h *lab.Host) (s clusterStatus) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(h.MustMinictl("cluster", "status", "-f", "json")), &s); err != nil {
 		t.Fatal(err)
@@ -358,9 +358,8 @@ func takeOver(l *lab.Lab, c cli, h *lab.Host) {
 	})
 }
 
-// TestTakeover is failure mode 4: the other host takes the cluster over while the one that decided goes on behind a
-// partition. When the link is back, that one joins again by itself; its containers ran all the time, and nothing of what
-// either side has told its users is lost.
+// TestTakeover is failure mode 4: a host takes over while the old leader runs on behind a partition. After healing, the
+// old leader rejoins automatically with its containers running, and no acknowledged change is lost.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients() {
@@ -389,7 +388,7 @@ func TestTakeover(t *testing.T) {
 				t.Errorf("host1: %+v", s)
 			}
 
-			noTwins(t, l, 4, h1, h2)
+			wantUniqueAddresses(t, l, 4, h1, h2)
 			whole(t, l, 8, 4, h1, h2)
 			reaches(t, l, h1, "old", "bbox1", "bbox2", "new")
 			reaches(t, l, h2, "new", "bbox1", "bbox2", "old")
@@ -419,8 +418,8 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
-// TestJoinedWhileAway is a takeover by a host that was away when another joined: that one is told what it waits for, its
-// containers run, what they have is nobody else's, and it is in again as soon as one that knew it has come over.
+// TestJoinedWhileAway has a host take over that missed another host's join. The unknown host reports what it waits for
+// and keeps its containers and addresses. It rejoins once a host that knew it has.
 func TestJoinedWhileAway(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -452,7 +451,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	l.Plug(h3)
 	hosts := []*lab.Host{h1, h2, h3}
 	oneCluster(t, l, hosts...)
-	noTwins(t, l, 6, hosts...)
+	wantUniqueAddresses(t, l, 6, hosts...)
 	whole(t, l, 8, 6, hosts...)
 	reaches(t, l, h3, "bbox3", "bbox1", "bbox2", "new0")
 	reaches(t, l, h1, "new0", "bbox3")
@@ -465,8 +464,8 @@ func TestJoinedWhileAway(t *testing.T) {
 	}
 }
 
-// TestBothRecovered is failure mode 5: two hosts take over without each other. Both say so, nothing passes between them,
-// and one command ends it; containers run through all of it.
+// TestBothRecovered is failure mode 5: two hosts take over independently. Both report it, nothing passes between them,
+// and one command resolves it. Containers run throughout.
 func TestBothRecovered(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -496,7 +495,7 @@ func TestBothRecovered(t *testing.T) {
 		l.Isolate(h)
 	}
 
-	for _, h := range []*lab.Host{h2, h3} { // what one side gives the other does not
+	for _, h := range []*lab.Host{h2, h3} { // the partitions allocate different addresses
 		takeOver(l, clients()[0], h)
 		runs(h, "ov_net1", "new-"+h.Name())
 		h.MustMinictl("network", "create", "-d", "overlay", "net-"+h.Name())
@@ -509,7 +508,7 @@ func TestBothRecovered(t *testing.T) {
 		t.Fatalf("epochs %s and %s", e2, e3)
 	}
 
-	l.Unplug(h1) // whom it would follow is not what this is about
+	l.Unplug(h1) // which partition it would follow is irrelevant here
 	l.HealAll()
 	says(t, l, h2, "This cluster has gone on apart: here, and on host3 (epoch "+e3+")")
 	says(t, l, h3, "This cluster has gone on apart: here, and on host2 (epoch "+e2+")")
@@ -524,7 +523,7 @@ func TestBothRecovered(t *testing.T) {
 		t.Errorf("epoch %s, want %s", got, e2)
 	}
 
-	noTwins(t, l, 5, hosts...)
+	wantUniqueAddresses(t, l, 5, hosts...)
 	for i, h := range hosts {
 		reaches(t, l, h, fmt.Sprint("bbox", i+1), "bbox1", "bbox2", "bbox3", "new-host2", "new-host3")
 	}
@@ -533,7 +532,7 @@ func TestBothRecovered(t *testing.T) {
 		got := strings.Fields(h1.MustMinictl("network", "ls", "--format", "{{.Name}}"))
 		for _, n := range []string{"solo", "net-host2", "net-host3"} {
 			if !slices.Contains(got, n) {
-				return errf("what was made on one side and clashes with nothing is lost: no %s in %s", n, got)
+				return errf("a network without conflicts was lost with its partition: no %s in %s", n, got)
 			}
 		}
 		return nil
@@ -572,9 +571,9 @@ func TestReserveLimits(t *testing.T) {
 	l.HealAll()
 	says(t, l, h2, "c7 is on a network, ov_net1, that the cluster does not have: it was removed, or made, while this host was apart from the others. "+
 		"There is another one named ov_net1 now: minictl restart c7 takes it there.")
-	noTwins(t, l, 1, h1, h2)
+	wantUniqueAddresses(t, l, 1, h1, h2)
 	h2.MustMinictl("restart", "-t", "0", "c7")
-	noTwins(t, l, 2, h1, h2)
+	wantUniqueAddresses(t, l, 2, h1, h2)
 	reaches(t, l, h2, "c7", "bbox1")
 	whole(t, l, 8, 2, h1, h2)
 	if got := strings.Join(statusOf(t, h2).Summary, "\n"); strings.Contains(got, "c7") {

@@ -38,8 +38,7 @@ func ends(t *testing.T, what string, tty *lab.TTY, code int) {
 	}
 }
 
-// TestTerminals: a person at a terminal sees the process's terminal, leaves it by the detach keys, comes back, and gets its
-// exit code.
+// TestTerminals checks an interactive session: output, detaching, reattaching and the exit code.
 func TestTerminals(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients() {
@@ -53,7 +52,7 @@ func TestTerminals(t *testing.T) {
 				}
 			}
 
-			// Docker's own attach and exec take the keys for an error of theirs.
+			// The docker CLI reports a detach from attach or exec as an error.
 			detached := func(what string, tty *lab.TTY) {
 				t.Helper()
 				if got, err := tty.Wait(patient); err != nil || got != 0 && c.name == "minictl" {
@@ -117,7 +116,7 @@ func TestTerminals(t *testing.T) {
 	}
 }
 
-// TestHalfClose: the end of a client's input is the end of the process's, and nothing it still has to say is lost.
+// TestHalfClose checks that the client's EOF closes the process's stdin without losing later output.
 func TestHalfClose(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

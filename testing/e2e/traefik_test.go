@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestTraefik replays what Traefik's provider for docker's swarm asks, in the oldest version of the API, and looks at what it
-// reads: with that it finds each replica on the network that it shares with it.
+// TestTraefik replays the requests of Traefik's swarm provider, at the oldest API version. The responses must let it
+// find each replica on a shared network.
 func TestTraefik(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestTraefikItself has Traefik's own provider, which make test-traefik compiles, say where it would lead requests, and goes there.
+// TestTraefikItself asks Traefik's real provider, built by make test-traefik, for its back ends and connects to them.
 func TestTraefikItself(t *testing.T) {
 	bin, err := exec.LookPath("minictl-traefik")
 	if err != nil {

@@ -21,14 +21,14 @@ import (
 	"github.com/miekg/dns"
 )
 
-// traffic makes this test program, bound into a container, one end of traffic that counts what it loses.
+// traffic makes the test binary, bind-mounted into a container, a traffic generator that counts losses.
 const traffic = "traffic"
 
-// trafficMain is the program inside: "serve PORT" is the other end of the rest; "stream ADDRESS" sends and takes numbered
-// blocks over one connection; "connect ADDRESS" makes one connection after the other; "ask [-again] NAME=ADDRESS…" asks
-// the resolver a thousand questions a second. They go on until SIGTERM, then print what they found, and fail if anything is
-// missing. No time decides: what comes late has come. "who NAME" answers datagrams with its name, "ping ADDRESS FILE" sends
-// them and writes down who has answered which.
+// trafficMain runs inside a container. "serve PORT" is the server for "stream ADDRESS", which exchanges numbered blocks
+// over one connection, and "connect ADDRESS", which connects repeatedly. "ask [-again] NAME=ADDRESS…" sends a thousand
+// DNS queries a second. On SIGTERM they print their results and fail if anything is missing; late answers count.
+//
+// "who NAME" answers datagrams with its name. "ping ADDRESS FILE" sends them and records the responders.
 func trafficMain(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -55,13 +55,13 @@ func trafficMain(args []string) error {
 	return fmt.Errorf("traffic: %q", args)
 }
 
-// never is when something that has not come counts as lost.
+// never is the timeout after which an answer counts as lost.
 const never = 2 * time.Minute
 
-// blockSize is a block's length in bytes: its number, then noise made of that.
+// blockSize is a block's length in bytes. A block is its number followed by noise derived from it.
 const blockSize = 1024
 
-// last is the number of the block that tells what has been sent and taken.
+// last is the number of the final block, which carries the totals.
 const last = math.MaxUint64
 
 // tally is one direction's count and sum.
@@ -98,7 +98,7 @@ func sendBlocks(ctx context.Context, w io.Writer) (t tally, err error) {
 	}
 }
 
-// takeBlocks reads blocks to the end, which is a last one if the other side says what it has.
+// takeBlocks reads blocks until EOF or the final block.
 func takeBlocks(r io.Reader) (t tally, said []byte, err error) {
 	b := make([]byte, blockSize)
 	for {
@@ -219,7 +219,7 @@ func trafficStream(ctx context.Context, addr string) error {
 	return nil
 }
 
-// attempts are what became of many of one kind.
+// attempts counts the outcomes of repeated attempts.
 type attempts struct {
 	mu      sync.Mutex
 	made    int
@@ -314,7 +314,7 @@ type question struct {
 }
 
 func trafficAsk(ctx context.Context, args []string) error {
-	again := args[0] == "-again" // as resolvers do; who does not loses what a killed daemon had just read
+	again := args[0] == "-again" // retry as resolvers do, because a killed daemon loses queries that it has read
 	if again {
 		args = args[1:]
 	}
@@ -396,7 +396,7 @@ func (k *asker) ask(pair string) error {
 	return err
 }
 
-// hear takes the answers.
+// hear reads the answers.
 func (k *asker) hear() {
 	b := make([]byte, 4096)
 	for {
@@ -438,7 +438,7 @@ func answers(m *dns.Msg, name, want string) error {
 	return nil
 }
 
-// look sends again what waits for long, and tells how much waits.
+// look resends overdue queries and returns how many are pending.
 func (k *asker) look(again bool) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -541,8 +541,8 @@ func trafficWho(name string) error {
 	}
 }
 
-// trafficPing sends a datagram each two milliseconds, and writes a line for each answer: when it was asked, in nanoseconds
-// since 1970, and who has answered.
+// trafficPing sends a datagram every two milliseconds. For each reply it writes the send time, in Unix nanoseconds, and
+// the responder.
 func trafficPing(ctx context.Context, addr, file string) error {
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -558,7 +558,7 @@ func trafficPing(ctx context.Context, addr, file string) error {
 	go func() {
 		b := make([]byte, 100)
 		for ctx.Err() == nil {
-			if n, err := c.Read(b); err == nil { // an error says that nobody listens, for now
+			if n, err := c.Read(b); err == nil { // an error means that nothing listens yet
 				_, _ = f.Write(append(b[:n], '\n'))
 			}
 		}

@@ -272,7 +272,7 @@ func (w *walk) isolation() {
 	}
 }
 
-// traceless removes everything and wants the kernel's listing of before.
+// traceless removes everything and checks that the kernel's listing is as before.
 func (w *walk) traceless() {
 	w.c.must(w.h1, "rm", "-f", "bbox1", "bbox3", "bbox4", "bbox5")
 	w.c.must(w.h2, "rm", "-f", "bbox2")

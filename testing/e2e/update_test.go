@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// three are hosts in one cluster, which have no image but what the first has.
+// three returns a cluster of three hosts, of which only the first has images.
 func three(t *testing.T, l *lab.Lab, flags ...string) []*lab.Host {
 	t.Helper()
 	h1 := start(t, l, "host1", flags...)
@@ -27,7 +27,7 @@ func three(t *testing.T, l *lab.Lab, flags ...string) []*lab.Host {
 	return hosts
 }
 
-// visitors ask a page of every host again and again until stop, each time by a connection of its own.
+// visitors request a page from every host until stopped, each time over a new connection.
 type visitors struct {
 	stop     chan struct{}
 	wg       sync.WaitGroup
@@ -76,7 +76,7 @@ func (v *visitors) note(host string, err error) {
 	}
 }
 
-// end gives how many have asked, and who was not answered.
+// end returns the number of requests, and the failures.
 func (v *visitors) end() (int, []string) {
 	close(v.stop)
 	v.wg.Wait()
@@ -88,7 +88,7 @@ func server(version string) []string {
 	return []string{"sh", "-c", "mkdir -p /www; echo version " + version + " > /www/index.html; exec httpd -f -p 80 -h /www"}
 }
 
-// TestUpdateLosesNothing changes a service in every way while visitors come by all hosts' ports.
+// TestUpdateLosesNothing changes a service in every way while requests arrive on all hosts.
 func TestUpdateLosesNothing(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

@@ -15,11 +15,10 @@ import (
 // oldEnv names the older release's binary.
 const oldEnv = "MINICTL_OLD_BIN"
 
-// TestUpgrade upgrades a cluster of three hosts one by one, as its users do: SIGTERM, another binary. With releases mixed,
-// everything goes on and everything works from either side; nothing is started anew. At the end the older release meets
-// what the newer one has written.
+// TestUpgrade upgrades three hosts one by one, by SIGTERM and a new binary. With mixed releases, everything works from
+// either release and no container restarts. Finally it starts the older release on the newer one's state.
 //
-// It is behind a build tag, since a full run has no older release to begin with: make test-upgrade FROM=<commit> builds one.
+// It has a build tag because it needs an older release, which make test-upgrade FROM=<commit> builds.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -63,14 +62,14 @@ func TestUpgrade(t *testing.T) {
 
 // upgrade is a cluster that the older release has made.
 type upgrade struct {
-	l         *lab.Lab
-	old, next string
-	hosts     []*lab.Host
-	laptop    *lab.Host
-	boxes     map[string]*lab.Host
-	facts     map[string]string // what must stay as it is, by container
-	older     string            // the daemon's program before
-	runs      int
+	l          *lab.Lab
+	old, next  string
+	hosts      []*lab.Host
+	laptop     *lab.Host
+	containers map[string]*lab.Host
+	inspected  map[string]string // inspect output that must not change, by container
+	older      string            // the daemon's program before
+	runs       int
 }
 
 func newUpgrade(t *testing.T) *upgrade {
@@ -85,7 +84,7 @@ func newUpgrade(t *testing.T) *upgrade {
 		t.Fatal(err)
 	}
 
-	w := &upgrade{l: lab.New(t), boxes: map[string]*lab.Host{}, facts: map[string]string{}}
+	w := &upgrade{l: lab.New(t), containers: map[string]*lab.Host{}, inspected: map[string]string{}}
 	// By names of their own, since the lab takes a daemon that lies unpacked beside a binary: a user's unpacks itself.
 	dir := t.TempDir()
 	w.old, w.next = filepath.Join(dir, "minictl-old"), filepath.Join(dir, "minictl-next")
@@ -125,13 +124,13 @@ func newUpgrade(t *testing.T) *upgrade {
 	return w
 }
 
-// kept is what no upgrade may change of a container.
+// kept is a template of the container fields that an upgrade must not change.
 const kept = "{{.State.Pid}} {{.State.StartedAt}} {{.RestartCount}} {{range .NetworkSettings.Networks}}{{.IPAddress}} {{.MacAddress}}{{end}}"
 
 func (w *upgrade) run(h *lab.Host, name string, args []string) {
 	h.MustMinictl(append([]string{"run", "-d", "--name", name}, args...)...)
-	w.boxes[name] = h
-	w.facts[name] = h.MustMinictl("inspect", "-f", kept, name)
+	w.containers[name] = h
+	w.inspected[name] = h.MustMinictl("inspect", "-f", kept, name)
 }
 
 // leader is the number of the host that leads.
@@ -147,7 +146,7 @@ func (w *upgrade) leader(t *testing.T) (n int) {
 	return n
 }
 
-// all looks at what the older release has made, from every host.
+// all checks the older release's objects from every host.
 func (w *upgrade) all(t *testing.T, upgraded int) {
 	t.Helper()
 	oneCluster(t, w.l, w.hosts...)
@@ -174,10 +173,10 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 
 	fetch(t, w.laptop, "http://"+w.hosts[0].Addr().String()+":8080/")
 	wantMatch(t, "--ip", addressOf(w.hosts[2], "web3"), `^10\.0\.0\.77$`)
-	noTwins(t, w.l, 6, w.hosts...)
-	for name, h := range w.boxes {
-		if got := h.MustMinictl("inspect", "-f", kept, name); got != w.facts[name] {
-			t.Errorf("%d upgraded: %s was %sand is %s", upgraded, name, w.facts[name], got)
+	wantUniqueAddresses(t, w.l, 6, w.hosts...)
+	for name, h := range w.containers {
+		if got := h.MustMinictl("inspect", "-f", kept, name); got != w.inspected[name] {
+			t.Errorf("%d upgraded: %s was %sand is %s", upgraded, name, w.inspected[name], got)
 		}
 	}
 }
@@ -207,7 +206,7 @@ func (w *upgrade) works(t *testing.T, here, there *lab.Host) {
 		reaches(t, w.l, h, "bbox"+itoa(i+1), "too-"+here.Name(), "too-"+there.Name())
 	}
 
-	noTwins(t, w.l, 8, w.hosts...)
+	wantUniqueAddresses(t, w.l, 8, w.hosts...)
 	for _, h := range []*lab.Host{here, there} {
 		h.MustMinictl("rm", "-f", "on-"+h.Name(), "too-"+h.Name())
 	}
@@ -218,10 +217,10 @@ func (w *upgrade) works(t *testing.T, here, there *lab.Host) {
 		}
 		return nil
 	})
-	noTwins(t, w.l, 6, w.hosts...)
+	wantUniqueAddresses(t, w.l, 6, w.hosts...)
 }
 
-// joins has a host of either release come in, by the line that a member prints, and leave.
+// joins lets a host of either release join and leave.
 func (w *upgrade) joins(t *testing.T, by *lab.Host, bin string) {
 	t.Helper()
 	w.runs++
@@ -238,14 +237,14 @@ func (w *upgrade) joins(t *testing.T, by *lab.Host, bin string) {
 		reaches(t, w.l, x, "bbox"+itoa(i+1), "guest")
 	}
 
-	noTwins(t, w.l, 7, append(slices.Clone(w.hosts), h)...)
+	wantUniqueAddresses(t, w.l, 7, append(slices.Clone(w.hosts), h)...)
 	h.MustMinictl("rm", "-f", "guest")
 	h.MustMinictl("cluster", "leave")
 	oneCluster(t, w.l, w.hosts...)
 	h.Halt()
 }
 
-// program is the name of the folder into which the running daemon has unpacked itself, which no two releases share.
+// program returns the name of the directory that the running daemon was unpacked into, which identifies its release.
 func program(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	path, err := os.Readlink("/proc/" + itoa(h.Running().Pid()) + "/exe")
@@ -255,8 +254,8 @@ func program(t *testing.T, h *lab.Host) string {
 	return filepath.Base(filepath.Dir(path))
 }
 
-// back starts the older release on what the newer one has written. Where the schemas are the same it runs; else it ends
-// with a sentence, having changed nothing.
+// back starts the older release on the newer one's state. It runs if the schemas match, and otherwise exits with an
+// error and changes nothing.
 func (w *upgrade) back(t *testing.T, h *lab.Host) {
 	t.Helper()
 	h.StopDaemon()

@@ -9,35 +9,35 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestVolumeOptions are the volumes that are mounted while they are used: a tmpfs and a folder of the host's.
+// TestVolumeOptions covers volumes that are mounted while in use: a tmpfs and a host directory.
 func TestVolumeOptions(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	volumeImage(t, h)
 	h.MustMinictl("run", "--rm", "busybox", "true")
-	folder := "/srv-of-the-host"
-	h.MustRun("mkdir", folder)
-	t.Cleanup(func() { _ = os.RemoveAll(h.Path(folder)) })
+	hostDir := "/srv-of-the-host"
+	h.MustRun("mkdir", hostDir)
+	t.Cleanup(func() { _ = os.RemoveAll(h.Path(hostDir)) })
 
 	before := h.Snapshot()
 	for _, c := range clients() {
 		t.Run(c.name, func(t *testing.T) {
 			c.must(h, "volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "-o", "o=size=1m,mode=1770,noexec", "mem")
-			c.must(h, "volume", "create", "-o", "type=none", "-o", "device="+folder, "-o", "o=bind", "host")
+			c.must(h, "volume", "create", "-o", "type=none", "-o", "device="+hostDir, "-o", "o=bind", "host")
 			if o := inspect[inspectedVolume](t, c.must(h, "volume", "inspect", "mem")).Options; o["type"] != "tmpfs" || o["o"] != "size=1m,mode=1770,noexec" {
 				t.Errorf("options: %v", o)
 			}
 
-			// The host's folder gets the image's content, as an empty volume does; the two share the tmpfs.
+			// The host directory gets the image's content, as an empty volume does. Both containers share the tmpfs.
 			c.must(h, "run", "-d", "--name", "box", "-v", "mem:/m", "-v", "host:/data", "wants", "sleep", "600")
 			wantMatch(t, "the tmpfs", c.must(h, "exec", "box", "grep", " /m ", "/proc/mounts"), `^tmpfs /m tmpfs rw,.*noexec.*size=1024k,mode=1770`)
 			c.must(h, "exec", "box", "touch", "/m/shared", "/data/new")
 			c.must(h, "run", "--rm", "-v", "mem:/m", "busybox", "test", "-e", "/m/shared")
-			h.MustRun("test", "-f", filepath.Join(folder, "sub/inner"))
-			h.MustRun("test", "-f", filepath.Join(folder, "new"))
+			h.MustRun("test", "-f", filepath.Join(hostDir, "sub/inner"))
+			h.MustRun("test", "-f", filepath.Join(hostDir, "new"))
 
-			// A daemon that ends and comes back leaves both mounted, and takes them back with the last container.
+			// Both stay mounted across a daemon restart, and are unmounted with the last container.
 			h.StopDaemon()
 			h.Daemon()
 			c.must(h, "exec", "box", "test", "-e", "/m/shared")
@@ -45,14 +45,14 @@ func TestVolumeOptions(t *testing.T) {
 			c.must(h, "kill", "box")
 			wantNoVolumeMounts(t, h)
 			c.must(h, "start", "box")
-			refused(t, c, h, 1, ``, "exec", "box", "test", "-e", "/m/shared") // memory begins anew
+			refused(t, c, h, 1, ``, "exec", "box", "test", "-e", "/m/shared") // the tmpfs starts empty
 			h.KillDaemon()
 			h.Daemon()
 			c.must(h, "rm", "-f", "box")
 			wantNoVolumeMounts(t, h)
 			c.must(h, "volume", "rm", "mem", "host")
-			h.MustRun("test", "-f", filepath.Join(folder, "new")) // the host's own folder is not the volume's to remove
-			h.MustRun("find", folder, "-mindepth", "1", "-delete")
+			h.MustRun("test", "-f", filepath.Join(hostDir, "new")) // removing the volume keeps the host directory
+			h.MustRun("find", hostDir, "-mindepth", "1", "-delete")
 			noVolumes(t, h)
 		})
 	}
@@ -91,7 +91,7 @@ func TestVolumeRestart(t *testing.T) {
 			anonymous := mountsOf(t, clients()[0], h, "gone")["/data"].Name
 			pid := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.State.Pid}}", "gone"))
 			end.do()
-			h.MustRun("kill", "-9", pid) // a --rm container ends while nobody watches
+			h.MustRun("kill", "-9", pid) // a --rm container exits while the daemon is down
 			h.Daemon()
 			fails(t, h, 1, `remove data: volume is in use`, "volume", "rm", "data")
 			fails(t, h, 1, `remove later: volume is in use`, "volume", "rm", "later")
@@ -129,7 +129,7 @@ func TestVolumeRestart(t *testing.T) {
 	}
 }
 
-// TestVolumeRefused gives one line that says what and why, and leaves neither container nor volume.
+// TestVolumeRefused checks that bad volumes yield a one-line error, and leave no container or volume behind.
 func TestVolumeRefused(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -175,7 +175,7 @@ func TestVolumeRefused(t *testing.T) {
 		})
 	}
 
-	// A folder that is not there shows at the start; the volume was made by its own command and stays.
+	// A missing directory fails at start. The volume stays, because it was created separately.
 	h.MustMinictl("volume", "create", "-o", "type=none", "-o", "o=bind", "-o", "device=/nope", "data")
 	fails(t, h, 127, `error while mounting volume '/var/lib/minictl/volumes/data/_data': failed to mount local volume: mount /nope:/var/lib/minictl/volumes/data/_data, flags: 0x1000, data: : no such file or directory`,
 		"run", "--rm", "-v", "data:/d", "busybox", "true")

@@ -65,8 +65,8 @@ func mountsOf(t *testing.T, c cli, h *lab.Host, ref string) map[string]inspected
 	return out
 }
 
-// TestVolumes walks a named volume's life with both clients: made, shared, listed, refused while used, removed with its
-// bytes, and told about by events.
+// TestVolumes covers a named volume's life cycle with both clients, including sharing, refusal while in use, and
+// events.
 func TestVolumes(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -80,7 +80,7 @@ func TestVolumes(t *testing.T) {
 				t.Errorf("create printed %q", got)
 			}
 
-			c.must(h, "volume", "create", "data") // docker's rule: the one that is there
+			c.must(h, "volume", "create", "data") // as in docker, returns the existing volume
 			v := inspect[inspectedVolume](t, c.must(h, "volume", "inspect", "data"))
 			if v.Name != "data" || v.Driver != "local" || v.Scope != "local" || v.Mountpoint != "/var/lib/minictl/volumes/data/_data" ||
 				v.Labels["tier"] != "gold" || v.Options != nil {
@@ -171,7 +171,7 @@ func listed(t *testing.T, c cli, h *lab.Host) {
 	}
 }
 
-// told is what events said, in docker's order.
+// told checks the events and their order.
 func told(t *testing.T, c cli, h *lab.Host, since, web string) {
 	t.Helper()
 	out := c.must(h, "events", "--since", since, "--until", now(), "--filter", "volume=data",
@@ -254,7 +254,7 @@ func volumeImage(t *testing.T, h *lab.Host) {
 	h.MustMinictl("load", "-q", "-i", f.Name())
 }
 
-// TestVolumeContent is what a new volume begins with, and who gets an anonymous one and loses it.
+// TestVolumeContent checks a new volume's initial content, and when anonymous volumes are created and removed.
 func TestVolumeContent(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -350,7 +350,7 @@ func anonymous(t *testing.T, c cli, h *lab.Host) {
 		t.Errorf("after rm -v: %q", got)
 	}
 
-	// A tmpfs or a bind of the user's at the place leaves nothing to make.
+	// A tmpfs or bind at the same path suppresses the anonymous volume.
 	c.must(h, "run", "--rm", "--tmpfs", "/data", "wants", "test", "!", "-e", "/data/secret")
 	c.must(h, "run", "--rm", "-v", "/tmp:/data", "wants", "test", "!", "-e", "/data/secret")
 	c.must(h, "volume", "rm", "named")
@@ -370,7 +370,7 @@ func volumesFrom(t *testing.T, c cli, h *lab.Host) {
 	refused(t, c, h, 1, `Read-only`, "exec", "second", "touch", "/n/x")
 	refused(t, c, h, 1, `Read-only`, "run", "--rm", "--volumes-from", "first:ro", "busybox", "touch", "/data/x")
 
-	// What is asked for as well counts more.
+	// An explicit mount takes precedence.
 	if got := mountsOf(t, c, h, strings.TrimSpace(c.must(h, "create", "--name", "third", "--volumes-from", "second", "-v", "other:/data", "busybox"))); got["/data"].Name != "other" || len(got) != 2 {
 		t.Errorf("over what is inherited: %+v", got)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// TestWitness has two hosts and a witness: either host dies, and the other goes on deciding. The witness runs nothing and
-// says so, and leaves no trace in the kernel.
+// TestWitness checks that with a witness, either of two hosts keeps a quorum when the other dies. The witness refuses
+// containers and changes nothing in the kernel.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -50,7 +50,7 @@ func TestWitness(t *testing.T) {
 		}
 	}
 
-	// Whoever is cut off may have been the leader, so the next one may have to be found first.
+	// The isolated host may have been the leader, so wait for an election.
 	creates := func(h *lab.Host, name string) {
 		t.Helper()
 		l.Eventually(2*soon, func() error {
@@ -77,7 +77,7 @@ func TestWitness(t *testing.T) {
 	l.HealAll()
 	oneCluster(t, l, h1, h2, w)
 
-	l.Eventually(2*soon, func() error { // while somebody is waited for, addresses are given from the middle
+	l.Eventually(2*soon, func() error { // while a host is awaited, addresses come from the middle of the subnet
 		h2.MustMinictl("run", "-d", "--name", "after", "--network", "ov_net1", "busybox", "sleep", "600")
 		a := addressOf(h2, "after")
 		h2.MustMinictl("rm", "-f", "after")

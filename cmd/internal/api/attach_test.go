@@ -56,7 +56,7 @@ func TestAttachEchoWithHalfClose(t *testing.T) {
 	within(t, p.closed, "closed stream")
 }
 
-// rawConn sends one request by hand, and gives the connection after the answer's header.
+// rawConn sends one request by hand, and returns the connection after the answer's header.
 func rawConn(t *testing.T, socket, request string) (net.Conn, *bufio.Reader, *http.Response) {
 	t.Helper()
 	conn, err := net.Dial("unix", socket)

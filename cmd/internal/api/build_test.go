@@ -91,7 +91,7 @@ func TestBuildRefuses(t *testing.T) {
 	}
 }
 
-// FuzzBuild gives a query to the build. Whatever comes, it is taken or refused with a 400 or a 501.
+// FuzzBuild sends a query to the build. Any input is accepted, or refused with a 400 or a 501.
 func FuzzBuild(f *testing.F) {
 	for _, s := range []string{"t=a&buildargs={}", "ulimits=[{}]", "extrahosts=a:b", "shmsize=1"} {
 		f.Add(s, "e30")

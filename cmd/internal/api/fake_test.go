@@ -328,7 +328,7 @@ func serve(t *testing.T, f *fakes) (socket string) {
 	return socket
 }
 
-// dial gives moby's own client for a socket.
+// dial returns moby's own client for a socket.
 func dial(t *testing.T, socket string, opts ...client.Opt) *client.Client {
 	t.Helper()
 	c, err := client.New(append([]client.Opt{client.WithHost("unix://" + socket)}, opts...)...)
@@ -354,7 +354,7 @@ func eventually(t *testing.T, cond func() bool, why func() string) {
 	}
 }
 
-// within gives what ch delivers, or fails after five seconds.
+// within returns what ch delivers, or fails after five seconds.
 func within[T any](t *testing.T, ch <-chan T, what string) T {
 	t.Helper()
 	limit := time.NewTimer(5 * time.Second)
@@ -368,7 +368,7 @@ func within[T any](t *testing.T, ch <-chan T, what string) T {
 	}
 }
 
-// httpVia gives a plain HTTP client for a socket.
+// httpVia returns a plain HTTP client for a socket.
 func httpVia(t *testing.T, socket string) *http.Client {
 	tr := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", socket)

@@ -18,7 +18,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 )
 
-// reachedBackend tells from a panic's stack whether a back end was called: a fake without an answer of its own panics, or
+// reachedBackend reports from a panic's stack whether a back end was called: a fake without an answer of its own panics, or
 // the compiler's wrapper around the nil interface in it. What panics before that is a handler, and must never.
 func reachedBackend(log string) bool {
 	frames := regexp.MustCompile(`\\n(github\.com/minictl/minictl/cmd/internal/api\.[^\\]*)`).FindAllStringSubmatch(log, -1)

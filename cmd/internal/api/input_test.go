@@ -31,7 +31,7 @@ func record(h http.Handler, r *http.Request) *httptest.ResponseRecorder {
 	return w
 }
 
-// do gives the status and the message of one request.
+// do returns the status and the message of one request.
 func do(h http.Handler, method, target, contentType, body string) (int, string) {
 	r := newRequest(method, target, body)
 	r.Header.Del("Content-Type")
@@ -298,7 +298,7 @@ func FuzzFilters(f *testing.F) {
 	})
 }
 
-// FuzzBodies gives each body to each decoder. Whatever comes, it is taken or refused with a 4xx.
+// FuzzBodies sends each body to each decoder. Any input is accepted, or refused with a 4xx.
 func FuzzBodies(f *testing.F) {
 	for _, s := range []string{
 		"", "{}", "null", `{"Image":"x","HostConfig":{"NetworkMode":"n","PortBindings":{"80/tcp":[{"HostIp":"::","HostPort":"1-2"}]}}}`,

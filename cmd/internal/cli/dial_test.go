@@ -176,7 +176,7 @@ func TestContextsAreDockers(t *testing.T) {
 	}
 }
 
-// programs is a folder with a program minictl, which is this test.
+// programs is a directory with a program minictl, which is this test.
 func programs(t *testing.T) string {
 	t.Helper()
 	self, err := os.Executable()
@@ -344,7 +344,7 @@ func TestTLS(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 
-	// The environment's wish for TLS is not for this machine's socket; the user's own word is refused there.
+	// TLS from the environment is ignored for a unix socket; the TLS flags are refused.
 	t.Setenv("DOCKER_TLS_VERIFY", "1")
 	if r := plain(t, dir, "-H", d.Host, "ps", "-q"); r.Out != id[:12]+"\n" {
 		t.Errorf("%+v", r)

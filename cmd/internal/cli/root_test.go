@@ -131,7 +131,7 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
-// The daemon's own commands reach no daemon: what they cannot reach is somebody else.
+// A connection error of the daemon command must not be explained as an unreachable daemon.
 func TestDaemonsOwnErrors(t *testing.T) {
 	var errs bytes.Buffer
 	witness := &cobra.Command{Use: "witness", RunE: func(cmd *cobra.Command, _ []string) error {

@@ -76,7 +76,7 @@ func TestRequestsAreStockDockers(t *testing.T) {
 	}
 }
 
-// requests runs a client against a daemon that agrees to everything and gives what it was told to do.
+// requests runs a client against a daemon that agrees to everything and returns what it was told to do.
 func requests(t *testing.T, run func(host string), dir string) string {
 	t.Helper()
 	d := clitest.Start(t)

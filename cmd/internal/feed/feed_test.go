@@ -139,7 +139,7 @@ func TestListenersThatSleep(t *testing.T) {
 	}
 }
 
-// TestFiltersOfEvents: one that nobody answers is refused, not taken for one that lets all through.
+// TestFiltersOfEvents checks that an unknown filter is refused instead of matching everything.
 func TestFiltersOfEvents(t *testing.T) {
 	if _, err := New().Listen("", "", filters.Set{"colour": {"red": true}}); err == nil {
 		t.Error("accepted")

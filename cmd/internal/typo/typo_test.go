@@ -13,7 +13,7 @@ func TestNearest(t *testing.T) {
 	}
 }
 
-// TestSwapped takes two letters that have changed places for one slip.
+// TestSwapped checks that swapping adjacent letters counts as one edit.
 func TestSwapped(t *testing.T) {
 	names := []string{"dns", "rm", "rmi", "run"}
 	for word, want := range map[string]string{"rnu": "run", "urn": "run", "rmm": "rm", "dsn": "dns"} {

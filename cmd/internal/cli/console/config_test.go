@@ -11,7 +11,7 @@ import (
 	"github.com/docker/cli/cli/config/types"
 )
 
-// at is a console whose configuration folder holds this file.
+// at is a console whose configuration directory holds this file.
 func at(t *testing.T, config string) (c *Console, file string, said *bytes.Buffer) {
 	t.Helper()
 	t.Setenv("PATH", t.TempDir()) // no helper is installed

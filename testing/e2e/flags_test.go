@@ -13,14 +13,14 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// wish is flags of run with what a script inside the container sees of them.
-type wish struct {
+// flagCase is a set of run flags, and what a script inside the container should observe.
+type flagCase struct {
 	name, flags, script, pattern string
 	code                         int
 }
 
-// TestWishes: what run's rarer flags ask for is true inside the container. Each client takes every other row.
-func TestWishes(t *testing.T) {
+// TestRunFlags checks that run's rarer flags take effect inside the container. The clients alternate rows.
+func TestRunFlags(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
@@ -37,7 +37,7 @@ func TestWishes(t *testing.T) {
 		}
 	}
 
-	for i, w := range []wish{
+	for i, w := range []flagCase{
 		{"userns host", "--userns host", "cat /proc/self/uid_map", `^0\s+0\s+4294967295$`, 0},
 		{"domainname", "--domainname example.org --hostname web", "cat /proc/sys/kernel/domainname; hostname -f", `^example.org\nweb.example.org$`, 0},
 		{"any user opens any port", "-u 33", "nc -l -p 80 & sleep 0; cat /proc/sys/net/ipv4/ip_unprivileged_port_start; kill $!", `^0$`, 0},
@@ -52,7 +52,7 @@ func TestWishes(t *testing.T) {
 		{"writable cgroups", "--security-opt writable-cgroups=true", "mkdir /sys/fs/cgroup/pids/x && rmdir /sys/fs/cgroup/pids/x", ``, 0},
 		{"cgroups are read-only", "", "mkdir /sys/fs/cgroup/pids/x", `Read-only file system`, 1},
 		{"system paths", "--security-opt systempaths=unconfined", "test -w /proc/sys/kernel/hostname && grep -c /proc/kcore /proc/mounts", `^0$`, 1},
-		{"cgroup-parent", "--cgroupns host --cgroup-parent /wished/here", "cat /proc/self/cgroup", `:pids:/wished/here/[0-9a-f]{64}\n`, 0},
+		{"cgroup-parent", "--cgroupns host --cgroup-parent /custom/here", "cat /proc/self/cgroup", `:pids:/custom/here/[0-9a-f]{64}\n`, 0},
 		{"memory-reservation", "-m 32m --memory-reservation 16m", "cat /sys/fs/cgroup/memory/memory.soft_limit_in_bytes", `^16777216$`, 0},
 		{"unlimited swap", "-m 32m --memory-swap -1", "cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes", `^33554432\n\d{17,}$`, 0},
 		{"memory-swappiness", "--memory-swappiness 7", "cat /sys/fs/cgroup/memory/memory.swappiness", `^7$`, 0},
@@ -99,8 +99,8 @@ func TestWishes(t *testing.T) {
 	}
 }
 
-// TestWishesRefused: what cannot be honoured is refused by name, and nothing is made.
-func TestWishesRefused(t *testing.T) {
+// TestRunFlagsRefused checks that unsupported flags are refused by name, and that nothing is created.
+func TestRunFlagsRefused(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
@@ -159,7 +159,7 @@ func TestWishesRefused(t *testing.T) {
 	}
 }
 
-// TestMountsReach: how far a bind reaches, down and between the host and the container.
+// TestMountsReach checks recursive binds and mount propagation.
 func TestMountsReach(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -175,7 +175,7 @@ func TestMountsReach(t *testing.T) {
 	script("mkdir -p " + dir + "/sub " + dir + "/live && mount -t tmpfs below " + dir + "/sub && touch " + dir + "/sub/file && mount -t tmpfs live " + dir + "/live && mount --make-private " + dir + "/live")
 
 	for _, c := range clients() {
-		for _, w := range []wish{
+		for _, w := range []flagCase{
 			{"read-only reaches below", "-v " + dir + ":/x:ro", "touch /x/sub/new", `Read-only file system`, 1},
 			{"so with --mount", "--mount type=bind,src=" + dir + ",dst=/x,readonly", "touch /x/sub/new", `Read-only file system`, 1},
 			{"forced", "--mount type=bind,src=" + dir + ",dst=/x,readonly,bind-recursive=readonly,bind-propagation=rprivate", "touch /x/sub/new", `Read-only file system`, 1},
@@ -192,7 +192,7 @@ func TestMountsReach(t *testing.T) {
 		}
 	}
 
-	// To clients of before API 1.44, and so to Debian 12's docker, read-only has never meant more than the mount itself.
+	// Before API 1.44, and so for Debian 12's docker, read-only is not recursive.
 	old := []string{"env", "DOCKER_API_VERSION=1.43", "docker", "--config", t.TempDir(), "-H", "unix://" + lab.Socket, "run", "--rm"}
 	for _, flags := range [][]string{{"-v", dir + ":/x:ro"}, {"--mount", "type=bind,src=" + dir + ",dst=/x,readonly"}} {
 		_, errOut, code := h.Run(context.Background(), slices.Concat(old, flags, []string{"busybox", "sh", "-c", "touch /x/sub/new && touch /x/new"})...)
@@ -214,7 +214,7 @@ func TestMountsReach(t *testing.T) {
 	script("umount " + dir + "/live/a " + dir + "/live/b " + dir + "/live " + dir + "/sub")
 }
 
-// TestWarned: what is made and does not do what one may think is said on stderr.
+// TestWarned checks that settings with surprising effects cause a warning on stderr.
 func TestWarned(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -233,7 +233,7 @@ func TestWarned(t *testing.T) {
 	}
 }
 
-// TestDefaultsShown: inspect says what holds where nothing was asked for.
+// TestDefaultsShown checks that inspect shows default values.
 func TestDefaultsShown(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -251,7 +251,7 @@ func TestDefaultsShown(t *testing.T) {
 	}
 }
 
-// TestUpdatedPolicy: another restart policy holds from the next end on.
+// TestUpdatedPolicy checks that a changed restart policy applies from the next exit.
 func TestUpdatedPolicy(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -297,7 +297,7 @@ func TestUpdatedPolicy(t *testing.T) {
 	}
 }
 
-// TestStopSettings: stop goes by the container's own signal and patience.
+// TestStopSettings checks that stop uses the container's own signal and timeout.
 func TestStopSettings(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -319,7 +319,7 @@ func TestStopSettings(t *testing.T) {
 	}
 }
 
-// TestAPIOnly: what no command line asks for, and some program does.
+// TestAPIOnly covers API fields that no CLI flag sets.
 func TestAPIOnly(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
