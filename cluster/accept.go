@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Accept lets a member of a restored backup come back, by name or ID. It was one when the backup was made, and may have been
-// removed since, for a reason: only an operator knows.
+// Accept allows a member of a restored backup, given by name or ID, to rejoin. Only an operator knows whether it was
+// removed after the backup was made.
 func (c *Cluster) Accept(ctx context.Context, node string) error {
 	id := c.named(node)
 	if id == "" || id == c.Self().ID {
@@ -26,7 +26,7 @@ func (c *Cluster) Accept(ctx context.Context, node string) error {
 	})
 }
 
-// accepted refuses a member that has not been accepted since the cluster was restored.
+// accepted returns an error for a member that has not been accepted since the cluster was restored.
 func (c *Cluster) accepted(id NodeID) error {
 	if t, ok := c.lastTakeover(c.ctx); !ok || !slices.Contains(t.Unaccepted, id) {
 		return nil
@@ -36,7 +36,7 @@ func (c *Cluster) accepted(id NodeID) error {
 		name, name, c.Self().Name, errdefs.ErrPermissionDenied)
 }
 
-// named gives the ID of the member with that name or ID; empty if there is none.
+// named returns the ID of the member with that name or ID, or "" if there is none.
 func (c *Cluster) named(node string) NodeID {
 	for id, n := range c.known() {
 		if node == n.Name || node == string(id) {

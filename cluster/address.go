@@ -13,19 +13,19 @@ import (
 	"github.com/minictl/minictl/cluster/gossip"
 )
 
-// Addresses tells where this host's addresses are. A node is its key; its address is what its interface has.
+// Addresses looks up this host's interface addresses. A node is identified by its key, so its address may change.
 type Addresses interface {
-	// Interface names the interface that has an address.
+	// Interface returns the name of the interface that has address a.
 	Interface(a netip.Addr) (name string, ok bool)
-	// Address gives an address of an interface, of the same family as like.
+	// Address returns an address of iface in the same family as like.
 	Address(iface string, like netip.Addr) (a netip.Addr, ok bool)
 }
 
-// addressCheck is how often it is looked whether this host's addresses are there still. One that is missing twice, with
-// another in its place, has gone: an address may be taken away for a moment while an interface is set up anew.
+// addressCheck is the interval between checks of this host's addresses. An address must be found replaced twice in a
+// row, because it can vanish briefly while an interface is reconfigured.
 const addressCheck = time.Second
 
-// keepAddress follows the interface that had this host's address to the one that it has now (DHCP has given another).
+// keepAddress moves this host to its interface's new address, for example after a new DHCP lease.
 func (c *Cluster) keepAddress(ctx context.Context) {
 	if c.cfg.Addresses == nil {
 		return
@@ -50,14 +50,15 @@ func (c *Cluster) keepAddress(ctx context.Context) {
 	}
 }
 
-// noteInterfaces is a first lookAround: the address that this host has just been given may change before the next.
+// noteInterfaces records the interfaces right away, because the address may change before the next periodic check.
 func (c *Cluster) noteInterfaces() {
 	if c.cfg.Addresses != nil {
 		c.lookAround()
 	}
 }
 
-// lookAround notes which interfaces have this host's addresses, and tells what they have now instead of those that have gone.
+// lookAround records which interfaces have this host's addresses. It returns the replacement for each address that is
+// gone.
 func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
 	st := c.snapshotState()
 	if !st.Clustered {
@@ -92,11 +93,11 @@ func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
 	return moved
 }
 
-// findTimeout bounds the call of a member, the time until it has told who it is included.
+// findTimeout bounds Find, including the wait for gossip to see the member.
 const findTimeout = 10 * time.Second
 
-// Find calls a member, by name or ID, where somebody says that it is now; addr may leave out the port. Members that have
-// all moved at the same time cannot find each other by themselves. Those that meet tell each other of the others, and them.
+// Find contacts a member, given by name or ID, at addr, in which the port is optional. It is needed when all members
+// changed address at once. Gossip spreads the new addresses from there.
 func (c *Cluster) Find(ctx context.Context, node, addr string) error {
 	s := c.session()
 	if s == nil {
@@ -130,7 +131,7 @@ func (c *Cluster) Find(ctx context.Context, node, addr string) error {
 	return nil
 }
 
-// move listens where this host is now, and tells the others. False: something else is under way.
+// move listens on the new addresses and announces them. It returns false if another operation is in progress.
 func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) bool {
 	if !c.op.TryLock() {
 		return false
@@ -142,7 +143,7 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 	}
 
 	if s := c.session(); s != nil {
-		// The others need not find out that nobody answers where this host was.
+		// Save the others from having to detect a failure at the old address.
 		if err := s.gossip.Leave(leaveNotice); err != nil {
 			c.log.Debug("leave gossip", "err", err)
 		}
@@ -163,7 +164,7 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 	}
 
 	c.st.Self, c.nodes[now.ID] = now, now
-	at := map[netip.Addr]string{} // it may move again before the next look around
+	at := map[netip.Addr]string{} // the address may change again before the next check
 	for old, name := range c.st.Interfaces {
 		if a, ok := moved[old]; ok {
 			old = a

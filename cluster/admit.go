@@ -13,14 +13,14 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// admitRequest is what a joining host sends once it has recognised the cluster.
+// admitRequest is sent by a joining host after it has authenticated the cluster.
 type admitRequest struct {
 	Secret  string `json:"secret"`
-	Request []byte `json:"request"` // to be signed, PKCS #10
+	Request []byte `json:"request"` // certificate request, PKCS #10
 	Node    Node   `json:"node"`
 }
 
-// admitReply is all it needs to be a member.
+// admitReply holds everything a host needs to become a member.
 type admitReply struct {
 	Certificate []byte   `json:"certificate"` // DER
 	Authority   []byte   `json:"authority"`   // DER
@@ -29,12 +29,12 @@ type admitReply struct {
 	Epoch       string   `json:"epoch"`
 	Past        []string `json:"past,omitempty"`
 	Keys        [][]byte `json:"keys"`
-	Member      NodeID   `json:"member"` // who answers
-	Nodes       []Node   `json:"nodes"`  // all members, the new one among them
-	Alive       []NodeID `json:"alive"`  // of them
-	// Sealing are the keys of secrets; none, if the member's minictl is older: then they come later.
+	Member      NodeID   `json:"member"` // the responder
+	Nodes       []Node   `json:"nodes"`  // all members, including the new one
+	Alive       []NodeID `json:"alive"`  // the live ones among Nodes
+	// Sealing holds the keys that seal secrets. An older release sends none; they are fetched later.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
-	// Copy tells that the node of this key is up elsewhere: the host is to make a key of its own and come again.
+	// Copy means that a node with the same key is up elsewhere. The host must generate a new key and retry.
 	Copy bool `json:"copy,omitempty"`
 }
 
@@ -50,8 +50,8 @@ func (r admitReply) check() error {
 	return keyring.Check(r.Sealing)
 }
 
-// admit lets a new host in: any member can, since the authority is in the Store. It is served without a client
-// certificate; the token is all there is to go by.
+// admit adds a host to the cluster. Any member can, because the CA is in the store. The caller has no certificate yet
+// and is authenticated by the join token alone.
 func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error) {
 	if err := c.checkSecret(ctx, r.Secret); err != nil {
 		return admitReply{}, err
@@ -128,8 +128,10 @@ func (c *Cluster) authority(ctx context.Context) (*identity.Authority, error) {
 	return &ca, nil
 }
 
-// register writes the node record. Names are unique: two hosts that join at once with one name are put in order by the
-// condition on the name's key. A host whose first try failed half way has the same ID and may come again.
+// register writes a node's record and claims its name. Of two hosts that claim one name, the second gets a
+// *NameTakenError. A host may register again under the same ID after a failed join.
+//
+// extend may add to the transaction. It is called once per attempt.
 func (c *Cluster) register(ctx context.Context, n Node) error {
 	for {
 		cond := store.Cond{Key: nameKey(n.Name)}
@@ -171,7 +173,7 @@ func (c *Cluster) register(ctx context.Context, n Node) error {
 	}
 }
 
-// formerName frees the name under which a host had tried before.
+// formerName returns the operation that frees the name n used in an earlier attempt, if that differs.
 func (c *Cluster) formerName(ctx context.Context, n Node) []store.Op {
 	p, ok, err := store.Get(ctx, c.store, nodeKey(n.ID), false)
 	if err != nil || !ok {
@@ -193,7 +195,7 @@ func (c *Cluster) errNameTaken(name string, holder NodeID) error {
 		name, holder, at, errdefs.ErrAlreadyExists)
 }
 
-// welcome is all that a host must know to be a member, but its certificate.
+// welcome returns an admitReply without the certificates.
 func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
 	pairs, _, err := c.store.Range(ctx, prefixNode, true)
 	if err != nil {

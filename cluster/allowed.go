@@ -17,19 +17,16 @@ const (
 	prefixUse = "use/"          // changes with every address taken of a network
 )
 
-// facts are what whoever decides knows when a member asks for a change.
+// facts is the leader's state against which a request is checked.
 type facts struct {
 	at func(key string) (value []byte, there bool)
-	// busy tells whether a node takes part now. What another has left behind is anybody's to clear away.
+	// active reports whether a node currently participates. Any member may clean up after an inactive one.
 	busy func(NodeID) bool
 }
 
-// allowed refuses, of what a member asks for, what is another's: its node record and name, and the addresses that its containers
-// have or that are set aside for it. All else is what people type on any host: networks are made and removed there, hosts let in
-// and removed, nodes labelled, tokens and authorities replaced. Keys that this release does not know are a newer one's, which is
-// being rolled out.
+// allowed returns an error if ops change something that belongs to another active node.
 func allowed(caller NodeID, ops []store.Op, f facts) error {
-	last := map[string]store.Op{} // what a key comes to
+	last := map[string]store.Op{} // the final operation on each key
 	for _, op := range ops {
 		last[op.Key] = op
 	}
@@ -73,11 +70,10 @@ func (f facts) allow(caller NodeID, op store.Op, last map[string]store.Op) error
 	return nil
 }
 
-// others tells whether something is another's that takes part.
+// others reports whether owner is an active node other than the caller.
 func (f facts) others(caller, owner NodeID) bool { return owner != caller && f.busy(owner) }
 
-// allowNode lets a host in through any member, also one that comes again since its first try has failed half way: nobody may have
-// noticed yet that it is not there.
+// allowNode lets any member register a host. That includes a host retrying a failed join, which may still look active.
 func (f facts) allowNode(caller, id NodeID, op store.Op) error {
 	if op.Delete {
 		return nil
@@ -100,7 +96,7 @@ func (f facts) allowNode(caller, id NodeID, op store.Op) error {
 	return nil
 }
 
-// allowName lets a name go with its node's record, and nobody take another's.
+// allowName protects another node's name, unless it is deleted together with that node's record.
 func (f facts) allowName(caller NodeID, op store.Op, last map[string]store.Op) error {
 	old, there := f.at(op.Key)
 	var was, now NodeID
@@ -117,19 +113,20 @@ func (f facts) allowName(caller NodeID, op store.Op, last map[string]store.Op) e
 	return fmt.Errorf("the name is node %s's", was)
 }
 
-// holding is what an address's key says, as far as it matters here; the engine knows the rest.
+// holding is the part of an address's value that matters for authorization.
 type holding struct {
 	Node     NodeID `json:"node"`
 	Endpoint string `json:"endpoint"`
 }
 
-// allowAddress: whoever makes a network sets addresses aside for all hosts, and whoever removes it takes those with it that no
-// container has; a node's go with it. Else a member takes what is free, for itself, and does with its own what it likes, such as let another have it.
+// allowAddress lets a member claim a free address for itself and do anything with its own addresses. It may touch those
+// of other nodes in three cases: creating a network reserves addresses for all hosts, removing a network frees those
+// without an endpoint, and removing a node frees that node's.
 func (f facts) allowAddress(caller NodeID, op store.Op, network string, last map[string]store.Op) error {
 	old, there := f.at(op.Key)
 	var was, now holding
 	if there && json.Unmarshal(old, &was) != nil {
-		return nil // nobody's
+		return nil // no readable owner
 	}
 
 	if change, ok := last[network]; ok {
@@ -143,7 +140,7 @@ func (f facts) allowAddress(caller NodeID, op store.Op, network string, last map
 	}
 
 	if !there {
-		if json.Unmarshal(op.Value, &now) != nil || now.Node != caller && now.Node != "" { // a service's is no node's
+		if json.Unmarshal(op.Value, &now) != nil || now.Node != caller && now.Node != "" { // a service's address has no node
 			return fmt.Errorf("whoever wants a free address takes it by itself")
 		}
 		return nil
@@ -154,7 +151,8 @@ func (f facts) allowAddress(caller NodeID, op store.Op, network string, last map
 	return fmt.Errorf("the address is node %s's", was.Node)
 }
 
-// onlyInherits tells whether nothing changes about an address but who gets it next, from nobody to the caller or back.
+// onlyInherits reports whether the only change is that the caller becomes, or ceases to be, next in line for the
+// address.
 func onlyInherits(caller NodeID, old, now []byte) bool {
 	var was, is map[string]any
 	if json.Unmarshal(old, &was) != nil || json.Unmarshal(now, &is) != nil {
@@ -170,8 +168,9 @@ func onlyInherits(caller NodeID, old, now []byte) bool {
 	return reflect.DeepEqual(was, is)
 }
 
-// mayAsk refuses what a member has another do in its place (see Cluster.Yield) beyond taking addresses that the transaction
-// depends upon: the other looks at those alone, and would do the rest with its own rights.
+// mayAsk checks a transaction that asker wants the owner of some addresses to commit for it. It may only claim
+// addresses that its conditions name: the owner inspects just those, and would commit anything else with its own
+// rights.
 func mayAsk(asker NodeID, t store.Txn) error {
 	for _, op := range t.Then {
 		var now holding

@@ -36,7 +36,8 @@ type backend interface {
 	Close() error
 }
 
-// openBackend opens this host's replica. bootstrap makes it the only voter of a new cluster if the folder is empty.
+// openBackend opens this host's replica. With bootstrap, an empty directory becomes a new cluster with this host as its
+// only voter.
 func (c *Cluster) openBackend(ctx context.Context, id NodeID, bootstrap bool) (backend, *streams, error) {
 	s := newStreams(c)
 	if c.ExternalStore() != "" {

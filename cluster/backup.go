@@ -18,15 +18,15 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// A backup names itself, so that another file is recognised as such, and a later form as later.
+// The header lets Read recognize unrelated files and newer formats.
 const (
 	backupFormat  = "minictl cluster backup"
 	backupVersion = 1
 	maxBackup     = 256 << 20 // bytes; 10,000 endpoints take 5 MB
 )
 
-// Backup is all that a cluster has decided, its authority's private key among it, and who the host is that wrote it down.
-// What single hosts keep for themselves is not in it: containers, local networks, volumes, images.
+// Backup holds the cluster's store, including the CA's private key, and the identity of the host that made it. It holds
+// no host-local state: containers, local networks, volumes or images.
 type Backup struct {
 	Format  string       `json:"format"`
 	Version int          `json:"version"`
@@ -35,10 +35,10 @@ type Backup struct {
 	Cluster string       `json:"cluster"`
 	Epoch   string       `json:"epoch"`
 	Past    []string     `json:"past,omitempty"`
-	Self    Node         `json:"self"` // who wrote it down, and who a host becomes that is restored from it
+	Self    Node         `json:"self"` // the host that made it; a restored host takes this identity
 	Key     []byte       `json:"key"`  // of Self, PKCS #8 DER
 	Pairs   []backupPair `json:"pairs"`
-	// Sealing are the keys of the secrets among Pairs.
+	// Sealing holds the keys for the secrets in Pairs.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
 }
 
@@ -47,7 +47,7 @@ type backupPair struct {
 	Value []byte `json:"v"`
 }
 
-// Backup writes down what the cluster has decided up to now; somebody who decides must answer.
+// Backup returns a backup of the cluster's current state. It needs a leader.
 func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 	if err := c.errExternal("back up"); err != nil {
 		return Backup{}, err
@@ -82,7 +82,7 @@ func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 	return b, nil
 }
 
-// Write gives the form that ReadBackup reads.
+// Write encodes b in the format that Read accepts.
 func (b Backup) Write(w io.Writer) error {
 	if err := json.NewEncoder(w).Encode(b); err != nil {
 		return fmt.Errorf("write backup: %w", err)
@@ -90,7 +90,8 @@ func (b Backup) Write(w io.Writer) error {
 	return nil
 }
 
-// ReadBackup reads what Write wrote. Anything else is ErrInvalidArgument, a later form ErrNotImplemented.
+// ReadBackup decodes and checks a backup. It returns ErrNotImplemented for a newer format and ErrInvalidArgument for
+// any other bad input.
 func ReadBackup(r io.Reader) (Backup, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxBackup+1))
 	if err != nil {
@@ -129,7 +130,7 @@ func ReadBackup(r io.Reader) (Backup, error) {
 	return b, nil
 }
 
-// check wants all that a host needs to go on as the one that wrote the backup.
+// check verifies that b holds everything needed to restore a host.
 func (b Backup) check() error {
 	node, err := identity.ParseKey(b.Key)
 	if err != nil {
@@ -187,7 +188,7 @@ func (b Backup) gossipKeys() ([][]byte, error) {
 	return keys, nil
 }
 
-// nodes are all members, self as it is now.
+// nodes returns all members, with self in place of its backed-up record.
 func (b Backup) nodes(self Node) []Node {
 	out := []Node{self}
 	for _, p := range b.Pairs {
@@ -198,11 +199,11 @@ func (b Backup) nodes(self Node) []Node {
 	return out
 }
 
-// Restore makes this host the one that wrote the backup, with the addresses of o, and the only one that decides, in a new
-// epoch, with a new gossip key. The other members are known and missing, and each may come back when it is accepted. Their
-// epoch is not among those that the new one follows upon: if they
-// have gone on meanwhile, nothing of theirs is undone unless an operator says so (Rejoin). It is refused on a member of a
-// cluster and on a host that has decided something of its own.
+// Restore gives this host the identity in b and the addresses in o. It becomes the only voter, in a new epoch and with
+// a new gossip key. The other members count as missing and may rejoin after Accept.
+//
+// The new epoch does not supersede the backup's. Members that carried on in the meantime therefore lose nothing unless
+// an operator calls Rejoin. Restore fails if this host is clustered or has global networks.
 func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 	if err := c.begin("restore"); err != nil {
 		return err
@@ -223,7 +224,7 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 		return fmt.Errorf("restore cluster: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
-	o.DataPathPort = b.Self.DataPathPort // the others send there
+	o.DataPathPort = b.Self.DataPathPort // the other members still send to this port
 	self := o.node(b.Self)
 	self.Joined, self.Version = b.Self.Joined, c.cfg.Version
 	if err := self.check(); err != nil {
@@ -239,14 +240,14 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 	return nil
 }
 
-// becomeBackup replaces identity, state and replica. Until all is there cluster.json says that this host is to forget all:
-// a crash half way leaves a host alone, to be restored again.
+// becomeBackup replaces identity, state and replica. cluster.json is marked Reset until the end, so a crash leaves a
+// cluster of one that can be restored again.
 func (c *Cluster) becomeBackup(ctx context.Context, b Backup, self Node) error {
 	st := state{
 		Version: stateVersion, Cluster: b.Cluster, Epoch: epochAfter(b.Epoch), Past: b.Past, Clustered: true,
 		Incarnation: nextIncarnation(0, c.now()), Self: self, Nodes: b.nodes(self),
 	}
-	st.Keys = [][]byte{newGossipKey()} // whoever was removed since the backup has that one's
+	st.Keys = [][]byte{newGossipKey()} // hosts removed since the backup know the old key
 	if err := c.files.save(state{Version: stateVersion, Reset: true}); err != nil {
 		return err
 	}
@@ -287,7 +288,7 @@ func (c *Cluster) becomeBackup(ctx context.Context, b Backup, self Node) error {
 	return nil
 }
 
-// identify writes the key of the backup's host and a fresh certificate into dir.
+// identify writes the backed-up host's key and a new certificate to dir.
 func (b Backup) identify(dir string, now time.Time) (*identity.Node, *identity.Credentials, error) {
 	ca, err := b.authority()
 	if err != nil {
@@ -304,7 +305,8 @@ func (b Backup) identify(dir string, now time.Time) (*identity.Node, *identity.C
 	return node, cred, errors.Join(node.Save(dir), cred.Save(dir))
 }
 
-// writeBackup fills the empty Store. The takeover comes last: what it says is missing was there before.
+// writeBackup copies b into the empty store s of a host with state st. The takeover record is written last, so the
+// nodes it lists as missing already exist.
 func (c *Cluster) writeBackup(ctx context.Context, b Backup, st state) error {
 	var t Takeover
 	if v := b.value(keyTakeover); v != nil {

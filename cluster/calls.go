@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// The calls between members, and those of a host that joins (callAdmit), joins again (callRejoin) or
-// whose certificate is good no more (callRenew).
+// Names of the calls that this package serves. callAdmit and callRejoin have transport protocols of their own. Packages
+// presence, sealing and trust define further calls.
 const (
 	callTxn       = "txn"
 	callRange     = "range"
@@ -35,7 +35,7 @@ const (
 	callSealing   = "sealing"
 )
 
-// txnReply carries a conflict beside the error classes: its key and revisions must survive the wire.
+// txnReply carries a conflict as data, because an RPC error would lose its key and revisions.
 type txnReply struct {
 	Rev      store.Revision       `json:"rev"`
 	Conflict *store.ConflictError `json:"conflict,omitempty"`
@@ -72,13 +72,13 @@ type snapshotsReply struct {
 }
 
 type appliedBody struct {
-	Index  uint64 `json:"index,omitempty"`  // in a request 0 means: only tell
-	Leader string `json:"leader,omitempty"` // in an answer: who decides, and was heard there a moment ago
+	Index  uint64 `json:"index,omitempty"`  // in a request, the index to wait for; 0: do not wait
+	Leader string `json:"leader,omitempty"` // in a reply, the leader if the responder heard from it recently
 }
 
 type memberRequest struct {
 	ID        NodeID `json:"id"`
-	Forwarded bool   `json:"forwarded,omitempty"` // at most once: two hosts may think each other the leader
+	Forwarded bool   `json:"forwarded,omitempty"` // prevents a loop between hosts that each take the other for the leader
 }
 
 func (c *Cluster) handleCalls(s *rpc.Server) {
@@ -126,8 +126,8 @@ func (c *Cluster) handleCalls(s *rpc.Server) {
 	})
 }
 
-// serveMet answers when this host counts the caller among the living: whatever it publishes from then on waits for the
-// caller's acknowledgement.
+// serveMet returns once this host considers the caller alive. From then on Publish waits for the caller's
+// acknowledgement.
 func (c *Cluster) serveMet(ctx context.Context, _ struct{}) (struct{}, error) {
 	s, id := c.session(), rpc.Peer(ctx)
 	if s == nil {
@@ -149,13 +149,13 @@ func (c *Cluster) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 			return txnReply{}, err
 		}
 
-		seen := []store.Cond{member} // by what was seen it is allowed
+		seen := []store.Cond{member} // the verdict holds only while the keys it read are unchanged
 		refusal := allowed(id, t.Then, facts{busy: c.takesPart, at: func(key string) ([]byte, bool) {
-			p, there, _ := store.Get(ctx, b, key, false) // the replica always answers
+			p, there, _ := store.Get(ctx, b, key, false) // a local read cannot fail
 			seen = append(seen, store.Cond{Key: key, Rev: p.Rev})
 			return p.Value, there
 		}})
-		if refusal != nil { // never true: the Store tells whether it has happened before, or is too late anyway
+		if refusal != nil { // send a condition that cannot hold: the store still reports a duplicate or the caller's own conflict
 			seen = []store.Cond{{Key: member.Key}}
 		}
 
@@ -169,17 +169,18 @@ func (c *Cluster) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 		if refusal != nil && fresh {
 			c.log.Warn("refused what a member asked for", "node", id, "name", c.nameOf(id), "err", refusal)
 			return txnReply{}, refusal
-		} // else something has changed since
+		} // otherwise the state has changed: check again
 	}
 }
 
-// takesPart tells whether a node is up and a peer of raft's: whoever is removed ceases to be that first.
+// takesPart reports whether a node is alive and a raft peer. Removing a node drops it from raft first.
 func (c *Cluster) takesPart(id NodeID) bool {
 	s := c.session()
 	return s != nil && s.gossip.Alive(string(id)) && c.isPeer(id)
 }
 
-// memberNow is true as long as a node's record is as it is now, on the leader.
+// memberNow returns a condition that holds while the node's record is unchanged, or an error if the node is not a
+// member. Without fresh, a record in the local replica is enough.
 func memberNow(ctx context.Context, b backend, id NodeID, fresh bool) (store.Cond, error) {
 	key := nodeKey(id)
 	if !fresh {
@@ -187,7 +188,7 @@ func memberNow(ctx context.Context, b backend, id NodeID, fresh bool) (store.Con
 			return store.Cond{Key: key, Rev: node.Rev}, err
 		}
 	}
-	pairs, _, err := b.LocalRange(ctx, key) // a leader may not have applied all yet
+	pairs, _, err := b.LocalRange(ctx, key) // a new leader may not have applied every entry yet
 	if err != nil {
 		return store.Cond{}, err
 	}
@@ -197,11 +198,11 @@ func memberNow(ctx context.Context, b backend, id NodeID, fresh bool) (store.Con
 	return store.Cond{Key: key, Rev: pairs[0].Rev}, nil
 }
 
-// ErrStarting is said to members that ask for what only a running engine does. It also keeps them from believing that this
-// host answers names and sends packets by what they have told it.
+// ErrStarting is returned to members whose request needs a running engine. In particular, it keeps them from assuming
+// that this host has applied their records.
 var ErrStarting = fmt.Errorf("this host's daemon is starting: %w", errdefs.ErrUnavailable)
 
-// serveRecords takes over what a member says of its own endpoints; of others' it may only pass on what it is asked for.
+// serveRecords merges a member's update. A member may push only its own records.
 func (c *Cluster) serveRecords(ctx context.Context, u records.Update) (recordsReply, error) {
 	if peer := rpc.Peer(ctx); peer != u.Owner {
 		return recordsReply{}, fmt.Errorf("node %s may not change the records of %s: %w", peer, u.Owner, errdefs.ErrPermissionDenied)
@@ -229,7 +230,7 @@ func (c *Cluster) serveSnapshots(_ context.Context, r snapshotsRequest) (snapsho
 	return reply, nil
 }
 
-// onLeader does what only raft's leader can, here or there.
+// onLeader runs do if this host leads, and otherwise forwards the named call to the leader.
 func (c *Cluster) onLeader(ctx context.Context, name string, r memberRequest, do func(context.Context, NodeID) (appliedBody, error)) (appliedBody, error) {
 	b := c.decider()
 	if b.IsLeader() {
@@ -247,7 +248,7 @@ func (c *Cluster) onLeader(ctx context.Context, name string, r memberRequest, do
 	return rpc.Call[memberRequest, appliedBody](ctx, s.client, leader, name, memberRequest{ID: r.ID, Forwarded: true}, true)
 }
 
-// addLearner lets a node that has been admitted follow, and tells the index at which it has everything up to now.
+// addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
 func (c *Cluster) addLearner(ctx context.Context, id NodeID) (appliedBody, error) {
 	b := c.decider()
 	if _, ok, err := store.Get(ctx, b, nodeKey(id), false); err != nil {
@@ -255,7 +256,7 @@ func (c *Cluster) addLearner(ctx context.Context, id NodeID) (appliedBody, error
 	} else if !ok {
 		return appliedBody{}, fmt.Errorf("node %s has not been admitted: %w", id, errdefs.ErrFailedPrecondition)
 	}
-	// Raft dials it at once, by what this host knows of its members.
+	// Raft dials the node at once, so its address must be in the node table.
 	if err := (peers{c}).awaitNode(ctx, string(id)); err != nil {
 		return appliedBody{}, err
 	}
@@ -281,7 +282,7 @@ func (c *Cluster) removePeer(ctx context.Context, id NodeID) (appliedBody, error
 	return appliedBody{Index: b.AppliedIndex()}, err
 }
 
-// answers tells whether a member is there now.
+// answers reports whether a member responds within pingTimeout.
 func (c *Cluster) answers(ctx context.Context, client *rpc.Client, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, voterPatience)
 	defer cancel()
@@ -289,7 +290,7 @@ func (c *Cluster) answers(ctx context.Context, client *rpc.Client, id string) bo
 	return err == nil
 }
 
-// forwarder carries the Store's questions to the leader.
+// forwarder forwards store requests to the leader.
 type forwarder struct{ c *Cluster }
 
 // Txn implements raft.Forwarder.
@@ -318,8 +319,7 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 	return reply.Pairs, reply.Rev, err
 }
 
-// Synced returns when every live member's replica holds all that the leader had decided when Synced was called, or when
-// ctx ends.
+// Synced waits until every live member has applied what the leader had applied at the time of the call.
 func (c *Cluster) Synced(ctx context.Context) error {
 	b, s := c.decider(), c.session()
 	if s == nil {

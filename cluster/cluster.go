@@ -22,35 +22,37 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// Config is what a daemon tells its cluster.
+// Config configures a Cluster.
 type Config struct {
-	Dir     string // everything this package keeps
+	Dir     string // holds all persistent state; see package statedir
 	Name    string // of this host, unique in a cluster; default: the host name
 	Version string // of the daemon
 	Log     *slog.Logger
-	// Applied is called after other hosts' records of these networks have changed, and before the host that changed them
-	// gets its acknowledgement: when its Publish returns, this host answers names and sends packets accordingly. Nil: no.
+	// Applied, if set, is called after other hosts' records on these networks have changed and before the change is
+	// acknowledged. So when the sender's Publish returns, this host already resolves names and forwards packets
+	// accordingly.
 	Applied func(ctx context.Context, networks []string) error
-	// Applies tells whether the daemon has begun to act upon records. Before that it takes them and acknowledges none. Nil: it has.
+	// Applies reports whether the daemon is ready to apply records. Until then they are stored but not acknowledged.
+	// Nil means ready.
 	Applies func() bool
-	// Yield does a transaction for another member that takes away what is this host's, or refuses it. Nil: refuse.
+	// Yield commits or refuses another member's transaction that takes addresses from this host. Nil refuses all.
 	Yield func(ctx context.Context, t store.Txn) (store.Revision, error)
-	// Streams answer members with bytes, each under its name; see Stream.
+	// Streams are the handlers for Stream requests, by name.
 	Streams map[string]StreamFunc
-	// MembersChanged is called after a member came, went, failed or changed. Never concurrently with itself. Nil: no.
+	// MembersChanged, if set, is called after a member joined, left, failed or changed. Calls do not overlap.
 	MembersChanged func()
-	// Addresses lets this host follow its interfaces to other addresses; nil: it waits for those it had.
+	// Addresses lets this host follow its interfaces to new addresses. If nil, it waits for the old ones to return.
 	Addresses Addresses
-	// Now is the clock that certificates and join tokens go by; nil: time.Now.
+	// Now is the clock for certificates and join tokens. Nil means time.Now.
 	Now func() time.Time
-	// Step is called at each step of Init, Join and Leave, and of admitting a host; its error makes the step fail. Tests
-	// set it. Nil: no.
+	// Step, if set, is called at each step of Init, Join, Leave and admission. An error fails the step. It is for
+	// tests.
 	Step func(name string) error
-	// Witness makes this host one that votes and runs no containers.
+	// Witness makes this host vote but run no containers.
 	Witness bool
-	// External is the store that decides instead of the hosts; nil: there is none.
+	// External, if set, is an external store that replaces raft.
 	External *External
-	// Wire is the network that members meet on; nil: the kernel's.
+	// Wire is the network between members. Nil means the kernel's.
 	Wire transport.Wire
 }
 
@@ -61,16 +63,17 @@ type Cluster struct {
 	files files
 	store *stable
 
-	ctx    context.Context // of the goroutines, ends with Close
+	ctx    context.Context // for background goroutines; canceled by Close
 	cancel context.CancelFunc
-	// ending ends before ctx does: Close waits for the operation that has begun, and that waits for other hosts no more.
+	// closing is canceled before ctx. Close waits for the operation in progress, which must stop waiting for other
+	// hosts.
 	ending context.Context
 	end    context.CancelFunc
 	wg     sync.WaitGroup
 
-	op opLock // one Init, Join, Leave or Close at a time
+	op opLock // serializes Init, Join, Leave, Recover, Close and the like; taken before mu
 
-	ring *keyring.Ring // keys of secrets
+	ring *keyring.Ring // the keys that seal secrets
 
 	mu      sync.Mutex
 	st      state
@@ -82,21 +85,21 @@ type Cluster struct {
 	news    chan struct{} // closed at the next change of nodes
 	closed  bool
 
-	toldRoutes bool               // see SetRoutes; guarded by mu
-	opened     time.Time          // the replica; guarded by mu
-	met        map[NodeID]meeting // members of other epochs; guarded by mu
-	no         refusal            // guarded by mu
+	toldRoutes bool               // see SetRoutes
+	opened     time.Time          // when the replica was opened
+	met        map[NodeID]meeting // members seen in other epochs
+	no         refusal
 
 	pub publisher
 
-	silent atomic.Int64 // until when the learner of two hosts is not waited for, Unix nanoseconds
+	silent atomic.Int64 // Unix nanoseconds; see awaitLearner
 
 	events  *events
 	leaving atomic.Bool // keepVoters must not undo what Leave does
 }
 
-// Open resumes what Dir says: a cluster of one, which is what an empty Dir becomes, or membership in a cluster of
-// several. It does not wait for other members.
+// Open resumes from the state in cfg.Dir. An empty directory becomes a cluster of one. Open does not wait for other
+// members.
 func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Name == "" {
 		name, err := os.Hostname()
@@ -123,7 +126,14 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 		cfg.Step = func(string) error { return nil }
 	}
 
-	c := &Cluster{cfg: cfg, log: cfg.Log.With("component", "cluster"), files: files{cfg.Dir}, op: newOpLock(), news: make(chan struct{}), nodes: map[NodeID]Node{}}
+	c := &Cluster{
+		cfg:   cfg,
+		log:   cfg.Log.With("component", "cluster"),
+		files: files{cfg.Dir},
+		op:    newOpLock(),
+		news:  make(chan struct{}),
+		nodes: map[NodeID]Node{},
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.ending, c.end = context.WithCancel(c.ctx)
 	c.events = newEvents(c)
@@ -142,7 +152,7 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// load reads files and opens the replica.
+// load reads the state directory and opens the replica.
 func (c *Cluster) load(ctx context.Context) (err error) {
 	if c.st, err = c.files.load(); err != nil {
 		return err
@@ -187,7 +197,7 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 	return err
 }
 
-// finishEpoch ends a change of the epoch that an earlier daemon did not live to finish.
+// finishEpoch completes an epoch change that was interrupted.
 func (c *Cluster) finishEpoch(ctx context.Context) error {
 	st := c.snapshotState()
 	switch {
@@ -199,7 +209,7 @@ func (c *Cluster) finishEpoch(ctx context.Context) error {
 	return nil
 }
 
-// start begins the goroutines that live as long as the Cluster, and listens if this host is a member of a cluster.
+// start launches the background goroutines, and listens if this host is clustered.
 func (c *Cluster) start() error {
 	watch, err := c.store.Watch(c.ctx, prefixNode)
 	if err != nil {
@@ -249,8 +259,8 @@ func (c *Cluster) start() error {
 	return nil
 }
 
-// resume listens again after a restart. At boot the advertised address may not be there yet: then it is tried until it
-// is, and the daemon starts all the same.
+// resume listens again and continues interrupted operations. At boot the advertised address may not exist yet, so
+// listening is retried in the background rather than failing the daemon's start.
 func (c *Cluster) resume() {
 	err := c.listen()
 	if err != nil {
@@ -280,7 +290,7 @@ func (c *Cluster) listenLater(ctx context.Context) {
 	})
 }
 
-// everySecond looks each second whether there is something to do, until that is done for good or ctx ends.
+// everySecond calls try once a second until it reports done or ctx ends.
 func everySecond(ctx context.Context, look func() (done bool)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -308,8 +318,8 @@ func (c *Cluster) listen() error {
 	return c.startSession(cred)
 }
 
-// Close stops taking part. Other members see this host fail, and its records come back with the next Open: a daemon's
-// restart is not a Leave.
+// Close stops this host's participation without leaving the cluster. Other members see it fail, and its records return
+// with the next Open.
 func (c *Cluster) Close() error {
 	c.end()
 	c.op.Lock()
@@ -328,12 +338,12 @@ func (c *Cluster) Close() error {
 	c.store.close()
 	c.stopSession()
 	err := c.backend.Close()
-	c.op.Unlock() // a goroutine that waits for its turn must get it, to see that it ends
+	c.op.Unlock() // before Wait: goroutines blocked on op need it to notice the shutdown
 	c.wg.Wait()
 	return err
 }
 
-// begin starts an operation that changes what this host is a member of; the caller ends it with c.op.Unlock.
+// begin starts an operation that changes membership. On success the caller must call c.op.Unlock.
 func (c *Cluster) begin(what string) error {
 	c.op.Lock()
 	c.mu.Lock()
@@ -347,45 +357,46 @@ func (c *Cluster) begin(what string) error {
 
 func (c *Cluster) now() time.Time { return c.cfg.Now() }
 
-// Clustered tells whether this host is in a cluster that others can join; false while it is a cluster of one.
+// Clustered reports whether this host is in a cluster that others can join, as opposed to a cluster of one.
 func (c *Cluster) Clustered() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st.Clustered
 }
 
-// ID is the cluster's UUID.
+// ID returns the cluster's UUID.
 func (c *Cluster) ID() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st.Cluster
 }
 
-// Epoch is "<counter>.<random>"; an operator's takeover of the cluster changes it.
+// Epoch returns the current epoch, "<counter>.<random>". A takeover starts a new one.
 func (c *Cluster) Epoch() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st.Epoch
 }
 
-// Self is this host's own node record; it has no addresses while the host is alone.
+// Self returns this host's node record. It has no addresses in a cluster of one.
 func (c *Cluster) Self() Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st.Self
 }
 
-// Store is what all hosts of the cluster agree on. It stays the same value when Join or Leave put the host into another
-// cluster; watchers see the difference.
+// Store returns the replicated store. The value stays valid when Join or Leave move the host to another cluster, and
+// watchers receive the difference.
 func (c *Cluster) Store() store.Store { return c.store }
 
-// Leader is the node that orders the Store's transactions; ok is false while there is none.
+// Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
+// reports whether that store is usable.
 func (c *Cluster) Leader() (NodeID, bool) {
 	id, ok := c.decider().Leader()
 	return NodeID(id), ok
 }
 
-// Members lists all nodes of the cluster by name, this host among them.
+// Members returns all nodes, including this host, sorted by name.
 func (c *Cluster) Members() []Member {
 	b, sess := c.decider(), c.session()
 	voters := map[NodeID]bool{}
@@ -415,7 +426,7 @@ func (c *Cluster) Members() []Member {
 	return members
 }
 
-// known copies the members this host knows.
+// known returns a copy of the node table.
 func (c *Cluster) known() map[NodeID]Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -434,7 +445,7 @@ func (c *Cluster) session() *session {
 	return c.sess
 }
 
-// live lists the other members that gossip thinks alive.
+// live returns the other members that gossip considers alive.
 func (c *Cluster) live() []Node {
 	sess, self := c.session(), c.Self().ID
 	if sess == nil {
@@ -449,7 +460,7 @@ func (c *Cluster) live() []Node {
 	return out
 }
 
-// nameOf is what people call a node.
+// nameOf returns a node's name, or its ID if the name is unknown.
 func (c *Cluster) nameOf(id NodeID) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

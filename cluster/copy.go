@@ -10,15 +10,15 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// refusal is what another member said last when it refused this host.
+// refusal is the reason another member gave for rejecting this host.
 type refusal struct {
 	sentence string
 	at       time.Time
 }
 
-// refused is told by the transport.
+// refused records a refusal reported by the transport.
 func (c *Cluster) refused(sentence string) {
-	for _, class := range []error{errdefs.ErrPermissionDenied, transport.ErrCopy} { // it is read by people
+	for _, class := range []error{errdefs.ErrPermissionDenied, transport.ErrCopy} { // users read this text
 		sentence = strings.TrimSuffix(sentence, ": "+class.Error())
 	}
 	c.mu.Lock()
@@ -30,8 +30,8 @@ func (c *Cluster) refused(sentence string) {
 	}
 }
 
-// Refused is why the others do not let this host take part, in the words of one of them; empty while they do. Others are
-// asked every few seconds, so that it is not known at once.
+// Refused returns the reason why the other members reject this host, or "" if they do not. It can lag by the few
+// seconds between connection attempts.
 func (c *Cluster) Refused() string {
 	if len(c.live()) > 0 {
 		return ""
@@ -41,17 +41,17 @@ func (c *Cluster) Refused() string {
 	if time.Since(c.no.at) > metFor {
 		return ""
 	}
-	// To who says it this host is a node like any other.
+	// The sender speaks of this host in the third person.
 	sentence := strings.ReplaceAll(c.no.sentence, "node "+string(c.st.Self.ID), "this host")
 	return strings.ReplaceAll(sentence, "` on it", "` here")
 }
 
-// Stopped says why this host's replica follows the others' decisions no further; nil while it does. A newer release has
-// decided something that this one does not know: it is not skipped, since the replicas would differ from then on.
+// Stopped returns the error that halted this host's replica, or nil. A replica halts at an entry from a newer release
+// that it cannot apply, because skipping it would make the replicas diverge.
 func (c *Cluster) Stopped() error { return c.decider().Err() }
 
-// errCopy is said to a host that has the key of a member which is up at another address: one machine was cloned from the
-// other. Whoever came first stays.
+// errCopy is the error for a host that has the key of a member which is up at another address, as after cloning a
+// machine. The host that came first stays.
 func (c *Cluster) errCopy(id NodeID) error {
 	c.mu.Lock()
 	n, ok := c.nodes[id]

@@ -10,21 +10,20 @@ import (
 	"github.com/minictl/minictl/cluster/raft"
 )
 
-// How long Deciding gives a silent leader to answer: it may only be busy. A dead one is given up sooner.
+// How long Deciding waits for a silent leader, which may only be busy.
 const (
-	Impatient = 300 * time.Millisecond // for callers that have another way
-	Patient   = 3 * time.Second        // for callers that have none
+	Impatient = 300 * time.Millisecond // for callers with a fallback
+	Patient   = 3 * time.Second        // for callers without one
 )
 
-// decideCheck is how often a question under way is asked whether it still has a chance.
+// decideCheck is how often Deciding checks the leader.
 const decideCheck = 50 * time.Millisecond
 
-// errUndecided is why a context of Deciding ended.
+// errUndecided is the cause with which Deciding cancels its context.
 var errUndecided = fmt.Errorf("no leader can be heard: %w", errdefs.ErrUnavailable)
 
-// Deciding gives a context for questions to the Store that ends as soon as it is clear that nobody answers them now: at
-// once when there is no leader, and after doubt when the leader has been silent all along: it may be dead, or only busy. So
-// whoever has another way than the Store's loses no time, and whoever has none can afford to be patient.
+// Deciding returns a context for store requests that is canceled once no answer can be expected: at once if there is no
+// leader, and after patience if the leader is silent.
 func (c *Cluster) Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancelCause(ctx)
 	done := func() { cancel(context.Canceled) }
@@ -53,22 +52,22 @@ func (c *Cluster) Deciding(ctx context.Context, doubt time.Duration) (context.Co
 	return out, done
 }
 
-// Standing is how this host sees the cluster's ability to decide.
+// Standing is this host's view of the cluster's ability to commit.
 type Standing struct {
-	Decides bool      // somebody can be expected to answer a question to the Store
-	Heard   time.Time // when a leader other than this host was heard last, or this host ceased to lead; zero: not since Open
-	Led     NodeID    // who led last, as far as this host knows; empty: nobody since Open
-	Since   time.Time // Heard, or when its replica was opened
-	// Shown are members that are not heard and whose containers' names stay: there is a host without a daemon, or it is not
-	// known yet whether there is one.
+	Decides bool      // store requests can be expected to succeed
+	Heard   time.Time // last contact with another leader, or when this host stepped down; zero: never since Open
+	Led     NodeID    // the last known leader; empty: none since Open
+	Since   time.Time // the later of Heard and the opening of the replica
+	// Shown lists members that are down but whose records stay in effect, because only their daemon is away or their
+	// host has not been probed yet.
 	Shown []NodeID
-	// Missing are the hosts that have not come back since the last takeover. They keep their addresses until they are
+	// Missing lists hosts that have not rejoined since the last takeover. They keep their addresses until they are
 	// removed.
 	Missing   []NodeID
 	Estranged []Estranged
 }
 
-// Standing tells how this host sees the cluster, without asking anybody.
+// Standing returns this host's view without contacting other members.
 func (c *Cluster) Standing() Standing {
 	b := c.decider()
 	st := Standing{Decides: b.Prospect() == raft.Answered, Heard: b.LastContact(), Led: NodeID(b.LastLeader()), Estranged: c.Estranged()}

@@ -85,7 +85,7 @@ func (e *events) act(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	switch {
 	case ev.up != "":
 		if s := c.session(); s == nil || !s.gossip.Alive(string(ev.up)) {
-			return // said by a session that has ended, or it is down again: who comes is told of anew
+			return // stale; gossip reports the member again when it returns
 		}
 		c.log.Info("member is up", "node", ev.up, "name", c.nameOf(ev.up))
 		c.mu.Lock()
@@ -100,7 +100,7 @@ func (e *events) act(ctx context.Context, wg *sync.WaitGroup, ev event) {
 		}
 		wg.Go(func() { c.doubt(ctx, ev.down, true, 0) })
 	case ev.gone != "":
-		if s := c.session(); s == nil || !s.gossip.Alive(string(ev.gone)) { // it may have come back this moment
+		if s := c.session(); s == nil || !s.gossip.Alive(string(ev.gone)) { // it may have just returned
 			c.setAlive(ctx, ev.gone, false)
 			c.pub.settle(ev.gone)
 		}
@@ -115,8 +115,7 @@ func (e *events) act(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	}
 }
 
-// bring has catchUp run for a member, one at a time: what changed meanwhile goes with one run more, however often it was
-// asked for.
+// bring runs catchUp for a member, one run at a time. Any number of requests during a run cause one more run.
 func (e *events) bring(wg *sync.WaitGroup, id NodeID, catchUp func(more <-chan struct{})) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -155,7 +154,7 @@ func (c *Cluster) setAlive(ctx context.Context, id NodeID, alive bool) {
 	c.applied(ctx, c.pub.setAlive(id, alive))
 }
 
-// applied tells the daemon that records of these networks changed.
+// applied notifies the daemon that the records of these networks have changed.
 func (c *Cluster) applied(ctx context.Context, networks []string) error {
 	if len(networks) == 0 || c.cfg.Applied == nil {
 		return nil
@@ -167,23 +166,23 @@ func (c *Cluster) applied(ctx context.Context, networks []string) error {
 	return err
 }
 
-// errListening says that gossip has begun and the session is not complete yet: a member may be faster.
+// errListening occurs when gossip reports a member before the session is fully set up.
 var errListening = errors.New("this host does not listen yet")
 
-// catchUp sends a member the own records and takes its own, a few times while it is alive and does not answer; what comes
-// by more ends the pause between two.
+// catchUp exchanges snapshots with a member, retrying with backoff while it is alive. A signal on more cuts the backoff
+// short.
 func (c *Cluster) catchUp(ctx context.Context, id NodeID, more <-chan struct{}) {
 	for pause := 100 * time.Millisecond; pause < 10*time.Second; pause *= 2 {
 		s := c.session()
 		if s != nil && !s.gossip.Alive(string(id)) {
-			return // MemberUp starts anew
+			return // MemberUp starts over
 		}
 
 		err := errListening
 		if s != nil {
 			call, cancel := context.WithTimeout(ctx, callTimeout)
 			err = c.fetch(call, s.client, id, []string{string(id)})
-			if err == nil { // also if it does not acknowledge yet: of two that start, neither waits for the other
+			if err == nil { // even if the push fails, so that two starting daemons do not wait for each other
 				c.pub.settle(id)
 			}
 			err = errors.Join(err, c.pushFull(call, s.client, id))
@@ -204,8 +203,8 @@ func (c *Cluster) catchUp(ctx context.Context, id NodeID, more <-chan struct{}) 
 	}
 }
 
-// compare acts upon the versions another member has: fetches what is newer there, and outdoes what is said to be this
-// host's own and is not.
+// compare handles another member's digest. It fetches newer snapshots, and supersedes any version of this host's
+// records that is ahead of the real one.
 func (c *Cluster) compare(ctx context.Context, v versions) {
 	s := c.session()
 	if s == nil {
@@ -222,7 +221,7 @@ func (c *Cluster) compare(ctx context.Context, v versions) {
 		if owner == string(v.From) || !s.gossip.Alive(owner) {
 			return false
 		}
-		// Who is there speaks for itself. Another is believed only if there is no way from here.
+		// Prefer a live owner's own snapshot. Trust the sender's copy only if the owner is unreachable.
 		call, cancel := context.WithTimeout(ctx, callTimeout/2)
 		defer cancel()
 		return c.fetch(call, s.client, NodeID(owner), []string{owner}) == nil
@@ -239,7 +238,7 @@ func (c *Cluster) compare(ctx context.Context, v versions) {
 	}
 }
 
-// fetch takes the snapshots of some owners from a member, without any: all that it has.
+// fetch merges the snapshots that member from has of the given owners, or of all owners if none is given.
 func (c *Cluster) fetch(ctx context.Context, client *rpc.Client, from NodeID, owners []string) error {
 	reply, err := rpc.Call[snapshotsRequest, snapshotsReply](ctx, client, string(from), callSnapshots, snapshotsRequest{Owners: owners}, true)
 	if err != nil {

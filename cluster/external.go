@@ -20,21 +20,22 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// External is a store outside the cluster that decides instead of its hosts.
+// External describes an external store that replaces raft.
 type External struct {
-	Name string // its address, as people may see it
+	Name string // its address, safe to display
 	Dial func() (external.Remote, error)
-	// Advertise gives this host's addresses for the others. It is asked again until it can: at boot the interface may not be up.
+	// Advertise returns the addresses to advertise. It is retried on error, because at boot the interface may not be
+	// up.
 	Advertise func() (InitOptions, error)
 }
 
 const (
 	keyCluster = "cluster"
-	// enlistPause is between two attempts to come into the cluster of a store that does not answer.
+	// enlistPause is the pause between attempts to join through the store.
 	enlistPause = time.Second
 )
 
-// founding is what the key cluster says.
+// founding is the value of keyspace.Cluster.
 type founding struct {
 	Cluster string `json:"cluster"`
 	Epoch   string `json:"epoch"`
@@ -51,14 +52,14 @@ func decodeFounding(b []byte) (founding, error) {
 	return f, nil
 }
 
-// ExternalStore is the address of the store that decides; empty if the cluster's hosts do.
+// ExternalStore returns the address of the external store, or "" if the cluster uses raft.
 func (c *Cluster) ExternalStore() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st.Store
 }
 
-// StoreError says why nothing can be decided now, where an external store decides; nil if it can, or the hosts do.
+// StoreError returns why the external store is unusable. It returns nil if it is usable or the cluster uses raft.
 func (c *Cluster) StoreError() error {
 	if e, ok := c.decider().(*outside); ok {
 		return e.Usable()
@@ -66,7 +67,7 @@ func (c *Cluster) StoreError() error {
 	return nil
 }
 
-// errExternal is what commands for a cluster of raft's say on a host whose daemon has been given an external store.
+// errExternal returns the error for a raft-only command if an external store is configured, and otherwise nil.
 func (c *Cluster) errExternal(verb string) error {
 	if c.cfg.External == nil {
 		return nil
@@ -75,8 +76,7 @@ func (c *Cluster) errExternal(verb string) error {
 		verb, c.cfg.External.Name, errdefs.ErrFailedPrecondition)
 }
 
-// outside is the backend of a host whose cluster's decisions are made elsewhere. No host leads, so each may do what
-// otherwise the leader alone can.
+// outside is a replica of an external store. It has no quorum.
 type outside struct {
 	*journal.Store
 	remote external.Remote
@@ -161,8 +161,8 @@ func (*outside) Configuration() []raft.Peer { return nil }
 // Close implements backend.
 func (o *outside) Close() error { return errors.Join(o.Store.Close(), o.remote.Close()) }
 
-// chooseStore compares who decided until now with who shall. A host is never taken from one store to another with what
-// it knows: it would bring along what the other has not decided.
+// chooseStore reconciles the configured store with the one used so far. State never moves between stores, because the
+// new store has not committed it.
 func (c *Cluster) chooseStore(ctx context.Context) error {
 	x, was := c.cfg.External, c.st.Store
 	switch {
@@ -180,7 +180,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 		if err := c.dropClusterOfOne(ctx); err != nil {
 			return err
 		}
-	default: // it was never a member of the former one
+	default: // never joined the former store's cluster
 		if err := removeFile(c.files.external()); err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 	return c.files.save(c.st)
 }
 
-// sameJournal accepts another address of the store that has decided until now.
+// sameJournal verifies that the configured address leads to the store used so far.
 func (c *Cluster) sameJournal(ctx context.Context) error {
 	b, err := c.openExternal(c.st.Self.ID)
 	if err != nil {
@@ -207,7 +207,7 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 		c.st.Store, c.cfg.External.Name, err, errdefs.ErrFailedPrecondition)
 }
 
-// dropClusterOfOne forgets what this host has decided alone, which must not be networks.
+// dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds networks.
 func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	if _, err := os.Stat(c.files.raft()); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -222,7 +222,8 @@ func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	return os.RemoveAll(c.files.raft())
 }
 
-// startExternal takes part in the store's cluster, or goes on trying while the store or this host's address is not there.
+// startExternal joins or resumes the external store's cluster. It retries in the background while the store or this
+// host's address is unavailable.
 func (c *Cluster) startExternal() error {
 	if c.Clustered() {
 		c.readdress()
@@ -255,19 +256,19 @@ func (c *Cluster) startExternal() error {
 	return nil
 }
 
-// warnIfRemoved tells an operator why nobody talks to this host.
+// warnIfRemoved logs why the other members ignore this host, if it was removed.
 func (c *Cluster) warnIfRemoved(ctx context.Context) {
 	if _, ok, err := store.Get(ctx, c.store, nodeKey(c.Self().ID), true); err == nil && !ok {
 		c.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again", "store", c.ExternalStore())
 	}
 }
 
-// mayPass tells whether it makes sense to try again without anybody doing anything here.
+// mayPass reports whether a retry can succeed without an operator's help.
 func mayPass(err error) bool {
 	return !errdefs.IsAlreadyExists(err) && !errdefs.IsInvalidArgument(err) && !errdefs.IsDataLoss(err)
 }
 
-// readdress takes over the address that this host has now.
+// readdress updates this host's node record with its current addresses.
 func (c *Cluster) readdress() {
 	o, err := c.cfg.External.Advertise()
 	if err != nil {
@@ -313,7 +314,7 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 	}
 }
 
-// enlist makes this host a member of the cluster in the store, which it founds if there is none.
+// enlist makes this host a member of the external store's cluster, creating the cluster if needed.
 func (c *Cluster) enlist(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -361,7 +362,8 @@ func (c *Cluster) enlist(ctx context.Context) error {
 	return nil
 }
 
-// findOrFound reads who the cluster is. Of hosts that find none at once, one founds it and the others find that.
+// findOrFound returns the cluster's identity and CA, creating them if absent. If hosts race, one wins and the others
+// read its values.
 func (c *Cluster) findOrFound(ctx context.Context) (founding, *identity.Authority, error) {
 	for {
 		p, ok, err := store.Get(ctx, c.store, keyCluster, true)
@@ -411,7 +413,7 @@ func (c *Cluster) foundOutside(ctx context.Context) error {
 	return err
 }
 
-// belong writes down which cluster this host is a member of; the replica has all that is needed.
+// belong persists this host's membership, with the gossip keys and nodes from the local replica.
 func (c *Cluster) belong(ctx context.Context, f founding, self Node) error {
 	p, ok, err := store.Get(ctx, c.store, keyGossip, false)
 	if err != nil || !ok {
@@ -449,8 +451,8 @@ func errOr(err error) error {
 	return err
 }
 
-// greet calls the members that are there, and takes their records, so that names resolve when Open returns. Who does not
-// answer in time is met by gossip later.
+// greet contacts the live members and fetches their records, so that names resolve when Open returns. Gossip finds slow
+// members later.
 func (c *Cluster) greet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -477,7 +479,7 @@ func (c *Cluster) greet(ctx context.Context) {
 	}
 }
 
-// leaveExternal removes every trace of this host from the store, and tells the others.
+// leaveExternal deletes this host from the store and notifies the other members.
 func (c *Cluster) leaveExternal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()

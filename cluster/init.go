@@ -20,7 +20,7 @@ func newGossipKey() []byte {
 	return key
 }
 
-// errClustered is what Init and Join say on a host that is a member.
+// errClustered is the error for Init, Join or Restore on a host that is already a member.
 func (c *Cluster) errClustered(verb string) error {
 	if c.snapshotState().Leaving {
 		return fmt.Errorf("%s cluster: this host is still leaving cluster %s, since its daemon ended in the middle of that: try again in a moment, or run `minictl cluster leave --force`: %w", verb, c.ID(), errdefs.ErrUnavailable)
@@ -28,7 +28,7 @@ func (c *Cluster) errClustered(verb string) error {
 	return fmt.Errorf("%s cluster: this host is a node of cluster %s already: run `minictl cluster leave` first: %w", verb, c.ID(), errdefs.ErrFailedPrecondition)
 }
 
-// Init opens this host's cluster of one for others. What it has decided so far, networks for example, stays.
+// Init opens this host's cluster of one to other hosts. The store's content, such as networks, is kept.
 func (c *Cluster) Init(ctx context.Context, o InitOptions) error {
 	if err := c.begin("init"); err != nil {
 		return err
@@ -58,7 +58,7 @@ func (c *Cluster) Init(ctx context.Context, o InitOptions) error {
 	return nil
 }
 
-// found makes authority, keys and the first node record, and listens.
+// found creates the CA, the gossip key and the first node record, and starts listening.
 func (c *Cluster) found(ctx context.Context, self Node) error {
 	now := c.now()
 	ca, err := identity.NewAuthority(c.ID(), now)
@@ -128,7 +128,7 @@ func (c *Cluster) writeFoundation(ctx context.Context, self Node, ca *identity.A
 	return err
 }
 
-// snapshotState and restoreState undo a step that failed half way.
+// snapshotState returns a shallow copy of the state. Passing it to restoreState undoes a failed step.
 func (c *Cluster) snapshotState() state {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,7 +145,7 @@ func (c *Cluster) restoreState(st state) {
 	}
 }
 
-// changeState changes what cluster.json says, and what is so in memory once it is on disk.
+// changeState applies change to cluster.json and, once that is on disk, to the state in memory.
 func (c *Cluster) changeState(change func(st *state)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -23,32 +23,31 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// JoinOptions say which cluster to join and this host's addresses in it.
+// JoinOptions name the cluster to join and this host's addresses in it.
 type JoinOptions struct {
 	Token  string
 	Remote string // HOST or HOST:PORT of any member
 	InitOptions
 }
 
-// settleTimeout bounds what a joining host does between its admission and its membership.
+// settleTimeout bounds an operation that depends on other hosts, such as a join after its admission.
 const settleTimeout = 20 * time.Second
 
-// settling bounds what waits for other hosts: by a time, and by the end of this daemon.
+// settling returns a context that ends after limit or when Close is called.
 func (c *Cluster) settling(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	stop := context.AfterFunc(c.ending, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
-// joinAttempts is how often it calls the member that admitted it, each time for as long as gossip waits for a stream.
+// joinAttempts is how often a joining host tries to start gossip with the member that admitted it.
 const joinAttempts = 5
 
-// joinPause is until it asks again when nobody leads.
+// joinPause is the pause before a retry while there is no leader.
 const joinPause = 200 * time.Millisecond
 
-// Join makes this host a node of another cluster. When it returns, both know each other: the Store and the endpoint
-// records are here, this host's node record is there. It is refused while this host has global networks of its own, and
-// puts everything back if it fails.
+// Join makes this host a member of another cluster. On return it has the store and the endpoint records, and the
+// cluster has its node record. Join is refused while this host has global networks, and rolls back on failure.
 func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	if err := c.begin("join"); err != nil {
 		return err
@@ -80,7 +79,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	}
 
 	reply, cred, err := c.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
-	if err == nil && reply.Copy { // a machine that was cloned from a member, or both from one image
+	if err == nil && reply.Copy { // this machine is a clone of a member
 		c.log.Warn("another host has this one's key: it gets one of its own", "was", self.ID)
 		if err := c.closeOwn(ctx); err != nil {
 			return errors.Join(fmt.Errorf("join cluster: %w", err), c.reopen())
@@ -111,7 +110,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	return nil
 }
 
-// checkNoNetworks refuses to throw away what this host has decided alone.
+// checkNoNetworks fails if this host has global networks, which would be lost with its store.
 func (c *Cluster) checkNoNetworks(ctx context.Context) error { return noNetworks(ctx, c.store) }
 
 func noNetworks(ctx context.Context, s store.Store) error {
@@ -134,7 +133,7 @@ func noNetworks(ctx context.Context, s store.Store) error {
 	return fmt.Errorf("this host has global networks of its own (%s), which would be lost: run `minictl network rm %s` first: %w", list, list, errdefs.ErrFailedPrecondition)
 }
 
-// closeOwn closes the store of a host that is alone, unless a network has been made in it since it was last looked at.
+// closeOwn closes the store of a cluster of one. It fails if a network was created since checkNoNetworks.
 func (c *Cluster) closeOwn(ctx context.Context) error {
 	return errors.Join(c.closeBackend(), noNetworks(ctx, c.decider()))
 }
@@ -147,7 +146,8 @@ func remoteAddr(remote string) string {
 	return net.JoinHostPort(strings.Trim(remote, "[]"), strconv.Itoa(ControlPort))
 }
 
-// askAdmission recognises the cluster by the token's digest, then shows the token's secret and this host's key.
+// askAdmission authenticates the cluster by the token's digest, then presents the token's secret and a certificate
+// request.
 func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.Token, self Node) (admitReply, *identity.Credentials, error) {
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
 	var invalid x509.CertificateInvalidError
@@ -223,7 +223,7 @@ func (c *Cluster) enter(ctx context.Context, r admitReply, cred *identity.Creden
 	return c.cfg.Step("join-done")
 }
 
-// step does one step of a longer work.
+// step runs do unless Config.Step fails the named step.
 func (c *Cluster) step(name string, do func() error) error {
 	if err := c.cfg.Step(name); err != nil {
 		return err
@@ -255,7 +255,7 @@ func (c *Cluster) adoptState(r admitReply) error {
 
 func (c *Cluster) closeBackend() error { return c.decider().Close() }
 
-// reopenBackend puts a new replica in the place of the closed one.
+// reopenBackend replaces the closed replica with a newly opened one.
 func (c *Cluster) reopenBackend(ctx context.Context, bootstrap bool) error {
 	b, s, err := c.openBackend(ctx, c.Self().ID, bootstrap)
 	if err != nil {
@@ -268,7 +268,7 @@ func (c *Cluster) reopenBackend(ctx context.Context, bootstrap bool) error {
 	return nil
 }
 
-// settle makes the new node a follower and waits until both sides know all they must of each other.
+// settle makes this host a learner, joins gossip and fetches the endpoint records.
 func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 	s, self := r.session, c.Self().ID
 	var first, others []gossip.Peer
@@ -289,7 +289,7 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 				if err == nil {
 					return r.backend.WaitApplied(ctx, reply.Index)
 				}
-				// Other hosts that join at the same moment make voters of learners, which may change the leader.
+				// Concurrent joins cause promotions, which may change the leader.
 				if !errdefs.IsUnavailable(err) || c.session() != s {
 					return err
 				}
@@ -308,7 +308,7 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 			}
 			return err
 		},
-		func() error { // they hear of this host from the first one too; asked directly, they know at once
+		func() error { // gossip would reach the others anyway, but direct contact is faster
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			s.gossip.Join(short, others)
@@ -327,7 +327,7 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 		all = append(all, <-errs)
 	}
 
-	c.doubtUnheard(c.known()) // their records came with the others'
+	c.doubtUnheard(c.known()) // the fetch included the records of members that are down
 	if err := errors.Join(all...); err != nil {
 		return err
 	}
@@ -336,8 +336,8 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 	return nil
 }
 
-// noticed waits until the others count this host among the living, so that what they publish the moment after is known here
-// too. Who does not answer soon is not waited for: its records come by gossip.
+// noticed waits until the others consider this host alive, so that their next Publish includes it. Slow members are
+// skipped; their records arrive by gossip.
 func (c *Cluster) noticed(ctx context.Context, s *session, others []gossip.Peer) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -352,8 +352,8 @@ func (c *Cluster) noticed(ctx context.Context, s *session, others []gossip.Peer)
 	wg.Wait()
 }
 
-// goBack makes this host alone again after a Join that failed half way. The member that admitted it is told, so that no
-// ghost stays there; if it cannot be told, the next Join of this host takes the record over.
+// goBack returns to a cluster of one after a failed Join. It asks the admitting member to delete the node record. If
+// that fails, this host's next Join reuses the record.
 func (c *Cluster) goBack(before state, member NodeID) error {
 	if s := c.session(); s != nil {
 		ctx, cancel := context.WithTimeout(c.ctx, callTimeout)
@@ -365,7 +365,7 @@ func (c *Cluster) goBack(before state, member NodeID) error {
 	}
 	c.stopSession()
 	c.closeBackend()
-	before.Rejoining = c.Clustered() || noNetworks(c.ctx, c.decider()) == nil // drop the replica: what it has decided alone stays
+	before.Rejoining = c.Clustered() || noNetworks(c.ctx, c.decider()) == nil // drop the replica, unless it holds this host's own networks
 	c.restoreState(before)
 	c.pub.dropOthers()
 	return c.reopen()

@@ -8,11 +8,11 @@ import (
 	"github.com/minictl/minictl/cluster/rpc"
 )
 
-// lagWait bounds how long the other hosts are asked what they have.
+// lagWait bounds how long Lags waits for answers.
 const lagWait = 300 * time.Millisecond
 
-// Lags asks the hosts that are alive how many entries their replicas are behind the furthest. A host that does not answer
-// is left out.
+// Lags returns how many entries each live member is behind the most advanced one. Members that do not answer are
+// omitted.
 func (c *Cluster) Lags(ctx context.Context) map[NodeID]uint64 {
 	most := c.decider().AppliedIndex()
 	have := map[NodeID]uint64{c.Self().ID: most}
@@ -27,8 +27,8 @@ func (c *Cluster) Lags(ctx context.Context) map[NodeID]uint64 {
 	return out
 }
 
-// askLive asks the other hosts that are alive, at once, what they have and who decides. A host that does not answer in time is
-// left out.
+// askLive asks all live members in parallel for their applied index and leader. Members that do not answer in time are
+// omitted.
 func (c *Cluster) askLive(ctx context.Context, wait time.Duration) map[NodeID]appliedBody {
 	out := map[NodeID]appliedBody{}
 	s := c.session()
@@ -56,5 +56,5 @@ func (c *Cluster) askLive(ctx context.Context, wait time.Duration) map[NodeID]ap
 	return out
 }
 
-// Term grows by one with each election of a leader that this host knows of; 0 where an external store decides.
+// Term returns the current raft term, or 0 with an external store.
 func (c *Cluster) Term() uint64 { return c.decider().Term() }

@@ -10,16 +10,16 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// How long the one host that decides waits for the other one to have a decision, and for how long it does not wait again
-// when that has not come.
+// The voter of a two-host cluster waits up to learnerWait for the learner. After a failure it skips the wait for
+// learnerPause.
 const (
 	learnerWait  = 500 * time.Millisecond
 	learnerPause = 2 * time.Second
 )
 
-// awaitLearner makes what was decided on one of two hosts safe from that host's end, as a majority would: it waits until the
-// other has it, as long as that seems to be alive. So an operator's takeover loses only what was decided while the two
-// did not hear each other. The other's own transactions wait for its replica anyhow.
+// awaitLearner waits until the live learner of a two-host cluster has applied rev. A commit then survives the loss of
+// the only voter, and a takeover loses only what was committed while the two were disconnected. The learner's own
+// transactions already wait for its replica.
 func (c *Cluster) awaitLearner(ctx context.Context, rev store.Revision) {
 	b, s := c.decider(), c.session()
 	if s == nil || !b.IsLeader() || time.Now().UnixNano() < c.silent.Load() {
@@ -37,7 +37,7 @@ func (c *Cluster) awaitLearner(ctx context.Context, rev store.Revision) {
 	}
 }
 
-// theLearner is the other one of two hosts of which this one decides; empty if it is another cluster than that.
+// theLearner returns the other peer of a two-host cluster if it is a learner, and otherwise "".
 func theLearner(peers []raft.Peer, self string) string {
 	i := slices.IndexFunc(peers, func(p raft.Peer) bool { return p.ID != self && !p.Voter })
 	if len(peers) != 2 || i < 0 {

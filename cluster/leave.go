@@ -20,15 +20,15 @@ import (
 // opsPerTxn keeps one transaction small beside store.MaxTxn, whatever the keys' length.
 const opsPerTxn = 1000
 
-// leaveNotice is how long a leaving host waits until one other has heard it.
+// leaveNotice is how long a leaving host waits for its gossip announcement to go out.
 const leaveNotice = time.Second
 
-// leaveTimeout bounds what the others are given to let this host go.
+// leaveTimeout bounds each step of Leave that depends on other members.
 const leaveTimeout = 10 * time.Second
 
-// Leave takes this host out of its cluster: the others drop its node record, the addresses it held and its endpoint
-// records, and it is alone afterwards, with a new identity and an empty Store. Without force it fails, and nothing has
-// changed, if the others cannot be told.
+// Leave takes this host out of its cluster. The others delete its node record, addresses and endpoint records. It
+// becomes a cluster of one with a new identity and an empty store. If the others cannot be notified, Leave fails and
+// changes nothing, unless force is set.
 func (c *Cluster) Leave(ctx context.Context, force bool) error {
 	if err := c.begin("leave"); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (c *Cluster) Leave(ctx context.Context, force bool) error {
 		c.log.Warn("left the cluster without the others' knowledge", "err", err)
 	}
 
-	_ = c.cfg.Step("leave-said") // nothing goes back from here, whoever still waits for it
+	_ = c.cfg.Step("leave-said") // past the point of no return
 	return c.depart()
 }
 
@@ -100,7 +100,7 @@ func (c *Cluster) passOn(ctx context.Context) error {
 	})
 }
 
-// depart is what is left of a Leave once the others know.
+// depart is the local part of Leave, after the others have been notified.
 func (c *Cluster) depart() error {
 	c.stopSession()
 	if err := c.closeBackend(); err != nil {
@@ -110,7 +110,7 @@ func (c *Cluster) depart() error {
 	return c.startAfresh()
 }
 
-// setLeaving notes that the others may have been told: a daemon that dies before it is alone goes on with it.
+// setLeaving persists that a Leave is in progress, so that the next daemon finishes it after a crash.
 func (c *Cluster) setLeaving(on bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,8 +118,7 @@ func (c *Cluster) setLeaving(on bool) error {
 	return c.files.save(c.st)
 }
 
-// finishLeave ends a Leave that an earlier daemon did not live to finish, as soon as one of the others has heard of it:
-// it forgets this host, or does not know it any more.
+// finishLeave completes an interrupted Leave as soon as one member confirms that it has dropped this host.
 func (c *Cluster) finishLeave(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
 		if !c.op.TryLock() { // Close waits for this goroutine
@@ -143,7 +142,7 @@ func (c *Cluster) finishLeave(ctx context.Context) {
 	})
 }
 
-// forgotten asks the others one by one to drop this host.
+// forgotten asks the members in turn to drop this host, and reports whether one has.
 func (c *Cluster) forgotten(ctx context.Context) bool {
 	s, self, others := c.session(), c.Self().ID, c.known()
 	delete(others, self)
@@ -166,18 +165,19 @@ func (c *Cluster) forgotten(ctx context.Context) bool {
 	return false
 }
 
-// hasForgotten tells from a member's answer to callForget whether it knows this host no more: it says so, or does not let it in.
-// One that has gone on without this host, after a takeover, does not let it in and waits for it.
+// hasForgotten reports whether the result of callForget shows that the member has dropped this host: the call succeeded
+// or the connection was rejected. A fenced connection does not count, because that member is in another epoch and still
+// expects this host.
 func hasForgotten(err error) bool {
 	var answered *rpc.Error
 	return err == nil || errdefs.IsPermissionDenied(err) && !errors.As(err, &answered) && !errors.Is(err, transport.ErrFenced)
 }
 
-// sayGoodbye removes every trace of this host from what the others know.
+// sayGoodbye has the other members drop this host.
 func (c *Cluster) sayGoodbye(ctx context.Context) error {
 	self := c.Self()
 	if len(c.known()) <= 1 {
-		return nil // the last one: nobody to tell
+		return nil // last member
 	}
 
 	s := c.session()
@@ -185,7 +185,7 @@ func (c *Cluster) sayGoodbye(ctx context.Context) error {
 		return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
 	}
 
-	if c.decider().IsLeader() { // the vote first: if nobody can take it over, nothing has changed
+	if c.decider().IsLeader() { // hand over first: if that fails, nothing has changed
 		ctx, cancel := c.settling(ctx, leaveTimeout)
 		defer cancel()
 		if err := c.yield(ctx); err != nil {
@@ -205,7 +205,8 @@ func (c *Cluster) sayGoodbye(ctx context.Context) error {
 	return nil
 }
 
-// askForget has another member drop this host, for once it is dropped nobody listens to it any more.
+// askForget asks another member to drop this host. It cannot do so itself, because its requests are rejected halfway
+// through.
 func (c *Cluster) askForget(ctx context.Context, client *rpc.Client, self NodeID) error {
 	for {
 		to, ok := c.Leader()
@@ -216,7 +217,7 @@ func (c *Cluster) askForget(ctx context.Context, client *rpc.Client, self NodeID
 		if hasForgotten(err) {
 			return nil
 		}
-		select { // an heir may not know yet that it leads
+		select { // the successor may not know yet that it leads
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
 			return err
@@ -224,11 +225,12 @@ func (c *Cluster) askForget(ctx context.Context, client *rpc.Client, self NodeID
 	}
 }
 
-// Remove drops a node that is gone for good, named by name or ID: its record, its addresses and endpoint records, its
-// part in the Store. A node that is alive must leave by itself; with force it is dropped all the same, and takes part in
-// nothing from then on. What it knew and others could be deceived with goes too: join tokens at once, the gossip key as
-// soon as every live member has another, the key of secrets with the next one. It has had the authority's key as well, with which it can vouch for keys but
-// makes none of them a member: see RotateAuthority.
+// Remove drops a node, given by name or ID, with its addresses, its endpoint records and its place in raft. A live node
+// should use Leave and is removed only with force.
+//
+// The credentials it knew are replaced: join tokens at once, the gossip key as soon as every live member has the new
+// one, and the sealing key with the next secret. It also knew the CA's key, which lets it sign certificates but not add
+// members; see RotateAuthority.
 func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 	if err := c.begin("change"); err != nil {
 		return err
@@ -266,8 +268,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 	return nil
 }
 
-// awaitUnknown waits a little until this host has heard from its replica that a node is no more, so that it is not listed
-// by the next command.
+// awaitUnknown waits briefly for a removed node to leave the node table, so that the next command does not list it.
 func (c *Cluster) awaitUnknown(ctx context.Context, id NodeID) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -288,7 +289,7 @@ func (c *Cluster) awaitUnknown(ctx context.Context, id NodeID) {
 	}
 }
 
-// mayRemove says why a node is not removed.
+// mayRemove returns an error if m must not be removed.
 func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
 	met := slices.ContainsFunc(c.Estranged(), func(e Estranged) bool { return e.ID == m.ID })
 	switch {
@@ -304,8 +305,8 @@ func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
 	return nil
 }
 
-// forget deletes a node's records from the Store: addresses first, so that a crash half way leaves a node that can leave
-// again; and once more those that it asked for before the others had heard that it is none of them.
+// forget deletes a node and its addresses from the store. Addresses go first, so that the removal can be repeated after
+// a crash. A second pass frees addresses that the node claimed in the meantime.
 func (c *Cluster) forget(ctx context.Context, id NodeID) error {
 	ops, err := c.addressesOf(ctx, id)
 	if err != nil {
@@ -334,7 +335,7 @@ func (c *Cluster) forget(ctx context.Context, id NodeID) error {
 	return c.drop(ctx, ops)
 }
 
-// addressesOf deletes, when it is carried out, the addresses that a node holds.
+// addressesOf returns the operations that delete a node's addresses.
 func (c *Cluster) addressesOf(ctx context.Context, id NodeID) (ops []store.Op, err error) {
 	pairs, _, err := c.store.Range(ctx, prefixAddress, true)
 	if err != nil {
@@ -351,7 +352,7 @@ func (c *Cluster) addressesOf(ctx context.Context, id NodeID) (ops []store.Op, e
 	return ops, nil
 }
 
-// drop carries out any number of deletions.
+// drop commits ops in as many transactions as needed.
 func (c *Cluster) drop(ctx context.Context, ops []store.Op) error {
 	for len(ops) > 0 {
 		n := min(len(ops), opsPerTxn)
@@ -363,7 +364,7 @@ func (c *Cluster) drop(ctx context.Context, ops []store.Op) error {
 	return nil
 }
 
-// startAfresh makes this host a new cluster of one, now, or as soon as it can be.
+// startAfresh makes this host a new cluster of one. On error it keeps retrying in the background.
 func (c *Cluster) startAfresh() error {
 	closed := c.decider()
 	err := c.forgetAll()
@@ -408,7 +409,7 @@ func (c *Cluster) forgetAll() error {
 	return nil
 }
 
-// restart empties the table for a host that is somebody else now, and names the networks that had records.
+// restart empties the table for a new identity and returns the networks that had remote records.
 func (p *publisher) restart(self string, incarnation uint64) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -429,7 +430,7 @@ func (p *publisher) dropOthers() {
 	}
 }
 
-// serveForget drops a node that leaves, or one whose join failed half way. A host may ask this for itself only.
+// serveForget drops a node that is leaving or failed to join. A host may ask only for itself.
 func (c *Cluster) serveForget(ctx context.Context, r memberRequest, peer string) (appliedBody, error) {
 	if peer != string(r.ID) {
 		return appliedBody{}, fmt.Errorf("node %s may not remove node %s: %w", peer, r.ID, errdefs.ErrPermissionDenied)

@@ -31,10 +31,10 @@ const dropDelay = time.Second
 func nodeKey(id NodeID) string   { return prefixNode + string(id) }
 func nameKey(name string) string { return prefixName + strings.ToLower(name) }
 
-// watchNodes keeps the known members like the Store's node table.
+// watchNodes keeps the node table in sync with the store.
 func (c *Cluster) watchNodes(batches <-chan []store.Event) {
 	for range batches {
-		// The table is small, so it is read whole: what a batch of changes says depends on what was before it.
+		// The table is small, so reread it rather than track changes.
 		pairs, _, err := c.store.Range(c.ctx, prefixNode, false)
 		if err != nil {
 			continue
@@ -62,7 +62,7 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 	old := c.nodes
 	next := table
 	if _, here := table[c.st.Self.ID]; c.st.Clustered && !here {
-		// This host's replica is not there yet (it has just joined), so the table says nothing about who is gone.
+		// The replica is still catching up after a join, so a node's absence does not mean that it was removed.
 		next = maps.Clone(old)
 		maps.Copy(next, table)
 	}
@@ -125,8 +125,7 @@ func (c *Cluster) membersChanged(old, next map[NodeID]Node) {
 	c.events.add(event{members: true})
 }
 
-// dropLater closes the connections of a node that is no member any more, once it has had the answer to what may have
-// been its own request to be dropped.
+// dropLater closes a removed node's connections. The delay lets it receive the reply to its own request to leave.
 func (c *Cluster) dropLater(id NodeID) {
 	c.wg.Go(func() {
 		select {
@@ -135,7 +134,7 @@ func (c *Cluster) dropLater(id NodeID) {
 			return
 		}
 		if _, here := c.known()[id]; here {
-			return // it came again
+			return // it has joined again
 		}
 		if s := c.session(); s != nil {
 			s.tr.Drop(string(id))
@@ -143,7 +142,7 @@ func (c *Cluster) dropLater(id NodeID) {
 	})
 }
 
-// watchKeys follows the gossip keys.
+// watchKeys applies changes of the gossip keys.
 func (c *Cluster) watchKeys(batches <-chan []store.Event) {
 	for batch := range batches {
 		for _, e := range batch {
@@ -177,8 +176,7 @@ func (c *Cluster) setKeys(keys [][]byte) {
 	}
 }
 
-// ensureMember finishes a join that a crash interrupted: a host that has its certificate and is not among raft's peers
-// asks to be, until it is.
+// ensureMember finishes an interrupted join by asking to be added to raft until this host is a peer.
 func (c *Cluster) ensureMember(ctx context.Context) {
 	self := c.Self().ID
 	everySecond(ctx, func() (done bool) {
@@ -211,7 +209,7 @@ func (c *Cluster) refreshSelf(ctx context.Context) {
 	}
 }
 
-// writeSelf replaces this host's node record, and tries until it has, or a newer one is to be written.
+// writeSelf updates this host's node record. It retries until it succeeds or the record is superseded.
 func (c *Cluster) writeSelf(ctx context.Context, now Node) {
 	for ctx.Err() == nil && c.Self().equal(now) {
 		p, ok, err := store.Get(ctx, c.store, nodeKey(now.ID), true)

@@ -25,7 +25,7 @@ const (
 // NodeID is a node's identity: 25 characters, a hash of its public key.
 type NodeID string
 
-// Node is what the cluster knows of a host. The owner of the identity writes it, the addresses may change.
+// Node is a host's record in the cluster. Only that host changes it.
 type Node struct {
 	ID           NodeID         `json:"id"`
 	Name         string         `json:"name"` // unique in the cluster
@@ -40,22 +40,22 @@ type Node struct {
 	Arch         string         `json:"arch,omitempty"`
 	CPUs         int            `json:"cpus,omitempty"`
 	Memory       int64          `json:"memory,omitempty"` // bytes
-	// Routes are the prefixes that this host routes elsewhere, sorted: no host may give them to a network's containers.
+	// Routes are the prefixes that the host routes elsewhere, sorted. No network may use them.
 	Routes []netip.Prefix `json:"routes,omitempty"`
 }
 
-// equal compares two records; the routes make a Node too big for ==.
+// equal reports whether two records are the same.
 func (n Node) equal(o Node) bool {
 	routes := slices.Equal(n.Routes, o.Routes)
 	n.Routes, o.Routes = nil, nil
 	return routes && reflect.DeepEqual(n, o)
 }
 
-// Member is a node and how it is now, seen from this host.
+// Member is a node and its current status as seen from this host.
 type Member struct {
 	Node
 	Alive     bool
-	Voter     bool // takes part in the Store's decisions; the others are learners
+	Voter     bool // false for a learner
 	Leader    bool
 	Endpoints int // on global networks
 }
@@ -78,21 +78,21 @@ func Hosts(members []Member) []Member {
 // Record is one endpoint on a global network.
 type Record = records.Record
 
-// Service is what an endpoint is to a service.
+// Service is an endpoint's role in a service.
 type Service = records.Service
 
-// Port is one that all hosts have, with how many containers of a host serve it.
+// Port is a port published on all hosts, with the number of containers that serve it on one host.
 type Port = records.Port
 
-// Owned is a record, the host it belongs to, and where packets for it go.
+// Owned is a record with its owner and tunnel endpoint.
 type Owned struct {
 	Record
 	Owner NodeID
-	VTEP  netip.Addr // the owner's DataPath; invalid while this host is alone
-	Alive bool       // false while the owner is thought dead
+	VTEP  netip.Addr // the owner's DataPath; invalid in a cluster of one
+	Alive bool       // false while the owner is considered dead
 }
 
-// nodeName is what a host may be called: what a DNS label may be, and dots and underscores, as host names have them.
+// nodeName matches a DNS label, plus the dots and underscores that occur in host names.
 const nodeName = `^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`
 
 func checkNodeName(name string) error {
@@ -102,7 +102,7 @@ func checkNodeName(name string) error {
 	return nil
 }
 
-// decodeNode reads a node record, from the Store or from a joining host.
+// decodeNode parses and checks a node record.
 func decodeNode(b []byte) (Node, error) {
 	var n Node
 	if err := json.Unmarshal(b, &n); err != nil {
@@ -111,6 +111,7 @@ func decodeNode(b []byte) (Node, error) {
 	return n, n.check()
 }
 
+// check verifies that n has an ID, a valid name and usable addresses.
 func (n Node) check() error {
 	switch {
 	case n.ID == "":
@@ -123,7 +124,7 @@ func (n Node) check() error {
 	return checkNodeName(n.Name)
 }
 
-// describe fills in what the host itself tells.
+// describe returns n with this machine's platform and resources filled in.
 func describe(n Node) Node {
 	n.OS, n.Arch, n.CPUs = runtime.GOOS, runtime.GOARCH, runtime.NumCPU()
 	var info unix.Sysinfo_t
@@ -133,8 +134,8 @@ func describe(n Node) Node {
 	return n
 }
 
-// InitOptions are the addresses of the first node. Advertise is an address of this host, which alone is listened on;
-// port 0 means ControlPort. DataPath defaults to it, DataPathPort to 4789.
+// InitOptions are a node's addresses. Advertise is the one local address to listen on; port 0 means ControlPort.
+// DataPath defaults to that address and DataPathPort to 4789.
 type InitOptions struct {
 	Advertise    netip.AddrPort
 	DataPath     netip.Addr

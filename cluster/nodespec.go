@@ -17,8 +17,8 @@ const prefixNodeSpec = "node-spec/"
 
 func nodeSpecKey(id NodeID) string { return prefixNodeSpec + string(id) }
 
-// NodeSpec is what people wish of a node. A Node is its owner's to write; this is anybody's, so the Store decides between
-// two who write at once. It ends with the node's membership.
+// NodeSpec holds a node's user-defined settings. Unlike a Node, it may be written by any member. It is deleted with the
+// node.
 type NodeSpec struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	// Availability is whether the node takes services' tasks: active, pause or drain; empty: active.
@@ -27,7 +27,7 @@ type NodeSpec struct {
 	Rev store.Revision `json:"-"` // of the key it was read from; 0: never written
 }
 
-// NodeSpecs gives the specs that were written, as this host's replica of the Store has them.
+// NodeSpecs returns the specs in the local replica.
 func NodeSpecs(ctx context.Context, s store.Store) (map[NodeID]NodeSpec, error) {
 	pairs, _, err := s.Range(ctx, prefixNodeSpec, false)
 	if err != nil {
@@ -44,8 +44,8 @@ func NodeSpecs(ctx context.Context, s store.Store) (map[NodeID]NodeSpec, error) 
 	return out, nil
 }
 
-// CountNodes counts the nodes, as this host's replica of the Store has them. Members comes to the same a moment later: while
-// a replica takes up what has been decided before, it lists who has been removed since.
+// CountNodes returns the number of nodes in the local replica. Members can lag behind it: while a replica replays its
+// log, Members may list nodes that were removed since.
 func CountNodes(ctx context.Context, s store.Store) (int, error) {
 	pairs, _, err := s.Range(ctx, prefixNode, false)
 	if err != nil {
@@ -57,15 +57,15 @@ func CountNodes(ctx context.Context, s store.Store) (int, error) {
 // prefixNodes is where all begins that the Store has about nodes.
 const prefixNodes = "node"
 
-// WatchNodes tells of every change of a node's record or spec, and once at the beginning; see store.Store.
+// WatchNodes watches all node records and specs; see store.Store.Watch.
 func WatchNodes(ctx context.Context, s store.Store) (<-chan []store.Event, error) {
 	return s.Watch(ctx, prefixNodes)
 }
 
-// PutNodeSpec writes a member's spec if the present one is the revision that spec.Rev names: otherwise ErrConflict, and the
-// caller looks again. ErrNotFound: no such member.
+// PutNodeSpec writes a member's spec. It returns ErrConflict unless the stored spec has revision spec.Rev, and
+// ErrNotFound if there is no such member.
 func PutNodeSpec(ctx context.Context, s store.Store, id NodeID, spec NodeSpec) error {
-	old, _, err := store.Get(ctx, s, nodeSpecKey(id), true) // if it is not that revision, nothing is written
+	old, _, err := store.Get(ctx, s, nodeSpecKey(id), true) // the transaction fails unless this is spec.Rev
 	if err != nil {
 		return fmt.Errorf("change node %s: %w", id, err)
 	}
@@ -85,7 +85,7 @@ func PutNodeSpec(ctx context.Context, s store.Store, id NodeID, spec NodeSpec) e
 		}
 
 		_, err = s.Txn(ctx, store.Txn{
-			// With the node's own record as a condition, no spec is left behind by a removal at the same time.
+			// The condition on the node record keeps a concurrent removal from leaving the spec behind.
 			If:   []store.Cond{{Key: node.Key, Rev: node.Rev}, {Key: nodeSpecKey(id), Rev: spec.Rev}},
 			Then: []store.Op{{Key: nodeSpecKey(id), Value: value}},
 		})

@@ -1,18 +1,18 @@
 package cluster
 
-// opLock is a mutex made of a channel. It is held while other hosts are asked, and a test's virtual time goes on only past
-// goroutines that wait for channels (testing/synctest).
+// opLock is a channel-based mutex. It is held across network calls, and testing/synctest does not advance time while a
+// goroutine waits for a sync.Mutex.
 type opLock chan struct{}
 
 func newOpLock() opLock { return make(opLock, 1) }
 
-// Lock waits until it is this caller's.
+// Lock acquires the lock.
 func (l opLock) Lock() { l <- struct{}{} }
 
-// Unlock gives it back.
+// Unlock releases the lock.
 func (l opLock) Unlock() { <-l }
 
-// TryLock takes it if nobody has it.
+// TryLock acquires the lock if it is free and reports whether it did.
 func (l opLock) TryLock() bool {
 	select {
 	case l <- struct{}{}:

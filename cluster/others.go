@@ -15,25 +15,19 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// A daemon's end is no host's death: its containers run on, and the kernel goes on sending their packets. So the names and
-// rows of a host whose daemon is away stay as long as the host itself says so, by refusing connections to its control port,
-// or by taking them for a daemon that hangs.
-// A host that falls silent may have gone down, and its containers with it: what it refuses after that says nothing of them.
-// And a daemon that starts begins with the other hosts' records as it last had them: until it has heard the others again it
-// would otherwise take the rows of their containers out of the kernel, and tell its own that their names do not exist.
 const (
-	// silenceGrace is how long a host without a daemon may be silent: it is asked for as long as that lasts, and packets get
-	// lost now and then. A machine takes longer to boot.
+	// silenceGrace is how long a host without a daemon may leave probes unanswered. It tolerates packet loss but is
+	// shorter than a reboot.
 	silenceGrace = 3 * time.Second
-	// startGrace is how long a daemon that listens again has to be met: it may have much to take up.
+	// startGrace is how long gossip has to find a member whose daemon listens again. Its startup may be slow.
 	startGrace = time.Minute
-	// meetGrace is how long after its start a daemon waits for members that listen: if they were its own they would have
-	// met by then.
+	// meetGrace is how long gossip has to find a listening member that it has not seen yet. After that, the listener is
+	// assumed not to belong to this cluster.
 	meetGrace = 5 * time.Second
-	// probeTimeout bounds the question whether a host is there; the answer comes from its kernel.
+	// probeTimeout bounds one probe. It can be short because the remote kernel answers.
 	probeTimeout = 500 * time.Millisecond
-	// savePause is how many times as long as writing the other hosts' records took it rests: a few take no time and are on
-	// disk in a moment, ten thousand never keep a processor busy.
+	// savePause is the pause after saving remote records, as a multiple of the time the save took. Small tables are
+	// saved promptly, and large ones do not keep a CPU busy.
 	savePause = 20
 )
 
@@ -68,8 +62,8 @@ func (f files) saveOthers(all []records.Update) error {
 	return nil
 }
 
-// resumeOthers takes the members for what they were when the last daemon wrote it down, and doubts all of them: those that
-// were alive still are, unless they do not answer; the others are dead until gossip hears of them.
+// resumeOthers loads the remote records that the previous daemon saved and starts probing all members. A member with
+// saved records counts as alive until a probe fails. The others count as dead until gossip reports them.
 func (c *Cluster) resumeOthers() {
 	all, err := c.files.loadOthers()
 	if err != nil {
@@ -83,7 +77,7 @@ func (c *Cluster) resumeOthers() {
 	}
 }
 
-// resume fills a fresh table with the members' records, and tells which of them had any. The others are suspended.
+// resume merges the members' saved snapshots and returns the members that had one. The others are suspended.
 func (p *publisher) resume(all []records.Update, members map[NodeID]Node) (had map[NodeID]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +87,7 @@ func (p *publisher) resume(all []records.Update, members map[NodeID]Node) (had m
 		if _, member := members[NodeID(u.Owner)]; !member {
 			continue
 		}
-		if _, err := p.table.Merge(u); err == nil { // a damaged one comes again
+		if _, err := p.table.Merge(u); err == nil { // a damaged snapshot is fetched again
 			had[NodeID(u.Owner)] = true
 		}
 	}
@@ -106,7 +100,7 @@ func (p *publisher) resume(all []records.Update, members map[NodeID]Node) (had m
 	return had
 }
 
-// keepOthers writes the other hosts' records down after they have changed, and once more at the end.
+// keepOthers saves the remote records after each change and once more when ctx ends.
 func (c *Cluster) keepOthers(ctx context.Context) {
 	for {
 		select {
@@ -133,8 +127,8 @@ func (c *Cluster) writeOthers() {
 	}
 }
 
-// doubtUnheard doubts those of some members that gossip has not heard: of one that it has never heard it does not say that it is
-// down.
+// doubtUnheard starts probing those of members that gossip does not consider alive. Gossip never reports a failure of a
+// member it has not seen.
 func (c *Cluster) doubtUnheard(members map[NodeID]Node) {
 	s := c.session()
 	for id := range members {
@@ -144,9 +138,10 @@ func (c *Cluster) doubtUnheard(members map[NodeID]Node) {
 	}
 }
 
-// doubt asks whether a member that gossip does not hear is gone, and has its records hidden if it is. One whose host lives
-// without a daemon is not, if it has any that are shown; one whose daemon answers has so long to be heard, listening; one that
-// is silent twice is gone.
+// doubt probes a member until gossip sees it or it is found to be gone, which suspends its records.
+//
+// A host that is up without a working daemon is kept if its records are shown. A host whose daemon answers is gone if
+// gossip has not found it after the duration listening. A host that misses two probes is gone.
 func (c *Cluster) doubt(ctx context.Context, id NodeID, shown bool, listening time.Duration) {
 	answered, silent, patience := time.Now(), 0, time.Duration(0)
 	for {
@@ -162,7 +157,7 @@ func (c *Cluster) doubt(ctx context.Context, id NodeID, shown bool, listening ti
 		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, transport.ErrHung):
 			answered, silent, gone = time.Now(), 0, !shown
 			listening, patience = startGrace, silenceGrace
-		case silent == 0: // on a busy host an answer may come late, once
+		case silent == 0: // a busy host may answer late once
 			silent++
 			continue
 		default:
@@ -190,8 +185,8 @@ func (c *Cluster) probe(ctx context.Context, id NodeID) error {
 	return transport.Knock(ctx, c.cfg.Wire, c.Self().Addr.Addr(), addr.String(), probeTimeout)
 }
 
-// CaughtUp returns when this host has, of every other member, the records that it has now, or knows that the member is
-// gone. The error is ctx's. A daemon that has just started does not know before that which names there are.
+// CaughtUp waits until every other member has sent its current records or is known to be gone. Before that, a daemon
+// that has just started cannot know which names exist.
 func (c *Cluster) CaughtUp(ctx context.Context) error {
 	for {
 		waits, news := c.pub.unsettled(c.known(), c.Self().ID)
@@ -206,14 +201,14 @@ func (c *Cluster) CaughtUp(ctx context.Context) error {
 	}
 }
 
-// shows tells whether a host's records are there and not hidden.
+// shows reports whether a host's records are present and not suspended.
 func (p *publisher) shows(id NodeID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.table.Alive(string(id)) && slices.Contains(p.table.Owners(), string(id))
 }
 
-// living are the other hosts' snapshots, less those of the dead.
+// living returns the snapshots of the other hosts that are not suspended.
 func (p *publisher) living() []records.Update {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -226,8 +221,7 @@ func (p *publisher) living() []records.Update {
 	return all
 }
 
-// unsettled are the members that neither have told their records since this daemon began nor are known to be gone; news is
-// closed when that may have changed.
+// unsettled returns the members that CaughtUp still waits for, and a channel that is closed when that may have changed.
 func (p *publisher) unsettled(nodes map[NodeID]Node, self NodeID) (ids []NodeID, news <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -246,12 +240,12 @@ func (p *publisher) settle(id NodeID) {
 	p.tell()
 }
 
-// tell wakes CaughtUp and keepOthers. Callers hold mu.
+// tell wakes CaughtUp and saveLoop. Callers hold mu.
 func (p *publisher) tell() {
 	close(p.news)
 	p.news = make(chan struct{})
 	select {
 	case p.changed <- struct{}{}:
-	default: // it looks soon
+	default: // already signaled
 	}
 }

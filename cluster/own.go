@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// OwnRecords are the records that this host has published and not withdrawn. They outlive the daemon: whoever publishes
-// compares them with what runs when it starts.
+// OwnRecords returns the records that this host has published and not withdrawn. They survive a restart, so a starting
+// daemon must compare them with what is running.
 func (c *Cluster) OwnRecords() []Record {
 	u, _ := c.pub.full(string(c.Self().ID))
 	return u.Put
 }
 
-// SetMTU tells the other hosts how large a packet this one's data path carries, in bytes, outer headers included: no
-// overlay's is larger than the smallest of them. It returns at once.
+// SetMTU announces the MTU of this host's data path in bytes, including outer headers. The smallest MTU of all hosts
+// limits every overlay. SetMTU does not wait for the store.
 func (c *Cluster) SetMTU(mtu int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -30,15 +30,15 @@ func (c *Cluster) SetMTU(mtu int) {
 	c.events.add(event{members: true})
 }
 
-// SetRoutes tells the other hosts which prefixes this one routes elsewhere. It returns at once; the node record follows
-// as soon as somebody decides. The same routes again cost nothing.
+// SetRoutes announces the prefixes that this host routes elsewhere. The node record is updated in the background, and
+// only if the routes have changed.
 func (c *Cluster) SetRoutes(routes []netip.Prefix) {
 	routes = slices.Clone(routes)
 	slices.SortFunc(routes, netip.Prefix.Compare)
 	routes = slices.Compact(routes)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// The first time of a daemon's life it is told whatever cluster.json says: the earlier one may have died on the way.
+	// The first call always writes, because the previous daemon may have died before its update was committed.
 	if c.closed || c.toldRoutes && slices.Equal(routes, c.st.Self.Routes) {
 		return
 	}

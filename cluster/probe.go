@@ -9,10 +9,10 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// ProbeToken tells one member's probes from another's.
+// ProbeToken distinguishes the probes of different members.
 type ProbeToken = transport.ProbeToken
 
-// Reach opens a connection to a member as a first one would be, and closes it.
+// Reach opens and closes a new connection to a member, including the handshake.
 func (c *Cluster) Reach(ctx context.Context, node NodeID) error {
 	s := c.session()
 	if s == nil {
@@ -25,7 +25,7 @@ func (c *Cluster) Reach(ctx context.Context, node NodeID) error {
 	return conn.Close()
 }
 
-// SendProbe sends one packet to the port by which a member gossips.
+// SendProbe sends one packet to a member's gossip port.
 func (c *Cluster) SendProbe(node NodeID, token ProbeToken) error {
 	s := c.session()
 	if s == nil {
@@ -34,7 +34,7 @@ func (c *Cluster) SendProbe(node NodeID, token ProbeToken) error {
 	return s.tr.SendProbe(string(node), token)
 }
 
-// HearProbes calls heard for each such packet that comes here, until stop is called. heard must not block.
+// HearProbes calls heard for each probe with this token until stop is called. heard must not block.
 func (c *Cluster) HearProbes(token ProbeToken, heard func()) (stop func()) {
 	s := c.session()
 	if s == nil {

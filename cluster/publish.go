@@ -11,20 +11,20 @@ import (
 	"github.com/minictl/minictl/cluster/rpc"
 )
 
-// applyTimeout bounds the daemon's work on one change of another host's records. It goes on when the sender has given
-// up waiting, since its records have been taken.
+// applyTimeout bounds applying one remote change. The work outlives the sender's request, because the records are
+// already merged.
 const applyTimeout = 10 * time.Second
 
-// publisher guards the table of records.
+// publisher is a records.Table that is safe for concurrent use, with the replication status of each member.
 type publisher struct {
 	mu      sync.Mutex
 	table   *records.Table
 	owners  map[string]*sync.Mutex // held while one owner's change is merged and applied
-	late    map[NodeID]bool        // members that have not taken what they were sent: nobody waits for them until they have
-	settled map[NodeID]bool        // members that have told their records since this daemon began, or are gone
+	late    map[NodeID]bool        // members that missed an update; Publish does not wait for them
+	settled map[NodeID]bool        // members that have sent their records since startup, or are gone
 
-	news    chan struct{} // closed at the next change of settled and of other hosts' records
-	changed chan struct{} // keepOthers looks now
+	news    chan struct{} // closed at the next change of synced or of remote records
+	changed chan struct{} // wakes saveLoop
 }
 
 func (p *publisher) init() {
@@ -48,8 +48,8 @@ func (p *publisher) setLate(id NodeID, late bool) {
 	}
 }
 
-// owner locks one owner's changes against each other: an acknowledgement of a version must mean that every version up
-// to it has been applied, not only merged by a call that is still at it.
+// owner serializes one owner's updates. Acknowledging a version must mean that all earlier ones have been applied, not
+// just merged by a call that is still running.
 func (p *publisher) owner(id string) (unlock func()) {
 	p.mu.Lock()
 	m := p.owners[id]
@@ -99,10 +99,10 @@ func (p *publisher) full(owner string) (records.Update, bool) {
 	return p.table.Full(owner)
 }
 
-// Publish changes this host's own records. It returns when every member that is alive has taken the change over and its
-// daemon has acted upon it, or when ctx ends: missing names those that had not by then; they get the records as soon as
-// they answer, and are not waited for until then. Records that are so already are told nobody again; missing are those that
-// still have not taken what they were sent.
+// Publish changes this host's records and waits until every live member has applied the change or ctx ends.
+//
+// missing names the members that have not acknowledged it. They are updated in the background, and later calls do not
+// wait for them until they have caught up. A call that changes nothing sends nothing, but still reports those members.
 func (c *Cluster) Publish(ctx context.Context, put []Record, del []string) (missing []string, err error) {
 	self := string(c.Self().ID)
 	c.pub.mu.Lock()
@@ -144,7 +144,7 @@ func (c *Cluster) Publish(ctx context.Context, put []Record, del []string) (miss
 	return missing, err
 }
 
-// behind names the live members that have not taken what they were sent, and has them brought up to date soon.
+// behind returns the names of the live members that missed an update, and schedules their catch-up.
 func (c *Cluster) behind() (names []string) {
 	for _, n := range c.live() {
 		if c.pub.isLate(n.ID) {
@@ -156,9 +156,9 @@ func (c *Cluster) behind() (names []string) {
 	return names
 }
 
-// push sends a member one update of the own records, and the whole if it has not what the update builds upon.
+// push sends a member an update, followed by the full snapshot if the member lacks the update's base.
 func (c *Cluster) push(ctx context.Context, client *rpc.Client, id NodeID, u records.Update) error {
-	for range 3 { // the difference, the whole, the whole under a new incarnation
+	for range 3 { // the delta, the snapshot, the snapshot under a new incarnation
 		reply, err := rpc.Call[records.Update, recordsReply](ctx, client, string(id), callRecords, u, true)
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ func (c *Cluster) push(ctx context.Context, client *rpc.Client, id NodeID, u rec
 
 		switch {
 		case c.pub.outdo(reply.Have):
-			for _, n := range c.live() { // everybody holds that version of the past
+			for _, n := range c.live() { // the other members hold that stale version too
 				if n.ID != id {
 					c.events.add(event{behind: n.ID})
 				}
@@ -187,7 +187,7 @@ func (c *Cluster) pushFull(ctx context.Context, client *rpc.Client, id NodeID) e
 	return c.push(ctx, client, id, u)
 }
 
-// merge takes over another host's update and has the daemon act upon it before it returns.
+// merge merges another host's update and waits for the daemon to apply it.
 func (c *Cluster) merge(ctx context.Context, u records.Update) (records.Outcome, error) {
 	defer c.pub.owner(u.Owner)()
 	c.pub.mu.Lock()
@@ -202,8 +202,8 @@ func (c *Cluster) merge(ctx context.Context, u records.Update) (records.Outcome,
 	return out, c.applied(ctx, out.Networks)
 }
 
-// Records lists the endpoints of a network on all hosts, this one included, by address. Those of a host that is no member
-// are not among them: another member may have passed them on before it heard that the host was removed.
+// Records returns a network's endpoints on all hosts, sorted by address. It omits records of non-members, which a
+// member may have relayed before it learned of the removal.
 func (c *Cluster) Records(network string) []Owned {
 	c.pub.mu.Lock()
 	list := c.pub.table.Network(network)

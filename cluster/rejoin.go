@@ -21,25 +21,25 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// metFor is how long a meeting with a member of another epoch counts: it is tried every few seconds.
+// metFor is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
 const metFor = 15 * time.Second
 
-// meeting is a member that was met and whose epoch is not this host's.
+// meeting is a contact with a member in another epoch.
 type meeting struct {
 	node  NodeID
 	fence transport.Fence
-	addr  netip.AddrPort // where it says it listens; invalid: it did not say
+	addr  netip.AddrPort // its advertised address; invalid if it sent none
 	at    time.Time
 }
 
-// Estranged is a member that is there and takes no part in what this host takes part in.
+// Estranged is a member that is reachable but in another epoch.
 type Estranged struct {
 	ID    NodeID
 	Epoch string
 	How   transport.Relation // Behind, Ahead or Split
 }
 
-// Estranged lists those that were met lately, by node ID.
+// Estranged returns the members recently seen in another epoch, sorted by ID.
 func (c *Cluster) Estranged() []Estranged {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *Cluster) Estranged() []Estranged {
 	var out []Estranged
 	for _, m := range c.met {
 		if c.sess != nil && c.sess.gossip.Alive(string(m.node)) {
-			continue // it takes part since
+			continue // it has rejoined since
 		}
 		if r := own.Compare(m.fence); r != transport.Same && time.Since(m.at) < metFor {
 			out = append(out, Estranged{m.node, m.fence.Epoch, r})
@@ -57,7 +57,7 @@ func (c *Cluster) Estranged() []Estranged {
 	return out
 }
 
-// meet is told of a member with another fence.
+// meet records a sighting, and rejoins if the other member's epoch supersedes this host's.
 func (c *Cluster) meet(ctx context.Context, m meeting) {
 	c.mu.Lock()
 	own, old := c.st.fence(), c.met[m.node]
@@ -84,10 +84,11 @@ func (c *Cluster) meet(ctx context.Context, m meeting) {
 	}
 }
 
-// followTakeover joins again what has gone on without this host. Somebody decided that; this host only follows.
+// followTakeover rejoins the cluster through a member in a later epoch. It needs no confirmation, because an operator
+// ordered that takeover.
 func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 	if !c.op.TryLock() {
-		return // it is met again
+		return // the next sighting retries
 	}
 	var r rejoined
 	var err error
@@ -102,9 +103,10 @@ func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 	c.settleAgain(ctx, r)
 }
 
-// Rejoin gives up what this side of a cluster that was taken over twice has decided, and joins the other side. via names
-// a member of it, by name or ID; it may be empty if there is only one other side. After an error this host is on either side,
-// and if that is the other one it goes on by itself.
+// Rejoin resolves a split in which both partitions were taken over: this host abandons its store and joins the other
+// partition. via is the name or ID of a member there, and may be empty if there is only one other partition.
+//
+// After an error this host may be in either partition. If it has switched, it finishes in the background.
 func (c *Cluster) Rejoin(ctx context.Context, via string) error {
 	r, err := c.giveUp(ctx, via)
 	if err != nil {
@@ -136,23 +138,23 @@ func (c *Cluster) giveUp(ctx context.Context, via string) (rejoined, error) {
 	return r, nil
 }
 
-// rejoined is a host that has joined, or joined again, and waits for what it must know.
+// rejoined is a join or rejoin that was admitted but has not caught up yet.
 type rejoined struct {
-	session *session // nil: it cannot listen yet
+	session *session // nil if this host cannot listen yet
 	backend backend
 	admitReply
 }
 
-// settleAgain waits until a host that has joined again knows all it must. Meanwhile it may have to follow others: whom it has
-// joined may be given up in turn.
+// settleAgain waits until this host has caught up after a rejoin. It runs without op, because the new partition may be
+// abandoned in turn and force another rejoin.
 func (c *Cluster) settleAgain(ctx context.Context, r rejoined) {
 	if r.session == nil {
-		return // listenLater goes on
+		return // listenLater retries
 	}
 	ctx, cancel := c.settling(ctx, settleTimeout)
 	defer cancel()
 	if err := c.settle(ctx, r); err != nil {
-		c.log.Warn("joined again, and not all is known here yet", "err", err) // ensureMember goes on
+		c.log.Warn("joined again, and not all is known here yet", "err", err) // ensureMember retries
 	}
 }
 
@@ -180,14 +182,14 @@ func (c *Cluster) otherSide(via string) (NodeID, error) {
 	return to[0].ID, nil
 }
 
-// rejoinRequest is what a host from before a takeover says, over a protocol that carries nothing else.
+// rejoinRequest is sent by a host from another epoch, over transport.Rejoin.
 type rejoinRequest struct {
 	Fence   transport.Fence `json:"fence"`
-	Discard bool            `json:"discard,omitempty"` // the operator has said so: this side's own takeover is given up
+	Discard bool            `json:"discard,omitempty"` // an operator chose to abandon the sender's own takeover
 }
 
-// rejoin replaces this host's replica by the one of the members that went on without it. Its identity, its endpoint
-// records and whatever runs stay. What it had decided alone is kept until the daemon has looked at it (Before).
+// rejoin replaces this host's replica with that of via's partition. Its identity, endpoint records and containers are
+// unaffected. The old replica's content is stashed until the daemon has merged it; see Before.
 func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoined, error) {
 	ctx, cancel := c.settling(ctx, settleTimeout)
 	defer cancel()
@@ -197,7 +199,7 @@ func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoine
 		return rejoined{}, err
 	}
 
-	if err := c.keepBefore(ctx); err != nil { // what can be seen to fail is to fail before anything is closed
+	if err := c.keepBefore(ctx); err != nil { // if the stash cannot be written, fail before closing anything
 		return rejoined{}, err
 	}
 
@@ -214,25 +216,26 @@ func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoine
 	return rejoined{c.session(), c.decider(), r}, nil
 }
 
-// changeSides puts an empty replica of the side that went on in the place of this host's. After an error the store is closed,
-// and cluster.json names the side that this host is on.
+// changeSides replaces the replica with an empty one in the new epoch. After an error the store is closed, and
+// cluster.json names the epoch that this host is in.
 func (c *Cluster) changeSides(ctx context.Context, r admitReply) error {
 	if err := c.closeBackend(); err != nil {
 		c.log.Warn("close the cluster's store", "err", err)
 	}
-	// All that was ever acknowledged: nothing comes any more.
+	// Stash again: only the closed replica is sure to hold every acknowledged write.
 	err := c.step("rejoin-keep", func() error { return c.keepBefore(ctx) })
 	if err == nil {
 		err = c.step("rejoin-adopt", func() error { return c.adoptEpoch(r) })
-		c.suspendOthers(ctx) // there are some that this host did not know
+		c.suspendOthers(ctx) // the new node table may have more members
 	}
-	if err != nil { // this host stays what it is, and has its networks
+	if err != nil { // this host stays in its epoch and keeps its replica
 		return errors.Join(err, c.saveBefore(nil))
 	}
 	return c.step("rejoin-replica", c.openStore)
 }
 
-// keepBefore writes down what this side has, but addresses: those are the hosts' that have them.
+// keepBefore stashes the networks, nodes and services of the current epoch. Addresses are left out, because each host
+// reclaims its own.
 func (c *Cluster) keepBefore(ctx context.Context) error {
 	var all []store.Pair
 	for _, prefix := range []string{prefixNetwork, prefixNodes, prefixService} {
@@ -245,7 +248,7 @@ func (c *Cluster) keepBefore(ctx context.Context) error {
 	return c.saveBefore(all)
 }
 
-// openStore opens the store that cluster.json names, after what that says is to be done first.
+// openStore finishes any pending epoch change and opens the store that cluster.json names.
 func (c *Cluster) openStore() error {
 	if err := c.saveState(); err != nil {
 		return err
@@ -256,7 +259,7 @@ func (c *Cluster) openStore() error {
 	return c.reopenBackend(c.ctx, !c.Clustered())
 }
 
-// reopen opens a store in the place of the closed one, now, or as soon as it can be.
+// reopen replaces the closed store. On error it keeps retrying in the background.
 func (c *Cluster) reopen() error {
 	closed := c.decider()
 	err := c.openStore()
@@ -266,8 +269,8 @@ func (c *Cluster) reopen() error {
 	return err
 }
 
-// comeBack makes this host take part again after its store was closed and no other could be opened, for want of room on
-// the disk, say: open is tried until it succeeds, or another operation has opened one.
+// comeBack retries open until it succeeds or another operation has replaced the closed backend. This recovers from
+// conditions such as a full disk.
 func (c *Cluster) comeBack(closed backend, open func() error) {
 	c.wg.Go(func() {
 		everySecond(c.ctx, func() (done bool) {
@@ -320,15 +323,14 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 	return r, nil
 }
 
-// metAt is where a member of another epoch said it listens: what this host's table says of it is from before.
+// metAt returns the address that a member in another epoch advertised. The node table may be outdated.
 func (c *Cluster) metAt(id NodeID) netip.AddrPort {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.met[id].addr
 }
 
-// adoptEpoch makes this host one of those that went on. From here a crash leaves a host without a replica that asks for
-// one.
+// adoptEpoch persists the new epoch. After a crash from here on, the host drops its replica and requests a new one.
 func (c *Cluster) adoptEpoch(r admitReply) error {
 	if err := c.ring.Add(r.Sealing...); err != nil {
 		return err
@@ -357,11 +359,11 @@ func (c *Cluster) dropReplica() error {
 	if err := os.RemoveAll(c.files.raft()); err != nil {
 		return err
 	}
-	// A failure is no harm: it is dropped again, the next time: nothing has been received yet
+	// If this fails, the replica is dropped again next time. That is harmless, because it is still empty.
 	return c.changeState(func(st *state) { st.Rejoining = false })
 }
 
-// serveRejoin lets a member from before a takeover in again. Any member can, as long as somebody decides.
+// serveRejoin readmits a member from another epoch. Any member can, as long as there is a leader.
 func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply, error) {
 	peer := NodeID(rpc.Peer(ctx))
 	if err := c.accepted(peer); err != nil {
@@ -392,7 +394,8 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 	return c.welcome(ctx)
 }
 
-// absorb notes that a host is back, and that its epochs are past: those who are still in one of them follow.
+// absorb records that peer has rejoined and marks its epochs as past, so that hosts still in them rejoin too. It
+// returns all past epochs.
 func (c *Cluster) absorb(ctx context.Context, peer NodeID, theirs transport.Fence) error {
 	var past []string
 	err := c.changeTakeover(ctx, c.Epoch(), func(t *Takeover, txn *store.Txn) (bool, error) {
@@ -416,7 +419,7 @@ func (c *Cluster) absorb(ctx context.Context, peer NodeID, theirs transport.Fenc
 	return err
 }
 
-// carried encodes what replaces a key's value, with what a newer daemon has put there.
+// carried encodes v as the new value of key, preserving fields that a newer release has stored there.
 func (c *Cluster) carried(ctx context.Context, key string, v any) (json.RawMessage, error) {
 	p, _, err := store.Get(ctx, c.store, key, false)
 	if err != nil {
@@ -439,16 +442,15 @@ func (c *Cluster) readFresh(ctx context.Context, key string, v any) (store.Cond,
 
 func (f files) before() string { return f.dir + "/before.json" }
 
-// BeforePair is a network, a node or a service that this host knew on a side that it has given up.
+// BeforePair is a network, node or service from a partition that this host has abandoned.
 type BeforePair struct {
 	store.Pair
 
-	Epoch string `json:"epoch,omitempty"` // that side's
-	asked string // the epoch in which Before gave it
+	Epoch string `json:"epoch,omitempty"` // the abandoned epoch
+	asked string // the epoch in which Unmerged returned it
 }
 
-// saveBefore keeps what this side has, in the place of what it had a moment ago. What was kept of other sides stays, but for
-// what this one has too.
+// saveBefore replaces the leftovers of epoch with pairs. Those of other epochs stay, unless pairs has the same key.
 func (c *Cluster) saveBefore(pairs []store.Pair) error {
 	epoch := c.Epoch()
 	return c.changeBefore(func(old []BeforePair) []BeforePair {
@@ -462,7 +464,7 @@ func (c *Cluster) saveBefore(pairs []store.Pair) error {
 	})
 }
 
-// changeBefore replaces the list by what is made of it.
+// changeBefore atomically replaces the leftovers with the result of change.
 func (c *Cluster) changeBefore(change func([]BeforePair) []BeforePair) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -480,6 +482,7 @@ func (c *Cluster) changeBefore(change func([]BeforePair) []BeforePair) error {
 	return identity.WriteFile(c.files.before(), b)
 }
 
+// loadBefore returns all leftovers.
 func (f files) loadBefore() ([]BeforePair, error) {
 	b, err := os.ReadFile(f.before())
 	if errors.Is(err, os.ErrNotExist) {
@@ -495,17 +498,19 @@ func (f files) loadBefore() ([]BeforePair, error) {
 	return out, nil
 }
 
-// Before gives the networks that this host knew before it joined again after a takeover and that the other side never
-// has: the daemon decides what becomes of them, and says ForgetBefore.
+// Before returns the networks from abandoned partitions that the current partition has never seen. The daemon merges or
+// drops them, and then calls ForgetBefore.
 func (c *Cluster) Before(ctx context.Context) ([]BeforePair, error) {
 	return c.unknown(ctx, prefixNetwork)
 }
 
-// ServicesBefore does the same with services, those included that this host's side has changed since.
+// ServicesBefore is like Before for services. It includes services that the abandoned partition changed.
 func (c *Cluster) ServicesBefore(ctx context.Context) ([]BeforePair, error) {
 	return c.unknown(ctx, prefixService)
 }
 
+// unknown returns the leftovers below prefix that the current partition has never seen, and drops the others below
+// prefix from the stash.
 func (c *Cluster) unknown(ctx context.Context, prefix string) ([]BeforePair, error) {
 	list, err := c.before(func(p BeforePair) bool { return strings.HasPrefix(p.Key, prefix) })
 	epoch := c.Epoch()
@@ -520,7 +525,7 @@ func (c *Cluster) unknown(ctx context.Context, prefix string) ([]BeforePair, err
 		return nil, err
 	}
 
-	if err := b.WaitApplied(ctx, uint64(last.Rev)); err != nil { // what is forgotten is to be in this host's replica
+	if err := b.WaitApplied(ctx, uint64(last.Rev)); err != nil { // drop leftovers only once the local replica has caught up
 		return nil, err
 	}
 
@@ -532,19 +537,19 @@ func (c *Cluster) unknown(ctx context.Context, prefix string) ([]BeforePair, err
 	return list, c.forgetBefore(known)
 }
 
-// before gives some of what this host knew on the sides that it has given up. What it has of the present one is there for
-// the moment in which that is given up.
+// before returns the matching leftovers of abandoned epochs. The stash also holds the current epoch's while a rejoin is
+// being prepared.
 func (c *Cluster) before(some func(BeforePair) bool) ([]BeforePair, error) {
 	list, err := c.files.loadBefore()
 	now := c.Epoch()
 	return slices.DeleteFunc(list, func(p BeforePair) bool { return p.Epoch == now || !some(p) }), err
 }
 
-// isNode tells what is a node's: its record, its name, what people wish of it.
+// isNode reports whether p is a node's record, name or spec.
 func (p BeforePair) isNode() bool { return strings.HasPrefix(p.Key, prefixNodes) }
 
-// ForgetBefore ends what Before gave them for, here and for those who come with the same ones later: somebody may have
-// removed them by then. Others may have come since.
+// ForgetBefore marks leftovers returned by Unmerged as handled. The mark is cluster-wide, so a host that rejoins later
+// cannot resurrect an object that was deleted in the meantime.
 func (c *Cluster) ForgetBefore(ctx context.Context, seen []BeforePair) error {
 	list, err := c.before(func(p BeforePair) bool { return slices.ContainsFunc(seen, p.is) })
 	if err != nil || len(list) == 0 {

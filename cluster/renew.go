@@ -13,10 +13,10 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// renewCheck is how often the certificate's end is looked at.
+// renewCheck is the interval between checks of the certificate's expiry.
 const renewCheck = 12 * time.Hour
 
-// renewAgain is when it is looked at again after something else was under way: Close waits for the one that looks.
+// renewAgain is the retry interval while another operation holds op.
 const renewAgain = time.Minute
 
 // renewed gives cred, or, if it ends soon or has ended or is of another authority than that which signs now, credentials
@@ -100,11 +100,12 @@ func (c *Cluster) renewRunning(now time.Time) error {
 	return err
 }
 
-// renewVia is for a host that finds no authority in common with a member: its certificate has ended while the machine
-// slept, or the authority was replaced while it was away. The member knows it by its key, and it knows the member so.
+// renewVia handles a handshake that failed for lack of trust: the certificate expired while the machine was suspended,
+// or the CA was rotated while it was down. It renews from the local replica and then through member via, if that is not
+// empty.
 func (c *Cluster) renewVia(ctx context.Context, via NodeID) {
 	if !c.op.TryLock() {
-		return // it is tried again with the next connection
+		return // the next failed handshake retries
 	}
 	defer c.op.Unlock()
 
@@ -157,7 +158,7 @@ func (c *Cluster) askRenewal(ctx context.Context, s *session, via NodeID) error 
 	return nil
 }
 
-// credentialsOf checks another member's answer.
+// credentialsOf checks the reply and returns the credentials in it. own is the generation that this host has.
 func (c *Cluster) credentialsOf(r renewReply, own uint64) (*identity.Credentials, error) {
 	if r.Roots.Generation <= own || len(r.Keys) == 0 {
 		return nil, fmt.Errorf("the member's answer is incomplete: %w", errdefs.ErrInvalidArgument)

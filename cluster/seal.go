@@ -17,7 +17,7 @@ import (
 // was removed, who knew it: the next secret gets another.
 const keySealing = "sealing-key"
 
-// Seal encrypts what the Store is to keep and not to show. Any member opens it.
+// Seal encrypts a secret for storage in the store. Any member can decrypt it with Open.
 func (c *Cluster) Seal(plain []byte) ([]byte, error) {
 	ctx, cancel := c.settling(c.ctx, settleTimeout)
 	defer cancel()
@@ -28,7 +28,7 @@ func (c *Cluster) Seal(plain []byte) ([]byte, error) {
 	return key.Seal(plain)
 }
 
-// Open gives what was sealed. A host that came while those who have the key were away asks them now.
+// Open decrypts the result of Seal. If this host lacks the key, it asks the live members.
 func (c *Cluster) Open(sealed []byte) ([]byte, error) {
 	id, err := keyring.KeyOf(sealed)
 	if err != nil {
@@ -45,8 +45,8 @@ func (c *Cluster) Open(sealed []byte) ([]byte, error) {
 	return key.Open(sealed)
 }
 
-// sealingKey is the one in use. Where there is none yet, or none to be had, it makes one: the others are given it before the
-// Store names it, so that no secret depends upon this host alone.
+// sealingKey returns the key in use, creating one if there is none or no live member has it. A new key is distributed
+// before the store names it, so that no secret depends on this host alone.
 func (c *Cluster) sealingKey(ctx context.Context, fresh bool) (keyring.Key, error) {
 	for ; ; fresh = true {
 		cond, id, err := c.sealingID(ctx, fresh)
@@ -84,7 +84,7 @@ func (c *Cluster) sealingKey(ctx context.Context, fresh bool) (keyring.Key, erro
 	}
 }
 
-// sealingID reads which key is in use; empty: none.
+// sealingID returns the ID of the key in use, or "" if there is none.
 func (c *Cluster) sealingID(ctx context.Context, fresh bool) (cond store.Cond, id string, err error) {
 	p, ok, err := store.Get(ctx, c.store, keySealing, fresh)
 	if err == nil && ok {
@@ -96,21 +96,22 @@ func (c *Cluster) sealingID(ctx context.Context, fresh bool) (cond store.Cond, i
 	return store.Cond{Key: keySealing, Rev: p.Rev}, id, nil
 }
 
-// sealingKeys are what two members tell each other: all that they have.
+// sealingKeys is the request and the reply of an exchange: all keys that the sender has.
 type sealingKeys struct {
 	Keys []keyring.Key `json:"keys"`
 }
 
 func (c *Cluster) serveSealing(ctx context.Context, r sealingKeys) (sealingKeys, error) {
 	peer := rpc.Peer(ctx)
-	if _, member := c.known()[NodeID(peer)]; !member { // its connections live a moment longer than its membership
+	if _, member := c.known()[NodeID(peer)]; !member { // a removed node's connections stay open briefly
 		return sealingKeys{}, fmt.Errorf("node %s is no member: %w", peer, errdefs.ErrPermissionDenied)
 	}
 	err := c.ring.Add(r.Keys...)
 	return sealingKeys{c.ring.Keys()}, err
 }
 
-// exchangeKeys gives all live members this host's keys and takes theirs. An older minictl has none.
+// exchangeKeys sends this host's keys to all live members and adds theirs. Failures are only logged, because older
+// releases lack the call.
 func (c *Cluster) exchangeKeys(ctx context.Context) {
 	s := c.session()
 	if s == nil {
@@ -135,7 +136,7 @@ func (c *Cluster) exchangeKeys(ctx context.Context) {
 	wg.Wait()
 }
 
-// watchSealing sees to it that this host has the key in use before it needs it: whoever made it may be gone by then.
+// watchSealing fetches each new sealing key right away, because its creator may be gone by the time it is needed.
 func (c *Cluster) watchSealing(ctx context.Context, batches <-chan []store.Event) {
 	have := func() bool {
 		_, id, err := c.sealingID(ctx, false)

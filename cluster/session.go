@@ -19,23 +19,23 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// authorizeWait is how long a node that this host does not know yet is given to turn up in its replica: another member
-// may have admitted it a moment ago.
+// authorizeWait is how long an unknown node has to appear in the local replica. Another member may have just admitted
+// it.
 const authorizeWait = time.Second
 
-// session is what runs while this host listens: the port, and who is served on it.
+// session is the open control port and everything served on it.
 type session struct {
 	tr     *transport.Transport
 	calls  *rpc.Server
 	joins  *rpc.Server
-	again  *rpc.Server // of hosts from before a takeover
-	renew  *rpc.Server // of hosts whose certificate is good no more
+	again  *rpc.Server // for hosts from an earlier epoch
+	renew  *rpc.Server // for hosts whose certificate is no longer valid
 	client *rpc.Client
 	gossip *gossip.Gossip
 	wg     sync.WaitGroup
 }
 
-// startSession opens the port and begins to gossip. Callers hold op, or are Open.
+// startSession opens the port and starts gossip. Callers other than Open hold op.
 func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	c.mu.Lock()
 	self, fence, keys := c.st.Self, c.st.fence(), c.st.Keys
@@ -83,8 +83,8 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	return nil
 }
 
-// setSession makes a session the present one. Members may have been faster: what gossip has said of them until now was said by
-// none that anybody knew, and is not said again.
+// setSession makes s the current session. Gossip events that arrived earlier were ignored and will not be repeated, so
+// it replays them.
 func (c *Cluster) setSession(s *session) {
 	c.mu.Lock()
 	c.sess = s
@@ -96,7 +96,7 @@ func (c *Cluster) setSession(s *session) {
 	}
 }
 
-// stopSession closes the port and waits for all that was served on it.
+// stopSession closes the port and waits for its servers.
 func (c *Cluster) stopSession() {
 	c.mu.Lock()
 	s := c.sess
@@ -120,7 +120,7 @@ func (c *Cluster) closeSession(s *session) {
 	}
 }
 
-// acceptRaft hands the connections of raft to whichever backend is open.
+// acceptRaft passes incoming raft connections to the current backend.
 func (c *Cluster) acceptRaft(l net.Listener) {
 	for {
 		conn, err := l.Accept()
@@ -142,7 +142,7 @@ func (c *Cluster) dialRaft(ctx context.Context, id string) (net.Conn, error) {
 	return s.tr.Dial(ctx, id, transport.Raft)
 }
 
-// peers tells the transport who is a member.
+// peers implements transport.Peers with the node table.
 type peers struct{ c *Cluster }
 
 // Authorize implements transport.Peers.
@@ -160,7 +160,7 @@ func (p peers) Authorize(ctx context.Context, id string, addr netip.AddrPort) er
 	return nil
 }
 
-// awaitNode waits a little for a node that is not known yet.
+// awaitNode waits up to authorizeWait for a node to appear in the node table.
 func (p peers) awaitNode(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, authorizeWait)
 	defer cancel()
@@ -185,9 +185,11 @@ func (p peers) awaitNode(ctx context.Context, id string) error {
 	}
 }
 
-// askMembers asks the members that this host knows whether there is another. While this host slept, others may have come of
-// whom one leads now: what it does not let in can tell it nothing. With a leader the own replica knows best. Gossip need not
-// hear whom it asks: its key may have changed since.
+// askMembers asks the known members whether id is a member. The current leader may have joined while this host was
+// down, and cannot update the local replica until it is authorized. With a known leader the replica is authoritative
+// and nobody is asked.
+//
+// Members are asked even if gossip considers them down, because the gossip key may have been rotated.
 func (c *Cluster) askMembers(ctx context.Context, id NodeID) {
 	s, self := c.session(), c.Self().ID
 	if _, led := c.Leader(); led || s == nil || c.ExternalStore() != "" {
@@ -222,8 +224,8 @@ func (c *Cluster) askMembers(ctx context.Context, id NodeID) {
 	asked.Wait()
 }
 
-// Address implements transport.Peers. A member that has moved is heard by gossip before its record can change: the leader
-// must find it for that.
+// Address implements transport.Peers. It prefers gossip's address: a member that has moved cannot update its node
+// record until the leader reaches it.
 func (p peers) Address(id string) (netip.AddrPort, bool) {
 	if s := p.c.session(); s != nil {
 		if addr, ok := s.gossip.Address(id); ok {
@@ -236,7 +238,7 @@ func (p peers) Address(id string) (netip.AddrPort, bool) {
 	return n.Addr, ok && n.Addr.IsValid()
 }
 
-// network gives gossip its part of the transport.
+// network implements gossip.Network with the transport.
 type network struct{ tr *transport.Transport }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
@@ -245,7 +247,7 @@ func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
 func (n network) Streams() net.Listener   { return n.tr.Listener(transport.Gossip) }
 func (n network) Packets() net.PacketConn { return n.tr.Packets() }
 
-// layer is what gossip tells and asks.
+// layer implements gossip.Layer.
 type layer struct{ c *Cluster }
 
 // MemberUp implements gossip.Layer.
@@ -254,7 +256,7 @@ func (l layer) MemberUp(id string) { l.c.events.add(event{up: NodeID(id)}) }
 // MemberDown implements gossip.Layer.
 func (l layer) MemberDown(id string) { l.c.events.add(event{down: NodeID(id)}) }
 
-// versions is what two members tell each other of the record snapshots they have.
+// versions is the digest of record snapshots that members exchange by gossip.
 type versions struct {
 	From     NodeID                     `json:"from"`
 	Versions map[string]records.Version `json:"versions"`

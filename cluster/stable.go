@@ -13,16 +13,13 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// stable is a Store whose backend may be replaced: Join and Leave put this host into another store, and whoever holds
-// the Store or watches it must not have to know. To a watcher the replacement looks like any other change: what the new
-// store does not have is deleted, what it has is put.
+// stable is a store.Store whose backend can be replaced.
 type stable struct {
 	mu       sync.Mutex
 	now      store.Store
-	replaced chan struct{} // closed when now is no longer the one
+	replaced chan struct{} // closed when backend is replaced
 	closed   bool
 
-	// told is called with the revision of each transaction before its caller hears of it; nil: nothing is.
 	told func(ctx context.Context, rev store.Revision)
 }
 
@@ -36,7 +33,7 @@ func (s *stable) current() (store.Store, <-chan struct{}, bool) {
 	return s.now, s.replaced, !s.closed
 }
 
-// replace puts another backend in place.
+// replace switches to the next backend. Watchers follow once the previous one is closed.
 func (s *stable) replace(next store.Store) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +42,7 @@ func (s *stable) replace(next store.Store) {
 	s.replaced = make(chan struct{})
 }
 
-// close ends the watches.
+// close declares that no backend follows, so watches end with the current one. It does not close the backend.
 func (s *stable) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,11 +69,11 @@ func (s *stable) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	return rev, s.between(err)
 }
 
-// between makes of a backend's end, which another one follows, what it is to whoever asks: nobody decides now, as between
-// two leaders. Whether a transaction has happened in the old one is as unknown as it is then.
+// between maps "closed" to "unavailable" while the backend is being replaced. As during an election, the caller cannot
+// know whether its transaction was committed.
 func (s *stable) between(err error) error {
 	if _, _, open := s.current(); open && errors.Is(err, store.ErrClosed) {
-		return fmt.Errorf("%s, and another follows: try again: %w", err.Error(), errdefs.ErrUnavailable) // no precondition has failed
+		return fmt.Errorf("%s, and another follows: try again: %w", err.Error(), errdefs.ErrUnavailable) // not wrapped: it must not match ErrFailedPrecondition
 	}
 	return err
 }
@@ -89,7 +86,7 @@ func (s *stable) Watch(ctx context.Context, prefix string) (<-chan []store.Event
 	}
 
 	in, err := now.Watch(ctx, prefix)
-	if errors.Is(err, store.ErrClosed) { // another follows, or the cluster's end: the watch begins with that
+	if errors.Is(err, store.ErrClosed) { // between backends: start by waiting for the next
 		ended := make(chan []store.Event)
 		close(ended)
 		in, err = ended, nil
@@ -99,14 +96,14 @@ func (s *stable) Watch(ctx context.Context, prefix string) (<-chan []store.Event
 	}
 
 	out := make(chan []store.Event)
-	go s.follow(ctx, prefix, in, replaced, out) // ends with ctx or close, as Watch promises
+	go s.follow(ctx, prefix, in, replaced, out) // ends with ctx or Close
 	return out, nil
 }
 
 func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Event, replaced <-chan struct{}, out chan<- []store.Event) {
 	defer close(out)
 	known := map[string]bool{}
-	var gone map[string]bool // known of the replaced backend; non-nil until the new one's first batch
+	var gone map[string]bool // keys of the replaced backend; non-nil until the new one's first batch
 	begun := false           // the first batch is due even if it is empty
 	for {
 		var batch []store.Event
@@ -122,7 +119,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 				batch = append(vanished(gone, batch), batch...)
 				clear(known)
 				if gone = nil; len(batch) == 0 && begun {
-					continue // nothing here, nothing there
+					continue // both backends are empty
 				}
 			}
 
@@ -136,7 +133,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 			continue
 		}
 
-		// The backend has closed; another follows unless the cluster closes too.
+		// The backend has closed. Wait for Replace or Close.
 		select {
 		case <-replaced:
 		case <-ctx.Done():
@@ -151,7 +148,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 
 		next, err := now.Watch(ctx, prefix)
 		if err != nil {
-			continue // closed again already: in is closed still, wait for the next
+			continue // this backend is closed too; wait for the next
 		}
 
 		in = next
@@ -161,7 +158,7 @@ func (s *stable) follow(ctx context.Context, prefix string, in <-chan []store.Ev
 	}
 }
 
-// vanished makes the deletions of what was known and is not in the new store's first batch.
+// vanished returns deletions for the keys in gone that the new backend's first batch lacks.
 func vanished(gone map[string]bool, first []store.Event) []store.Event {
 	here := map[string]bool{}
 	note(here, first)

@@ -21,31 +21,31 @@ import (
 
 const stateVersion = 1
 
-// state is cluster.json: what this host must know before it can ask anybody.
+// state is the content of cluster.json: what a host must know before it can contact other members.
 type state struct {
 	Version     int        `json:"version"`
 	Cluster     string     `json:"cluster"` // UUID
 	Epoch       string     `json:"epoch"`
 	Past        []string   `json:"past,omitempty"` // epochs before this one, see transport.Fence
 	Clustered   bool       `json:"clustered"`
-	Store       string     `json:"store,omitempty"`      // address of the external store that decides; empty: the hosts do
-	Reset       bool       `json:"reset,omitempty"`      // a Leave was under way: forget everything before anything else
-	Leaving     bool       `json:"leaving,omitempty"`    // a Leave may have told the others: it goes on until this host is alone
-	Recovering  bool       `json:"recovering,omitempty"` // a Recover was under way: the replica is to be the only one
-	Rejoining   bool       `json:"rejoining,omitempty"`  // a Rejoin was under way: the replica is of another epoch
-	Unnoted     bool       `json:"unnoted,omitempty"`    // this host has taken over, and the Store does not tell of it yet
-	Taken       []sideLeft `json:"taken,omitempty"`      // what this host has taken over, until the Store tells of it
-	Given       []sideLeft `json:"given,omitempty"`      // what it has given up to join again, until this host is Settled
-	Authority   uint64     `json:"authority,omitempty"`  // generation of the authorities that the files in identity are of, see roots
-	Incarnation uint64     `json:"incarnation"`          // of the own records, grows with every start
+	Store       string     `json:"store,omitempty"`      // address of the external store; empty: raft
+	Reset       bool       `json:"reset,omitempty"`      // a reset is in progress; Load completes it
+	Leaving     bool       `json:"leaving,omitempty"`    // a Leave is in progress and may have been announced
+	Recovering  bool       `json:"recovering,omitempty"` // a takeover is in progress: make this replica the only voter
+	Rejoining   bool       `json:"rejoining,omitempty"`  // a rejoin is in progress: drop the replica
+	Unnoted     bool       `json:"unnoted,omitempty"`    // this host's takeover is not in the store yet
+	Taken       []sideLeft `json:"taken,omitempty"`      // epochs ended by this host's takeovers, until recorded
+	Given       []sideLeft `json:"given,omitempty"`      // epochs left by rejoining, until recorded
+	Authority   uint64     `json:"authority,omitempty"`  // CA generation of the saved credentials; see trust.Roots
+	Incarnation uint64     `json:"incarnation"`          // of this host's records; grows with every start
 	Self        Node       `json:"self,omitzero"`
-	// Interfaces are those that have Self's addresses, or had them last.
+	// Interfaces maps Self's addresses to the interfaces that last had them.
 	Interfaces map[netip.Addr]string `json:"interfaces,omitempty"`
-	Keys       [][]byte              `json:"keys,omitempty"`  // gossip keys: a restarted host must not need anybody to read them
-	Nodes      []Node                `json:"nodes,omitempty"` // members known, this host among them
+	Keys       [][]byte              `json:"keys,omitempty"`  // gossip keys, needed before the store is available
+	Nodes      []Node                `json:"nodes,omitempty"` // known members, including this host
 }
 
-// sideLeft is an epoch that a host has left behind, and how much of what was decided in it the host knew.
+// sideLeft is an epoch that a host has left, and the last revision it applied in it.
 type sideLeft struct {
 	Epoch   string         `json:"epoch"`
 	Decided store.Revision `json:"decided"`
@@ -58,7 +58,7 @@ func freshState() state {
 // newUUID makes a random UUID (RFC 9562, version 4).
 func newUUID() string {
 	var b [16]byte
-	rand.Read(b[:]) // never fails, says its documentation
+	rand.Read(b[:]) // documented never to fail
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	s := hex.EncodeToString(b[:])
 	return strings.Join([]string{s[:8], s[8:12], s[12:16], s[16:20], s[20:]}, "-")
@@ -81,7 +81,7 @@ func (f files) raft() string     { return filepath.Join(f.dir, "raft") }
 func (f files) external() string { return filepath.Join(f.dir, "store.json") }
 func (f files) sealing() string  { return filepath.Join(f.dir, "sealing.json") }
 
-// load reads cluster.json; a host without one is alone in a cluster of its own.
+// load reads cluster.json. Without that file it returns the state of a new cluster of one.
 func (f files) load() (state, error) {
 	b, err := os.ReadFile(f.state())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -112,6 +112,7 @@ func decodeState(b []byte) (state, error) {
 	return st, nil
 }
 
+// save replaces cluster.json atomically and durably.
 func (f files) save(st state) error {
 	b, err := json.MarshalIndent(st, "", "\t")
 	if err != nil {
@@ -120,8 +121,7 @@ func (f files) save(st state) error {
 	return identity.WriteFile(f.state(), b)
 }
 
-// reset forgets cluster, identity, replica and records. cluster.json says that it is going on until it is done, so that a
-// crash in between does not leave half a member.
+// reset deletes all state and returns that of a new cluster of one.
 func (f files) reset() (state, error) {
 	if err := f.save(state{Version: stateVersion, Reset: true}); err != nil {
 		return state{}, err
@@ -133,6 +133,7 @@ func (f files) reset() (state, error) {
 	return st, f.save(st)
 }
 
+// removeFile removes a file if it exists.
 func removeFile(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -171,8 +172,8 @@ func (f files) saveRecords(rs []Record) error {
 	return os.Rename(tmp, f.records())
 }
 
-// nextIncarnation is above every earlier one of this host even if its file is lost, unless the clock was set back too;
-// the other members correct that (see records.Table.Outdo).
+// nextIncarnation returns an incarnation above last. It uses the clock so that the number grows even if cluster.json
+// was lost. If the clock was set back as well, records.Table.Outdo corrects it.
 func nextIncarnation(last uint64, now time.Time) uint64 {
 	return max(last+1, uint64(max(now.UnixMilli(), 0)))
 }

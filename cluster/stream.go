@@ -11,12 +11,12 @@ import (
 	"github.com/minictl/minictl/cluster/rpc"
 )
 
-// StreamFunc answers a member, this host included, with bytes of any number; see rpc.StreamFunc.
+// StreamFunc serves a byte stream to a member, which may be this host; see rpc.StreamFunc.
 type StreamFunc = rpc.StreamFunc
 
-// Stream asks a member for the bytes that its Config.Streams has under name. They end with io.EOF, or with what went wrong
-// there; whoever closes them, or ends ctx, ends them there, too. A member that does not know the name, since its minictl is
-// older, gives errdefs.ErrNotImplemented.
+// Stream opens the named stream of a member's Config.Streams. Reads end with io.EOF or the remote error. Closing the
+// stream or canceling ctx also stops the remote handler. A member that does not know the name returns
+// errdefs.ErrNotImplemented.
 func (c *Cluster) Stream(ctx context.Context, node NodeID, name string, request any) (io.ReadCloser, error) {
 	if node == c.Self().ID {
 		return c.ownStream(ctx, name, request)
@@ -44,7 +44,7 @@ func (c *Cluster) ownStream(ctx context.Context, name string, request any) (io.R
 	return until{r, context.AfterFunc(ctx, func() { r.Close() })}, nil
 }
 
-// until is a reader that the end of a context closes.
+// until is a reader that is closed when a context ends.
 type until struct {
 	io.ReadCloser
 	stop func() bool

@@ -23,35 +23,34 @@ const (
 	keyEpochs   = "epochs"
 )
 
-// calm is how long those who decide must have been silent before a takeover: a host that is restarted, or a blip, must
-// not end in two halves.
+// calm is how long the leader must have been silent before a takeover. A restart or a brief outage must not split the
+// cluster.
 const calm = 5 * time.Second
 
-// maxPast bounds how many epochs a cluster remembers; whoever has slept through more joins like a stranger.
+// maxPast bounds the number of past epochs. A host that missed more must join as a new node.
 const maxPast = 64
 
-// Takeover is the last one that the cluster remembers.
+// Takeover describes the cluster's last takeover. It is the value of keyspace.Takeover.
 type Takeover struct {
 	Epoch   string    `json:"epoch"`
-	Node    NodeID    `json:"node"` // who took over
+	Node    NodeID    `json:"node"` // the host that took over
 	At      time.Time `json:"at"`
-	Missing []NodeID  `json:"missing"` // who has not come back since
-	// Settling are those that have, and whose addresses are not all known here yet.
+	Missing []NodeID  `json:"missing"` // hosts that have not rejoined
+	// Settling lists hosts that have rejoined but not yet reclaimed all their addresses.
 	Settling []NodeID `json:"settling,omitempty"`
-	// Unaccepted are members of a restored backup that nobody has accepted since. See Accept.
+	// Unaccepted lists members of a restored backup that no operator has accepted yet.
 	Unaccepted []NodeID `json:"unaccepted,omitempty"`
-	// Networks are the keys that were known at this takeover and at those before it: one that is not among them, and that
-	// somebody comes back with, was made on the other side.
+	// Networks lists the keys known at this or an earlier takeover, or merged since. Any other key that a rejoining
+	// host brings was created in its partition.
 	Networks []string `json:"networks,omitempty"`
-	// Nodes are the members that were known then, likewise.
+	// Nodes is like Networks, for members.
 	Nodes []NodeID `json:"nodes,omitempty"`
-	// Decided tells, by epoch that was left behind, the last revision of it that this side has heard of, at a takeover or by who
-	// has come over since: what is of that one or an earlier one, and is not known here, was removed.
+	// Decided maps each past epoch to the last revision of it that this partition has seen. An object that is no newer
+	// and is absent here was deleted.
 	Decided map[string]store.Revision `json:"decided,omitempty"`
 }
 
-// has tells of a network or a node of a side that was given up whether this side has looked at it already: it has it, or has
-// removed it.
+// has reports whether this partition has already seen p, and so either has it or has deleted it.
 func (t Takeover) has(p BeforePair) bool {
 	switch last, ok := t.Decided[p.Epoch]; {
 	case ok && p.Rev <= last:
@@ -62,7 +61,7 @@ func (t Takeover) has(p BeforePair) bool {
 	return slices.Contains(t.Networks, p.Key)
 }
 
-// add notes what is not to be looked at again when others come with it.
+// add marks a key as seen, so that it is not merged again.
 func (t *Takeover) add(key string) {
 	if id, ok := strings.CutPrefix(key, prefixNode); ok {
 		t.Nodes = insert(t.Nodes, NodeID(id))
@@ -78,7 +77,7 @@ func insert[S ~[]E, E cmp.Ordered](sorted S, e E) S {
 	return sorted
 }
 
-// know notes how much of some epochs this side has heard of.
+// know advances Decided to the given revisions.
 func (t *Takeover) know(sides []sideLeft) {
 	for _, side := range sides {
 		if t.Decided == nil {
@@ -88,16 +87,16 @@ func (t *Takeover) know(sides []sideLeft) {
 	}
 }
 
-// Recovery is what a takeover by this host would mean.
+// Recovery describes the consequences of a takeover by this host.
 type Recovery struct {
-	Missing []Member // who decides and does not answer
-	Others  []Member // the other hosts that are down: what they have stays theirs
-	Lag     uint64   // entries that this host has received and that may have been decided
+	Missing []Member // voters that are down
+	Others  []Member // learners that are down; they keep their addresses
+	Lag     uint64   // entries received but not applied, which may have been committed
 }
 
-// Recover makes this host the one that decides, after those that did are gone. What it knows is what the cluster has
-// decided from then on; the hosts that are missing keep their addresses. Whoever comes back from before the takeover is
-// kept out until it has joined again, which it does by itself. It is refused while somebody decides, or soon will.
+// Recover makes this host the only voter after the quorum is lost. Its replica becomes the cluster's state, and missing
+// hosts keep their addresses. Hosts from the earlier epoch are fenced off until they rejoin, which they do
+// automatically. Recover is refused while there is a leader or one is likely to be elected.
 func (c *Cluster) Recover(ctx context.Context) error {
 	if err := c.begin("recover"); err != nil {
 		return err
@@ -120,7 +119,7 @@ func (c *Cluster) Recover(ctx context.Context) error {
 	return nil
 }
 
-// Recoverable says what Recover would mean, or why it is refused.
+// Recoverable returns the consequences of Recover, or the error with which it would be refused.
 func (c *Cluster) Recoverable(ctx context.Context) (Recovery, error) {
 	if err := c.errExternal("recover"); err != nil {
 		return Recovery{}, err
@@ -137,7 +136,7 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	}
 
 	b, self := c.decider(), c.Self().ID
-	if err := b.Usable(); err != nil { // its copy may be of another side, or not what the others have decided
+	if err := b.Usable(); err != nil { // the replica may be from another epoch, or have diverged
 		return refuse("this host's copy of what the cluster has decided cannot be used: %v: the daemon's log says more", err)
 	}
 
@@ -196,7 +195,7 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	return r, nil
 }
 
-// decidesElsewhere asks the members that this host hears for a leader that it does not.
+// decidesElsewhere asks the live members for a leader that this host cannot reach.
 func (c *Cluster) decidesElsewhere(ctx context.Context) (who, how string, ok bool) {
 	for id, r := range c.askLive(ctx, callTimeout) {
 		switch leader := NodeID(r.Leader); leader {
@@ -210,7 +209,7 @@ func (c *Cluster) decidesElsewhere(ctx context.Context) (who, how string, ok boo
 	return "", "", false
 }
 
-// openedAt is when the replica was opened: before that nobody could be heard.
+// openedAt returns when the replica was opened, the earliest time a leader could have been heard.
 func (c *Cluster) openedAt() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -228,13 +227,13 @@ func (c *Cluster) isVoter(id NodeID) bool {
 	return slices.Contains(c.decider().Configuration(), raft.Peer{ID: string(id), Voter: true})
 }
 
-// takeOver fences the past off before anything else: a crash half way leaves a host that finishes with its next start.
+// takeOver starts a new epoch. It persists the epoch first, so that after a crash the next start finishes the takeover.
 func (c *Cluster) takeOver(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout) // its end half way would be a crash
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout) // must not be canceled halfway
 	defer cancel()
 
 	decided := c.decider().AppliedIndex()
@@ -257,7 +256,7 @@ func (c *Cluster) takeOver(ctx context.Context) error {
 	if err := c.closeBackend(); err != nil {
 		c.log.Warn("close the cluster's store", "err", err)
 	}
-	if err := c.reopen(); err != nil { // it makes this host's copy the only one, now or later: the others are fenced off
+	if err := c.reopen(); err != nil { // makes this host the only voter, now or on a retry
 		return err
 	}
 
@@ -273,7 +272,7 @@ func (c *Cluster) takeOver(ctx context.Context) error {
 	return err
 }
 
-// recoverReplica makes this host's copy of the Store the only one.
+// recoverReplica rewrites the closed replica so that this host is the only voter.
 func (c *Cluster) recoverReplica(ctx context.Context) error {
 	c.mu.Lock()
 	self := c.st.Self.ID
@@ -284,7 +283,7 @@ func (c *Cluster) recoverReplica(ctx context.Context) error {
 	return c.changeState(func(st *state) { st.Recovering = false })
 }
 
-// noteLater has a takeover noted that was not, for want of a disk or because the daemon died.
+// noteLater retries recording a takeover after a disk error or a crash.
 func (c *Cluster) noteLater(ctx context.Context) {
 	if !c.snapshotState().Unnoted {
 		return
@@ -314,8 +313,8 @@ func (c *Cluster) noteLater(ctx context.Context) {
 	})
 }
 
-// noteTakeover tells the hosts that follow what has happened. Until then nobody may come back: who did would be noted as
-// missing. The caller holds op: the Store must be this epoch's.
+// noteTakeover writes this host's takeover to the store. No host may rejoin before that, or it would be listed as
+// missing. The caller must keep the epoch from changing.
 func (c *Cluster) noteTakeover(ctx context.Context) error {
 	var is Takeover
 	last, err := c.readFresh(ctx, keyTakeover, &is)
@@ -323,7 +322,7 @@ func (c *Cluster) noteTakeover(ctx context.Context) error {
 		return err
 	}
 	st := c.snapshotState()
-	if is.Epoch != st.Epoch { // else it is done, and not written down
+	if is.Epoch != st.Epoch { // otherwise only cluster.json is behind
 		if err := c.writeTakeover(ctx, st, last); err != nil {
 			return err
 		}
@@ -333,7 +332,7 @@ func (c *Cluster) noteTakeover(ctx context.Context) error {
 
 func (c *Cluster) writeTakeover(ctx context.Context, st state, last store.Cond) error {
 	t := Takeover{Epoch: st.Epoch, Node: st.Self.ID, At: time.Now().UTC().Truncate(time.Second)}
-	t.Settling = []NodeID{t.Node} // it may have been given addresses that it has not heard of otherwise
+	t.Settling = []NodeID{t.Node} // it may hold addresses that never reached its replica
 	if old, ok := c.lastTakeover(ctx); ok {
 		t.Networks, t.Nodes, t.Decided, t.Unaccepted = old.Networks, old.Nodes, old.Decided, old.Unaccepted
 	}
@@ -378,7 +377,7 @@ func (c *Cluster) putAll(ctx context.Context, cond []store.Cond, values map[stri
 	return err
 }
 
-// lastTakeover is what this host's replica knows of one.
+// lastTakeover returns the last takeover according to the local replica.
 func (c *Cluster) lastTakeover(ctx context.Context) (t Takeover, ok bool) {
 	p, ok, err := store.Get(ctx, c.store, keyTakeover, false)
 	if err != nil || !ok || json.Unmarshal(p.Value, &t) != nil {
@@ -387,20 +386,21 @@ func (c *Cluster) lastTakeover(ctx context.Context) (t Takeover, ok bool) {
 	return t, true
 }
 
-// Cautious tells that a host from before a takeover is still missing, or has not said yet that it is Settled. It may have
-// decided more than this side knows: what is given out meanwhile should be what it would have given last.
+// Cautious reports whether a host from before a takeover is still missing or has not called Settled. That host may have
+// allocated addresses unknown here, so allocators should pick those it would have picked last.
 func (c *Cluster) Cautious() bool {
 	t, ok := c.lastTakeover(c.ctx)
 	return c.snapshotState().Unnoted || ok && len(c.members(t.Missing))+len(c.members(t.Settling)) > 0
 }
 
-// members are those of a list that are members still.
+// members returns the IDs in list that are still members.
 func (c *Cluster) members(list []NodeID) []NodeID {
 	nodes := c.known()
 	return slices.DeleteFunc(slices.Clone(list), func(id NodeID) bool { _, here := nodes[id]; return !here })
 }
 
-// notMissing has a transaction note that a host is not waited for: it has given up what it had, and joins.
+// notMissing extends txn to strike a host from the takeover record. It is for a host that has discarded its state and
+// joins anew.
 func (c *Cluster) notMissing(ctx context.Context, id NodeID, txn *store.Txn) error {
 	var t Takeover
 	last, err := c.readFresh(ctx, keyTakeover, &t)
@@ -414,8 +414,8 @@ func (c *Cluster) notMissing(ctx context.Context, id NodeID, txn *store.Txn) err
 	return err
 }
 
-// Settled notes that all that this host has, also from before a takeover, is in the Store. epoch is the one in which it was
-// looked at: in another one something may be missing.
+// Settled records that the store now holds everything this host brought from earlier epochs. It fails unless the host
+// is still in epoch, the one in which the caller verified that.
 func (c *Cluster) Settled(ctx context.Context, epoch string) error {
 	if err := c.introduce(ctx); err != nil {
 		return err
@@ -446,9 +446,11 @@ func (c *Cluster) Settled(ctx context.Context, epoch string) error {
 	})
 }
 
-// changeTakeover replaces what the Store says of the last takeover by what change makes of it, in one transaction with what
-// change adds to that; only as long as this host is in an epoch, and until its replica has it. change is asked again if
-// somebody else was faster; false: there is nothing to change.
+// changeTakeover applies change to the takeover record and waits for the local replica to have the result. It fails if
+// this host is no longer in epoch.
+//
+// change may add to the transaction and reports whether there is anything to write. It is called again after a
+// conflict.
 func (c *Cluster) changeTakeover(ctx context.Context, epoch string, change func(*Takeover, *store.Txn) (bool, error)) error {
 	for {
 		b := c.decider()
@@ -466,7 +468,7 @@ func (c *Cluster) changeTakeover(ctx context.Context, epoch string, change func(
 		if changed, err := change(&t, &txn); err != nil {
 			return err
 		} else if !changed {
-			return b.WaitApplied(ctx, uint64(last.Rev)) // an earlier try may have changed it
+			return b.WaitApplied(ctx, uint64(last.Rev)) // an earlier attempt may have been committed
 		}
 
 		value, err := c.carried(ctx, keyTakeover, t)
@@ -497,8 +499,8 @@ func (c *Cluster) stillIn(epoch string) error {
 	return nil
 }
 
-// introduceLater has this side told of the nodes that only this host knows, if the daemon does not come to that (Settled):
-// they are refused until then.
+// introduceLater retries Ledger.Introduce until it succeeds. The daemon may not call Settled soon, and nodes that
+// joined an abandoned partition are rejected until they are introduced.
 func (c *Cluster) introduceLater(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
@@ -511,8 +513,8 @@ func (c *Cluster) introduceLater(ctx context.Context) {
 	})
 }
 
-// introduce tells this side of the nodes that this host knows from the side that it has given up and that joined there: they
-// are members, and missing like those that were known when this side took over. Who was removed here is told of no more.
+// introduce registers the nodes that joined a partition which this host has abandoned, and lists them as missing. It
+// skips nodes that the current partition has removed.
 func (c *Cluster) introduce(ctx context.Context) error {
 	epoch := c.Epoch()
 	list, err := c.before(BeforePair.isNode)
@@ -524,7 +526,7 @@ func (c *Cluster) introduce(ctx context.Context) error {
 	err = c.changeTakeover(ctx, epoch, func(t *Takeover, txn *store.Txn) (bool, error) {
 		told = nil
 		if len(t.Nodes) == 0 {
-			return false, nil // an earlier release has taken over, and has not said whom it knew
+			return false, nil // an older release took over and did not record its members
 		}
 
 		members, _, err := c.store.Range(ctx, prefixNodes, true)
@@ -540,20 +542,20 @@ func (c *Cluster) introduce(ctx context.Context) error {
 		for _, p := range list {
 			n, err := decodeNode(p.Value)
 			if err != nil || p.Key != nodeKey(n.ID) || t.has(p) {
-				continue // a NodeSpec, for one
+				continue // a name or a spec
 			}
 
 			changed = true
 			t.add(p.Key)
 			switch name := nameKey(n.Name); {
-			case there(p.Key): // it has joined here, as the same one
-			case there(name): // its host has joined here anew, as it was told to, or another in its place
+			case there(p.Key): // it has joined here with the same ID
+			case there(name): // it has joined here with a new ID, or another host has its name
 				c.log.Warn("a node of the side that was given up is not told of: another member has its name", "node", n.ID, "name", n.Name)
 			default:
 				if err := addNode(txn, n, list); err != nil {
 					return false, err
 				}
-				members = append(members, store.Pair{Key: name}) // two of them may have had it, one after the other
+				members = append(members, store.Pair{Key: name}) // two leftovers may have the same name
 				t.Missing = append(t.Missing, n.ID)
 				told = append(told, n)
 			}
@@ -570,7 +572,7 @@ func (c *Cluster) introduce(ctx context.Context) error {
 	return c.forgetBefore(list)
 }
 
-// addNode makes a node a member, with what people wished of it on its side.
+// addNode extends txn to register n, with its spec if list has one.
 func addNode(txn *store.Txn, n Node, list []BeforePair) error {
 	id, err := json.Marshal(n.ID)
 	if err != nil {
@@ -586,7 +588,7 @@ func addNode(txn *store.Txn, n Node, list []BeforePair) error {
 	return nil
 }
 
-// suspendOthers takes every other host for dead until it is heard again.
+// suspendOthers suspends the records of all other members until gossip reports them again.
 func (c *Cluster) suspendOthers(ctx context.Context) {
 	self := c.Self().ID
 	for id := range c.known() {
@@ -597,25 +599,26 @@ func (c *Cluster) suspendOthers(ctx context.Context) {
 	c.events.add(event{members: true})
 }
 
-// fence is this host's place in time.
+// fence returns the cluster and epochs that this host presents in handshakes.
 func (st state) fence() transport.Fence {
 	return transport.Fence{Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past}
 }
 
-// nextEpoch is the state after a takeover.
+// nextEpoch returns the state after a takeover.
 func (st state) nextEpoch() state {
 	st.Past = addEpochs(st.Past, st.Epoch)
 	st.Epoch = epochAfter(st.Epoch)
 	return st
 }
 
+// epochAfter returns a new epoch with the next counter.
 func epochAfter(epoch string) string {
 	counter, _, _ := strings.Cut(epoch, ".")
-	n, _ := strconv.ParseUint(counter, 10, 64) // a damaged one counts as the oldest; the random part tells them apart
+	n, _ := strconv.ParseUint(counter, 10, 64) // a damaged counter counts as 0; the random part keeps epochs distinct
 	return fmt.Sprintf("%d.%s", n+1, randomHex(4))
 }
 
-// addEpochs appends what is not there yet, and forgets the oldest of too many.
+// addEpochs returns past extended by the epochs it lacks, keeping the newest MaxPast.
 func addEpochs(past []string, more ...string) []string {
 	past = slices.Clone(past)
 	for _, e := range more {
@@ -626,7 +629,7 @@ func addEpochs(past []string, more ...string) []string {
 	return past[max(len(past)-maxPast, 0):]
 }
 
-// watchEpochs follows what the cluster has left behind, so that this host recognises who comes from there.
+// watchEpochs tracks the cluster's past epochs, so that this host recognizes members that are still in one.
 func (c *Cluster) watchEpochs(batches <-chan []store.Event) {
 	for batch := range batches {
 		for _, e := range batch {

@@ -12,14 +12,14 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// tokenValue is a join token in the Store.
+// tokenValue is a join token as the store holds it.
 type tokenValue struct {
 	Secret  string    `json:"secret"`
 	Expires time.Time `json:"expires"`
 }
 
-// Token gives the text that lets hosts join, and until when. With rotate, or when there is no token that is still good,
-// it makes a new one, good for 24 hours, and all earlier ones admit nobody any more.
+// Token returns a join token and its expiry. If rotate is set or no valid token exists, it creates one that lasts 24
+// hours and revokes all others.
 func (c *Cluster) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
 	if err := c.errExternal("token"); err != nil {
 		return "", time.Time{}, err
@@ -66,7 +66,7 @@ func (c *Cluster) Token(ctx context.Context, rotate bool) (string, time.Time, er
 	return t.String(), t.Expires, nil
 }
 
-// tokens reads all there are, without their digest.
+// tokens returns all stored tokens, without their digest.
 func (c *Cluster) tokens(ctx context.Context) ([]identity.Token, error) {
 	pairs, _, err := c.store.Range(ctx, prefixToken, true)
 	if err != nil {

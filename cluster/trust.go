@@ -27,16 +27,16 @@ const (
 	keyFresh  = "gossip-fresh"
 )
 
-// roots are the authorities that count. Without them it is the one that signs alone, in generation 0.
+// roots lists the trusted CA certificates. If the store has no list, only the signing CA is trusted, as generation 0.
 type roots struct {
-	Generation uint64   `json:"generation"` // grows with every change: a member that slept takes a newer one over, never an older
+	Generation uint64   `json:"generation"` // grows with every change; a member never adopts a lower one
 	Roots      [][]byte `json:"roots"`      // DER
 }
 
-// trust is what a member has in use, as digests: who has not yet what is being introduced holds the next step up.
+// trust holds digests of the keys and certificates that a member uses.
 type trust struct {
-	Keys   []string `json:"keys"`   // of gossip, the one that encrypts first
-	Roots  []string `json:"roots"`  // authorities it accepts
+	Keys   []string `json:"keys"`   // gossip keys, primary first
+	Roots  []string `json:"roots"`  // trusted CAs
 	Issuer string   `json:"issuer"` // of its certificate
 }
 
@@ -53,7 +53,7 @@ func digests(bs [][]byte) []string {
 	return out
 }
 
-// trusts says what this host has in use.
+// trusts returns what this host uses.
 func (c *Cluster) trusts() (trust, error) {
 	s := c.session()
 	if s == nil {
@@ -67,7 +67,7 @@ func (c *Cluster) trusts() (trust, error) {
 	return t, nil
 }
 
-// secrets are what the Store says of keys and authorities, with the revisions that a step depends upon.
+// secrets holds the store's gossip keys and CAs, with conditions that they are unchanged.
 type secrets struct {
 	keys              [][]byte
 	fresh             string // digest of the key that is being introduced; empty: none is
@@ -111,10 +111,10 @@ func (c *Cluster) readSecrets(ctx context.Context, fresh bool) (secrets, error) 
 	return s, nil
 }
 
-// under tells whether something is being introduced.
+// under reports whether a rotation is in progress.
 func (s secrets) under() bool { return s.fresh != "" || s.next != nil || len(s.roots.Roots) > 1 }
 
-// change is a step of a rotation: what to write, and who has to have what before.
+// change is one step of a rotation: what to write, and the test that every live member must pass first.
 type change struct {
 	what string
 	cond []store.Cond
@@ -123,8 +123,7 @@ type change struct {
 	has  func(trust) bool
 }
 
-// plan gives the next step for keys and for authorities. First everybody accepts the new one, then it is used, then the
-// old one goes.
+// plan returns the next step of the gossip key rotation and of the CA rotation, where one is in progress.
 func (s secrets) plan() []change {
 	var out []change
 	all := digests(s.keys)
@@ -157,7 +156,7 @@ func (s secrets) plan() []change {
 
 func (r roots) after(next [][]byte) roots { return roots{Generation: r.Generation + 1, Roots: next} }
 
-// apply writes one step, unless somebody else has.
+// apply commits a step. It returns a conflict if another member was faster.
 func (c *Cluster) apply(ctx context.Context, ch change) error {
 	t := store.Txn{If: ch.cond, Then: ch.del}
 	for key, v := range ch.put {
@@ -171,8 +170,7 @@ func (c *Cluster) apply(ctx context.Context, ch change) error {
 	return err
 }
 
-// Authority is the certificate of who signs the members', as this host's replica of the Store has it; nil for a host that is
-// alone.
+// Authority returns the signing CA's certificate from the local replica, or nil in a cluster of one.
 func (c *Cluster) Authority(ctx context.Context) (*x509.Certificate, error) {
 	if !c.Clustered() {
 		return nil, nil
@@ -184,8 +182,8 @@ func (c *Cluster) Authority(ctx context.Context) (*x509.Certificate, error) {
 	return s.ca.Cert, nil
 }
 
-// RotateAuthority begins to replace the cluster's certificate authority: whoever has the key of the old one, a host that
-// was removed for example, can vouch for nobody any more when it is done. Join tokens made before are good no more.
+// RotateAuthority starts replacing the cluster's CA and revokes all join tokens. Once the rotation is done, the old
+// key, which a removed host may have, is worthless.
 func (c *Cluster) RotateAuthority(ctx context.Context) error {
 	if !c.Clustered() {
 		return fmt.Errorf("rotate authority: this host is a cluster of its own: %w", errdefs.ErrFailedPrecondition)
@@ -207,7 +205,7 @@ func (c *Cluster) RotateAuthority(ctx context.Context) error {
 			accepted = slices.DeleteFunc(slices.Clone(accepted), func(der []byte) bool { return bytes.Equal(der, s.next.Cert.Raw) })
 		}
 
-		// Whoever has a token's secret could make one that names the new authority.
+		// Revoke the tokens: an old secret could be combined with the new CA's digest.
 		err = c.apply(ctx, change{cond: s.authority, del: []store.Op{{Key: prefixToken, Prefix: true}}, put: map[string]any{
 			keyNextCA: next, keyRoots: s.roots.after(append(slices.Clone(accepted), next.Cert.Raw)),
 		}})
@@ -220,7 +218,7 @@ func (c *Cluster) RotateAuthority(ctx context.Context) error {
 	}
 }
 
-// rotateKeys begins to replace the gossip key.
+// rotateKeys starts replacing the gossip key.
 func (c *Cluster) rotateKeys(ctx context.Context) error {
 	key := newGossipKey()
 	for {
@@ -235,8 +233,7 @@ func (c *Cluster) rotateKeys(ctx context.Context) error {
 	}
 }
 
-// Rotation tells whether a key or an authority is being replaced, and which live members have not done the step that all
-// wait for.
+// Rotation reports whether a rotation is in progress, and names the live members that block its next step.
 func (c *Cluster) Rotation(ctx context.Context) (under bool, waiting []string, err error) {
 	s, err := c.readSecrets(ctx, false)
 	if err != nil || !s.under() {
@@ -252,8 +249,8 @@ func (c *Cluster) Rotation(ctx context.Context) (under bool, waiting []string, e
 	return true, waiting, nil
 }
 
-// FinishRotation takes every step that is left without waiting for anybody. Members that have not followed renew their
-// certificates when they find that theirs are good no more.
+// FinishRotation commits all remaining steps without waiting for members. Those left behind renew their certificates
+// when a handshake fails.
 func (c *Cluster) FinishRotation(ctx context.Context) error {
 	for {
 		s, err := c.readSecrets(ctx, true)
@@ -272,7 +269,7 @@ func (c *Cluster) FinishRotation(ctx context.Context) error {
 	}
 }
 
-// askTrust asks this host and all live members what they have in use; nil is who does not answer.
+// askTrust returns the status of this host and all live members by name. It is nil for a member that does not answer.
 func (c *Cluster) askTrust(ctx context.Context) map[string]*trust {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -305,7 +302,7 @@ func (c *Cluster) askTrust(ctx context.Context) map[string]*trust {
 	return out
 }
 
-// keepRotating lets the leader take the next step as soon as every live member has done the one before.
+// keepRotating advances rotations while this host leads.
 func (c *Cluster) keepRotating(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
 		if c.session() != nil && c.decider().IsLeader() {
@@ -315,6 +312,7 @@ func (c *Cluster) keepRotating(ctx context.Context) {
 	})
 }
 
+// rotateOn commits the next step of each rotation for which all live members are ready.
 func (c *Cluster) rotateOn(ctx context.Context) {
 	s, err := c.readSecrets(ctx, false)
 	if err != nil || !s.under() {
@@ -339,7 +337,7 @@ func (c *Cluster) rotateOn(ctx context.Context) {
 	}
 }
 
-// watchAuthority makes this host accept and use what the Store says.
+// watchAuthority updates this host's credentials when the CAs in the store change.
 func (c *Cluster) watchAuthority(batches <-chan []store.Event) {
 	for batch := range batches {
 		if !slices.ContainsFunc(batch, func(e store.Event) bool { return strings.HasPrefix(e.Pair.Key, keyCA) }) {
@@ -353,13 +351,14 @@ func (c *Cluster) watchAuthority(batches <-chan []store.Event) {
 	}
 }
 
-// renewRequest is what a member says whose certificate is good no more. Both ends have proved to have the keys that their
-// IDs are made of; the authority does not come into it.
+// renewRequest is sent by a member whose certificate is no longer trusted. Both ends are authenticated by the keys from
+// which their IDs derive, not by the CA.
 type renewRequest struct {
-	Request    []byte `json:"request"` // to be signed, PKCS #10
+	Request    []byte `json:"request"` // certificate request, PKCS #10
 	Generation uint64 `json:"generation"`
 }
 
+// renewReply holds a new certificate and the current CAs and gossip keys.
 type renewReply struct {
 	Certificate []byte   `json:"certificate"` // DER
 	Authority   []byte   `json:"authority"`   // DER
@@ -367,7 +366,7 @@ type renewReply struct {
 	Keys        [][]byte `json:"keys"`
 }
 
-// serveRenew gives a member that missed a rotation a certificate of the present authority.
+// serveRenew issues a certificate from the current CA to a member that missed a rotation.
 func (c *Cluster) serveRenew(ctx context.Context, r renewRequest) (renewReply, error) {
 	if err := c.accepted(NodeID(rpc.Peer(ctx))); err != nil {
 		return renewReply{}, err

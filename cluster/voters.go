@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cluster/raft"
 )
 
-// votersFor is how many of n nodes vote: an odd number, and one of two. With two voters either host's death would stop
-// all decisions; with one, only that host's does.
+// votersFor returns how many of n nodes should vote. The number is odd. With two voters the loss of either would block
+// commits, so two nodes have one.
 func votersFor(n int) int {
 	switch {
 	case n >= 5:
@@ -26,9 +26,9 @@ func votersFor(n int) int {
 	}
 }
 
-// planVoters names one step towards the right number of voters: whom to promote, the first of several that can be, or whom to
-// demote. One step at a time keeps every configuration between two steps able to decide. A dead voter is replaced by a live
-// learner before it is demoted. Both empty: all is as it should be, or as good as it can be.
+// planVoters returns one step toward the right set of voters: candidates for one promotion, or a voter to demote.
+// Single steps keep a quorum in every intermediate configuration. A dead voter is demoted only after a live learner has
+// replaced it. Both results are empty if nothing can be improved.
 func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (promote []string, demote string) {
 	var voters, dead, learners []string
 	for _, p := range peers {
@@ -60,9 +60,8 @@ func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (pro
 	return nil, ""
 }
 
-// planPeers names one step towards raft's peers being the members: whom to add, or whom to drop. A Leave or a Remove takes
-// the vote first, and may end there; then the host is a member still. One that is down is added when it is up. Where there are no
-// peers an external store decides, and nobody follows.
+// planPeers returns one step toward making raft's peers equal the members: a node to add or a peer to drop. They differ
+// after an interrupted leave or removal, which drops the peer first. A node that is down is added once it is up.
 func planPeers(self string, nodes map[NodeID]Node, peers []raft.Peer, alive func(id string) bool) (add, drop string) {
 	if len(peers) == 0 {
 		return "", ""
@@ -80,7 +79,7 @@ func planPeers(self string, nodes map[NodeID]Node, peers []raft.Peer, alive func
 	return "", ""
 }
 
-// keepVoters lets the leader keep raft's peers and the number of those that vote right.
+// keepVoters reconciles raft's configuration with the members while this host leads.
 func (c *Cluster) keepVoters(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
 		b, s := c.decider(), c.session()
@@ -99,7 +98,7 @@ func (c *Cluster) keepVoters(ctx context.Context) {
 	})
 }
 
-// watchRoles passes on that others vote than a second ago: nothing else may have changed.
+// watchRoles reports changes of raft's configuration as member changes. No other event accompanies them.
 func (c *Cluster) watchRoles(ctx context.Context) {
 	was := c.decider().Configuration()
 	everySecond(ctx, func() (done bool) {
@@ -142,7 +141,7 @@ func (c *Cluster) keepPeers(ctx context.Context, b backend, alive func(id string
 	return nil
 }
 
-// witnessesFirst puts the learners first that are there for nothing but their vote.
+// witnessesFirst moves witnesses that are learners to the front, so that they are promoted first.
 func (c *Cluster) witnessesFirst(peers []raft.Peer) []raft.Peer {
 	nodes := c.known()
 	waits := func(p raft.Peer) bool { return !p.Voter && nodes[NodeID(p.ID)].Witness }
@@ -153,7 +152,7 @@ func (c *Cluster) witnessesFirst(peers []raft.Peer) []raft.Peer {
 
 func (c *Cluster) changeVoter(ctx context.Context, b backend, promote []string, demote string) error {
 	var errs []error
-	for _, id := range promote { // one that does not follow must not keep others from voting
+	for _, id := range promote { // a lagging learner must not block the other candidates
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		err := b.Promote(call, id)
 		cancel()
@@ -175,7 +174,8 @@ func (c *Cluster) changeVoter(ctx context.Context, b backend, promote []string, 
 	return errors.Join(errs...)
 }
 
-// handOver gives the lead to another live voter, if there is one: the others then need not wait for a time-out.
+// handOver transfers leadership to another live voter, if there is one, which saves an election timeout. It does
+// nothing on a follower.
 func (c *Cluster) handOver(ctx context.Context) {
 	b := c.decider()
 	if !b.IsLeader() {
@@ -197,14 +197,15 @@ func (c *Cluster) handOver(ctx context.Context) {
 	}
 }
 
-// heirPatience is what one heir is given: it may be too busy or too far behind just now, or have died unnoticed.
+// heirPatience bounds the transfer to one successor, which may be busy, lagging or dead.
 const heirPatience = 2 * time.Second
 
-// voterPatience is what a voter is given to answer before another one goes. One that is only busy has its vote back soon.
+// voterPatience is how long a voter has to answer before it is demoted during a removal. One that was merely busy is
+// promoted again soon.
 const voterPatience = time.Second
 
-// yield makes another live member voter and leader, so that the others can decide without this host. Heirs are tried one after
-// another, each round another one first, until ctx ends. One that has become a voter for nothing is none again soon (keepVoters).
+// yield makes another live member the leader, promoting it if needed, so that this host can leave. It tries the
+// successors in rotating order until ctx ends. Reconcile later undoes needless promotions.
 func (c *Cluster) yield(ctx context.Context) error {
 	b := c.decider()
 	for first := 0; ; first++ {
@@ -243,7 +244,7 @@ func (c *Cluster) yieldTo(ctx context.Context, b backend, heir raft.Peer) error 
 	return b.TransferLeadership(ctx, heir.ID)
 }
 
-// heirs are the live voters other than this host, beginning with the first-th, and then the live learners.
+// heirs returns the other live voters, rotated by first, followed by the live learners.
 func (c *Cluster) heirs(first int) []raft.Peer {
 	s, self := c.session(), string(c.Self().ID)
 	var voters, learners []raft.Peer

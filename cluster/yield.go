@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Yield has another member do a transaction that takes away what is that member's, if it lets it go: it may be using it without
-// having asked anybody. A refusal is the other's own error.
+// Yield asks owner to commit a transaction that takes addresses away from it. Only the owner knows whether it is using
+// a reserved address. If it refuses, Yield returns its error.
 func (c *Cluster) Yield(ctx context.Context, owner NodeID, t store.Txn) (store.Revision, error) {
 	s := c.session()
 	if s == nil {
@@ -25,7 +25,7 @@ func (c *Cluster) Yield(ctx context.Context, owner NodeID, t store.Txn) (store.R
 	if reply.Conflict != nil {
 		return 0, reply.Conflict
 	}
-	_ = c.decider().WaitApplied(ctx, uint64(reply.Rev)) // as after one's own transaction
+	_ = c.decider().WaitApplied(ctx, uint64(reply.Rev)) // read your writes, as after Txn
 	return reply.Rev, nil
 }
 
@@ -40,7 +40,7 @@ func (c *Cluster) serveYield(ctx context.Context, t store.Txn) (txnReply, error)
 		return txnReply{}, err
 	}
 
-	member, err := memberNow(ctx, c.decider(), asker, false) // what a removed one took would be nobody's to give back
+	member, err := memberNow(ctx, c.decider(), asker, false) // an address claimed by a removed node would never be freed
 	if err != nil {
 		return txnReply{}, err
 	}
