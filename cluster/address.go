@@ -36,7 +36,7 @@ func (c *Cluster) keepAddress(ctx context.Context) {
 
 	missed := false
 	for {
-		moved := c.lookAround()
+		moved := c.checkInterfaces()
 		if len(moved) > 0 && missed {
 			missed = !c.move(ctx, moved)
 		} else {
@@ -50,16 +50,16 @@ func (c *Cluster) keepAddress(ctx context.Context) {
 	}
 }
 
-// noteInterfaces records the interfaces right away, because the address may change before the next periodic check.
-func (c *Cluster) noteInterfaces() {
+// recordInterfaces records the interfaces right away, because the address may change before the next periodic check.
+func (c *Cluster) recordInterfaces() {
 	if c.cfg.Addresses != nil {
-		c.lookAround()
+		c.checkInterfaces()
 	}
 }
 
-// lookAround records which interfaces have this host's addresses. It returns the replacement for each address that is
+// checkInterfaces records which interfaces have this host's addresses. It returns the replacement for each address that is
 // gone.
-func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
+func (c *Cluster) checkInterfaces() map[netip.Addr]netip.Addr {
 	st := c.snapshotState()
 	if !st.Clustered {
 		return nil
@@ -87,7 +87,7 @@ func (c *Cluster) lookAround() map[netip.Addr]netip.Addr {
 	}
 
 	c.st.Interfaces = at
-	if err := c.files.save(c.st); err != nil {
+	if err := c.dir.Save(c.st); err != nil {
 		c.log.Warn("cannot remember where this host's addresses are", "err", err)
 	}
 	return moved
@@ -104,7 +104,7 @@ func (c *Cluster) Find(ctx context.Context, node, addr string) error {
 		return fmt.Errorf("find %s: this host is in no cluster with others: %w", node, errdefs.ErrFailedPrecondition)
 	}
 
-	id := c.named(node)
+	id := c.resolve(node)
 	at := c.known()[id].Addr
 	if id == "" || id == c.Self().ID {
 		return fmt.Errorf("find %s: no other node of this cluster has that name or ID (minictl node ls): %w", node, errdefs.ErrNotFound)
@@ -150,7 +150,7 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 	}
 
 	c.stopSession()
-	c.suspendOthers(ctx)
+	c.presence.SuspendRemote(ctx)
 
 	c.mu.Lock()
 	was := c.st.Self
@@ -173,12 +173,12 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 	}
 
 	c.st.Interfaces = at
-	err := c.files.save(c.st)
+	err := c.dir.Save(c.st)
 	c.mu.Unlock()
 
 	c.log.Warn("this host's address has changed", "was", was.Addr.String(), "addr", now.Addr.String(), "dataPath", now.DataPath.String(), "err", err)
 	c.resume()
 	c.wg.Go(func() { c.writeSelf(c.ctx, now) })
-	c.events.add(event{members: true})
+	c.presence.NotifyMembers()
 	return true
 }

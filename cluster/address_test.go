@@ -17,6 +17,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -148,7 +149,7 @@ func TestAddressChanges(t *testing.T) {
 	}
 
 	eventually(t, "the record says so", func() bool {
-		p, ok, err := store.Get(t.Context(), a.Store(), nodeKey(b.Self().ID), true)
+		p, ok, err := store.Get(t.Context(), a.Store(), node.Key(b.Self().ID), true)
 		return err == nil && ok && strings.Contains(string(p.Value), b.addr.String())
 	})
 }

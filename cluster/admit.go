@@ -2,15 +2,17 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyring"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // admitRequest is sent by a joining host after it has authenticated the cluster.
@@ -22,16 +24,16 @@ type admitRequest struct {
 
 // admitReply holds everything a host needs to become a member.
 type admitReply struct {
-	Certificate []byte   `json:"certificate"` // DER
-	Authority   []byte   `json:"authority"`   // DER
-	Roots       roots    `json:"roots,omitzero"`
-	Cluster     string   `json:"cluster"`
-	Epoch       string   `json:"epoch"`
-	Past        []string `json:"past,omitempty"`
-	Keys        [][]byte `json:"keys"`
-	Member      NodeID   `json:"member"` // the responder
-	Nodes       []Node   `json:"nodes"`  // all members, including the new one
-	Alive       []NodeID `json:"alive"`  // the live ones among Nodes
+	Certificate []byte      `json:"certificate"` // DER
+	Authority   []byte      `json:"authority"`   // DER
+	Roots       trust.Roots `json:"roots,omitzero"`
+	Cluster     string      `json:"cluster"`
+	Epoch       string      `json:"epoch"`
+	Past        []string    `json:"past,omitempty"`
+	Keys        [][]byte    `json:"keys"`
+	Member      NodeID      `json:"member"` // the responder
+	Nodes       []Node      `json:"nodes"`  // all members, including the new one
+	Alive       []NodeID    `json:"alive"`  // the live ones among Nodes
 	// Sealing holds the keys that seal secrets. An older release sends none; they are fetched later.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
 	// Copy means that a node with the same key is up elsewhere. The host must generate a new key and retry.
@@ -43,7 +45,7 @@ func (r admitReply) check() error {
 		return fmt.Errorf("the member's answer is incomplete: %w", errdefs.ErrInvalidArgument)
 	}
 	for _, n := range r.Nodes {
-		if err := n.check(); err != nil {
+		if err := n.Check(); err != nil {
 			return err
 		}
 	}
@@ -53,11 +55,11 @@ func (r admitReply) check() error {
 // admit adds a host to the cluster. Any member can, because the CA is in the store. The caller has no certificate yet
 // and is authenticated by the join token alone.
 func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error) {
-	if err := c.checkSecret(ctx, r.Secret); err != nil {
+	if err := c.trust.CheckToken(ctx, r.Secret); err != nil {
 		return admitReply{}, err
 	}
 
-	ca, err := c.authority(ctx)
+	ca, err := c.trust.Authority(ctx)
 	if err != nil {
 		return admitReply{}, err
 	}
@@ -69,7 +71,7 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 
 	n := r.Node
 	n.ID, n.Joined = NodeID(id), time.Now().UTC().Truncate(time.Second)
-	if err := n.check(); err != nil {
+	if err := n.Check(); err != nil {
 		return admitReply{}, err
 	}
 
@@ -100,90 +102,14 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 	return welcome, err
 }
 
-func (c *Cluster) checkSecret(ctx context.Context, secret string) error {
-	tokens, err := c.tokens(ctx)
-	if err != nil {
-		return fmt.Errorf("check join token: %w", err)
-	}
-	for _, t := range tokens {
-		if t.SecretIs(secret) {
-			return t.CheckExpiry(c.now())
-		}
-	}
-	return fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: run `minictl cluster token` on a member for the present one: %w", errdefs.ErrPermissionDenied)
-}
-
-func (c *Cluster) authority(ctx context.Context) (*identity.Authority, error) {
-	p, ok, err := store.Get(ctx, c.store, keyCA, true)
-	if err != nil {
-		return nil, fmt.Errorf("read cluster authority: %w", err)
-	}
-	if !ok {
-		return nil, fmt.Errorf("read cluster authority: there is none: %w", errdefs.ErrNotFound)
-	}
-	var ca identity.Authority
-	if err := json.Unmarshal(p.Value, &ca); err != nil {
-		return nil, err
-	}
-	return &ca, nil
-}
-
-// register writes a node's record and claims its name. Of two hosts that claim one name, the second gets a
-// *NameTakenError. A host may register again under the same ID after a failed join.
-//
-// extend may add to the transaction. It is called once per attempt.
+// register writes a joining host's node record.
 func (c *Cluster) register(ctx context.Context, n Node) error {
-	for {
-		cond := store.Cond{Key: nameKey(n.Name)}
-		p, ok, err := store.Get(ctx, c.store, cond.Key, true)
-		if err != nil {
-			return fmt.Errorf("register node %s: %w", n.Name, err)
-		}
-
-		if ok {
-			var holder NodeID
-			if err := json.Unmarshal(p.Value, &holder); err != nil || holder != n.ID {
-				return c.errNameTaken(n.Name, holder)
-			}
-			cond.Rev = p.Rev
-		}
-
-		record, err := json.Marshal(n)
-		if err != nil {
-			return fmt.Errorf("encode node: %w", err)
-		}
-
-		name, err := json.Marshal(n.ID)
-		if err != nil {
-			return fmt.Errorf("encode node: %w", err)
-		}
-
-		t := store.Txn{
-			If:   []store.Cond{cond},
-			Then: append(c.formerName(ctx, n), store.Op{Key: nodeKey(n.ID), Value: record}, store.Op{Key: cond.Key, Value: name}),
-		}
-		if err := c.notMissing(ctx, n.ID, &t); err != nil {
-			return err
-		}
-
-		_, err = c.store.Txn(ctx, t)
-		if !errdefs.IsConflict(err) {
-			return err
-		}
+	err := node.Register(ctx, c.store, n, func(t *store.Txn) error { return c.ledger.StopAwaiting(ctx, n.ID, t) })
+	var taken *node.NameTakenError
+	if errors.As(err, &taken) {
+		return c.errNameTaken(n.Name, taken.Holder)
 	}
-}
-
-// formerName returns the operation that frees the name n used in an earlier attempt, if that differs.
-func (c *Cluster) formerName(ctx context.Context, n Node) []store.Op {
-	p, ok, err := store.Get(ctx, c.store, nodeKey(n.ID), false)
-	if err != nil || !ok {
-		return nil
-	}
-	was, err := decodeNode(p.Value)
-	if err != nil || nameKey(was.Name) == nameKey(n.Name) {
-		return nil
-	}
-	return []store.Op{{Key: nameKey(was.Name), Delete: true}}
+	return err
 }
 
 func (c *Cluster) errNameTaken(name string, holder NodeID) error {
@@ -197,7 +123,7 @@ func (c *Cluster) errNameTaken(name string, holder NodeID) error {
 
 // welcome returns an admitReply without the certificates.
 func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
-	pairs, _, err := c.store.Range(ctx, prefixNode, true)
+	pairs, _, err := c.store.Range(ctx, keyspace.NodePrefix, true)
 	if err != nil {
 		return admitReply{}, err
 	}
@@ -208,13 +134,13 @@ func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
 		Sealing: c.ring.Keys(),
 	}
 	for _, p := range pairs {
-		if other, err := decodeNode(p.Value); err == nil {
+		if other, err := node.Decode(p.Value); err == nil {
 			r.Nodes = append(r.Nodes, other)
 		}
 	}
 
-	if s, err := c.readSecrets(ctx, false); err == nil {
-		r.Roots = s.roots
+	if _, trusted, err := c.trust.Certificates(ctx); err == nil {
+		r.Roots = trusted
 	}
 
 	for _, other := range c.live() {

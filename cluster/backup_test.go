@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"encoding/json"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -149,10 +147,10 @@ func TestRestoreFails(t *testing.T) {
 	b.close(t)
 
 	// All was written but the last: cluster.json still says that it is under way.
-	if _, _, err := backup.identify(b.cfg.Dir+"/identity", time.Now()); err != nil {
+	if _, _, err := backup.SaveIdentity(b.cfg.Dir+"/identity", time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := (files{b.cfg.Dir}).save(state{Version: stateVersion, Reset: true}); err != nil {
+	if err := b.dir.MarkReset(); err != nil {
 		t.Fatal(err)
 	}
 
@@ -164,62 +162,4 @@ func TestRestoreFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, b, "x", "1")
-}
-
-func TestReadBackup(t *testing.T) {
-	t.Parallel()
-	a := newHost(t, "a")
-	a.init(t)
-	good := backedUp(t, a)
-	for name, c := range map[string]struct {
-		change func(*Backup)
-		says   string
-		class  func(error) bool
-	}{
-		"newer":          {func(b *Backup) { b.Version, b.By = 2, "9.0" }, "version 2, written by minictl \"9.0\", and this minictl knows 1; upgrade", errdefs.IsNotImplemented},
-		"another file":   {func(b *Backup) { b.Format = "store" }, "not what minictl cluster backup writes", errdefs.IsInvalidArgument},
-		"another's key":  {func(b *Backup) { b.Self.ID = "x" }, "holds the key of node", errdefs.IsInvalidArgument},
-		"no key":         {func(b *Backup) { b.Key = nil }, "node key", errdefs.IsInvalidArgument},
-		"no epoch":       {func(b *Backup) { b.Epoch = "" }, "no cluster or epoch", errdefs.IsInvalidArgument},
-		"no authority":   {func(b *Backup) { b.Pairs = nil }, "authority", errdefs.IsInvalidArgument},
-		"impossible key": {func(b *Backup) { b.Pairs = append(b.Pairs, backupPair{"", nil}) }, "empty key", errdefs.IsInvalidArgument},
-	} {
-		b := good
-		b.Pairs = slices.Clone(good.Pairs)
-		c.change(&b)
-		var file bytes.Buffer
-		if err := b.Write(&file); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := ReadBackup(&file); err == nil || !c.class(err) || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-func FuzzReadBackup(f *testing.F) {
-	f.Add([]byte(`{"format":"minictl cluster backup","version":1,"pairs":[{"k":"ca","v":"e30="}]}`))
-	dir := f.TempDir()
-	c, err := Open(f.Context(), Config{Dir: dir, Name: "a"})
-	if err != nil {
-		f.Fatal(err)
-	}
-	defer c.Close()
-
-	ca, err := json.Marshal(Backup{Format: backupFormat, Version: backupVersion, Self: c.Self()})
-	if err != nil {
-		f.Fatal(err)
-	}
-
-	f.Add(ca)
-	if b, err := os.ReadFile(dir + "/cluster.json"); err == nil {
-		f.Add(b)
-	}
-
-	f.Fuzz(func(t *testing.T, raw []byte) {
-		b, err := ReadBackup(bytes.NewReader(raw))
-		if err == nil && (b.check() != nil || len(b.nodes(b.Self)) == 0) {
-			t.Fatalf("accepted %q", raw)
-		}
-	})
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -13,8 +15,8 @@ func TestNewerFieldsSurvive(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	id := b.Self().ID
-	put(t, a, nodeSpecKey(id), `{"labels":{"rack":"1"},"taints":["x"]}`)
-	put(t, a, keyTakeover, `{"epoch":"0.x","node":"gone","at":"2026-11-24T12:00:00Z","missing":["`+string(id)+`"],"witness":"w"}`)
+	put(t, a, node.SpecKey(id), `{"labels":{"rack":"1"},"taints":["x"]}`)
+	put(t, a, keyspace.Takeover, `{"epoch":"0.x","node":"gone","at":"2026-11-24T12:00:00Z","missing":["`+string(id)+`"],"witness":"w"}`)
 	specs, err := NodeSpecs(t.Context(), a.Store())
 	if err != nil || specs[id].Labels["rack"] != "1" {
 		t.Fatalf("%v, %v", specs, err)
@@ -24,15 +26,15 @@ func TestNewerFieldsSurvive(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	theirs := a.snapshotState().fence()
+	theirs := a.snapshotState().Fence()
 	theirs.Epoch = "0.y"
-	if err := a.absorb(t.Context(), id, theirs); err != nil {
+	if _, err := a.ledger.Readmit(t.Context(), id, theirs); err != nil {
 		t.Fatal(err)
 	}
 
 	for key, want := range map[string][]string{
-		nodeSpecKey(id): {`"rack":"2"`, `"taints":["x"]`},
-		keyTakeover:     {`"witness":"w"`, `"missing":[]`},
+		node.SpecKey(id):  {`"rack":"2"`, `"taints":["x"]`},
+		keyspace.Takeover: {`"witness":"w"`, `"missing":[]`},
 	} {
 		p, _, err := store.Get(t.Context(), a.Store(), key, true)
 		if err != nil {
@@ -46,11 +48,11 @@ func TestNewerFieldsSurvive(t *testing.T) {
 	}
 
 	// A node record of a newer release is a member's all the same.
-	p, _, err := store.Get(t.Context(), a.Store(), nodeKey(id), true)
+	p, _, err := store.Get(t.Context(), a.Store(), node.Key(id), true)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	put(t, a, nodeKey(id), strings.Replace(string(p.Value), "{", `{"zone":"north",`, 1))
+	put(t, a, node.Key(id), strings.Replace(string(p.Value), "{", `{"zone":"north",`, 1))
 	converse(t, a, b)
 }

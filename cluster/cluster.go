@@ -17,9 +17,16 @@ import (
 
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyring"
-	"github.com/minictl/minictl/cluster/records"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/sealing"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/stable"
+	"github.com/minictl/minictl/cluster/takeover"
 	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // Config configures a Cluster.
@@ -60,42 +67,42 @@ type Config struct {
 type Cluster struct {
 	cfg   Config
 	log   *slog.Logger
-	files files
-	store *stable
+	dir   statedir.Dir
+	store *stable.Store
 
 	ctx    context.Context // for background goroutines; canceled by Close
 	cancel context.CancelFunc
 	// closing is canceled before ctx. Close waits for the operation in progress, which must stop waiting for other
 	// hosts.
-	ending context.Context
-	end    context.CancelFunc
-	wg     sync.WaitGroup
+	closing    context.Context
+	beginClose context.CancelFunc
+	wg         sync.WaitGroup
 
 	op opLock // serializes Init, Join, Leave, Recover, Close and the like; taken before mu
 
-	ring *keyring.Ring // the keys that seal secrets
+	ring     *keyring.Ring // the keys that seal secrets
+	sealer   *sealing.Sealer
+	presence *presence.Replicator
+	trust    *trust.Manager
+	stash    *takeover.Stash
+	ledger   *takeover.Ledger
 
-	mu      sync.Mutex
-	st      state
-	node    *identity.Node
-	backend backend
-	streams *streams
-	sess    *session // nil while nothing listens
-	nodes   map[NodeID]Node
-	news    chan struct{} // closed at the next change of nodes
-	closed  bool
+	mu           sync.Mutex // guards this group of fields
+	st           statedir.State
+	node         *identity.Node
+	backend      backend
+	streams      *streams
+	sess         *session // nil while nothing listens
+	nodes        map[NodeID]Node
+	nodesChanged chan struct{} // closed at the next change of nodes
+	closed       bool
+	routesSent   bool                // see SetRoutes
+	opened       time.Time           // when the replica was opened
+	sightings    map[NodeID]sighting // members seen in other epochs
+	lastRefusal  refusal
 
-	toldRoutes bool               // see SetRoutes
-	opened     time.Time          // when the replica was opened
-	met        map[NodeID]meeting // members seen in other epochs
-	no         refusal
-
-	pub publisher
-
-	silent atomic.Int64 // Unix nanoseconds; see awaitLearner
-
-	events  *events
-	leaving atomic.Bool // keepVoters must not undo what Leave does
+	skipLearnerUntil atomic.Int64 // Unix nanoseconds; see awaitLearner
+	leaving          atomic.Bool  // keepVoters must not undo what Leave does
 }
 
 // Open resumes from the state in cfg.Dir. An empty directory becomes a cluster of one. Open does not wait for other
@@ -111,67 +118,82 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-
 	if cfg.Wire == nil {
 		cfg.Wire = transport.Kernel{}
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("open cluster: %w", err)
-	}
-
 	if cfg.Step == nil {
 		cfg.Step = func(string) error { return nil }
 	}
 
+	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+		return nil, fmt.Errorf("open cluster: %w", err)
+	}
+
 	c := &Cluster{
-		cfg:   cfg,
-		log:   cfg.Log.With("component", "cluster"),
-		files: files{cfg.Dir},
-		op:    newOpLock(),
-		news:  make(chan struct{}),
-		nodes: map[NodeID]Node{},
+		cfg:          cfg,
+		log:          cfg.Log.With("component", "cluster"),
+		dir:          statedir.Dir(cfg.Dir),
+		op:           newOpLock(),
+		nodesChanged: make(chan struct{}),
+		nodes:        map[NodeID]Node{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.ending, c.end = context.WithCancel(c.ctx)
-	c.events = newEvents(c)
-	c.pub.init()
+	c.closing, c.beginClose = context.WithCancel(c.ctx)
 
 	if err := c.load(ctx); err != nil {
 		c.cancel()
 		return nil, fmt.Errorf("open cluster: %w", err)
 	}
 
-	c.store = newStable(c.backend)
-	c.store.told = c.awaitLearner
+	c.assemble()
 	if err := c.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open cluster: %w", err), c.Close())
 	}
 	return c, nil
 }
 
+// assemble builds the feature packages on top of the loaded state.
+func (c *Cluster) assemble() {
+	host := hostView{c}
+	c.store = stable.New(c.backend, c.awaitLearner)
+	c.sealer = sealing.New(c.ring, c.store, host, c.log)
+	c.trust = trust.New(c.store, host, c.now, c.log)
+	c.stash = takeover.NewStash(c.dir.Stash())
+	c.ledger = takeover.NewLedger(c.store, c.stash, host, c.log)
+	c.presence = presence.New(host, presence.Config{
+		Dir:            c.dir,
+		Incarnation:    c.st.Incarnation,
+		Log:            c.log,
+		Applied:        c.cfg.Applied,
+		Applies:        c.cfg.Applies,
+		MemberUp:       c.forgetSighting,
+		MembersChanged: c.cfg.MembersChanged,
+	})
+}
+
 // load reads the state directory and opens the replica.
 func (c *Cluster) load(ctx context.Context) (err error) {
-	if c.st, err = c.files.load(); err != nil {
+	if c.st, err = c.dir.Load(); err != nil {
 		return err
 	}
-	if c.node, err = identity.Load(c.files.identity()); err != nil {
+	if c.node, err = identity.Load(c.dir.Identity()); err != nil {
 		return err
 	}
-	if c.ring, err = keyring.Load(c.files.sealing()); err != nil {
+	if c.ring, err = keyring.Load(c.dir.Keyring()); err != nil {
 		c.log.Error("the keys of secrets are lost here: other members are asked for them", "err", err)
 	}
 
-	c.st.Incarnation = nextIncarnation(c.st.Incarnation, time.Now())
+	c.st.Incarnation = statedir.NextIncarnation(c.st.Incarnation, time.Now())
 	if !c.st.Clustered {
-		c.st.Self = describe(Node{ID: NodeID(c.node.ID), Name: c.cfg.Name, Version: c.cfg.Version, Witness: c.cfg.Witness})
+		c.st.Self = node.Describe(Node{ID: NodeID(c.node.ID), Name: c.cfg.Name, Version: c.cfg.Version, Witness: c.cfg.Witness})
 	}
 	if c.st.Self.ID != NodeID(c.node.ID) {
-		return fmt.Errorf("%s is of node %s, the key in %s of node %s: %w", c.files.state(), c.st.Self.ID, c.files.identity(), c.node.ID, errdefs.ErrDataLoss)
+		return fmt.Errorf("%s is of node %s, the key in %s of node %s: %w", c.dir.StateFile(), c.st.Self.ID, c.dir.Identity(), c.node.ID, errdefs.ErrDataLoss)
 	}
-	if err := c.files.save(c.st); err != nil {
+	if err := c.dir.Save(c.st); err != nil {
 		return err
 	}
 
@@ -179,12 +201,6 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 		return err
 	}
 
-	own, err := c.files.loadRecords()
-	if err != nil {
-		c.log.Warn("own endpoint records lost; they return as they are published", "err", err)
-	}
-
-	c.pub.table = records.New(c.node.ID, c.st.Incarnation, own)
 	for _, n := range c.st.Nodes {
 		c.nodes[n.ID] = n
 	}
@@ -211,44 +227,43 @@ func (c *Cluster) finishEpoch(ctx context.Context) error {
 
 // start launches the background goroutines, and listens if this host is clustered.
 func (c *Cluster) start() error {
-	watch, err := c.store.Watch(c.ctx, prefixNode)
+	watch, err := c.store.Watch(c.ctx, keyspace.NodePrefix)
 	if err != nil {
 		return err
 	}
 
-	keys, err := c.store.Watch(c.ctx, keyGossip)
+	keys, err := c.store.Watch(c.ctx, keyspace.GossipKeys)
 	if err != nil {
 		return err
 	}
 
-	epochs, err := c.store.Watch(c.ctx, keyEpochs)
+	epochs, err := c.store.Watch(c.ctx, keyspace.Epochs)
 	if err != nil {
 		return err
 	}
 
-	authority, err := c.store.Watch(c.ctx, keyCA)
+	authority, err := c.store.Watch(c.ctx, keyspace.CA)
 	if err != nil {
 		return err
 	}
 
-	sealing, err := c.store.Watch(c.ctx, keySealing)
+	sealingKey, err := c.store.Watch(c.ctx, keyspace.SealingKey)
 	if err != nil {
 		return err
 	}
 
-	c.wg.Go(func() { c.watchSealing(c.ctx, sealing) })
+	c.wg.Go(func() { c.watchSealing(c.ctx, sealingKey) })
 	c.wg.Go(func() { c.watchAuthority(authority) })
 	c.wg.Go(func() { c.keepRotating(c.ctx) })
 	c.wg.Go(func() { c.keepAddress(c.ctx) })
 	c.wg.Go(func() { c.watchNodes(watch) })
 	c.wg.Go(func() { c.watchEpochs(epochs) })
 	c.wg.Go(func() { c.watchKeys(keys) })
-	c.wg.Go(func() { c.events.run(c.ctx) })
+	c.wg.Go(func() { c.presence.Run(c.ctx) })
 	c.wg.Go(func() { c.keepVoters(c.ctx) })
 	c.wg.Go(func() { c.watchRoles(c.ctx) })
 	c.wg.Go(func() { c.keepCertificate(c.ctx) })
-	c.wg.Go(func() { c.keepOthers(c.ctx) })
-	c.resumeOthers()
+	c.presence.Resume()
 
 	switch {
 	case c.ExternalStore() != "":
@@ -257,6 +272,15 @@ func (c *Cluster) start() error {
 		c.resume()
 	}
 	return nil
+}
+
+// background runs f in a goroutine that Close waits for, unless Close has begun.
+func (c *Cluster) background(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.wg.Go(f)
+	}
 }
 
 // resume listens again and continues interrupted operations. At boot the advertised address may not exist yet, so
@@ -268,7 +292,7 @@ func (c *Cluster) resume() {
 		c.wg.Go(func() { c.listenLater(c.ctx) })
 	}
 
-	c.wg.Go(func() { c.noteLater(c.ctx) })
+	c.wg.Go(func() { c.recordTakeoverLater(c.ctx) })
 	c.wg.Go(func() { c.introduceLater(c.ctx) })
 	c.wg.Go(func() {
 		if c.snapshotState().Leaving {
@@ -291,7 +315,7 @@ func (c *Cluster) listenLater(ctx context.Context) {
 }
 
 // everySecond calls try once a second until it reports done or ctx ends.
-func everySecond(ctx context.Context, look func() (done bool)) {
+func everySecond(ctx context.Context, try func() (done bool)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -300,7 +324,7 @@ func everySecond(ctx context.Context, look func() (done bool)) {
 		case <-ctx.Done():
 			return
 		}
-		if look() {
+		if try() {
 			return
 		}
 	}
@@ -308,7 +332,7 @@ func everySecond(ctx context.Context, look func() (done bool)) {
 
 // listen starts the session of the cluster that cluster.json names.
 func (c *Cluster) listen() error {
-	cred, err := c.node.LoadCredentials(c.files.identity())
+	cred, err := c.node.LoadCredentials(c.dir.Identity())
 	if err != nil {
 		return err
 	}
@@ -321,7 +345,7 @@ func (c *Cluster) listen() error {
 // Close stops this host's participation without leaving the cluster. Other members see it fail, and its records return
 // with the next Open.
 func (c *Cluster) Close() error {
-	c.end()
+	c.beginClose()
 	c.op.Lock()
 	c.mu.Lock()
 	if c.closed {
@@ -333,9 +357,11 @@ func (c *Cluster) Close() error {
 	c.closed = true
 	c.mu.Unlock()
 
-	c.handOver(c.ctx)
+	if g, ok := c.voterGroup(c.backend, c.session()); ok {
+		g.HandOver(c.ctx)
+	}
 	c.cancel()
-	c.store.close()
+	c.store.Close()
 	c.stopSession()
 	err := c.backend.Close()
 	c.op.Unlock() // before Wait: goroutines blocked on op need it to notice the shutdown
@@ -392,28 +418,28 @@ func (c *Cluster) Store() store.Store { return c.store }
 // Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
 // reports whether that store is usable.
 func (c *Cluster) Leader() (NodeID, bool) {
-	id, ok := c.decider().Leader()
+	id, ok := leaderOf(c.replica())
 	return NodeID(id), ok
 }
 
 // Members returns all nodes, including this host, sorted by name.
 func (c *Cluster) Members() []Member {
-	b, sess := c.decider(), c.session()
-	voters := map[NodeID]bool{}
-	for _, p := range b.Configuration() {
-		voters[NodeID(p.ID)] = p.Voter
+	b, sess := c.replica(), c.session()
+	votes := map[NodeID]bool{}
+	for _, p := range peersOf(b) {
+		votes[NodeID(p.ID)] = p.Voter
 	}
 
-	leader, led := b.Leader()
+	leader, led := leaderOf(b)
 	self := c.Self()
 	nodes := c.known()
 	nodes[self.ID] = self
 	members := make([]Member, 0, len(nodes))
 	for id, n := range nodes {
 		members = append(members, Member{
-			Node: n, Voter: voters[id], Leader: led && leader == string(id),
+			Node: n, Voter: votes[id], Leader: led && leader == string(id),
 			Alive:     id == self.ID || sess != nil && sess.gossip.Alive(string(id)),
-			Endpoints: c.pub.count(id),
+			Endpoints: c.presence.Count(id),
 		})
 	}
 
@@ -433,7 +459,7 @@ func (c *Cluster) known() map[NodeID]Node {
 	return maps.Clone(c.nodes)
 }
 
-func (c *Cluster) decider() backend {
+func (c *Cluster) replica() backend {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.backend

@@ -15,7 +15,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/records"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -30,7 +29,7 @@ type host struct {
 	members chan struct{}
 }
 
-func newHost(t *testing.T, name string) *host {
+func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 	t.Helper()
 	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
 	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name), Applied: h.apply, MembersChanged: func() {
@@ -39,6 +38,10 @@ func newHost(t *testing.T, name string) *host {
 		default:
 		}
 	}}
+	for _, f := range configure {
+		f(&h.cfg)
+	}
+
 	h.open(t)
 	return h
 }
@@ -270,18 +273,4 @@ func names(ms []Member) []string {
 		out = append(out, m.Name)
 	}
 	return out
-}
-
-// What another member still tells of a host that was removed meanwhile must not bring its names back.
-func TestRecordsOfNoMemberAreHidden(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, "a")
-	h.init(t)
-	u := records.Update{Owner: "gone", Version: records.Version{Incarnation: 1, Counter: 1}, Full: true, Put: []Record{record("e1", "n1", 2)}}
-	if _, err := h.merge(t.Context(), u); err != nil {
-		t.Fatal(err)
-	}
-	if got := h.Records("n1"); len(got) > 0 {
-		t.Errorf("%+v", got)
-	}
 }

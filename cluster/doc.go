@@ -1,34 +1,53 @@
-// Package cluster makes one cluster of several hosts: who is a member, what all agree on (the Store), who is alive, and
-// where the endpoints of the global networks are.
+// Package cluster joins hosts into a cluster. It provides membership, liveness, a replicated store, and the location of
+// every endpoint on a global network.
 //
-// A host that was never told anything is a cluster of one: its Store works at once and nothing listens on the network.
-// Init opens port 7946 and lets others in; Join enters another's cluster and forgets the one of one; Leave goes back.
+// A new host is a cluster of one: its store works at once and nothing listens on the network. Init opens port 7946 to
+// other hosts, Join trades the cluster of one for another host's cluster, and Leave goes back. After the quorum is lost,
+// Recover or Restore start a new epoch, and the other hosts rejoin it.
 //
-// What is where, in Config.Dir:
+// With Config.External, an external store replaces raft. There is no Init or Join then: hosts find the cluster in that
+// store, or create it there, and register themselves. Anyone who can read that store is fully trusted, because it holds
+// the CA's key.
 //
-//	cluster.json   this host's place: cluster, epoch, its own node record, the members it knows, the gossip keys
-//	records.json   the endpoint records of this host
-//	before.json    the networks it knew before it joined again after a takeover, until the daemon has looked at them
-//	sealing.json   the keys that secrets in the Store are sealed with (package keyring); never in the Store
-//	identity/      its key and certificates (package identity)
-//	raft/          its replica of the Store (package raft)
-//	store.json     the same where an external store decides (package store/journal)
+// # Packages
 //
-// With Config.External a store outside the cluster decides instead of raft. Then there is no Init and no Join: hosts
-// find the cluster in that store, or found it there, and sign themselves in. Who can read the store is trusted with all
-// of it, the authority's key included.
+// This package is the façade. It owns the operations that replace a host's identity, replica or listening port, and it
+// connects the packages below, none of which imports it.
 //
-// Keys of the Store that this package writes; all values are JSON:
+// Features:
 //
-//	node/<id>          a Node
-//	cluster            UUID and epoch, in an external store only
-//	node-name/<name>   the ID of the node of that name: names are unique
-//	ca                 the authority, private key included, so that any member can admit a host
-//	token/<id>         a join token
-//	takeover           the last Takeover, if there ever was one
-//	epochs             the epochs before the present one
-//	sealing-key        which key seals secrets, by its ID
-//	gossip-keys        the keys of the gossip packets, the first one encrypts
+//	presence    replicates endpoint records and suspends those of dead hosts
+//	voters      chooses raft's voters and hands leadership over
+//	takeover    tracks missing hosts and merges partitions after a lost quorum
+//	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
+//	sealing     encrypts secrets with keys that members share
+//	authz       what a member may write to the store
+//	backup      the backup file
 //
-// Whoever writes address/<network>/<ip> puts the owning node's ID into the value as "node": Leave frees those.
+// Data:
+//
+//	node        a host's record
+//	records     endpoint records and their merge rules
+//	keyspace    the keys in the store
+//	statedir    the files in Config.Dir, and the content of cluster.json
+//	identity    node keys, certificates and the token format
+//	keyring     the file of sealing keys
+//
+// Storage:
+//
+//	store       the Store interface; below it, the in-memory and external implementations
+//	raft        the Store that members replicate among themselves
+//	boltfile    bbolt on disks that fail or fill up
+//
+// Network:
+//
+//	transport   one port for all protocols, with mutual TLS and epoch fencing
+//	rpc         calls and streams between members
+//	gossip      failure detection
+//	connqueue   a listener for connections accepted elsewhere
+//
+// # Locks
+//
+// Cluster.op is held for a whole operation, including its network calls. Cluster.mu guards the state in memory and is
+// taken after op. The packages above have their own locks.
 package cluster

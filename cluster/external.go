@@ -14,10 +14,14 @@ import (
 
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/raft"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
 	"github.com/minictl/minictl/cluster/store/journal"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // External describes an external store that replaces raft.
@@ -29,20 +33,17 @@ type External struct {
 	Advertise func() (InitOptions, error)
 }
 
-const (
-	keyCluster = "cluster"
-	// enlistPause is the pause between attempts to join through the store.
-	enlistPause = time.Second
-)
+// enlistPause is the pause between attempts to join through the store.
+const enlistPause = time.Second
 
-// founding is the value of keyspace.Cluster.
-type founding struct {
+// clusterRecord is the value of keyspace.Cluster.
+type clusterRecord struct {
 	Cluster string `json:"cluster"`
 	Epoch   string `json:"epoch"`
 }
 
-func decodeFounding(b []byte) (founding, error) {
-	var f founding
+func decodeClusterRecord(b []byte) (clusterRecord, error) {
+	var f clusterRecord
 	if err := json.Unmarshal(b, &f); err != nil {
 		return f, fmt.Errorf("decode the cluster's identity: %w: %w", err, errdefs.ErrDataLoss)
 	}
@@ -61,7 +62,7 @@ func (c *Cluster) ExternalStore() string {
 
 // StoreError returns why the external store is unusable. It returns nil if it is usable or the cluster uses raft.
 func (c *Cluster) StoreError() error {
-	if e, ok := c.decider().(*outside); ok {
+	if e, ok := c.replica().(*externalBackend); ok {
 		return e.Usable()
 	}
 	return nil
@@ -76,90 +77,26 @@ func (c *Cluster) errExternal(verb string) error {
 		verb, c.cfg.External.Name, errdefs.ErrFailedPrecondition)
 }
 
-// outside is a replica of an external store. It has no quorum.
-type outside struct {
+// externalBackend is a replica of an external store. It has no quorum.
+type externalBackend struct {
 	*journal.Store
 	remote external.Remote
 }
 
-var _ backend = (*outside)(nil)
+var _ backend = (*externalBackend)(nil)
 
 func (c *Cluster) openExternal(id NodeID) (backend, error) {
 	r, err := c.cfg.External.Dial()
 	if err != nil {
 		return nil, fmt.Errorf("cluster store %s: %w", c.cfg.External.Name, err)
 	}
-	return &outside{remote: r, Store: journal.Open(journal.Config{
-		Remote: r, Name: c.cfg.External.Name, By: string(id), File: c.files.external(), Log: c.log.With("component", "store"),
+	return &externalBackend{remote: r, Store: journal.Open(journal.Config{
+		Remote: r, Name: c.cfg.External.Name, By: string(id), File: c.dir.ExternalReplica(), Log: c.log.With("component", "store"),
 	})}, nil
 }
 
-// Leader implements backend: the store is nobody's, and there or not.
-func (o *outside) Leader() (string, bool) { return "", o.Usable() == nil }
-
-// Err implements backend; StoreError tells what keeps this host from following.
-func (*outside) Err() error { return nil }
-
-// IsLeader implements backend.
-func (*outside) IsLeader() bool { return true }
-
-// AddLearner implements backend: nobody votes.
-func (*outside) AddLearner(context.Context, string) error { return nil }
-
-// Promote implements backend.
-func (*outside) Promote(context.Context, string) error { return nil }
-
-// Demote implements backend.
-func (*outside) Demote(context.Context, string) error { return nil }
-
-// RemoveNode implements backend.
-func (*outside) RemoveNode(context.Context, string) error { return nil }
-
-// TransferLeadership implements backend.
-func (*outside) TransferLeadership(context.Context, string) error { return nil }
-
-// LeaderChanged implements backend.
-func (*outside) LeaderChanged() <-chan struct{} { return nil }
-
-// LastContact implements backend: no host leads that could be heard.
-func (*outside) LastContact() time.Time { return time.Time{} }
-
-// Term implements backend: no host is elected.
-func (*outside) Term() uint64 { return 0 }
-
-// LastLeader implements backend.
-func (*outside) LastLeader() string { return "" }
-
-// Prospect implements backend.
-func (o *outside) Prospect() raft.Prospect {
-	if o.Usable() != nil {
-		return raft.Hopeless
-	}
-	return raft.Answered
-}
-
-// Unapplied implements backend: the replica follows the store, and does not know how far it is behind.
-func (*outside) Unapplied() uint64 { return 0 }
-
-// LocalTxn implements backend: no host asks another.
-func (*outside) LocalTxn(context.Context, store.Txn) (store.Revision, error) {
-	return 0, errNotAsked()
-}
-
-// LocalRange implements backend.
-func (*outside) LocalRange(context.Context, string) ([]store.Pair, store.Revision, error) {
-	return nil, 0, errNotAsked()
-}
-
-func errNotAsked() error {
-	return fmt.Errorf("this cluster's decisions are made by an external store, not by this host: %w", errdefs.ErrFailedPrecondition)
-}
-
-// Configuration implements backend.
-func (*outside) Configuration() []raft.Peer { return nil }
-
 // Close implements backend.
-func (o *outside) Close() error { return errors.Join(o.Store.Close(), o.remote.Close()) }
+func (o *externalBackend) Close() error { return errors.Join(o.Store.Close(), o.remote.Close()) }
 
 // chooseStore reconciles the configured store with the one used so far. State never moves between stores, because the
 // new store has not committed it.
@@ -181,7 +118,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 			return err
 		}
 	default: // never joined the former store's cluster
-		if err := removeFile(c.files.external()); err != nil {
+		if err := statedir.RemoveFile(c.dir.ExternalReplica()); err != nil {
 			return err
 		}
 	}
@@ -190,7 +127,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 	if x != nil {
 		c.st.Store = x.Name
 	}
-	return c.files.save(c.st)
+	return c.dir.Save(c.st)
 }
 
 // sameJournal verifies that the configured address leads to the store used so far.
@@ -199,7 +136,7 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(b.(*outside).Sync(ctx), b.Close())
+	err = errors.Join(b.(*externalBackend).Sync(ctx), b.Close())
 	if err == nil {
 		return nil
 	}
@@ -209,17 +146,17 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 
 // dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds networks.
 func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
-	if _, err := os.Stat(c.files.raft()); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(c.dir.Raft()); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	b, err := raft.Open(ctx, raft.Config{Dir: c.files.raft(), NodeID: string(c.st.Self.ID), Log: c.log.With("component", "raft"), Bootstrap: true})
+	b, err := raft.Open(ctx, raft.Config{Dir: c.dir.Raft(), NodeID: string(c.st.Self.ID), Log: c.log.With("component", "raft"), Bootstrap: true})
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(noNetworks(ctx, b), b.Close()); err != nil {
 		return fmt.Errorf("use cluster store %s: %w (start the daemon without --cluster-store for that)", c.cfg.External.Name, err)
 	}
-	return os.RemoveAll(c.files.raft())
+	return os.RemoveAll(c.dir.Raft())
 }
 
 // startExternal joins or resumes the external store's cluster. It retries in the background while the store or this
@@ -232,7 +169,7 @@ func (c *Cluster) startExternal() error {
 			c.wg.Go(func() { c.listenLater(c.ctx) })
 		}
 
-		self := describe(c.Self())
+		self := node.Describe(c.Self())
 		self.Version = c.cfg.Version
 
 		c.mu.Lock()
@@ -247,7 +184,7 @@ func (c *Cluster) startExternal() error {
 	}
 
 	err := c.enlist(c.ctx)
-	if err == nil || !mayPass(err) {
+	if err == nil || !isTransient(err) {
 		return err
 	}
 
@@ -258,13 +195,13 @@ func (c *Cluster) startExternal() error {
 
 // warnIfRemoved logs why the other members ignore this host, if it was removed.
 func (c *Cluster) warnIfRemoved(ctx context.Context) {
-	if _, ok, err := store.Get(ctx, c.store, nodeKey(c.Self().ID), true); err == nil && !ok {
+	if _, ok, err := store.Get(ctx, c.store, node.Key(c.Self().ID), true); err == nil && !ok {
 		c.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again", "store", c.ExternalStore())
 	}
 }
 
-// mayPass reports whether a retry can succeed without an operator's help.
-func mayPass(err error) bool {
+// isTransient reports whether a retry can succeed without an operator's help.
+func isTransient(err error) bool {
 	return !errdefs.IsAlreadyExists(err) && !errdefs.IsInvalidArgument(err) && !errdefs.IsDataLoss(err)
 }
 
@@ -280,7 +217,7 @@ func (c *Cluster) readdress() {
 	now := o.node(c.st.Self)
 	now.Joined = c.st.Self.Joined
 	c.st.Self, c.nodes[now.ID] = now, now
-	if err := c.files.save(c.st); err != nil {
+	if err := c.dir.Save(c.st); err != nil {
 		c.log.Warn("cannot remember this host's address", "err", err)
 	}
 }
@@ -316,7 +253,7 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 
 // enlist makes this host a member of the external store's cluster, creating the cluster if needed.
 func (c *Cluster) enlist(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 
 	o, err := c.cfg.External.Advertise()
@@ -325,11 +262,11 @@ func (c *Cluster) enlist(ctx context.Context) error {
 	}
 
 	self := o.node(c.Self())
-	if err := self.check(); err != nil {
+	if err := self.Check(); err != nil {
 		return err
 	}
 
-	f, ca, err := c.findOrFound(ctx)
+	f, ca, err := c.loadOrCreateCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -339,7 +276,7 @@ func (c *Cluster) enlist(ctx context.Context) error {
 		return err
 	}
 
-	if err := cred.Save(c.files.identity()); err != nil {
+	if err := cred.Save(c.dir.Identity()); err != nil {
 		return err
 	}
 	if err := c.register(ctx, self); err != nil {
@@ -347,7 +284,7 @@ func (c *Cluster) enlist(ctx context.Context) error {
 	}
 
 	before := c.snapshotState()
-	if err := c.belong(ctx, f, self); err != nil {
+	if err := c.adoptExternal(ctx, f, self); err != nil {
 		return err
 	}
 
@@ -356,66 +293,52 @@ func (c *Cluster) enlist(ctx context.Context) error {
 		return errors.Join(err, c.saveState())
 	}
 
-	c.greet(ctx)
-	c.events.add(event{members: true})
+	c.contactMembers(ctx)
+	c.presence.NotifyMembers()
 	c.log.Info("this host is a member of the cluster in the store", "store", c.ExternalStore(), "cluster", f.Cluster)
 	return nil
 }
 
-// findOrFound returns the cluster's identity and CA, creating them if absent. If hosts race, one wins and the others
+// loadOrCreateCluster returns the cluster's identity and CA, creating them if absent. If hosts race, one wins and the others
 // read its values.
-func (c *Cluster) findOrFound(ctx context.Context) (founding, *identity.Authority, error) {
+func (c *Cluster) loadOrCreateCluster(ctx context.Context) (clusterRecord, *identity.Authority, error) {
 	for {
-		p, ok, err := store.Get(ctx, c.store, keyCluster, true)
+		p, ok, err := store.Get(ctx, c.store, keyspace.Cluster, true)
 		if err != nil {
-			return founding{}, nil, err
+			return clusterRecord{}, nil, err
 		}
 
 		if ok {
-			f, err := decodeFounding(p.Value)
+			f, err := decodeClusterRecord(p.Value)
 			if err != nil {
 				return f, nil, err
 			}
-			ca, err := c.authority(ctx)
+			ca, err := c.trust.Authority(ctx)
 			return f, ca, err
 		}
 
-		if err := c.foundOutside(ctx); err != nil && !errdefs.IsConflict(err) {
-			return founding{}, nil, err
+		if err := c.createExternalCluster(ctx); err != nil && !errdefs.IsConflict(err) {
+			return clusterRecord{}, nil, err
 		}
 	}
 }
 
-func (c *Cluster) foundOutside(ctx context.Context) error {
+func (c *Cluster) createExternalCluster(ctx context.Context) error {
 	ca, err := identity.NewAuthority(c.ID(), c.now())
 	if err != nil {
 		return err
 	}
 
-	key := newGossipKey()
-	t := store.Txn{If: []store.Cond{{Key: keyCluster}}}
-	for _, kv := range []struct {
-		key   string
-		value any
-	}{
-		{keyCluster, founding{Cluster: c.ID(), Epoch: c.Epoch()}},
-		{keyCA, ca},
-		{keyGossip, [][]byte{key}},
-	} {
-		b, err := json.Marshal(kv.value)
-		if err != nil {
-			return fmt.Errorf("encode %s: %w", kv.key, err)
-		}
-		t.Then = append(t.Then, store.Op{Key: kv.key, Value: b})
-	}
-
-	_, err = c.store.Txn(ctx, t)
-	return err
+	return store.PutJSON(ctx, c.store, []store.Cond{{Key: keyspace.Cluster}}, map[string]any{
+		keyspace.Cluster:    clusterRecord{Cluster: c.ID(), Epoch: c.Epoch()},
+		keyspace.CA:         ca,
+		keyspace.GossipKeys: [][]byte{trust.NewGossipKey()},
+	})
 }
 
-// belong persists this host's membership, with the gossip keys and nodes from the local replica.
-func (c *Cluster) belong(ctx context.Context, f founding, self Node) error {
-	p, ok, err := store.Get(ctx, c.store, keyGossip, false)
+// adoptExternal persists this host's membership, with the gossip keys and nodes from the local replica.
+func (c *Cluster) adoptExternal(ctx context.Context, f clusterRecord, self Node) error {
+	p, ok, err := store.Get(ctx, c.store, keyspace.GossipKeys, false)
 	if err != nil || !ok {
 		return fmt.Errorf("read gossip keys: there are none (%w): %w", errOr(err), errdefs.ErrDataLoss)
 	}
@@ -425,7 +348,7 @@ func (c *Cluster) belong(ctx context.Context, f founding, self Node) error {
 		return fmt.Errorf("read gossip keys: %w: %w", errOr(err), errdefs.ErrDataLoss)
 	}
 
-	pairs, _, err := c.store.Range(ctx, prefixNode, false)
+	pairs, _, err := c.store.Range(ctx, keyspace.NodePrefix, false)
 	if err != nil {
 		return err
 	}
@@ -436,12 +359,12 @@ func (c *Cluster) belong(ctx context.Context, f founding, self Node) error {
 	c.st.Cluster, c.st.Epoch, c.st.Clustered, c.st.Self, c.st.Keys = f.Cluster, f.Epoch, true, self, keys
 	c.st.Nodes, c.nodes = nil, map[NodeID]Node{}
 	for _, p := range pairs {
-		if n, err := decodeNode(p.Value); err == nil {
+		if n, err := node.Decode(p.Value); err == nil {
 			c.st.Nodes = append(c.st.Nodes, n)
 			c.nodes[n.ID] = n
 		}
 	}
-	return c.files.save(c.st)
+	return c.dir.Save(c.st)
 }
 
 func errOr(err error) error {
@@ -451,9 +374,9 @@ func errOr(err error) error {
 	return err
 }
 
-// greet contacts the live members and fetches their records, so that names resolve when Open returns. Gossip finds slow
+// contactMembers contacts the live members and fetches their records, so that names resolve when Open returns. Gossip finds slow
 // members later.
-func (c *Cluster) greet(ctx context.Context) {
+func (c *Cluster) contactMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
@@ -473,7 +396,7 @@ func (c *Cluster) greet(ctx context.Context) {
 	}
 
 	for _, n := range c.live() {
-		if err := c.fetch(ctx, s.client, n.ID, nil); err == nil {
+		if err := c.presence.Fetch(ctx, s.client, n.ID, nil); err == nil {
 			return
 		}
 	}
@@ -483,7 +406,7 @@ func (c *Cluster) greet(ctx context.Context) {
 func (c *Cluster) leaveExternal(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	if err := c.forget(ctx, c.Self().ID); err != nil {
+	if err := node.Remove(ctx, c.store, c.Self().ID); err != nil {
 		return err
 	}
 	if s := c.session(); s != nil && len(c.live()) > 0 {

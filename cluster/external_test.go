@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
 	"github.com/minictl/minictl/cluster/store/journal"
@@ -39,8 +40,8 @@ func (t *together) Swap(ctx context.Context, version uint64, head, entry journal
 
 const storeName = "etcd://192.0.2.1:2379/minictl"
 
-// outsideHost is a host whose daemon will be given an external store; open starts it.
-func outsideHost(t *testing.T, name string, r *journaltest.Remote) *host {
+// externalHost is a host whose daemon will be given an external store; open starts it.
+func externalHost(t *testing.T, name string, r *journaltest.Remote) *host {
 	t.Helper()
 	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
 	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name), Applied: h.apply, MembersChanged: func() {
@@ -61,10 +62,10 @@ func (h *host) external(name string, r *journaltest.Remote) *External {
 	}
 }
 
-func outsidePair(t *testing.T) (a, b *host, r *journaltest.Remote) {
+func externalPair(t *testing.T) (a, b *host, r *journaltest.Remote) {
 	t.Helper()
 	r = &journaltest.Remote{}
-	a, b = outsideHost(t, "a", r), outsideHost(t, "b", r)
+	a, b = externalHost(t, "a", r), externalHost(t, "b", r)
 	a.open(t)
 	b.open(t)
 	return a, b, r
@@ -87,7 +88,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 	ready.Add(3)
 
 	for _, name := range []string{"a", "b", "c"} {
-		h := outsideHost(t, name, r)
+		h := externalHost(t, name, r)
 		h.cfg.External.Dial = func() (external.Remote, error) { return &together{remote: remote{r}, ready: &ready}, nil }
 		hosts = append(hosts, h)
 		wg.Go(func() { h.open(t) })
@@ -124,7 +125,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 		}
 	}
 
-	late := outsideHost(t, "late", r)
+	late := externalHost(t, "late", r)
 	late.open(t)
 	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Records("n1")) == 1 })
 }
@@ -132,7 +133,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 // TestExternalAway: without the store, restart included, a host knows what it knew and decides nothing.
 func TestExternalAway(t *testing.T) {
 	t.Parallel()
-	a, b, r := outsidePair(t)
+	a, b, r := externalPair(t)
 	put(t, a, "network/n1", "{}")
 	if err := a.Synced(t.Context()); err != nil {
 		t.Fatal(err)
@@ -168,7 +169,7 @@ func TestExternalComesLate(t *testing.T) {
 	t.Parallel()
 	r := &journaltest.Remote{}
 	r.Down(true)
-	h := outsideHost(t, "h", r)
+	h := externalHost(t, "h", r)
 	h.open(t)
 	if h.Clustered() {
 		t.Fatal("a member of what is not there")
@@ -194,7 +195,7 @@ func TestExternalComesLate(t *testing.T) {
 // TestExternalCloseWhileComingIn: a host that is still trying ends when it is told to.
 func TestExternalCloseWhileComingIn(t *testing.T) {
 	t.Parallel()
-	h := outsideHost(t, "h", &journaltest.Remote{})
+	h := externalHost(t, "h", &journaltest.Remote{})
 	calls, trying := 0, make(chan struct{})
 	h.cfg.External.Advertise = func() (InitOptions, error) {
 		if calls++; calls == 2 {
@@ -227,7 +228,7 @@ func TestExternalCloseWhileComingIn(t *testing.T) {
 // TestExternalNeedsNoJoin: the commands for a cluster of raft's say what to do instead.
 func TestExternalNeedsNoJoin(t *testing.T) {
 	t.Parallel()
-	h, _, _ := outsidePair(t)
+	h, _, _ := externalPair(t)
 	_, _, token := h.Token(t.Context(), false)
 	for name, err := range map[string]error{"init": h.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Join(t.Context(), JoinOptions{}), "token": token} {
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--cluster-store "+storeName) {
@@ -239,8 +240,8 @@ func TestExternalNeedsNoJoin(t *testing.T) {
 // TestExternalLeaveAndRemove: both leave nothing of a host in the store, and who left comes in again as another.
 func TestExternalLeaveAndRemove(t *testing.T) {
 	t.Parallel()
-	a, b, r := outsidePair(t)
-	c := outsideHost(t, "c", r)
+	a, b, r := externalPair(t)
+	c := externalHost(t, "c", r)
 	c.open(t)
 
 	for _, h := range []*host{b, c} {
@@ -256,8 +257,8 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	}
 
 	put(t, b, "x", "alone")
-	eventually(t, "a sees b gone", func() bool { return a.alive() == "a c" && !has(t, a, nodeKey(left), true) })
-	if has(t, a, "address/n1/b", true) || has(t, a, nameKey("b"), true) || has(t, a, "x", true) {
+	eventually(t, "a sees b gone", func() bool { return a.alive() == "a c" && !has(t, a, node.Key(left), true) })
+	if has(t, a, "address/n1/b", true) || has(t, a, node.NameKey("b"), true) || has(t, a, "x", true) {
 		t.Error("b is still in the store, or has written to it")
 	}
 	if err := b.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
@@ -282,7 +283,7 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	if err := a.Remove(t.Context(), "c", false); err != nil {
 		t.Fatal(err)
 	}
-	if has(t, a, nodeKey(gone), true) || has(t, a, "address/n1/c", true) {
+	if has(t, a, node.Key(gone), true) || has(t, a, "address/n1/c", true) {
 		t.Error("c is still in the store")
 	}
 }
@@ -290,7 +291,7 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 // TestExternalLeaveWhileAway needs force.
 func TestExternalLeaveWhileAway(t *testing.T) {
 	t.Parallel()
-	a, _, r := outsidePair(t)
+	a, _, r := externalPair(t)
 	r.Down(true)
 	if err := a.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !a.Clustered() {
 		t.Errorf("leave: %v, clustered %v", err, a.Clustered())
@@ -303,8 +304,8 @@ func TestExternalLeaveWhileAway(t *testing.T) {
 // TestExternalNameTaken: the second host of a name does not start, and is told what to do.
 func TestExternalNameTaken(t *testing.T) {
 	t.Parallel()
-	a, _, r := outsidePair(t)
-	twin := outsideHost(t, "a", r)
+	a, _, r := externalPair(t)
+	twin := externalHost(t, "a", r)
 	_, err := Open(t.Context(), twin.cfg)
 	if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "--node-name") {
 		t.Errorf("open: %v", err)
@@ -317,7 +318,7 @@ func TestExternalNameTaken(t *testing.T) {
 // TestExternalNewAddress: a host that comes back with another address is found there.
 func TestExternalNewAddress(t *testing.T) {
 	t.Parallel()
-	a, b, _ := outsidePair(t)
+	a, b, _ := externalPair(t)
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -331,18 +332,18 @@ func TestExternalNewAddress(t *testing.T) {
 func TestExternalChange(t *testing.T) {
 	t.Parallel()
 	r, other := &journaltest.Remote{}, &journaltest.Remote{}
-	founded := outsideHost(t, "other", other)
+	founded := externalHost(t, "other", other)
 	founded.open(t)
 	raft := newHost(t, "raft")
 	raft.init(t)
 	networks := newHost(t, "networks")
 	put(t, networks, "network/n1", `{"name":"n1"}`)
 	alone := newHost(t, "alone")
-	member := outsideHost(t, "member", r)
+	member := externalHost(t, "member", r)
 	member.open(t)
-	moved := outsideHost(t, "moved", r)
+	moved := externalHost(t, "moved", r)
 	moved.open(t)
-	never := outsideHost(t, "never", &journaltest.Remote{})
+	never := externalHost(t, "never", &journaltest.Remote{})
 	never.cfg.External.Advertise = func() (InitOptions, error) { return InitOptions{}, errdefs.ErrUnavailable }
 	never.open(t)
 
@@ -392,10 +393,10 @@ func TestExternalChange(t *testing.T) {
 	}
 }
 
-func FuzzDecodeFounding(f *testing.F) {
+func FuzzDecodeClusterRecord(f *testing.F) {
 	f.Add([]byte(`{"cluster":"c","epoch":"1.a"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if x, err := decodeFounding(b); err == nil && (x.Cluster == "" || x.Epoch == "") {
+		if x, err := decodeClusterRecord(b); err == nil && (x.Cluster == "" || x.Epoch == "") {
 			t.Errorf("%+v was accepted", x)
 		}
 	})

@@ -18,7 +18,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -30,13 +32,13 @@ type JoinOptions struct {
 	InitOptions
 }
 
-// settleTimeout bounds an operation that depends on other hosts, such as a join after its admission.
-const settleTimeout = 20 * time.Second
+// opTimeout bounds an operation that depends on other hosts, such as a join after its admission.
+const opTimeout = 20 * time.Second
 
-// settling returns a context that ends after limit or when Close is called.
-func (c *Cluster) settling(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+// withTimeout returns a context that ends after limit or when Close is called.
+func (c *Cluster) withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
-	stop := context.AfterFunc(c.ending, cancel)
+	stop := context.AfterFunc(c.closing, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
@@ -74,7 +76,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	}
 
 	self := o.node(c.Self())
-	if err := self.check(); err != nil {
+	if err := self.Check(); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 
@@ -84,7 +86,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 		if err := c.closeOwn(ctx); err != nil {
 			return errors.Join(fmt.Errorf("join cluster: %w", err), c.reopen())
 		}
-		if err := c.startAfresh(); err != nil {
+		if err := c.resetToSingle(); err != nil {
 			return fmt.Errorf("join cluster: %w", err)
 		}
 		self.ID = c.Self().ID
@@ -98,14 +100,14 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	}
 
 	before := c.snapshotState()
-	ctx, cancel := c.settling(ctx, settleTimeout)
+	ctx, cancel := c.withTimeout(ctx, opTimeout)
 	defer cancel()
 
 	if err := c.enter(ctx, reply, cred); err != nil {
-		return errors.Join(fmt.Errorf("join cluster: %w", err), c.goBack(before, reply.Member))
+		return errors.Join(fmt.Errorf("join cluster: %w", err), c.undoJoin(before, reply.Member))
 	}
 
-	c.noteInterfaces()
+	c.recordInterfaces()
 	c.log.Info("joined cluster", "cluster", reply.Cluster, "nodes", len(reply.Nodes))
 	return nil
 }
@@ -114,7 +116,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 func (c *Cluster) checkNoNetworks(ctx context.Context) error { return noNetworks(ctx, c.store) }
 
 func noNetworks(ctx context.Context, s store.Store) error {
-	pairs, _, err := s.Range(ctx, prefixNetwork, false)
+	pairs, _, err := s.Range(ctx, keyspace.NetworkPrefix, false)
 	if err != nil || len(pairs) == 0 {
 		return err
 	}
@@ -123,7 +125,7 @@ func noNetworks(ctx context.Context, s store.Store) error {
 	for _, p := range pairs {
 		var v struct{ Name string }
 		if json.Unmarshal(p.Value, &v) != nil || v.Name == "" {
-			v.Name = strings.TrimPrefix(p.Key, prefixNetwork)
+			v.Name = strings.TrimPrefix(p.Key, keyspace.NetworkPrefix)
 		}
 		names = append(names, v.Name)
 	}
@@ -135,7 +137,7 @@ func noNetworks(ctx context.Context, s store.Store) error {
 
 // closeOwn closes the store of a cluster of one. It fails if a network was created since checkNoNetworks.
 func (c *Cluster) closeOwn(ctx context.Context) error {
-	return errors.Join(c.closeBackend(), noNetworks(ctx, c.decider()))
+	return errors.Join(c.closeBackend(), noNetworks(ctx, c.replica()))
 }
 
 func remoteAddr(remote string) string {
@@ -197,13 +199,13 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 
 // enter replaces the cluster of one by the one that has admitted this host.
 func (c *Cluster) enter(ctx context.Context, r admitReply, cred *identity.Credentials) error {
-	if err := c.step("join-credentials", func() error { return cred.Save(c.files.identity()) }); err != nil {
+	if err := c.step("join-credentials", func() error { return cred.Save(c.dir.Identity()) }); err != nil {
 		return err
 	}
 	if err := c.step("join-close", func() error { return c.closeOwn(ctx) }); err != nil {
 		return err
 	}
-	if err := c.step("join-drop", func() error { return os.RemoveAll(c.files.raft()) }); err != nil {
+	if err := c.step("join-drop", func() error { return os.RemoveAll(c.dir.Raft()) }); err != nil {
 		return err
 	}
 
@@ -217,7 +219,7 @@ func (c *Cluster) enter(ctx context.Context, r admitReply, cred *identity.Creden
 		return err
 	}
 
-	if err := c.step("join-settle", func() error { return c.settle(ctx, rejoined{c.session(), c.decider(), r}) }); err != nil {
+	if err := c.step("join-settle", func() error { return c.completeJoin(ctx, pendingJoin{c.session(), c.replica(), r}) }); err != nil {
 		return err
 	}
 	return c.cfg.Step("join-done")
@@ -250,26 +252,11 @@ func (c *Cluster) adoptState(r admitReply) error {
 	for _, n := range r.Nodes {
 		c.nodes[n.ID] = n
 	}
-	return c.files.save(c.st)
+	return c.dir.Save(c.st)
 }
 
-func (c *Cluster) closeBackend() error { return c.decider().Close() }
-
-// reopenBackend replaces the closed replica with a newly opened one.
-func (c *Cluster) reopenBackend(ctx context.Context, bootstrap bool) error {
-	b, s, err := c.openBackend(ctx, c.Self().ID, bootstrap)
-	if err != nil {
-		return err
-	}
-	c.mu.Lock()
-	c.backend, c.streams = b, s
-	c.mu.Unlock()
-	c.store.replace(b)
-	return nil
-}
-
-// settle makes this host a learner, joins gossip and fetches the endpoint records.
-func (c *Cluster) settle(ctx context.Context, r rejoined) error {
+// completeJoin makes this host a learner, joins gossip and fetches the endpoint records.
+func (c *Cluster) completeJoin(ctx context.Context, r pendingJoin) error {
 	s, self := r.session, c.Self().ID
 	var first, others []gossip.Peer
 	for _, n := range r.Nodes {
@@ -314,7 +301,7 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 			s.gossip.Join(short, others)
 			return nil
 		},
-		func() error { return c.fetch(ctx, s.client, r.Member, nil) },
+		func() error { return c.presence.Fetch(ctx, s.client, r.Member, nil) },
 	}
 
 	errs := make(chan error, len(steps))
@@ -327,18 +314,18 @@ func (c *Cluster) settle(ctx context.Context, r rejoined) error {
 		all = append(all, <-errs)
 	}
 
-	c.doubtUnheard(c.known()) // the fetch included the records of members that are down
+	c.presence.ProbeUnseen(c.known()) // the fetch included the records of members that are down
 	if err := errors.Join(all...); err != nil {
 		return err
 	}
 
-	c.noticed(ctx, s, append(first, others...))
+	c.awaitNoticed(ctx, s, append(first, others...))
 	return nil
 }
 
-// noticed waits until the others consider this host alive, so that their next Publish includes it. Slow members are
+// awaitNoticed waits until the others consider this host alive, so that their next Publish includes it. Slow members are
 // skipped; their records arrive by gossip.
-func (c *Cluster) noticed(ctx context.Context, s *session, others []gossip.Peer) {
+func (c *Cluster) awaitNoticed(ctx context.Context, s *session, others []gossip.Peer) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -352,9 +339,9 @@ func (c *Cluster) noticed(ctx context.Context, s *session, others []gossip.Peer)
 	wg.Wait()
 }
 
-// goBack returns to a cluster of one after a failed Join. It asks the admitting member to delete the node record. If
+// undoJoin returns to a cluster of one after a failed Join. It asks the admitting member to delete the node record. If
 // that fails, this host's next Join reuses the record.
-func (c *Cluster) goBack(before state, member NodeID) error {
+func (c *Cluster) undoJoin(before statedir.State, member NodeID) error {
 	if s := c.session(); s != nil {
 		ctx, cancel := context.WithTimeout(c.ctx, callTimeout)
 		_, err := rpc.Call[memberRequest, appliedBody](ctx, s.client, string(member), callForget, memberRequest{ID: c.Self().ID}, true)
@@ -365,8 +352,8 @@ func (c *Cluster) goBack(before state, member NodeID) error {
 	}
 	c.stopSession()
 	c.closeBackend()
-	before.Rejoining = c.Clustered() || noNetworks(c.ctx, c.decider()) == nil // drop the replica, unless it holds this host's own networks
+	before.Rejoining = c.Clustered() || noNetworks(c.ctx, c.replica()) == nil // drop the replica, unless it holds this host's own networks
 	c.restoreState(before)
-	c.pub.dropOthers()
+	c.presence.DropRemote()
 	return c.reopen()
 }

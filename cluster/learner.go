@@ -21,24 +21,24 @@ const (
 // the only voter, and a takeover loses only what was committed while the two were disconnected. The learner's own
 // transactions already wait for its replica.
 func (c *Cluster) awaitLearner(ctx context.Context, rev store.Revision) {
-	b, s := c.decider(), c.session()
-	if s == nil || !b.IsLeader() || time.Now().UnixNano() < c.silent.Load() {
+	b, s := c.replica(), c.session()
+	if s == nil || !leads(b) || time.Now().UnixNano() < c.skipLearnerUntil.Load() {
 		return
 	}
-	other := theLearner(b.Configuration(), string(c.Self().ID))
+	other := soleLearner(peersOf(b), string(c.Self().ID))
 	if other == "" || !s.gossip.Alive(other) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, learnerWait)
 	defer cancel()
 	if _, err := rpc.Call[appliedBody, appliedBody](ctx, s.client, other, callApplied, appliedBody{Index: uint64(rev)}, true); err != nil {
-		c.silent.Store(time.Now().Add(learnerPause).UnixNano())
+		c.skipLearnerUntil.Store(time.Now().Add(learnerPause).UnixNano())
 		c.log.Debug("the other host does not have a decision yet", "node", other, "err", err)
 	}
 }
 
-// theLearner returns the other peer of a two-host cluster if it is a learner, and otherwise "".
-func theLearner(peers []raft.Peer, self string) string {
+// soleLearner returns the other peer of a two-host cluster if it is a learner, and otherwise "".
+func soleLearner(peers []raft.Peer, self string) string {
 	i := slices.IndexFunc(peers, func(p raft.Peer) bool { return p.ID != self && !p.Voter })
 	if len(peers) != 2 || i < 0 {
 		return ""

@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-func TestTheLearner(t *testing.T) {
+func TestSoleLearner(t *testing.T) {
 	t.Parallel()
 	a, b := raft.Peer{ID: "a", Voter: true}, raft.Peer{ID: "b"}
 	for _, c := range []struct {
@@ -19,7 +19,7 @@ func TestTheLearner(t *testing.T) {
 		{[]raft.Peer{a, b}, "b"}, {[]raft.Peer{b, a}, "b"}, {[]raft.Peer{a}, ""}, {nil, ""},
 		{[]raft.Peer{a, {ID: "b", Voter: true}}, ""}, {[]raft.Peer{a, b, {ID: "c"}}, ""},
 	} {
-		if got := theLearner(c.peers, "a"); got != c.want {
+		if got := soleLearner(c.peers, "a"); got != c.want {
 			t.Errorf("%v: %q, want %q", c.peers, got, c.want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestLearnerHasIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		// On a starved machine it may have been too slow, and was not waited for.
-		if _, ok, err := store.Get(t.Context(), b.Store(), key, false); err != nil || !ok && a.silent.Load() == 0 {
+		if _, ok, err := store.Get(t.Context(), b.Store(), key, false); err != nil || !ok && a.skipLearnerUntil.Load() == 0 {
 			t.Fatalf("b does not have %s: %v", key, err)
 		}
 	}
@@ -53,5 +53,5 @@ func TestLearnerHasIt(t *testing.T) {
 	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x/alone", Value: []byte("1")}}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "b is not waited for", func() bool { return a.alive() == "a" || a.silent.Load() > 0 })
+	eventually(t, "b is not waited for", func() bool { return a.alive() == "a" || a.skipLearnerUntil.Load() > 0 })
 }

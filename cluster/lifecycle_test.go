@@ -16,7 +16,14 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/records"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/trust"
+	"github.com/minictl/minictl/cluster/voters"
 )
 
 func put(t *testing.T, h *host, key, value string) {
@@ -35,9 +42,9 @@ func has(t *testing.T, h *host, key string, fresh bool) bool {
 	return ok
 }
 
-func pair(t *testing.T) (a, b *host) {
+func pair(t *testing.T, configureB ...func(*Config)) (a, b *host) {
 	t.Helper()
-	a, b = newHost(t, "a"), newHost(t, "b")
+	a, b = newHost(t, "a"), newHost(t, "b", configureB...)
 	a.init(t)
 	b.join(t, a)
 	if len(a.live()) != 1 { // or what it publishes now would be said to be everywhere, and not be on b
@@ -66,8 +73,8 @@ func TestJoinRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	value, _ := json.Marshal(tokenValue{Secret: late.Secret, Expires: time.Now().Add(-time.Minute)})
-	put(t, a, prefixToken+late.ID(), string(value))
+	value, _ := json.Marshal(trust.StoredToken{Secret: late.Secret, Expires: time.Now().Add(-time.Minute)})
+	put(t, a, keyspace.TokenPrefix+late.ID(), string(value))
 	unknown, err := identity.NewToken(a.session().tr.Credentials().CA, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
@@ -297,18 +304,18 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 
 	eventually(t, "d leads", func() bool {
 		if a.isVoter(d.Self().ID) {
-			_ = a.decider().TransferLeadership(t.Context(), string(d.Self().ID)) // tried again
+			_ = a.replica().(voters.Quorum).TransferLeadership(t.Context(), string(d.Self().ID)) // tried again
 		}
 		leader, _ := a.Leader()
 		return leader == d.Self().ID
 	})
 
 	if rotated {
-		key, err := json.Marshal([][]byte{bytes.Repeat([]byte{7}, gossipKeyBytes)})
+		key, err := json.Marshal([][]byte{bytes.Repeat([]byte{7}, trust.GossipKeySize)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		put(t, a, keyGossip, string(key))
+		put(t, a, keyspace.GossipKeys, string(key))
 	}
 
 	c.open(t)
@@ -319,7 +326,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 func TestLeaveThatEndsHalfWay(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := a.decider().RemoveNode(t.Context(), string(b.Self().ID)); err != nil {
+	if err := a.replica().(voters.Quorum).RemoveNode(t.Context(), string(b.Self().ID)); err != nil {
 		t.Fatal(err)
 	}
 	put(t, a, "network/later", "{}")
@@ -361,7 +368,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 		<-started
 	}
 
-	gone, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: nodeKey(id), Delete: true}}})
+	gone, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key(id), Delete: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -411,11 +418,11 @@ func TestLearnerLeaves(t *testing.T) {
 	if !has(t, a, "address/n/10.0.0.2", true) || has(t, a, "address/n/10.0.0.3", true) {
 		t.Error("addresses: the leaver's must go, the others stay")
 	}
-	if has(t, a, nodeKey(old), true) || has(t, a, nameKey("b"), true) || has(t, a, nodeSpecKey(old), true) {
+	if has(t, a, node.Key(old), true) || has(t, a, node.NameKey("b"), true) || has(t, a, node.SpecKey(old), true) {
 		t.Error("the node's records are there still")
 	}
 
-	if b.Clustered() || b.Self().ID == old || b.ID() == a.ID() || has(t, b, keyCA, false) || len(b.Records("n")) != 0 {
+	if b.Clustered() || b.Self().ID == old || b.ID() == a.ID() || has(t, b, keyspace.CA, false) || len(b.Records("n")) != 0 {
 		t.Error("b has kept something")
 	}
 
@@ -539,9 +546,8 @@ func TestAddressComesLate(t *testing.T) {
 func TestForgedOwner(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	u, _ := b.pub.full(string(b.Self().ID))
-	u.Owner = "somebody"
-	err := b.push(t.Context(), b.session().client, a.Self().ID, u)
+	u := records.Update{Owner: "somebody", Version: records.Version{Incarnation: 1}, Full: true}
+	_, err := rpc.Call[records.Update, struct{}](t.Context(), b.session().client, string(a.Self().ID), "records", u, true)
 	if !errdefs.IsPermissionDenied(err) {
 		t.Errorf("err = %v", err)
 	}
@@ -594,9 +600,10 @@ func TestInitRefusesAnAddressThatIsNotHere(t *testing.T) {
 
 func TestPublishNamesWhoIsMissing(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
 	gate := make(chan struct{})
-	b.Cluster.cfg.Applied = func(context.Context, []string) error { <-gate; return nil }
+	a, b := pair(t, func(cfg *Config) {
+		cfg.Applied = func(context.Context, []string) error { <-gate; return nil }
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 
@@ -632,9 +639,10 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 // A daemon that starts has others' records before its tables follow them: whoever withdraws one waits for that.
 func TestStartingHostAcknowledgesNothing(t *testing.T) {
 	t.Parallel()
-	a, b := pair(t)
 	var applies atomic.Bool
-	b.Cluster.cfg.Applies = applies.Load
+	applies.Store(true)
+	a, b := pair(t, func(cfg *Config) { cfg.Applies = applies.Load })
+	applies.Store(false)
 
 	publish := func() string {
 		missing, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil)
@@ -657,9 +665,9 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 func TestErrorsKeepTheirTextOverTheWire(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	_, err := b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: nodeKey(a.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
+	_, err := b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: node.Key(a.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
 	var conflict *store.ConflictError
-	if !errors.As(err, &conflict) || conflict.Key != nodeKey(a.Self().ID) || conflict.Have == 0 {
+	if !errors.As(err, &conflict) || conflict.Key != node.Key(a.Self().ID) || conflict.Have == 0 {
 		t.Errorf("err = %v", err)
 	}
 }
@@ -671,7 +679,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	ca, err := a.authority(t.Context())
+	ca, err := a.trust.Authority(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -691,7 +699,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := cred.Save(b.files.identity()); err != nil {
+	if err := cred.Save(b.dir.Identity()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -723,21 +731,21 @@ func TestLastMembersInterruptedLeaveIsFinished(t *testing.T) {
 func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	good := b.files
+	good := b.dir
 
 	b.mu.Lock()
-	b.files = files{dir: t.TempDir() + "/absent"}
+	b.dir = statedir.Dir(t.TempDir() + "/absent")
 	b.mu.Unlock()
 
 	err := b.Leave(t.Context(), false)
 	b.mu.Lock()
-	b.files = good
+	b.dir = good
 	b.mu.Unlock()
 	if err == nil {
 		t.Fatal("left, and nothing is written down")
 	}
 
-	if !has(t, a, nodeKey(b.Self().ID), true) || !b.Clustered() {
+	if !has(t, a, node.Key(b.Self().ID), true) || !b.Clustered() {
 		t.Errorf("the others have been told: %v", err)
 	}
 }
@@ -746,7 +754,7 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 func TestLeaveOfANodeThatIsForgottenAlready(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := a.forget(t.Context(), b.Self().ID); err != nil {
+	if err := node.Remove(t.Context(), a.store, b.Self().ID); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a does not know b", func() bool { return len(a.known()) == 1 })

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"maps"
@@ -9,33 +8,20 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
-)
-
-// Keys of the Store.
-const (
-	prefixNode    = "node/"
-	prefixName    = "node-name/"
-	prefixToken   = "token/"
-	prefixNetwork = "network/"
-	prefixAddress = "address/"
-	prefixService = "service/" // the daemon's alone, but for what a host keeps of a side that it gives up
-	keyCA         = "ca"
-	keyGossip     = "gossip-keys"
 )
 
 // dropDelay is how long the connections of a node outlive its membership.
 const dropDelay = time.Second
 
-func nodeKey(id NodeID) string   { return prefixNode + string(id) }
-func nameKey(name string) string { return prefixName + strings.ToLower(name) }
-
 // watchNodes keeps the node table in sync with the store.
 func (c *Cluster) watchNodes(batches <-chan []store.Event) {
 	for range batches {
 		// The table is small, so reread it rather than track changes.
-		pairs, _, err := c.store.Range(c.ctx, prefixNode, false)
+		pairs, _, err := c.store.Range(c.ctx, keyspace.NodePrefix, false)
 		if err != nil {
 			continue
 		}
@@ -43,21 +29,8 @@ func (c *Cluster) watchNodes(batches <-chan []store.Event) {
 	}
 }
 
-func (c *Cluster) decodeNodes(pairs []store.Pair) map[NodeID]Node {
-	table := map[NodeID]Node{}
-	for _, p := range pairs {
-		n, err := decodeNode(p.Value)
-		if err != nil || nodeKey(n.ID) != p.Key {
-			c.log.Warn("ignored node record", "key", p.Key, "err", err)
-			continue
-		}
-		table[n.ID] = n
-	}
-	return table
-}
-
 func (c *Cluster) setNodes(pairs []store.Pair) {
-	table := c.decodeNodes(pairs)
+	table := node.DecodeAll(pairs, c.log)
 	c.mu.Lock()
 	old := c.nodes
 	next := table
@@ -67,7 +40,7 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 		maps.Copy(next, table)
 	}
 
-	if maps.EqualFunc(old, next, Node.equal) {
+	if maps.EqualFunc(old, next, Node.Equal) {
 		c.mu.Unlock()
 		return
 	}
@@ -75,54 +48,21 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 	c.nodes = next
 	if c.st.Clustered {
 		c.st.Nodes = slices.SortedFunc(maps.Values(next), func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
-		if err := c.files.save(c.st); err != nil {
+		if err := c.dir.Save(c.st); err != nil {
 			c.log.Warn("cannot remember the members", "err", err)
 		}
 	}
 
-	close(c.news)
-	c.news = make(chan struct{})
+	close(c.nodesChanged)
+	c.nodesChanged = make(chan struct{})
 	c.mu.Unlock()
-	c.membersChanged(old, next)
-}
-
-// membersChanged forgets who is gone and passes on what has moved.
-func (c *Cluster) membersChanged(old, next map[NodeID]Node) {
-	networks := map[string]bool{}
-	c.pub.mu.Lock()
-	for id, was := range old {
-		now, here := next[id]
-		var nets []string
-		if !here {
-			nets = c.pub.table.Drop(string(id))
-		} else if now.DataPath != was.DataPath {
-			nets = c.pub.table.Networks(string(id)) // packets for its endpoints go elsewhere now
-		}
-		for _, n := range nets {
-			networks[n] = true
-		}
-	}
-
-	for id := range next { // its records may have come before its node record
-		if _, here := old[id]; !here {
-			for _, n := range c.pub.table.Networks(string(id)) {
-				networks[n] = true
-			}
-		}
-	}
-	c.pub.mu.Unlock()
 
 	for id := range old {
 		if _, here := next[id]; !here {
 			c.dropLater(id)
 		}
 	}
-
-	c.applied(c.ctx, slices.Sorted(maps.Keys(networks)))
-	came := maps.Clone(next)
-	maps.DeleteFunc(came, func(id NodeID, _ Node) bool { _, known := old[id]; return known })
-	c.doubtUnheard(came)
-	c.events.add(event{members: true})
+	c.presence.NodesChanged(c.ctx, old, next)
 }
 
 // dropLater closes a removed node's connections. The delay lets it receive the reply to its own request to leave.
@@ -147,7 +87,7 @@ func (c *Cluster) watchKeys(batches <-chan []store.Event) {
 	for batch := range batches {
 		for _, e := range batch {
 			var keys [][]byte
-			if e.Pair.Key != keyGossip || e.Deleted || json.Unmarshal(e.Pair.Value, &keys) != nil || len(keys) == 0 {
+			if e.Pair.Key != keyspace.GossipKeys || e.Deleted || json.Unmarshal(e.Pair.Value, &keys) != nil || len(keys) == 0 {
 				continue
 			}
 			c.setKeys(keys)
@@ -171,7 +111,7 @@ func (c *Cluster) setKeys(keys [][]byte) {
 	}
 
 	c.st.Keys = keys
-	if err := c.files.save(c.st); err != nil {
+	if err := c.dir.Save(c.st); err != nil {
 		c.log.Warn("cannot remember gossip keys", "err", err)
 	}
 }
@@ -194,54 +134,4 @@ func (c *Cluster) ensureMember(ctx context.Context) {
 		}
 		return false
 	})
-}
-
-// refreshSelf writes this host's node record again if the daemon or the machine has changed since it was written.
-func (c *Cluster) refreshSelf(ctx context.Context) {
-	c.mu.Lock()
-	now := describe(c.st.Self)
-	now.Version, now.Witness = c.cfg.Version, c.cfg.Witness
-	same := now.equal(c.st.Self)
-	c.st.Self = now
-	c.mu.Unlock()
-	if !same {
-		c.writeSelf(ctx, now)
-	}
-}
-
-// writeSelf updates this host's node record. It retries until it succeeds or the record is superseded.
-func (c *Cluster) writeSelf(ctx context.Context, now Node) {
-	for ctx.Err() == nil && c.Self().equal(now) {
-		p, ok, err := store.Get(ctx, c.store, nodeKey(now.ID), true)
-		if err == nil && !ok {
-			return // it was removed from the cluster
-		}
-		if err == nil {
-			var b []byte
-			if b, err = json.Marshal(now); err == nil && !bytes.Equal(b, p.Value) {
-				_, err = c.store.Txn(ctx, store.Txn{
-					If:   []store.Cond{{Key: p.Key, Rev: p.Rev}},
-					Then: []store.Op{{Key: p.Key, Value: b}},
-				})
-			}
-		}
-		if err == nil {
-			return
-		}
-
-		c.log.Debug("cannot tell the cluster what has changed here", "err", err)
-		select {
-		case <-time.After(callTimeout):
-		case <-ctx.Done():
-		}
-	}
-}
-
-func (c *Cluster) isPeer(id NodeID) bool {
-	for _, p := range c.decider().Configuration() {
-		if p.ID == string(id) {
-			return true
-		}
-	}
-	return false
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -15,17 +14,19 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/takeover"
 	"github.com/minictl/minictl/cluster/transport"
 )
 
-// metFor is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
-const metFor = 15 * time.Second
+// sightingTTL is how long a sighting or a refusal stays valid. Connections are retried every few seconds.
+const sightingTTL = 15 * time.Second
 
-// meeting is a contact with a member in another epoch.
-type meeting struct {
+// sighting is a contact with a member in another epoch.
+type sighting struct {
 	node  NodeID
 	fence transport.Fence
 	addr  netip.AddrPort // its advertised address; invalid if it sent none
@@ -43,13 +44,13 @@ type Estranged struct {
 func (c *Cluster) Estranged() []Estranged {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.st.fence()
+	own := c.st.Fence()
 	var out []Estranged
-	for _, m := range c.met {
+	for _, m := range c.sightings {
 		if c.sess != nil && c.sess.gossip.Alive(string(m.node)) {
 			continue // it has rejoined since
 		}
-		if r := own.Compare(m.fence); r != transport.Same && time.Since(m.at) < metFor {
+		if r := own.Compare(m.fence); r != transport.Same && time.Since(m.at) < sightingTTL {
 			out = append(out, Estranged{m.node, m.fence.Epoch, r})
 		}
 	}
@@ -57,18 +58,18 @@ func (c *Cluster) Estranged() []Estranged {
 	return out
 }
 
-// meet records a sighting, and rejoins if the other member's epoch supersedes this host's.
-func (c *Cluster) meet(ctx context.Context, m meeting) {
+// handleSighting records a sighting, and rejoins if the other member's epoch supersedes this host's.
+func (c *Cluster) handleSighting(ctx context.Context, m sighting) {
 	c.mu.Lock()
-	own, old := c.st.fence(), c.met[m.node]
-	if c.met == nil {
-		c.met = map[NodeID]meeting{}
+	own, old := c.st.Fence(), c.sightings[m.node]
+	if c.sightings == nil {
+		c.sightings = map[NodeID]sighting{}
 	}
 
-	c.met[m.node] = m
+	c.sightings[m.node] = m
 	c.mu.Unlock()
 
-	first := old.fence.Epoch != m.fence.Epoch || m.at.Sub(old.at) > metFor
+	first := old.fence.Epoch != m.fence.Epoch || m.at.Sub(old.at) > sightingTTL
 	switch own.Compare(m.fence) {
 	case transport.Ahead:
 		c.followTakeover(ctx, m.node)
@@ -90,7 +91,7 @@ func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 	if !c.op.TryLock() {
 		return // the next sighting retries
 	}
-	var r rejoined
+	var r pendingJoin
 	var err error
 	if ctx.Err() == nil && c.Clustered() {
 		r, err = c.rejoin(ctx, via, false)
@@ -100,7 +101,7 @@ func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 		c.log.Warn("cannot join again after a takeover, trying on", "node", via, "name", c.nameOf(via), "err", err)
 		return
 	}
-	c.settleAgain(ctx, r)
+	c.completeRejoin(ctx, r)
 }
 
 // Rejoin resolves a split in which both partitions were taken over: this host abandons its store and joins the other
@@ -108,57 +109,57 @@ func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 //
 // After an error this host may be in either partition. If it has switched, it finishes in the background.
 func (c *Cluster) Rejoin(ctx context.Context, via string) error {
-	r, err := c.giveUp(ctx, via)
+	r, err := c.abandonPartition(ctx, via)
 	if err != nil {
 		return err
 	}
-	c.settleAgain(ctx, r)
+	c.completeRejoin(ctx, r)
 	return nil
 }
 
-func (c *Cluster) giveUp(ctx context.Context, via string) (rejoined, error) {
+func (c *Cluster) abandonPartition(ctx context.Context, via string) (pendingJoin, error) {
 	if err := c.begin("rejoin"); err != nil {
-		return rejoined{}, err
+		return pendingJoin{}, err
 	}
 	defer c.op.Unlock()
 
 	if err := c.errExternal("rejoin"); err != nil {
-		return rejoined{}, err
+		return pendingJoin{}, err
 	}
 
-	to, err := c.otherSide(via)
+	to, err := c.otherPartition(via)
 	if err != nil {
-		return rejoined{}, fmt.Errorf("rejoin cluster: %w", err)
+		return pendingJoin{}, fmt.Errorf("rejoin cluster: %w", err)
 	}
 
 	r, err := c.rejoin(ctx, to, true)
 	if err != nil {
-		return rejoined{}, fmt.Errorf("rejoin cluster: %w", err)
+		return pendingJoin{}, fmt.Errorf("rejoin cluster: %w", err)
 	}
 	return r, nil
 }
 
-// rejoined is a join or rejoin that was admitted but has not caught up yet.
-type rejoined struct {
+// pendingJoin is a join or rejoin that was admitted but has not caught up yet.
+type pendingJoin struct {
 	session *session // nil if this host cannot listen yet
 	backend backend
 	admitReply
 }
 
-// settleAgain waits until this host has caught up after a rejoin. It runs without op, because the new partition may be
+// completeRejoin waits until this host has caught up after a rejoin. It runs without op, because the new partition may be
 // abandoned in turn and force another rejoin.
-func (c *Cluster) settleAgain(ctx context.Context, r rejoined) {
+func (c *Cluster) completeRejoin(ctx context.Context, r pendingJoin) {
 	if r.session == nil {
 		return // listenLater retries
 	}
-	ctx, cancel := c.settling(ctx, settleTimeout)
+	ctx, cancel := c.withTimeout(ctx, opTimeout)
 	defer cancel()
-	if err := c.settle(ctx, r); err != nil {
+	if err := c.completeJoin(ctx, r); err != nil {
 		c.log.Warn("joined again, and not all is known here yet", "err", err) // ensureMember retries
 	}
 }
 
-func (c *Cluster) otherSide(via string) (NodeID, error) {
+func (c *Cluster) otherPartition(via string) (NodeID, error) {
 	var to []Estranged
 	var names []string
 	epochs := map[string]bool{}
@@ -190,108 +191,48 @@ type rejoinRequest struct {
 
 // rejoin replaces this host's replica with that of via's partition. Its identity, endpoint records and containers are
 // unaffected. The old replica's content is stashed until the daemon has merged it; see Before.
-func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (rejoined, error) {
-	ctx, cancel := c.settling(ctx, settleTimeout)
+func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (pendingJoin, error) {
+	ctx, cancel := c.withTimeout(ctx, opTimeout)
 	defer cancel()
 
 	r, err := c.askRejoin(ctx, via, discard)
 	if err != nil {
-		return rejoined{}, err
+		return pendingJoin{}, err
 	}
 
-	if err := c.keepBefore(ctx); err != nil { // if the stash cannot be written, fail before closing anything
-		return rejoined{}, err
+	if err := c.ledger.StashEpoch(ctx); err != nil { // if the stash cannot be written, fail before closing anything
+		return pendingJoin{}, err
 	}
 
 	c.log.Warn("joining again after a takeover", "before", c.Epoch(), "epoch", r.Epoch, "node", via, "name", c.nameOf(via))
 	c.stopSession()
-	c.suspendOthers(ctx)
-	closed := c.decider()
-	if err := c.changeSides(ctx, r); err != nil {
-		c.comeBack(closed, c.openStore)
-		return rejoined{}, err
+	c.presence.SuspendRemote(ctx)
+	closed := c.replica()
+	if err := c.switchPartition(ctx, r); err != nil {
+		c.reopenLater(closed, c.openStore)
+		return pendingJoin{}, err
 	}
 
 	c.resume()
-	return rejoined{c.session(), c.decider(), r}, nil
+	return pendingJoin{c.session(), c.replica(), r}, nil
 }
 
-// changeSides replaces the replica with an empty one in the new epoch. After an error the store is closed, and
+// switchPartition replaces the replica with an empty one in the new epoch. After an error the store is closed, and
 // cluster.json names the epoch that this host is in.
-func (c *Cluster) changeSides(ctx context.Context, r admitReply) error {
+func (c *Cluster) switchPartition(ctx context.Context, r admitReply) error {
 	if err := c.closeBackend(); err != nil {
 		c.log.Warn("close the cluster's store", "err", err)
 	}
 	// Stash again: only the closed replica is sure to hold every acknowledged write.
-	err := c.step("rejoin-keep", func() error { return c.keepBefore(ctx) })
+	err := c.step("rejoin-keep", func() error { return c.ledger.StashEpoch(ctx) })
 	if err == nil {
 		err = c.step("rejoin-adopt", func() error { return c.adoptEpoch(r) })
-		c.suspendOthers(ctx) // the new node table may have more members
+		c.presence.SuspendRemote(ctx) // the new node table may have more members
 	}
 	if err != nil { // this host stays in its epoch and keeps its replica
-		return errors.Join(err, c.saveBefore(nil))
+		return errors.Join(err, c.stash.Replace(c.Epoch(), nil))
 	}
 	return c.step("rejoin-replica", c.openStore)
-}
-
-// keepBefore stashes the networks, nodes and services of the current epoch. Addresses are left out, because each host
-// reclaims its own.
-func (c *Cluster) keepBefore(ctx context.Context) error {
-	var all []store.Pair
-	for _, prefix := range []string{prefixNetwork, prefixNodes, prefixService} {
-		pairs, _, err := c.decider().Range(ctx, prefix, false)
-		if err != nil {
-			return err
-		}
-		all = append(all, pairs...)
-	}
-	return c.saveBefore(all)
-}
-
-// openStore finishes any pending epoch change and opens the store that cluster.json names.
-func (c *Cluster) openStore() error {
-	if err := c.saveState(); err != nil {
-		return err
-	}
-	if err := c.finishEpoch(c.ctx); err != nil {
-		return err
-	}
-	return c.reopenBackend(c.ctx, !c.Clustered())
-}
-
-// reopen replaces the closed store. On error it keeps retrying in the background.
-func (c *Cluster) reopen() error {
-	closed := c.decider()
-	err := c.openStore()
-	if err != nil {
-		c.comeBack(closed, c.openStore)
-	}
-	return err
-}
-
-// comeBack retries open until it succeeds or another operation has replaced the closed backend. This recovers from
-// conditions such as a full disk.
-func (c *Cluster) comeBack(closed backend, open func() error) {
-	c.wg.Go(func() {
-		everySecond(c.ctx, func() (done bool) {
-			if !c.op.TryLock() {
-				return false
-			}
-			defer c.op.Unlock()
-
-			if c.ctx.Err() != nil || c.decider() != closed {
-				return true
-			}
-			if err := open(); err != nil {
-				c.log.Warn("cannot open the cluster's store again, trying on", "err", err)
-				return false
-			}
-			if c.Clustered() {
-				c.resume()
-			}
-			return true
-		})
-	})
 }
 
 func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admitReply, error) {
@@ -301,14 +242,14 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 	}
 
 	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) {
-		if addr := c.metAt(via); addr.IsValid() {
+		if addr := c.sightedAt(via); addr.IsValid() {
 			return s.tr.DialAddr(ctx, id, addr.String(), transport.Rejoin)
 		}
 		return s.tr.Dial(ctx, id, transport.Rejoin)
 	})
 	defer client.Close()
 
-	own := c.snapshotState().fence()
+	own := c.snapshotState().Fence()
 	r, err := rpc.Call[rejoinRequest, admitReply](ctx, client, string(via), callRejoin, rejoinRequest{own, discard}, true)
 	if err != nil {
 		return admitReply{}, err
@@ -323,11 +264,18 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 	return r, nil
 }
 
-// metAt returns the address that a member in another epoch advertised. The node table may be outdated.
-func (c *Cluster) metAt(id NodeID) netip.AddrPort {
+// sightedAt returns the address that a member in another epoch advertised. The node table may be outdated.
+func (c *Cluster) sightedAt(id NodeID) netip.AddrPort {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.met[id].addr
+	return c.sightings[id].addr
+}
+
+// forgetSighting is called when a member is up in this host's epoch.
+func (c *Cluster) forgetSighting(id NodeID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.sightings, id)
 }
 
 // adoptEpoch persists the new epoch. After a crash from here on, the host drops its replica and requests a new one.
@@ -340,14 +288,14 @@ func (c *Cluster) adoptEpoch(r admitReply) error {
 	defer c.mu.Unlock()
 
 	st := c.st
-	st.Given = append(slices.Clone(st.Given), sideLeft{st.Epoch, store.Revision(c.backend.AppliedIndex())})
-	st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unnoted = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
-	st.Authority, st.Taken = r.Roots.Generation, nil
-	if err := c.files.save(st); err != nil {
+	st.Abandoned = append(slices.Clone(st.Abandoned), statedir.PastEpoch{Epoch: st.Epoch, Decided: store.Revision(c.backend.AppliedIndex())})
+	st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unrecorded = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
+	st.Authority, st.TakenOver = r.Roots.Generation, nil
+	if err := c.dir.Save(st); err != nil {
 		return err
 	}
 
-	c.st, c.met = st, nil
+	c.st, c.sightings = st, nil
 	c.nodes = map[NodeID]Node{}
 	for _, n := range r.Nodes {
 		c.nodes[n.ID] = n
@@ -356,23 +304,23 @@ func (c *Cluster) adoptEpoch(r admitReply) error {
 }
 
 func (c *Cluster) dropReplica() error {
-	if err := os.RemoveAll(c.files.raft()); err != nil {
+	if err := os.RemoveAll(c.dir.Raft()); err != nil {
 		return err
 	}
 	// If this fails, the replica is dropped again next time. That is harmless, because it is still empty.
-	return c.changeState(func(st *state) { st.Rejoining = false })
+	return c.changeState(func(st *statedir.State) { st.Rejoining = false })
 }
 
 // serveRejoin readmits a member from another epoch. Any member can, as long as there is a leader.
 func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply, error) {
 	peer := NodeID(rpc.Peer(ctx))
-	if err := c.accepted(peer); err != nil {
+	if err := c.checkAccepted(peer); err != nil {
 		return admitReply{}, err
 	}
 
 	st := c.snapshotState()
-	own := st.fence()
-	if st.Unnoted {
+	own := st.Fence()
+	if st.Unrecorded {
 		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not noted yet: %w", c.nameOf(peer), errdefs.ErrUnavailable)
 	}
 
@@ -386,195 +334,31 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
 	}
 
-	if err := c.absorb(ctx, peer, r.Fence); err != nil {
+	past, err := c.ledger.Readmit(ctx, peer, r.Fence)
+	if err != nil {
 		return admitReply{}, fmt.Errorf("let node %s join again: %w", c.nameOf(peer), err)
 	}
 
+	c.addPast(past)
 	c.log.Info("let a member from before a takeover join again", "node", peer, "name", c.nameOf(peer))
 	return c.welcome(ctx)
 }
 
-// absorb records that peer has rejoined and marks its epochs as past, so that hosts still in them rejoin too. It
-// returns all past epochs.
-func (c *Cluster) absorb(ctx context.Context, peer NodeID, theirs transport.Fence) error {
-	var past []string
-	err := c.changeTakeover(ctx, c.Epoch(), func(t *Takeover, txn *store.Txn) (bool, error) {
-		past = nil
-		epochs, err := c.readFresh(ctx, keyEpochs, &past)
-		if err != nil {
-			return false, err
-		}
-		past = addEpochs(addEpochs(past, theirs.Past...), theirs.Epoch)
-		t.Missing = slices.DeleteFunc(t.Missing, func(id NodeID) bool { return id == peer })
-		if !slices.Contains(t.Settling, peer) {
-			t.Settling = append(t.Settling, peer)
-		}
-		value, err := json.Marshal(past)
-		txn.If, txn.Then = append(txn.If, epochs), append(txn.Then, store.Op{Key: keyEpochs, Value: value})
-		return true, err
-	})
-	if err == nil {
-		c.addPast(past)
-	}
-	return err
-}
-
-// carried encodes v as the new value of key, preserving fields that a newer release has stored there.
-func (c *Cluster) carried(ctx context.Context, key string, v any) (json.RawMessage, error) {
-	p, _, err := store.Get(ctx, c.store, key, false)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
-	}
-	return store.Carry(p.Value, v)
-}
-
-// readFresh decodes a key's value, if there is one, and gives the condition that it has not changed.
-func (c *Cluster) readFresh(ctx context.Context, key string, v any) (store.Cond, error) {
-	p, ok, err := store.Get(ctx, c.store, key, true)
-	if err == nil && ok {
-		err = json.Unmarshal(p.Value, v)
-	}
-	if err != nil {
-		return store.Cond{}, fmt.Errorf("read %s: %w", key, err)
-	}
-	return store.Cond{Key: key, Rev: p.Rev}, nil
-}
-
-func (f files) before() string { return f.dir + "/before.json" }
-
 // BeforePair is a network, node or service from a partition that this host has abandoned.
-type BeforePair struct {
-	store.Pair
-
-	Epoch string `json:"epoch,omitempty"` // the abandoned epoch
-	asked string // the epoch in which Unmerged returned it
-}
-
-// saveBefore replaces the leftovers of epoch with pairs. Those of other epochs stay, unless pairs has the same key.
-func (c *Cluster) saveBefore(pairs []store.Pair) error {
-	epoch := c.Epoch()
-	return c.changeBefore(func(old []BeforePair) []BeforePair {
-		old = slices.DeleteFunc(old, func(o BeforePair) bool {
-			return o.Epoch == epoch || slices.ContainsFunc(pairs, func(p store.Pair) bool { return p.Key == o.Key })
-		})
-		for _, p := range pairs {
-			old = append(old, BeforePair{Pair: p, Epoch: epoch})
-		}
-		return old
-	})
-}
-
-// changeBefore atomically replaces the leftovers with the result of change.
-func (c *Cluster) changeBefore(change func([]BeforePair) []BeforePair) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	list, err := c.files.loadBefore()
-	if err != nil {
-		return err
-	}
-	if list = change(list); len(list) == 0 {
-		return removeFile(c.files.before())
-	}
-	b, err := json.Marshal(list)
-	if err != nil {
-		return fmt.Errorf("keep what this host had decided: %w", err)
-	}
-	return identity.WriteFile(c.files.before(), b)
-}
-
-// loadBefore returns all leftovers.
-func (f files) loadBefore() ([]BeforePair, error) {
-	b, err := os.ReadFile(f.before())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	var out []BeforePair
-	if err == nil {
-		err = json.Unmarshal(b, &out)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read what this host had decided: %w", err)
-	}
-	return out, nil
-}
+type BeforePair = takeover.Leftover
 
 // Before returns the networks from abandoned partitions that the current partition has never seen. The daemon merges or
 // drops them, and then calls ForgetBefore.
 func (c *Cluster) Before(ctx context.Context) ([]BeforePair, error) {
-	return c.unknown(ctx, prefixNetwork)
+	return c.ledger.Unmerged(ctx, keyspace.NetworkPrefix)
 }
 
 // ServicesBefore is like Before for services. It includes services that the abandoned partition changed.
 func (c *Cluster) ServicesBefore(ctx context.Context) ([]BeforePair, error) {
-	return c.unknown(ctx, prefixService)
+	return c.ledger.Unmerged(ctx, keyspace.ServicePrefix)
 }
 
-// unknown returns the leftovers below prefix that the current partition has never seen, and drops the others below
-// prefix from the stash.
-func (c *Cluster) unknown(ctx context.Context, prefix string) ([]BeforePair, error) {
-	list, err := c.before(func(p BeforePair) bool { return strings.HasPrefix(p.Key, prefix) })
-	epoch := c.Epoch()
-	if err != nil || len(list) == 0 {
-		return nil, err
-	}
-
-	b := c.decider()
-	var t Takeover
-	last, err := c.readFresh(ctx, keyTakeover, &t)
-	if err != nil {
-		return nil, err
-	}
-
-	if err := b.WaitApplied(ctx, uint64(last.Rev)); err != nil { // drop leftovers only once the local replica has caught up
-		return nil, err
-	}
-
-	known := slices.DeleteFunc(slices.Clone(list), func(p BeforePair) bool { return !t.has(p) })
-	list = slices.DeleteFunc(list, t.has)
-	for i := range list {
-		list[i].asked = epoch
-	}
-	return list, c.forgetBefore(known)
-}
-
-// before returns the matching leftovers of abandoned epochs. The stash also holds the current epoch's while a rejoin is
-// being prepared.
-func (c *Cluster) before(some func(BeforePair) bool) ([]BeforePair, error) {
-	list, err := c.files.loadBefore()
-	now := c.Epoch()
-	return slices.DeleteFunc(list, func(p BeforePair) bool { return p.Epoch == now || !some(p) }), err
-}
-
-// isNode reports whether p is a node's record, name or spec.
-func (p BeforePair) isNode() bool { return strings.HasPrefix(p.Key, prefixNodes) }
-
-// ForgetBefore marks leftovers returned by Unmerged as handled. The mark is cluster-wide, so a host that rejoins later
-// cannot resurrect an object that was deleted in the meantime.
+// ForgetBefore marks results of Before or ServicesBefore as handled, for the whole cluster.
 func (c *Cluster) ForgetBefore(ctx context.Context, seen []BeforePair) error {
-	list, err := c.before(func(p BeforePair) bool { return slices.ContainsFunc(seen, p.is) })
-	if err != nil || len(list) == 0 {
-		return err
-	}
-	err = c.changeTakeover(ctx, seen[0].asked, func(t *Takeover, _ *store.Txn) (bool, error) {
-		for _, p := range list {
-			t.add(p.Key)
-		}
-		return true, nil
-	})
-	if err != nil {
-		return err
-	}
-	return c.forgetBefore(list)
-}
-
-func (c *Cluster) forgetBefore(gone []BeforePair) error {
-	return c.changeBefore(func(old []BeforePair) []BeforePair { return without(old, gone) })
-}
-
-func without(list, gone []BeforePair) []BeforePair {
-	return slices.DeleteFunc(list, func(p BeforePair) bool { return slices.ContainsFunc(gone, p.is) })
-}
-
-func (p BeforePair) is(o BeforePair) bool {
-	return p.Key == o.Key && p.Rev == o.Rev && p.Epoch == o.Epoch
+	return c.ledger.MarkMerged(ctx, seen)
 }

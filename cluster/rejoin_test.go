@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -44,7 +45,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	go func() {
 		defer close(done)
 		for i := 0; ctx.Err() == nil && a.Epoch() == before; i++ {
-			key := fmt.Sprintf("%s%d", prefixNetwork, i)
+			key := fmt.Sprintf("%s%d", keyspace.NetworkPrefix, i)
 			if _, err := a.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}}); err == nil {
 				made = append(made, key)
 			}
@@ -114,7 +115,7 @@ func TestNoRoomToJoinAgain(t *testing.T) {
 	a, b := estranged(t)
 	put(t, a, "network/solo", "{}")
 	before := a.Epoch()
-	if err := os.Mkdir(a.files.before(), 0o700); err != nil {
+	if err := os.Mkdir(a.dir.Stash(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 
@@ -127,7 +128,7 @@ func TestNoRoomToJoinAgain(t *testing.T) {
 	if a.Epoch() != before || !has(t, a, "network/solo", true) {
 		t.Errorf("a is in epoch %s", a.Epoch())
 	}
-	if err := os.Remove(a.files.before()); err != nil {
+	if err := os.Remove(a.dir.Stash()); err != nil {
 		t.Fatal(err)
 	}
 

@@ -2,15 +2,17 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"net"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // renewCheck is the interval between checks of the certificate's expiry.
@@ -19,41 +21,17 @@ const renewCheck = 12 * time.Hour
 // renewAgain is the retry interval while another operation holds op.
 const renewAgain = time.Minute
 
-// renewed gives cred, or, if it ends soon or has ended or is of another authority than that which signs now, credentials
-// with a new certificate. The authority is in this host's own replica, so that a host that was switched off for months
-// needs nobody's help to come back, unless the authority was replaced meanwhile (renewVia).
+// renewed returns cred or, if it is outdated, new credentials, which it saves.
 func (c *Cluster) renewed(cred *identity.Credentials, now time.Time) (*identity.Credentials, error) {
-	s, err := c.readSecrets(c.ctx, false)
-	if err != nil {
-		if cred.Due(now) {
-			return nil, fmt.Errorf("renew certificate: %w", err)
-		}
-		return cred, nil
+	next, generation, err := c.trust.Refresh(c.ctx, c.node, cred, now)
+	if err != nil || next == nil {
+		return cred, err
 	}
-	if s.roots.Generation < c.snapshotState().Authority {
-		return cred, nil // the replica has not caught up with what another member gave out
-	}
-
-	next := cred
-	if cred.Due(now) || !cred.CA.Equal(s.ca.Cert) {
-		if next, err = s.ca.Issue(c.node, now); err != nil {
-			return nil, fmt.Errorf("renew certificate: %w", err)
-		}
-	}
-
-	if next, err = next.Accepting(s.roots.Roots); err != nil {
-		return nil, err
-	}
-	if next.Same(cred) {
-		return cred, nil
-	}
-
-	c.log.Info("renewed certificate", "expires", next.Cert.Leaf.NotAfter, "authorities", len(next.Roots))
-	return next, c.keepCredentials(next, s.roots.Generation)
+	return next, c.saveCredentials(next, generation)
 }
 
-func (c *Cluster) keepCredentials(cred *identity.Credentials, generation uint64) error {
-	if err := cred.Save(c.files.identity()); err != nil {
+func (c *Cluster) saveCredentials(cred *identity.Credentials, generation uint64) error {
+	if err := cred.Save(c.dir.Identity()); err != nil {
 		return err
 	}
 	c.mu.Lock()
@@ -62,7 +40,7 @@ func (c *Cluster) keepCredentials(cred *identity.Credentials, generation uint64)
 		return nil
 	}
 	c.st.Authority = generation
-	return c.files.save(c.st)
+	return c.dir.Save(c.st)
 }
 
 // keepCertificate renews the certificate of a daemon that runs for months.
@@ -138,17 +116,18 @@ func (c *Cluster) askRenewal(ctx context.Context, s *session, via NodeID) error 
 	defer client.Close()
 
 	own := c.snapshotState().Authority
-	r, err := rpc.Call[renewRequest, renewReply](ctx, client, string(via), callRenew, renewRequest{csr, own}, true)
+	req := trust.RenewRequest{Request: csr, Generation: own}
+	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, true)
 	if err != nil {
 		return err
 	}
 
-	next, err := c.credentialsOf(r, own)
+	next, err := r.Credentials(c.node, own)
 	if err != nil {
 		return err
 	}
 
-	if err := c.keepCredentials(next, r.Roots.Generation); err != nil {
+	if err := c.saveCredentials(next, r.Roots.Generation); err != nil {
 		return err
 	}
 
@@ -158,14 +137,23 @@ func (c *Cluster) askRenewal(ctx context.Context, s *session, via NodeID) error 
 	return nil
 }
 
-// credentialsOf checks the reply and returns the credentials in it. own is the generation that this host has.
-func (c *Cluster) credentialsOf(r renewReply, own uint64) (*identity.Credentials, error) {
-	if r.Roots.Generation <= own || len(r.Keys) == 0 {
-		return nil, fmt.Errorf("the member's answer is incomplete: %w", errdefs.ErrInvalidArgument)
+// watchAuthority updates this host's credentials when the CAs in the store change.
+func (c *Cluster) watchAuthority(batches <-chan []store.Event) {
+	for batch := range batches {
+		if !slices.ContainsFunc(batch, func(e store.Event) bool { return strings.HasPrefix(e.Pair.Key, keyspace.CA) }) {
+			continue
+		}
+		c.op.Lock()
+		if err := c.renewRunning(c.now()); err != nil && c.ctx.Err() == nil {
+			c.log.Warn("cannot follow the cluster's authority", "err", err)
+		}
+		c.op.Unlock()
 	}
-	cred, err := c.node.Credentials(r.Certificate, r.Authority)
-	if err != nil {
-		return nil, err
+}
+
+func (c *Cluster) serveRenew(ctx context.Context, r trust.RenewRequest) (trust.RenewReply, error) {
+	if err := c.checkAccepted(NodeID(rpc.Peer(ctx))); err != nil {
+		return trust.RenewReply{}, err
 	}
-	return cred.Accepting(r.Roots.Roots)
+	return c.trust.ServeRenew(ctx, r)
 }

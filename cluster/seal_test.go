@@ -83,7 +83,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 	if err := c.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(c.files.sealing()); !os.IsNotExist(err) {
+	if _, err := os.Stat(c.dir.Keyring()); !os.IsNotExist(err) {
 		t.Errorf("the keys outlive the membership: %v", err)
 	}
 }
@@ -94,7 +94,7 @@ func TestMissedKeyIsFetched(t *testing.T) {
 	a, b := pair(t)
 	sealed := seal(t, a, "x")
 	b.close(t)
-	if err := os.Remove(b.files.sealing()); err != nil {
+	if err := os.Remove(b.dir.Keyring()); err != nil {
 		t.Fatal(err)
 	}
 	b.open(t)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,9 +13,11 @@ import (
 
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
-	"github.com/minictl/minictl/cluster/records"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/presence"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // authorizeWait is how long an unknown node has to appear in the local replica. Another member may have just admitted
@@ -25,29 +26,45 @@ const authorizeWait = time.Second
 
 // session is the open control port and everything served on it.
 type session struct {
-	tr     *transport.Transport
-	calls  *rpc.Server
-	joins  *rpc.Server
-	again  *rpc.Server // for hosts from an earlier epoch
-	renew  *rpc.Server // for hosts whose certificate is no longer valid
-	client *rpc.Client
-	gossip *gossip.Gossip
-	wg     sync.WaitGroup
+	tr      *transport.Transport
+	calls   *rpc.Server
+	joins   *rpc.Server
+	rejoins *rpc.Server // for hosts from an earlier epoch
+	renew   *rpc.Server // for hosts whose certificate is no longer valid
+	client  *rpc.Client
+	gossip  *gossip.Gossip
+	wg      sync.WaitGroup
 }
+
+// Client implements presence.Session.
+func (s *session) Client() *rpc.Client { return s.client }
+
+// Alive implements presence.Session.
+func (s *session) Alive(id string) bool { return s.gossip.Alive(id) }
+
+// Drop implements presence.Session.
+func (s *session) Drop(id string) { s.tr.Drop(id) }
 
 // startSession opens the port and starts gossip. Callers other than Open hold op.
 func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	c.mu.Lock()
-	self, fence, keys := c.st.Self, c.st.fence(), c.st.Keys
+	self, fence, keys := c.st.Self, c.st.Fence(), c.st.Keys
 	c.mu.Unlock()
 
 	s := &session{}
 	s.tr, err = transport.Listen(c.ctx, transport.Config{
-		Addr: self.Addr, Credentials: cred, Fence: fence, Peers: peers{c}, Log: c.log, Now: c.now, Wire: c.cfg.Wire,
+		Addr:        self.Addr,
+		Credentials: cred,
+		Fence:       fence,
+		Peers:       peers{c},
+		Log:         c.log,
+		Now:         c.now,
+		Wire:        c.cfg.Wire,
 		Met: func(node string, theirs transport.Fence, addr netip.AddrPort) {
-			c.events.add(event{met: &meeting{NodeID(node), theirs, addr, time.Now()}})
+			seen := sighting{NodeID(node), theirs, addr, time.Now()}
+			c.background(func() { c.handleSighting(c.ctx, seen) })
 		},
-		Untrusted: func(node string) { id := NodeID(node); c.events.add(event{untrusted: &id}) },
+		Untrusted: func(node string) { c.background(func() { c.renewVia(c.ctx, NodeID(node)) }) },
 		Refused:   c.refused,
 	})
 	if err != nil {
@@ -57,13 +74,14 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return s.tr.Dial(ctx, id, transport.RPC) })
 	peer := func(conn net.Conn) string { return conn.(*transport.Conn).Peer }
 	s.calls, s.joins = rpc.NewServer(peer, c.log), rpc.NewServer(peer, c.log).ForStrangers()
-	s.again, s.renew = rpc.NewServer(peer, c.log), rpc.NewServer(peer, c.log)
+	s.rejoins, s.renew = rpc.NewServer(peer, c.log), rpc.NewServer(peer, c.log)
 	c.handleCalls(s.calls)
 	c.handleStreams(s.calls)
 	rpc.Handle(s.joins, callAdmit, c.admit)
-	rpc.Handle(s.again, callRejoin, c.serveRejoin)
-	rpc.Handle(s.renew, callRenew, c.serveRenew)
-	s.wg.Go(func() { s.again.Serve(s.tr.Listener(transport.Rejoin)) })
+	rpc.Handle(s.rejoins, callRejoin, c.serveRejoin)
+	rpc.Handle(s.renew, trust.CallRenew, c.serveRenew)
+
+	s.wg.Go(func() { s.rejoins.Serve(s.tr.Listener(transport.Rejoin)) })
 	s.wg.Go(func() { s.renew.Serve(s.tr.Listener(transport.Renew)) })
 	s.wg.Go(func() { s.calls.Serve(s.tr.Listener(transport.RPC)) })
 	s.wg.Go(func() { s.joins.Serve(s.tr.Listener(transport.Join)) })
@@ -72,7 +90,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	s.gossip, err = gossip.Start(gossip.Config{
 		ID: string(self.ID), Addr: self.Addr, Keys: keys,
 		Meta:    gossip.Meta{Cluster: fence.Cluster, Epoch: fence.Epoch, Name: self.Name, Version: self.Version},
-		Network: network{s.tr}, Layer: layer{c}, Log: c.log.With("component", "gossip"),
+		Network: network{s.tr}, Layer: layer{c.presence, c}, Log: c.log.With("component", "gossip"),
 	})
 	if err != nil {
 		c.closeSession(s)
@@ -91,7 +109,7 @@ func (c *Cluster) setSession(s *session) {
 	c.mu.Unlock()
 	for id := range c.known() {
 		if id != c.Self().ID && s.gossip.Alive(string(id)) {
-			c.events.add(event{up: id})
+			c.presence.MemberUp(string(id))
 		}
 	}
 }
@@ -112,7 +130,7 @@ func (c *Cluster) closeSession(s *session) {
 	if s.gossip != nil {
 		errs = append(errs, s.gossip.Stop())
 	}
-	errs = append(errs, s.tr.Close(), s.calls.Close(), s.joins.Close(), s.again.Close(), s.renew.Close())
+	errs = append(errs, s.tr.Close(), s.calls.Close(), s.joins.Close(), s.rejoins.Close(), s.renew.Close())
 	s.client.Close()
 	s.wg.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -130,7 +148,9 @@ func (c *Cluster) acceptRaft(l net.Listener) {
 		c.mu.Lock()
 		s := c.streams
 		c.mu.Unlock()
-		s.deliver(conn)
+		if s.incoming.Deliver(context.Background(), conn) != nil {
+			conn.Close()
+		}
 	}
 }
 
@@ -172,7 +192,7 @@ func (p peers) awaitNode(ctx context.Context, id string) error {
 	for {
 		p.c.mu.Lock()
 		_, ok := p.c.nodes[NodeID(id)]
-		news := p.c.news
+		news := p.c.nodesChanged
 		p.c.mu.Unlock()
 		if ok {
 			return nil
@@ -212,7 +232,7 @@ func (c *Cluster) askMembers(ctx context.Context, id NodeID) {
 				c.log.Debug("a member does not tell who else is one", "node", n.ID, "err", err)
 				return
 			}
-			if _, here := c.decodeNodes(r.Pairs)[id]; here {
+			if _, here := node.DecodeAll(r.Pairs, c.log)[id]; here {
 				first.Do(func() {
 					cancel() // one is enough
 					c.log.Info("a member is told of by another: this host was away when it came", "node", id, "by", n.ID)
@@ -247,49 +267,10 @@ func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
 func (n network) Streams() net.Listener   { return n.tr.Listener(transport.Gossip) }
 func (n network) Packets() net.PacketConn { return n.tr.Packets() }
 
-// layer implements gossip.Layer.
-type layer struct{ c *Cluster }
-
-// MemberUp implements gossip.Layer.
-func (l layer) MemberUp(id string) { l.c.events.add(event{up: NodeID(id)}) }
-
-// MemberDown implements gossip.Layer.
-func (l layer) MemberDown(id string) { l.c.events.add(event{down: NodeID(id)}) }
-
-// versions is the digest of record snapshots that members exchange by gossip.
-type versions struct {
-	From     NodeID                     `json:"from"`
-	Versions map[string]records.Version `json:"versions"`
-}
-
-func decodeVersions(b []byte) (versions, error) {
-	var v versions
-	if err := json.Unmarshal(b, &v); err != nil {
-		return versions{}, fmt.Errorf("decode record versions: %w: %w", err, errdefs.ErrInvalidArgument)
-	}
-	if v.From == "" {
-		return versions{}, fmt.Errorf("decode record versions: no sender: %w", errdefs.ErrInvalidArgument)
-	}
-	return v, nil
-}
-
-// State implements gossip.Layer.
-func (l layer) State() []byte {
-	b, err := json.Marshal(versions{From: l.c.Self().ID, Versions: l.c.pub.digest()})
-	if err != nil {
-		return nil
-	}
-	return b
-}
-
-// StateFrom implements gossip.Layer.
-func (l layer) StateFrom(b []byte) {
-	v, err := decodeVersions(b)
-	if err != nil {
-		l.c.log.Warn("ignored gossip state", "err", err)
-		return
-	}
-	l.c.events.add(event{versions: &v})
+// layer implements gossip.Layer. Gossip's events and digests go straight to the Replicator.
+type layer struct {
+	*presence.Replicator
+	c *Cluster
 }
 
 // Peers implements gossip.Layer.

@@ -15,13 +15,19 @@ import (
 	"github.com/minictl/minictl/testing/memnet"
 )
 
+// successors returns the members to which c would hand its leadership, in order.
+func successors(c *Cluster) []raft.Peer {
+	g, _ := c.voterGroup(c.replica(), c.session())
+	return g.Successors(0)
+}
+
 // addVoters boots hosts, and returns when all of them vote.
 func (s *simulation) addVoters(dir string, hosts int) {
 	for i := range hosts {
 		s.add(dir, 1, i)
 	}
 	eventually(s.t, "all vote", func() bool {
-		heirs := s.hosts[0].cluster.heirs(0)
+		heirs := successors(s.hosts[0].cluster)
 		return len(heirs) == hosts-1 && !slices.ContainsFunc(heirs, func(p raft.Peer) bool { return !p.Voter })
 	})
 }
@@ -74,7 +80,7 @@ func TestDeafHeir(t *testing.T) {
 
 		s.addVoters(dir, 5) // four of whom go on deciding when one of them is deaf
 		leader := s.hosts[0].cluster
-		heir := leader.heirs(0)[0].ID
+		heir := successors(leader)[0].ID
 		s.net.Change(func(cuts map[memnet.Link]bool) {
 			for _, h := range s.hosts {
 				if string(h.cluster.Self().ID) != heir {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -178,7 +179,7 @@ func (h *simHost) act(ctx context.Context, c *Cluster) {
 	}
 }
 
-func simKey(addr string) string { return prefixAddress + simNetwork + "/" + addr }
+func simKey(addr string) string { return keyspace.AddressPrefix + simNetwork + "/" + addr }
 
 // take gets the lowest address that this host's replica thinks free. While a host from before a takeover is missing, which
 // may have given those to others, it takes one from a part of the network that is its epoch's.
@@ -278,7 +279,7 @@ func (h *simHost) look(ctx context.Context, c *Cluster, addr string) {
 // found makes a network.
 func (h *simHost) found(ctx context.Context, c *Cluster) {
 	h.serial++
-	key, epoch := fmt.Sprintf("%s%s-%d", prefixNetwork, h.cfg.Name, h.serial), c.Epoch()
+	key, epoch := fmt.Sprintf("%s%s-%d", keyspace.NetworkPrefix, h.cfg.Name, h.serial), c.Epoch()
 	_, err := c.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte("{}")}}})
 	if err == nil {
 		h.sim.mu.Lock()
@@ -397,7 +398,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	case healed && h.strange(c):
 		h.setOutside(true)
 	case healed && h.leaderless(c):
-		h.setOutside(len(c.decider().Configuration()) == 0) // its cluster was lost before it had told this host anything
+		h.setOutside(len(peersOf(c.replica())) == 0) // its cluster was lost before it had told this host anything
 		h.takeOver(ctx, c)
 	case healed || h.rng.IntN(4) == 0:
 		h.rejoin(ctx, c, healed)

@@ -21,7 +21,9 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/voters"
 	"github.com/minictl/minictl/testing/memnet"
 )
 
@@ -336,18 +338,18 @@ func (s *simulation) whole() error {
 			errs = append(errs, fmt.Errorf("%s follows %q in %s, %s %q in %s", h.cfg.Name, l, h.cluster.Epoch(), s.hosts[0].cfg.Name, leader, first.Epoch()))
 		}
 
-		members, voters := h.cluster.Members(), 0
+		members, votes := h.cluster.Members(), 0
 		for _, m := range members {
 			if !m.Alive {
 				errs = append(errs, fmt.Errorf("%s sees %s down", h.cfg.Name, m.Name))
 			}
 			if m.Voter {
-				voters++
+				votes++
 			}
 		}
 
-		if len(members) != len(s.hosts) || voters != votersFor(len(s.hosts)) {
-			errs = append(errs, fmt.Errorf("%s sees %d members, %d voters", h.cfg.Name, len(members), voters))
+		if len(members) != len(s.hosts) || votes != voters.Target(len(s.hosts)) {
+			errs = append(errs, fmt.Errorf("%s sees %d members, %d voters", h.cfg.Name, len(members), votes))
 		}
 
 		var got []string
@@ -444,8 +446,8 @@ func (s *simulation) forgive(lost *simHost) {
 		if h == lost || c == nil || h.isOutside() || h.isLeaving() { // who is to come in again anew knows nothing then
 			continue
 		}
-		pairs, _, _ := c.Store().Range(s.t.Context(), prefixNetwork, false)
-		before, _ := c.files.loadBefore()
+		pairs, _, _ := c.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
+		before, _ := c.stash.Load()
 		for _, p := range pairs {
 			known[p.Key] = true
 		}

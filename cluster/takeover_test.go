@@ -100,7 +100,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 
 		s.addVoters(dir, 3)
 		a, c := s.hosts[0], s.hosts[2]
-		if !a.cluster.decider().IsLeader() {
+		if !leads(a.cluster.replica()) {
 			t.Fatal("the first host does not lead")
 		}
 
@@ -119,7 +119,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 		if r, err := c.cluster.Recoverable(t.Context()); err != nil || len(r.Missing) != 2 {
 			t.Errorf("nobody is heard: %+v, %v", r, err)
 		}
-		if err := c.cluster.decider().Close(); err != nil {
+		if err := c.cluster.replica().Close(); err != nil {
 			t.Fatal(err)
 		}
 
@@ -194,7 +194,7 @@ func TestTakeover(t *testing.T) {
 	agree(t, a, b)
 
 	// A refusal that b hears of late says nothing of a any more.
-	b.meet(t.Context(), meeting{node: id, fence: transport.Fence{Cluster: b.ID(), Epoch: epoch}, at: time.Now()})
+	b.handleSighting(t.Context(), sighting{node: id, fence: transport.Fence{Cluster: b.ID(), Epoch: epoch}, at: time.Now()})
 	if e := b.Estranged(); len(e) > 0 {
 		t.Errorf("a takes part, and b still says that it does not: %v", e)
 	}
@@ -237,7 +237,7 @@ func TestTakeover(t *testing.T) {
 	a.open(t)
 	agree(t, a, b)
 	later := BeforePair{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
-	if err := errors.Join(a.changeBefore(func(list []BeforePair) []BeforePair { return append(list, later) }), a.ForgetBefore(t.Context(), pairs)); err != nil {
+	if err := errors.Join(a.stash.Update(func(list []BeforePair) []BeforePair { return append(list, later) }), a.ForgetBefore(t.Context(), pairs)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -323,14 +323,14 @@ func TestTakeoverCrash(t *testing.T) {
 
 	a.close(t)
 	b.close(t)
-	st, err := b.files.load()
+	st, err := b.dir.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	st = st.nextEpoch()
-	st.Recovering, st.Unnoted = true, true
-	if err := b.files.save(st); err != nil {
+	st = st.NextEpoch()
+	st.Recovering, st.Unrecorded = true, true
+	if err := b.dir.Save(st); err != nil {
 		t.Fatal(err)
 	}
 
@@ -348,13 +348,13 @@ func TestTakeoverCrash(t *testing.T) {
 	a.open(t)
 	agree(t, a, b)
 	a.close(t)
-	st, err = a.files.load()
+	st, err = a.dir.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	st.Rejoining = true // it has said so, and its replica is there still
-	if err := a.files.save(st); err != nil {
+	if err := a.dir.Save(st); err != nil {
 		t.Fatal(err)
 	}
 
@@ -363,28 +363,14 @@ func TestTakeoverCrash(t *testing.T) {
 	eventually(t, "a has everything", func() bool { return has(t, a, "x", false) })
 
 	// Nothing of it comes back with the next start.
-	if st, err := b.files.load(); err != nil || st.Recovering || st.Rejoining || st.Unnoted {
+	if st, err := b.dir.Load(); err != nil || st.Recovering || st.Rejoining || st.Unrecorded {
 		t.Errorf("%+v, %v", st, err)
 	}
-	if _, err := os.Stat(b.files.before()); err == nil {
+	if _, err := os.Stat(b.dir.Stash()); err == nil {
 		t.Error("b has decided nothing alone")
 	}
-	if peers := a.decider().Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.Self().ID)}) {
+	if peers := peersOf(a.replica()); !slices.Contains(peers, raft.Peer{ID: string(a.Self().ID)}) {
 		t.Errorf("a is none of %v", peers)
-	}
-}
-
-func TestAddEpochs(t *testing.T) {
-	t.Parallel()
-	past := addEpochs(nil, "1.a", "2.b", "1.a")
-	if !slices.Equal(past, []string{"1.a", "2.b"}) {
-		t.Errorf("%v", past)
-	}
-	for range 100 {
-		past = addEpochs(past, "9."+randomHex(4))
-	}
-	if len(past) != maxPast || slices.Contains(past, "1.a") {
-		t.Errorf("%d epochs: %v", len(past), past[:2])
 	}
 }
 
@@ -469,7 +455,7 @@ func TestTakeoverGoesForward(t *testing.T) {
 		return err == nil
 	})
 
-	snapshots := b.files.raft() + "/snapshots"
+	snapshots := b.dir.Raft() + "/snapshots"
 	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -506,7 +492,7 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 	var raft string
 	b.cfg.Step = func(step string) error {
 		if step == "leave-afresh" && raft == "" {
-			raft = b.files.raft()
+			raft = b.dir.Raft()
 			return os.WriteFile(raft, nil, 0o600)
 		}
 		return nil
@@ -582,8 +568,8 @@ func TestJoinedWhileAway(t *testing.T) {
 		t.Errorf("what was looked at in another epoch settles: %v", err)
 	}
 
-	if st := a.snapshotState(); len(st.Given) != 1 || st.Given[0].Epoch == "" {
-		t.Errorf("a has given up %v", st.Given)
+	if st := a.snapshotState(); len(st.Abandoned) != 1 || st.Abandoned[0].Epoch == "" {
+		t.Errorf("a has given up %v", st.Abandoned)
 	}
 
 	pairs, err := a.Before(t.Context())
@@ -595,8 +581,8 @@ func TestJoinedWhileAway(t *testing.T) {
 	if err := a.ForgetBefore(t.Context(), pairs); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Settled(t.Context(), a.Epoch()); err != nil || len(a.snapshotState().Given) > 0 {
-		t.Errorf("a has not told of %v: %v", a.snapshotState().Given, err)
+	if err := a.Settled(t.Context(), a.Epoch()); err != nil || len(a.snapshotState().Abandoned) > 0 {
+		t.Errorf("a has not told of %v: %v", a.snapshotState().Abandoned, err)
 	}
 
 	c.open(t)
@@ -656,7 +642,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	if err := c.Settled(t.Context(), c.Epoch()); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := c.files.loadBefore(); err != nil || len(list) > 0 {
+	if list, err := c.stash.Load(); err != nil || len(list) > 0 {
 		t.Errorf("left: %v, %v", list, err)
 	}
 	if len(b.Members()) != 3 || len(b.Standing().Missing) != 1 {
@@ -686,7 +672,7 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	eventually(t, "those who are there have all", func() bool { return a.Synced(t.Context()) == nil })
 	eventually(t, "three vote", func() bool { return a.isVoter(c.Self().ID) && a.isVoter(d.Self().ID) })
 	c.close(t)
-	if err := a.keepBefore(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
+	if err := a.ledger.StashEpoch(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
 
@@ -734,8 +720,8 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	eventually(t, "all are back", func() bool { return len(b.Standing().Missing) == 0 && len(b.Members()) == len(there) })
 
 	for _, h := range there {
-		if st := h.snapshotState(); len(st.Given)+len(st.Taken) > 0 {
-			t.Errorf("%s has not told of %v, %v", h.cfg.Name, st.Given, st.Taken)
+		if st := h.snapshotState(); len(st.Abandoned)+len(st.TakenOver) > 0 {
+			t.Errorf("%s has not told of %v, %v", h.cfg.Name, st.Abandoned, st.TakenOver)
 		}
 	}
 }

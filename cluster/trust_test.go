@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // settled waits until nothing is being replaced any more, as every host sees it.
@@ -33,51 +33,6 @@ func converse(t *testing.T, hosts ...*host) {
 			return err == nil && len(missing) == 0
 		})
 		put(t, h, "said/"+h.cfg.Name, time.Now().String())
-	}
-}
-
-func TestPlanRotation(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	a, err := identity.NewAuthority("c", now)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	b, err := identity.NewAuthority("c", now)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	old, fresh := []byte("old"), []byte("fresh")
-	dA, dB := digest(a.Cert.Raw), digest(b.Cert.Raw)
-	for _, c := range []struct {
-		what  string
-		s     secrets
-		steps []string
-		ready trust // has done what the steps wait for
-		late  trust // has not
-	}{
-		{what: "at rest", s: secrets{keys: [][]byte{old}, ca: a, roots: roots{Roots: [][]byte{a.Cert.Raw}}}},
-		{"a key is introduced", secrets{keys: [][]byte{old, fresh}, fresh: digest(fresh), ca: a, roots: roots{Roots: [][]byte{a.Cert.Raw}}},
-			[]string{"encrypt with the new gossip key"}, trust{Keys: digests([][]byte{old, fresh})}, trust{Keys: digests([][]byte{old})}},
-		{"a key is in use", secrets{keys: [][]byte{fresh, old}, fresh: digest(fresh), ca: a, roots: roots{Roots: [][]byte{a.Cert.Raw}}},
-			[]string{"drop the old gossip key"}, trust{Keys: digests([][]byte{fresh, old})}, trust{Keys: digests([][]byte{old, fresh})}},
-		{"an authority is introduced", secrets{keys: [][]byte{old}, ca: a, next: b, roots: roots{Roots: [][]byte{a.Cert.Raw, b.Cert.Raw}}},
-			[]string{"sign with the new authority"}, trust{Roots: []string{dA, dB}, Issuer: dA}, trust{Roots: []string{dA}, Issuer: dA}},
-		{"an authority signs", secrets{keys: [][]byte{old}, ca: b, roots: roots{Roots: [][]byte{a.Cert.Raw, b.Cert.Raw}}},
-			[]string{"drop the old authority"}, trust{Issuer: dB}, trust{Roots: []string{dA, dB}, Issuer: dA}},
-	} {
-		plan := c.s.plan()
-		if len(plan) != len(c.steps) || c.s.under() != (len(plan) > 0) {
-			t.Errorf("%s: %d steps, want %v", c.what, len(plan), c.steps)
-			continue
-		}
-		for i, ch := range plan {
-			if ch.what != c.steps[i] || !ch.has(c.ready) || ch.has(c.late) {
-				t.Errorf("%s: %s, ready %v, late %v", c.what, ch.what, ch.has(c.ready), ch.has(c.late))
-			}
-		}
 	}
 }
 
@@ -175,7 +130,7 @@ func TestRemoveAlive(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if len(a.Members()) != 1 || len(a.decider().Configuration()) != 1 {
+	if len(a.Members()) != 1 || len(peersOf(a.replica())) != 1 {
 		t.Errorf("left of b: %v", names(a.Members()))
 	}
 
@@ -237,22 +192,22 @@ func TestRenewIsForOneself(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := a.serveRenew(t.Context(), renewRequest{csr, 0}); !errdefs.IsFailedPrecondition(err) {
+	if _, err := a.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("no newer authority: %v", err)
 	}
 	if err := a.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.serveRenew(t.Context(), renewRequest{csr, 0}); !errdefs.IsPermissionDenied(err) {
+	if _, err := a.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("somebody else's certificate: %v", err)
 	}
 
-	_, err = rpc.Call[renewRequest, renewReply](t.Context(), b.session().client, string(a.Self().ID), callRenew, renewRequest{csr, 0}, true)
+	_, err = rpc.Call[trust.RenewRequest, trust.RenewReply](t.Context(), b.session().client, string(a.Self().ID), trust.CallRenew, trust.RenewRequest{Request: csr, Generation: 0}, true)
 	if err == nil {
 		t.Error("served to whoever has a good certificate: that one need not ask")
 	}
 
-	if _, err := b.credentialsOf(renewReply{Roots: roots{Generation: 3}}, 3); !errdefs.IsInvalidArgument(err) {
+	if _, err := (trust.RenewReply{Roots: trust.Roots{Generation: 3}}).Credentials(b.node, 3); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an older answer: %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
 )
@@ -25,7 +26,7 @@ func (c *Cluster) Yield(ctx context.Context, owner NodeID, t store.Txn) (store.R
 	if reply.Conflict != nil {
 		return 0, reply.Conflict
 	}
-	_ = c.decider().WaitApplied(ctx, uint64(reply.Rev)) // read your writes, as after Txn
+	_ = c.replica().WaitApplied(ctx, uint64(reply.Rev)) // read your writes, as after Txn
 	return reply.Rev, nil
 }
 
@@ -35,12 +36,12 @@ func (c *Cluster) serveYield(ctx context.Context, t store.Txn) (txnReply, error)
 	}
 
 	asker := NodeID(rpc.Peer(ctx))
-	if err := mayAsk(asker, t); err != nil {
-		c.log.Warn("refused what a member asked for", "node", asker, "name", c.nameOf(asker), "err", err)
+	if err := authz.CheckYield(asker, t); err != nil {
+		c.logRefusedWrite(asker, err)
 		return txnReply{}, err
 	}
 
-	member, err := memberNow(ctx, c.decider(), asker, false) // an address claimed by a removed node would never be freed
+	member, err := authz.Membership(ctx, c.replica(), asker, false) // an address claimed by a removed node would never be freed
 	if err != nil {
 		return txnReply{}, err
 	}

@@ -1,0 +1,34 @@
+// Package keyspace names the keys of the cluster's store. The names are persistent and shared between releases.
+package keyspace
+
+// Keys that the cluster packages write. All values are JSON.
+const (
+	NodePrefix      = "node/"      // + ID: a node.Node
+	NamePrefix      = "node-name/" // + lower-case name: the node's ID, which keeps names unique
+	SpecPrefix      = "node-spec/" // + ID: a node.Spec
+	AllNodePrefixes = "node"       // matches the three above
+
+	Cluster  = "cluster"  // UUID and epoch; only in an external store
+	Takeover = "takeover" // a takeover.Record, if there ever was a takeover
+	Epochs   = "epochs"   // the past epochs
+
+	TokenPrefix   = "token/"       // + ID: a join token
+	CA            = "ca"           // the signing CA with its private key, so that any member can admit a host
+	NextCA        = "ca-next"      // the CA that a rotation introduces
+	Roots         = "ca-roots"     // a trust.Roots
+	GossipKeys    = "gossip-keys"  // the first one encrypts
+	NextGossipKey = "gossip-fresh" // digest of the gossip key that a rotation introduces
+	SealingKey    = "sealing-key"  // ID of the key that seals secrets; never the key itself
+)
+
+// Keys that the daemon writes and the cluster packages must recognize.
+const (
+	NetworkPrefix = "network/" // + ID
+	ServicePrefix = "service/"
+	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
+	Pools         = "address-pools" // fixed by the first host
+
+	// AddressPrefix is followed by "<network>/<ip>". The value must name its owner in the JSON field "node", so that the
+	// address is freed when that node leaves.
+	AddressPrefix = "address/"
+)

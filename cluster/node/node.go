@@ -1,0 +1,96 @@
+// Package node defines a host's record in the cluster, and adds, updates and removes such records in the store.
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+)
+
+// ID is a node's identity: 25 characters, a hash of its public key.
+type ID string
+
+// Node is a host's record in the cluster. Only that host changes it.
+type Node struct {
+	ID           ID             `json:"id"`
+	Name         string         `json:"name"` // unique in the cluster
+	Addr         netip.AddrPort `json:"addr,omitzero"`
+	DataPath     netip.Addr     `json:"dataPath,omitzero"`     // outer address of its VXLAN packets
+	DataPathPort uint16         `json:"dataPathPort,omitzero"` // UDP
+	MTU          int            `json:"mtu,omitempty"`         // of the data path, bytes
+	Version      string         `json:"version,omitempty"`
+	Witness      bool           `json:"witness,omitempty"` // it votes, and runs no containers
+	Joined       time.Time      `json:"joined,omitzero"`
+	OS           string         `json:"os,omitempty"`
+	Arch         string         `json:"arch,omitempty"`
+	CPUs         int            `json:"cpus,omitempty"`
+	Memory       int64          `json:"memory,omitempty"` // bytes
+	// Routes are the prefixes that the host routes elsewhere, sorted. No network may use them.
+	Routes []netip.Prefix `json:"routes,omitempty"`
+}
+
+// Member is a node and its current status as seen from this host.
+type Member struct {
+	Node
+	Alive     bool
+	Voter     bool // false for a learner
+	Leader    bool
+	Endpoints int // on global networks
+}
+
+// Equal reports whether two records are the same.
+func (n Node) Equal(o Node) bool {
+	routes := slices.Equal(n.Routes, o.Routes)
+	n.Routes, o.Routes = nil, nil
+	return routes && reflect.DeepEqual(n, o)
+}
+
+// Decode parses and checks a node record.
+func Decode(b []byte) (Node, error) {
+	var n Node
+	if err := json.Unmarshal(b, &n); err != nil {
+		return Node{}, fmt.Errorf("decode node: %w: %w", err, errdefs.ErrInvalidArgument)
+	}
+	return n, n.Check()
+}
+
+// Check verifies that n has an ID, a valid name and usable addresses.
+func (n Node) Check() error {
+	switch {
+	case n.ID == "":
+		return fmt.Errorf("node %q has no ID: %w", n.Name, errdefs.ErrInvalidArgument)
+	case !n.Addr.IsValid() || n.Addr.Addr().IsUnspecified() || n.Addr.Port() == 0:
+		return fmt.Errorf("node %q: address %v cannot be reached: %w", n.Name, n.Addr, errdefs.ErrInvalidArgument)
+	case !n.DataPath.IsValid() || n.DataPath.IsUnspecified():
+		return fmt.Errorf("node %q: data path address %v cannot be reached: %w", n.Name, n.DataPath, errdefs.ErrInvalidArgument)
+	}
+	return checkName(n.Name)
+}
+
+// namePattern matches a DNS label, plus the dots and underscores that occur in host names.
+const namePattern = `^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`
+
+func checkName(name string) error {
+	if ok, err := regexp.MatchString(namePattern, name); err != nil || !ok {
+		return fmt.Errorf("node name %q must be 1 to 63 letters, digits, dots, dashes and underscores: give another with --node-name: %w", name, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// Describe returns n with this machine's platform and resources filled in.
+func Describe(n Node) Node {
+	n.OS, n.Arch, n.CPUs = runtime.GOOS, runtime.GOARCH, runtime.NumCPU()
+	var info unix.Sysinfo_t
+	if err := unix.Sysinfo(&info); err == nil {
+		n.Memory = int64(info.Totalram) * int64(info.Unit)
+	}
+	return n
+}

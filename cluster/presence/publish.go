@@ -1,0 +1,93 @@
+package presence
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/records"
+	"github.com/minictl/minictl/cluster/rpc"
+)
+
+// Publish changes this host's records and waits until every live member has applied the change or ctx ends.
+//
+// missing names the members that have not acknowledged it. They are updated in the background, and later calls do not
+// wait for them until they have caught up. A call that changes nothing sends nothing, but still reports those members.
+func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []string) (missing []string, err error) {
+	u, changed, err := r.table.change(put, del, r.cfg.Dir.OwnRecords())
+	if !changed {
+		return r.behind(), nil
+	}
+
+	s, live := r.host.Session(), r.host.Live()
+	if s == nil || len(live) == 0 {
+		return nil, err
+	}
+
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, n := range live {
+		wg.Go(func() {
+			if !r.table.isLate(n.ID) {
+				perr := r.push(ctx, s.Client(), n.ID, u)
+				if perr == nil {
+					return
+				}
+				r.table.setLate(n.ID, true)
+				r.log.Debug("records not acknowledged", "node", n.ID, "err", perr)
+			}
+			r.events.add(event{behind: n.ID})
+			mu.Lock()
+			missing = append(missing, n.Name)
+			mu.Unlock()
+		})
+	}
+	wg.Wait()
+	slices.Sort(missing)
+	return missing, err
+}
+
+// behind returns the names of the live members that missed an update, and schedules their catch-up.
+func (r *Replicator) behind() (names []string) {
+	for _, n := range r.host.Live() {
+		if r.table.isLate(n.ID) {
+			r.events.add(event{behind: n.ID})
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// push sends a member an update, followed by the full snapshot if the member lacks the update's base.
+func (r *Replicator) push(ctx context.Context, client *rpc.Client, id node.ID, u records.Update) error {
+	for range 3 { // the delta, the snapshot, the snapshot under a new incarnation
+		reply, err := rpc.Call[records.Update, recordsReply](ctx, client, string(id), callRecords, u, true)
+		if err != nil {
+			return err
+		}
+
+		switch {
+		case r.table.outdo(reply.Have):
+			for _, n := range r.host.Live() { // the other members hold that stale version too
+				if n.ID != id {
+					r.events.add(event{behind: n.ID})
+				}
+			}
+		case !reply.NeedFull:
+			return nil
+		}
+		u, _ = r.table.full(u.Owner)
+	}
+	return fmt.Errorf("node %s does not accept records of this host", id)
+}
+
+func (r *Replicator) pushFull(ctx context.Context, client *rpc.Client, id node.ID) error {
+	u, ok := r.table.full(string(r.host.Self().ID))
+	if !ok {
+		return nil
+	}
+	return r.push(ctx, client, id, u)
+}

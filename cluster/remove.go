@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Remove drops a node, given by name or ID, with its addresses, its endpoint records and its place in raft. A live node
+// should use Leave and is removed only with force.
+//
+// The credentials it knew are replaced: join tokens at once, the gossip key as soon as every live member has the new
+// one, and the sealing key with the next secret. It also knew the CA's key, which lets it sign certificates but not add
+// members; see RotateAuthority.
+func (c *Cluster) Remove(ctx context.Context, ref string, force bool) error {
+	if err := c.begin("change"); err != nil {
+		return err
+	}
+	defer c.op.Unlock()
+
+	members := c.Members()
+	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == ref || string(m.ID) == ref })
+	if i < 0 {
+		return fmt.Errorf("remove node %s: no such node: %w", ref, errdefs.ErrNotFound)
+	}
+
+	m := members[i]
+	if err := c.mayRemove(m, members, force); err != nil {
+		return fmt.Errorf("remove node %s: %w", ref, err)
+	}
+
+	steps := []func() error{
+		func() error { _, err := c.onLeader(ctx, callRemove, memberRequest{ID: m.ID}, c.removePeer); return err },
+		func() error { return node.Remove(ctx, c.store, m.ID) },
+		func() error {
+			_, err := c.store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyspace.TokenPrefix, Prefix: true}, {Key: keyspace.SealingKey, Delete: true}}})
+			return err
+		},
+		func() error { return c.trust.RotateGossipKey(ctx) },
+	}
+
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return fmt.Errorf("remove node %s: %w", ref, err)
+		}
+	}
+
+	c.awaitUnknown(ctx, m.ID)
+	return nil
+}
+
+// mayRemove returns an error if m must not be removed.
+func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
+	met := slices.ContainsFunc(c.Estranged(), func(e Estranged) bool { return e.ID == m.ID })
+	switch {
+	case m.ID == c.Self().ID:
+		return fmt.Errorf("it is this host: run `minictl cluster leave`: %w", errdefs.ErrFailedPrecondition)
+	case m.Alive && !force:
+		return fmt.Errorf("it is alive: run `minictl cluster leave` on it, or, if it is in other hands, remove it with --force: %w", errdefs.ErrFailedPrecondition)
+	case met && !force:
+		return fmt.Errorf("it was met a moment ago, on another side of this cluster: let it join again first, or, if it is in other hands, remove it with --force: %w", errdefs.ErrFailedPrecondition)
+	case m.Alive && m.Voter && !slices.ContainsFunc(members, func(o Member) bool { return o.Voter && o.ID != m.ID }):
+		return fmt.Errorf("it is alive and decides alone: switch it off, and run `minictl cluster recover` here first: %w", errdefs.ErrFailedPrecondition)
+	}
+	return nil
+}
+
+// awaitUnknown waits briefly for a removed node to leave the node table, so that the next command does not list it.
+func (c *Cluster) awaitUnknown(ctx context.Context, id NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	for {
+		c.mu.Lock()
+		_, ok := c.nodes[id]
+		news := c.nodesChanged
+		c.mu.Unlock()
+		if !ok {
+			return
+		}
+		select {
+		case <-news:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,178 @@
+// Package sealing encrypts secrets for the store with keys that all members share.
+//
+// The keys never enter the store: members exchange them directly and keep them in a keyring. The store only names the
+// key in use. That entry is deleted when a node is removed, so the next secret gets a key that the node never had.
+package sealing
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyring"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+const (
+	callExchange = "sealing"
+	callTimeout  = 2 * time.Second
+)
+
+// Members gives access to the other members.
+type Members interface {
+	// Known returns the node table.
+	Known() map[node.ID]node.Node
+	// Live returns the other members that are alive.
+	Live() []node.Node
+	// Client returns the RPC client, or nil while this host is not listening.
+	Client() *rpc.Client
+}
+
+// Sealer seals and opens secrets. It is safe for concurrent use.
+type Sealer struct {
+	ring    *keyring.Ring
+	store   store.Store
+	members Members
+	log     *slog.Logger
+}
+
+// New returns a Sealer that keeps its keys in ring.
+func New(ring *keyring.Ring, s store.Store, members Members, log *slog.Logger) *Sealer {
+	return &Sealer{ring: ring, store: s, members: members, log: log}
+}
+
+// Register adds the key exchange call to srv.
+func (s *Sealer) Register(srv *rpc.Server) { rpc.Handle(srv, callExchange, s.serveExchange) }
+
+// Seal encrypts a secret for storage in the store. Any member can decrypt it with Open.
+func (s *Sealer) Seal(ctx context.Context, plain []byte) ([]byte, error) {
+	key, err := s.currentKey(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return key.Seal(plain)
+}
+
+// Open decrypts the result of Seal. If this host lacks the key, it asks the live members.
+func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
+	id, err := keyring.KeyOf(sealed)
+	if err != nil {
+		return nil, err
+	}
+
+	key, ok := s.ring.Key(id)
+	if !ok {
+		s.Exchange(ctx)
+		key, ok = s.ring.Key(id)
+	}
+	if !ok {
+		return nil, fmt.Errorf("no host that answers has the key of this secret: start those that are off, or make the secret anew: %w", errdefs.ErrUnavailable)
+	}
+	return key.Open(sealed)
+}
+
+// KeyMissing reports whether the local replica names a key that this host lacks.
+func (s *Sealer) KeyMissing(ctx context.Context) bool {
+	_, id, err := s.currentID(ctx, false)
+	_, ok := s.ring.Key(id)
+	return err == nil && id != "" && !ok
+}
+
+// currentKey returns the key in use, creating one if there is none or no live member has it. A new key is distributed
+// before the store names it, so that no secret depends on this host alone.
+func (s *Sealer) currentKey(ctx context.Context, fresh bool) (keyring.Key, error) {
+	for ; ; fresh = true {
+		cond, id, err := s.currentID(ctx, fresh)
+		if err != nil {
+			return nil, err
+		}
+
+		if key, ok := s.ring.Key(id); ok {
+			return key, nil
+		}
+		if !fresh {
+			continue
+		}
+
+		if id != "" {
+			s.Exchange(ctx)
+			if key, ok := s.ring.Key(id); ok {
+				return key, nil
+			}
+		}
+
+		key := keyring.NewKey()
+		if err := s.ring.Add(key); err != nil {
+			return nil, err
+		}
+		s.Exchange(ctx)
+		err = store.PutJSON(ctx, s.store, []store.Cond{cond}, map[string]any{keyspace.SealingKey: key.ID()})
+		if err == nil {
+			s.log.Info("secrets are sealed with a new key", "key", key.ID(), "before", id)
+			return key, nil
+		}
+		if !errdefs.IsConflict(err) {
+			return nil, fmt.Errorf("agree on a key for secrets: %w", err)
+		}
+	}
+}
+
+// currentID returns the ID of the key in use, or "" if there is none.
+func (s *Sealer) currentID(ctx context.Context, fresh bool) (cond store.Cond, id string, err error) {
+	p, ok, err := store.Get(ctx, s.store, keyspace.SealingKey, fresh)
+	if err == nil && ok {
+		err = json.Unmarshal(p.Value, &id)
+	}
+	if err != nil {
+		return cond, "", fmt.Errorf("read which key seals secrets: %w", err)
+	}
+	return store.Cond{Key: keyspace.SealingKey, Rev: p.Rev}, id, nil
+}
+
+// keySet is the request and the reply of an exchange: all keys that the sender has.
+type keySet struct {
+	Keys []keyring.Key `json:"keys"`
+}
+
+func (s *Sealer) serveExchange(ctx context.Context, r keySet) (keySet, error) {
+	peer := rpc.Peer(ctx)
+	if _, member := s.members.Known()[node.ID(peer)]; !member { // a removed node's connections stay open briefly
+		return keySet{}, fmt.Errorf("node %s is no member: %w", peer, errdefs.ErrPermissionDenied)
+	}
+	err := s.ring.Add(r.Keys...)
+	return keySet{s.ring.Keys()}, err
+}
+
+// Exchange sends this host's keys to all live members and adds theirs. Failures are only logged, because older
+// releases lack the call.
+func (s *Sealer) Exchange(ctx context.Context) {
+	client := s.members.Client()
+	if client == nil {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	var wg sync.WaitGroup
+	for _, n := range s.members.Live() {
+		wg.Go(func() {
+			r, err := rpc.Call[keySet, keySet](ctx, client, string(n.ID), callExchange, keySet{s.ring.Keys()}, true)
+			if err == nil {
+				err = s.ring.Add(r.Keys...)
+			}
+			if err != nil {
+				s.log.Debug("keys for secrets not exchanged", "node", n.ID, "name", n.Name, "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,103 @@
+package trust
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+)
+
+// CallRenew names the call that ServeRenew handles. It belongs on transport.Renew, which needs no valid certificate.
+const CallRenew = "renew"
+
+// Refresh brings the credentials of the host with the given key up to date, and returns them with their CA generation.
+// It returns nil if cred needs no change.
+//
+// It signs with the CA in the local replica, so a host that was off for months needs no other member, unless the CA was
+// rotated meanwhile.
+func (m *Manager) Refresh(
+	ctx context.Context, key *identity.Node, cred *identity.Credentials, now time.Time,
+) (*identity.Credentials, uint64, error) {
+	s, err := m.readSecrets(ctx, false)
+	if err != nil {
+		if cred.Due(now) {
+			return nil, 0, fmt.Errorf("renew certificate: %w", err)
+		}
+		return nil, 0, nil
+	}
+	if s.roots.Generation < m.host.State().Authority {
+		return nil, 0, nil // the replica has not caught up with the credentials that another member issued
+	}
+
+	next := cred
+	if cred.Due(now) || !cred.CA.Equal(s.ca.Cert) {
+		if next, err = s.ca.Issue(key, now); err != nil {
+			return nil, 0, fmt.Errorf("renew certificate: %w", err)
+		}
+	}
+
+	if next, err = next.Accepting(s.roots.Roots); err != nil {
+		return nil, 0, err
+	}
+	if next.Same(cred) {
+		return nil, 0, nil
+	}
+
+	m.log.Info("renewed certificate", "expires", next.Cert.Leaf.NotAfter, "authorities", len(next.Roots))
+	return next, s.roots.Generation, nil
+}
+
+// RenewRequest is sent by a member whose certificate is no longer trusted. Both ends are authenticated by the keys from
+// which their IDs derive, not by the CA.
+type RenewRequest struct {
+	Request    []byte `json:"request"` // certificate request, PKCS #10
+	Generation uint64 `json:"generation"`
+}
+
+// RenewReply holds a new certificate and the current CAs and gossip keys.
+type RenewReply struct {
+	Certificate []byte   `json:"certificate"` // DER
+	Authority   []byte   `json:"authority"`   // DER
+	Roots       Roots    `json:"roots"`
+	Keys        [][]byte `json:"keys"`
+}
+
+// Credentials checks the reply and returns the credentials in it. own is the generation that this host has.
+func (r RenewReply) Credentials(key *identity.Node, own uint64) (*identity.Credentials, error) {
+	if r.Roots.Generation <= own || len(r.Keys) == 0 {
+		return nil, fmt.Errorf("the member's answer is incomplete: %w", errdefs.ErrInvalidArgument)
+	}
+	cred, err := key.Credentials(r.Certificate, r.Authority)
+	if err != nil {
+		return nil, err
+	}
+	return cred.Accepting(r.Roots.Roots)
+}
+
+// ServeRenew issues a certificate from the current CA to a member that missed a rotation.
+func (m *Manager) ServeRenew(ctx context.Context, r RenewRequest) (RenewReply, error) {
+	s, err := m.readSecrets(ctx, false)
+	if err != nil {
+		return RenewReply{}, err
+	}
+	if s.roots.Generation <= r.Generation {
+		return RenewReply{}, fmt.Errorf("renew certificate: this host knows no newer authority: %w", errdefs.ErrFailedPrecondition)
+	}
+
+	cert, id, err := s.ca.Sign(r.Request, m.now())
+	if err != nil {
+		return RenewReply{}, err
+	}
+
+	if peer := rpc.Peer(ctx); peer != id {
+		return RenewReply{}, fmt.Errorf("node %s may not have a certificate of node %s: %w", peer, id, errdefs.ErrPermissionDenied)
+	}
+
+	m.log.Info("renewed a member's certificate", "node", id, "name", m.host.NameOf(node.ID(id)))
+	return RenewReply{Certificate: cert, Authority: s.ca.Cert.Raw, Roots: s.roots, Keys: s.keys}, nil
+}
