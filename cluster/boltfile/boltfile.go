@@ -1,5 +1,5 @@
-// Package boltfile is what a bbolt file needs on disks that break or fill up: a damaged page is an error rather than a
-// panic, a file that the disk has lost a write of is written to no more, and what is in a file can be removed on a full disk.
+// Package boltfile hardens bbolt against disks that fail or fill up. A damaged page is an error rather than a panic, a
+// file that has lost a write accepts no further writes, and records can still be deleted on a full disk.
 package boltfile
 
 import (
@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unbroken runs fn and makes an error, by damaged, of what bbolt does with a damaged file: it panics on pages that it
-// cannot make sense of, and faults where the file is shorter than the memory it has mapped.
+// Unbroken runs fn and converts a panic into the error that damaged returns. bbolt panics on corrupt pages, and faults
+// if the file is shorter than its mapping.
 func Unbroken(damaged func(cause error) error, fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -32,12 +32,12 @@ func Unbroken(damaged func(cause error) error, fn func() error) (err error) {
 	return fn()
 }
 
-// Check reads the file at path through and says what is wrong with it. Whoever else opens it with bbolt after that meets
-// no panic, unless the file changes in between. It must not be open for writing.
+// Check reads the whole file and returns any damage it finds. A file that passes does not make bbolt panic. The file
+// must not be open for writing.
 func Check(path string) error {
 	return Unbroken(func(cause error) error { return cause }, func() error {
-		// The pages in use first: looking for the free ones, bbolt reads the others in a goroutine of its own, whose panic
-		// ends the process.
+		// Check the pages in use first. bbolt reads them in its own goroutine when it loads the freelist, and a panic
+		// there cannot be recovered.
 		if err := check(path, false, walk); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func walk(tx *bolt.Tx) error {
 	return tx.ForEach(func(_ []byte, b *bolt.Bucket) error { return walkBucket(b) })
 }
 
-// walkBucket reads all of a bucket. Keys ascend; those of a page that stands in another's place do not.
+// walkBucket reads a bucket recursively. Keys out of order reveal a misplaced page.
 func walkBucket(b *bolt.Bucket) error {
 	var last []byte
 	return b.ForEach(func(k, v []byte) error {
@@ -72,8 +72,8 @@ func walkBucket(b *bolt.Bucket) error {
 	})
 }
 
-// keep is how many bytes a file has beyond twice what it uses, each with its place on the disk: bbolt never writes over
-// what it has, so that whatever removes something needs room first, and records grow by what happens to their containers.
+// keep is the headroom in bytes that is allocated beyond twice the used size. bbolt is copy-on-write, so even a
+// deletion needs space, and existing records can grow.
 const keep = 512 << 10
 
 // DB is an open file.
@@ -84,16 +84,17 @@ type DB struct {
 	mu  sync.Mutex
 	err error
 
-	placed atomic.Int64 // bytes of the file that have their place on the disk, as far as Reserve has seen to it
+	placed atomic.Int64 // bytes that Reserve has allocated on disk
 }
 
-// New takes over db.
+// New wraps db and takes ownership of it.
 func New(db *bolt.DB) *DB { return &DB{DB: db, lost: make(chan struct{})} }
 
-// Update is bbolt's. An error of fn is returned as it is. Want of room is ErrResourceExhausted: nothing was written, and
-// the next attempt may succeed. Any other failure to write is the last (see Err): after a failed fsync the kernel takes
-// the pages for clean, so that a second one succeeds without them, and bbolt may read its new root from memory although
-// the disk has the old one (fsync(2), EIO).
+// Update wraps bbolt's Update. An error from fn is returned unchanged. A full disk is ErrResourceExhausted: nothing was
+// written and a retry may succeed.
+//
+// Any other write error is permanent; see Err. After a failed fsync the kernel marks the pages clean, so a second fsync
+// succeeds without them, and bbolt may read a new root from memory while the disk has the old one (fsync(2), EIO).
 func (d *DB) Update(fn func(*bolt.Tx) error) error {
 	if err := d.Err(); err != nil {
 		return err
@@ -113,9 +114,8 @@ func (d *DB) Update(fn func(*bolt.Tx) error) error {
 	return d.lose(err)
 }
 
-// full tells whether bbolt's error says that there is no room, before any page of the old state was touched: bbolt writes
-// to free pages first. The kernel's word about a write is one thing, about a sync another, also if it is the same word:
-// then pages are lost.
+// full reports whether err means that the disk is full and the old state is intact. That holds for a failed write,
+// because bbolt writes to free pages first. The same errno from a sync means that pages were lost.
 func full(err error) bool {
 	var at *fs.PathError
 	if strings.HasPrefix(err.Error(), "file resize error") { // bbolt wraps nothing here
@@ -128,10 +128,9 @@ func noRoom(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, unix.EFBIG)
 }
 
-// Reserve gives what an Update is about to add, of size bytes, its place on the disk, and to what is kept free beside it.
-// Without room for both it is ErrResourceExhausted, and the Update is to return that: then those that add nothing, but
-// change what is there and remove it, have what is kept free to themselves. File systems that cannot do it (EOPNOTSUPP,
-// fallocate(2)) are written to without.
+// Reserve allocates disk space for size more bytes plus the headroom. If that fails with ErrResourceExhausted, the
+// Update must return the error, which leaves the headroom to changes and deletions. Reserve does nothing on file
+// systems without fallocate(2).
 func (d *DB) Reserve(tx *bolt.Tx, size int) error {
 	want := wanted(tx, size)
 	if want <= d.placed.Load() {
@@ -149,10 +148,10 @@ func (d *DB) Reserve(tx *bolt.Tx, size int) error {
 	return nil
 }
 
-// wanted is how long the file should be before size bytes more are written to it.
+// wanted returns the file size needed before size more bytes are written.
 func wanted(tx *bolt.Tx, size int) int64 { return 2*tx.Size() + int64(size) + keep }
 
-// Room is Reserve without an Update: what is to be added shall be let in by somebody else's.
+// Room is Reserve for callers that do not run the Update themselves.
 func (d *DB) Room() error {
 	enough := false
 	err := d.View(func(tx *bolt.Tx) error {
@@ -162,7 +161,7 @@ func (d *DB) Room() error {
 	if err != nil || enough {
 		return err
 	}
-	tx, err := d.Begin(true) // nobody else changes the file's size
+	tx, err := d.Begin(true) // keeps writers from resizing the file
 	if err != nil {
 		return err
 	}
@@ -192,7 +191,7 @@ func (d *DB) lose(cause error) error {
 	return d.err
 }
 
-// Err is why nothing is written any more; nil while all is well.
+// Err returns the error that has stopped all writes, or nil.
 func (d *DB) Err() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

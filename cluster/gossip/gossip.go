@@ -21,15 +21,16 @@ type Peer struct {
 	Addr netip.AddrPort
 }
 
-// Layer is what uses the gossip. Its methods must not block: memberlist calls most of them with its locks held.
+// Layer is the user of the gossip. Its methods must not block, because memberlist calls most of them with its locks
+// held.
 type Layer interface {
-	// MemberUp, MemberDown: the member was found alive, has failed or left.
+	// MemberUp is called when a member is found alive, and MemberDown when it has failed or left.
 	MemberUp(id string)
 	MemberDown(id string)
-	// State is what the other side of a push/pull gets, StateFrom what it sent.
+	// State returns the data to send in a push/pull exchange, and StateFrom receives the other member's.
 	State() []byte
 	StateFrom(b []byte)
-	// Peers lists all members there should be, for ever: those that are not alive are tried again and again.
+	// Peers returns all expected members. Those that are not alive are retried indefinitely.
 	Peers() []Peer
 }
 
@@ -58,8 +59,8 @@ const (
 	retryIdle     = 2 * time.Second // nobody is absent
 )
 
-// News goes to gossipNodes others every gossipInterval: 8 times in all is as often as memberlist has one of fifty members
-// pass it on, so two rounds reach them all. Rounds wake every host, also when there is no news.
+// Updates go to gossipNodes members every gossipInterval. With fifty members memberlist retransmits each update 8
+// times, so two rounds reach everyone. A round wakes every host even when there is nothing to send.
 const (
 	gossipInterval = 200 * time.Millisecond
 	gossipNodes    = 8
@@ -74,10 +75,10 @@ type Gossip struct {
 	wg      sync.WaitGroup
 	meta    []byte
 
-	mu      sync.Mutex
-	stopped bool // the Layer hears nothing any more
-	alive   map[string]netip.AddrPort
-	came    chan struct{} // closed when somebody has come
+	mu       sync.Mutex
+	stopped  bool // suppresses further member events
+	alive    map[string]netip.AddrPort
+	memberUp chan struct{} // closed when a member comes up
 }
 
 // Start begins to listen and to look for the peers. Stop ends it.
@@ -96,7 +97,7 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 
-	g := &Gossip{cfg: cfg, keyring: keyring, meta: meta, alive: map[string]netip.AddrPort{}, came: make(chan struct{})}
+	g := &Gossip{cfg: cfg, keyring: keyring, meta: meta, alive: map[string]netip.AddrPort{}, memberUp: make(chan struct{})}
 	if g.list, err = memberlist.Create(g.listConfig()); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
@@ -115,12 +116,12 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.BindPort = int(g.cfg.Addr.Port())
 	c.Keyring = g.keyring
 
-	// Sealed into every packet and stream: what is from before a takeover is not even read.
+	// The label is authenticated in every packet and stream, so those from another epoch are dropped unread.
 	c.Label = g.cfg.Meta.Cluster + "/" + g.cfg.Meta.Epoch
 	c.Logger = newLogger(g.cfg.Log)
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeTimeout
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = suspicionMult, 1
-	c.AwarenessMaxMultiplier = 2 // a busy host may probe at half speed, no slower: five seconds are promised
+	c.AwarenessMaxMultiplier = 2 // a busy host probes at no less than half speed, to detect failures within five seconds
 	c.TCPTimeout = streamTimeout
 	c.PushPullInterval = pushPull
 	c.GossipInterval, c.GossipNodes = gossipInterval, gossipNodes
@@ -168,13 +169,13 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 	}
 
 	if joined == 0 && last != nil {
-		return 0, fmt.Errorf("join gossip: %w: %w", inLine(last), errdefs.ErrUnavailable)
+		return 0, fmt.Errorf("join gossip: %w: %w", oneLine(last), errdefs.ErrUnavailable)
 	}
 	return joined, nil
 }
 
-// inLine joins what memberlist writes as a list of several lines.
-func inLine(err error) error {
+// oneLine flattens memberlist's multi-line error into one line.
+func oneLine(err error) error {
 	var list interface{ WrappedErrors() []error }
 	if !errors.As(err, &list) {
 		return err
@@ -186,10 +187,10 @@ func inLine(err error) error {
 	return errors.New(strings.Join(all, "; "))
 }
 
-// retry calls every known peer that is not alive, with pauses that grow to a few seconds while nobody answers.
+// retry keeps contacting absent peers, with backoff.
 func (g *Gossip) retry(ctx context.Context) {
 	pause := retryMin
-	timer := time.NewTimer(0) // a daemon that is started again is missed already
+	timer := time.NewTimer(0) // contact the peers at once after a restart
 	defer timer.Stop()
 
 	// Jitter keeps the members of a healed partition from calling each other in step.
@@ -230,7 +231,7 @@ func (g *Gossip) absent() []Peer {
 	return absent
 }
 
-// Alive tells whether a member is; this host is always.
+// Alive reports whether a member is alive. This host always is.
 func (g *Gossip) Alive(id string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -243,20 +244,20 @@ func (g *Gossip) Await(ctx context.Context, id string) error {
 	for {
 		g.mu.Lock()
 		_, ok := g.alive[id]
-		came := g.came
+		memberUp := g.memberUp
 		g.mu.Unlock()
 		if ok {
 			return nil
 		}
 		select {
-		case <-came:
+		case <-memberUp:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for member %s: %w", id, ctx.Err())
 		}
 	}
 }
 
-// Address is where a member that is alive says it listens; ok is false for any other, this host among them.
+// Address returns the address that another live member advertises.
 func (g *Gossip) Address(id string) (addr netip.AddrPort, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -299,7 +300,7 @@ func contains(keys [][]byte, key []byte) bool {
 	return false
 }
 
-// Leave tells the others that this host goes on purpose; within the time-out, somebody has heard it.
+// Leave announces this host's departure and waits up to timeout for the broadcast.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	if err := g.list.Leave(timeout); err != nil {
 		return fmt.Errorf("leave gossip: %w", err)
@@ -307,8 +308,8 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	return nil
 }
 
-// Stop falls silent, closes the network's streams and packets and waits for what Start began. The Layer hears nothing after
-// it: memberlist's timers run on, and would tell whoever gossips next for this host that a member is down.
+// Stop shuts gossip down, closes the Network's listener and socket, and waits for its goroutines. It also mutes member
+// events, because memberlist's timers keep running and would report false failures to the next session.
 func (g *Gossip) Stop() error {
 	g.mu.Lock()
 	g.stopped = true
@@ -319,7 +320,7 @@ func (g *Gossip) Stop() error {
 	return err
 }
 
-// delegate hears memberlist's calls.
+// delegate implements memberlist's callbacks.
 type delegate struct{ g *Gossip }
 
 func (d delegate) NodeMeta(int) []byte                        { return d.g.meta }
@@ -328,7 +329,7 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte { return nil }
 func (d delegate) LocalState(bool) []byte                     { return d.g.cfg.Layer.State() }
 func (d delegate) MergeRemoteState(b []byte, _ bool)          { d.g.cfg.Layer.StateFrom(b) }
 
-// NotifyAlive keeps members of other clusters and epochs out, whoever relays the news of them.
+// NotifyAlive rejects members of other clusters and epochs, even if a valid member relays them.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := DecodeMeta(n.Meta)
 	if err != nil {
@@ -351,8 +352,8 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 		return
 	}
 	d.g.alive[n.Name] = netip.AddrPortFrom(addr.Unmap(), n.Port)
-	close(d.g.came)
-	d.g.came = make(chan struct{})
+	close(d.g.memberUp)
+	d.g.memberUp = make(chan struct{})
 	d.g.cfg.Layer.MemberUp(n.Name)
 }
 

@@ -19,9 +19,8 @@ func (w lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// splitLine finds level and text of one line. memberlist calls everything an error that a dead host causes, and the
-// dead host is reported by those who use this package: so its errors are warnings here, its warnings and reports are
-// for debugging.
+// splitLine returns the level and text of a line. Levels are lowered, errors to warnings and the rest to debug, because
+// memberlist logs errors for every dead host, which the Layer already reports.
 func splitLine(p []byte) (slog.Level, string) {
 	p = bytes.TrimSpace(p)
 	level := slog.LevelDebug

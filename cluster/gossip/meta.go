@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Meta is what a member shows to all others without being asked.
+// Meta is the metadata that a member broadcasts.
 type Meta struct {
 	Cluster string `json:"c"`
 	Epoch   string `json:"e"`
@@ -16,7 +16,7 @@ type Meta struct {
 	Version string `json:"v,omitempty"`
 }
 
-// encode fails rather than show half of itself.
+// encode returns m as JSON, or an error if that exceeds memberlist's limit.
 func (m Meta) encode() ([]byte, error) {
 	b, err := json.Marshal(m)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 type Network interface {
 	// Dial opens a stream to the node id, expected at addr (host:port).
 	Dial(ctx context.Context, id, addr string) (net.Conn, error)
-	// Streams gives the streams that others open.
+	// Streams returns the listener for incoming streams.
 	Streams() net.Listener
 	// Packets is the socket for packets. Gossip closes it when it stops.
 	Packets() net.PacketConn
@@ -102,7 +102,7 @@ func (f *fabric) DialTimeout(addr string, timeout time.Duration) (net.Conn, erro
 }
 
 func (f *fabric) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	if a.Name == "" { // nobody to verify: members are called by node ID
+	if a.Name == "" { // the peer cannot be verified without its node ID
 		return nil, fmt.Errorf("open gossip stream to %s: no node ID", a.Addr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)

@@ -25,7 +25,7 @@ const (
 	caLifetime   = 10 * 365 * 24 * time.Hour
 	certLifetime = 90 * 24 * time.Hour
 	renewBefore  = 30 * 24 * time.Hour
-	// A host's clock may be behind the signer's: by a day, if somebody set it by hand and mistook the date.
+	// Tolerate a host whose clock is a day behind the signer's, as after setting the wrong date.
 	backdate = 25 * time.Hour
 )
 
@@ -109,8 +109,8 @@ func (a *Authority) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Request is what a new host sends to be signed (PKCS #10, DER). It proves possession of the key; it names nothing,
-// because the ID follows from the key.
+// Request returns a certificate request (PKCS #10, DER). It proves possession of the key and holds no name, because the
+// ID is derived from the key.
 func (n *Node) Request() ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, n.key)
 	if err != nil {
@@ -119,8 +119,8 @@ func (n *Node) Request() ([]byte, error) {
 	return der, nil
 }
 
-// Sign gives out a node certificate (DER), valid 90 days from now, for the key that made the request, and the node ID
-// that follows from it. Nothing the request says about names is believed.
+// Sign issues a certificate (DER) that is valid for 90 days, and returns it with the node ID derived from the request's
+// key. Names in the request are ignored.
 func (a *Authority) Sign(request []byte, now time.Time) (cert []byte, id string, err error) {
 	csr, err := x509.ParseCertificateRequest(request)
 	if err != nil {
@@ -165,17 +165,16 @@ func serial() (*big.Int, error) {
 	return n, nil
 }
 
-// Credentials are what a member shows to and expects of other members.
+// Credentials are a member's certificate and the CAs it trusts.
 type Credentials struct {
 	ID   string
 	Cert tls.Certificate // the leaf and, for joining hosts that check its digest, the authority
 	CA   *x509.Certificate
-	// Roots are the authorities that other members' certificates may be of: CA, and while one authority replaces another,
-	// both.
+	// Roots are the trusted CAs: CA and, during a rotation, its predecessor or successor.
 	Roots []*x509.Certificate
 }
 
-// Credentials joins the node's key with the certificate that the authority ca (DER) gave out for it.
+// Credentials combines the node's key with its certificate and the issuing CA, both DER.
 func (n *Node) Credentials(cert, ca []byte) (*Credentials, error) {
 	leaf, err := x509.ParseCertificate(cert)
 	if err != nil {
@@ -201,7 +200,7 @@ func (n *Node) Credentials(cert, ca []byte) (*Credentials, error) {
 	}, nil
 }
 
-// Accepting gives credentials that accept these authorities (DER) as well.
+// Accepting returns a copy of c that trusts its own CA and roots (DER).
 func (c *Credentials) Accepting(roots [][]byte) (*Credentials, error) {
 	next := *c
 	next.Roots = []*x509.Certificate{c.CA}
@@ -217,7 +216,7 @@ func (c *Credentials) Accepting(roots [][]byte) (*Credentials, error) {
 	return &next, nil
 }
 
-// Issue gives a node whose key is at hand its credentials.
+// Issue returns new credentials for a node whose private key is available.
 func (a *Authority) Issue(n *Node, now time.Time) (*Credentials, error) {
 	csr, err := n.Request()
 	if err != nil {
@@ -230,15 +229,15 @@ func (a *Authority) Issue(n *Node, now time.Time) (*Credentials, error) {
 	return n.Credentials(cert, a.Cert.Raw)
 }
 
-// Same tells whether o is the same certificate and accepts the same authorities.
+// Same reports whether o has the same certificate and trusts the same CAs.
 func (c *Credentials) Same(o *Credentials) bool {
 	return c.Cert.Leaf.Equal(o.Cert.Leaf) && slices.EqualFunc(c.Roots, o.Roots, (*x509.Certificate).Equal)
 }
 
-// Due tells whether the certificate should be replaced: it ends within 30 days, or has ended.
+// Due reports whether the certificate has expired or expires within 30 days.
 func (c *Credentials) Due(now time.Time) bool { return c.Cert.Leaf.NotAfter.Sub(now) < renewBefore }
 
-// Save keeps the certificates beside the key.
+// Save writes the certificates to dir.
 func (c *Credentials) Save(dir string) error {
 	var roots [][]byte
 	for _, root := range c.Roots {
@@ -266,7 +265,7 @@ func (n *Node) LoadCredentials(dir string) (*Credentials, error) {
 		}
 	}
 
-	// A crash between the two files may have left the certificate of another authority than the first.
+	// After a crash between the two writes, the issuer may not be the first CA in the file.
 	var all error
 	for _, ca := range der[1] {
 		cred, err := n.Credentials(der[0][0], ca)

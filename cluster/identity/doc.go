@@ -1,8 +1,8 @@
-// Package identity makes and checks who is who in a cluster: node keys, the cluster's certificate authority, node
-// certificates and join tokens.
+// Package identity creates and verifies node keys, the cluster's certificate authority (CA), node certificates and join
+// tokens.
 //
-// A node's identity is its key: the node ID is a hash of the public key, so nobody can claim another's ID, and a host
-// whose address changes stays the same node. Files (mode 0600, in one folder per host):
+// A node's ID is a hash of its public key, so no host can claim another's ID, and a host stays the same node when its
+// address changes. Each host has a directory with these files, all of mode 0600:
 //
 //	node.key   the host's private key, PEM, made at first start
 //	node.crt   its certificate, signed by the cluster's authority; absent while the host is alone

@@ -63,7 +63,7 @@ func IDOf(pub any) (string, error) {
 	return text[:IDLength], nil
 }
 
-// Load reads the host's key from dir and makes one at the first start.
+// Load reads the host's key from dir, creating it if there is none.
 func Load(dir string) (*Node, error) {
 	b, err := os.ReadFile(filepath.Join(dir, keyFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -89,7 +89,7 @@ func Load(dir string) (*Node, error) {
 	return n, nil
 }
 
-// Key is the private key (PKCS #8 DER): whoever has it is this node.
+// Key returns the private key (PKCS #8 DER). Anyone who has it can act as this node.
 func (n *Node) Key() ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(n.key)
 	if err != nil {
@@ -111,7 +111,7 @@ func ParseKey(der []byte) (*Node, error) {
 	return nodeOf(ec)
 }
 
-// Save makes dir this node's: the next Load gives it back.
+// Save writes the key to dir.
 func (n *Node) Save(dir string) error {
 	der, err := n.Key()
 	if err != nil {
@@ -120,7 +120,7 @@ func (n *Node) Save(dir string) error {
 	return writePEM(filepath.Join(dir, keyFile), "PRIVATE KEY", der)
 }
 
-// Remove deletes key and certificates; the next Load makes a new identity. Nil if they are absent.
+// Remove deletes the key and certificates if they exist. The next Load creates a new identity.
 func Remove(dir string) error {
 	var errs []error
 	for _, name := range []string{certFile, caFile, keyFile} {

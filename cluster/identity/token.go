@@ -23,8 +23,8 @@ const TokenLifetime = 24 * time.Hour
 
 const secretBytes = 16
 
-// The years 2000 and 2200 in Unix seconds. A token that ends outside of them lacks a digit, or has one too many. The clock is
-// not asked: it may be wrong on a host that joins.
+// The years 2000 and 2200 in Unix seconds. An expiry outside this range has lost or gained a digit. The bounds are
+// fixed because a joining host's clock may be wrong.
 const (
 	firstExpiry = 946684800
 	lastExpiry  = 7258118400
@@ -35,7 +35,7 @@ func encoding() *base32.Encoding {
 	return base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 }
 
-// Token lets a host into a cluster. Its digest lets the host recognise the cluster before it shows the secret.
+// Token admits a host to a cluster. The digest lets the host authenticate the cluster before it reveals the secret.
 type Token struct {
 	Digest  [sha256.Size]byte // of the authority's certificate
 	Secret  string
@@ -51,13 +51,13 @@ func NewToken(ca *x509.Certificate, expires time.Time) (Token, error) {
 	return Token{Digest: Digest(ca), Secret: encoding().EncodeToString(b), Expires: expires.UTC().Truncate(time.Second)}, nil
 }
 
-// ID names the token in the store; it gives the secret away to nobody.
+// ID returns the token's name in the store, which does not reveal the secret.
 func (t Token) ID() string {
 	sum := sha256.Sum256([]byte(t.Secret))
 	return hex.EncodeToString(sum[:8])
 }
 
-// SecretIs compares in constant time.
+// SecretIs reports, in constant time, whether secret is the token's.
 func (t Token) SecretIs(secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(t.Secret), []byte(secret)) == 1
 }
@@ -107,7 +107,7 @@ func ParseToken(text string) (Token, error) {
 	return t, nil
 }
 
-// CheckExpiry says since when the token is of no use any more and how to get another.
+// CheckExpiry returns an error if the token has expired.
 func (t Token) CheckExpiry(now time.Time) error {
 	if now.Before(t.Expires) {
 		return nil

@@ -1,7 +1,7 @@
-// Package keyring encrypts what the cluster's store must not show. The keys are in a file beside it, on each host.
+// Package keyring holds the keys that encrypt secrets in the cluster's store. Each host keeps them in a file.
 //
-// There may be several: two hosts can make the first one at the same moment, and a host that was removed knows the present
-// one, so that the next secret gets another. What is sealed names its key. None is ever forgotten while the host is a member.
+// There can be several keys: two hosts may create the first one at the same time, and removing a host retires the
+// current one. Sealed data names its key. A host keeps all keys for as long as it is a member.
 package keyring
 
 import (
@@ -26,7 +26,7 @@ import (
 const (
 	keyBytes = 32 // AES-256
 	idBytes  = 8
-	// form is the first byte of what is sealed: then come the key's ID, the nonce, and the rest as GCM gives it.
+	// form is the first byte of sealed data. The key's ID, the nonce and the GCM ciphertext follow.
 	form      = 1
 	headBytes = 1 + idBytes
 )
@@ -34,14 +34,14 @@ const (
 // Key is 32 random bytes.
 type Key []byte
 
-// NewKey makes one.
+// NewKey returns a random key.
 func NewKey() Key {
 	k := make(Key, keyBytes)
-	rand.Read(k) // never fails, says its documentation
+	rand.Read(k) // documented never to fail
 	return k
 }
 
-// ID names a key and tells nothing of it.
+// ID returns a name for k that does not reveal it.
 func (k Key) ID() string { return fmt.Sprintf("%x", k.id()) }
 
 func (k Key) id() []byte {
@@ -57,7 +57,7 @@ func (k Key) aead() (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(b)
 }
 
-// Seal encrypts plain (AES-256-GCM), so that a change of it is noticed.
+// Seal encrypts and authenticates plain with AES-256-GCM.
 func (k Key) Seal(plain []byte) ([]byte, error) {
 	a, err := k.aead()
 	if err != nil {
@@ -67,7 +67,7 @@ func (k Key) Seal(plain []byte) ([]byte, error) {
 	return a.Seal(slices.Clone(head), nil, plain, head), nil
 }
 
-// KeyOf names the key that opens what is sealed.
+// KeyOf returns the ID of the key that opens sealed.
 func KeyOf(sealed []byte) (id string, err error) {
 	if len(sealed) < headBytes || sealed[0] != form {
 		return "", fmt.Errorf("open what is sealed: it has another form than this minictl knows: %w", errdefs.ErrDataLoss)
@@ -75,7 +75,7 @@ func KeyOf(sealed []byte) (id string, err error) {
 	return fmt.Sprintf("%x", sealed[1:headBytes]), nil
 }
 
-// Open gives what Seal was given.
+// Open decrypts the result of Seal.
 func (k Key) Open(sealed []byte) ([]byte, error) {
 	if id, err := KeyOf(sealed); err != nil || id != k.ID() {
 		return nil, errors.Join(err, fmt.Errorf("open what is sealed: key %s is not its key: %w", k.ID(), errdefs.ErrDataLoss))
@@ -91,7 +91,7 @@ func (k Key) Open(sealed []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// Ring is a host's keys, in a file that nobody else may read. All methods may be called concurrently.
+// Ring is a host's set of keys, backed by a file of mode 0600. It is safe for concurrent use.
 type Ring struct {
 	path string
 
@@ -99,13 +99,13 @@ type Ring struct {
 	keys []Key
 }
 
-// content is the file's.
+// content is the file's format.
 type content struct {
 	Version int   `json:"version"`
 	Keys    []Key `json:"keys"`
 }
 
-// Load reads the ring at path. After an error it is empty and can be used: others may have the keys.
+// Load reads the ring at path. On error it still returns a usable, empty ring, because other members may have the keys.
 func Load(path string) (*Ring, error) {
 	r := &Ring{path: path}
 	b, err := os.ReadFile(path)
@@ -128,7 +128,7 @@ func Load(path string) (*Ring, error) {
 	return r, nil
 }
 
-// Check refuses what is no list of keys.
+// Check returns an error if a key has the wrong length.
 func Check(keys []Key) error {
 	if slices.ContainsFunc(keys, func(k Key) bool { return len(k) != keyBytes }) {
 		return fmt.Errorf("a key for secrets has %d bytes: %w", keyBytes, errdefs.ErrInvalidArgument)
@@ -136,14 +136,14 @@ func Check(keys []Key) error {
 	return nil
 }
 
-// Keys are all.
+// Keys returns all keys.
 func (r *Ring) Keys() []Key {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.keys)
 }
 
-// Key finds one by its ID.
+// Key returns the key with the given ID.
 func (r *Ring) Key(id string) (Key, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,7 +154,7 @@ func (r *Ring) Key(id string) (Key, bool) {
 	return r.keys[i], true
 }
 
-// Add keeps keys. When it returns they are on the disk.
+// Add adds keys and writes them to disk.
 func (r *Ring) Add(keys ...Key) error {
 	if err := Check(keys); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (r *Ring) Add(keys ...Key) error {
 	return nil
 }
 
-// Forget drops all, the file included.
+// Forget deletes all keys and the file.
 func (r *Ring) Forget() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,8 +12,7 @@ import (
 // commandVersion is what this daemon writes and the newest it understands.
 const commandVersion = 1
 
-// command is a transaction as it lies in the log. The names are short because
-// there are many of them; the log of a cluster can still be read with a pager.
+// command is a transaction in the log. Short field names keep the log small but readable.
 type command struct {
 	Version int         `json:"v"`
 	ID      string      `json:"id"`
@@ -44,12 +43,12 @@ func encodeCommand(t store.Txn) ([]byte, error) {
 	return json.Marshal(c)
 }
 
-// decodeCommand refuses with ErrNotImplemented what a newer daemon wrote, and
-// with ErrDataLoss what no daemon wrote. Both stop the replica.
+// decodeCommand returns ErrNotImplemented for a command from a newer release and ErrDataLoss for a corrupt one. Both
+// stop the replica.
 func decodeCommand(b []byte) (store.Txn, error) {
 	var c command
 	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields() // an unknown field is an unknown meaning
+	d.DisallowUnknownFields() // an unknown field could change the meaning
 	if err := d.Decode(&c); err != nil || c.Version != commandVersion {
 		return store.Txn{}, refuse(b, err)
 	}
@@ -69,7 +68,7 @@ func decodeCommand(b []byte) (store.Txn, error) {
 	return t, nil
 }
 
-// refuse says why a command is not understood.
+// refuse returns the error for a command that cannot be decoded.
 func refuse(b []byte, cause error) error {
 	var head struct {
 		Version int `json:"v"`

@@ -8,16 +8,11 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// confirmer finds out for fresh reads whether this host still leads: a majority
-// of the voters has to answer a question that was put after the read began.
+// confirmer verifies for fresh reads that this host still leads: a majority of the voters must answer a heartbeat sent
+// after the read began. Reads that begin while a heartbeat is in flight share the next one.
 //
-// Raft's own VerifyLeader is not enough. It counts whatever answer arrives
-// next, also to a heartbeat that was sent before: a host that was stopped for
-// seconds finds such answers waiting when it goes on, while the others have
-// another leader. And it counts the answers of learners.
-//
-// A question is a heartbeat as raft sends them. All reads that begin while one
-// is on its way to a voter share the next.
+// Raft's VerifyLeader is not enough. It counts learners, and it counts replies to earlier heartbeats. A host that was
+// paused for seconds finds such replies waiting although the others have elected a new leader.
 type confirmer struct {
 	b *Backend
 
@@ -25,29 +20,29 @@ type confirmer struct {
 	closed  bool
 	begun   uint64 // number of the newest read
 	waiting int    // reads that are not answered yet
-	voices  map[string]*voice
+	states  map[string]*voterState
 	news    chan struct{} // closed when a voter has answered
 }
 
-// voice is one voter's. At most one goroutine asks it.
-type voice struct {
+// voterState tracks one voter. At most one goroutine sends to it.
+type voterState struct {
 	busy  bool
-	heard uint64 // what it answered last was asked after this read had begun
+	heard uint64 // the newest read that it has confirmed
 }
 
 func newConfirmer(b *Backend) *confirmer {
-	return &confirmer{b: b, voices: map[string]*voice{}, news: make(chan struct{})}
+	return &confirmer{b: b, states: map[string]*voterState{}, news: make(chan struct{})}
 }
 
-// close makes no more goroutines begin; whoever closes waits for the others.
+// close prevents new goroutines. The caller waits for the running ones.
 func (c *confirmer) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
 }
 
-// confirm returns nil when this host led after confirm was called, if its term
-// is the same before and after. lost is closed when it has lost its leadership.
+// confirm returns nil if this host led at some moment after the call. The caller must check that the term has not
+// changed. lost is closed when leadership is lost.
 func (c *confirmer) confirm(ctx context.Context, lost <-chan struct{}) error {
 	c.mu.Lock()
 	c.begun++
@@ -77,18 +72,17 @@ func (c *confirmer) confirm(ctx context.Context, lost <-chan struct{}) error {
 	}
 }
 
-// poll counts the voters that have answered since a read began, and has those
-// asked that have not.
+// poll reports whether a majority has confirmed a read, and starts heartbeats to the voters that have not.
 func (c *confirmer) poll(read uint64, voters []string) (confirmed bool, news <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	yes := 0
 	for _, id := range voters {
-		v := c.voices[id]
+		v := c.states[id]
 		if v == nil {
-			v = &voice{}
-			c.voices[id] = v
+			v = &voterState{}
+			c.states[id] = v
 		}
 		switch {
 		case id == c.b.node || v.heard >= read:
@@ -101,19 +95,18 @@ func (c *confirmer) poll(read uint64, voters []string) (confirmed bool, news <-c
 	return 2*yes > len(voters), c.news
 }
 
-// ask puts questions to one voter as long as there are reads that it has not
-// been asked for.
-func (c *confirmer) ask(id string, v *voice) {
+// ask sends heartbeats to one voter until it has confirmed all waiting reads.
+func (c *confirmer) ask(id string, v *voterState) {
 	for pause := retryPause; ; {
 		c.mu.Lock()
-		read := c.begun // noted before the question is sent
+		read := c.begun // noted before the ping is sent
 		if v.busy = c.waiting > 0 && v.heard < read && !c.closed; !v.busy {
 			c.mu.Unlock()
 			return
 		}
 		c.mu.Unlock()
 
-		if c.question(id) {
+		if c.ping(id) {
 			c.mu.Lock()
 			v.heard = read
 			close(c.news)
@@ -131,8 +124,8 @@ func (c *confirmer) ask(id string, v *voice) {
 	}
 }
 
-// question has a voter say whether it takes this host for the leader.
-func (c *confirmer) question(id string) bool {
+// ping sends one heartbeat and reports whether the voter accepts this host as leader.
+func (c *confirmer) ping(id string) bool {
 	req, err := c.b.heartbeat()
 	if err != nil {
 		return false
@@ -142,11 +135,10 @@ func (c *confirmer) question(id string) bool {
 	return err == nil && resp.Success
 }
 
-// heartbeat is what a leader may always say: that it is one, in this term.
+// heartbeat returns an empty AppendEntries request for the current term, if this host leads.
 func (b *Backend) heartbeat() (*hraft.AppendEntriesRequest, error) {
-	// The term must be one in which this host led: to use another leader's
-	// would forge its voice. Terms only grow, so if it is the same before and
-	// after, it was this host's at the moment in between.
+	// Using another leader's term would impersonate it. Terms only grow, so a term that is the same before and after
+	// IsLeader is one in which this host led.
 	term := b.raft.CurrentTerm()
 	if !b.IsLeader() || b.raft.CurrentTerm() != term {
 		return nil, hraft.ErrLeadershipLost

@@ -1,5 +1,6 @@
-// Package raft is the store that a cluster keeps within itself: hashicorp/raft
-// over the hosts' own connections, a log in bbolt, the state in memory.
+// Package raft is the store that members replicate among themselves. It runs
+// hashicorp/raft over the cluster's transport, with the log in bbolt and the
+// state in memory.
 //
 // # On disk
 //
@@ -23,12 +24,12 @@
 // key as well, so that a record in another's place is noticed. The log has no
 // holes except in front of a snapshot's index.
 //
-// On a host that alone decides the file is larger than what is in it: the rest
-// is for removals while the disk is full (makeRoom).
+// On a sole voter the file is larger than its content. The headroom allows
+// deletions while the disk is full; see makeRoom.
 //
 // The version is the bucket's name: a daemon that finds only buckets it does
 // not know refuses to start rather than begin a second history beside the
-// first. Whoever changes a record's layout adds bucket v2 and a migration that
+// first. A change of the record layout needs a bucket v2 and a migration that
 // runs in one bbolt transaction in openLog.
 //
 // # In the log

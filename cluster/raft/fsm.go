@@ -12,11 +12,10 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// fsm is raft's state machine: commands in, a memstore out. It has no clock
-// and no randomness; every host that applied the same entries is the same.
+// fsm is raft's state machine, which applies commands to a memstore. It is deterministic.
 type fsm struct {
 	mem  *memstore.Store
-	dead chan struct{} // closed when this replica can follow no further
+	dead chan struct{} // closed when the replica has stopped
 
 	mu      sync.Mutex
 	applied uint64        // index of the last command applied
@@ -24,7 +23,7 @@ type fsm struct {
 	err     error         // why nothing is applied any more; set before dead closes
 }
 
-// result is what applying a command answers to the one that proposed it.
+// result is the outcome of a command, for its proposer.
 type result struct {
 	rev store.Revision
 	err error
@@ -34,15 +33,14 @@ func newFSM() *fsm {
 	return &fsm{mem: memstore.New(), dead: make(chan struct{}), changed: make(chan struct{})}
 }
 
-// Apply implements raft.FSM. A command that cannot be understood ends the
-// replica: it keeps the state it has, and never reaches a later one that
-// differs from everybody else's.
+// Apply implements raft.FSM. A command that cannot be decoded stops the replica, so that it cannot diverge from the
+// others.
 func (f *fsm) Apply(entry *hraft.Log) any {
 	if err := f.failed(); err != nil {
 		return result{err: err}
 	}
 	if entry.Index <= f.index() {
-		return result{} // known from before a restart; nobody waits for it
+		return result{} // already replayed from disk
 	}
 
 	t, err := decodeCommand(entry.Data)
@@ -66,8 +64,7 @@ func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) {
 	return &snapshot{state: f.mem.Snapshot(), applied: f.index()}, nil
 }
 
-// Restore implements raft.FSM. A snapshot from before what the replica holds
-// is read and dropped: a replica never goes back.
+// Restore implements raft.FSM. It ignores a snapshot that is older than the replica.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	s, err := readSnapshot(r)
 	if err == nil && s.applied <= f.index() {

@@ -17,10 +17,8 @@ func newLogger(log *slog.Logger) hclog.Logger {
 
 type slogSink struct{ log *slog.Logger }
 
-// Accept implements hclog.SinkAdapter. Raft's own steps are debugging
-// material, warnings and errors included: it repeats for every message to an
-// absent host what gossip has told the operator once. What an operator would
-// act on (a new leader, no leader, a broken replica) the backend says itself.
+// Accept implements hclog.SinkAdapter. It logs everything at debug level, because raft reports an error for each
+// message to a dead host. The backend itself logs what matters to an operator: leader changes and a stopped replica.
 func (s slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if level < hclog.Debug || !s.log.Enabled(context.Background(), slog.LevelDebug) {
 		return

@@ -13,27 +13,25 @@ type leadership struct {
 	id      string        // "" when there is none
 	term    uint64        // in which id was noted
 	since   time.Time     // of id
-	last    string        // who led last, also when nobody does
-	heard   bool          // there was one since Open
+	last    string        // the last known leader
+	heard   bool          // a leader has been seen since Open
 	changed chan struct{} // closed when id changes
-	ready   chan struct{} // closed when this host, leading in term, has applied all before it
+	ready   chan struct{} // closed when this host, as leader in term, has applied all earlier entries
 	isReady bool
-	leading bool // what pace was told last
+	leading bool // the last argument to pace
 }
 
 func (l *leadership) init() {
 	l.changed, l.ready, l.since = make(chan struct{}), make(chan struct{}), time.Now()
 }
 
-// Leader returns the ID of the host that orders the transactions, as far as
-// this host knows. ok is false when it knows none.
+// Leader returns the leader's ID, if this host knows one.
 func (b *Backend) Leader() (id string, ok bool) {
 	_, leader := b.raft.LeaderWithID()
 	return string(leader), leader != ""
 }
 
-// IsLeader says whether this host believes to be the leader. Another may
-// already know better; a transaction finds out.
+// IsLeader reports whether this host considers itself the leader. It may have been deposed without knowing yet.
 func (b *Backend) IsLeader() bool { return b.raft.State() == hraft.Leader }
 
 // LeaderChanged returns a channel that is closed at the next change of what
@@ -44,8 +42,7 @@ func (b *Backend) LeaderChanged() <-chan struct{} {
 	return b.leader.changed
 }
 
-// watchLeader keeps b.leader true. Raft reports most changes to observers, but
-// clears a leader that steps down silently; that one shows in LeaderCh.
+// watchLeader keeps b.leader current. Observers see most changes, but a leader that steps down shows only in LeaderCh.
 func (b *Backend) watchLeader() {
 	seen := make(chan hraft.Observation, 16)
 	o := hraft.NewObserver(seen, false, func(o *hraft.Observation) bool {
@@ -69,7 +66,7 @@ func (b *Backend) watchLeader() {
 	}
 }
 
-// noteLeader compares what raft says with what was known.
+// noteLeader updates b.leader from raft's state.
 func (b *Backend) noteLeader() {
 	id, _ := b.Leader()
 	term := b.raft.CurrentTerm()
@@ -78,8 +75,7 @@ func (b *Backend) noteLeader() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	// Another's reign between two of this host's may be too short to be seen;
-	// the term tells.
+	// This host may have lost and regained leadership unobserved. The term reveals that.
 	if id == l.id && (id != b.node || term == l.term) {
 		return
 	}
@@ -107,8 +103,8 @@ func (b *Backend) noteLeader() {
 	}
 }
 
-// pace sets the time-outs of a leader, or those of all others. Raft shortens a wait that has begun. The caller holds the
-// leadership's lock.
+// pace switches between the timeouts of a leader and of a follower. Raft also shortens a wait in progress. The caller
+// holds b.leader.mu.
 func (b *Backend) pace(leading bool) {
 	if leading == b.leader.leading {
 		return
@@ -124,14 +120,13 @@ func (b *Backend) pace(leading bool) {
 	}
 }
 
-// prepareToLead waits until this host has applied everything that earlier
-// leaders promised; from then on its replica answers fresh reads.
+// prepareToLead closes ready once this host has applied all entries of earlier terms, and so can serve fresh reads.
 func (b *Backend) prepareToLead(ready chan struct{}) {
 	// A barrier that raft takes while it shuts down is never answered: the wait ends with the backend.
 	if err := awaitFuture(b.ctx, b, func() hraft.Future { return b.raft.Barrier(0) }); err != nil {
 		return // leadership was lost again; the next term has its own barrier
 	}
-	b.nudges.tell()
+	b.nudges.broadcast()
 	l := &b.leader
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,8 +136,8 @@ func (b *Backend) prepareToLead(ready chan struct{}) {
 	}
 }
 
-// expected says whether a leader can be hoped for, and until when.
-func (b *Backend) expected() (until time.Time, who string) {
+// expected returns how long to wait for a leader, and the explanation to give if none appears.
+func (b *Backend) expected() (until time.Time, why string) {
 	b.leader.mu.Lock()
 	since := b.leader.since
 	b.leader.mu.Unlock()
@@ -153,11 +148,11 @@ func (b *Backend) expected() (until time.Time, who string) {
 	case len(voters) > 1:
 		return since.Add(electionGrace), "no majority of the voters " + list(voters) + " can be reached"
 	case voters[0] == b.node:
-		who := "this host is the only voter and cannot elect itself"
+		why := "this host is the only voter and cannot elect itself"
 		if err := b.logs.room(); err != nil {
-			who += ": " + err.Error()
+			why += ": " + err.Error()
 		}
-		return since.Add(electionGrace), who
+		return since.Add(electionGrace), why
 	default:
 		return b.opened.Add(contactGrace), "host " + voters[0] + ", the only voter, does not answer"
 	}
@@ -166,28 +161,28 @@ func (b *Backend) expected() (until time.Time, who string) {
 // LastContact is when this host last heard a leader other than itself, or ceased to lead; zero if never since Open.
 func (b *Backend) LastContact() time.Time { return b.raft.LastContact() }
 
-// Term grows by one with each election that this replica knows of.
+// Term returns the current term.
 func (b *Backend) Term() uint64 { return b.raft.CurrentTerm() }
 
-// LastLeader is who led last, as far as this host knows; "" if there was nobody since Open.
+// LastLeader returns the last known leader, or "" if there has been none since Open.
 func (b *Backend) LastLeader() string {
 	b.leader.mu.Lock()
 	defer b.leader.mu.Unlock()
 	return b.leader.last
 }
 
-// Prospect is what a question that is put now may hope for.
+// Prospect is the likelihood that a request is answered now.
 type Prospect int
 
 // The prospects.
 const (
-	Answered Prospect = iota // somebody leads and was heard a moment ago, or will lead at once
+	Answered Prospect = iota // a leader was heard recently or is about to be elected
 	Doubtful                 // the leader has fallen silent: it may be busy, it may be dead
 	Hopeless                 // there is no leader
 )
 
-// Prospect tells, without asking anybody, whether a question has a chance. A leader's silence shows much earlier than raft
-// gives the leader up.
+// Prospect estimates from local state whether a request would be answered. It notices a silent leader well before raft
+// does.
 func (b *Backend) Prospect() Prospect {
 	leader, known := b.Leader()
 	l := &b.leader
@@ -202,7 +197,7 @@ func (b *Backend) Prospect() Prospect {
 		return Answered // it steps down by itself when it hears no majority
 	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence:
 		return Doubtful
-	case known, len(voters) == 1 && voters[0] == b.node: // that elects itself within milliseconds
+	case known, len(voters) == 1 && voters[0] == b.node: // a sole voter elects itself within milliseconds
 		return Answered
 	case heard || time.Since(b.opened) > contactGrace:
 		return Hopeless

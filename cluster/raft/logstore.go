@@ -26,26 +26,25 @@ const (
 	keyApplied    = "applied"
 
 	keyTerm = "CurrentTerm" // raft's name for its term
-	keyRoom = "room"        // means nothing: see probe
+	keyRoom = "room"        // a dummy key; see probe
 )
 
-// logStore is raft's LogStore and StableStore in one bbolt file. StoreLogs is
-// the only write on a transaction's way.
+// logStore implements raft's LogStore and StableStore in one bbolt file. StoreLogs is the only write on a transaction's
+// critical path.
 type logStore struct {
 	db      *boltfile.DB
 	path    string
 	applied func() uint64 // the index to be noted with the next entries
 
-	mu   sync.Mutex
-	owed *uint64 // raft's term, if it could not be written yet
-	full error   // a write found the disk full, and no entry was written since
+	mu          sync.Mutex
+	unsavedTerm *uint64 // raft's term, if it could not be written yet
+	full        error   // set when a write found the disk full; cleared by the next stored entry
 }
 
-// openLog opens or makes the file at path and reads all of it once, so that
-// damage is found now, as a sentence, and not later, as a crash of raft (which
-// panics when an entry it wrote cannot be read).
+// openLog opens or creates the file and verifies all of it. Damage must surface here as an error, because raft panics
+// when it cannot read an entry later.
 //
-// applied is asked with every write for the last entry this host has applied.
+// applied returns the last applied index, which is saved with each batch of entries.
 func openLog(path, node string, applied func() uint64) (*logStore, error) {
 	l := &logStore{path: path, applied: applied}
 	if err := boltfile.Unbroken(l.damaged, l.open); err != nil {
@@ -80,7 +79,7 @@ func (l *logStore) open() error {
 	return nil
 }
 
-// damaged is the sentence for a file that cannot be trusted.
+// damaged returns the error for a corrupt file.
 func (l *logStore) damaged(cause error) error {
 	return fmt.Errorf("read %s: the file is damaged (%w); restore it from a backup, or move its directory away "+
 		"and join the cluster again: %w", l.path, cause, errdefs.ErrDataLoss)
@@ -244,17 +243,14 @@ func deleteTo(b *bolt.Bucket, first, last uint64) error {
 	return nil
 }
 
-// SaveApplied notes by itself that entries up to index are agreed on; StoreLogs
-// does so in passing. It matters to a follower that is restarted while its
-// leader is away: raft would not know which of its entries count until a leader
-// says so, and the host would come up without any of them. An index that was
-// applied is safe to keep: its entries are in the file and are never replaced.
+// SaveApplied records that entries up to index are committed, as StoreLogs also does. Raft does not persist its commit
+// index, so a follower restarted without a leader would otherwise come up without those entries. An applied index is
+// safe to save, because its entries are in the file and are never replaced.
 func (l *logStore) SaveApplied(index uint64) error {
 	return l.db.Update(func(tx *bolt.Tx) error { return putApplied(tx, index) })
 }
 
-// Applied hands every command that is known to be agreed on, from index first
-// on, to apply.
+// Applied calls apply for each command known to be committed, starting at index first.
 func (l *logStore) Applied(first uint64, apply func(*hraft.Log)) error {
 	return l.db.View(func(tx *bolt.Tx) error {
 		last := readApplied(tx)
@@ -279,10 +275,10 @@ func readApplied(tx *bolt.Tx) uint64 {
 	if v := tx.Bucket([]byte(bucketVersion)).Get([]byte(keyApplied)); len(v) == 8 {
 		return binary.BigEndian.Uint64(v)
 	}
-	return 0 // then the leader has to say, as without it
+	return 0 // wait for the leader's commit index
 }
 
-// putApplied never goes back.
+// putApplied raises the saved applied index.
 func putApplied(tx *bolt.Tx, index uint64) error {
 	if index <= readApplied(tx) {
 		return nil
@@ -295,21 +291,21 @@ func (l *logStore) Set(key, val []byte) error {
 	return l.write(func(tx *bolt.Tx) error { return bucket(tx, bucketStable).Put(key, seal(key, val)) })
 }
 
-// write is one transaction. A term that is owed comes with it.
+// write runs fn in one transaction, together with any unsaved term.
 func (l *logStore) write(fn func(*bolt.Tx) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	err := l.db.Update(func(tx *bolt.Tx) error {
-		if l.owed != nil {
-			if err := bucket(tx, bucketStable).Put([]byte(keyTerm), seal([]byte(keyTerm), indexKey(*l.owed))); err != nil {
+		if l.unsavedTerm != nil {
+			if err := bucket(tx, bucketStable).Put([]byte(keyTerm), seal([]byte(keyTerm), indexKey(*l.unsavedTerm))); err != nil {
 				return err
 			}
 		}
 		return fn(tx)
 	})
 	if err == nil {
-		l.owed = nil
+		l.unsavedTerm = nil
 	}
 	if errdefs.IsResourceExhausted(err) {
 		l.full = err
@@ -317,8 +313,7 @@ func (l *logStore) write(fn func(*bolt.Tx) error) error {
 	return err
 }
 
-// room tells that the disk is full, if it was when the last entry was to be
-// written.
+// room returns the disk-full error of a write since the last stored entry, or nil.
 func (l *logStore) room() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -340,11 +335,10 @@ func (l *logStore) Get(key []byte) (val []byte, err error) {
 	return val, err
 }
 
-// SetUint64 implements raft.StableStore. Raft panics when its term cannot be
-// kept, and a full disk must not end the daemon, so the term may stay owed: it
-// is written together with the next vote or entry. Without these nothing
-// depends on it. A host that forgets a term by dying has neither voted in it
-// nor stored anything of it, and the majority that did remembers.
+// SetUint64 implements raft.StableStore. Raft panics if it cannot save its term, and a full disk must not kill the
+// daemon. So a term that cannot be written is kept in memory and saved with the next vote or entry.
+//
+// That is safe: a host that loses the term in a crash has neither voted nor stored an entry in it.
 func (l *logStore) SetUint64(key []byte, val uint64) error {
 	err := l.Set(key, indexKey(val))
 	if err == nil || string(key) != keyTerm {
@@ -352,17 +346,17 @@ func (l *logStore) SetUint64(key []byte, val uint64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.owed = &val
+	l.unsavedTerm = &val
 	return nil
 }
 
 // GetUint64 implements raft.StableStore; an absent key is 0.
 func (l *logStore) GetUint64(key []byte) (uint64, error) {
 	l.mu.Lock()
-	owed := l.owed
+	unsavedTerm := l.unsavedTerm
 	l.mu.Unlock()
-	if owed != nil && string(key) == keyTerm {
-		return *owed, nil
+	if unsavedTerm != nil && string(key) == keyTerm {
+		return *unsavedTerm, nil
 	}
 	v, err := l.Get(key)
 	if err != nil || len(v) == 0 {

@@ -48,9 +48,8 @@ func (b *Backend) AddLearner(ctx context.Context, id string) error {
 	})
 }
 
-// Promote gives a learner a vote, once it has shown that it is there and has
-// everything: a voter that cannot answer would count against the majority, and
-// one of two voters would stop the cluster for good.
+// Promote makes a learner a voter once it has shown that it is reachable and up to date. An unreachable voter counts
+// against the quorum, and as one of two would block the cluster permanently.
 func (b *Backend) Promote(ctx context.Context, id string) error {
 	what := "promote " + id
 	if !b.IsLeader() {
@@ -79,8 +78,7 @@ func (b *Backend) RemoveNode(ctx context.Context, id string) error {
 	})
 }
 
-// TransferLeadership hands over to the voter with this ID and returns when
-// this host leads no more.
+// TransferLeadership hands leadership to a voter and returns when this host has stepped down.
 func (b *Backend) TransferLeadership(ctx context.Context, id string) error {
 	for {
 		err := b.change(ctx, "hand over to "+id, func() hraft.Future {
@@ -89,7 +87,7 @@ func (b *Backend) TransferLeadership(ctx context.Context, id string) error {
 		if !errors.Is(err, hraft.ErrLeadershipTransferInProgress) {
 			return err
 		}
-		select { // raft waits for another heir still, which does not answer
+		select { // an earlier transfer is still waiting for its target
 		case <-time.After(maxPause):
 		case <-ctx.Done():
 			return err

@@ -10,22 +10,17 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// nudger tells followers what has been agreed on as soon as it has.
+// nudger sends followers the commit index as soon as it advances.
 //
-// Raft tells a follower that an entry is committed with the message after the
-// one that brought the entry. When no message follows, it waits for
-// CommitTimeout: either every idle leader sends dozens of messages a second to
-// every host, or a container started on one host cannot see for a second what
-// was just decided. A barrier after every transaction would be that next
-// message, at the price of a second write to every disk. With nudges, three
-// hosts on one machine have a transaction 1 ms after its answer rather than
-// 84 ms, and exchange 9 messages a second and follower when idle rather than 22.
+// Raft announces a commit only with its next message, or after CommitTimeout. A short timeout makes an idle leader send
+// dozens of messages a second to every host, and a long one delays commits on followers by a second. A barrier after
+// each transaction would cost a second write to every disk. With nudges, three hosts on one machine apply a transaction
+// 1 ms after its reply rather than 84 ms, and exchange 9 messages a second per follower when idle rather than 22.
 //
-// A nudge is an AppendEntries without entries, sent beside raft's own stream.
-// It says what a leader may always say: I led in term T; the entry at index I
-// was written in term P and is committed. A follower whose log has that entry
-// applies up to it; another refuses, which changes nothing. It stays true when
-// it arrives late or after this host lost its leadership.
+// A nudge is an AppendEntries without entries, sent beside raft's own stream. It states that this host led in term T,
+// and that the entry at index I, written in term P, is committed. A follower that has that entry applies up to it. Any
+// other rejects the nudge, without effect. The statement stays true if it arrives late or after this host has stepped
+// down.
 type nudger struct {
 	b *Backend
 
@@ -34,7 +29,7 @@ type nudger struct {
 	peers  map[string]*nudge
 }
 
-// nudge is one follower's. At most one goroutine sends to it.
+// nudge tracks one follower. At most one goroutine sends to it.
 type nudge struct {
 	busy  bool
 	again bool // something was committed while busy
@@ -42,8 +37,8 @@ type nudge struct {
 
 func newNudger(b *Backend) *nudger { return &nudger{b: b, peers: map[string]*nudge{}} }
 
-// tell starts telling all followers and returns.
-func (n *nudger) tell() {
+// broadcast starts nudging all followers. It does not block.
+func (n *nudger) broadcast() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -67,15 +62,14 @@ func (n *nudger) tell() {
 	}
 }
 
-// close makes tell do nothing; whoever closes waits for those on their way.
+// close prevents new nudges. The caller waits for those in flight.
 func (n *nudger) close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.closed = true
 }
 
-// send nudges one follower until it has what was committed when it began, or
-// raft's own repetition takes over.
+// send nudges one follower until it has caught up or raft's own commit timeout takes over.
 func (n *nudger) send(id string, x *nudge) {
 	for {
 		ctx, cancel := context.WithTimeout(n.b.ctx, commitTimeout)
@@ -111,7 +105,7 @@ func (n *nudger) reach(ctx context.Context, id string) error {
 			return fmt.Errorf("host %s knows a newer leader: %w", id, errdefs.ErrUnavailable)
 		}
 
-		// The entry is still on its way; it overtakes nothing.
+		// The entry has not arrived yet.
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -120,7 +114,7 @@ func (n *nudger) reach(ctx context.Context, id string) error {
 	}
 }
 
-// message is the newest true thing to say.
+// message returns a nudge for the current commit index.
 func (n *nudger) message() (*hraft.AppendEntriesRequest, error) {
 	index := n.b.raft.CommitIndex()
 	var entry hraft.Log

@@ -36,9 +36,8 @@ type Config struct {
 	Forward Forwarder
 }
 
-// Forwarder asks another host. What the leader answers must arrive with its
-// errdefs class; a host that cannot be reached is ErrUnavailable. The other
-// end calls LocalTxn and LocalRange.
+// Forwarder sends requests to the leader, which serves them with LocalTxn and LocalRange. Errors must keep their
+// errdefs class, and an unreachable host is ErrUnavailable.
 type Forwarder interface {
 	// Txn has the leader apply t. t.ID is set and must be passed on.
 	Txn(ctx context.Context, leader string, t store.Txn) (store.Revision, error)
@@ -49,7 +48,7 @@ type Forwarder interface {
 // Peer is one member of raft's configuration.
 type Peer struct {
 	ID    string
-	Voter bool // false: a learner, which follows but is not asked
+	Voter bool // false for a learner, which replicates but does not vote
 }
 
 // Backend is a store.Store that a cluster's hosts keep among themselves.
@@ -71,21 +70,20 @@ type Backend struct {
 	ctx     context.Context // ends when the backend closes
 	cancel  context.CancelFunc
 	running sync.WaitGroup // the backend's own goroutines
-	asked   questions      // to raft
+	pending futures        // raft futures in flight
 	logged  logged
-	gone    chan struct{} // closed when raft answers no more
+	gone    chan struct{} // closed after raft has shut down
 	close   func() error
 }
 
 var _ store.Store = (*Backend)(nil)
 
-// Open starts this host's part of the store. It returns as soon as the replica
-// can be read: after a restart that is the newest state this host knows to be
-// agreed on, whether or not a leader is there. A cluster of one has its leader
-// within milliseconds; Txn and fresh Range wait for it by themselves.
+// Open starts this host's replica. It returns as soon as the replica is readable, with the newest state known to be
+// committed, whether or not there is a leader. A cluster of one elects itself within milliseconds, and Txn and a fresh
+// Range wait for that.
 //
-// ctx bounds Open alone. Damaged files are ErrDataLoss, files of another node
-// or of a newer daemon ErrFailedPrecondition.
+// ctx bounds only Open. Damaged files are ErrDataLoss, and files of another node or a newer release are
+// ErrFailedPrecondition.
 func Open(ctx context.Context, c Config) (*Backend, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -130,7 +128,7 @@ func (b *Backend) start(c Config) error {
 		return err
 	}
 
-	if err := b.recall(snaps); err != nil {
+	if err := b.replay(snaps); err != nil {
 		return fmt.Errorf("open store in %s: %w", c.Dir, err)
 	}
 	if b.raft, err = hraft.NewRaft(conf, b.fsm, b.logs, b.logs, snaps, b.trans); err != nil {
@@ -160,9 +158,9 @@ func raftConfig(node string, log *slog.Logger) *hraft.Config {
 	conf.SnapshotThreshold = snapshotEvery
 	conf.SnapshotInterval = snapshotCheck
 	conf.TrailingLogs = trailingEntries
-	conf.ShutdownOnRemove = false // whoever removes this host closes it
+	conf.ShutdownOnRemove = false // the owner closes the backend
 	conf.NoLegacyTelemetry = true
-	conf.NoSnapshotRestoreOnStart = true // recall does it
+	conf.NoSnapshotRestoreOnStart = true // replay does it
 	conf.Logger = newLogger(log)
 	return conf
 }
@@ -182,14 +180,11 @@ func (b *Backend) bootstrap(conf *hraft.Config, snaps hraft.SnapshotStore, wante
 	return nil
 }
 
-// recall brings the replica to the newest state this host knows to be agreed
-// on, before raft starts and without asking anybody: the newest snapshot and
-// the entries that were applied after it. Raft applies those entries again
-// when a leader confirms them; the replica takes each only once.
+// replay rebuilds the replica from disk before raft starts: the newest snapshot, then the entries known to be
+// committed. Raft applies those entries again later, and the fsm skips them.
 //
-// Raft has a setting for the same (RestoreCommittedLogs), which in v1.8.0
-// forgets the configuration entries among those it restores.
-func (b *Backend) recall(snaps hraft.SnapshotStore) error {
+// Raft's RestoreCommittedLogs does the same, but in v1.8.0 it loses the configuration entries that it restores.
+func (b *Backend) replay(snaps hraft.SnapshotStore) error {
 	metas, err := snaps.List()
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
@@ -211,9 +206,8 @@ func (b *Backend) recall(snaps hraft.SnapshotStore) error {
 	return b.logs.Applied(first, func(entry *hraft.Log) { b.fsm.Apply(entry) })
 }
 
-// elect makes the only voter of a cluster leader now: there is nobody whose
-// heartbeat it could wait for. Lowering the time-out makes raft look at its
-// timer, find that no leader was ever heard, and call the election.
+// elect makes a sole voter the leader without waiting for a heartbeat timeout. Lowering the timeout makes raft check
+// its timer and start the election.
 func (b *Backend) elect() error {
 	if !b.onlyVoter() {
 		return nil
@@ -223,9 +217,8 @@ func (b *Backend) elect() error {
 	return b.raft.ReloadConfig(conf)
 }
 
-// watchReplica ends raft when the replica can follow no further, or the disk
-// keeps nothing any more: a member that votes and acknowledges but does not
-// apply or remember would be counted on in vain. Reading goes on.
+// watchReplica shuts raft down when the replica stops or the disk loses a write. A member that cannot apply or persist
+// entries must not vote or acknowledge. Reads keep working.
 func (b *Backend) watchReplica() {
 	select {
 	case <-b.logs.db.Lost():
@@ -238,7 +231,7 @@ func (b *Backend) watchReplica() {
 	_ = b.raft.Shutdown().Error() // logs for itself
 }
 
-// saveApplied keeps the disk's idea of what was applied not far behind.
+// saveApplied saves the applied index shortly after it changes.
 func (b *Backend) saveApplied() {
 	saved := b.fsm.index()
 	for {
@@ -273,7 +266,7 @@ func (b *Backend) shutdown() error {
 	if b.raft != nil {
 		b.nudges.close()
 		b.confirms.close()
-		b.answered()
+		b.drain()
 		errs = append(errs, b.raft.Shutdown().Error())
 	}
 
@@ -296,15 +289,14 @@ func (b *Backend) shutdown() error {
 	return nil
 }
 
-// Err says why this host's replica follows no further (a command of a newer
-// daemon, a disk that lost what was written); nil while it does.
+// Err returns why the replica has stopped, such as a command from a newer release or a lost disk write, or nil.
 func (b *Backend) Err() error { return b.fsm.failed() }
 
 // AppliedIndex is the number of the last transaction that this host's replica
 // holds. It counts refused transactions too, so it may be above the revision.
 func (b *Backend) AppliedIndex() uint64 { return b.fsm.index() }
 
-// Unapplied counts the entries that this host has received and does not know to be agreed on.
+// Unapplied returns the number of entries received but not known to be committed.
 func (b *Backend) Unapplied() uint64 {
 	last, applied := b.raft.LastIndex(), b.raft.AppliedIndex()
 	return max(last, applied) - applied

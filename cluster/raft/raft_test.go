@@ -201,11 +201,11 @@ func TestUndecidedIsUnavailable(t *testing.T) {
 func TestNothingAskedOfWhatCloses(t *testing.T) {
 	b := openAlone(t, t.TempDir())
 	mustPut(t, b, "a", "0") // it leads
-	b.answered()
+	b.drain()
 	if _, err := b.LocalTxn(t.Context(), put("a", "1")); !errdefs.IsUnavailable(err) {
 		t.Errorf("a transaction: %v", err)
 	}
-	if n := b.asked.close(); n != 0 {
+	if n := b.pending.close(); n != 0 {
 		t.Errorf("%d questions are open", n)
 	}
 }

@@ -11,14 +11,11 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// Recover makes the host with this Dir the only voter and only member of its
-// cluster. It is an operator's way out when the voters are gone for good. The
-// backend must be closed, and opened again afterwards.
+// Recover makes this host the only voter and only member, after the quorum is permanently lost. The backend must be
+// closed.
 //
-// What this host has in its log counts as agreed on from now on; what the lost
-// voters agreed on without it is gone. Nothing here keeps them from coming
-// back and going on as before: whoever recovers must fence them off, so that
-// no connection of theirs is accepted again.
+// Everything in this host's log counts as committed, and entries that it never received are lost. The caller must fence
+// off the old voters, because nothing here keeps them from returning.
 func Recover(ctx context.Context, c Config) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -4,26 +4,21 @@ import "time"
 
 // Every duration of this backend, and what moving it costs.
 const (
-	// heartbeatTimeout is how long a follower does without its leader before
-	// it wants another. With heartbeats as leadingTimeout says, a host may be
-	// stuck for half a second on a busy machine without an election. Raft looks
-	// only once per one to two of these, so a death is noticed after one to
-	// three: 0.8 to 2.4 s.
+	// heartbeatTimeout is how long a follower waits for its leader before it starts an election. With the heartbeat
+	// rate below, a busy host may stall for half a second without causing one. Raft checks every one to two timeouts,
+	// so it notices a failure after 0.8 to 2.4 s.
 	heartbeatTimeout = 800 * time.Millisecond
 
-	// leadingTimeout is a leader's own heartbeatTimeout, which nothing but its
-	// heartbeats depends on: one every tenth to fifth of it, 120 to 240 ms.
-	// They are most of what an idle cluster does.
+	// leadingTimeout is the leader's heartbeatTimeout. It only sets the heartbeat interval, a tenth to a fifth of it:
+	// 120 to 240 ms. Heartbeats are most of an idle cluster's work.
 	leadingTimeout = heartbeatTimeout * 3 / 2
 
 	// electionTimeout is how long a candidate waits for votes before it asks
 	// again; raft does not allow it to be shorter than heartbeatTimeout.
 	electionTimeout = heartbeatTimeout
 
-	// leaseTimeout is how long a leader that does not hear from a majority
-	// still calls itself one. Below heartbeatTimeout, so that there is no
-	// leader rather than two, at the price of a step down when all followers
-	// are stuck for as long.
+	// leaseTimeout is how long a leader stays in office without hearing from a majority. It is below heartbeatTimeout,
+	// so that there is no leader rather than two. The cost is a step-down when all followers stall for that long.
 	leaseTimeout = 700 * time.Millisecond
 
 	// electionGrace is how long after losing its leader a host keeps its
@@ -36,8 +31,7 @@ const (
 	// and redials a host that was away with a growing pause.
 	contactGrace = 2 * time.Second
 
-	// silence is how long a leader may say nothing until this host does not
-	// count on its answer: four of the heartbeats at their slowest.
+	// silence is how long a leader may be silent before its prospect is Doubtful. It spans at least two heartbeats.
 	silence = 600 * time.Millisecond
 
 	// commitTimeout is how often an idle leader repeats its commit index to
@@ -49,13 +43,12 @@ const (
 	// that lost power holds its connection up for as long.
 	ioTimeout = 3 * time.Second
 
-	// saveAfter is how long it may take until the disk knows how far this host
-	// has applied (see logStore.SaveApplied): one small write a second while
-	// there is traffic, none without.
+	// saveAfter is how far the saved applied index may lag; see logStore.SaveApplied. It costs one small write a second
+	// under traffic and none when idle.
 	saveAfter = time.Second
 
-	// answerGrace is what a backend that closes gives raft to answer what it was
-	// asked. Without a majority there is nothing to wait for, but who knows that.
+	// answerGrace is how long Close waits for pending raft futures. It is short because they never complete without a
+	// quorum.
 	answerGrace = 50 * time.Millisecond
 
 	// retryPause is before the second attempt to reach a leader that refused;

@@ -10,19 +10,17 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// StreamLayer connects this host to the raft of others. Connections are
-// authenticated by whoever makes them; raft trusts what it reads.
+// StreamLayer connects this host to its raft peers. It must authenticate connections, because raft trusts what it
+// reads.
 type StreamLayer interface {
 	// Dial connects to the raft of a node by its ID.
 	Dial(ctx context.Context, nodeID string) (net.Conn, error)
-	// Listener gives the connections that others dialled. The backend closes
-	// it when it closes.
+	// Listener returns the listener for incoming connections. The backend closes it.
 	Listener() net.Listener
 }
 
-// streams adapts a StreamLayer to hashicorp's and remembers every connection:
-// their transport closes neither those it accepted nor those in use, and their
-// goroutines end with their connections.
+// streams adapts a StreamLayer to hashicorp's and tracks every connection. hashicorp's transport does not close
+// accepted or busy connections, which would leak their goroutines.
 type streams struct {
 	node   string
 	layer  StreamLayer
@@ -110,8 +108,7 @@ func (nodeAddr) Network() string { return "node" }
 
 func (a nodeAddr) String() string { return string(a) }
 
-// newTransport returns raft's way to the others; a host alone has none, and
-// nothing listens.
+// newTransport returns raft's transport. Without a layer it is in memory only.
 func newTransport(node string, layer StreamLayer, log hclog.Logger) (hraft.Transport, *streams) {
 	if layer == nil {
 		_, t := hraft.NewInmemTransport(hraft.ServerAddress(node))

@@ -30,8 +30,7 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 		},
 		func(leader string) (err error) {
 			if rev, err = b.forward.Txn(ctx, leader, t); err == nil {
-				// Whoever wrote may read it back here at once. When ctx ends
-				// first, the transaction has happened all the same.
+				// Let the caller read its own write. The transaction is committed even if ctx ends first.
 				_ = b.WaitApplied(ctx, uint64(rev))
 			}
 			return err
@@ -42,7 +41,7 @@ func (b *Backend) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 	return rev, nil
 }
 
-// Range implements store.Store. One that is not fresh is answered after Close, too: with what the replica had at its end.
+// Range implements store.Store. Local reads keep working after Close.
 func (b *Backend) Range(ctx context.Context, prefix string, fresh bool) (pairs []store.Pair, rev store.Revision, err error) {
 	if !fresh {
 		return b.fsm.mem.Range(ctx, prefix, false)
@@ -64,8 +63,7 @@ func (b *Backend) Watch(ctx context.Context, prefix string) (<-chan []store.Even
 	return b.fsm.mem.Watch(ctx, prefix)
 }
 
-// LocalTxn is Txn on the leader; ErrUnavailable on any other host. It is what
-// a forwarded transaction ends in.
+// LocalTxn is Txn without forwarding. It returns ErrUnavailable unless this host leads.
 func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	if err := t.Validate(); err != nil {
 		return 0, err
@@ -73,7 +71,7 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 	if err := b.Usable(); err != nil {
 		return 0, b.elsewhere("apply transaction", err)
 	}
-	if rev, decided, err := b.decided(ctx, t); decided {
+	if rev, done, err := b.precheck(ctx, t); done {
 		return rev, err
 	}
 
@@ -98,13 +96,13 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 		return future.Response(), err
 	})
 	if errdefs.IsResourceExhausted(err) && b.onlyVoter() {
-		return 0, fmt.Errorf("apply transaction: %w", err) // another leader may have room, if there can be one
+		return 0, fmt.Errorf("apply transaction: %w", err) // final: no other voter could take over
 	}
 	if err != nil {
 		return 0, b.raftError("apply transaction", err)
 	}
 
-	b.nudges.tell()
+	b.nudges.broadcast()
 	r, ok := answer.(result)
 	if !ok {
 		return 0, fmt.Errorf("apply transaction: raft answered %T: %w", answer, errdefs.ErrInternal)
@@ -112,32 +110,29 @@ func (b *Backend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, er
 	return r.rev, r.err
 }
 
-// makeRoom refuses, on a host that alone decides, what would take the place on
-// its full disk with which things can be removed there. Of several voters
-// others may have room, and a leader cannot see it.
+// makeRoom rejects a transaction that grows the store if the sole voter's disk is full, which keeps the headroom for
+// deletions. With several voters it does nothing, because others may have space.
 func (b *Backend) makeRoom(t store.Txn) error {
 	if !b.onlyVoter() || !b.fsm.mem.Grows(t) {
 		return nil
 	}
 	err := b.logs.db.Room()
 	if !errdefs.IsResourceExhausted(err) {
-		return nil // whatever else it is, the log will tell
+		return nil // any other problem surfaces when the log is written
 	}
 	return fmt.Errorf("apply transaction: %w", err)
 }
 
-// decided finds out whether a transaction has an answer already, without
-// writing it to the log: when it was applied before, or conflicts with the
-// present state. Hosts that race for the lowest address lose more often than
-// they win, and an entry costs every voter a write to its disk.
-func (b *Backend) decided(ctx context.Context, t store.Txn) (rev store.Revision, decided bool, err error) {
+// precheck answers a transaction without writing to the log if it is a duplicate or conflicts with the current state.
+// Conflicts are common when hosts race for the lowest address, and each entry costs every voter a disk write.
+func (b *Backend) precheck(ctx context.Context, t store.Txn) (rev store.Revision, answered bool, err error) {
 	if _, done, err := b.fsm.mem.Check(t); !done && err == nil {
 		return 0, false, nil
 	}
 	if b.current(ctx, "apply transaction") != nil {
-		return 0, false, nil // the log will tell
+		return 0, false, nil // fall back to the log
 	}
-	b.logged.mu.Lock() // so that none is applied between the two looks and has ended
+	b.logged.mu.Lock() // keeps an attempt from finishing between the two checks
 	defer b.logged.mu.Unlock()
 	if b.logged.ids[t.ID] > 0 {
 		return 0, false, nil
@@ -146,9 +141,8 @@ func (b *Backend) decided(ctx context.Context, t store.Txn) (rev store.Revision,
 	return rev, done || err != nil, err
 }
 
-// logged are the transactions with an ID that are in the leader's log, or on
-// their way there, and not applied yet. Whoever asks again, for want of an
-// answer, must not be told what is true before the first is applied.
+// logged counts, by ID, the transactions that are proposed but not yet applied. A retry must not be answered from the
+// state before its first attempt.
 type logged struct {
 	mu  sync.Mutex
 	ids map[string]int
@@ -187,12 +181,10 @@ func (b *Backend) LocalRange(ctx context.Context, prefix string) ([]store.Pair, 
 	return b.fsm.mem.Range(ctx, prefix, true)
 }
 
-// current returns nil when the leader's replica holds all that had been
-// answered when it was called.
+// current returns nil once the leader's replica holds every transaction acknowledged before the call.
 //
-// All it takes is a leader that has applied what its predecessors promised
-// (b.leader.ready) and that is still the leader after the question was asked
-// (confirmer): what it promised itself, it applied before it answered.
+// That requires that the leader has applied the entries of earlier terms (b.leader.ready) and still leads after the
+// call began (confirmer). It applies its own entries before it acknowledges them.
 func (b *Backend) current(ctx context.Context, what string) error {
 	if !b.IsLeader() {
 		return b.raftError(what, hraft.ErrNotLeader)
@@ -208,7 +200,7 @@ func (b *Backend) current(ctx context.Context, what string) error {
 		return b.raftError(what, hraft.ErrLeadershipLost)
 	case <-ctx.Done():
 		return b.raftError(what, ctx.Err())
-	case <-b.ctx.Done(): // it leads, has not applied what was before it, and never will
+	case <-b.ctx.Done(): // closed before the earlier entries were applied
 		return b.Usable()
 	}
 
@@ -216,15 +208,14 @@ func (b *Backend) current(ctx context.Context, what string) error {
 		return b.raftError(what, err)
 	}
 	if b.raft.CurrentTerm() != term {
-		// It leads again, after somebody else: ready was about the first time.
+		// This host was deposed and reelected, so ready belongs to an earlier term.
 		return b.raftError(what, hraft.ErrLeadershipLost)
 	}
 	return nil
 }
 
-// ask finds the leader and puts a question to it, here or elsewhere, until
-// there is an answer, no hope for one, or no time. Both questions may be asked
-// any number of times.
+// ask runs a request on the leader: here if this host leads, and there otherwise. It retries until it has an answer, no
+// leader can be expected, or ctx ends. Both functions must be idempotent.
 func (b *Backend) ask(ctx context.Context, what string, here func() error, there func(leader string) error) error {
 	var last error
 	for pause := retryPause; ; pause = min(2*pause, maxPause) {
@@ -246,8 +237,8 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 			return last
 		}
 
-		// Raft still believes in a leader that refused: it takes a heartbeat
-		// time-out to learn of a death, and a broken connection need not be one.
+		// Retry even if the leader failed to answer. Raft needs a heartbeat timeout to notice a dead leader, and a
+		// broken connection does not prove one.
 		until := time.Now().Add(pause)
 		if !known {
 			if b.logs.room() != nil && b.onlyVoter() {
@@ -255,9 +246,9 @@ func (b *Backend) ask(ctx context.Context, what string, here func() error, there
 					return fmt.Errorf("%s: %w", what, err) // and no leader until there is room
 				}
 			}
-			var who string
-			if until, who = b.expected(); !time.Now().Before(until) {
-				return noLeader(what, who, last)
+			var why string
+			if until, why = b.expected(); !time.Now().Before(until) {
+				return noLeader(what, why, last)
 			}
 		}
 
@@ -279,24 +270,24 @@ func (b *Backend) pause(ctx context.Context, until time.Time, changed <-chan str
 	}
 }
 
-func noLeader(what, who string, last error) error {
+func noLeader(what, why string, last error) error {
 	if last != nil {
-		return fmt.Errorf("%s: no leader: %s: %w", what, who, last)
+		return fmt.Errorf("%s: no leader: %s: %w", what, why, last)
 	}
-	return fmt.Errorf("%s: no leader: %s: %w", what, who, errdefs.ErrUnavailable)
+	return fmt.Errorf("%s: no leader: %s: %w", what, why, errdefs.ErrUnavailable)
 }
 
-// timeout is Unavailable before it is anything else: ctx may have been ended
-// because no leader can be heard, and not by whoever asked.
+// timeout returns the error for an ended ctx. Its first class is ErrUnavailable, because ctx may have been canceled for
+// lack of a leader rather than by the caller.
 func (b *Backend) timeout(ctx context.Context, what string, last error) error {
 	if last == nil {
-		_, who := b.expected()
-		last = errors.New(who)
+		_, why := b.expected()
+		last = errors.New(why)
 	}
 	return fmt.Errorf("%s: no leader answered in time: %s (%w, %w)", what, last.Error(), errdefs.ErrUnavailable, context.Cause(ctx))
 }
 
-// Usable says why this replica answers nothing any more: it follows the others no further (Err), or is closed.
+// Usable returns an error if the replica has stopped (see Err) or is closed.
 func (b *Backend) Usable() error {
 	if err := b.fsm.failed(); err != nil {
 		return fmt.Errorf("the store stopped on this host: %w (%w)", err, errdefs.ErrFailedPrecondition)
@@ -307,13 +298,13 @@ func (b *Backend) Usable() error {
 	return nil
 }
 
-// elsewhere answers for a host that takes no part any more: whoever asked from
-// another host will find the next leader. Its own class would end that.
+// elsewhere turns the error of a stopped replica into ErrUnavailable, so that a forwarding host retries with the next
+// leader.
 func (b *Backend) elsewhere(what string, err error) error {
 	return fmt.Errorf("%s: host %s leads no more: %s: %w", what, b.node, err.Error(), errdefs.ErrUnavailable)
 }
 
-// raftError gives raft's errors a class. All of them mean: not here, not now.
+// raftError classifies a raft error as ErrUnavailable: a retry may succeed later or elsewhere.
 func (b *Backend) raftError(what string, err error) error {
 	if errdefs.IsResourceExhausted(err) { // here; the next leader may have room
 		return fmt.Errorf("%s: host %s: %s: %w", what, b.node, err.Error(), errdefs.ErrUnavailable)
@@ -327,9 +318,8 @@ func (b *Backend) raftError(what string, err error) error {
 	return fmt.Errorf("%s: %w (%w)", what, err, errdefs.ErrUnavailable)
 }
 
-// await waits for a raft future no longer than ctx. The future itself cannot
-// be called off: raft answers it when it commits, loses its leadership or
-// shuts down, and until then one goroutine waits for that.
+// await waits for a raft future or for ctx. A future cannot be canceled, so one goroutine keeps waiting until raft
+// commits, loses leadership or shuts down.
 func await[T any](ctx context.Context, b *Backend, future func() (T, error)) (T, error) {
 	type answer struct {
 		v   T
@@ -337,14 +327,14 @@ func await[T any](ctx context.Context, b *Backend, future func() (T, error)) (T,
 	}
 
 	done := make(chan answer, 1)
-	if !b.asked.begin() {
+	if !b.pending.begin() {
 		var none T
 		return none, hraft.ErrRaftShutdown
 	}
 
 	go func() {
 		v, err := future()
-		b.asked.end()
+		b.pending.end()
 		done <- answer{v, err}
 	}()
 
@@ -365,21 +355,21 @@ func await[T any](ctx context.Context, b *Backend, future func() (T, error)) (T,
 	}
 }
 
-// awaitFuture is await for a future that answers nothing but yes.
+// awaitFuture is await for a future without a result.
 func awaitFuture[F hraft.Future](ctx context.Context, b *Backend, do func() F) error {
 	_, err := await(ctx, b, func() (struct{}, error) { return struct{}{}, do().Error() })
 	return err
 }
 
-// questions counts what raft was asked and has not answered.
-type questions struct {
+// futures counts pending raft futures.
+type futures struct {
 	mu     sync.Mutex
 	open   int
 	closed bool
 }
 
-// begin is false once no more may be asked.
-func (q *questions) begin() bool {
+// begin adds a future. It returns false after close.
+func (q *futures) begin() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.closed {
@@ -388,28 +378,27 @@ func (q *questions) begin() bool {
 	return !q.closed
 }
 
-func (q *questions) end() {
+func (q *futures) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.open--
 }
 
-// close lets no more be asked, and tells how many wait.
-func (q *questions) close() int {
+// close rejects new futures and returns the number of pending ones.
+func (q *futures) close() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
 	return q.open
 }
 
-// answered lets nothing more be asked, and waits a little until raft has
-// answered all it was: what it has agreed on and has not applied yet when it
-// shuts down is never answered, and whoever awaits that stays for ever.
-func (b *Backend) answered() {
+// drain rejects new futures and waits briefly for pending ones. Raft never completes a future that is committed but
+// unapplied at shutdown, which would leak its goroutine.
+func (b *Backend) drain() {
 	late := time.After(answerGrace)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for b.asked.close() > 0 {
+	for b.pending.close() > 0 {
 		select {
 		case <-tick.C:
 		case <-late:

@@ -23,13 +23,13 @@ type Record struct {
 	// Address6 is the IPv6 address; invalid on a network without it.
 	Address6   netip.Addr `json:"address6,omitzero"`
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
-	// Service is what the endpoint is to a service, once it is ready; nil: nothing.
+	// Service is set while the endpoint is a ready task of a service.
 	Service *Service `json:"service,omitempty"`
-	// Ports are those that all hosts have and that containers of the owner serve, on the record of the host itself.
+	// Ports lists the cluster-wide ports that the owner's containers serve. It is set only on the host's own record.
 	Ports []Port `json:"ports,omitempty"`
 }
 
-// Addresses are the record's addresses with their subnets' lengths, IPv4 first.
+// Addresses returns the record's addresses with their prefix lengths, IPv4 first.
 func (r Record) Addresses() []netip.Prefix {
 	var out []netip.Prefix
 	for _, p := range []netip.Prefix{netip.PrefixFrom(r.Address, r.PrefixLen), netip.PrefixFrom(r.Address6, r.PrefixLen6)} {
@@ -46,7 +46,7 @@ func (r Record) equal(o Record) bool {
 		r.Address6 == o.Address6 && r.PrefixLen6 == o.PrefixLen6 && r.Service.equal(o.Service) && slices.Equal(r.Ports, o.Ports)
 }
 
-// Owned is a record and the host whose word it is.
+// Owned is a record and its owner.
 type Owned struct {
 	Record
 	Owner string
@@ -74,7 +74,7 @@ type Update struct {
 	Del     []string `json:"del,omitempty"` // record IDs
 }
 
-// MaxRecords bounds one update: no host runs as many containers, a damaged or hostile one may claim to.
+// MaxRecords bounds a snapshot, as protection against a faulty or hostile member.
 const MaxRecords = 65536
 
 // DecodeUpdate reads an update from the wire and checks all that can be checked without a table.
@@ -86,10 +86,10 @@ func DecodeUpdate(b []byte) (Update, error) {
 	return u, u.check()
 }
 
-// maxIncarnation leaves an owner room to outdo whatever anybody claims of it.
+// maxIncarnation bounds accepted incarnations, so that Outdo cannot overflow.
 const maxIncarnation = 1 << 62
 
-// check says what is wrong with an update that another host sent.
+// check validates an update from another host.
 func (u Update) check() error {
 	bad := func(format string, args ...any) error {
 		return fmt.Errorf("record update of %q: %s: %w", u.Owner, fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
@@ -122,10 +122,10 @@ func (u Update) check() error {
 			return bad("record %s: addresses %v/%d, %v/%d", r.ID, r.Address, r.PrefixLen, r.Address6, r.PrefixLen6)
 		}
 
-		if r.Service != nil && !r.Service.sound() {
+		if r.Service != nil && !r.Service.valid() {
 			return bad("record %s: service %+v", r.ID, *r.Service)
 		}
-		if i := slices.IndexFunc(r.Ports, func(p Port) bool { return !p.sound() }); i >= 0 {
+		if i := slices.IndexFunc(r.Ports, func(p Port) bool { return !p.valid() }); i >= 0 {
 			return bad("record %s: port %+v", r.ID, r.Ports[i])
 		}
 		seen[r.ID] = true
@@ -140,5 +140,5 @@ func (u Update) check() error {
 	return nil
 }
 
-// fits tells whether an address, if there is one, has a subnet of that length.
+// fits reports whether bits is a valid prefix length for a.
 func fits(a netip.Addr, bits int) bool { return bits >= 0 && bits <= a.BitLen() }

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// Service is what an endpoint is to a service. That a record has one means that the endpoint is ready: traffic is to be led
-// there. Older members do not know of it, and go on without.
+// Service marks an endpoint as a task that is ready for a service's traffic. Older releases ignore it.
 type Service struct {
 	ID    string   `json:"id"`
-	Names []string `json:"names,omitempty"` // the service's on the record's network: its own, then its aliases
-	// VIP and VIP6 are the service's addresses there. Without them the names lead to the endpoints' own.
+	Names []string `json:"names,omitempty"` // the service's name, then its aliases on this network
+	// VIP and VIP6 are the service's virtual addresses. Without them, its names resolve to the endpoints' addresses.
 	VIP  netip.Addr `json:"vip,omitzero"`
 	VIP6 netip.Addr `json:"vip6,omitzero"`
 }
@@ -22,7 +21,7 @@ func (s *Service) equal(o *Service) bool {
 	return s.ID == o.ID && slices.Equal(s.Names, o.Names) && s.VIP == o.VIP && s.VIP6 == o.VIP6
 }
 
-// sound tells whether the addresses, if there are any, are of their families.
-func (s *Service) sound() bool {
+// valid reports whether s has an ID and each address is in the right family.
+func (s *Service) valid() bool {
 	return s.ID != "" && (!s.VIP.IsValid() || s.VIP.Is4()) && (!s.VIP6.IsValid() || s.VIP6.Is6() && !s.VIP6.Is4In6())
 }

@@ -16,7 +16,7 @@ type Table struct {
 	owners map[string]*snapshot
 }
 
-// snapshot is one owner's records. Of another owner it is replaced or changed by Merge only.
+// snapshot is one owner's records. Only Merge changes those of other owners.
 type snapshot struct {
 	version   Version
 	suspended bool
@@ -33,13 +33,13 @@ func New(self string, incarnation uint64, own []Record) *Table {
 	return &Table{self: self, owners: map[string]*snapshot{self: s}}
 }
 
-// Change writes this host's own records and returns the difference for the others. changed is false, and the update
-// without meaning, if all was so already.
+// Change edits this host's records and returns the delta for the other members. If nothing changed, changed is false
+// and u is empty.
 func (t *Table) Change(put []Record, del []string) (u Update, changed bool) {
 	own := t.owners[t.self]
 	u = Update{Owner: t.self, Base: own.version}
 	next := make(map[string]Record, len(put))
-	for _, r := range put { // of two with one ID the later one counts
+	for _, r := range put { // the last record with an ID wins
 		next[r.ID] = r
 	}
 
@@ -76,8 +76,8 @@ type Outcome struct {
 	Have     Version  // what the table holds of the owner now
 }
 
-// Merge takes over another host's update if it is newer than what the table has. An error means that the update is not
-// to be believed, and nothing has changed.
+// Merge applies another host's update if it is newer than the table's copy. An invalid update is an error and changes
+// nothing.
 func (t *Table) Merge(u Update) (Outcome, error) {
 	if err := u.check(); err != nil {
 		return Outcome{}, err
@@ -118,7 +118,7 @@ func (t *Table) Merge(u Update) (Outcome, error) {
 	return Outcome{Networks: difference(s.records, next.records), Have: next.version}, nil
 }
 
-// difference names the networks of every record that is not the same in both.
+// difference returns the networks of the records that differ between a and b.
 func difference(a, b map[string]Record) []string {
 	nets := map[string]bool{}
 	for id, r := range a {
@@ -138,7 +138,7 @@ func difference(a, b map[string]Record) []string {
 	return slices.Sorted(maps.Keys(nets))
 }
 
-// Full gives an owner's whole snapshot to pass on; ok is false if nothing of it is known.
+// Full returns an owner's full snapshot, if the table has one.
 func (t *Table) Full(owner string) (u Update, ok bool) {
 	s := t.owners[owner]
 	if s == nil || (s.version.Compare(Version{}) <= 0) {
@@ -151,11 +151,11 @@ func (t *Table) Full(owner string) (u Update, ok bool) {
 	return u, true
 }
 
-// Digest tells the version of every snapshot the table has.
+// Digest returns the version of each snapshot.
 func (t *Table) Digest() map[string]Version {
 	d := make(map[string]Version, len(t.owners))
 	for owner, s := range t.owners {
-		if s.version != (Version{}) { // suspended before anything of it was known
+		if s.version != (Version{}) { // zero for an owner suspended before its first update
 			d[owner] = s.version
 		}
 	}
@@ -183,11 +183,11 @@ func (t *Table) Missing(digest map[string]Version) []string {
 	return owners
 }
 
-// Outdo raises this host's version above one that another host claims to have from it, if it is beyond the present one.
-// It reports whether it did: the whole snapshot has to be sent to everybody then.
+// Outdo raises this host's version above seen, the version that another member holds, if that is ahead. It reports
+// whether it did, in which case all members need the full snapshot.
 func (t *Table) Outdo(seen Version) bool {
 	own := t.owners[t.self]
-	if seen.Compare(own.version) <= 0 || seen.Incarnation >= maxIncarnation { // the latter nobody believes
+	if seen.Compare(own.version) <= 0 || seen.Incarnation >= maxIncarnation { // a higher incarnation would be rejected
 		return false
 	}
 	own.version = Version{Incarnation: seen.Incarnation + 1}
@@ -210,7 +210,7 @@ func (t *Table) SetAlive(owner string, alive bool) []string {
 	return difference(s.records, nil)
 }
 
-// Alive tells whether an owner is not suspended; one that is unknown is not.
+// Alive reports whether an owner is not suspended. An unknown owner counts as alive.
 func (t *Table) Alive(owner string) bool {
 	s := t.owners[owner]
 	return s == nil || !s.suspended
@@ -263,7 +263,7 @@ func (t *Table) Networks(owner string) []string {
 	return difference(s.records, nil)
 }
 
-// Count tells how many records an owner has.
+// Count returns the number of an owner's records.
 func (t *Table) Count(owner string) int {
 	if s := t.owners[owner]; s != nil {
 		return len(s.records)
@@ -271,7 +271,7 @@ func (t *Table) Count(owner string) int {
 	return 0
 }
 
-// checkInvariants says what must never be true of a table, whatever the others have sent. The tests ask after every step.
+// checkInvariants verifies what must hold after any sequence of updates. Tests call it after every step.
 func (t *Table) checkInvariants() error {
 	own := t.owners[t.self]
 	if own == nil || own.suspended {

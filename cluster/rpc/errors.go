@@ -12,7 +12,7 @@ import (
 // maxText bounds an error's text that another host sends.
 const maxText = 4096
 
-// Error is what another host said. Its text is complete; errors.Is finds its class.
+// Error is an error returned by another host. errors.Is matches its class.
 type Error struct {
 	Class   string `json:"class"`
 	Message string `json:"message"`
@@ -21,7 +21,7 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.Message }
 
-// Unwrap gives the error its class; a class from a newer host that this one does not know is errdefs.ErrUnknown.
+// Unwrap returns the error's class, or errdefs.ErrUnknown for a class from a newer release.
 func (e *Error) Unwrap() error {
 	for _, c := range classes {
 		if c.name == e.Class {
@@ -51,7 +51,7 @@ var classes = []struct {
 	{"data-loss", errdefs.ErrDataLoss},
 }
 
-// toError gives err the form in which it crosses the wire.
+// toError converts err to its wire form.
 func toError(err error) *Error {
 	e := &Error{Class: "unknown", Message: err.Error()}
 	if len(e.Message) > maxText {
@@ -66,11 +66,11 @@ func toError(err error) *Error {
 	return e
 }
 
-// decodeError reads an error's body; what cannot be read is an error as well.
+// decodeError returns the error in a response body. It never returns nil.
 func decodeError(b []byte, status int) error {
 	var e Error
 	if err := decode(b, &e); err != nil || e.Message == "" {
-		if status == http.StatusNotFound { // the server's own answer to a name that nobody has registered
+		if status == http.StatusNotFound { // the mux's reply to an unregistered call
 			return fmt.Errorf("that host does not know the call: upgrade its minictl: %w", errdefs.ErrNotImplemented)
 		}
 		return fmt.Errorf("status %d and no readable error: %w", status, errdefs.ErrUnknown)

@@ -18,8 +18,8 @@ import (
 // MaxBody bounds a request or response: the record snapshots of a full cluster are some megabytes.
 const MaxBody = 64 << 20
 
-// What strangers get, of whom nothing is known yet: room for a host with ten thousand routes, and half a minute for question and
-// answer, since net/http breaks the call off when its ReadTimeout ends.
+// Limits for unauthenticated callers. The size fits a host with ten thousand routes. The time covers request and
+// response, because net/http cancels the call when ReadTimeout expires.
 const (
 	strangersBody = 256 << 10
 	strangersTime = 30 * time.Second
@@ -32,13 +32,13 @@ type Server struct {
 	mux     *http.ServeMux
 	http    *http.Server
 	body    int64 // bytes of the largest request
-	streams crowd
+	streams streamCount
 	done    chan struct{}
 }
 
 type peerKey struct{}
 
-// NewServer makes a server without calls. peer tells who is at the other end of a connection.
+// NewServer returns a server without calls. peer returns the node ID at the other end of a connection.
 func NewServer(peer func(net.Conn) string, log *slog.Logger) *Server {
 	mux := http.NewServeMux()
 	return &Server{mux: mux, body: MaxBody, done: make(chan struct{}), http: &http.Server{
@@ -51,13 +51,13 @@ func NewServer(peer func(net.Conn) string, log *slog.Logger) *Server {
 	}}
 }
 
-// ForStrangers bounds what a caller can take whom the transport has not recognised. It returns s.
+// ForStrangers applies the limits for unauthenticated callers and returns s.
 func (s *Server) ForStrangers() *Server {
 	s.body, s.http.ReadTimeout, s.http.IdleTimeout = strangersBody, strangersTime, strangersTime
 	return s
 }
 
-// Peer tells, in a call's context, which node called.
+// Peer returns the caller's node ID from a handler's context.
 func Peer(ctx context.Context) string {
 	id, _ := ctx.Value(peerKey{}).(string)
 	return id
@@ -172,7 +172,7 @@ func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Re
 	return resp, nil
 }
 
-// post sends a request and gives the answer, of which nothing has been read.
+// post sends a request and returns the response with its body unread.
 func (c *Client) post(ctx context.Context, id, name string, req any, idempotent bool) (*http.Response, error) {
 	b, err := json.Marshal(req)
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Client) post(ctx context.Context, id, name string, req any, idempotent 
 	}
 	hr.Header.Set("Content-Type", "application/json")
 	if idempotent {
-		hr.Header["X-Idempotency-Key"] = nil // net/http's word for it: present, and not sent
+		hr.Header["X-Idempotency-Key"] = nil // a nil value enables retries without sending the header
 	}
 
 	res, err := c.http.Do(hr)

@@ -17,14 +17,14 @@ const (
 	maxStreams = 128
 	// streamBuffer is how many bytes go out together.
 	streamBuffer = 64 << 10
-	// trailerError follows the bytes of a stream that did not end well.
+	// trailerError is the HTTP trailer that carries a stream's error.
 	trailerError = "Minictl-Error"
 	// maxTrailerText keeps the trailer, escaped, within the 4 KiB that net/http reads of one.
 	maxTrailerText = 512
 )
 
-// StreamFunc answers a call with bytes: until io.EOF, or until the error that the caller is to have. When ctx ends, nobody
-// listens any more: the reader is closed then, also while it is being read.
+// StreamFunc serves a stream. The reader's error, if not io.EOF, is passed on to the caller. The reader is closed when
+// ctx ends, even during a Read.
 type StreamFunc func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error)
 
 // HandleStream registers fn under a stream's name, before Serve.
@@ -56,11 +56,11 @@ func HandleStream(s *Server, name string, fn StreamFunc) {
 	})
 }
 
-// send passes bytes on as they come. Its error is the reader's; a caller that has gone is none.
+// send copies from to w, flushing after each read. It returns only read errors; a disconnected caller is not an error.
 func send(w http.ResponseWriter, from io.Reader) error {
 	out := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if out.Flush() != nil { // the caller learns that there is a stream before there is anything in it
+	if out.Flush() != nil { // let Stream return before the first byte
 		return nil
 	}
 
@@ -88,8 +88,8 @@ func trailer(err error) string {
 	return string(b)
 }
 
-// Stream calls name on node id for its bytes. They end with io.EOF, with the *Error that the node ended them with, or with
-// errdefs.ErrUnavailable if it went away. Close, or the end of ctx, ends them there, too.
+// Stream opens the named stream on node id. Reads end with io.EOF, the node's *Error, or errdefs.ErrUnavailable if the
+// connection broke. Closing the stream or canceling ctx also stops the handler.
 func Stream(ctx context.Context, c *Client, id, name string, req any) (io.ReadCloser, error) {
 	res, err := c.post(ctx, id, "stream/"+name, req, true)
 	if err != nil {
@@ -133,13 +133,13 @@ func (s *stream) Read(b []byte) (int, error) {
 // Close implements io.Closer.
 func (s *stream) Close() error { return s.res.Body.Close() }
 
-// crowd counts the streams that are open to each host.
-type crowd struct {
+// streamCount counts the streams that are open to each host.
+type streamCount struct {
 	mu   sync.Mutex
 	open map[string]int
 }
 
-func (c *crowd) enter(peer string) bool {
+func (c *streamCount) enter(peer string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.open[peer] == maxStreams {
@@ -152,7 +152,7 @@ func (c *crowd) enter(peer string) bool {
 	return true
 }
 
-func (c *crowd) leave(peer string) {
+func (c *streamCount) leave(peer string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.open[peer]--; c.open[peer] == 0 {

@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// Carry encodes v, a struct, and keeps of the value that it replaces the fields that v's type does not know: a newer daemon
-// put them there, and an older one that changes the rest must not lose them. Whoever owns a record alone, as each node its
-// own, has no need of it.
+// Carry encodes the struct v and carries over the JSON fields of old that v's type lacks. An older release must not
+// drop what a newer one has written. Records with a single writer do not need it.
 func Carry(old []byte, v any) ([]byte, error) {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -3,10 +3,10 @@
 //
 // # What it is for
 //
-// Decisions, and nothing else: which networks exist, which address belongs to
-// whom, which keys and tokens are valid. Facts that change often and have one
-// owner (endpoint records, liveness) travel by gossip and never pass through
-// here, because every write costs one round of agreement and one write to disk.
+// It holds what needs consensus: which networks exist, who owns an address,
+// which keys and tokens are valid. Data that changes often and has one owner,
+// such as endpoint records and liveness, stays out, because every write costs
+// a round of consensus and a write to disk.
 //
 // # Words
 //
@@ -23,8 +23,8 @@
 //
 // # Changing something: read, decide, compare and swap
 //
-// There are no locks. A caller reads, decides, and says in [Txn] what it had
-// read; a conflict means that somebody was faster, and the caller starts over:
+// There are no locks. A caller reads, decides, and makes its [Txn] conditional
+// on what it read. After a conflict it starts over:
 //
 //	for {
 //		pairs, _, err := s.Range(ctx, "address/9f3a/", true)
@@ -59,8 +59,10 @@
 //
 // # Backends
 //
-// memstore (one process, no disk) is the reference; cluster/raft is what a
-// cluster runs; journal, with etcd, consul or zk below it, is for those who
-// have one of these and want it to decide. Every backend must pass the suite in storetest; a difference
-// between two backends is a bug in one of them or a missing check in the suite.
+// memstore, in one process and without a disk, is the reference. cluster/raft
+// is the default. journal runs on etcd, consul or zk, which external selects
+// by address. stable wraps a backend so that it can be replaced.
+//
+// Every backend must pass the suite in storetest. A difference between two
+// backends is a bug in one of them or a missing check in the suite.
 package store

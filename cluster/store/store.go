@@ -35,12 +35,9 @@ type Txn struct {
 	If   []Cond
 	Then []Op
 
-	// ID makes the transaction happen once however often it is sent: a store
-	// that remembers the ID answers as it did the first time and changes
-	// nothing. Only successes are remembered (a refused transaction left no
-	// trace and may be tried again), and only recent ones, so an ID is for a
-	// retry within minutes. Empty: the backend makes one up for its own
-	// retries. Use a new one (see NewID) for every new intention.
+	// ID makes the transaction idempotent: a store that remembers the ID repeats its first result and changes nothing.
+	// Only recent successes are remembered, so an ID suits prompt retries, and a rejected transaction may be tried
+	// again. If ID is empty, the backend generates one for its own retries. Use NewID for each distinct transaction.
 	ID string
 }
 
@@ -111,6 +108,6 @@ func Get(ctx context.Context, s Store, key string, fresh bool) (p Pair, ok bool,
 	if err != nil || len(pairs) == 0 || pairs[0].Key != key {
 		return Pair{}, false, err
 	}
-	// Keys are sorted, and a key sorts before every longer one it begins.
+	// A key sorts before all keys that it is a prefix of.
 	return pairs[0], true, nil
 }

@@ -18,13 +18,11 @@ const (
 	MaxTxn = 1 << 20
 )
 
-// NewID makes up a transaction ID that nobody else has.
+// NewID returns a unique transaction ID.
 func NewID() string { return rand.Text() }
 
-// Validate says whether t could ever be accepted: keys are non-empty, at most
-// MaxKey bytes of printable UTF-8 (they travel as JSON, which would silently
-// change anything else), and the whole is at most MaxTxn bytes. Otherwise it
-// returns ErrInvalidArgument naming the key.
+// Validate returns ErrInvalidArgument if t can never be accepted. Keys must be 1 to MaxKey bytes of printable UTF-8,
+// because JSON would silently alter anything else. The total size is limited to MaxTxn.
 func (t Txn) Validate() error {
 	size := 0
 	for _, c := range t.If {
@@ -68,8 +66,7 @@ func checkKey(key string) error {
 	return nil
 }
 
-// ConflictError is the answer to a transaction of which a condition did not
-// hold. It is an errdefs.ErrConflict.
+// ConflictError reports a condition that did not hold. It matches errdefs.ErrConflict.
 type ConflictError struct {
 	Key  string
 	Want Revision // what the condition asked for; 0: absent
@@ -87,8 +84,8 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("key %q was changed (revision %d, expected %d)", e.Key, e.Have, e.Want)
 }
 
-// Unwrap gives the error its class.
+// Unwrap returns errdefs.ErrConflict.
 func (e *ConflictError) Unwrap() error { return errdefs.ErrConflict }
 
-// ErrClosed is what is asked of a store after its Close; errdefs.ErrFailedPrecondition.
+// ErrClosed is returned by a closed store. It matches errdefs.ErrFailedPrecondition.
 var ErrClosed = fmt.Errorf("the store is closed: %w", errdefs.ErrFailedPrecondition)

@@ -12,26 +12,27 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Fence separates clusters, and a cluster from its own past before an operator's takeover.
+// Fence identifies a cluster and its epoch. Only hosts that agree on both work together.
 type Fence struct {
 	Cluster string   `json:"cluster"`        // UUID
-	Epoch   string   `json:"epoch"`          // "<counter>.<random>": two takeovers at once have equal counters, never equal epochs
-	Past    []string `json:"past,omitempty"` // the epochs that Epoch has followed upon, oldest first
+	Epoch   string   `json:"epoch"`          // "<counter>.<random>"; concurrent takeovers differ in the random part
+	Past    []string `json:"past,omitempty"` // the epochs that Epoch supersedes, oldest first
 }
 
-// Relation is how another node's fence stands to this one's.
+// Relation is how another node's fence compares to this node's.
 type Relation int
 
 // The relations.
 const (
 	Same    Relation = iota
 	Foreign          // of another cluster
-	Behind           // they are from before a takeover that this node knows
-	Ahead            // this node is from before a takeover that they know
-	Split            // each has been taken over without the other
+	Behind           // the other node is in an earlier epoch
+	Ahead            // the other node is in a later epoch
+	Split            // neither epoch supersedes the other
 )
 
-// Compare says how theirs stands to f. Counters decide nothing: whoever was taken over more often is not thereby right.
+// Compare returns the relation of theirs to f. It ignores the counters, because more takeovers do not make a partition
+// authoritative.
 func (f Fence) Compare(theirs Fence) Relation {
 	switch {
 	case f.Cluster != theirs.Cluster:
@@ -46,7 +47,7 @@ func (f Fence) Compare(theirs Fence) Relation {
 	return Split
 }
 
-// Check says why a host with the fence theirs may not take part in what this host takes part in.
+// Check returns an error for an operator unless theirs has the same cluster and epoch.
 func (f Fence) Check(theirs Fence) error {
 	switch f.Compare(theirs) {
 	case Same:
@@ -65,23 +66,23 @@ func (f Fence) Check(theirs Fence) error {
 	}
 }
 
-// hello is what the calling side says first.
+// hello is the client's first frame.
 type hello struct {
 	Fence
-	Addr netip.AddrPort `json:"addr,omitzero"` // where it listens: it may have moved since the others heard of it
+	Addr netip.AddrPort `json:"addr,omitzero"` // the client's listening address, which may have changed
 }
 
-// answer is what the called side says to it.
+// answer is the server's reply to hello.
 type answer struct {
 	Refused string         `json:"refused,omitempty"`
-	Fence   *Fence         `json:"fence,omitempty"` // of who refuses, for a member that may not know it
-	Addr    netip.AddrPort `json:"addr,omitzero"`   // of who refuses
+	Fence   *Fence         `json:"fence,omitempty"` // the server's, if it refuses a member
+	Addr    netip.AddrPort `json:"addr,omitzero"`   // the server's, sent with Fence
 }
 
-// ErrFenced is a refusal that is about the epoch alone: who is refused may be a member as good as any, and joins again.
+// ErrFenced matches a refusal that is only due to the epoch. The refused host is still a member and can rejoin.
 var ErrFenced = errors.New("another epoch")
 
-// fenced is such a refusal, in the other side's words.
+// fenced marks the server's message as ErrFenced.
 type fenced struct{ error }
 
 func (fenced) Is(target error) bool { return target == ErrFenced }

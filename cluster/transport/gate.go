@@ -7,13 +7,12 @@ import (
 	"sync"
 )
 
-// maxStrangers is how many callers are served at a time that have not proved to be members, those that want to join included:
-// more than a whole cluster opens when it restarts.
+// maxStrangers limits concurrent unauthenticated connections, including those of joining hosts. It exceeds what a whole
+// cluster opens when it restarts.
 const maxStrangers = 256
 
-// gate holds the callers that have not proved to be members. Anybody can call, and be silent then; so when there are too many,
-// one more takes the place of the oldest from the address that has the most. However many come from elsewhere, a host that
-// joins is let in.
+// gate tracks unauthenticated connections. When there are too many, it evicts the oldest one from the origin that has
+// the most. A flood from elsewhere therefore cannot keep a joining host out.
 type gate struct {
 	mu      sync.Mutex
 	callers []caller // the oldest first
@@ -24,8 +23,8 @@ type caller struct {
 	from netip.Prefix
 }
 
-// enter lets a caller in, and gives the connection that has to go for it, if any.
-func (g *gate) enter(conn net.Conn) (gone net.Conn) {
+// enter adds a connection and returns the one to evict, if any.
+func (g *gate) enter(conn net.Conn) (evicted net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.callers = append(g.callers, caller{conn, origin(conn.RemoteAddr())})
@@ -43,19 +42,19 @@ func (g *gate) enter(conn net.Conn) (gone net.Conn) {
 			most = i
 		}
 	}
-	gone = g.callers[most].conn
+	evicted = g.callers[most].conn
 	g.callers = slices.Delete(g.callers, most, most+1)
-	return gone
+	return evicted
 }
 
-// leave forgets a caller, who has gone or has proved to be a member. One that is not there is no error.
+// leave removes a connection that has closed or authenticated. It is idempotent.
 func (g *gate) leave(conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.callers = slices.DeleteFunc(g.callers, func(c caller) bool { return c.conn == conn })
 }
 
-// origin is what one machine can call from: an IPv4 address, or a whole IPv6 network.
+// origin returns the addresses that one machine may control: an IPv4 address or an IPv6 /64.
 func origin(a net.Addr) netip.Prefix {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok {

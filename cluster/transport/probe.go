@@ -9,13 +9,13 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// ProbeToken tells one member's probes from another's.
+// ProbeToken distinguishes the probes of different members.
 type ProbeToken [16]byte
 
-// probeMark is how a probe begins, and no packet of gossip: theirs begin with the number of their encryption.
+// probeMark starts every probe. No gossip packet starts with it.
 const probeMark = "minictl probe "
 
-// probed is the UDP socket, whose readers never see the probes that come among the packets.
+// probed is the UDP socket, with probes filtered out of its reads.
 type probed struct {
 	net.PacketConn
 	mu      sync.Mutex
@@ -45,7 +45,7 @@ func (p *probed) takes(packet []byte) bool {
 	return true
 }
 
-// HearProbes calls heard for each probe with that token that comes to the port by UDP, until stop is called. heard must not block.
+// HearProbes calls heard for each UDP probe with this token until stop is called. heard must not block.
 func (t *Transport) HearProbes(token ProbeToken, heard func()) (stop func()) {
 	t.udp.mu.Lock()
 	defer t.udp.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/identity"
 )
 
-// ErrForeign says that a host presented another cluster's authority than the token names.
+// ErrForeign means that the server's CA is not the one that the join token names.
 var ErrForeign = errors.New("another cluster")
 
 // serverConfig asks for a client certificate unless the caller offers nothing but joining. Each handshake gets a
@@ -28,7 +28,7 @@ func (t *Transport) serverConfig() *tls.Config {
 	base := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{cred.Cert},
-		SessionTicketsDisabled: true, // connections last; a resumed session would skip the look at the certificate
+		SessionTicketsDisabled: true, // connections are long-lived, and resumption would skip the certificate check
 		Time:                   t.cfg.Now,
 	}
 
@@ -45,7 +45,7 @@ func (t *Transport) serverConfig() *tls.Config {
 			switch p {
 			case Join:
 			case Renew:
-				c.ClientAuth = tls.RequireAnyClientCert // its key is all that counts
+				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
 				c.ClientAuth = tls.RequireAndVerifyClientCert
 				c.ClientCAs = pool(cred)
@@ -62,7 +62,7 @@ func (t *Transport) serverConfig() *tls.Config {
 
 		c := base.Clone()
 		c.GetConfigForClient = nil
-		c.NextProtos = []string{string(RPC)} // none of the caller's: it gets the alert that says so
+		c.NextProtos = []string{string(RPC)} // matches none of the client's, which gets a no_application_protocol alert
 		return c, nil
 	}
 	return base
@@ -77,13 +77,13 @@ func (t *Transport) clientConfig(id string, p Protocol) *tls.Config {
 		ServerName:   id,
 		NextProtos:   []string{string(p)},
 		Time:         t.cfg.Now,
-		// The ID is a hash of the key, so the key proves it even where no authority is agreed upon.
+		// The ID is a hash of the key, so checkKey authenticates the server without a common CA.
 		InsecureSkipVerify: p == Renew,
 		VerifyConnection:   func(s tls.ConnectionState) error { return checkKey(s, id) },
 	}
 }
 
-// pool holds the authorities that count: two while one replaces the other.
+// pool returns the trusted CAs.
 func pool(cred *identity.Credentials) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, root := range cred.Roots {
@@ -92,8 +92,8 @@ func pool(cred *identity.Credentials) *x509.CertPool {
 	return p
 }
 
-// checkKey wants the other end's key to be that of node id. A certificate that says so is not enough: every member, also
-// one that was removed, has had the authority's key.
+// checkKey verifies that the peer's key belongs to node id. The name in its certificate is not enough, because every
+// member, including removed ones, has had the CA's key.
 func checkKey(s tls.ConnectionState, id string) error {
 	got, err := identity.IDOf(s.PeerCertificates[0].PublicKey)
 	if err != nil {
@@ -105,7 +105,7 @@ func checkKey(s tls.ConnectionState, id string) error {
 	return nil
 }
 
-// otherRelease puts a refused protocol (RFC 7301, alert 120) into words.
+// otherRelease explains a failed protocol negotiation (RFC 7301, alert 120).
 func otherRelease(p Protocol, err error) error {
 	if !strings.Contains(err.Error(), "no application protocol") {
 		return err
@@ -113,8 +113,8 @@ func otherRelease(p Protocol, err error) error {
 	return fmt.Errorf("it does not speak %s, so it is of another release: upgrade minictl on the older of the two hosts: %w: %w", p, err, errdefs.ErrNotImplemented)
 }
 
-// DialJoin connects a host that is no member to the member at addr. The connection is good only if that member's
-// authority has the given digest (see identity.Token), and its certificate is good now; ErrForeign if it has another.
+// DialJoin connects a joining host to the member at addr. The member needs a valid certificate from the CA with the
+// given digest; see identity.Token. Another CA is ErrForeign.
 func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -138,10 +138,10 @@ func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now tim
 	return tc, nil
 }
 
-// ErrHung says that a host takes connections for a daemon that does not answer them.
+// ErrHung means that a host accepts connections but its daemon does not answer.
 var ErrHung = errors.New("the host takes connections, and its daemon does not answer")
 
-// Knock asks whether a daemon answers at addr, and tells it nothing. Other errors than ErrHung are Dial's.
+// Knock checks whether a daemon answers at addr, without authenticating. It returns nil, ErrHung or the dial error.
 func Knock(ctx context.Context, w Wire, from netip.Addr, addr string, patience time.Duration) error {
 	dial, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -153,7 +153,7 @@ func Knock(ctx context.Context, w Wire, from netip.Addr, addr string, patience t
 
 	answer, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// Whose answer it is does not matter, nor whether it is a refusal.
+	// Any reply counts, even a refusal.
 	_ = tls.Client(conn, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}).HandshakeContext(answer)
 	if answer.Err() != nil {
 		return fmt.Errorf("%s: %w", addr, ErrHung)
@@ -161,7 +161,7 @@ func Knock(ctx context.Context, w Wire, from netip.Addr, addr string, patience t
 	return nil
 }
 
-// verifyDigest wants a leaf signed by the authority with that digest, and the authority in the chain.
+// verifyDigest checks that chain holds the CA with that digest and a leaf signed by it.
 func verifyDigest(chain []*x509.Certificate, digest [32]byte, now time.Time) error {
 	if len(chain) < 2 {
 		return fmt.Errorf("it shows no authority: %w", ErrForeign)

@@ -27,22 +27,22 @@ const (
 	Raft   Protocol = "minictl-raft/1"
 	RPC    Protocol = "minictl-rpc/1"
 	Join   Protocol = "minictl-join/1"
-	Rejoin Protocol = "minictl-rejoin/1" // for members from before a takeover, which can say nothing else
-	Renew  Protocol = "minictl-renew/1"  // for members whose certificate is good no more: both ends go by each other's key alone
+	Rejoin Protocol = "minictl-rejoin/1" // for members from another epoch
+	Renew  Protocol = "minictl-renew/1"  // for members with an invalid certificate; authenticated by node keys alone
 )
 
 const handshakeTimeout = 5 * time.Second
 
 // Peers is what a transport must know of the cluster's members.
 type Peers interface {
-	// Authorize refuses a node that is not a member, with a sentence for its operator, and, with ErrCopy, one that says it
-	// listens at addr while the member of that ID is up at another address.
+	// Authorize returns an error for an operator if id is not a member. It returns ErrCopy if that member is up at an
+	// address other than addr.
 	Authorize(ctx context.Context, id string, addr netip.AddrPort) error
-	// Address tells where a node listens.
+	// Address returns a node's listening address.
 	Address(id string) (netip.AddrPort, bool)
 }
 
-// ErrCopy says that a host has the key of a node that is up elsewhere.
+// ErrCopy means that a host has the key of a node that is up elsewhere.
 var ErrCopy = errors.New("a copy of another node")
 
 // Config describes a transport. None of its functions may block; those that are nil are not called.
@@ -53,14 +53,13 @@ type Config struct {
 	Peers       Peers
 	Log         *slog.Logger
 	Wire        Wire             // nil: Kernel
-	Now         func() time.Time // that certificates are checked by; nil: time.Now
-	// Met is told of members of this cluster whose fence is not this host's, and where they say they listen.
+	Now         func() time.Time // the clock for certificates; nil: time.Now
+	// Met is called for a member in another epoch, with its listening address.
 	Met func(node string, theirs Fence, addr netip.AddrPort)
-	// Untrusted is told of a dialled member that shows a certificate which this host does not accept, or does not accept
-	// this host's; the name is empty if it was the other side that dialled.
+	// Untrusted is called when either end rejects the other's certificate. node is empty for an incoming connection.
 	Untrusted func(node string)
-	// Refused is told why a dialled host of this cluster does not take this one for a member, or takes it for a copy of one.
-	Refused func(sentence string)
+	// Refused is called with a server's reason for rejecting this host as a non-member or a clone.
+	Refused func(reason string)
 }
 
 // Transport is a listening host's end of the cluster's connections.
@@ -81,7 +80,7 @@ type Transport struct {
 	closed bool
 }
 
-// Conn is a connection whose other end has proved to be the node Peer; empty for a joining host.
+// Conn is a connection to the authenticated node Peer. Peer is empty for a joining host.
 type Conn struct {
 	*tls.Conn
 	Peer  string
@@ -135,10 +134,10 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 // SetCredentials replaces the certificate for all connections from now on; those that exist go on.
 func (t *Transport) SetCredentials(c *identity.Credentials) { t.cred.Store(c) }
 
-// Credentials are those in use.
+// Credentials returns the credentials in use.
 func (t *Transport) Credentials() *identity.Credentials { return t.cred.Load() }
 
-// SetFence replaces what this host knows of its cluster's past; the epoch stays the same as long as there is a Transport.
+// SetFence updates the past epochs. The current epoch must not change during a Transport's life.
 func (t *Transport) SetFence(f Fence) { t.fence.Store(&f) }
 
 // Addr is where the transport listens.
@@ -147,7 +146,7 @@ func (t *Transport) Addr() netip.AddrPort { return t.tcp.Addr().(*net.TCPAddr).A
 // Packets is the UDP socket. Close closes it.
 func (t *Transport) Packets() net.PacketConn { return t.udp }
 
-// Listener gives the connections of one protocol. They are *Conn.
+// Listener returns the listener for one protocol. Its connections are *Conn.
 func (t *Transport) Listener(p Protocol) net.Listener { return t.listeners[p] }
 
 func (t *Transport) accept() {
@@ -169,7 +168,7 @@ func (t *Transport) accept() {
 		}
 
 		if gone := t.gate.enter(conn); gone != nil {
-			gone.Close() // whoever serves it notices
+			gone.Close() // its serve goroutine cleans up
 		}
 		t.wg.Go(func() { t.serve(conn) })
 	}
@@ -217,7 +216,7 @@ func (t *Transport) serve(conn net.Conn) {
 	}
 
 	conn.SetDeadline(time.Time{})
-	joins = p == Join // a stranger until it closes
+	joins = p == Join // counts as unauthenticated until it closes
 	if !t.adopt(c) || !t.listeners[p].deliver(ctx, c) {
 		c.Close()
 	}
@@ -255,7 +254,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	return errors.Join(err, writeFrame(c, a))
 }
 
-// met passes on that a member has another fence.
+// met reports a member in another epoch.
 func (t *Transport) met(node string, theirs hello) {
 	if own := *t.fence.Load(); t.cfg.Met != nil && own.Cluster == theirs.Cluster && own.Epoch != theirs.Epoch {
 		t.cfg.Met(node, theirs.Fence, theirs.Addr)
@@ -276,7 +275,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 
-	// From the advertised address: the other side's firewall may know no other.
+	// Dial from the advertised address, which may be the only one that the peer's firewall allows.
 	conn, err := t.cfg.Wire.Dial(ctx, t.cfg.Addr.Addr(), addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
@@ -308,8 +307,8 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	return c, nil
 }
 
-// untrusted passes on that it was a certificate which a connection failed by. In TLS 1.3 the caller's own is refused after
-// its handshake is done.
+// untrusted reports err if a certificate caused it. In TLS 1.3 a client learns only after its handshake that its
+// certificate was rejected.
 func (t *Transport) untrusted(id string, p Protocol, err error) {
 	var theirs *tls.CertificateVerificationError
 	var own *net.OpError
@@ -415,14 +414,14 @@ func (t *Transport) Close() error {
 	t.wg.Wait()
 
 	for i, err := range errs {
-		if errors.Is(err, net.ErrClosed) { // whoever reads the packets may have closed the socket first
+		if errors.Is(err, net.ErrClosed) { // gossip may have closed the socket first
 			errs[i] = nil
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// setKeepAlive notices within seconds that a host has vanished without a word.
+// setKeepAlive makes a connection to a dead host fail within seconds.
 func setKeepAlive(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3})

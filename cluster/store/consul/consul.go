@@ -1,6 +1,5 @@
-// Package consul makes the key/value store of Consul the place of a journal.
-// It is the only importer of Consul's client, which also takes its settings
-// from the environment: CONSUL_HTTP_TOKEN and the like.
+// Package consul keeps a journal in Consul's key/value store. It is the only importer of Consul's client, which also
+// reads settings such as CONSUL_HTTP_TOKEN from the environment.
 package consul
 
 import (
@@ -20,12 +19,12 @@ import (
 type Remote struct {
 	prefix  string
 	clients []*api.Client // one for each agent
-	turn    atomic.Uint64 // of the agent that is asked
+	turn    atomic.Uint64 // selects the current agent
 }
 
 var _ journal.Remote = (*Remote)(nil)
 
-// New does not connect yet. Close it.
+// New returns a Remote without connecting.
 func New(a journal.Address) (*Remote, error) {
 	r := &Remote{prefix: a.Prefix + "/"}
 	for _, host := range a.Hosts {
@@ -52,14 +51,13 @@ func New(a journal.Address) (*Remote, error) {
 	return r, nil
 }
 
-// Close does nothing: there is no connection but while a question is asked.
+// Close does nothing, because the client holds no session.
 func (r *Remote) Close() error { return nil }
 
-// ask puts a question to one agent. After a failure the next question goes to
-// the next one.
-func (r *Remote) ask(question func(*api.Client) error) error {
+// ask sends a request to the current agent, and moves on to the next agent after a failure.
+func (r *Remote) ask(request func(*api.Client) error) error {
 	n := r.turn.Load()
-	err := question(r.clients[n%uint64(len(r.clients))])
+	err := request(r.clients[n%uint64(len(r.clients))])
 	if err != nil && !errdefs.IsConflict(err) {
 		r.turn.CompareAndSwap(n, n+1)
 	}
@@ -92,7 +90,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 		case err != nil:
 			return err
 		case !ok && len(resp.Errors) > 0 && resp.Errors[0].OpIndex == 0:
-			return errdefs.ErrConflict // nothing but the index can be wrong with it
+			return errdefs.ErrConflict // the CAS can fail only on its index
 		case !ok || len(resp.Results) == 0:
 			return fmt.Errorf("write %s: %s", entry.Key, reason(resp))
 		}
@@ -153,7 +151,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	}
 
 	return r.ask(func(c *api.Client) error {
-		if version == 0 { // an absent key has the index of its surroundings
+		if version == 0 { // an absent key has no index, so block on the query's
 			p, meta, err := c.KV().Get(r.prefix+key, (&api.QueryOptions{}).WithContext(ctx))
 			if err != nil || p != nil {
 				return err

@@ -1,5 +1,4 @@
-// Package etcd makes an etcd cluster (its v3 API) the place of a journal. It
-// is the only importer of etcd's client.
+// Package etcd keeps a journal in etcd, through its v3 API. It is the only importer of etcd's client.
 package etcd
 
 import (
@@ -20,8 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// A server that has gone without a word is noticed after this; etcd refuses to
-// be asked more often.
+// keepAlive detects a dead server. etcd rejects more frequent pings.
 const (
 	keepAlive   = 5 * time.Second
 	dialTimeout = 3 * time.Second
@@ -38,34 +36,33 @@ type Remote struct {
 
 var _ journal.Remote = (*Remote)(nil)
 
-// New does not connect yet. Close it.
+// New returns a Remote that connects on first use. The caller must close it.
 func New(a journal.Address) *Remote {
 	return &Remote{prefix: a.Prefix + "/", conf: clientv3.Config{
 		Endpoints: a.Hosts, TLS: a.TLS, Username: a.User, Password: a.Password,
 		DialTimeout: dialTimeout, DialKeepAliveTime: keepAlive, DialKeepAliveTimeout: keepAlive,
 		MaxUnaryRetries: 2, // the journal tries again by itself
 		Logger:          zap.NewNop(),
-		DialOptions:     []grpc.DialOption{grpc.WithChainUnaryInterceptor(askLed(len(a.Hosts)))},
+		DialOptions:     []grpc.DialOption{grpc.WithChainUnaryInterceptor(requireLeader(len(a.Hosts)))},
 	}}
 }
 
-// askLed has each question answered by a member that has a leader. One that is cut off from the others would keep it until
-// it is too late; so it says that it has none, before anything has been done, and the next member is asked.
-func askLed(members int) grpc.UnaryClientInterceptor {
+// requireLeader routes each request to an etcd member that has a leader. A partitioned member would otherwise block until the
+// deadline. It now rejects the request without effect, and the next member is tried.
+func requireLeader(members int) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, ask grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
 		ctx = clientv3.WithRequireLeader(ctx)
-		for range members + 1 { // others' questions take their turns, too
+		for range members + 1 { // one extra, because concurrent requests also advance the balancer
 			if err = ask(ctx, method, req, reply, cc, opts...); !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
 				break
 			}
 		}
-		return unconnected(err)
+		return connectionError(err)
 	}
 }
 
-// unconnected is why there was no connection until the caller's time was up, if that is why: the client says no more than
-// that it was.
-func unconnected(err error) error {
+// connectionError extracts the connection failure behind a deadline error, which the client would hide.
+func connectionError(err error) error {
 	s, _ := status.FromError(err)
 	if _, why, ok := strings.Cut(s.Message(), "latest balancer error: "); ok && s.Code() == codes.DeadlineExceeded {
 		return errors.New(why)
@@ -73,8 +70,7 @@ func unconnected(err error) error {
 	return err
 }
 
-// connect makes the client: with a password that means to ask for a token,
-// which fails while no server is there.
+// connect creates the client lazily. With a password that fetches a token, which fails while etcd is down.
 func (r *Remote) connect() (*clientv3.Client, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,7 +181,7 @@ func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	defer cancel() // ends the watch
 
 	from := int64(version) + 1
-	if version == 0 { // a watch from revision 1 may tell of what was there long ago
+	if version == 0 { // a watch from revision 1 could replay old history
 		resp, err := c.Get(ctx, r.prefix+key)
 		if err != nil || len(resp.Kvs) > 0 {
 			return err

@@ -33,13 +33,13 @@ const (
 // defaultPrefix is where the keys are if the address has no path.
 const defaultPrefix = "minictl"
 
-// Spec is an address, checked.
+// Spec is a parsed store address.
 type Spec struct {
 	Scheme string
 	journal.Address
 }
 
-// Remote is a connection to the store, with its end.
+// Remote is a connection to the store that must be closed.
 type Remote interface {
 	journal.Remote
 	Close() error
@@ -180,7 +180,7 @@ func (s *Spec) setTLS(options map[string]string) error {
 	return nil
 }
 
-// String is the address as people may see it: without user and password.
+// String returns the address without credentials.
 func (s Spec) String() string {
 	return s.Scheme + "://" + strings.Join(s.Hosts, ",") + "/" + s.Prefix
 }

@@ -1,22 +1,21 @@
-// Package journal is a store.Store in somebody else's store: etcd, Consul or
-// ZooKeeper, whatever can be a [Remote].
+// Package journal implements store.Store on an external store: etcd, Consul,
+// ZooKeeper or any other [Remote].
 //
 // # One journal, not one key per key
 //
-// The external store holds a journal of transactions. Every host reads it in
-// order into a replica of its own (a memstore, as under cluster/raft), and who
-// wants to change something appends an entry on condition that the journal has
-// not grown since. The external store thus decides one thing only, the order,
-// and all else is the same code on every host: conditions, prefix deletes,
-// remembered IDs, watches, reads while the store is away.
+// The external store holds a journal of transactions. Every host replays it
+// into its own memstore. A writer appends an entry on condition that the
+// journal has not grown. So the external store only provides the order.
+// Conditions, prefix deletes, transaction IDs, watches and offline reads are
+// the same code as under cluster/raft.
 //
-// Why not a key of the external store for each key here: no two of them agree
-// on what a transaction may hold. etcd takes 128 operations and 1.5 MiB, Consul
-// 64 operations and 512 KiB, ZooKeeper 1 MiB; only etcd deletes by prefix
-// within a transaction, and none of them remembers a transaction's ID. Leaving
-// a cluster of 50 hosts frees a thousand addresses in one transaction.
+// Mapping keys one to one would not work, because the stores differ in what a
+// transaction may hold. etcd takes 128 operations and 1.5 MiB, Consul 64
+// operations and 512 KiB, ZooKeeper 1 MiB. Only etcd deletes by prefix within
+// a transaction, and none remembers a transaction's ID. Leaving a cluster of
+// 50 hosts frees a thousand addresses in one transaction.
 //
-// # What lies in the external store
+// # Layout
 //
 // Below the prefix of the store's address:
 //
@@ -25,21 +24,20 @@
 //	log/<number>.<name>.<part>     parts of an entry
 //	snapshot/<number>.<name>.<part>  the state after an entry, in parts
 //
-// All values are JSON. head is what everybody compares and watches: an entry is
-// written in one step with the head that counts it, so the number of an entry
-// is the [store.Revision] of what it changed. Once there are a few hundred
-// entries, whoever wrote the last one writes a snapshot, points head to it,
-// and deletes the entries before it. What a crash leaves of that, the next
-// snapshot takes away: every key carries the number below which it is useless.
+// All values are JSON. Hosts compare-and-swap and watch head. An entry is
+// written atomically with the head that counts it, so its number is the
+// [store.Revision] of its changes. After a few hundred entries, the last writer
+// writes a snapshot, points head to it and deletes the older entries. Every
+// key carries an entry number, so the next snapshot can clean up after a crash.
 //
-// # When it is not there
+// # Outages
 //
 // A host calls every few seconds. Once a call has failed, transactions and
 // fresh reads are refused at once with ErrUnavailable, naming the store, until
 // it answers again. The replica is kept in a file, so that it can be read after
 // a restart without the store.
 //
-// A store that was emptied, or set back to an older state, is not followed:
-// what was decided here would be decided twice. That is
-// ErrFailedPrecondition, until the store's content is back.
+// A store that was emptied or rolled back is not followed, because addresses
+// and names could be allocated twice. Requests fail with ErrFailedPrecondition
+// until its content is restored.
 package journal

@@ -28,7 +28,7 @@ const (
 
 func entryKey(index uint64) string { return fmt.Sprintf("%s%020d", prefixLog, index) }
 
-// partKey names one part of something that belongs to an entry's number.
+// partKey returns the key of one part of an entry or snapshot.
 func partKey(prefix string, index uint64, name string, part int) string {
 	return fmt.Sprintf("%s%020d.%s.%d", prefix, index, name, part)
 }
@@ -47,7 +47,7 @@ func numberOf(key string) (uint64, bool) {
 // head is the value everybody compares and swaps.
 type head struct {
 	Format   int          `json:"v"`
-	Journal  string       `json:"journal"` // made up by whoever wrote the first entry
+	Journal  string       `json:"journal"` // random; chosen by the first writer
 	Index    uint64       `json:"index"`   // of the last entry
 	Snapshot *snapshotRef `json:"snapshot,omitempty"`
 }
@@ -112,8 +112,7 @@ func decodeTxn(b []byte) (store.Txn, error) {
 	return t, check(t)
 }
 
-// check finds out whether the transaction could ever have been accepted, and
-// can be applied twice without harm.
+// check verifies that t is valid and has an ID, which makes it safe to apply twice.
 func check(t store.Txn) error {
 	if err := t.Validate(); err != nil {
 		return fmt.Errorf("read an entry of the journal: %w (%w)", err, errdefs.ErrDataLoss)
@@ -131,8 +130,7 @@ func decodeImage(b []byte) (image, error) {
 // plausible bounds what a damaged value can make this host fetch.
 func plausible(parts int) bool { return parts > 0 && parts <= 10_000 }
 
-// decode refuses with ErrNotImplemented what a newer daemon wrote, and with
-// ErrDataLoss what no daemon wrote.
+// decode returns ErrNotImplemented for a value from a newer release and ErrDataLoss for a corrupt one.
 func decode[T any](what string, b []byte, formatOf func(T) int) (T, error) {
 	var v T
 	var only struct {
@@ -142,7 +140,7 @@ func decode[T any](what string, b []byte, formatOf func(T) int) (T, error) {
 		return v, fmt.Errorf("read the journal's %s: a newer minictl wrote it: upgrade this host: %w", what, errdefs.ErrNotImplemented)
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields() // an unknown field is an unknown meaning
+	d.DisallowUnknownFields() // an unknown field could change the meaning
 	if err := d.Decode(&v); err != nil || formatOf(v) != format {
 		return v, fmt.Errorf("read the journal's %s: %.40q is none (%w): %w", what, b, errOrNone(err), errdefs.ErrDataLoss)
 	}

@@ -14,18 +14,16 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Politeness among hosts that write at once. Who has just won knows the
-// journal's new end before anybody else and would win again and again.
+// A writer backs off under contention. It learns the new head first and would otherwise win every race.
 const (
-	rivalry  = 250 * time.Millisecond // how long another host's write counts as recent
-	maxYield = 50 * time.Millisecond
+	contentionWindow = 250 * time.Millisecond // how long another host's write counts as recent
+	maxYield         = 50 * time.Millisecond
 )
 
-// follow keeps the replica and the knowledge of whether the store is there up
-// to date.
+// follow keeps the replica and the store's availability up to date.
 func (s *Store) follow() {
 	for s.ctx.Err() == nil {
-		if err := s.look(); err != nil {
+		if err := s.poll(); err != nil {
 			s.pause(retryPause)
 			continue
 		}
@@ -33,8 +31,8 @@ func (s *Store) follow() {
 	}
 }
 
-// look is Sync that does not mind what is known to be away.
-func (s *Store) look() error {
+// poll is like Sync, but tries even if the store is marked unavailable.
+func (s *Store) poll() error {
 	select {
 	case <-s.turn:
 	case <-s.ctx.Done():
@@ -62,7 +60,7 @@ func (s *Store) await() {
 	version := s.version
 	s.end()
 	if err := s.cfg.Remote.Wait(ctx, keyHead, version); err != nil && ctx.Err() == nil {
-		s.pause(retryPause) // the next look tells what is wrong
+		s.pause(retryPause) // the next poll reports the error
 	}
 }
 
@@ -73,7 +71,7 @@ func (s *Store) pause(d time.Duration) {
 	}
 }
 
-// errMoved says that what head spoke of has been deleted meanwhile.
+// errMoved means that a newer snapshot has replaced the keys that head referred to.
 var errMoved = errors.New("the journal moved on while it was read")
 
 // catchUp reads the journal to its end; the caller has the turn.
@@ -135,7 +133,7 @@ func (s *Store) readHead(ctx context.Context) (h head, version uint64, err error
 	return h, version, err
 }
 
-// follows refuses a journal that is not the continuation of what the replica holds.
+// follows returns an error unless the journal continues the replica's history.
 func (s *Store) follows(h head, version uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +198,7 @@ func (s *Store) readParts(ctx context.Context, prefix string, index uint64, name
 
 // apply takes an entry into the replica.
 func (s *Store) apply(journal string, index uint64, t store.Txn) (store.Revision, error) {
-	// Its conditions held where it stands, or it would not stand there.
+	// The writer checked the conditions at this position.
 	rev, err := s.mem.Apply(store.Revision(index), store.Txn{ID: t.ID, Then: t.Then})
 	if err != nil {
 		return 0, err
@@ -221,12 +219,12 @@ func (s *Store) advance(journal string, index uint64) {
 func signal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
-	default: // a token lies there already
+	default: // already signaled
 	}
 }
 
-// append writes the next entry where the replica stands; ErrConflict if the
-// journal has grown. The caller has the turn.
+// append writes the entry after the replica's last one. It returns ErrConflict if the journal has grown. The caller has
+// the turn.
 func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error) {
 	if wait := time.Until(s.yield); wait > 0 {
 		s.pause(wait)
@@ -250,7 +248,7 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	}
 
 	s.head, s.version = next, version
-	if now := time.Now(); now.Sub(s.rival) < rivalry {
+	if now := time.Now(); now.Sub(s.rival) < contentionWindow {
 		s.yield = now.Add(min(maxYield, time.Duration((1+2*rand.Float64())*float64(now.Sub(began)))))
 	}
 	if next.Index-next.oldest() >= uint64(s.cfg.SnapshotEvery) {
@@ -259,9 +257,8 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	return s.apply(next.Journal, next.Index, t)
 }
 
-// encodeEntry gives the entry's value; what does not fit into one is written
-// beside it first, under a name that counts only if the entry does. If it does
-// not, the next snapshot removes it.
+// encodeEntry returns the entry's value. It first writes a large transaction as parts under a unique name. If the entry
+// is never committed, the next snapshot deletes them.
 func (s *Store) encodeEntry(ctx context.Context, index uint64, t store.Txn) ([]byte, error) {
 	e := entry{Format: format, By: s.cfg.By, Txn: &store.Txn{ID: t.ID, Then: t.Then}}
 	value, err := json.Marshal(e)
@@ -302,18 +299,17 @@ func (s *Store) swap(ctx context.Context, h head, e KV) (uint64, error) {
 	return s.cfg.Remote.Swap(ctx, s.version, KV{keyHead, value}, e)
 }
 
-// unreachable makes a failed call the store's state, unless it was the caller
-// who gave up, and gives it its words and class.
+// unreachable classifies a failed call and marks the store unavailable, unless the caller's ctx has ended.
 func (s *Store) unreachable(ctx context.Context, err error) error {
 	switch {
 	case s.ctx.Err() != nil:
 		return s.Usable()
-	case errdefs.IsFailedPrecondition(err): // it answers, but not with what this host can follow
+	case errdefs.IsFailedPrecondition(err): // reachable, but with a different history
 	case errdefs.IsDataLoss(err), errdefs.IsNotImplemented(err):
 		err = fmt.Errorf("the cluster store %s: %w (%w)", s.cfg.Name, err, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 		err = fmt.Errorf("the cluster store %s does not answer: nothing came within %v: %w", s.cfg.Name, s.cfg.CallTimeout, errdefs.ErrUnavailable)
-	default: // of the cause only the text: its class is nobody's business
+	default: // keep the cause's text but not its class
 		err = fmt.Errorf("the cluster store %s does not answer: %s: %w", s.cfg.Name, err.Error(), errdefs.ErrUnavailable)
 	}
 

@@ -22,20 +22,17 @@ type KV struct {
 	Value []byte
 }
 
-// Remote is what an external store must be able to do. Keys are relative to
-// its prefix; their characters are digits, letters, dots and slashes. An error
-// means that the store did not answer as it should, and that what was asked
-// for may have happened all the same.
+// Remote is an external store. Keys are relative to its prefix and consist of digits, letters, dots and slashes. After
+// an error a write may or may not have happened.
 type Remote interface {
-	// Get reads a key as every write that was answered before has left it. A
-	// version changes with every write; 0 says that the key does not exist.
+	// Get is a linearizable read. The version changes with every write, and is 0 if the key does not exist.
 	Get(ctx context.Context, key string) (value []byte, version uint64, err error)
-	// Swap writes head, and with it entry unless its key is empty, if head's
-	// key is at version; ErrConflict if it is not. It gives head's new version.
+	// Swap atomically writes head and, unless its key is empty, entry. It returns head's new version, or ErrConflict if
+	// head was not at version.
 	Swap(ctx context.Context, version uint64, head, entry KV) (uint64, error)
 	// Put writes one key.
 	Put(ctx context.Context, kv KV) error
-	// Keys lists those that begin with prefix, which ends with a slash.
+	// Keys returns the keys below prefix, which ends with a slash.
 	Keys(ctx context.Context, prefix string) ([]string, error)
 	// Delete removes keys; absent ones are no error.
 	Delete(ctx context.Context, keys ...string) error
@@ -43,19 +40,19 @@ type Remote interface {
 	Wait(ctx context.Context, key string, version uint64) error
 }
 
-// Address says where an external store is, and how to be let in.
+// Address holds an external store's location and credentials.
 type Address struct {
 	Hosts          []string // HOST:PORT each
 	Prefix         string   // of all keys; no slash at either end
 	User, Password string
-	Token          string      // for stores that know who asks by it
+	Token          string      // for token authentication
 	TLS            *tls.Config // nil: none
 }
 
 // Config is what Open needs.
 type Config struct {
 	Remote Remote
-	Name   string       // of the external store, for people
+	Name   string       // of the external store, for messages
 	By     string       // this host, for entries
 	File   string       // where the replica's copy is; empty: nowhere
 	Log    *slog.Logger // nil: nothing is logged
@@ -81,12 +78,12 @@ type Store struct {
 	due     chan struct{} // holds one token when a snapshot should be written
 	save    chan struct{} // the same for the copy on disk
 
-	asked atomic.Uint64 // counts the wishes to be up to date
+	asked atomic.Uint64 // counts Sync requests
 
-	// turn is a lock that gives up with a context: whoever receives its one
-	// token may talk to the remote and touch what follows.
+	// turn is a lock that can be awaited with a context. The holder of its token may call the remote and use the fields
+	// below.
 	turn    chan struct{}
-	synced  uint64 // the wishes that the last sync has fulfilled
+	synced  uint64 // the last request that a sync has covered
 	head    head
 	version uint64    // of the head; 0 while there is none
 	read    bool      // the head has been read since Open
@@ -182,12 +179,11 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	}
 	defer s.end()
 
-	// An answer without a write is about the present only if the journal was
-	// read since the question came. A write needs no such proof: it happens
-	// only where its writer stands.
+	// A result without a write is current only if the journal was read after the call began. A write needs no such
+	// read, because it succeeds only at the journal's end.
 	lost := uint64(0) // the version at which an append failed last
 	for fresh, failures := false, 0; ; {
-		stood := s.version
+		base := s.version
 		rev, done, err := s.mem.Check(t)
 		if done {
 			return rev, nil
@@ -196,12 +192,12 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 			if rev, err = s.append(ctx, t); err == nil {
 				return rev, nil
 			}
-			// Somebody was faster, or nobody knows whether it happened: the
-			// journal does. A store may also be one that cannot be written to.
-			if !errdefs.IsConflict(err) || stood == lost {
+			// Either another host was faster or the outcome is unknown, and reading the journal resolves both. Give up
+			// after repeated failures, because the store may be read-only.
+			if !errdefs.IsConflict(err) || base == lost {
 				failures++
 			}
-			if lost = stood; failures > 1 || ctx.Err() != nil {
+			if lost = base; failures > 1 || ctx.Err() != nil {
 				return 0, s.unreachable(ctx, err)
 			}
 		} else if fresh {
@@ -215,7 +211,7 @@ func (s *Store) txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	}
 }
 
-// begin takes the turn, unless it is known already that there is no hope.
+// begin takes the turn. It fails at once if the store is marked unavailable.
 func (s *Store) begin(ctx context.Context) error {
 	if err := s.Usable(); err != nil {
 		return err
@@ -228,7 +224,7 @@ func (s *Store) begin(ctx context.Context) error {
 	case <-s.ctx.Done():
 	}
 
-	if err := s.Usable(); err != nil { // it may have gone while others had their turn
+	if err := s.Usable(); err != nil { // it may have failed during the wait
 		if s.ctx.Err() == nil {
 			s.end()
 		}
@@ -239,21 +235,20 @@ func (s *Store) begin(ctx context.Context) error {
 
 func (s *Store) end() { s.turn <- struct{}{} }
 
-// Sync brings the replica up to everything that was decided when it was called.
+// Sync updates the replica with everything committed before the call.
 func (s *Store) Sync(ctx context.Context) error {
-	wish := s.asked.Add(1)
+	request := s.asked.Add(1)
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
 	defer s.end()
-	if s.synced >= wish {
-		return nil // another's began after this was asked
+	if s.synced >= request {
+		return nil // covered by a sync that began after this call
 	}
 	return s.catchUp(ctx)
 }
 
-// Usable says why nothing can be decided now; nil if the external store
-// answered last time, or has not been asked yet.
+// Usable returns the error of the last call to the external store, if that failed, or ErrClosed.
 func (s *Store) Usable() error {
 	if s.ctx.Err() != nil {
 		return store.ErrClosed

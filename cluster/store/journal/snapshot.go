@@ -20,15 +20,15 @@ import (
 // is read from the journal.
 const saveAfter = time.Second
 
-// image is the replica as it is. Without the turn its state may be one entry
-// ahead of its index; to apply that entry again changes nothing, by its ID.
+// image captures the replica. Without the turn, the state may be one entry ahead of the index. That is harmless,
+// because the entry's ID keeps it from being applied twice.
 func (s *Store) image() image {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return image{Format: format, Journal: s.journal, Index: s.applied, State: s.mem.Snapshot()}
 }
 
-// adopt makes the replica what an image says.
+// adopt replaces the replica with an image.
 func (s *Store) adopt(i image) error {
 	if err := s.mem.Restore(i.State); err != nil {
 		return err
@@ -202,8 +202,7 @@ func (s *Store) saveCopy() error {
 	return identity.WriteFile(s.cfg.File, b)
 }
 
-// loadCopy begins where an earlier run of this daemon was. A copy that cannot
-// be read is none: the journal has it all.
+// loadCopy restores the replica from disk. An unreadable copy is ignored, because the journal has everything.
 func (s *Store) loadCopy() {
 	if s.cfg.File == "" {
 		return

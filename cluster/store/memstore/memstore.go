@@ -36,10 +36,10 @@ type Store struct {
 	running  sync.WaitGroup // the watchers' goroutines
 }
 
-// Applied is the memory of one transaction that carried an ID.
+// Applied remembers a transaction that had an ID.
 type Applied struct {
 	ID  string
-	Rev store.Revision // what it was answered
+	Rev store.Revision // its result
 }
 
 // State is all a Store holds, for a snapshot.
@@ -84,9 +84,8 @@ func (s *Store) Apply(rev store.Revision, t store.Txn) (store.Revision, error) {
 	return s.apply(rev, t)
 }
 
-// Check is what applying t would find, without applying it: the first answer
-// and done for an ID that is remembered, a conflict, or else the revision of
-// the present state.
+// Check evaluates t without applying it. For a remembered ID it returns the first result and done. Otherwise it returns
+// a conflict or the current revision.
 func (s *Store) Check(t store.Txn) (rev store.Revision, done bool, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -105,7 +104,7 @@ func (s *Store) check(t store.Txn) (rev store.Revision, done bool, err error) {
 	return s.rev, false, nil
 }
 
-// Grows tells whether there would be more keys and values, in bytes, when t has been applied.
+// Grows reports whether t would increase the total size of keys and values.
 func (s *Store) Grows(t store.Txn) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -150,7 +149,7 @@ func (s *Store) apply(rev store.Revision, t store.Txn) (store.Revision, error) {
 func (s *Store) do(op store.Op, rev store.Revision, before map[string]*store.Pair) {
 	from, to := s.span(op.Key)
 	if !op.Prefix {
-		// A key sorts first among those it begins.
+		// A key sorts before all keys that it is a prefix of.
 		found := from < to && s.pairs[from].Key == op.Key
 		if to = from; found {
 			to++
@@ -170,15 +169,15 @@ func (s *Store) do(op store.Op, rev store.Revision, before map[string]*store.Pai
 	s.pairs = slices.Replace(s.pairs, from, to, store.Pair{Key: op.Key, Value: bytes.Clone(op.Value), Rev: rev})
 }
 
-// note keeps the first that was said about a key.
+// note records a key's original pair, unless one is already recorded.
 func note(before map[string]*store.Pair, key string, p *store.Pair) {
 	if _, ok := before[key]; !ok {
 		before[key] = p
 	}
 }
 
-// changes gives the net effect of a transaction, one event per key in the
-// order of the keys, so that a watcher never sees a step in between.
+// changes returns a transaction's net effect, one event per key in key order, so that watchers see no intermediate
+// state.
 func (s *Store) changes(before map[string]*store.Pair, rev store.Revision) []store.Event {
 	events := make([]store.Event, 0, len(before))
 	for key, old := range before {

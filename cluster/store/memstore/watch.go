@@ -22,9 +22,8 @@ type watcher struct {
 	wake    chan struct{} // holds one token when there is something to fetch
 	stop    context.CancelFunc
 
-	// seen is what the consumer has been told: the keys below the prefix and
-	// their revisions. It bounds a watcher's memory by the size of the state
-	// rather than by the number of changes its consumer slept through.
+	// seen holds the keys and revisions that the consumer has received. It bounds a watcher's memory by the size of the
+	// state rather than by the backlog.
 	seen map[string]store.Revision
 }
 
@@ -59,7 +58,7 @@ func (s *Store) feed(ctx context.Context, w *watcher, batch []store.Event, out c
 	for {
 		select {
 		case out <- batch:
-			w.told(batch)
+			w.delivered(batch)
 		case <-ctx.Done():
 			return
 		}
@@ -81,7 +80,7 @@ func (s *Store) forget(w *watcher) {
 	delete(s.watchers, w)
 }
 
-// take removes what waits for the watcher.
+// take returns the watcher's next batch.
 func (s *Store) take(w *watcher) []store.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,9 +93,8 @@ func (s *Store) take(w *watcher) []store.Event {
 	return batch
 }
 
-// compare lists what the consumer has to be told to know the present state.
-// Changes come in the order of their revisions, deletions first: when they
-// happened is not known any more, and a key that is free must not look taken.
+// compare returns the events that bring the consumer up to date, in revision order. Deletions come first, because their
+// revisions are unknown and a free key must not look taken.
 func (s *Store) compare(w *watcher) []store.Event {
 	from, to := s.span(w.prefix)
 	events := []store.Event{}
@@ -148,12 +146,12 @@ func (w *watcher) resync() {
 func (w *watcher) signal() {
 	select {
 	case w.wake <- struct{}{}:
-	default: // a token lies there already
+	default: // already signaled
 	}
 }
 
-// told updates what the consumer knows.
-func (w *watcher) told(batch []store.Event) {
+// delivered records a batch in seen.
+func (w *watcher) delivered(batch []store.Event) {
 	for _, e := range batch {
 		if e.Deleted {
 			delete(w.seen, e.Pair.Key)

@@ -15,9 +15,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// checkAllocation is what the store is for: several hosts give out the lowest
-// free address at the same time, by compare and swap. No address is ever given
-// twice, none is left out.
+// checkAllocation has several hosts claim the lowest free address concurrently. No address may be claimed twice or
+// skipped.
 func checkAllocation(t *testing.T, h *hosts) {
 	const allocators, each = 5, 12
 	var wg sync.WaitGroup

@@ -1,4 +1,4 @@
-// Package storetest is what every store.Store must pass.
+// Package storetest is the conformance suite for store.Store.
 //
 // A backend's test is one line:
 //
@@ -26,8 +26,7 @@ import (
 // Factory makes the hosts of a new cluster.
 type Factory func(t *testing.T) []store.Store
 
-// patience is how long a check waits for what must come. It is generous, for
-// it is only ever used up by a failure.
+// patience bounds the wait for an expected event. It is generous, because only a failing test uses it up.
 const patience = 20 * time.Second
 
 // Run runs every check against a cluster of its own.
@@ -66,7 +65,7 @@ func Run(t *testing.T, factory Factory) {
 	}
 }
 
-// hosts are the stores under test and the words that the checks are written in.
+// hosts holds the stores under test and the helpers that the checks share.
 type hosts struct {
 	t      *testing.T
 	ctx    context.Context
@@ -217,7 +216,7 @@ func checkConditions(t *testing.T, h *hosts) {
 		t.Fatalf("a key made again has revision %d, its deletion %d", r4, r3)
 	}
 
-	// Questions only.
+	// Conditions without changes.
 	if rev := h.must(store.Txn{If: []store.Cond{{Key: "k", Rev: r4}, {Key: "other"}}}); rev != r4 {
 		t.Fatalf("a question answers revision %d, want %d", rev, r4)
 	}

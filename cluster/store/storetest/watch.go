@@ -177,14 +177,14 @@ func checkWatchNoGap(t *testing.T, h *hosts) {
 	}
 }
 
-// checkWatchSlow changes more than a watch may keep for a consumer that is
-// not reading; it must still come to know the truth, deletions included.
+// checkWatchSlow overflows the queue of a consumer that is not reading. The consumer must still reach the current
+// state, including deletions.
 func checkWatchSlow(t *testing.T, h *hosts) {
 	s := h.stores[len(h.stores)-1]
 	h.put("keep=0", "drop=0", "late=0")
 	v := h.watch(s, "")
 
-	// What a full buffer would lose first is what nothing later repeats.
+	// No later change repeats these, so a buffer that drops old events would lose them.
 	h.must(store.Txn{Then: append(puts("keep=1"), store.Op{Key: "drop", Delete: true})})
 	const rounds, keys = 30, 253 // more events than any reasonable buffer
 	for i := range rounds {
@@ -199,8 +199,7 @@ func checkWatchSlow(t *testing.T, h *hosts) {
 	}
 
 	h.must(store.Txn{Then: []store.Op{{Key: "churn/", Prefix: true}}})
-	// What came and went while nobody looked leaves no difference, and no
-	// batch, behind; only the next change must show.
+	// Keys that were created and deleted unobserved may produce no batch, so wait for a later change.
 	end := h.put("late=1")
 	v.until(end)
 	v.want("keep=1 late=1")

@@ -1,5 +1,4 @@
-// Package zk makes a ZooKeeper ensemble the place of a journal. It is the only
-// importer of ZooKeeper's client.
+// Package zk keeps a journal in a ZooKeeper ensemble. It is the only importer of ZooKeeper's client.
 package zk
 
 import (
@@ -21,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// sessionTimeout is how long a server that has gone without a word is believed in.
+// sessionTimeout bounds the time to detect a dead server.
 const sessionTimeout = 10 * time.Second
 
 // Remote is a journal.Remote. A key is a node of that path; its version is one
@@ -31,21 +30,21 @@ type Remote struct {
 	root    string
 	acl     []zk.ACL
 
-	mu    sync.Mutex
-	conn  *zk.Conn      // nil until it is needed first
-	known bool          // the user has been introduced to the ensemble
-	news  chan struct{} // closed when the session's state changes
+	mu            sync.Mutex
+	conn          *zk.Conn      // nil until it is needed first
+	authenticated bool          // the credentials have been sent
+	news          chan struct{} // closed when the session's state changes
 
 	pending watch // the last that was set; the zero value: none
 
-	lookup  func(ctx context.Context, host string) ([]string, error)
-	dials   atomic.Uint64
-	trouble atomic.Pointer[string] // what the client said last; nil since there is a session
+	lookup    func(ctx context.Context, host string) ([]string, error)
+	dials     atomic.Uint64
+	lastError atomic.Pointer[string] // the client's last log message; nil once there is a session
 }
 
 var _ journal.Remote = (*Remote)(nil)
 
-// New does not connect yet. Close it.
+// New returns a Remote that connects on first use. The caller must close it.
 func New(a journal.Address) *Remote {
 	r := &Remote{address: a, root: "/" + a.Prefix, acl: zk.WorldACL(zk.PermAll), news: make(chan struct{}), lookup: net.DefaultResolver.LookupHost}
 	if a.User != "" {
@@ -65,26 +64,26 @@ func (r *Remote) Close() error {
 	return nil
 }
 
-// session waits for one.
+// session waits for an authenticated session.
 func (r *Remote) session(ctx context.Context) (*zk.Conn, error) {
 	for {
-		conn, known, news, err := r.connect()
+		conn, authenticated, news, err := r.connect()
 		if err != nil {
 			return nil, err
 		}
 
 		if conn.State() == zk.StateHasSession {
-			r.trouble.Store(nil)
-			if known || r.address.User == "" {
+			r.lastError.Store(nil)
+			if authenticated || r.address.User == "" {
 				return conn, nil
 			}
-			return conn, r.introduce(ctx, conn)
+			return conn, r.authenticate(ctx, conn)
 		}
 
 		select {
 		case <-news:
 		case <-ctx.Done():
-			if why := r.trouble.Load(); why != nil {
+			if why := r.lastError.Load(); why != nil {
 				return nil, fmt.Errorf("no session with %s: %s", strings.Join(r.address.Hosts, ","), *why)
 			}
 			return nil, fmt.Errorf("no session with %s: %w", strings.Join(r.address.Hosts, ","), ctx.Err())
@@ -97,23 +96,23 @@ func (r *Remote) connect() (*zk.Conn, bool, <-chan struct{}, error) {
 	defer r.mu.Unlock()
 	if r.conn == nil {
 		conn, _, err := zk.Connect(r.address.Hosts, sessionTimeout, zk.WithLogger(r), zk.WithLogInfo(false),
-			zk.WithHostProvider(&names{}), zk.WithDialer(r.dial), zk.WithEventCallback(r.heard))
+			zk.WithHostProvider(&names{}), zk.WithDialer(r.dial), zk.WithEventCallback(r.onEvent))
 		if err != nil {
 			return nil, false, nil, err
 		}
 		r.conn = conn
 	}
-	return r.conn, r.known, r.news, nil
+	return r.conn, r.authenticated, r.news, nil
 }
 
-func (r *Remote) heard(zk.Event) {
+func (r *Remote) onEvent(zk.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.news)
 	r.news = make(chan struct{})
 }
 
-// lookupTimeout is how long a name's addresses may take; a resolver that has to ask a second server takes seconds.
+// lookupTimeout bounds name resolution, which takes seconds if the first DNS server is down.
 const lookupTimeout = 6 * time.Second
 
 // dial connects to one of the addresses that a server's name has now, another one each time.
@@ -139,7 +138,7 @@ func (r *Remote) dial(network, server string, timeout time.Duration) (net.Conn, 
 		if err != nil {
 			return nil, err
 		}
-		return &greeted{Conn: conn}, nil
+		return &helloConn{Conn: conn}, nil
 	}
 
 	conf := r.address.TLS.Clone()
@@ -148,14 +147,14 @@ func (r *Remote) dial(network, server string, timeout time.Duration) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	return &greeted{Conn: conn}, nil
+	return &helloConn{Conn: conn}, nil
 }
 
-// names hands out the servers in turn, by their names: the client's own provider would look their addresses up once and for
-// all, and want certificates for these.
+// names cycles through the servers by name. The default provider resolves them only once, and would verify certificates
+// against the addresses.
 type names struct {
 	servers     []string
-	next, tried int // tried since the last one that served, which is among them
+	next, tried int // tried counts from the last working server, inclusive
 }
 
 // Init implements zk.HostProvider.
@@ -174,18 +173,17 @@ func (n *names) Next() (server string, round bool) {
 // Connected implements zk.HostProvider.
 func (n *names) Connected() { n.tried = 1 }
 
-// helloTimeout is how long a server may take to answer the first word. The
-// client would wait more than a minute before it tries the next one.
+// helloTimeout bounds a server's first reply. The client would wait more than a minute before trying the next server.
 const helloTimeout = 3 * time.Second
 
-// greeted is a connection with a time limit for the first answer.
-type greeted struct {
+// helloConn is a connection with a time limit for the first answer.
+type helloConn struct {
 	net.Conn
 	answered atomic.Bool
 }
 
 // SetReadDeadline implements net.Conn.
-func (g *greeted) SetReadDeadline(t time.Time) error {
+func (g *helloConn) SetReadDeadline(t time.Time) error {
 	if limit := time.Now().Add(helloTimeout); !g.answered.Load() && t.After(limit) {
 		t = limit
 	}
@@ -193,7 +191,7 @@ func (g *greeted) SetReadDeadline(t time.Time) error {
 }
 
 // Read implements net.Conn.
-func (g *greeted) Read(b []byte) (int, error) {
+func (g *helloConn) Read(b []byte) (int, error) {
 	n, err := g.Conn.Read(b)
 	if n > 0 {
 		g.answered.Store(true)
@@ -201,28 +199,26 @@ func (g *greeted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// introduce shows the password; the client repeats that by itself when it
-// connects again.
-func (r *Remote) introduce(ctx context.Context, conn *zk.Conn) error {
+// authenticate sends the credentials. The client resends them when it reconnects.
+func (r *Remote) authenticate(ctx context.Context, conn *zk.Conn) error {
 	_, err := await(ctx, func() (struct{}, error) {
 		return struct{}{}, conn.AddAuth("digest", []byte(r.address.User+":"+r.address.Password))
 	})
 	if err == nil {
 		r.mu.Lock()
-		r.known = true
+		r.authenticated = true
 		r.mu.Unlock()
 	}
 	return err
 }
 
-// Printf implements zk.Logger: the client tells it why there is no connection, and nobody else.
+// Printf implements zk.Logger. The client reports connection failures only through its logger.
 func (r *Remote) Printf(format string, a ...any) {
 	why := fmt.Sprintf(format, a...)
-	r.trouble.Store(&why)
+	r.lastError.Store(&why)
 }
 
-// await waits for a call that knows no context no longer than ctx; the call
-// itself ends with its connection at the latest.
+// await waits for a call that takes no context, or for ctx. An abandoned call ends with its connection at the latest.
 func await[T any](ctx context.Context, call func() (T, error)) (T, error) {
 	type answer struct {
 		v   T
@@ -251,10 +247,8 @@ type node struct {
 	version uint64
 }
 
-// Get implements journal.Remote. A server answers reads from what it has. A
-// transaction that only asks is put in order with all others and answered by
-// the same server when it has got that far, so what is read after it is no
-// older.
+// Get implements journal.Remote. ZooKeeper's reads may be stale, so Get first sends a check-only transaction. The
+// server answers that only after it has applied all earlier writes.
 func (r *Remote) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	conn, err := r.session(ctx)
 	if err != nil {
@@ -307,7 +301,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 	})
 }
 
-// swapped makes one answer of ZooKeeper's several.
+// swapped reduces the responses of a Multi to the result of Swap.
 func swapped(version uint64, answers []zk.MultiResponse, err error) (uint64, error) {
 	for _, a := range answers {
 		switch {
@@ -331,7 +325,7 @@ func swapped(version uint64, answers []zk.MultiResponse, err error) (uint64, err
 	return versionOf(answers[0].Stat), nil
 }
 
-// makeParents makes the nodes that the others stand below.
+// makeParents creates the root and its subdirectories.
 func (r *Remote) makeParents(conn *zk.Conn) error {
 	made := ""
 	for name := range strings.SplitSeq(strings.Trim(r.root, "/"), "/") {
@@ -425,9 +419,8 @@ type watch struct {
 	fired   <-chan zk.Event
 }
 
-// Wait implements journal.Remote by ZooKeeper's watch, which fires once. One
-// that was waited for in vain is waited for again: the client never takes a
-// watch back, and a new one every few seconds would pile up for ever.
+// Wait implements journal.Remote with a one-shot watch. It reuses a watch that has not fired, because the client cannot
+// cancel watches and they would accumulate.
 func (r *Remote) Wait(ctx context.Context, key string, version uint64) error {
 	conn, err := r.session(ctx)
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package journaltest is an external store in memory, for tests of what is
-// built on a journal. It can be switched off, and lose what it would have
-// answered.
+// Package journaltest provides a conformance suite for journal.Remote, and an in-memory Remote that can be switched off
+// or made to lose replies.
 package journaltest
 
 import (
@@ -16,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// ErrDown is what a store says that is switched off.
+// ErrDown is returned while the store is switched off.
 var ErrDown = errors.New("connection refused")
 
 // Remote is a journal.Remote. The zero value is empty and on.
@@ -41,17 +40,17 @@ func (r *Remote) Down(down bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.down = down
-	r.tell()
+	r.notify()
 }
 
-// LoseAnswers makes the next n swaps happen, and fail.
+// LoseAnswers makes the next n swaps take effect but return an error.
 func (r *Remote) LoseAnswers(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lose = n
 }
 
-// All copies what is there.
+// All returns a copy of the content.
 func (r *Remote) All() map[string][]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,7 +61,7 @@ func (r *Remote) All() map[string][]byte {
 	return all
 }
 
-// Set replaces everything, as somebody with other tools might.
+// Set replaces the content, as an administrator might.
 func (r *Remote) Set(all map[string][]byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +69,7 @@ func (r *Remote) Set(all map[string][]byte) {
 	for k, v := range all {
 		r.put(k, v)
 	}
-	r.tell()
+	r.notify()
 }
 
 func (r *Remote) put(key string, value []byte) {
@@ -81,7 +80,7 @@ func (r *Remote) put(key string, value []byte) {
 	r.m[key] = item{slices.Clone(value), r.version}
 }
 
-func (r *Remote) tell() {
+func (r *Remote) notify() {
 	if r.moved != nil {
 		close(r.moved)
 		r.moved = nil
@@ -122,7 +121,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 		}
 		r.put(head.Key, head.Value)
 		now = r.version
-		r.tell()
+		r.notify()
 		if r.lose > 0 {
 			r.lose--
 			return ErrDown
@@ -152,7 +151,7 @@ func (r *Remote) Delete(ctx context.Context, keys ...string) error {
 		for _, k := range keys {
 			delete(r.m, k)
 		}
-		r.tell()
+		r.notify()
 		return nil
 	})
 }

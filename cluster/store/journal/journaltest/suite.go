@@ -14,13 +14,11 @@ import (
 	"github.com/minictl/minictl/cluster/store/storetest"
 )
 
-// patience is how long a check waits for what must come.
+// patience bounds the wait for an expected event.
 const patience = 20 * time.Second
 
-// Run is what every journal.Remote must pass: its own promises, and the suite
-// of every store with a journal of three hosts upon it. The factory makes a
-// new, empty place; each call of what it returns is another host's way there.
-// It cleans up after itself.
+// Run tests a journal.Remote directly, and runs storetest on a three-host journal on top of it. factory creates an
+// empty store, registers its cleanup, and returns a function that connects one host.
 func Run(t *testing.T, factory func(t *testing.T) func() journal.Remote) {
 	t.Run("Remote", func(t *testing.T) { checkRemote(t, factory(t)) })
 	t.Run("Wait", func(t *testing.T) { checkWait(t, factory(t)) })
@@ -52,7 +50,7 @@ func checkRemote(t *testing.T, dial func() journal.Remote) {
 	}
 
 	version := uint64(0)
-	for i := range 3 { // each host in turn, and the other's view of the past is refused
+	for i := range 3 { // alternate hosts; a stale version must be rejected
 		old := version
 		head := journal.KV{Key: "head", Value: fmt.Append(nil, "head", i)}
 		now, err := a.Swap(ctx, version, head, journal.KV{Key: fmt.Sprint("log/", i), Value: []byte("entry")})
@@ -77,7 +75,7 @@ func checkRemote(t *testing.T, dial func() journal.Remote) {
 		t.Fatalf("swap without an entry: %v", err)
 	}
 
-	big := slices.Repeat([]byte{0, 'x', 0xff, '"'}, 64<<10) // what a part may have
+	big := slices.Repeat([]byte{0, 'x', 0xff, '"'}, 64<<10) // the maximum size of a part
 	for range 2 {
 		if err := a.Put(ctx, journal.KV{Key: "snapshot/7.N.0", Value: big}); err != nil {
 			t.Fatalf("put: %v", err)
@@ -110,7 +108,7 @@ func checkWait(t *testing.T, dial func() journal.Remote) {
 	version := uint64(0)
 	for i := range 3 { // for a key that does not exist, and for one that does
 		short, stop := context.WithTimeout(ctx, 50*time.Millisecond)
-		_ = a.Wait(short, "head", version) // nothing happens meanwhile; what was waited for in vain must still be seen later
+		_ = a.Wait(short, "head", version) // times out, which must not hide the next change
 		stop()
 		done := make(chan error, 1)
 		go func() { done <- a.Wait(ctx, "head", version) }()
