@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/connqueue"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -24,7 +26,7 @@ type fabric struct {
 
 	mu        sync.Mutex
 	hosts     map[string]*Backend // running
-	listeners map[string]*listener
+	listeners map[string]*connqueue.Listener
 	cut       map[[2]string]bool // links that carry nothing, both directions listed
 	conns     map[net.Conn][2]string
 	held      map[string]chan struct{} // hosts that read nothing until it is closed, as if stopped
@@ -37,7 +39,7 @@ type fabric struct {
 
 func newFabric(t testing.TB) *fabric {
 	t.Helper()
-	f := &fabric{t: t, dir: t.TempDir(), hosts: map[string]*Backend{}, listeners: map[string]*listener{},
+	f := &fabric{t: t, dir: t.TempDir(), hosts: map[string]*Backend{}, listeners: map[string]*connqueue.Listener{},
 		cut: map[[2]string]bool{}, conns: map[net.Conn][2]string{}, held: map[string]chan struct{}{}, late: map[[2]string]int{}}
 	t.Cleanup(func() {
 		for _, id := range f.ids() {
@@ -82,7 +84,7 @@ func (f *fabric) grow(hosts, voters int) {
 func (f *fabric) start(id string, bootstrap bool) *Backend {
 	f.t.Helper()
 	f.mu.Lock()
-	l := &listener{node: id, conns: make(chan net.Conn), done: make(chan struct{})}
+	l := connqueue.New(nodeAddr(id))
 	f.listeners[id] = l
 	f.mu.Unlock()
 
@@ -195,7 +197,7 @@ func (f *fabric) linked(a, b string) bool {
 type layer struct {
 	f    *fabric
 	node string
-	l    *listener
+	l    *connqueue.Listener
 }
 
 func (y *layer) Listener() net.Listener { return y.l }
@@ -209,17 +211,14 @@ func (y *layer) Dial(ctx context.Context, node string) (net.Conn, error) {
 	}
 
 	here, there := net.Pipe()
-	select {
-	case l.conns <- &heldConn{there, y.f, [2]string{node, y.node}}:
-		y.f.mu.Lock()
-		defer y.f.mu.Unlock()
-		y.f.conns[here] = [2]string{y.node, node}
-		return &countedConn{&heldConn{here, y.f, [2]string{y.node, node}}, &y.f.written}, nil
-	case <-l.done:
-		return nil, fmt.Errorf("dial %s: connection refused", node)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := l.Deliver(ctx, &heldConn{there, y.f, [2]string{node, y.node}}); err != nil {
+		return nil, fmt.Errorf("dial %s: %w", node, err)
 	}
+
+	y.f.mu.Lock()
+	defer y.f.mu.Unlock()
+	y.f.conns[here] = [2]string{y.node, node}
+	return &countedConn{&heldConn{here, y.f, [2]string{y.node, node}}, &y.f.written}, nil
 }
 
 // heldConn is read by a host that may be held.
@@ -253,29 +252,6 @@ func (c *countedConn) Write(p []byte) (int, error) {
 	c.n.Add(1)
 	return c.Conn.Write(p)
 }
-
-type listener struct {
-	node  string
-	conns chan net.Conn
-	once  sync.Once
-	done  chan struct{}
-}
-
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *listener) Close() error {
-	l.once.Do(func() { close(l.done) })
-	return nil
-}
-
-func (l *listener) Addr() net.Addr { return nodeAddr(l.node) }
 
 // forwarder calls the other host's backend as an RPC server would.
 type forwarder struct {

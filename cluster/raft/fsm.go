@@ -8,19 +8,19 @@ import (
 
 	"github.com/containerd/errdefs"
 	hraft "github.com/hashicorp/raft"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
 // fsm is raft's state machine, which applies commands to a memstore. It is deterministic.
 type fsm struct {
-	mem  *memstore.Store
-	dead chan struct{} // closed when the replica has stopped
+	mem     *memstore.Store
+	applied store.Progress // index of the last command applied
+	dead    chan struct{}  // closed when the replica has stopped
 
-	mu      sync.Mutex
-	applied uint64        // index of the last command applied
-	changed chan struct{} // closed when applied grows
-	err     error         // why nothing is applied any more; set before dead closes
+	mu  sync.Mutex
+	err error // why nothing is applied any more; set before dead closes
 }
 
 // result is the outcome of a command, for its proposer.
@@ -30,7 +30,7 @@ type result struct {
 }
 
 func newFSM() *fsm {
-	return &fsm{mem: memstore.New(), dead: make(chan struct{}), changed: make(chan struct{})}
+	return &fsm{mem: memstore.New(), dead: make(chan struct{})}
 }
 
 // Apply implements raft.FSM. A command that cannot be decoded stops the replica, so that it cannot diverge from the
@@ -51,7 +51,7 @@ func (f *fsm) Apply(entry *hraft.Log) any {
 	}
 
 	rev, err := f.mem.Apply(store.Revision(entry.Index), t)
-	f.advance(entry.Index)
+	f.applied.Advance(entry.Index)
 	return result{rev, err}
 }
 
@@ -80,16 +80,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 
-	f.advance(s.applied)
+	f.applied.Advance(s.applied)
 	return nil
-}
-
-func (f *fsm) advance(index uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.applied = index
-	close(f.changed)
-	f.changed = make(chan struct{})
 }
 
 func (f *fsm) fail(err error) {
@@ -107,28 +99,15 @@ func (f *fsm) failed() error {
 	return f.err
 }
 
-func (f *fsm) index() uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.applied
-}
+func (f *fsm) index() uint64 { return f.applied.Index() }
 
 // wait returns when the command at index has been applied.
 func (f *fsm) wait(ctx context.Context, index uint64) error {
-	for {
-		f.mu.Lock()
-		applied, changed, err := f.applied, f.changed, f.err
-		f.mu.Unlock()
-		switch {
-		case applied >= index:
-			return nil
-		case err != nil:
-			return err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("wait for entry %d: this host has applied %d: %w", index, applied, ctx.Err())
-		}
+	if err := f.failed(); err != nil && f.index() < index {
+		return err
 	}
+	if err := f.applied.Wait(ctx, index, nil); err != nil {
+		return fmt.Errorf("wait for entry %d: this host has applied %d: %w", index, f.index(), err)
+	}
+	return nil
 }

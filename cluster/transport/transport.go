@@ -15,6 +15,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/connqueue"
 	"github.com/minictl/minictl/cluster/identity"
 )
 
@@ -67,7 +68,7 @@ type Transport struct {
 	cfg       Config
 	tcp       net.Listener
 	udp       *probed
-	listeners map[Protocol]*listener
+	listeners map[Protocol]*connqueue.Listener
 	gate      gate
 	done      chan struct{}
 	wg        sync.WaitGroup
@@ -111,7 +112,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 
 	t := &Transport{
 		cfg: cfg, tcp: tcp, udp: &probed{PacketConn: udp},
-		listeners: map[Protocol]*listener{},
+		listeners: map[Protocol]*connqueue.Listener{},
 		done:      make(chan struct{}),
 		conns:     map[*Conn]struct{}{},
 		raw:       map[net.Conn]struct{}{},
@@ -123,7 +124,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	t.cred.Store(cfg.Credentials)
 	t.fence.Store(&cfg.Fence)
 	for _, p := range []Protocol{Gossip, Raft, RPC, Join, Rejoin, Renew} {
-		t.listeners[p] = newListener(tcp.Addr())
+		t.listeners[p] = connqueue.New(tcp.Addr())
 	}
 
 	t.wg.Add(1)
@@ -217,7 +218,7 @@ func (t *Transport) serve(conn net.Conn) {
 
 	conn.SetDeadline(time.Time{})
 	joins = p == Join // counts as unauthenticated until it closes
-	if !t.adopt(c) || !t.listeners[p].deliver(ctx, c) {
+	if !t.adopt(c) || t.listeners[p].Deliver(ctx, c) != nil {
 		c.Close()
 	}
 }

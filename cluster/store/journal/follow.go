@@ -142,11 +142,11 @@ func (s *Store) follows(h head, version uint64) error {
 	case s.journal == "":
 		return nil
 	case version == 0:
-		return fmt.Errorf("%s has lost this cluster's decisions: nothing is there, and this host knows %d of them: %s: %w", s.cfg.Name, s.applied, cure, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s has lost this cluster's decisions: nothing is there, and this host knows %d of them: %s: %w", s.cfg.Name, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	case h.Journal != s.journal:
 		return fmt.Errorf("%s holds another cluster's decisions than this host's: %s: %w", s.cfg.Name, cure, errdefs.ErrFailedPrecondition)
-	case h.Index < s.applied:
-		return fmt.Errorf("%s was set back: it ends at decision %d, and this host knows %d: %s: %w", s.cfg.Name, h.Index, s.applied, cure, errdefs.ErrFailedPrecondition)
+	case h.Index < s.applied.Index():
+		return fmt.Errorf("%s was set back: it ends at decision %d, and this host knows %d: %s: %w", s.cfg.Name, h.Index, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
@@ -209,9 +209,8 @@ func (s *Store) apply(journal string, index uint64, t store.Txn) (store.Revision
 
 func (s *Store) advance(journal string, index uint64) {
 	s.mu.Lock()
-	s.journal, s.applied = journal, index
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.journal = journal
+	s.applied.Advance(index)
 	s.mu.Unlock()
 	signal(s.save)
 }

@@ -91,11 +91,10 @@ type Store struct {
 	yield   time.Time // until then the others go first
 
 	mu      sync.Mutex
-	journal string // the one that is followed; empty before the first entry
-	applied uint64
-	changed chan struct{} // closed when applied grows
-	away    error         // why the store cannot be used now; nil when the last call went well
-	since   time.Time     // of away
+	journal string         // the one that is followed; empty before the first entry
+	applied store.Progress // advanced under mu, together with journal
+	away    error          // why the store cannot be used now; nil when the last call went well
+	since   time.Time      // of away
 	wake    context.CancelFunc
 }
 
@@ -121,7 +120,7 @@ func Open(cfg Config) *Store {
 	s := &Store{
 		cfg: cfg, log: cfg.Log, mem: memstore.New(),
 		due: make(chan struct{}, 1), save: make(chan struct{}, 1),
-		turn: make(chan struct{}, 1), changed: make(chan struct{}), wake: func() {},
+		turn: make(chan struct{}, 1), wake: func() {},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.close = sync.OnceValue(s.shutdown)
@@ -259,29 +258,11 @@ func (s *Store) Usable() error {
 }
 
 // AppliedIndex is the number of the last entry that the replica holds.
-func (s *Store) AppliedIndex() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.applied
-}
+func (s *Store) AppliedIndex() uint64 { return s.applied.Index() }
 
 // WaitApplied returns when the replica holds entry index.
 func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
-	for {
-		s.mu.Lock()
-		applied, changed := s.applied, s.changed
-		s.mu.Unlock()
-		if applied >= index {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-s.ctx.Done():
-			return s.Usable()
-		}
-	}
+	return s.applied.Wait(ctx, index, s.ctx.Done())
 }
 
 // Journal is the name of the journal that is followed: two stores with the

@@ -25,7 +25,7 @@ const saveAfter = time.Second
 func (s *Store) image() image {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return image{Format: format, Journal: s.journal, Index: s.applied, State: s.mem.Snapshot()}
+	return image{Format: format, Journal: s.journal, Index: s.applied.Index(), State: s.mem.Snapshot()}
 }
 
 // adopt replaces the replica with an image.
