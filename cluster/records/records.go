@@ -2,7 +2,6 @@ package records
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -76,15 +75,6 @@ type Update struct {
 
 // MaxRecords bounds a snapshot, as protection against a faulty or hostile member.
 const MaxRecords = 65536
-
-// DecodeUpdate reads an update from the wire and checks all that can be checked without a table.
-func DecodeUpdate(b []byte) (Update, error) {
-	var u Update
-	if err := json.Unmarshal(b, &u); err != nil {
-		return Update{}, fmt.Errorf("decode record update: %w: %w", err, errdefs.ErrInvalidArgument)
-	}
-	return u, u.check()
-}
 
 // maxIncarnation bounds accepted incarnations, so that Outdo cannot overflow.
 const maxIncarnation = 1 << 62

@@ -243,8 +243,10 @@ func mustFull(t *testing.T, tab *Table) Update {
 	return u
 }
 
-func FuzzDecodeUpdate(f *testing.F) {
-	tab := New("a", 3, nil)
+// FuzzMerge feeds Merge unchecked JSON, as the RPC handler does. The table holds a snapshot, so that deltas can apply.
+func FuzzMerge(f *testing.F) {
+	tab := New("a", 3, []Record{rec("0", "n", 9)})
+	base, _ := tab.Full("a")
 	u, _ := tab.Change([]Record{rec("1", "n", 2)}, nil)
 	b, _ := json.Marshal(u)
 	f.Add(b)
@@ -254,13 +256,22 @@ func FuzzDecodeUpdate(f *testing.F) {
 	f.Add([]byte(`{"owner":"a","version":{"i":1,"c":1},"del":["x"]}`))
 
 	f.Fuzz(func(t *testing.T, b []byte) {
-		u, err := DecodeUpdate(b)
-		if err != nil {
+		var u Update
+		if json.Unmarshal(b, &u) != nil {
 			return
 		}
 		tab := New("self", 1, nil)
-		if _, err := tab.Merge(u); err != nil && u.Owner != "self" {
-			t.Fatalf("decoded, then refused: %v", err)
+		if _, err := tab.Merge(base); err != nil {
+			t.Fatal(err)
+		}
+
+		before := tab.Digest()
+		_, err := tab.Merge(u)
+		if valid := u.check() == nil && u.Owner != "self"; valid != (err == nil) {
+			t.Fatalf("valid %v, merge: %v", valid, err)
+		}
+		if err != nil && !maps.Equal(before, tab.Digest()) {
+			t.Fatalf("a rejected update changed the table: %v", err)
 		}
 		if err := tab.checkInvariants(); err != nil {
 			t.Fatal(err)

@@ -31,7 +31,8 @@ func TestServiceIsPartOfTheRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if u, err = DecodeUpdate(wire); err != nil {
+		u = Update{}
+		if err := json.Unmarshal(wire, &u); err != nil {
 			t.Fatal(err)
 		}
 		if out, err := b.Merge(u); err != nil || len(out.Networks) != 1 {
