@@ -24,7 +24,8 @@ func (c *Cluster) checkAccepted(id NodeID) error {
 		return nil
 	}
 	name := c.nameOf(id)
-	return fmt.Errorf("this cluster was restored from a backup, and %s may have been removed after that was made: if it is to come back, run `minictl cluster accept %s` on %s: %w",
+	return fmt.Errorf("this cluster was restored from a backup, and %s may have been removed after that was made: "+
+		"if it is to come back, run `minictl cluster accept %s` on %s: %w",
 		name, name, c.Self().Name, errdefs.ErrPermissionDenied)
 }
 

@@ -57,8 +57,8 @@ func (c *Cluster) recordInterfaces() {
 	}
 }
 
-// checkInterfaces records which interfaces have this host's addresses. It returns the replacement for each address that is
-// gone.
+// checkInterfaces records which interfaces have this host's addresses. It returns the replacement for each address that
+// is gone.
 func (c *Cluster) checkInterfaces() map[netip.Addr]netip.Addr {
 	st := c.snapshotState()
 	if !st.Clustered {
@@ -88,7 +88,7 @@ func (c *Cluster) checkInterfaces() map[netip.Addr]netip.Addr {
 
 	c.st.Interfaces = at
 	if err := c.dir.Save(c.st); err != nil {
-		c.log.Warn("cannot remember where this host's addresses are", "err", err)
+		c.log.Warn("cannot save this host's interfaces", "err", err)
 	}
 	return moved
 }
@@ -176,7 +176,8 @@ func (c *Cluster) move(ctx context.Context, moved map[netip.Addr]netip.Addr) boo
 	err := c.dir.Save(c.st)
 	c.mu.Unlock()
 
-	c.log.Warn("this host's address has changed", "was", was.Addr.String(), "addr", now.Addr.String(), "dataPath", now.DataPath.String(), "err", err)
+	c.log.Warn("this host's address has changed",
+		"was", was.Addr.String(), "addr", now.Addr.String(), "dataPath", now.DataPath.String(), "err", err)
 	c.resume()
 	c.wg.Go(func() { c.writeSelf(c.ctx, now) })
 	c.presence.NotifyMembers()

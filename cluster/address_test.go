@@ -52,7 +52,7 @@ func (c *cards) Address(name string, _ netip.Addr) (netip.Addr, bool) {
 	return a, ok && a.IsValid()
 }
 
-// carded gives a host that is open and alone interfaces.
+// carded attaches fake interfaces to a host that is open and not clustered.
 func carded(t *testing.T, h *host) *cards {
 	t.Helper()
 	c := &cards{card: map[string]netip.Addr{"eth0": h.addr.Addr()}}
@@ -86,7 +86,7 @@ func (w cardWire) Dial(ctx context.Context, from netip.Addr, to string) (net.Con
 	return conn, err
 }
 
-// heard wants all hosts to see each other, and everybody's records where their owner is.
+// heard waits until all hosts see each other and every record points to its owner's address.
 func heard(t *testing.T, network string, hosts ...*host) {
 	t.Helper()
 	var want []string
@@ -110,8 +110,8 @@ func heard(t *testing.T, network string, hosts ...*host) {
 	}
 }
 
-// TestAddressChanges: DHCP gives a host another address, while its daemon runs and while it does not; the host that decides
-// as well. The others follow, records' tunnel ends too.
+// TestAddressChanges: DHCP changes the address of a learner or the leader, with the daemon running or stopped. The
+// other members and the records' tunnel endpoints follow.
 func TestAddressChanges(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "a"), newHost(t, "b")
@@ -170,8 +170,8 @@ func TestAddressChangesAtOnce(t *testing.T) {
 	agree(t, a, b)
 }
 
-// TestAllAddressesChange: all hosts get other addresses at once, as from another DHCP server, while their daemons are
-// stopped. None knows where another is; told so on one of them, all are one cluster again.
+// TestAllAddressesChange: all hosts change address while their daemons are stopped. Find on one of them reunites the
+// cluster.
 func TestAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	hosts := []*host{newHost(t, "a"), newHost(t, "b"), newHost(t, "c")}
@@ -322,7 +322,7 @@ func TestCopiedBeforeJoining(t *testing.T) {
 	eventually(t, "y is back", func() bool { return a.alive() == "a x y" })
 }
 
-// TestJoinsAtOnce lets five hosts join at the same moment, through whoever is there.
+// TestJoinsAtOnce has five hosts join concurrently through different members.
 func TestJoinsAtOnce(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)

@@ -76,7 +76,9 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 	}
 
 	if self := c.Self(); n.DataPath.Is4() != self.DataPath.Is4() {
-		return admitReply{}, fmt.Errorf("the data path of %s, %s, and those of this cluster, such as %s, are of different IP families, and a tunnel is of one: join with --advertise-addr or --data-path-addr of the cluster's: %w",
+		return admitReply{}, fmt.Errorf("the data path of %s, %s, and those of this cluster, such as %s, "+
+			"are of different IP families, and a tunnel cannot mix them: "+
+			"join with --advertise-addr or --data-path-addr of the cluster's: %w",
 			n.Name, n.DataPath, self.DataPath, errdefs.ErrInvalidArgument)
 	}
 
@@ -117,7 +119,8 @@ func (c *Cluster) errNameTaken(name string, holder NodeID) error {
 	if n, ok := c.known()[holder]; ok {
 		at = " at " + n.Addr.Addr().String()
 	}
-	return fmt.Errorf("a node named %s is in the cluster already (%s%s): start this host's daemon with another name, `minictl daemon --node-name NAME`, or, if that node is gone for good, run `minictl node rm` for it on a member: %w",
+	return fmt.Errorf("a node named %s is in the cluster already (%s%s): start this host's daemon with another name, "+
+		"`minictl daemon --node-name NAME`, or, if that node is gone for good, run `minictl node rm` for it on a member: %w",
 		name, holder, at, errdefs.ErrAlreadyExists)
 }
 

@@ -147,7 +147,7 @@ func (c *Cluster) reopenLater(closed backend, open func() error) {
 				return true
 			}
 			if err := open(); err != nil {
-				c.log.Warn("cannot open the cluster's store again, trying on", "err", err)
+				c.log.Warn("cannot reopen the cluster's store, will retry", "err", err)
 				return false
 			}
 			if c.Clustered() {

@@ -28,7 +28,8 @@ func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 		return Backup{}, err
 	}
 	if !c.Clustered() {
-		return Backup{}, fmt.Errorf("back up cluster: this host is a cluster of its own: run `minictl cluster init` first: %w", errdefs.ErrFailedPrecondition)
+		return Backup{}, fmt.Errorf("back up cluster: this host is a cluster of its own: run `minictl cluster init` first: %w",
+			errdefs.ErrFailedPrecondition)
 	}
 
 	pairs, _, err := c.store.Range(ctx, "", true)

@@ -29,8 +29,8 @@ func backedUp(t *testing.T, h *host) Backup {
 	return b
 }
 
-// TestRestore loses the disk of the host that decides, and goes on from a backup on another machine at another address. The
-// members that are left have gone on as well: nothing of theirs is undone until an operator says so there.
+// TestRestore loses the leader's disk and restores a backup on another machine at another address. The surviving member
+// loses nothing until an operator has it rejoin.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)

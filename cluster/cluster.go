@@ -183,7 +183,7 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 		return err
 	}
 	if c.ring, err = keyring.Load(c.dir.Keyring()); err != nil {
-		c.log.Error("the keys of secrets are lost here: other members are asked for them", "err", err)
+		c.log.Error("cannot read the sealing keys; will fetch them from other members", "err", err)
 	}
 
 	c.st.Incarnation = statedir.NextIncarnation(c.st.Incarnation, time.Now())
@@ -191,7 +191,8 @@ func (c *Cluster) load(ctx context.Context) (err error) {
 		c.st.Self = node.Describe(Node{ID: NodeID(c.node.ID), Name: c.cfg.Name, Version: c.cfg.Version, Witness: c.cfg.Witness})
 	}
 	if c.st.Self.ID != NodeID(c.node.ID) {
-		return fmt.Errorf("%s is of node %s, the key in %s of node %s: %w", c.dir.StateFile(), c.st.Self.ID, c.dir.Identity(), c.node.ID, errdefs.ErrDataLoss)
+		return fmt.Errorf("%s is of node %s, the key in %s of node %s: %w",
+			c.dir.StateFile(), c.st.Self.ID, c.dir.Identity(), c.node.ID, errdefs.ErrDataLoss)
 	}
 	if err := c.dir.Save(c.st); err != nil {
 		return err
@@ -288,7 +289,7 @@ func (c *Cluster) background(f func()) {
 func (c *Cluster) resume() {
 	err := c.listen()
 	if err != nil {
-		c.log.Warn("cannot take part in the cluster yet, trying again", "err", err)
+		c.log.Warn("cannot listen on the cluster port yet, trying again", "err", err)
 		c.wg.Go(func() { c.listenLater(c.ctx) })
 	}
 

@@ -73,7 +73,9 @@ func (c *Cluster) errExternal(verb string) error {
 	if c.cfg.External == nil {
 		return nil
 	}
-	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s: hosts come into that cluster by being started so, without init, join or token. For a cluster without that store start the daemon without the flag: %w",
+	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s: "+
+		"hosts join that cluster by starting with this flag, without init, join or token. "+
+		"For a cluster without that store start the daemon without the flag: %w",
 		verb, c.cfg.External.Name, errdefs.ErrFailedPrecondition)
 }
 
@@ -106,13 +108,18 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 	case x == nil && was == "", x != nil && was == x.Name:
 		return nil
 	case x == nil && c.st.Clustered:
-		return fmt.Errorf("the decisions of this host's cluster are made by %s: start the daemon with --cluster-store and that address; to take this host out of the cluster, run `minictl cluster leave` then: %w", was, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("the decisions of this host's cluster are made by %s: "+
+			"start the daemon with --cluster-store and that address; to take this host out of the cluster, "+
+			"run `minictl cluster leave` then: %w",
+			was, errdefs.ErrFailedPrecondition)
 	case was != "" && c.st.Clustered:
 		if err := c.sameJournal(ctx); err != nil {
 			return err
 		}
 	case c.st.Clustered:
-		return fmt.Errorf("the decisions of this host's cluster are made by its own hosts, not by %s: to move this host, start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w", x.Name, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("the decisions of this host's cluster are made by its own hosts, not by %s: to move this host, "+
+			"start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w",
+			x.Name, errdefs.ErrFailedPrecondition)
 	case was == "":
 		if err := c.dropClusterOfOne(ctx); err != nil {
 			return err
@@ -140,7 +147,9 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the decisions of this host's cluster are made by %s, and it is not certain that %s is the same store: start the daemon with --cluster-store and the former address; to move this host, run `minictl cluster leave` then, and start it with the new one: %w (%w)",
+	return fmt.Errorf("the decisions of this host's cluster are made by %s, and it is not certain that %s is the same store: "+
+		"start the daemon with --cluster-store and the former address; to move this host, run `minictl cluster leave` then, "+
+		"and start it with the new one: %w (%w)",
 		c.st.Store, c.cfg.External.Name, err, errdefs.ErrFailedPrecondition)
 }
 
@@ -149,7 +158,12 @@ func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	if _, err := os.Stat(c.dir.Raft()); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	b, err := raft.Open(ctx, raft.Config{Dir: c.dir.Raft(), NodeID: string(c.st.Self.ID), Log: c.log.With("component", "raft"), Bootstrap: true})
+	b, err := raft.Open(ctx, raft.Config{
+		Dir:       c.dir.Raft(),
+		NodeID:    string(c.st.Self.ID),
+		Log:       c.log.With("component", "raft"),
+		Bootstrap: true,
+	})
 	if err != nil {
 		return err
 	}
@@ -165,7 +179,7 @@ func (c *Cluster) startExternal() error {
 	if c.Clustered() {
 		c.readdress()
 		if err := c.listen(); err != nil {
-			c.log.Warn("cannot take part in the cluster yet, trying again", "err", err)
+			c.log.Warn("cannot listen on the cluster port yet, trying again", "err", err)
 			c.wg.Go(func() { c.listenLater(c.ctx) })
 		}
 
@@ -188,7 +202,7 @@ func (c *Cluster) startExternal() error {
 		return err
 	}
 
-	c.log.Warn("cannot come into the cluster yet, trying again", "store", c.ExternalStore(), "err", err)
+	c.log.Warn("cannot join the cluster yet, trying again", "store", c.ExternalStore(), "err", err)
 	c.wg.Go(func() { c.enlistLater(c.ctx) })
 	return nil
 }
@@ -196,7 +210,8 @@ func (c *Cluster) startExternal() error {
 // warnIfRemoved logs why the other members ignore this host, if it was removed.
 func (c *Cluster) warnIfRemoved(ctx context.Context) {
 	if _, ok, err := store.Get(ctx, c.store, node.Key(c.Self().ID), true); err == nil && !ok {
-		c.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again", "store", c.ExternalStore())
+		c.log.Error("this host was removed from the cluster: run `minictl cluster leave --force` on it and restart its daemon to come in again",
+			"store", c.ExternalStore())
 	}
 }
 
@@ -218,7 +233,7 @@ func (c *Cluster) readdress() {
 	now.Joined = c.st.Self.Joined
 	c.st.Self, c.nodes[now.ID] = now, now
 	if err := c.dir.Save(c.st); err != nil {
-		c.log.Warn("cannot remember this host's address", "err", err)
+		c.log.Warn("cannot save this host's address", "err", err)
 	}
 }
 
@@ -245,7 +260,7 @@ func (c *Cluster) enlistLater(ctx context.Context) {
 		}
 
 		if now := err.Error(); now != said && c.StoreError() == nil {
-			c.log.Warn("cannot come into the cluster yet", "store", c.ExternalStore(), "err", err)
+			c.log.Warn("cannot join the cluster yet", "store", c.ExternalStore(), "err", err)
 			said = now
 		}
 	}
@@ -299,8 +314,8 @@ func (c *Cluster) enlist(ctx context.Context) error {
 	return nil
 }
 
-// loadOrCreateCluster returns the cluster's identity and CA, creating them if absent. If hosts race, one wins and the others
-// read its values.
+// loadOrCreateCluster returns the cluster's identity and CA, creating them if absent. If hosts race, one wins and the
+// others read its values.
 func (c *Cluster) loadOrCreateCluster(ctx context.Context) (clusterRecord, *identity.Authority, error) {
 	for {
 		p, ok, err := store.Get(ctx, c.store, keyspace.Cluster, true)
@@ -374,8 +389,8 @@ func errOr(err error) error {
 	return err
 }
 
-// contactMembers contacts the live members and fetches their records, so that names resolve when Open returns. Gossip finds slow
-// members later.
+// contactMembers contacts the live members and fetches their records, so that names resolve when Open returns. Gossip
+// finds slow members later.
 func (c *Cluster) contactMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -79,7 +79,7 @@ func (h *host) reopen(t *testing.T) {
 	h.open(t)
 }
 
-// TestExternalFoundsOnce: hosts that come at the same moment are in one cluster, and all is decided for all.
+// TestExternalFoundsOnce: hosts that start concurrently end up in one cluster with one store.
 func TestExternalFoundsOnce(t *testing.T) {
 	t.Parallel()
 	r := &journaltest.Remote{}
@@ -130,7 +130,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Records("n1")) == 1 })
 }
 
-// TestExternalAway: without the store, restart included, a host knows what it knew and decides nothing.
+// TestExternalAway: without the store, a host keeps its replica, even across a restart, and commits nothing.
 func TestExternalAway(t *testing.T) {
 	t.Parallel()
 	a, b, r := externalPair(t)
@@ -237,7 +237,7 @@ func TestExternalNeedsNoJoin(t *testing.T) {
 	}
 }
 
-// TestExternalLeaveAndRemove: both leave nothing of a host in the store, and who left comes in again as another.
+// TestExternalLeaveAndRemove: both delete all of a host's keys, and a host that left returns with a new identity.
 func TestExternalLeaveAndRemove(t *testing.T) {
 	t.Parallel()
 	a, b, r := externalPair(t)

@@ -39,7 +39,7 @@ func TestOthersAreRefused(t *testing.T) {
 		t.Error("the address is gone")
 	}
 
-	// What had been done when it was allowed is done, for whoever asks again.
+	// A retry of a committed transaction succeeds even if it would now be forbidden.
 	give := store.Txn{ID: store.NewID(), Then: []store.Op{{Key: "address/n/10.1.0.2", Value: []byte(`{"node":"` + string(a.Self().ID) + `","endpoint":"e"}`)}}}
 	first, err := b.Store().Txn(t.Context(), give)
 	if err != nil {

@@ -16,9 +16,12 @@ import (
 // errClustered is the error for Init, Join or Restore on a host that is already a member.
 func (c *Cluster) errClustered(verb string) error {
 	if c.snapshotState().Leaving {
-		return fmt.Errorf("%s cluster: this host is still leaving cluster %s, since its daemon ended in the middle of that: try again in a moment, or run `minictl cluster leave --force`: %w", verb, c.ID(), errdefs.ErrUnavailable)
+		return fmt.Errorf("%s cluster: this host is still leaving cluster %s, since its daemon ended in the middle of that: "+
+			"try again in a moment, or run `minictl cluster leave --force`: %w",
+			verb, c.ID(), errdefs.ErrUnavailable)
 	}
-	return fmt.Errorf("%s cluster: this host is a node of cluster %s already: run `minictl cluster leave` first: %w", verb, c.ID(), errdefs.ErrFailedPrecondition)
+	return fmt.Errorf("%s cluster: this host is a node of cluster %s already: run `minictl cluster leave` first: %w",
+		verb, c.ID(), errdefs.ErrFailedPrecondition)
 }
 
 // Init opens this host's cluster of one to other hosts. The store's content, such as networks, is kept.

@@ -82,7 +82,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 
 	reply, cred, err := c.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
 	if err == nil && reply.Copy { // this machine is a clone of a member
-		c.log.Warn("another host has this one's key: it gets one of its own", "was", self.ID)
+		c.log.Warn("another host has this host's key; generating a new one", "was", self.ID)
 		if err := c.closeOwn(ctx); err != nil {
 			return errors.Join(fmt.Errorf("join cluster: %w", err), c.reopen())
 		}
@@ -92,7 +92,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 		self.ID = c.Self().ID
 		reply, cred, err = c.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
 		if err == nil && reply.Copy {
-			err = fmt.Errorf("the member at %s takes a new key for an old one: %w", o.Remote, errdefs.ErrInternal)
+			err = fmt.Errorf("the member at %s reports a newly generated key as in use: %w", o.Remote, errdefs.ErrInternal)
 		}
 	}
 	if err != nil {
@@ -132,7 +132,8 @@ func noNetworks(ctx context.Context, s store.Store) error {
 
 	slices.Sort(names)
 	list := strings.Join(names, " ")
-	return fmt.Errorf("this host has global networks of its own (%s), which would be lost: run `minictl network rm %s` first: %w", list, list, errdefs.ErrFailedPrecondition)
+	return fmt.Errorf("this host has global networks of its own (%s), which would be lost: run `minictl network rm %s` first: %w",
+		list, list, errdefs.ErrFailedPrecondition)
 }
 
 // closeOwn closes the store of a cluster of one. It fails if a network was created since checkNoNetworks.
@@ -150,18 +151,24 @@ func remoteAddr(remote string) string {
 
 // askAdmission authenticates the cluster by the token's digest, then presents the token's secret and a certificate
 // request.
-func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.Token, self Node) (admitReply, *identity.Credentials, error) {
+func (c *Cluster) askAdmission(
+	ctx context.Context, addr string, tok identity.Token, self Node,
+) (admitReply, *identity.Credentials, error) {
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
 	var invalid x509.CertificateInvalidError
 	conn, err := transport.DialJoin(ctx, c.cfg.Wire, addr, tok.Digest, c.now())
 	switch {
 	case errors.Is(err, transport.ErrForeign):
-		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, or mistyped: run `minictl cluster token` there: %w", addr, errdefs.ErrPermissionDenied))
+		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
+			"or mistyped: run `minictl cluster token` there: %w",
+			addr, errdefs.ErrPermissionDenied))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fail(fmt.Errorf("the clocks of this host (%s) and of the member at %s are more than a day apart, or its certificate has ended: set the clocks right: %w",
+		return fail(fmt.Errorf("the clocks of this host (%s) and of the member at %s are more than a day apart, "+
+			"or its certificate has ended: set the clocks right: %w",
 			c.now().Format(time.RFC3339), addr, err))
 	case err != nil:
-		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port 7946 (tcp and udp) open? %w", addr, err))
+		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port 7946 (tcp and udp) open? %w",
+			addr, err))
 	}
 
 	csr, err := c.node.Request()
@@ -173,7 +180,8 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 	client := rpc.NewClient(func(context.Context, string) (net.Conn, error) { return conn, nil })
 	defer conn.Close()
 
-	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, admitRequest{Secret: tok.Secret, Request: csr, Node: self}, false)
+	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit,
+		admitRequest{Secret: tok.Secret, Request: csr, Node: self}, false)
 	if err != nil {
 		return fail(err)
 	}
@@ -190,7 +198,7 @@ func (c *Cluster) askAdmission(ctx context.Context, addr string, tok identity.To
 		return fail(err)
 	}
 	if identity.Digest(cred.CA) != tok.Digest {
-		return fail(fmt.Errorf("the member at %s shows one authority and gives out another: %w", addr, errdefs.ErrPermissionDenied))
+		return fail(fmt.Errorf("the member at %s presented one authority and signed with another: %w", addr, errdefs.ErrPermissionDenied))
 	}
 
 	cred, err = cred.Accepting(reply.Roots.Roots)
@@ -323,8 +331,8 @@ func (c *Cluster) completeJoin(ctx context.Context, r pendingJoin) error {
 	return nil
 }
 
-// awaitNoticed waits until the others consider this host alive, so that their next Publish includes it. Slow members are
-// skipped; their records arrive by gossip.
+// awaitNoticed waits until the others consider this host alive, so that their next Publish includes it. Slow members
+// are skipped; their records arrive by gossip.
 func (c *Cluster) awaitNoticed(ctx context.Context, s *session, others []gossip.Peer) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -332,7 +340,7 @@ func (c *Cluster) awaitNoticed(ctx context.Context, s *session, others []gossip.
 	for _, p := range others {
 		wg.Go(func() {
 			if _, err := rpc.Call[struct{}, struct{}](ctx, s.client, p.ID, callMet, struct{}{}, true); err != nil {
-				c.log.Debug("a member has not met this host yet", "node", p.ID, "err", err)
+				c.log.Debug("a member does not see this host yet", "node", p.ID, "err", err)
 			}
 		})
 	}
@@ -347,7 +355,7 @@ func (c *Cluster) undoJoin(before statedir.State, member NodeID) error {
 		_, err := rpc.Call[memberRequest, appliedBody](ctx, s.client, string(member), callForget, memberRequest{ID: c.Self().ID}, true)
 		cancel()
 		if err != nil {
-			c.log.Warn("cannot take the failed join back there", "node", member, "err", err)
+			c.log.Warn("cannot undo the failed join on the admitting member", "node", member, "err", err)
 		}
 	}
 	c.stopSession()

@@ -33,7 +33,7 @@ func (c *Cluster) awaitLearner(ctx context.Context, rev store.Revision) {
 	defer cancel()
 	if _, err := rpc.Call[appliedBody, appliedBody](ctx, s.client, other, callApplied, appliedBody{Index: uint64(rev)}, true); err != nil {
 		c.skipLearnerUntil.Store(time.Now().Add(learnerPause).UnixNano())
-		c.log.Debug("the other host does not have a decision yet", "node", other, "err", err)
+		c.log.Debug("the learner has not applied a commit yet", "node", other, "err", err)
 	}
 }
 

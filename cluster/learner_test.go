@@ -25,8 +25,8 @@ func TestSoleLearner(t *testing.T) {
 	}
 }
 
-// TestLearnerHasIt: what the one host that decides has answered, the other's replica holds; when the other is gone, nobody
-// waits for it.
+// TestLearnerHasIt: the learner has every write that the sole voter has acknowledged, and is not waited for once it is
+// gone.
 func TestLearnerHasIt(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "a"), newHost(t, "b")

@@ -41,7 +41,7 @@ func (c *Cluster) Leave(ctx context.Context, force bool) error {
 		if !force {
 			return fmt.Errorf("leave cluster: %w: to leave without the others' knowledge use --force", err)
 		}
-		c.log.Warn("leaving, and the others may not know all that was made on the side that this host has given up", "err", err)
+		c.log.Warn("leaving with unmerged objects from an abandoned partition", "err", err)
 	}
 
 	c.leaving.Store(true)
@@ -110,11 +110,11 @@ func (c *Cluster) finishLeave(ctx context.Context) {
 			return false
 		}
 		if err := c.depart(); err != nil {
-			c.log.Error("finish leaving the cluster, trying on", "err", err)
+			c.log.Error("cannot finish leaving the cluster, will retry", "err", err)
 			return true
 		}
 
-		c.log.Info("left the cluster, as an earlier daemon had begun to")
+		c.log.Info("finished an interrupted leave")
 		return true
 	})
 }

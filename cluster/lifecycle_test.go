@@ -280,8 +280,8 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	})
 }
 
-// TestOthersCameWhileAway: of three hosts one sleeps while another is replaced, and the new one leads. Who wakes up knows the
-// third host, which knows both, whether or not it can still read its gossip.
+// TestOthersCameWhileAway: while one of three hosts is down, another is replaced and the new one leads. The returning
+// host learns of it from the third, even if the gossip key has changed.
 func TestOthersCameWhileAway(t *testing.T) {
 	t.Parallel()
 	for _, rotated := range []bool{false, true} {
@@ -322,7 +322,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 	agree(t, a, c, d)
 }
 
-// TestLeaveThatEndsHalfWay: the leader has dropped a host from those that follow, and nobody has dropped it from the members.
+// TestLeaveThatEndsHalfWay: a host was dropped from raft but not from the node table.
 func TestLeaveThatEndsHalfWay(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -636,7 +636,7 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 	})
 }
 
-// A daemon that starts has others' records before its tables follow them: whoever withdraws one waits for that.
+// A starting daemon stores records before it can apply them, so it must not acknowledge them yet.
 func TestStartingHostAcknowledgesNothing(t *testing.T) {
 	t.Parallel()
 	var applies atomic.Bool
@@ -715,7 +715,7 @@ func TestCertificateIsRenewed(t *testing.T) {
 	}
 }
 
-// The last member has nobody who could have forgotten it.
+// The last member needs no confirmation from another.
 func TestLastMembersInterruptedLeaveIsFinished(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, "a")
@@ -727,7 +727,7 @@ func TestLastMembersInterruptedLeaveIsFinished(t *testing.T) {
 	eventually(t, "a is alone", func() bool { return !a.Clustered() })
 }
 
-// Whoever cannot note that it leaves has told nobody.
+// A host that cannot persist that it is leaving must not announce it.
 func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -750,7 +750,7 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	}
 }
 
-// The answer to the first question may get lost, and whoever asks again is a stranger by then.
+// The first reply may be lost, and the retry then comes from a non-member.
 func TestLeaveOfANodeThatIsForgottenAlready(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)

@@ -49,7 +49,7 @@ func (c *Cluster) setNodes(pairs []store.Pair) {
 	if c.st.Clustered {
 		c.st.Nodes = slices.SortedFunc(maps.Values(next), func(a, b Node) int { return strings.Compare(string(a.ID), string(b.ID)) })
 		if err := c.dir.Save(c.st); err != nil {
-			c.log.Warn("cannot remember the members", "err", err)
+			c.log.Warn("cannot save the members", "err", err)
 		}
 	}
 
@@ -112,7 +112,7 @@ func (c *Cluster) setKeys(keys [][]byte) {
 
 	c.st.Keys = keys
 	if err := c.dir.Save(c.st); err != nil {
-		c.log.Warn("cannot remember gossip keys", "err", err)
+		c.log.Warn("cannot save gossip keys", "err", err)
 	}
 }
 
@@ -129,8 +129,9 @@ func (c *Cluster) ensureMember(ctx context.Context) {
 		}
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if _, err := rpc.Call[memberRequest, appliedBody](call, s.client, string(live[0].ID), callLearner, memberRequest{ID: self}, true); err != nil {
-			c.log.Debug("not followed by the leader yet", "err", err)
+		if _, err := rpc.Call[memberRequest, appliedBody](call, s.client, string(live[0].ID), callLearner,
+			memberRequest{ID: self}, true); err != nil {
+			c.log.Debug("not a raft peer yet", "err", err)
 		}
 		return false
 	})

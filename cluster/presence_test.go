@@ -14,8 +14,8 @@ import (
 	"github.com/minictl/minictl/testing/memnet"
 )
 
-// TestDaemonAway: the records of a host whose daemon alone is away stay, over restarts of who looks too; those of a host that
-// does not answer go within five seconds, and neither a restart nor the host without its daemon brings them back.
+// TestDaemonAway: a host's records stay while only its daemon is down, even if the observer restarts. A silent host's
+// records go within five seconds and return only with its daemon.
 func TestDaemonAway(t *testing.T) {
 	t.Parallel()
 	dir := memDir(t)
@@ -159,9 +159,8 @@ func TestDaemonAway(t *testing.T) {
 	})
 }
 
-// TestDeadBeforeJoining: a host that joins while another is dead is given that one's records with all others', and hears from
-// nobody that it is down. They are hidden there, too, until it is back; and what a session that has ended had heard of it
-// changes nothing.
+// TestDeadBeforeJoining: a joining host fetches a dead member's records, and gossip never reports that member. The
+// records must be suspended until it returns, and an event from an earlier session must not restore them.
 func TestDeadBeforeJoining(t *testing.T) {
 	t.Parallel()
 	dir := memDir(t)

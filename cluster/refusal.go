@@ -56,6 +56,8 @@ func (c *Cluster) errCopy(id NodeID) error {
 	if ok {
 		name = fmt.Sprintf("%s (%s)", n.Name, n.Addr.Addr())
 	}
-	return fmt.Errorf("node %s is up, and this host has its key: one machine was copied from the other, or a backup of it was restored there. To make this one a node of its own, run `minictl cluster leave --force` on it, give it a host name of its own, and join it: %w: %w",
+	return fmt.Errorf("node %s is up, and this host has its key: one machine was copied from the other, "+
+		"or a backup of it was restored there. To make this one a node of its own, run `minictl cluster leave --force` on it, "+
+		"give it a host name of its own, and join it: %w: %w",
 		name, transport.ErrCopy, errdefs.ErrPermissionDenied)
 }

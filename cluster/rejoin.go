@@ -80,7 +80,7 @@ func (c *Cluster) handleSighting(ctx context.Context, m sighting) {
 		}
 	case transport.Behind:
 		if first {
-			c.log.Info("a member is from before the takeover, and is told to join again", "node", m.node, "name", c.nameOf(m.node))
+			c.log.Info("a member is in an earlier epoch and must rejoin", "node", m.node, "name", c.nameOf(m.node))
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (c *Cluster) followTakeover(ctx context.Context, via NodeID) {
 	}
 	c.op.Unlock()
 	if err != nil {
-		c.log.Warn("cannot join again after a takeover, trying on", "node", via, "name", c.nameOf(via), "err", err)
+		c.log.Warn("cannot rejoin after a takeover, will retry", "node", via, "name", c.nameOf(via), "err", err)
 		return
 	}
 	c.completeRejoin(ctx, r)
@@ -146,8 +146,8 @@ type pendingJoin struct {
 	admitReply
 }
 
-// completeRejoin waits until this host has caught up after a rejoin. It runs without op, because the new partition may be
-// abandoned in turn and force another rejoin.
+// completeRejoin waits until this host has caught up after a rejoin. It runs without op, because the new partition may
+// be abandoned in turn and force another rejoin.
 func (c *Cluster) completeRejoin(ctx context.Context, r pendingJoin) {
 	if r.session == nil {
 		return // listenLater retries
@@ -155,7 +155,7 @@ func (c *Cluster) completeRejoin(ctx context.Context, r pendingJoin) {
 	ctx, cancel := c.withTimeout(ctx, opTimeout)
 	defer cancel()
 	if err := c.completeJoin(ctx, r); err != nil {
-		c.log.Warn("joined again, and not all is known here yet", "err", err) // ensureMember retries
+		c.log.Warn("rejoined, but not caught up yet", "err", err) // ensureMember retries
 	}
 }
 
@@ -174,11 +174,13 @@ func (c *Cluster) otherPartition(via string) (NodeID, error) {
 
 	switch {
 	case len(to) == 0 && via != "":
-		return "", fmt.Errorf("%s is not met on another side of this cluster: %w", via, errdefs.ErrFailedPrecondition)
+		return "", fmt.Errorf("%s has not been seen in another partition of this cluster: %w", via, errdefs.ErrFailedPrecondition)
 	case len(to) == 0:
-		return "", fmt.Errorf("no host is met on another side of this cluster: there is nothing to join again: %w", errdefs.ErrFailedPrecondition)
+		return "", fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again: %w",
+			errdefs.ErrFailedPrecondition)
 	case len(epochs) > 1:
-		return "", fmt.Errorf("there are several other sides: name a host of the one to join: %s: %w", strings.Join(names, ", "), errdefs.ErrInvalidArgument)
+		return "", fmt.Errorf("there are several other partitions: name a host of the one to join: %s: %w",
+			strings.Join(names, ", "), errdefs.ErrInvalidArgument)
 	}
 	return to[0].ID, nil
 }
@@ -204,7 +206,7 @@ func (c *Cluster) rejoin(ctx context.Context, via NodeID, discard bool) (pending
 		return pendingJoin{}, err
 	}
 
-	c.log.Warn("joining again after a takeover", "before", c.Epoch(), "epoch", r.Epoch, "node", via, "name", c.nameOf(via))
+	c.log.Warn("rejoining after a takeover", "before", c.Epoch(), "epoch", r.Epoch, "node", via, "name", c.nameOf(via))
 	c.stopSession()
 	c.presence.SuspendRemote(ctx)
 	closed := c.replica()
@@ -259,7 +261,8 @@ func (c *Cluster) askRejoin(ctx context.Context, via NodeID, discard bool) (admi
 		return admitReply{}, err
 	}
 	if theirs := (transport.Fence{Cluster: r.Cluster, Epoch: r.Epoch, Past: r.Past}); own.Compare(theirs) != transport.Ahead {
-		return admitReply{}, fmt.Errorf("node %s does not know epoch %s of this host: %w", c.nameOf(via), own.Epoch, errdefs.ErrFailedPrecondition)
+		return admitReply{}, fmt.Errorf("node %s does not know epoch %s of this host: %w",
+			c.nameOf(via), own.Epoch, errdefs.ErrFailedPrecondition)
 	}
 	return r, nil
 }
@@ -321,7 +324,8 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 	st := c.snapshotState()
 	own := st.Fence()
 	if st.Unrecorded {
-		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not noted yet: %w", c.nameOf(peer), errdefs.ErrUnavailable)
+		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not recorded yet: %w",
+			c.nameOf(peer), errdefs.ErrUnavailable)
 	}
 
 	switch own.Compare(r.Fence) {
@@ -340,7 +344,7 @@ func (c *Cluster) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply,
 	}
 
 	c.addPast(past)
-	c.log.Info("let a member from before a takeover join again", "node", peer, "name", c.nameOf(peer))
+	c.log.Info("readmitted a member from an earlier epoch", "node", peer, "name", c.nameOf(peer))
 	return c.welcome(ctx)
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// estranged is a host a that decides alone in the epoch before the one that b, which is closed, has taken over.
+// estranged returns a sole voter a, and a closed host b that has taken over from it.
 func estranged(t *testing.T) (a, b *host) {
 	t.Helper()
 	a, b = pair(t)
@@ -31,8 +31,8 @@ func estranged(t *testing.T) (a, b *host) {
 	return a, b
 }
 
-// TestMadeWhileJoiningAgain: whoever was told that a network exists finds it, up to the moment in which the host that told
-// it gives its side up.
+// TestMadeWhileJoiningAgain: a network survives even if it was acknowledged just before its host abandoned the
+// partition.
 func TestMadeWhileJoiningAgain(t *testing.T) {
 	t.Parallel()
 	a, b := estranged(t)
@@ -76,7 +76,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	}
 }
 
-// TestJoiningAgainFails: a host that fails half way is on one side or the other, and gets on by itself.
+// TestJoiningAgainFails: after a failure at any step, the host is in one of the two epochs and recovers automatically.
 func TestJoiningAgainFails(t *testing.T) {
 	t.Parallel()
 	for _, failing := range []string{"rejoin-keep", "rejoin-adopt", "rejoin-replica"} {
@@ -109,7 +109,7 @@ func TestJoiningAgainFails(t *testing.T) {
 	}
 }
 
-// TestNoRoomToJoinAgain: a host that cannot write down what it has decided does not give it up.
+// TestNoRoomToJoinAgain: a host that cannot write its stash keeps its replica.
 func TestNoRoomToJoinAgain(t *testing.T) {
 	t.Parallel()
 	a, b := estranged(t)

@@ -39,7 +39,10 @@ func (c *Cluster) Remove(ctx context.Context, ref string, force bool) error {
 		func() error { _, err := c.onLeader(ctx, callRemove, memberRequest{ID: m.ID}, c.removePeer); return err },
 		func() error { return node.Remove(ctx, c.store, m.ID) },
 		func() error {
-			_, err := c.store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyspace.TokenPrefix, Prefix: true}, {Key: keyspace.SealingKey, Delete: true}}})
+			_, err := c.store.Txn(ctx, store.Txn{Then: []store.Op{
+				{Key: keyspace.TokenPrefix, Prefix: true},
+				{Key: keyspace.SealingKey, Delete: true},
+			}})
 			return err
 		},
 		func() error { return c.trust.RotateGossipKey(ctx) },
@@ -62,11 +65,15 @@ func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
 	case m.ID == c.Self().ID:
 		return fmt.Errorf("it is this host: run `minictl cluster leave`: %w", errdefs.ErrFailedPrecondition)
 	case m.Alive && !force:
-		return fmt.Errorf("it is alive: run `minictl cluster leave` on it, or, if it is in other hands, remove it with --force: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("it is alive: run `minictl cluster leave` on it, or, if it is compromised, remove it with --force: %w",
+			errdefs.ErrFailedPrecondition)
 	case met && !force:
-		return fmt.Errorf("it was met a moment ago, on another side of this cluster: let it join again first, or, if it is in other hands, remove it with --force: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("it was just seen in another partition of this cluster: let it rejoin first, or, if it is compromised, "+
+			"remove it with --force: %w",
+			errdefs.ErrFailedPrecondition)
 	case m.Alive && m.Voter && !slices.ContainsFunc(members, func(o Member) bool { return o.Voter && o.ID != m.ID }):
-		return fmt.Errorf("it is alive and decides alone: switch it off, and run `minictl cluster recover` here first: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("it is alive and the only voter: switch it off, and run `minictl cluster recover` here first: %w",
+			errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func (c *Cluster) watchAuthority(batches <-chan []store.Event) {
 		}
 		c.op.Lock()
 		if err := c.renewRunning(c.now()); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("cannot follow the cluster's authority", "err", err)
+			c.log.Warn("cannot update credentials after a CA change", "err", err)
 		}
 		c.op.Unlock()
 	}

@@ -67,7 +67,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 		}
 	}
 
-	// Who is removed knows the key: what is secret from then on has another.
+	// A removed host knows the key, so later secrets get a new one.
 	if err := a.Remove(t.Context(), "c", true); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func (c *Cluster) SetMTU(mtu int) {
 	now := c.st.Self
 	c.nodes[now.ID] = now
 	if err := c.dir.Save(c.st); err != nil {
-		c.log.Warn("cannot remember this host's MTU", "err", err)
+		c.log.Warn("cannot save this host's MTU", "err", err)
 	}
 	c.wg.Go(func() { c.writeSelf(c.ctx, now) })
 	c.presence.NotifyMembers()
@@ -68,7 +68,7 @@ func (c *Cluster) writeSelf(ctx context.Context, now Node) {
 			return
 		}
 
-		c.log.Debug("cannot tell the cluster what has changed here", "err", err)
+		c.log.Debug("cannot update this host's node record", "err", err)
 		select {
 		case <-time.After(callTimeout):
 		case <-ctx.Done():

@@ -200,7 +200,9 @@ func (p peers) awaitNode(ctx context.Context, id string) error {
 		select {
 		case <-news:
 		case <-ctx.Done():
-			return fmt.Errorf("node %s is not a member of this cluster, or no longer: run `minictl cluster leave --force` on it and join it again: %w", id, errdefs.ErrPermissionDenied)
+			return fmt.Errorf("node %s is not a member of this cluster, or no longer: "+
+				"run `minictl cluster leave --force` on it and join it again: %w",
+				id, errdefs.ErrPermissionDenied)
 		}
 	}
 }
@@ -229,13 +231,13 @@ func (c *Cluster) askMembers(ctx context.Context, id NodeID) {
 		asked.Go(func() {
 			r, err := rpc.Call[struct{}, rangeReply](ctx, s.client, string(n.ID), callMembers, struct{}{}, true)
 			if err != nil {
-				c.log.Debug("a member does not tell who else is one", "node", n.ID, "err", err)
+				c.log.Debug("cannot fetch a member's node table", "node", n.ID, "err", err)
 				return
 			}
 			if _, here := node.DecodeAll(r.Pairs, c.log)[id]; here {
 				first.Do(func() {
 					cancel() // one is enough
-					c.log.Info("a member is told of by another: this host was away when it came", "node", id, "by", n.ID)
+					c.log.Info("learned of a member that joined while this host was down", "node", id, "by", n.ID)
 					c.setNodes(r.Pairs)
 				})
 			}

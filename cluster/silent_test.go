@@ -70,8 +70,8 @@ func TestRolesAreNews(t *testing.T) {
 	})
 }
 
-// TestDeafHeir: the first host that the leader would hand over to hears what it is told and cannot answer, and nobody has
-// noticed yet. The leader leaves all the same: there is another.
+// TestDeafHeir: the leader's first successor receives but cannot reply, and gossip has not noticed. The leader hands
+// over to another and leaves.
 func TestDeafHeir(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -98,8 +98,8 @@ func TestDeafHeir(t *testing.T) {
 	})
 }
 
-// TestLeaveBesideADead: one of three voters has died a moment ago, and nobody has noticed yet, when another leaves. Those who
-// remain go on deciding.
+// TestLeaveBesideADead: one of three voters leaves just after another has died unnoticed. The remaining hosts keep a
+// quorum.
 func TestLeaveBesideADead(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {

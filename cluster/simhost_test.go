@@ -67,7 +67,7 @@ func (h *simHost) up() *Cluster {
 	return h.cluster
 }
 
-// handle takes the machine in hand if it is down and nobody else does; done is for when that ends.
+// handle claims a machine that is down and unclaimed. done releases it.
 func (h *simHost) handle() (done func(c *Cluster), ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -289,7 +289,7 @@ func (h *simHost) found(ctx context.Context, c *Cluster) {
 	}
 }
 
-// takeOver is what an operator does who has been without a leader for long enough.
+// takeOver plays an operator who has been without a leader for long enough.
 func (h *simHost) takeOver(ctx context.Context, c *Cluster) {
 	err := c.Recover(ctx)
 	switch {
@@ -302,8 +302,7 @@ func (h *simHost) takeOver(ctx context.Context, c *Cluster) {
 
 // leave empties the host and takes it out of the cluster.
 func (h *simHost) leave(ctx context.Context, c *Cluster) {
-	// Without the last one who knows them, those from before a takeover do not find the cluster any more; and what only this
-	// host knows would go with it.
+	// Hosts from an earlier epoch can rejoin only through a member that knows them, and unmerged state would be lost.
 	if len(c.Members()) == 1 || c.Cautious() || !h.reconciled(ctx, c) {
 		return
 	}
@@ -353,8 +352,8 @@ func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
 	}
 }
 
-// clearOut removes those who are down and are no host any more: their removal failed, or they left on a side that was given
-// up. It takes over from those who decided alone and are among them.
+// clearOut removes stale nodes: their removal failed, or they left in a partition that was abandoned. It takes over
+// first if there is no leader.
 func (h *simHost) clearOut(ctx context.Context, c *Cluster) {
 	if _, led := c.Leader(); !led {
 		h.takeOver(ctx, c)
@@ -381,8 +380,8 @@ func (h *simHost) giveUp() {
 	h.epoch = "" // what has a key is to be freed
 }
 
-// mend does what an engine does by itself, and the operator of a host that is not in the cluster, or on the side that is to
-// be given up.
+// mend plays the engine's reconciliation, and the operator of a host that is outside the cluster or in a partition to
+// be abandoned.
 func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	var stale []string
 	for _, r := range c.Records(simNetwork) {
@@ -438,8 +437,8 @@ func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
 	h.epoch = ""
 }
 
-// strange tells, of a host that has been seen like that for a while, that it and those where the operator sits do not know
-// each other: it was removed, or all whom it knew have left, on one side.
+// strange reports whether the host and the operator's partition have not known each other for a while. It was removed,
+// or all members it knew have left.
 func (h *simHost) strange(c *Cluster) bool {
 	in := h.sim.inside()
 	knows := func(c *Cluster, o *simHost) bool {
@@ -456,8 +455,7 @@ func (h *simHost) strange(c *Cluster) bool {
 	return h.seen > 20
 }
 
-// leaderless tells, of a host that has been seen like that for a while, that nobody decides for it: those who did have left
-// on the other side.
+// leaderless reports whether the host has had no leader for a while, because its voters left in another partition.
 func (h *simHost) leaderless(c *Cluster) bool {
 	if _, ok := c.Leader(); ok {
 		h.led = 0
@@ -466,7 +464,7 @@ func (h *simHost) leaderless(c *Cluster) bool {
 	return h.led > 20
 }
 
-// rejoin gives one of two sides up: when all is healed, those that are not the first host's.
+// rejoin abandons one of two partitions. After healing, the first host's partition survives.
 func (h *simHost) rejoin(ctx context.Context, c *Cluster, healed bool) {
 	for _, e := range c.Estranged() {
 		if e.How == transport.Split && (!healed || e.Epoch == h.sim.inside().cluster.Epoch()) {
@@ -526,7 +524,7 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 	return true
 }
 
-// bringNetworks makes what this host knows from another side the cluster's.
+// bringNetworks merges the networks that this host brought from another partition.
 func (h *simHost) bringNetworks(ctx context.Context, c *Cluster) bool {
 	pairs, err := c.Before(ctx)
 	if err != nil {

@@ -57,7 +57,7 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// memDir is a folder in memory: fifty hosts that each wait for a disk prove nothing more.
+// memDir returns a directory in memory, so that fifty hosts do not wait for a disk.
 func memDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("/dev/shm", "minictl-sim")
 	if err != nil {
@@ -243,7 +243,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// heal ends all faults, boots who is down, and waits until all are one cluster again.
+// heal ends all faults, boots the hosts that are down, and waits until all form one cluster.
 func (s *simulation) heal() {
 	s.healNet()
 	for _, h := range s.hosts {
@@ -276,14 +276,14 @@ func (s *simulation) tell() string {
 	return b.String()
 }
 
-// simPatience is what a healed cluster may take, in virtual time, in which no host is ever busy; most of it is that of the
-// operators, who look at a host for some rounds before they do what it asks for. A round waits so long for a host.
+// simPatience bounds a healed cluster's recovery, in virtual time. Most of it goes to the operators, who watch a host
+// for several rounds before they act. simRound bounds one host's turn in a round.
 const (
 	simPatience = 2 * time.Minute
 	simRound    = time.Second
 )
 
-// await lets every host's engine and operator do their work until it is so.
+// await runs every host's engine and operator until ok returns nil.
 func (s *simulation) await(ok func() error) error {
 	ctx, cancel := context.WithTimeout(s.t.Context(), simPatience)
 	defer cancel()
@@ -305,8 +305,7 @@ func (s *simulation) await(ok func() error) error {
 	}
 }
 
-// beginAgain has the first host make a cluster for all when all have left theirs: some were removed, and who remained had
-// lost those that it followed.
+// beginAgain has the first host create a new cluster if every host has left or been removed.
 func (s *simulation) beginAgain() {
 	first := s.hosts[0]
 	if first.cluster.Clustered() || slices.ContainsFunc(s.hosts, func(h *simHost) bool { return !h.isOutside() }) {
@@ -377,7 +376,7 @@ func (s *simulation) published() []string {
 	return out
 }
 
-// kept wants the key of every address that somebody holds, no other, and every network that was acknowledged.
+// kept checks that the store holds exactly the addresses in use, and every acknowledged network.
 func (s *simulation) kept() error {
 	st := s.hosts[0].cluster.Store()
 	pairs, _, err := st.Range(s.t.Context(), simKey(""), true)
@@ -435,7 +434,7 @@ func (s *simulation) letGo(addr string) {
 	delete(s.holders, addr)
 }
 
-// forgive expects no more those networks that nobody but a host knows that is given up.
+// forgive stops expecting the networks that only the lost host knew.
 func (s *simulation) forgive(lost *simHost) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -468,7 +467,7 @@ type simAnswer struct {
 // simPart is what has a history of its own: an address in an epoch.
 type simPart struct{ epoch, addr string }
 
-// call books a call for the history of the caller's epoch. If that changed meanwhile, nobody knows in which it was answered.
+// call records a call in the history of the caller's epoch. If the epoch changed meanwhile, the outcome is unknown.
 func (s *simulation) call(client int, c *Cluster, in simCall, do func() (simAnswer, error)) simAnswer {
 	epoch, began := c.Epoch(), time.Since(s.began)
 	out, err := do()
@@ -526,7 +525,7 @@ func (s *simulation) wipeAll(c *Cluster) (end func()) {
 	}
 }
 
-// linear looks for an order of all calls that explains every answer; what nobody answered may have been, or not.
+// linear checks that the history is linearizable. An unanswered call may or may not have taken effect.
 func (s *simulation) linear(t *testing.T) {
 	t.Helper()
 	for part, calls := range s.history {
@@ -561,7 +560,7 @@ func (s *simulation) story(of func(simPart) bool) string {
 // unseen is an address of which nothing is known yet: its epoch began with what a takeover found.
 const unseen = "?"
 
-// addressModel is an address and who has it.
+// addressModel models one address and its owner.
 func addressModel(init string) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return init },

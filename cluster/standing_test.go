@@ -8,8 +8,8 @@ import (
 	"github.com/minictl/minictl/testing/memnet"
 )
 
-// TestStandingOfWhoLed: a host that led alone all the time, and loses the others, says since when nobody decides, and not that
-// it has heard no leader since it started.
+// TestStandingOfWhoLed: a leader that loses its quorum reports when it stepped down, rather than that it never heard a
+// leader.
 func TestStandingOfWhoLed(t *testing.T) {
 	t.Parallel()
 	dir := memDir(t)

@@ -60,11 +60,11 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	b, self := c.replica(), c.Self().ID
 	q, ok := b.(quorum)
 	if !ok || !c.Clustered() {
-		return refuse("this host is a cluster of its own and decides for itself")
+		return refuse("this host is a cluster of its own and needs no recovery")
 	}
 
 	if err := b.Usable(); err != nil { // the replica may be from another epoch, or have diverged
-		return refuse("this host's copy of what the cluster has decided cannot be used: %v: the daemon's log says more", err)
+		return refuse("this host's copy of the cluster's store cannot be used: %v: the daemon's log says more", err)
 	}
 
 	if no := c.Refused(); no != "" {
@@ -74,13 +74,14 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	leader, led := q.Leader()
 	switch {
 	case led && leader == string(self):
-		return refuse("this host decides for the cluster already")
+		return refuse("this host is the leader already")
 	case led && q.Prospect() == raft.Answered:
-		return refuse("%s decides for the cluster and answers", c.nameOf(NodeID(leader)))
+		return refuse("%s is the leader and answers", c.nameOf(NodeID(leader)))
 	}
 
 	if c.snapshotState().Rejoining || len(q.Configuration()) == 0 {
-		return refuse("this host has not received yet what the cluster has decided: bring the others back or, if they are gone for good, run `minictl cluster leave --force` here, and join the hosts anew")
+		return refuse("this host has not received the cluster's store yet: bring the others back or, if they are gone for good, " +
+			"run `minictl cluster leave --force` here, and join the hosts anew")
 	}
 
 	r, err := takeover.Assess(takeover.Observed{
@@ -95,7 +96,7 @@ func (c *Cluster) mayRecover(ctx context.Context, now time.Time) (Recovery, erro
 	}
 
 	if who, how, ok := c.leaderElsewhere(ctx); ok {
-		return refuse("%s decides for the cluster, %s, and this host does not hear it: look at the link from here to %s", who, how, who)
+		return refuse("%s is the leader, %s, and this host does not hear it: look at the link from here to %s", who, how, who)
 	}
 	return r, nil
 }
@@ -193,7 +194,7 @@ func (c *Cluster) recordTakeoverLater(ctx context.Context) {
 		defer cancel()
 
 		if err := c.ledger.Commit(ctx); err != nil {
-			c.log.Warn("a takeover is not noted yet, trying on", "err", err)
+			c.log.Warn("cannot record the takeover yet, will retry", "err", err)
 			return false
 		}
 		return true
@@ -227,7 +228,7 @@ func (c *Cluster) introduceLater(ctx context.Context) {
 		defer cancel()
 		err := c.ledger.Introduce(call)
 		if err != nil {
-			c.log.Debug("cannot tell yet who joined on the side that was given up", "err", err)
+			c.log.Debug("cannot register the abandoned partition's nodes yet", "err", err)
 		}
 		return err == nil
 	})
@@ -258,6 +259,6 @@ func (c *Cluster) addPast(more []string) {
 		c.sess.tr.SetFence(c.st.Fence())
 	}
 	if err := c.dir.Save(c.st); err != nil {
-		c.log.Warn("cannot remember the cluster's epochs", "err", err)
+		c.log.Warn("cannot save the cluster's epochs", "err", err)
 	}
 }

@@ -77,8 +77,8 @@ func TestRecoverRefused(t *testing.T) {
 	a.init(t)
 	b.join(t, a)
 	epoch := a.Epoch()
-	says(a, "decides for the cluster already")
-	says(b, "a decides for the cluster and answers")
+	says(a, "is the leader already")
+	says(b, "a is the leader and answers")
 	a.close(t)
 	says(b, "a") // it may be restarting
 	if b.Epoch() != epoch {
@@ -90,7 +90,7 @@ func TestRecoverRefused(t *testing.T) {
 	}
 }
 
-// TestRecoverBesideALeader: a host that does not hear who decides, and hears others who do, takes nothing over.
+// TestRecoverBesideALeader: a host that cannot reach the leader, but reaches members that can, must not take over.
 func TestRecoverBesideALeader(t *testing.T) {
 	t.Parallel()
 	dir := memDir(t)
@@ -110,7 +110,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 
 		pass(time.Minute)
 		_, err := c.cluster.Recoverable(t.Context())
-		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "host01 decides for the cluster, as host02 says, and this host does not hear it") {
+		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "host01 is the leader, as host02 says, and this host does not hear it") {
 			t.Errorf("one link is cut: %v", err)
 		}
 
@@ -129,8 +129,8 @@ func TestRecoverBesideALeader(t *testing.T) {
 	})
 }
 
-// TestLeavingDuringATakeover: a host's daemon dies while it leaves, before anybody has heard of that, and another host takes
-// over. It is let in again, and leaves: nobody waits for it.
+// TestLeavingDuringATakeover: a daemon dies before it has announced its Leave, and another host takes over. The host
+// rejoins and then leaves, so it is not left missing.
 func TestLeavingDuringATakeover(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -153,8 +153,8 @@ func TestLeavingDuringATakeover(t *testing.T) {
 	eventually(t, "b has heard of it", func() bool { return len(b.Members()) == 1 && len(b.Standing().Missing) == 0 })
 }
 
-// TestTakeover is failure mode 4: the learner takes over, the old leader comes back with what it decided alone. It is kept
-// out, joins again by itself, with its records, and nothing of what it decided is merged unseen.
+// TestTakeover is failure mode 4: the learner takes over, and the old leader returns with commits of its own. It is
+// fenced off and rejoins automatically with its records. None of its commits is merged unchecked.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -252,8 +252,8 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
-// TestBothRecovered is failure mode 5: two hosts take over without each other. Neither gives way; both say so; the one on
-// which an operator types rejoin joins the other, and so does who had followed it.
+// TestBothRecovered is failure mode 5: two hosts take over independently, and both report the split. The one on which
+// an operator runs rejoin joins the other, as does its follower.
 func TestBothRecovered(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -374,8 +374,8 @@ func TestTakeoverCrash(t *testing.T) {
 	}
 }
 
-// TestDeciding: a question under way is called off when the host that decides falls silent, and a later one at once; as
-// long as somebody decides, neither.
+// TestDeciding: a pending request is canceled when the leader falls silent, and a later one at once. With a leader,
+// neither is.
 func TestDeciding(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -516,9 +516,8 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 	agree(t, a, b)
 }
 
-// TestJoinedWhileAway: hosts that joined while the one that takes over was away are nobody it knows, until one of those who
-// knew them comes over. From then on they are missing like the others, come over in turn, and are told of no more once they
-// were removed.
+// TestJoinedWhileAway: hosts that joined while the recovering host was away are unknown to it until a host that knew
+// them rejoins. They then count as missing and rejoin in turn. Once removed, they are not introduced again.
 func TestJoinedWhileAway(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
@@ -540,7 +539,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	c.open(t)
 
 	eventually(t, "c is told what it waits for", func() bool {
-		return strings.Contains(c.Refused(), "let in as soon as a host that knows it has joined again; else this host is not a member")
+		return strings.Contains(c.Refused(), "admitted once a host that knows it has rejoined; else this host is not a member")
 	})
 
 	c.close(t)
@@ -561,7 +560,7 @@ func TestJoinedWhileAway(t *testing.T) {
 	if err := a.Settled(t.Context(), a.Epoch()); err != nil || !b.Cautious() {
 		t.Errorf("nobody has heard what these have decided: %v", err)
 	}
-	if err := a.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "of 1 networks") {
+	if err := a.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "1 networks created in this host's partition before a takeover are not merged yet") {
 		t.Errorf("a leaves, and only it knows of a network: %v", err)
 	}
 	if err := a.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
@@ -650,8 +649,8 @@ func TestRemovedWhileAway(t *testing.T) {
 	}
 }
 
-// TestRemovedOnTheOtherSide: what was removed on a side before it was given up does not come again with a host of that side
-// that had not heard of it, once one that had has come over.
+// TestRemovedOnTheOtherSide: an object deleted in an abandoned partition is not resurrected by a lagging host of that
+// partition, once an up-to-date one has rejoined.
 func TestRemovedOnTheOtherSide(t *testing.T) {
 	t.Parallel()
 	for name, leaves := range map[string]bool{"and settles": false, "and leaves": true} {

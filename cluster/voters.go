@@ -57,7 +57,9 @@ func (c *Cluster) watchRoles(ctx context.Context) {
 }
 
 // onLeader runs do if this host leads, and otherwise forwards the named call to the leader.
-func (c *Cluster) onLeader(ctx context.Context, name string, r memberRequest, do func(context.Context, NodeID) (appliedBody, error)) (appliedBody, error) {
+func (c *Cluster) onLeader(
+	ctx context.Context, name string, r memberRequest, do func(context.Context, NodeID) (appliedBody, error),
+) (appliedBody, error) {
 	b := c.replica()
 	if leads(b) {
 		reply, err := do(ctx, r.ID)

@@ -32,7 +32,7 @@ func (c *Cluster) Yield(ctx context.Context, owner NodeID, t store.Txn) (store.R
 
 func (c *Cluster) serveYield(ctx context.Context, t store.Txn) (txnReply, error) {
 	if c.cfg.Yield == nil {
-		return txnReply{}, fmt.Errorf("yield: this host has nothing to give: %w", errdefs.ErrNotImplemented)
+		return txnReply{}, fmt.Errorf("yield: this host does not hand over addresses: %w", errdefs.ErrNotImplemented)
 	}
 
 	asker := NodeID(rpc.Peer(ctx))

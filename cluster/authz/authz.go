@@ -27,7 +27,8 @@ type Leader interface {
 func AsLeader(s store.Store) (Leader, error) {
 	l, ok := s.(Leader)
 	if !ok {
-		return nil, fmt.Errorf("this cluster's decisions are made by an external store, not by this host: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this cluster uses an external store, so this host serves no forwarded requests: %w",
+			errdefs.ErrFailedPrecondition)
 	}
 	return l, nil
 }

@@ -39,13 +39,13 @@ func (v view) allow(caller node.ID, op store.Op, last map[string]store.Op) error
 	below := func(prefix string) (rest string, ok bool) { return strings.CutPrefix(op.Key, prefix) }
 	if op.Prefix {
 		if op.Key != keyspace.TokenPrefix {
-			return fmt.Errorf("members delete key by key")
+			return fmt.Errorf("members must delete key by key")
 		}
 		return nil
 	}
 
 	if op.Key == keyspace.Pools || op.Key == keyspace.Cluster {
-		return fmt.Errorf("it was decided when the cluster began")
+		return fmt.Errorf("it was fixed when the cluster began")
 	}
 	if id, ok := below(keyspace.NodePrefix); ok {
 		return v.allowNode(caller, node.ID(id), op)
@@ -91,7 +91,7 @@ func (v view) allowNode(caller, id node.ID, op store.Op) error {
 	same := err == nil && was.Name == now.Name && was.Addr == now.Addr &&
 		was.DataPath == now.DataPath && was.DataPathPort == now.DataPathPort
 	if exists && v.protected(caller, id) && !same {
-		return fmt.Errorf("the node takes part, and its record is its own")
+		return fmt.Errorf("the node is active, and its record is its own")
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func CheckYield(asker node.ID, t store.Txn) error {
 		takes := strings.HasPrefix(op.Key, keyspace.AddressPrefix) && json.Unmarshal(op.Value, &now) == nil && now.Node == asker &&
 			slices.ContainsFunc(t.If, func(c store.Cond) bool { return c.Key == op.Key })
 		if op.Delete || op.Prefix || !takes && !strings.HasPrefix(op.Key, keyspace.UsePrefix) {
-			return fmt.Errorf("node %s may not have another change %q: %w", asker, op.Key, errdefs.ErrPermissionDenied)
+			return fmt.Errorf("node %s may not ask another member to change %q: %w", asker, op.Key, errdefs.ErrPermissionDenied)
 		}
 	}
 	return nil

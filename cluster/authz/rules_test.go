@@ -104,8 +104,8 @@ func TestAllowed(t *testing.T) {
 	}
 }
 
-// TestMayAsk: another host gives an address away, and does nothing else for who asks.
-func TestMayAsk(t *testing.T) {
+// TestCheckYield: a yield may hand over an address and do nothing else.
+func TestCheckYield(t *testing.T) {
 	t.Parallel()
 	cond := []store.Cond{{Key: "network/n", Rev: 1}, {Key: "address/n/10.1.0.1", Rev: 2}}
 	take := store.Op{Key: "address/n/10.1.0.1", Value: []byte(`{"node":"b","endpoint":"e"}`)}

@@ -103,7 +103,8 @@ func Read(r io.Reader) (Backup, error) {
 	}
 
 	if head.Version != version {
-		return Backup{}, fmt.Errorf("read backup: it has version %d, written by minictl %.40q, and this minictl knows %d; upgrade minictl on this host: %w",
+		return Backup{}, fmt.Errorf("read backup: it has version %d, written by minictl %.40q, and this minictl knows %d; "+
+			"upgrade minictl on this host: %w",
 			head.Version, head.By, version, errdefs.ErrNotImplemented)
 	}
 

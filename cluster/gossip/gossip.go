@@ -331,12 +331,13 @@ func (d delegate) MergeRemoteState(b []byte, _ bool)          { d.g.cfg.Layer.St
 
 // NotifyAlive rejects members of other clusters and epochs, even if a valid member relays them.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	m, err := DecodeMeta(n.Meta)
+	m, err := decodeMeta(n.Meta)
 	if err != nil {
 		return err
 	}
 	if own := d.g.cfg.Meta; m.Cluster != own.Cluster || m.Epoch != own.Epoch {
-		return fmt.Errorf("node %s (%s) is of cluster %s, epoch %s, not of %s, epoch %s", n.Name, m.Name, m.Cluster, m.Epoch, own.Cluster, own.Epoch)
+		return fmt.Errorf("node %s (%s) is of cluster %s, epoch %s, not of %s, epoch %s",
+			n.Name, m.Name, m.Cluster, m.Epoch, own.Cluster, own.Epoch)
 	}
 	return nil
 }

@@ -229,7 +229,7 @@ func allSee(ms []*member, sees func(a, b *member) bool) bool {
 
 func everybody(_, _ *member) bool { return true }
 
-// TestJoinNobody: who cannot be called is named in one line.
+// TestJoinNobody: the error names the unreachable peer in one line.
 func TestJoinNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := start(t, newWire(), 1, 1, metaOf("c", "1.a"))
@@ -356,7 +356,7 @@ func TestStrangersStayOut(t *testing.T) {
 	})
 }
 
-// TestStateIsExchanged: what the layer above tells reaches the others, and again as time goes by.
+// TestStateIsExchanged: the Layer's state reaches the other members, repeatedly.
 func TestStateIsExchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire()
@@ -395,7 +395,7 @@ func TestKeysRotate(t *testing.T) {
 	})
 }
 
-// TestLeaveIsNotFailure: who leaves is gone at once.
+// TestLeaveIsNotFailure: a member that leaves is reported down at once.
 func TestLeaveIsNotFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire()
@@ -439,14 +439,13 @@ func FuzzDecodeMeta(f *testing.F) {
 	f.Add(b)
 	f.Add([]byte(`{"c":1}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if m, err := DecodeMeta(b); err == nil && (m.Cluster == "" || m.Epoch == "") {
+		if m, err := decodeMeta(b); err == nil && (m.Cluster == "" || m.Epoch == "") {
 			t.Fatalf("%q: %+v", b, m)
 		}
 	})
 }
 
-// TestStoppedIsSilent stops a member while it suspects another, at every moment of a suspicion. What it finds out then is
-// no news for whoever gossips for this host next.
+// TestStoppedIsSilent stops a member at every stage of suspecting another. Its Layer must receive no event afterwards.
 func TestStoppedIsSilent(t *testing.T) {
 	for wait := time.Duration(0); wait < 5*time.Second; wait += 250 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {

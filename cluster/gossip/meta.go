@@ -23,13 +23,14 @@ func (m Meta) encode() ([]byte, error) {
 		return nil, fmt.Errorf("encode gossip metadata: %w", err)
 	}
 	if len(b) > memberlist.MetaMaxSize {
-		return nil, fmt.Errorf("encode gossip metadata: %d bytes, at most %d: shorten the node's name: %w", len(b), memberlist.MetaMaxSize, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("encode gossip metadata: %d bytes, at most %d: shorten the node's name: %w",
+			len(b), memberlist.MetaMaxSize, errdefs.ErrInvalidArgument)
 	}
 	return b, nil
 }
 
-// DecodeMeta reads a member's metadata.
-func DecodeMeta(b []byte) (Meta, error) {
+// decodeMeta reads a member's metadata.
+func decodeMeta(b []byte) (Meta, error) {
 	var m Meta
 	if err := json.Unmarshal(b, &m); err != nil {
 		return Meta{}, fmt.Errorf("decode gossip metadata: %w: %w", err, errdefs.ErrInvalidArgument)

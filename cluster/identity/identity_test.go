@@ -23,7 +23,7 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if first.ID != again.ID || len(first.ID) != IDLength {
+	if first.ID != again.ID || len(first.ID) != idLength {
 		t.Fatalf("IDs %q and %q", first.ID, again.ID)
 	}
 

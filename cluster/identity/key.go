@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// IDLength is the number of characters of a node ID: base 36, as docker's swarm node IDs are.
-const IDLength = 25
+// idLength is the number of characters of a node ID: base 36, as docker's swarm node IDs are.
+const idLength = 25
 
 const (
 	keyFile  = "node.key"
@@ -57,10 +57,10 @@ func IDOf(pub any) (string, error) {
 	}
 	sum := sha256.Sum256(der)
 	text := new(big.Int).SetBytes(sum[:]).Text(36)
-	for len(text) < IDLength { // only a hash below 36^-25 of its range gets here
+	for len(text) < idLength { // only a hash below 36^-25 of its range gets here
 		text = "0" + text
 	}
-	return text[:IDLength], nil
+	return text[:idLength], nil
 }
 
 // Load reads the host's key from dir, creating it if there is none.

@@ -70,11 +70,14 @@ func (t Token) String() string {
 // ParseToken reads String's form. It does not look at the clock; see CheckExpiry.
 func ParseToken(text string) (Token, error) {
 	bad := func(why string) (Token, error) {
-		return Token{}, fmt.Errorf("this is not a join token (%s): paste the line that `minictl cluster token` prints on a member: %w", why, errdefs.ErrInvalidArgument)
+		return Token{}, fmt.Errorf("this is not a join token (%s): paste the line that `minictl cluster token` prints on a member: %w",
+			why, errdefs.ErrInvalidArgument)
 	}
 
 	damaged := func(part string) (Token, error) {
-		return Token{}, fmt.Errorf("this join token is damaged (its %s part is not as it was made): copy it again, the whole line that `minictl cluster token` prints on a member: %w", part, errdefs.ErrInvalidArgument)
+		return Token{}, fmt.Errorf("this join token is damaged (its %s part is not as it was made): copy it again, "+
+			"the whole line that `minictl cluster token` prints on a member: %w",
+			part, errdefs.ErrInvalidArgument)
 	}
 
 	parts := strings.Split(strings.TrimSpace(text), "-")

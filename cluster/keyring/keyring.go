@@ -70,7 +70,7 @@ func (k Key) Seal(plain []byte) ([]byte, error) {
 // KeyOf returns the ID of the key that opens sealed.
 func KeyOf(sealed []byte) (id string, err error) {
 	if len(sealed) < headBytes || sealed[0] != form {
-		return "", fmt.Errorf("open what is sealed: it has another form than this minictl knows: %w", errdefs.ErrDataLoss)
+		return "", fmt.Errorf("decrypt secret: unknown format: %w", errdefs.ErrDataLoss)
 	}
 	return fmt.Sprintf("%x", sealed[1:headBytes]), nil
 }
@@ -78,15 +78,15 @@ func KeyOf(sealed []byte) (id string, err error) {
 // Open decrypts the result of Seal.
 func (k Key) Open(sealed []byte) ([]byte, error) {
 	if id, err := KeyOf(sealed); err != nil || id != k.ID() {
-		return nil, errors.Join(err, fmt.Errorf("open what is sealed: key %s is not its key: %w", k.ID(), errdefs.ErrDataLoss))
+		return nil, errors.Join(err, fmt.Errorf("decrypt secret: key %s is not its key: %w", k.ID(), errdefs.ErrDataLoss))
 	}
 	a, err := k.aead()
 	if err != nil {
-		return nil, fmt.Errorf("open what is sealed: %w", err)
+		return nil, fmt.Errorf("decrypt secret: %w", err)
 	}
 	plain, err := a.Open(nil, nil, sealed[headBytes:], sealed[:headBytes])
 	if err != nil {
-		return nil, fmt.Errorf("open what is sealed: it was changed: %w: %w", err, errdefs.ErrDataLoss)
+		return nil, fmt.Errorf("decrypt secret: it was changed: %w: %w", err, errdefs.ErrDataLoss)
 	}
 	return plain, nil
 }

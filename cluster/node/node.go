@@ -80,7 +80,8 @@ const namePattern = `^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`
 
 func checkName(name string) error {
 	if ok, err := regexp.MatchString(namePattern, name); err != nil || !ok {
-		return fmt.Errorf("node name %q must be 1 to 63 letters, digits, dots, dashes and underscores: give another with --node-name: %w", name, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("node name %q must be 1 to 63 letters, digits, dots, dashes and underscores: give another with --node-name: %w",
+			name, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
-// TestNodeSpec: of two who change a node after the same look, the second has to look again.
+// TestNodeSpec: of two writers that read the same revision, the second gets a conflict.
 func TestNodeSpec(t *testing.T) {
 	s := memstore.New()
 	if _, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: Key("n1"), Value: []byte("{}")}}}); err != nil {

@@ -21,7 +21,7 @@ const savePause = 20
 func (r *Replicator) Resume() {
 	all, err := loadList[records.Update](r.cfg.Dir.RemoteRecords())
 	if err != nil {
-		r.log.Warn("other hosts' records lost; they come again from them", "err", err)
+		r.log.Warn("other hosts' records lost; they will be fetched again", "err", err)
 	}
 
 	members := r.host.Known()
@@ -56,7 +56,7 @@ func (r *Replicator) saveRemote() {
 		return
 	}
 	if err := saveList(r.cfg.Dir.RemoteRecords(), r.table.unsuspended()); err != nil {
-		r.log.Warn("cannot remember other hosts' records", "err", err)
+		r.log.Warn("cannot save other hosts' records", "err", err)
 	}
 }
 

@@ -113,7 +113,7 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 			return
 		}
 
-		r.log.Debug("member does not take records", "node", id, "err", err)
+		r.log.Debug("cannot exchange records with a member", "node", id, "err", err)
 		select {
 		case <-time.After(pause):
 		case <-more:
@@ -125,7 +125,8 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 
 // Fetch merges the snapshots that member from has of the given owners, or of all owners if none is given.
 func (r *Replicator) Fetch(ctx context.Context, client *rpc.Client, from node.ID, owners []string) error {
-	reply, err := rpc.Call[snapshotsRequest, snapshotsReply](ctx, client, string(from), callSnapshots, snapshotsRequest{Owners: owners}, true)
+	reply, err := rpc.Call[snapshotsRequest, snapshotsReply](ctx, client, string(from), callSnapshots,
+		snapshotsRequest{Owners: owners}, true)
 	if err != nil {
 		return err
 	}

@@ -141,8 +141,8 @@ func (t *table) outdo(v records.Version) bool {
 	return t.records.Outdo(v)
 }
 
-// lockOwner serializes one owner's updates. Acknowledging a version must mean that all earlier ones have been applied, not
-// just merged by a call that is still running.
+// lockOwner serializes one owner's updates. Acknowledging a version must mean that all earlier ones have been applied,
+// not just merged by a call that is still running.
 func (t *table) lockOwner(id string) (unlock func()) {
 	t.mu.Lock()
 	m := t.owners[id]

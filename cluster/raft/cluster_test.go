@@ -231,8 +231,7 @@ func TestPromote(t *testing.T) {
 		t.Errorf("promote on a learner: %v", err)
 	}
 
-	// An absent learner must not get a vote: with one of two voters gone
-	// nothing could ever be decided again, not even to take the vote back.
+	// An absent learner must not be promoted. With one of two voters gone, not even its demotion could commit.
 	f.stop("n3")
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -470,8 +469,7 @@ func stopped(t *testing.T, b *Backend) {
 	}
 }
 
-// TestFollowersLearnAtOnce measures how long after the leader's answer a
-// follower has applied what was decided.
+// TestFollowersLearnAtOnce measures the delay between the leader's reply and a follower applying the entry.
 func TestFollowersLearnAtOnce(t *testing.T) {
 	for _, voters := range []int{1, 3} {
 		f := newCluster(t, 3, voters)

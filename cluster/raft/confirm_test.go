@@ -91,7 +91,7 @@ func TestStoppedLeader(t *testing.T) {
 	}
 }
 
-// takeOver makes next the leader, by the voice of another voter, and has it decide something.
+// takeOver has next elected with another voter's vote, and commits a write there.
 func takeOver(ctx context.Context, voter, next *Backend, value string) bool {
 	self := []byte(voter.node)
 	req := &hraft.TimeoutNowRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax, ID: self, Addr: self}}
@@ -104,7 +104,7 @@ func takeOver(ctx context.Context, voter, next *Backend, value string) bool {
 	return err == nil
 }
 
-// TestLearnersConfirmNothing: a leader with all learners on its side of a partition and no other voter reads nothing.
+// TestLearnersConfirmNothing: a leader partitioned with all learners but no other voter serves no fresh read.
 func TestLearnersConfirmNothing(t *testing.T) {
 	checkLeaks(t)
 	f := newCluster(t, 5, 3)

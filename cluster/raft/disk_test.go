@@ -86,8 +86,8 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestFollowerWithoutRoom: a follower that cannot write what many ask for at once holds up nobody, and follows again as soon
-// as there is room.
+// TestFollowerWithoutRoom: a follower with a full disk does not block concurrent writes, and catches up once it has
+// space.
 func TestFollowerWithoutRoom(t *testing.T) {
 	checkLeaks(t)
 	f := newFabric(t)
@@ -123,8 +123,7 @@ func TestFollowerWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestNoRoomHere: that one host has no room is, for whoever asks it from another, one class of error only, so that it is the
-// same after the way: try the next leader.
+// TestNoRoomHere: to a forwarding host, a full disk is only ErrUnavailable, so that it tries the next leader.
 func TestNoRoomHere(t *testing.T) {
 	b := openAlone(t, t.TempDir())
 	err := b.raftError("apply transaction", fmt.Errorf("write raft.db: %w", errdefs.ErrResourceExhausted))
@@ -133,8 +132,8 @@ func TestNoRoomHere(t *testing.T) {
 	}
 }
 
-// TestRemovalOnAFullDisk: on the disk of the host that alone decides there is room to remove all that it was let have, and
-// to change it as long as it does not grow.
+// TestRemovalOnAFullDisk: a sole voter with a full disk can still delete everything and make changes that do not grow
+// the store.
 func TestRemovalOnAFullDisk(t *testing.T) {
 	checkLeaks(t)
 	f := newFabric(t)
@@ -171,7 +170,7 @@ func TestRemovalOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestOnlyVoterWithoutRoom: a host that alone decides says why it cannot, and can when there is room.
+// TestOnlyVoterWithoutRoom: a sole voter reports its full disk, and recovers once it has space.
 func TestOnlyVoterWithoutRoom(t *testing.T) {
 	checkLeaks(t)
 	f := newFabric(t)
@@ -237,7 +236,7 @@ func TestNobodyHasRoom(t *testing.T) {
 	}
 }
 
-// TestDiskLosesWrites: after an fsync has failed the host stops deciding and says which file it is about; the others go on.
+// TestDiskLosesWrites: after a failed fsync the host stops and names the file. The others continue.
 func TestDiskLosesWrites(t *testing.T) {
 	checkLeaks(t)
 	f := newFabric(t)

@@ -309,7 +309,7 @@ func waitLeader(t testing.TB, b *Backend) string {
 	t.Helper()
 	deadline := time.After(time.Minute)
 	for {
-		changed := b.LeaderChanged()
+		changed := b.leaderChanged()
 		if id, ok := b.Leader(); ok {
 			return id
 		}

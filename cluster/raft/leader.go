@@ -34,9 +34,9 @@ func (b *Backend) Leader() (id string, ok bool) {
 // IsLeader reports whether this host considers itself the leader. It may have been deposed without knowing yet.
 func (b *Backend) IsLeader() bool { return b.raft.State() == hraft.Leader }
 
-// LeaderChanged returns a channel that is closed at the next change of what
+// leaderChanged returns a channel that is closed at the next change of what
 // Leader returns. To miss none, get the channel first and ask Leader after it.
-func (b *Backend) LeaderChanged() <-chan struct{} {
+func (b *Backend) leaderChanged() <-chan struct{} {
 	b.leader.mu.Lock()
 	defer b.leader.mu.Unlock()
 	return b.leader.changed

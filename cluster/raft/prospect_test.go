@@ -2,8 +2,8 @@ package raft
 
 import "testing"
 
-// TestProspect: a learner counts on its leader, doubts it when it falls silent and before raft gives it up, and counts on
-// it again when it is back; who is alone always counts on itself.
+// TestProspect: a learner's prospect turns Doubtful before raft notices a silent leader, and recovers when the leader
+// returns. A cluster of one is always Answered.
 func TestProspect(t *testing.T) {
 	checkLeaks(t)
 	f := newCluster(t, 2, 1)
@@ -33,7 +33,7 @@ func TestProspect(t *testing.T) {
 	eventually(t, "n2 counts on it again", func() bool { return n2.Prospect() == Answered })
 }
 
-// TestProspectOfAnIsolatedLeader: one of three that lead alone finds out that it leads nobody.
+// TestProspectOfAnIsolatedLeader: a leader cut off from both other voters notices it.
 func TestProspectOfAnIsolatedLeader(t *testing.T) {
 	checkLeaks(t)
 	f := newCluster(t, 3, 3)

@@ -250,7 +250,7 @@ func (b *Backend) saveApplied() {
 
 		saved = b.fsm.index()
 		if err := b.logs.SaveApplied(saved); err != nil {
-			b.log.Warn("cannot note on disk what was applied", "err", err)
+			b.log.Warn("cannot save the applied index", "err", err)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func TestAloneIsWritableAtOnce(t *testing.T) {
 	}
 }
 
-// TestCloseEndsReads: who asks a leader that has not applied yet what was before it, and is closed, is not left waiting.
+// TestCloseEndsReads: Close unblocks a read that waits for a new leader to apply earlier entries.
 func TestCloseEndsReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := openAlone(t, t.TempDir())
@@ -124,8 +124,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestFreshReadWaits: a leader that has not yet applied what its predecessors
-// promised gives no fresh answers.
+// TestFreshReadWaits: a leader serves no fresh read before it has applied the entries of earlier terms.
 func TestFreshReadWaits(t *testing.T) {
 	b := openAlone(t, t.TempDir())
 	mustPut(t, b, "a", "1")
@@ -185,8 +184,8 @@ func TestRefusedWithoutLog(t *testing.T) {
 	}
 }
 
-// TestUndecidedIsUnavailable: a question is called off because no leader can be heard, in the middle of a call. That is not
-// its user's doing.
+// TestUndecidedIsUnavailable: a request canceled for lack of a leader is ErrUnavailable, not a cancellation by the
+// user.
 func TestUndecidedIsUnavailable(t *testing.T) {
 	b := openAlone(t, t.TempDir())
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -219,7 +219,7 @@ func (b *Backend) current(ctx context.Context, what string) error {
 func (b *Backend) ask(ctx context.Context, what string, here func() error, there func(leader string) error) error {
 	var last error
 	for pause := retryPause; ; pause = min(2*pause, maxPause) {
-		changed := b.LeaderChanged()
+		changed := b.leaderChanged()
 		leader, known := b.Leader()
 		if err := b.Usable(); err != nil {
 			return err

@@ -17,5 +17,5 @@ var protocols = []string{"tcp", "udp", "sctp"}
 
 // valid reports whether all fields are in range.
 func (p Port) valid() bool {
-	return slices.Contains(protocols, p.Proto) && p.Port != 0 && p.Four >= 0 && p.Six >= 0 && p.Four <= MaxRecords && p.Six <= MaxRecords
+	return slices.Contains(protocols, p.Proto) && p.Port != 0 && p.Four >= 0 && p.Six >= 0 && p.Four <= maxRecords && p.Six <= maxRecords
 }

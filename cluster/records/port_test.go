@@ -22,7 +22,7 @@ func TestPorts(t *testing.T) {
 		{Port{Proto: "icmp", Port: 53}, false},
 		{Port{Proto: "tcp"}, false},
 		{Port{Proto: "tcp", Port: 80, Four: -1}, false},
-		{Port{Proto: "tcp", Port: 80, Six: MaxRecords + 1}, false},
+		{Port{Proto: "tcp", Port: 80, Six: maxRecords + 1}, false},
 	} {
 		r.Ports = []Port{c.port}
 		u := Update{Owner: "a", Version: Version{1, 1}, Full: true, Put: []Record{r}}

@@ -73,8 +73,8 @@ type Update struct {
 	Del     []string `json:"del,omitempty"` // record IDs
 }
 
-// MaxRecords bounds a snapshot, as protection against a faulty or hostile member.
-const MaxRecords = 65536
+// maxRecords bounds a snapshot, as protection against a faulty or hostile member.
+const maxRecords = 65536
 
 // maxIncarnation bounds accepted incarnations, so that Outdo cannot overflow.
 const maxIncarnation = 1 << 62
@@ -92,7 +92,7 @@ func (u Update) check() error {
 		return bad("no version")
 	case u.Version.Incarnation > maxIncarnation:
 		return bad("incarnation %d", u.Version.Incarnation)
-	case len(u.Put)+len(u.Del) > MaxRecords:
+	case len(u.Put)+len(u.Del) > maxRecords:
 		return bad("%d records", len(u.Put)+len(u.Del))
 	case u.Full && (len(u.Del) > 0 || u.Base != Version{}):
 		return bad("a whole snapshot that deletes or has a base")

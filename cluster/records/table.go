@@ -110,7 +110,7 @@ func (t *Table) Merge(u Update) (Outcome, error) {
 		next.records[r.ID] = r
 	}
 
-	if len(next.records) > MaxRecords {
+	if len(next.records) > maxRecords {
 		return Outcome{}, fmt.Errorf("record update of %q: %d records: %w", u.Owner, len(next.records), errdefs.ErrInvalidArgument)
 	}
 

@@ -15,8 +15,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// MaxBody bounds a request or response: the record snapshots of a full cluster are some megabytes.
-const MaxBody = 64 << 20
+// maxBody bounds a request or response: the record snapshots of a full cluster are some megabytes.
+const maxBody = 64 << 20
 
 // Limits for unauthenticated callers. The size fits a host with ten thousand routes. The time covers request and
 // response, because net/http cancels the call when ReadTimeout expires.
@@ -41,7 +41,7 @@ type peerKey struct{}
 // NewServer returns a server without calls. peer returns the node ID at the other end of a connection.
 func NewServer(peer func(net.Conn) string, log *slog.Logger) *Server {
 	mux := http.NewServeMux()
-	return &Server{mux: mux, body: MaxBody, done: make(chan struct{}), http: &http.Server{
+	return &Server{mux: mux, body: maxBody, done: make(chan struct{}), http: &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug), // broken connections, nothing else
@@ -156,12 +156,12 @@ func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Re
 	}
 	defer res.Body.Close()
 
-	body, err := io.ReadAll(io.LimitReader(res.Body, MaxBody+1))
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxBody+1))
 	switch {
 	case err != nil:
 		return resp, fmt.Errorf("call %s on node %s: %w: %w", name, id, err, errdefs.ErrUnavailable)
-	case len(body) > MaxBody:
-		return resp, fmt.Errorf("call %s on node %s: response above %d bytes: %w", name, id, MaxBody, errdefs.ErrInvalidArgument)
+	case len(body) > maxBody:
+		return resp, fmt.Errorf("call %s on node %s: response above %d bytes: %w", name, id, maxBody, errdefs.ErrInvalidArgument)
 	case res.StatusCode != http.StatusOK:
 		return resp, decodeError(body, res.StatusCode)
 	}

@@ -61,7 +61,7 @@ func TestCallsShareAConnection(t *testing.T) {
 	}
 }
 
-// Anybody who reaches the port is a stranger: one must not be able to fill the memory, or to stay.
+// An unauthenticated caller must not be able to exhaust memory or hold a connection open.
 func TestStrangersGetLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &pipes{conns: make(chan net.Conn, 2), done: make(chan struct{})}

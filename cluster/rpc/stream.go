@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxStreams is how many streams one host may have open at a time on another: each takes a connection and some 100 KiB.
+	// maxStreams is how many streams one host may have open at a time on another: each takes a connection and some 100
+	// KiB.
 	maxStreams = 128
 	// streamBuffer is how many bytes go out together.
 	streamBuffer = 64 << 10
@@ -37,7 +38,8 @@ func HandleStream(s *Server, name string, fn StreamFunc) {
 		}
 		peer := Peer(r.Context())
 		if !s.streams.enter(peer) {
-			respond(w, http.StatusInternalServerError, toError(fmt.Errorf("%s: %d streams are open to that host already: %w", name, maxStreams, errdefs.ErrResourceExhausted)))
+			respond(w, http.StatusInternalServerError, toError(fmt.Errorf("%s: %d streams are open to that host already: %w",
+				name, maxStreams, errdefs.ErrResourceExhausted)))
 			return
 		}
 		defer s.streams.leave(peer)

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// streamFrom serves a stream "bytes" and gives a client of it.
+// streamFrom serves a stream named "bytes" and returns a client for it.
 func streamFrom(t *testing.T, fn StreamFunc) *Client {
 	t.Helper()
 	l := &pipes{conns: make(chan net.Conn, maxStreams+2), done: make(chan struct{})}

@@ -74,7 +74,8 @@ func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
 		key, ok = s.ring.Key(id)
 	}
 	if !ok {
-		return nil, fmt.Errorf("no host that answers has the key of this secret: start those that are off, or make the secret anew: %w", errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("no host that answers has the key of this secret: start those that are off, or make the secret anew: %w",
+			errdefs.ErrUnavailable)
 	}
 	return key.Open(sealed)
 }

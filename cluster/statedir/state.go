@@ -51,7 +51,8 @@ func decodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode cluster state: %w: %w", err, errdefs.ErrDataLoss)
 	}
 	if st.Version != Version {
-		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows %d: %w", st.Version, Version, errdefs.ErrFailedPrecondition)
+		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows %d: %w",
+			st.Version, Version, errdefs.ErrFailedPrecondition)
 	}
 	return st, nil
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/minictl/minictl/cluster/node"
 )
 
-// MinLeaderSilence is how long the leader must have been silent before a takeover. A restart or a brief outage must not split the
-// cluster.
-const MinLeaderSilence = 5 * time.Second
+// minLeaderSilence is how long the leader must have been silent before a takeover. A restart or a brief outage must not
+// split the cluster.
+const minLeaderSilence = 5 * time.Second
 
 // Recovery describes the consequences of a takeover by this host.
 type Recovery struct {
@@ -51,13 +51,13 @@ func Assess(o Observed, now time.Time) (Recovery, error) {
 		heard = fmt.Sprintf("this host has listened for %s only", silent.Round(time.Second))
 	}
 
-	again := fmt.Sprintf("try again in %s", (MinLeaderSilence - silent + time.Second).Truncate(time.Second))
+	again := fmt.Sprintf("try again in %s", (minLeaderSilence - silent + time.Second).Truncate(time.Second))
 	switch {
-	case voters == 1 && up == 1 && !o.Voter && silent < MinLeaderSilence:
-		return Recovery{}, fmt.Errorf("%s: the host that decides may be restarting; %s", heard, again)
-	case up > voters/2 && silent < 2*MinLeaderSilence:
-		return Recovery{}, fmt.Errorf("%d of the %d hosts that decide are up and will agree on a leader in a few seconds", up, voters)
-	case silent < MinLeaderSilence:
+	case voters == 1 && up == 1 && !o.Voter && silent < minLeaderSilence:
+		return Recovery{}, fmt.Errorf("%s: the only voter may be restarting; %s", heard, again)
+	case up > voters/2 && silent < 2*minLeaderSilence:
+		return Recovery{}, fmt.Errorf("%d of the %d voters are up and will agree on a leader in a few seconds", up, voters)
+	case silent < minLeaderSilence:
 		return Recovery{}, fmt.Errorf("%s: the others may be about to answer; %s", heard, again)
 	}
 	return r, nil

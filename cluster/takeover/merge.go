@@ -76,8 +76,8 @@ func (l *Ledger) MarkMerged(ctx context.Context, seen []Leftover) error {
 	return l.stash.remove(list)
 }
 
-// leftovers returns the matching leftovers of abandoned epochs. The stash also holds the current epoch's while a rejoin is
-// being prepared.
+// leftovers returns the matching leftovers of abandoned epochs. The stash also holds the current epoch's while a rejoin
+// is being prepared.
 func (l *Ledger) leftovers(match func(Leftover) bool) ([]Leftover, error) {
 	list, err := l.stash.Load()
 	now := l.host.State().Epoch
@@ -127,7 +127,8 @@ func (l *Ledger) Flush(ctx context.Context) error {
 
 	pending, err := l.Unmerged(ctx, keyspace.NetworkPrefix)
 	if err == nil && len(pending) > 0 {
-		err = fmt.Errorf("the others have not heard yet of %d networks that were made on this host's side before a takeover: try again in a few seconds: %w", len(pending), errdefs.ErrUnavailable)
+		err = fmt.Errorf("%d networks created in this host's partition before a takeover are not merged yet: try again in a few seconds: %w",
+			len(pending), errdefs.ErrUnavailable)
 	}
 	if err != nil || len(abandoned) == 0 {
 		return err
@@ -176,7 +177,7 @@ func (l *Ledger) Introduce(ctx context.Context) error {
 			switch name := node.NameKey(n.Name); {
 			case exists(p.Key): // it has joined here with the same ID
 			case exists(name): // it has joined here with a new ID, or another host has its name
-				l.log.Warn("a node of the side that was given up is not told of: another member has its name", "node", n.ID, "name", n.Name)
+				l.log.Warn("skipped a node from the abandoned partition: another member has its name", "node", n.ID, "name", n.Name)
 			default:
 				if err := addNode(txn, n, list); err != nil {
 					return false, err
@@ -193,7 +194,7 @@ func (l *Ledger) Introduce(ctx context.Context) error {
 	}
 
 	for _, n := range added {
-		l.log.Info("a node joined on the side that was given up, and is waited for", "node", n.ID, "name", n.Name)
+		l.log.Info("registered a node from the abandoned partition; waiting for it to rejoin", "node", n.ID, "name", n.Name)
 	}
 	return l.stash.remove(list)
 }

@@ -51,7 +51,7 @@ func (s *Stash) Load() ([]Leftover, error) {
 		err = json.Unmarshal(b, &out)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what this host had decided: %w", err)
+		return nil, fmt.Errorf("read the abandoned partition's objects: %w", err)
 	}
 	return out, nil
 }
@@ -71,7 +71,7 @@ func (s *Stash) Update(change func([]Leftover) []Leftover) error {
 
 	b, err := json.Marshal(list)
 	if err != nil {
-		return fmt.Errorf("keep what this host had decided: %w", err)
+		return fmt.Errorf("save the abandoned partition's objects: %w", err)
 	}
 	return identity.WriteFile(s.path, b)
 }

@@ -55,13 +55,14 @@ func (f Fence) Check(theirs Fence) error {
 	case Foreign:
 		return fmt.Errorf("that node is of another cluster (%s, not %s): %w", theirs.Cluster, f.Cluster, errdefs.ErrPermissionDenied)
 	case Behind:
-		return fmt.Errorf("that node is from before a takeover of this cluster (epoch %s, now %s) and joins again by itself: %w",
+		return fmt.Errorf("that node is from before a takeover of this cluster (epoch %s, now %s) and rejoins automatically: %w",
 			theirs.Epoch, f.Epoch, errdefs.ErrPermissionDenied)
 	case Ahead:
-		return fmt.Errorf("this node is from before a takeover of its cluster (epoch %s, now %s) and joins again by itself: %w",
+		return fmt.Errorf("this node is from before a takeover of its cluster (epoch %s, now %s) and rejoins automatically: %w",
 			f.Epoch, theirs.Epoch, errdefs.ErrPermissionDenied)
 	default:
-		return fmt.Errorf("both sides of this cluster were taken over (epochs %s and %s): run `minictl cluster rejoin` on the nodes of the side whose decisions are to be given up: %w",
+		return fmt.Errorf("both sides of this cluster were taken over (epochs %s and %s): "+
+			"run `minictl cluster rejoin` on the nodes of the partition to abandon: %w",
 			f.Epoch, theirs.Epoch, errdefs.ErrPermissionDenied)
 	}
 }

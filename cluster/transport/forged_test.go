@@ -17,8 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/identity"
 )
 
-// forged is what somebody can make who has the authority's key, as every member has: a certificate of their own key in
-// another node's name.
+// forged returns a certificate for one key in another node's name. Every member has the CA's key and could make one.
 func forged(t *testing.T, ca *identity.Authority, id string) *identity.Credentials {
 	t.Helper()
 	b, err := json.Marshal(ca)

@@ -9,8 +9,8 @@ import (
 	"github.com/minictl/minictl/cluster/identity"
 )
 
-// TestStrangersAtTheGate has somebody open more connections than are served, and say nothing: members and hosts that join get in
-// all the same.
+// TestStrangersAtTheGate opens more silent connections than the gate holds. Members and joining hosts must still get
+// in.
 func TestStrangersAtTheGate(t *testing.T) {
 	ca, peers, fence := authority(t), book{}, Fence{Cluster: "c", Epoch: "1.a"}
 	a, _ := member(t, ca, fence, peers)
@@ -51,7 +51,7 @@ func TestStrangersAtTheGate(t *testing.T) {
 	}
 }
 
-// TestWhoGoes: it is whoever has the most, wherever the newest comes from.
+// TestWhoGoes: the origin with the most connections is evicted, wherever the newest comes from.
 func TestWhoGoes(t *testing.T) {
 	g := gate{}
 	from := func(ip string) net.Conn { return callFrom{addr: &net.TCPAddr{IP: net.ParseIP(ip), Port: 1}} }

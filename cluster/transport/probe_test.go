@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestProbes: whoever awaits a probe hears it, and who reads the packets does not.
+// TestProbes: a probe reaches its listener and not the packet reader.
 func TestProbes(t *testing.T) {
 	ca, peers, fence := authority(t), book{}, Fence{Cluster: "c", Epoch: "1.a"}
 	a, _ := member(t, ca, fence, peers)

@@ -110,7 +110,8 @@ func otherRelease(p Protocol, err error) error {
 	if !strings.Contains(err.Error(), "no application protocol") {
 		return err
 	}
-	return fmt.Errorf("it does not speak %s, so it is of another release: upgrade minictl on the older of the two hosts: %w: %w", p, err, errdefs.ErrNotImplemented)
+	return fmt.Errorf("it does not speak %s, so it is of another release: upgrade minictl on the older of the two hosts: %w: %w",
+		p, err, errdefs.ErrNotImplemented)
 }
 
 // DialJoin connects a joining host to the member at addr. The member needs a valid certificate from the CA with the

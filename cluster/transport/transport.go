@@ -239,7 +239,8 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 			err = unknown
 		}
 		if !member && (relation == Behind || relation == Split) {
-			err = fmt.Errorf("it is from before a takeover of this cluster (epoch %s, now %s), or from its other side, and nobody here knows it: if it joined there, it is let in as soon as a host that knows it has joined again; else %w",
+			err = fmt.Errorf("it is from before a takeover of this cluster (epoch %s, now %s), or from another partition, "+
+				"and is unknown here: if it joined there, it is admitted once a host that knows it has rejoined; else %w",
 				theirs.Epoch, own.Epoch, unknown)
 		}
 	}

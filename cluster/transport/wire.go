@@ -20,7 +20,8 @@ type Wire interface {
 // Kernel is TCP and UDP.
 type Kernel struct{}
 
-// Listen implements Wire. A port that the kernel picked for TCP may be taken for UDP, so that case is tried several times.
+// Listen implements Wire. A port that the kernel picked for TCP may be taken for UDP, so that case is tried several
+// times.
 func (Kernel) Listen(ctx context.Context, addr netip.AddrPort) (net.Listener, net.PacketConn, error) {
 	var lc net.ListenConfig
 	var err error

@@ -51,23 +51,39 @@ func (s secrets) plan() []step {
 	case s.fresh == "" || i < 0:
 	case i > 0:
 		rest := slices.Delete(slices.Clone(s.keys), i, i+1)
-		out = append(out, step{what: "encrypt with the new gossip key", cond: s.gossip, ready: haveKeys,
-			put: map[string]any{keyspace.GossipKeys: append([][]byte{s.keys[i]}, rest...)}})
+		out = append(out, step{
+			what:  "encrypt with the new gossip key",
+			cond:  s.gossip,
+			ready: haveKeys,
+			put:   map[string]any{keyspace.GossipKeys: append([][]byte{s.keys[i]}, rest...)},
+		})
 	default:
-		out = append(out, step{what: "drop the old gossip key", cond: s.gossip, ready: haveKeys,
-			put: map[string]any{keyspace.GossipKeys: s.keys[:1]}, del: []store.Op{{Key: keyspace.NextGossipKey, Delete: true}}})
+		out = append(out, step{
+			what:  "drop the old gossip key",
+			cond:  s.gossip,
+			ready: haveKeys,
+			put:   map[string]any{keyspace.GossipKeys: s.keys[:1]},
+			del:   []store.Op{{Key: keyspace.NextGossipKey, Delete: true}},
+		})
 	}
 
 	switch ca := digest(s.ca.Cert.Raw); {
 	case s.next != nil:
 		next := digest(s.next.Cert.Raw)
-		out = append(out, step{what: "sign with the new authority", cond: s.authority,
-			put: map[string]any{keyspace.CA: s.next, keyspace.Roots: s.roots.after(s.roots.Roots)}, del: []store.Op{{Key: keyspace.NextCA, Delete: true}},
-			ready: func(t status) bool { return slices.Contains(t.Roots, next) }})
+		out = append(out, step{
+			what:  "sign with the new authority",
+			cond:  s.authority,
+			put:   map[string]any{keyspace.CA: s.next, keyspace.Roots: s.roots.after(s.roots.Roots)},
+			del:   []store.Op{{Key: keyspace.NextCA, Delete: true}},
+			ready: func(t status) bool { return slices.Contains(t.Roots, next) },
+		})
 	case len(s.roots.Roots) > 1:
-		out = append(out, step{what: "drop the old authority", cond: s.authority,
+		out = append(out, step{
+			what:  "drop the old authority",
+			cond:  s.authority,
 			put:   map[string]any{keyspace.Roots: s.roots.after([][]byte{s.ca.Cert.Raw})},
-			ready: func(t status) bool { return t.Issuer == ca }})
+			ready: func(t status) bool { return t.Issuer == ca },
+		})
 	}
 	return out
 }

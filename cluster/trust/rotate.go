@@ -99,9 +99,9 @@ func (m *Manager) Advance(ctx context.Context) {
 		}
 		switch err := m.apply(ctx, st); {
 		case err == nil:
-			m.log.Info("rotation goes on", "step", st.what)
+			m.log.Info("rotation advanced", "step", st.what)
 		case !errdefs.IsConflict(err):
-			m.log.Warn("cannot go on with a rotation", "step", st.what, "err", err)
+			m.log.Warn("cannot advance the rotation", "step", st.what, "err", err)
 		}
 	}
 }

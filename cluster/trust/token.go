@@ -24,7 +24,8 @@ type StoredToken struct {
 func (m *Manager) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
 	cred := m.host.Credentials()
 	if cred == nil {
-		return "", time.Time{}, fmt.Errorf("get join token: nobody can join this host's cluster of one: run `minictl cluster init` first: %w", errdefs.ErrFailedPrecondition)
+		return "", time.Time{}, fmt.Errorf("get join token: nobody can join this host's cluster of one: run `minictl cluster init` first: %w",
+			errdefs.ErrFailedPrecondition)
 	}
 
 	if !rotate {
@@ -74,7 +75,9 @@ func (m *Manager) CheckToken(ctx context.Context, secret string) error {
 			return t.CheckExpiry(m.now())
 		}
 	}
-	return fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: run `minictl cluster token` on a member for the present one: %w", errdefs.ErrPermissionDenied)
+	return fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: "+
+		"run `minictl cluster token` on a member for the present one: %w",
+		errdefs.ErrPermissionDenied)
 }
 
 // tokens returns all stored tokens, without their digest.

@@ -47,12 +47,12 @@ type Group struct {
 // periodically, so failures are only logged.
 func (g Group) Reconcile(ctx context.Context, nodes map[node.ID]node.Node) {
 	if err := g.reconcilePeers(ctx, nodes); err != nil {
-		g.Log.Warn("cannot change who follows", "err", err)
+		g.Log.Warn("cannot change raft's peers", "err", err)
 	}
 
 	promote, demote := planVoters(g.Self, witnessesFirst(g.Quorum.Configuration(), nodes), g.Alive)
 	if err := g.changeVoter(ctx, promote, demote); err != nil {
-		g.Log.Warn("cannot change who votes", "promote", promote, "demote", demote, "err", err)
+		g.Log.Warn("cannot change the voters", "promote", promote, "demote", demote, "err", err)
 	}
 }
 
@@ -67,14 +67,14 @@ func (g Group) reconcilePeers(ctx context.Context, nodes map[node.ID]node.Node) 
 	switch add, drop := planPeers(g.Self, nodes, g.Quorum.Configuration(), g.Alive); {
 	case add != "":
 		if err := g.Quorum.AddLearner(ctx, add); err != nil {
-			return fmt.Errorf("have node %s follow: %w", add, err)
+			return fmt.Errorf("add node %s to raft: %w", add, err)
 		}
-		g.Log.Info("a member follows again", "node", add, "name", nodes[node.ID(add)].Name)
+		g.Log.Info("added a member back to raft", "node", add, "name", nodes[node.ID(add)].Name)
 	case drop != "":
 		if err := g.Quorum.RemoveNode(ctx, drop); err != nil {
-			return fmt.Errorf("have node %s follow no more: %w", drop, err)
+			return fmt.Errorf("drop node %s from raft: %w", drop, err)
 		}
-		g.Log.Info("who is no member follows no more", "node", drop)
+		g.Log.Info("dropped a non-member from raft", "node", drop)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (g Group) changeVoter(ctx context.Context, promote []string, demote string)
 		err := g.Quorum.Promote(call, id)
 		cancel()
 		if err == nil {
-			g.Log.Info("node votes now", "node", id)
+			g.Log.Info("promoted node to voter", "node", id)
 			return nil
 		}
 		errs = append(errs, err)
@@ -98,7 +98,7 @@ func (g Group) changeVoter(ctx context.Context, promote []string, demote string)
 		if err := g.Quorum.Demote(ctx, demote); err != nil {
 			return err
 		}
-		g.Log.Info("node votes no more", "node", demote)
+		g.Log.Info("demoted node to learner", "node", demote)
 	}
 	return errors.Join(errs...)
 }
@@ -135,7 +135,7 @@ func (g Group) HandOver(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		g.Log.Debug("lead not handed over", "node", p.ID, "err", err)
+		g.Log.Debug("leadership transfer failed", "node", p.ID, "err", err)
 	}
 }
 
@@ -156,7 +156,7 @@ func (g Group) StepDown(ctx context.Context) error {
 			if err = g.transferTo(ctx, next); err == nil || !g.Quorum.IsLeader() {
 				return nil
 			}
-			g.Log.Debug("lead not handed over", "node", next.ID, "err", err)
+			g.Log.Debug("leadership transfer failed", "node", next.ID, "err", err)
 		}
 
 		select {

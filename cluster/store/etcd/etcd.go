@@ -47,10 +47,12 @@ func New(a journal.Address) *Remote {
 	}}
 }
 
-// requireLeader routes each request to an etcd member that has a leader. A partitioned member would otherwise block until the
-// deadline. It now rejects the request without effect, and the next member is tried.
+// requireLeader routes each request to an etcd member that has a leader. A partitioned member would otherwise block
+// until the deadline. It now rejects the request without effect, and the next member is tried.
 func requireLeader(members int) grpc.UnaryClientInterceptor {
-	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, ask grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
+	return func(
+		ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, ask grpc.UnaryInvoker, opts ...grpc.CallOption,
+	) (err error) {
 		ctx = clientv3.WithRequireLeader(ctx)
 		for range members + 1 { // one extra, because concurrent requests also advance the balancer
 			if err = ask(ctx, method, req, reply, cc, opts...); !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {

@@ -54,7 +54,7 @@ func certificate(t *testing.T) (cert, key string) {
 	return write("cert.pem", "CERTIFICATE", der), write("key.pem", "PRIVATE KEY", keyDER)
 }
 
-// TestTLS: a real etcd that lets nobody in without a certificate.
+// TestTLS uses a real etcd that requires client certificates.
 func TestTLS(t *testing.T) {
 	cert, key := certificate(t)
 	other, _ := certificate(t)

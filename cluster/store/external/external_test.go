@@ -70,7 +70,7 @@ func TestPasswordStays(t *testing.T) {
 	}
 }
 
-// TestToken: Consul hears who asks as its access lists know it.
+// TestToken: Consul receives the ACL token.
 func TestToken(t *testing.T) {
 	for _, c := range []struct {
 		user          string

@@ -142,11 +142,13 @@ func (s *Store) follows(h head, version uint64) error {
 	case s.journal == "":
 		return nil
 	case version == 0:
-		return fmt.Errorf("%s has lost this cluster's decisions: nothing is there, and this host knows %d of them: %s: %w", s.cfg.Name, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s has lost this cluster's decisions: nothing is there, and this host knows %d of them: %s: %w",
+			s.cfg.Name, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	case h.Journal != s.journal:
 		return fmt.Errorf("%s holds another cluster's decisions than this host's: %s: %w", s.cfg.Name, cure, errdefs.ErrFailedPrecondition)
 	case h.Index < s.applied.Index():
-		return fmt.Errorf("%s was set back: it ends at decision %d, and this host knows %d: %s: %w", s.cfg.Name, h.Index, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s was set back: it ends at decision %d, and this host knows %d: %s: %w",
+			s.cfg.Name, h.Index, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
@@ -307,7 +309,8 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 	case errdefs.IsDataLoss(err), errdefs.IsNotImplemented(err):
 		err = fmt.Errorf("the cluster store %s: %w (%w)", s.cfg.Name, err, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-		err = fmt.Errorf("the cluster store %s does not answer: nothing came within %v: %w", s.cfg.Name, s.cfg.CallTimeout, errdefs.ErrUnavailable)
+		err = fmt.Errorf("the cluster store %s does not answer: nothing came within %v: %w",
+			s.cfg.Name, s.cfg.CallTimeout, errdefs.ErrUnavailable)
 	default: // keep the cause's text but not its class
 		err = fmt.Errorf("the cluster store %s does not answer: %s: %w", s.cfg.Name, err.Error(), errdefs.ErrUnavailable)
 	}

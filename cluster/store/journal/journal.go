@@ -219,7 +219,8 @@ func (s *Store) begin(ctx context.Context) error {
 	select {
 	case <-s.turn:
 	case <-ctx.Done():
-		return fmt.Errorf("the cluster store %s did not answer in time: %s: %w", s.cfg.Name, context.Cause(ctx).Error(), errdefs.ErrUnavailable)
+		return fmt.Errorf("the cluster store %s did not answer in time: %s: %w",
+			s.cfg.Name, context.Cause(ctx).Error(), errdefs.ErrUnavailable)
 	case <-s.ctx.Done():
 	}
 
@@ -263,12 +264,4 @@ func (s *Store) AppliedIndex() uint64 { return s.applied.Index() }
 // WaitApplied returns when the replica holds entry index.
 func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
 	return s.applied.Wait(ctx, index, s.ctx.Done())
-}
-
-// Journal is the name of the journal that is followed: two stores with the
-// same name are the same store. Empty before the first entry.
-func (s *Store) Journal() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.journal
 }

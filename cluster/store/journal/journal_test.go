@@ -189,7 +189,7 @@ func (n notWritable) Swap(context.Context, uint64, journal.KV, journal.KV) (uint
 	return 0, n.err
 }
 
-// TestSnapshot: the journal stays short, and who was away meanwhile finds its way.
+// TestSnapshot: the journal stays short, and a host that was away catches up from the snapshot.
 func TestSnapshot(t *testing.T) {
 	r := &journaltest.Remote{}
 	s := open(t, r, "a", often)

@@ -62,7 +62,7 @@ func (s *Store) keepSnapshots() {
 			return
 		}
 		if err := s.snapshot(s.ctx); err != nil && !errors.Is(err, errMoved) && s.ctx.Err() == nil {
-			s.log.Warn("cannot shorten the journal yet", "store", s.cfg.Name, "err", err)
+			s.log.Warn("cannot compact the journal yet", "store", s.cfg.Name, "err", err)
 		}
 	}
 }

@@ -77,11 +77,12 @@ func (s *Store) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	return rev, s.mapClosed(err)
 }
 
-// mapClosed maps "closed" to "unavailable" while the backend is being replaced. As during an election, the caller cannot
-// know whether its transaction was committed.
+// mapClosed maps "closed" to "unavailable" while the backend is being replaced. As during an election, the caller
+// cannot know whether its transaction was committed.
 func (s *Store) mapClosed(err error) error {
 	if _, _, open := s.current(); open && errors.Is(err, store.ErrClosed) {
-		return fmt.Errorf("%s, and another follows: try again: %w", err.Error(), errdefs.ErrUnavailable) // not wrapped: it must not match ErrFailedPrecondition
+		return fmt.Errorf("%s and is being replaced: try again: %w",
+			err.Error(), errdefs.ErrUnavailable) // not wrapped: it must not match ErrFailedPrecondition
 	}
 	return err
 }

@@ -72,8 +72,8 @@ func TestWatchOverAReplacedStore(t *testing.T) {
 	}
 }
 
-// TestBetweenTwoStores: what is asked of a store that has been closed, before another follows, nobody can decide now: whoever
-// has another way may take it. After the last store's end there is no other.
+// TestBetweenTwoStores: between two backends requests are ErrUnavailable, so callers can fall back. After Close they
+// are ErrFailedPrecondition.
 func TestBetweenTwoStores(t *testing.T) {
 	t.Parallel()
 	first := memstore.New()

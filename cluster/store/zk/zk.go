@@ -46,7 +46,13 @@ var _ journal.Remote = (*Remote)(nil)
 
 // New returns a Remote that connects on first use. The caller must close it.
 func New(a journal.Address) *Remote {
-	r := &Remote{address: a, root: "/" + a.Prefix, acl: zk.WorldACL(zk.PermAll), news: make(chan struct{}), lookup: net.DefaultResolver.LookupHost}
+	r := &Remote{
+		address: a,
+		root:    "/" + a.Prefix,
+		acl:     zk.WorldACL(zk.PermAll),
+		news:    make(chan struct{}),
+		lookup:  net.DefaultResolver.LookupHost,
+	}
 	if a.User != "" {
 		r.acl = zk.AuthACL(zk.PermAll)
 	}

@@ -169,7 +169,7 @@ func checkNames(t *testing.T, addr string) {
 
 	for r, want := range map[*Remote]string{stranger: "certificate", lost: "no such host"} {
 		_, _, _, _ = r.connect()
-		for r.trouble.Load() == nil && ctx.Err() == nil {
+		for r.lastError.Load() == nil && ctx.Err() == nil {
 			runtime.Gosched()
 		}
 		gaveUp, stop := context.WithCancel(ctx)

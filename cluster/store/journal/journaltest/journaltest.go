@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/journal"
 )
 
-// ErrDown is returned while the store is switched off.
-var ErrDown = errors.New("connection refused")
+// errDown is returned while the store is switched off.
+var errDown = errors.New("connection refused")
 
 // Remote is a journal.Remote. The zero value is empty and on.
 type Remote struct {
@@ -92,7 +92,7 @@ func (r *Remote) do(ctx context.Context, fn func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.down {
-		return ErrDown
+		return errDown
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (r *Remote) Swap(ctx context.Context, version uint64, head, entry journal.K
 		r.notify()
 		if r.lose > 0 {
 			r.lose--
-			return ErrDown
+			return errDown
 		}
 		return nil
 	})
