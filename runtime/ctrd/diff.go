@@ -9,8 +9,11 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	continuity "github.com/containerd/continuity/fs"
@@ -203,4 +206,11 @@ func reportHidden(up, low *os.Root, dir string, report func(string, ChangeKind))
 			report("/"+p, Deleted)
 		}
 	}
+}
+
+// serials generates names for temporary objects. The timestamp keeps them unique across restarts.
+type serials struct{ n atomic.Int64 }
+
+func (s *serials) next() string {
+	return strconv.FormatInt(time.Now().UnixNano(), 36) + "-" + strconv.FormatInt(s.n.Add(1), 36)
 }

@@ -18,8 +18,9 @@ import (
 	"github.com/containerd/containerd/v2/plugins/snapshots/overlay/overlayutils"
 	"github.com/containerd/containerd/v2/version"
 	"github.com/containerd/errdefs"
-	rules "github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/runtime/room"
+
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Namespace is minictl's containerd namespace.
@@ -45,7 +46,7 @@ type Config struct {
 	// (default /minictl): it is removed whenever it becomes empty.
 	CgroupParent string
 	// Registries returns the current registry settings. It may be nil.
-	Registries func() rules.Registries
+	Registries func() image.Registries
 	// CheckDatabase validates a bbolt file before containerd opens it. It may be nil.
 	CheckDatabase func(path string) error
 	// Log also receives containerd's messages.
@@ -60,14 +61,13 @@ type Runtime struct {
 	snapshotter string
 	shim        string // absolute path of the unpacked shim
 	server      *embedded
-	disk        room.FileSystem // where the images are
+	images      *imagestore.Store
 	version     string
 
 	cgroups   cgroups
 	inherited inherited
 	serial    serials
 	oci       ociRuntimes
-	pulls     activePulls
 	mu        sync.Mutex
 	tasks     map[string]*Task // one live value per container, so that waits are shared
 
@@ -97,11 +97,8 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 	if cfg.Shim == nil {
 		return nil, fmt.Errorf("start containerd: no shim given: %w", errdefs.ErrInvalidArgument)
 	}
-	if cfg.Registries == nil {
-		cfg.Registries = func() rules.Registries { return rules.Registries{} }
-	}
 
-	r := &Runtime{cfg: cfg, log: cfg.Log, disk: room.At(cfg.Root), tasks: map[string]*Task{}, removed: make(chan struct{}, 1)}
+	r := &Runtime{cfg: cfg, log: cfg.Log, tasks: map[string]*Task{}, removed: make(chan struct{}, 1)}
 	r.life, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if err := r.open(ctx); err != nil {
 		_ = r.Close()
@@ -138,6 +135,15 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 	}
 
 	r.snapshotter = r.pickSnapshotter(ctx)
+	r.images = imagestore.New(imagestore.Config{
+		Client:      r.client,
+		Namespace:   Namespace,
+		Snapshotter: r.snapshotter,
+		Dir:         r.cfg.Root,
+		Registries:  r.cfg.Registries,
+		Log:         r.log,
+	})
+
 	if err := r.inherit(ctx); err != nil {
 		return fmt.Errorf("list containers: %w", err)
 	}
@@ -187,6 +193,9 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 	r.log.Warn("overlayfs does not work here: every container gets a full copy of its image", "path", r.cfg.Root, "err", err)
 	return native
 }
+
+// ImageStore returns the images of this containerd. The store is usable until Close.
+func (r *Runtime) ImageStore() *imagestore.Store { return r.images }
 
 // Snapshotter returns the snapshotter of new containers: "overlayfs" or "native".
 func (r *Runtime) Snapshotter() string { return r.snapshotter }

@@ -25,7 +25,7 @@ const labelContainer = "minictl/container"
 // Create makes a container's record and its writable layer on top of the image's.
 func (r *Runtime) Create(ctx context.Context, id, imageID string, labels map[string]string) error {
 	ctx = r.ctx(ctx)
-	img, err := r.resolveImage(ctx, imageID)
+	img, err := r.images.Resolve(ctx, imageID)
 	if err != nil {
 		return fmt.Errorf("create container: %w", err)
 	}
@@ -193,8 +193,14 @@ func (r *Runtime) sweep(ctx context.Context) error {
 	}
 
 	_ = os.RemoveAll(r.execDir())
+
+	// An external containerd may serve another daemon, so its leases are left to expire.
+	if r.cfg.External == "" {
+		err = errors.Join(err, r.images.SweepLeases(ctx))
+	}
+
 	defer r.scheduleNudge()
-	return errors.Join(err, r.sweepLeases(ctx), collect(ctx, sn))
+	return errors.Join(err, collect(ctx, sn))
 }
 
 func (r *Runtime) execDir() string { return filepath.Join(r.cfg.State, "exec") }

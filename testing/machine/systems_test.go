@@ -22,7 +22,7 @@ var systems = flag.String("systems", "bullseye bookworm trixie", "Debian's relea
 var speakers = []string{
 	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/firewall", "netdriver/guard", "netdriver/ipvlan",
 	"netdriver/macvlan", "netdriver/nl", "netdriver/overlay", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox",
-	"netdriver/wire", "runtime/cgroup", "runtime/ctrd",
+	"netdriver/wire", "runtime/cgroup", "runtime/ctrd", "runtime/ctrd/imagestore",
 }
 
 // again are the parts of the drivers' conformance that do over and over, by hundreds of programs, what the others do once: that takes

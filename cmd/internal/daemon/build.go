@@ -37,6 +37,7 @@ import (
 	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/shim/embedded"
 )
@@ -64,7 +65,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err := serveHost(d.cfg.HostDNS, d.resolver, d.host.Names.HostView); err != nil {
 		return err
 	}
-	d.buildImages(rt)
+	d.buildImages(rt.ImageStore())
 
 	d.ready.Store(&parts{host: d.host, images: d.images})
 	d.host.MembersChanged() // catch up with the callbacks that were dropped
@@ -141,7 +142,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 
 func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) {
 	cfg := d.hostConfig()
-	cfg.Runtime, cfg.Files, cfg.Images = rt, rt, rt
+	cfg.Runtime, cfg.Files, cfg.Images = rt, rt, rt.ImageStore()
 	d.addNetworking(&cfg, fw)
 
 	if cfg.Kernel, err = probeKernel(); err != nil {
@@ -219,16 +220,16 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
 }
 
-func (d *daemon) buildImages(rt *ctrd.Runtime) {
+func (d *daemon) buildImages(local *imagestore.Store) {
 	d.images = images.New(images.Config{
 		Log:        d.log.With("component", "images"),
 		Events:     d.host.Events,
 		Dir:        d.cfg.DataRoot,
-		Store:      rt,
-		Archives:   rt,
-		Registries: rt,
-		Exchange:   rt,
-		Builder:    buildkit.New(d.cfg.BuildKit, rt),
+		Store:      local,
+		Archives:   local,
+		Registries: local,
+		Exchange:   local,
+		Builder:    buildkit.New(d.cfg.BuildKit, local),
 		Members:    d.cluster,
 		Users:      d.host.Containers.ImageUsers,
 		Hosts:      d.host.Names.BuildHosts,

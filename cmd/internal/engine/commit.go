@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -79,7 +80,7 @@ func (e *Engine) ContainerCommit(ctx context.Context, ref string, o api.CommitOp
 		defer resume()
 	}
 
-	id, err := e.cfg.Files.Commit(ctx, c.ID, spec.ImageID, ctrd.CommitOptions{
+	id, err := e.cfg.Files.Commit(ctx, c.ID, spec.ImageID, imagestore.CommitOptions{
 		Name: o.Ref, Author: o.Author, Comment: o.Comment, CreatedBy: strings.Join(spec.Config.Cmd, " "), Config: config,
 	})
 	if err != nil {

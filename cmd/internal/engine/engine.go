@@ -28,6 +28,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/volumes"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
 	"github.com/minictl/minictl/runtime/tree"
@@ -50,7 +51,7 @@ type Files interface {
 	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error
 	Export(ctx context.Context, id string, w io.Writer) error
 	Changes(ctx context.Context, id string, hide func(path string) bool) ([]ctrd.Change, error)
-	Commit(ctx context.Context, id, imageID string, o ctrd.CommitOptions) (string, error)
+	Commit(ctx context.Context, id, imageID string, o imagestore.CommitOptions) (string, error)
 	Usage(ctx context.Context, id string) (int64, error)
 }
 

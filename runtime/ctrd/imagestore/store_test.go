@@ -1,4 +1,4 @@
-package ctrd
+package imagestore_test
 
 import (
 	"archive/tar"
@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,10 +17,11 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
-	rules "github.com/minictl/minictl/runtime/image"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/testing/images/bake"
 	"github.com/minictl/minictl/testing/registry"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // lines writes progress down, one line per call as the docker CLI prints it without a terminal.
@@ -78,7 +77,7 @@ func imageID(t testing.TB, img bake.Image) string {
 }
 
 // shown is the listing as "tags digests" by short ID.
-func shown(t testing.TB, r *Runtime) map[string]string {
+func shown(t testing.TB, r *fixture) map[string]string {
 	t.Helper()
 	all, err := r.Images(t.Context())
 	if err != nil {
@@ -92,19 +91,19 @@ func shown(t testing.TB, r *Runtime) map[string]string {
 }
 
 // stored counts what lies on disk: blobs and layers.
-func stored(t testing.TB, r *Runtime) (blobs, layers int) {
+func stored(t testing.TB, r *fixture) (blobs, layers int) {
 	t.Helper()
-	ctx := r.ctx(t.Context())
+	ctx := r.WithNamespace(t.Context())
 	err := errors.Join(
-		r.client.ContentStore().Walk(ctx, func(content.Info) error { blobs++; return nil }),
-		r.client.SnapshotService(r.snapshotter).Walk(ctx, func(context.Context, snapshots.Info) error { layers++; return nil }))
+		r.Client().ContentStore().Walk(ctx, func(content.Info) error { blobs++; return nil }),
+		r.Client().SnapshotService(r.runtime.Snapshotter()).Walk(ctx, func(context.Context, snapshots.Info) error { layers++; return nil }))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return blobs, layers
 }
 
-func noUsers(string) []rules.User { return nil }
+func noUsers(string) []image.User { return nil }
 
 func TestLoadArchives(t *testing.T) {
 	r := newHost(t).start(t)
@@ -135,7 +134,7 @@ func TestLoadArchives(t *testing.T) {
 		t.Errorf("listing %v, want %v", got, want)
 	}
 
-	img, err := r.Image(t.Context(), rules.ShortID(imageID(t, a)))
+	img, err := r.Image(t.Context(), image.ShortID(imageID(t, a)))
 	if err != nil || img.Size == 0 || img.Labels["a"] != "b" || img.Config.Config.Cmd[0] != "cmd" || !img.Created.Equal(bake.Epoch()) {
 		t.Errorf("image %+v, %v", img, err)
 	}
@@ -161,15 +160,6 @@ func TestLoadArchives(t *testing.T) {
 
 	if want := "The image b.example/x/a:2 already exists, renaming the old one with ID " + imageID(t, a) + " to empty string"; !slices.Contains(out, want) {
 		t.Errorf("no %q in %q", want, out)
-	}
-}
-
-// A manifest's declared size is not allocated unchecked.
-func TestReadJSONIsBounded(t *testing.T) {
-	var v any
-	err := readJSON(t.Context(), nil, ocispec.Descriptor{Size: 1 << 40}, &v)
-	if !errdefs.IsInvalidArgument(err) {
-		t.Error(err)
 	}
 }
 
@@ -232,8 +222,8 @@ func TestTagAndRemove(t *testing.T) {
 		t.Errorf("untag: %v, %v", got, err)
 	}
 
-	user := func(string) []rules.User { return []rules.User{{ID: "0123456789abcdef"}} }
-	if _, err = r.RemoveImage(ctx, "b", false, user); err == nil || err.Error() != `conflict: unable to remove repository reference "b" (must force) - container 0123456789ab is using its referenced image `+rules.ShortID(id) {
+	user := func(string) []image.User { return []image.User{{ID: "0123456789abcdef"}} }
+	if _, err = r.RemoveImage(ctx, "b", false, user); err == nil || err.Error() != `conflict: unable to remove repository reference "b" (must force) - container 0123456789ab is using its referenced image `+image.ShortID(id) {
 		t.Errorf("in use: %v", err)
 	}
 
@@ -243,7 +233,7 @@ func TestTagAndRemove(t *testing.T) {
 	if l := shown(t, r); len(l) != 1 || l[id] != "" {
 		t.Errorf("the image in use does not stay: %v", l)
 	}
-	if got, err = r.RemoveImage(ctx, rules.ShortID(id), false, noUsers); err != nil || fmt.Sprint(got) != "[{ "+id+"}]" {
+	if got, err = r.RemoveImage(ctx, image.ShortID(id), false, noUsers); err != nil || fmt.Sprint(got) != "[{ "+id+"}]" {
 		t.Errorf("remove dangling: %v, %v", got, err)
 	}
 
@@ -406,40 +396,16 @@ func TestPullWithCredentials(t *testing.T) {
 	t.Cleanup(gate.Close)
 
 	for kind, addr := range map[string]string{"basic over TLS": locked.Addr, "token": strings.TrimPrefix(gate.URL, "http://")} {
-		pull := func(a *rules.Auth) error { return r.Pull(t.Context(), addr+"/app", "", a, new(lines)) }
+		pull := func(a *image.Auth) error { return r.Pull(t.Context(), addr+"/app", "", a, new(lines)) }
 		denied := "pull access denied for " + addr + "/app, repository does not exist or may require 'docker login'"
 		if err := pull(nil); err == nil || !strings.Contains(err.Error(), denied) && !strings.Contains(err.Error(), "no basic auth credentials") {
 			t.Errorf("%s, no credentials: %v", kind, err)
 		}
-		if err := pull(&rules.Auth{Username: "u", Password: "wrong"}); err == nil || !strings.Contains(err.Error(), denied) {
+		if err := pull(&image.Auth{Username: "u", Password: "wrong"}); err == nil || !strings.Contains(err.Error(), denied) {
 			t.Errorf("%s, wrong credentials: %v", kind, err)
 		}
-		if err := pull(&rules.Auth{Username: "u", Password: "p"}); err != nil {
+		if err := pull(&image.Auth{Username: "u", Password: "p"}); err != nil {
 			t.Errorf("%s: %v", kind, err)
 		}
-	}
-}
-
-func TestAuthorities(t *testing.T) {
-	dir := t.TempDir()
-	if pool, err := authorities([]string{dir}, "h:1"); pool != nil || err != nil {
-		t.Errorf("nothing laid down: %v, %v", pool, err)
-	}
-
-	reg, err := registry.Prepare(t.Context(), t.TempDir(), registry.Options{TLS: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	os.Mkdir(filepath.Join(dir, "h:1"), 0o755)
-	file := filepath.Join(dir, "h:1", "ca.crt")
-	os.WriteFile(file, reg.CA, 0o644)
-	if pool, err := authorities([]string{dir}, "h:1"); pool == nil || err != nil {
-		t.Errorf("one laid down: %v, %v", pool, err)
-	}
-
-	os.WriteFile(file, []byte("junk"), 0o644)
-	if _, err := authorities([]string{dir}, "h:1"); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("junk: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"cmp"
@@ -13,14 +13,15 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Push sends an image to its registry, reporting progress as docker does. If all is set, it pushes every tag of the
 // repository. auth may be nil.
-func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Auth, p rules.Progress) error {
+func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth, p image.Progress) error {
 	name, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
 		return fmt.Errorf("push: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -30,33 +31,33 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 		return fmt.Errorf("cannot push a digest reference: %w", errdefs.ErrInvalidArgument)
 	}
 
-	ctx, done, err := r.client.WithLease(r.ctx(ctx))
+	ctx, done, err := s.client.WithLease(s.ctx(ctx))
 	if err != nil {
 		return fmt.Errorf("push %s: %w", ref, err)
 	}
 	defer done(context.WithoutCancel(ctx))
 
-	recs, byID, err := r.records(ctx)
+	recs, byID, err := s.records(ctx)
 	if err != nil {
 		return err
 	}
 
-	tags := []string{rules.Familiar(reference.TagNameOnly(name).String())}
+	tags := []string{image.Familiar(reference.TagNameOnly(name).String())}
 	if all {
-		tags = slices.Sorted(maps.Keys(rules.Tags(newestFirst(byID), reference.TrimNamed(name).String())))
+		tags = slices.Sorted(maps.Keys(image.Tags(newestFirst(byID), reference.TrimNamed(name).String())))
 	}
 
 	out := &lockedProgress{p: p}
 	pushed := false
 	for _, rec := range recs {
-		if !slices.Contains(tags, rules.Familiar(rec.Name)) {
+		if !slices.Contains(tags, image.Familiar(rec.Name)) {
 			continue
 		}
 		if !pushed {
 			out.Status("The push refers to repository ["+reference.TrimNamed(name).String()+"]", "", 0, 0)
 		}
 		pushed = true
-		if err := r.pushOne(ctx, rec, auth, out); err != nil {
+		if err := s.pushOne(ctx, rec, auth, out); err != nil {
 			return err
 		}
 	}
@@ -72,29 +73,29 @@ func (r *Runtime) Push(ctx context.Context, ref string, all bool, auth *rules.Au
 }
 
 // pushOne pushes one tag.
-func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out rules.Progress) error {
-	name, err := rules.ParseName(rec.Name)
+func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out image.Progress) error {
+	name, err := image.ParseName(rec.Name)
 	if err != nil {
 		return err
 	}
 
-	pusher, err := r.resolver(name, auth).Pusher(ctx, rec.Name)
+	pusher, err := s.resolver(name, auth).Pusher(ctx, rec.Name)
 	if err != nil {
 		return pushError(name, err)
 	}
 
-	s := &push{cs: r.client.ContentStore(), to: pusher, out: out, concurrency: cmp.Or(r.cfg.Registries().Uploads, rules.Uploads)}
+	p := &push{cs: s.client.ContentStore(), to: pusher, out: out, concurrency: cmp.Or(s.registries().Uploads, image.Uploads)}
 	target := bare(rec.Target)
-	if err := s.image(ctx, target); err != nil {
+	if err := p.image(ctx, target); err != nil {
 		return pushError(name, err)
 	}
 
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
-	_, err = r.client.ImageService().Update(ctx,
+	_, err = s.client.ImageService().Update(ctx,
 		images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
 	if err != nil && !errdefs.IsNotFound(err) { // untagged concurrently
-		return fmt.Errorf("keep digest of %s: %w", rules.Familiar(rec.Name), err)
+		return fmt.Errorf("keep digest of %s: %w", image.Familiar(rec.Name), err)
 	}
 	return nil
 }
@@ -103,27 +104,27 @@ func (r *Runtime) pushOne(ctx context.Context, rec record, auth *rules.Auth, out
 type push struct {
 	cs  content.Provider
 	to  remotes.Pusher
-	out rules.Progress
+	out image.Progress
 
 	concurrency int // maximum number of layers in flight
 }
 
 // image uploads the layers concurrently, then the configuration, then the manifest. A registry accepts a manifest only
 // once it has all referenced blobs.
-func (s *push) image(ctx context.Context, target ocispec.Descriptor) error {
+func (p *push) image(ctx context.Context, target ocispec.Descriptor) error {
 	var m ocispec.Manifest
-	if err := readJSON(ctx, s.cs, target, &m); err != nil {
+	if err := readJSON(ctx, p.cs, target, &m); err != nil {
 		return fmt.Errorf("read manifest: %w", err)
 	}
 
 	for _, l := range m.Layers {
-		s.out.Status("Preparing", rules.ShortID(l.Digest.String()), 0, 0)
+		p.out.Status("Preparing", image.ShortID(l.Digest.String()), 0, 0)
 	}
 
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(s.concurrency)
+	g.SetLimit(p.concurrency)
 	for _, l := range m.Layers {
-		g.Go(func() error { return s.layer(gctx, l) })
+		g.Go(func() error { return p.layer(gctx, l) })
 	}
 
 	if err := g.Wait(); err != nil {
@@ -131,36 +132,36 @@ func (s *push) image(ctx context.Context, target ocispec.Descriptor) error {
 	}
 
 	for _, d := range []ocispec.Descriptor{m.Config, target} {
-		if err := s.blob(ctx, d, func(int64) {}); err != nil && !errdefs.IsAlreadyExists(err) {
+		if err := p.blob(ctx, d, func(int64) {}); err != nil && !errdefs.IsAlreadyExists(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *push) layer(ctx context.Context, l ocispec.Descriptor) error {
-	short := rules.ShortID(l.Digest.String())
-	err := s.blob(ctx, l, func(n int64) { s.out.Status("Pushing", short, n, l.Size) })
+func (p *push) layer(ctx context.Context, l ocispec.Descriptor) error {
+	short := image.ShortID(l.Digest.String())
+	err := p.blob(ctx, l, func(n int64) { p.out.Status("Pushing", short, n, l.Size) })
 	switch {
 	case errdefs.IsAlreadyExists(err):
-		s.out.Status("Layer already exists", short, 0, 0)
+		p.out.Status("Layer already exists", short, 0, 0)
 	case err != nil:
 		return err
 	default:
-		s.out.Status("Pushed", short, 0, 0)
+		p.out.Status("Pushed", short, 0, 0)
 	}
 	return nil
 }
 
 // blob uploads one blob. It returns errdefs.ErrAlreadyExists if the registry has it.
-func (s *push) blob(ctx context.Context, d ocispec.Descriptor, report func(int64)) error {
-	ra, err := s.cs.ReaderAt(ctx, d)
+func (p *push) blob(ctx context.Context, d ocispec.Descriptor, report func(int64)) error {
+	ra, err := p.cs.ReaderAt(ctx, d)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", d.Digest, err)
 	}
 	defer ra.Close()
 
-	w, err := s.to.Push(ctx, d)
+	w, err := p.to.Push(ctx, d)
 	if err != nil {
 		return err
 	}
@@ -172,12 +173,4 @@ func (s *push) blob(ctx context.Context, d ocispec.Descriptor, report func(int64
 		io.Closer
 	}{io.NewSectionReader(ra, 0, d.Size), ra}
 	return content.Copy(ctx, w, &counter{ReadCloser: whole, total: d.Size, report: report}, d.Size, d.Digest)
-}
-
-// pushError translates a registry error to docker's text.
-func pushError(name reference.Named, err error) error {
-	if isAuthError(err) {
-		return denied("push", name, err, errdefs.ErrPermissionDenied)
-	}
-	return fmt.Errorf("push %s: %w", reference.FamiliarString(name), withAdvice(reference.Domain(name), quote(err)))
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"bufio"
@@ -30,8 +30,8 @@ func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 
 // withSpaceGuard runs fn and cancels it before the disk fills up. An external containerd may keep its images on another
 // file system than the one that is watched.
-func (r *Runtime) withSpaceGuard(ctx context.Context, fn func(context.Context) error) error {
-	return room.Keep(ctx, r.disk, fn)
+func (s *Store) withSpaceGuard(ctx context.Context, fn func(context.Context) error) error {
+	return room.Keep(ctx, s.disk, fn)
 }
 
 // contextReader fails once its context is done, for consumers that do not check it. It classifies read errors as

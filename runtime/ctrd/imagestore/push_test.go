@@ -1,4 +1,4 @@
-package ctrd
+package imagestore_test
 
 import (
 	"fmt"

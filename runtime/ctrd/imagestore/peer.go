@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"cmp"
@@ -12,9 +12,10 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // labelIndex on a manifest protects the index that it was pulled through. A host that requests the image by the index's
@@ -22,15 +23,15 @@ import (
 const labelIndex = "containerd.io/gc.ref.content.index"
 
 // Offer resolves a name or digest for another host. For a missing image it returns docker's error.
-func (r *Runtime) Offer(ctx context.Context, ref string) (rules.Offer, error) {
-	ctx = r.ctx(ctx)
-	name, err := rules.ParseName(ref)
+func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
+	ctx = s.ctx(ctx)
+	name, err := image.ParseName(ref)
 	if err != nil {
-		return rules.Offer{}, err
+		return image.Offer{}, err
 	}
-	recs, _, err := r.records(ctx)
+	recs, _, err := s.records(ctx)
 	if err != nil {
-		return rules.Offer{}, err
+		return image.Offer{}, err
 	}
 
 	digested, byDigest := name.(reference.Digested)
@@ -38,23 +39,23 @@ func (r *Runtime) Offer(ctx context.Context, ref string) (rules.Offer, error) {
 		if !byDigest && rec.Name != name.String() {
 			continue
 		}
-		root := r.rootOf(ctx, rec)
+		root := s.rootOf(ctx, rec)
 		switch {
 		case !byDigest:
-			return rules.Offer{Root: root, Tagged: rec.UpdatedAt}, nil
+			return image.Offer{Root: root, Tagged: rec.UpdatedAt}, nil
 		case root.Digest == digested.Digest():
-			return rules.Offer{Root: root}, nil
+			return image.Offer{Root: root}, nil
 		case rec.Target.Digest == digested.Digest():
-			return rules.Offer{Root: bare(rec.Target)}, nil
+			return image.Offer{Root: bare(rec.Target)}, nil
 		}
 	}
-	return rules.Offer{}, rules.NotFound(ref)
+	return image.Offer{}, image.NotFound(ref)
 }
 
 // rootOf returns the index that the image was pulled through if it is stored, or else the manifest.
-func (r *Runtime) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
+func (s *Store) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
 	_, d, _ := strings.Cut(rec.Labels[labelRepoDigest], "@")
-	cs := r.client.ContentStore()
+	cs := s.client.ContentStore()
 	info, err := cs.Info(ctx, digest.Digest(d))
 	if d == "" || d == rec.Target.Digest.String() || err != nil {
 		return bare(rec.Target)
@@ -69,20 +70,20 @@ func (r *Runtime) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
 }
 
 // keepIndex protects index from garbage collection for as long as manifest exists.
-func (r *Runtime) keepIndex(ctx context.Context, index, manifest ocispec.Descriptor) error {
+func (s *Store) keepIndex(ctx context.Context, index, manifest ocispec.Descriptor) error {
 	if index.Digest == manifest.Digest {
 		return nil
 	}
 	info := content.Info{Digest: manifest.Digest, Labels: map[string]string{labelIndex: index.Digest.String()}}
-	if _, err := r.client.ContentStore().Update(ctx, info, "labels."+labelIndex); err != nil {
+	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+labelIndex); err != nil {
 		return fmt.Errorf("keep index %s: %w", index.Digest, err)
 	}
 	return nil
 }
 
 // Blob opens a blob at offset.
-func (r *Runtime) Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error) {
-	ra, err := r.client.ContentStore().ReaderAt(r.ctx(ctx), ocispec.Descriptor{Digest: d})
+func (s *Store) Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error) {
+	ra, err := s.client.ContentStore().ReaderAt(s.ctx(ctx), ocispec.Descriptor{Digest: d})
 	if err != nil {
 		return nil, fmt.Errorf("read blob %s: %w", d, err)
 	}
@@ -100,8 +101,8 @@ type section struct {
 
 // PullFrom is like Pull, but fetches from another host. It skips stored blobs, verifies digests and resumes interrupted
 // transfers. If ref has a digest, the source must match it.
-func (r *Runtime) PullFrom(ctx context.Context, ref string, from rules.Source, p rules.Progress) error {
-	return r.pull(ctx, ref, "", p, func(ctx context.Context, pl *pull) error {
+func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error {
+	return s.pull(ctx, ref, "", p, func(ctx context.Context, pl *pull) error {
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}

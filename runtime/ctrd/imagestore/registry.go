@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"context"
@@ -23,7 +23,8 @@ import (
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
+
+	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/textfile"
 )
 
@@ -32,15 +33,15 @@ import (
 var certsDirs = []string{"/etc/minictl/certs.d", "/etc/docker/certs.d"}
 
 // resolver returns a resolver for the registry of name.
-func (r *Runtime) resolver(name reference.Named, auth *rules.Auth) remotes.Resolver {
+func (s *Store) resolver(name reference.Named, auth *image.Auth) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{
 		Headers: userAgent(),
 		Hosts: func(host string) ([]docker.RegistryHost, error) {
-			h, err := r.registryHost(host, auth)
+			h, err := s.registryHost(host, auth)
 			if err != nil {
 				return nil, err
 			}
-			all, err := r.mirrors(host)
+			all, err := s.mirrors(host)
 			return append(all, h), err
 		},
 	})
@@ -49,18 +50,18 @@ func (r *Runtime) resolver(name reference.Named, auth *rules.Auth) remotes.Resol
 func userAgent() http.Header { return http.Header{"User-Agent": []string{"minictl"}} }
 
 // mirrors returns the hosts to try before a registry. Only docker.io has mirrors, and they never get its credentials.
-func (r *Runtime) mirrors(host string) ([]docker.RegistryHost, error) {
+func (s *Store) mirrors(host string) ([]docker.RegistryHost, error) {
 	if host != "docker.io" {
 		return nil, nil
 	}
 
 	var out []docker.RegistryHost
-	for _, m := range r.cfg.Registries().Mirrors {
-		u, err := rules.Mirror(m)
+	for _, m := range s.registries().Mirrors {
+		u, err := image.Mirror(m)
 		if err != nil {
 			return nil, err
 		}
-		h, err := r.registryHost(u.Host, nil)
+		h, err := s.registryHost(u.Host, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -72,12 +73,12 @@ func (r *Runtime) mirrors(host string) ([]docker.RegistryHost, error) {
 }
 
 // insecure reports whether to skip certificate verification: for loopback, as in docker, and for --insecure-registry.
-func (r *Runtime) insecure(host string) (bool, error) {
+func (s *Store) insecure(host string) (bool, error) {
 	local, err := docker.MatchLocalhost(host)
 	if err != nil {
 		return false, fmt.Errorf("registry %q: %w: %w", host, err, errdefs.ErrInvalidArgument)
 	}
-	return local || r.cfg.Registries().IsInsecure(host, lookup), nil
+	return local || s.registries().IsInsecure(host, lookup), nil
 }
 
 // lookup returns a registry's addresses, or nil on failure: the request itself will report the error.
@@ -93,8 +94,8 @@ func lookup(name string) []netip.Addr {
 
 // registryHost returns the connection settings of a registry. An insecure registry may use any certificate, or plain
 // HTTP.
-func (r *Runtime) registryHost(host string, auth *rules.Auth) (docker.RegistryHost, error) {
-	insecure, err := r.insecure(host)
+func (s *Store) registryHost(host string, auth *image.Auth) (docker.RegistryHost, error) {
+	insecure, err := s.insecure(host)
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}
@@ -175,7 +176,7 @@ func registryTLS(dirs []string, host string) (*tls.Config, error) {
 }
 
 // credentials answers a registry's challenge; an empty user name marks an OAuth refresh token.
-func credentials(auth *rules.Auth) func(string) (string, string, error) {
+func credentials(auth *image.Auth) func(string) (string, string, error) {
 	return func(string) (string, string, error) {
 		switch {
 		case auth == nil:
@@ -213,40 +214,4 @@ func authorities(dirs []string, host string) (*x509.CertPool, error) {
 		}
 	}
 	return pool, nil
-}
-
-// pullError translates a registry error to docker's text. The error class determines the HTTP status.
-func pullError(name reference.Named, err error) error {
-	familiar := reference.FamiliarString(name)
-	switch {
-	case errors.Is(err, docker.ErrInvalidAuthorization) && strings.Contains(err.Error(), "no basic auth credentials"):
-		// Without a class, as docker answers it: on a 401 its CLI would ask for a login in the middle of a script.
-		return fmt.Errorf("pull %s: no basic auth credentials", familiar)
-	case isAuthError(err):
-		return denied("pull", name, err, errdefs.ErrNotFound)
-	case errdefs.IsNotFound(err) && strings.Contains(err.Error(), "matching manifest"),
-		errdefs.IsNotFound(err) && strings.Contains(err.Error(), "does not match the specified platform"):
-		return err
-	case errdefs.IsNotFound(err):
-		return manifestUnknown(familiar)
-	}
-	return fmt.Errorf("pull %s: %w", familiar, withAdvice(reference.Domain(name), quote(err)))
-}
-
-// withAdvice adds a remedy to TLS errors.
-func withAdvice(host string, err error) error {
-	var unknown x509.UnknownAuthorityError
-	switch {
-	case errors.As(err, &unknown):
-		return fmt.Errorf("%w: put its authority's certificate into /etc/minictl/certs.d/%s/ca.crt, "+
-			"or start the daemon with --insecure-registry %s",
-			err, host, host)
-	case strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
-		return fmt.Errorf("%w: the registry has no TLS: start the daemon with --insecure-registry %s to use it all the same", err, host)
-	}
-	return err
-}
-
-func manifestUnknown(familiar string) error {
-	return fmt.Errorf("manifest for %s not found: manifest unknown: manifest unknown: %w", familiar, errdefs.ErrNotFound)
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"context"
@@ -8,19 +8,20 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Save writes images to w as one tar that is valid both as an OCI layout and in docker save's format. A reference
 // without a tag means all tags, and an ID saves the image unnamed. It writes nothing if any image is missing.
-func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
-	ctx, done, err := r.client.WithLease(r.ctx(ctx))
+func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
+	ctx, done, err := s.client.WithLease(s.ctx(ctx))
 	if err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
 	defer done(context.WithoutCancel(ctx)) // the lease protects against concurrent removal
 
-	recs, byID, err := r.records(ctx)
+	recs, byID, err := s.records(ctx)
 	if err != nil {
 		return err
 	}
@@ -34,31 +35,31 @@ func (r *Runtime) Save(ctx context.Context, refs []string, w io.Writer) error {
 		opts = append(opts, more...)
 	}
 
-	if err := archive.Export(ctx, r.client.ContentStore(), w, opts...); err != nil {
+	if err := archive.Export(ctx, s.client.ContentStore(), w, opts...); err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
 	return nil
 }
 
 // exportOpts returns the manifests and names to export for one reference.
-func exportOpts(recs []record, all []rules.Image, ref string) ([]archive.ExportOpt, error) {
-	if names := rules.Tags(all, ref); len(names) > 0 {
+func exportOpts(recs []record, all []image.Image, ref string) ([]archive.ExportOpt, error) {
+	if names := image.Tags(all, ref); len(names) > 0 {
 		var out []archive.ExportOpt
 		for _, rec := range recs {
-			if _, ok := names[rules.Familiar(rec.Name)]; ok {
+			if _, ok := names[image.Familiar(rec.Name)]; ok {
 				out = append(out, archive.WithManifest(bare(rec.Target), rec.Name))
 			}
 		}
 		return out, nil
 	}
 
-	img, byID, err := rules.Find(all, ref)
+	img, byID, err := image.Find(all, ref)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, rec := range recs {
-		named, err := rules.ParseName(ref)
+		named, err := image.ParseName(ref)
 		switch {
 		case rec.id != img.ID:
 		case byID || err != nil || strings.Contains(ref, "@"):
@@ -67,5 +68,5 @@ func exportOpts(recs []record, all []rules.Image, ref string) ([]archive.ExportO
 			return []archive.ExportOpt{archive.WithManifest(bare(rec.Target), rec.Name)}, nil
 		}
 	}
-	return nil, rules.NotFound(ref)
+	return nil, image.NotFound(ref)
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"context"
@@ -54,42 +54,42 @@ func (u *activePulls) has(id string) bool {
 
 // leasePull creates a lease for a pull, and returns a function to call with the outcome. A failed pull that fetched
 // layers keeps its lease for the next attempt, as does a crash. A successful pull drops the leases of earlier attempts.
-func (r *Runtime) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
-	ls := r.client.LeasesService()
+func (s *Store) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
+	ls := s.client.LeasesService()
 	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(pullRetention),
 		leases.WithLabels(map[string]string{labelPull: name}))
 	if err != nil {
 		return ctx, nil, err
 	}
 
-	r.pulls.begin(l.ID)
+	s.pulls.begin(l.ID)
 	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
-		r.pulls.end(l.ID)
+		s.pulls.end(l.ID)
 		var err error
 		switch {
 		case succeeded:
-			err = r.dropPulls(ctx, func(of string) bool { return of == name })
+			err = s.dropPulls(ctx, func(of string) bool { return of == name })
 		case !fetched:
 			err = ls.Delete(ctx, l)
 		}
 		if err != nil && !errdefs.IsNotFound(err) {
-			r.log.Warn("cannot release the lease of a pull; it expires in a day", "image", name, "err", err)
+			s.log.Warn("cannot release the lease of a pull; it expires in a day", "image", name, "err", err)
 		}
 	}, nil
 }
 
 // dropPulls deletes the inactive pull leases of the selected images.
-func (r *Runtime) dropPulls(ctx context.Context, of func(image string) bool, opts ...leases.DeleteOpt) error {
-	ls := r.client.LeasesService()
+func (s *Store) dropPulls(ctx context.Context, of func(name string) bool, opts ...leases.DeleteOpt) error {
+	ls := s.client.LeasesService()
 	all, err := ls.List(ctx)
 	if err != nil {
 		return err
 	}
 
 	all = slices.DeleteFunc(all, func(l leases.Lease) bool {
-		image, ours := l.Labels[labelPull]
-		return !ours || r.pulls.has(l.ID) || !of(image)
+		name, ours := l.Labels[labelPull]
+		return !ours || s.pulls.has(l.ID) || !of(name)
 	})
 
 	for i, l := range all {
@@ -105,20 +105,18 @@ func (r *Runtime) dropPulls(ctx context.Context, of func(image string) bool, opt
 }
 
 // DropUnfinishedPulls deletes the layers that failed pulls kept for the next attempt.
-func (r *Runtime) DropUnfinishedPulls(ctx context.Context) error {
-	if err := r.dropPulls(r.ctx(ctx), func(string) bool { return true }, leases.SynchronousDelete); err != nil {
+func (s *Store) DropUnfinishedPulls(ctx context.Context) error {
+	if err := s.dropPulls(s.ctx(ctx), func(string) bool { return true }, leases.SynchronousDelete); err != nil {
 		return fmt.Errorf("drop unfinished pulls: %w", err)
 	}
 	return nil
 }
 
-// sweepLeases deletes the leases that a killed daemon left, except those of pulls.
-func (r *Runtime) sweepLeases(ctx context.Context) error {
-	if r.cfg.External != "" {
-		return nil
-	}
-
-	ls := r.client.LeasesService()
+// SweepLeases deletes the leases that a killed daemon left, except those of pulls. Call it only at start-up,
+// and only if no other daemon shares the containerd.
+func (s *Store) SweepLeases(ctx context.Context) error {
+	ctx = s.ctx(ctx)
+	ls := s.client.LeasesService()
 	all, err := ls.List(ctx)
 	if err != nil {
 		return err

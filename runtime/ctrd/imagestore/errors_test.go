@@ -1,4 +1,4 @@
-package ctrd
+package imagestore_test
 
 import (
 	"encoding/json"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	rules "github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Errors carry the registry's own reason, and docker's advice only if there is none.
@@ -75,7 +75,7 @@ func TestRegistryMessages(t *testing.T) {
 
 	g.Refuse(1, 403, body("DENIED", "this address is not let in"), func(r *http.Request) bool { return r.URL.Path == "/v2/" })
 	host, _, _ := strings.Cut(name, "/")
-	if _, err := r.Login(t.Context(), rules.Auth{ServerAddress: host, Username: "u", Password: "p"}); err == nil || !strings.Contains(err.Error(), "not let in") {
+	if _, err := r.Login(t.Context(), image.Auth{ServerAddress: host, Username: "u", Password: "p"}); err == nil || !strings.Contains(err.Error(), "not let in") {
 		t.Errorf("login: %v", err)
 	}
 }

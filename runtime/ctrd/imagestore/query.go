@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"bytes"
@@ -15,15 +15,16 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Login checks credentials against a registry. It returns errdefs.ErrUnauthenticated if they are rejected. A non-empty
 // token replaces the password in later requests.
-func (r *Runtime) Login(ctx context.Context, auth rules.Auth) (token string, err error) {
-	host := rules.RegistryHost(auth.ServerAddress)
-	h, err := r.registryHost(host, &auth)
+func (s *Store) Login(ctx context.Context, auth image.Auth) (token string, err error) {
+	host := image.RegistryHost(auth.ServerAddress)
+	h, err := s.registryHost(host, &auth)
 	if err != nil {
 		return "", err
 	}
@@ -104,13 +105,13 @@ func getBuffered(ctx context.Context, h docker.RegistryHost, url string) (*http.
 }
 
 // Distribution resolves ref at its registry without storing anything.
-func (r *Runtime) Distribution(ctx context.Context, ref string, auth *rules.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
-	name, err := rules.ParseName(ref)
+func (s *Store) Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
+	name, err := image.ParseName(ref)
 	if err != nil {
 		return ocispec.Descriptor{}, nil, err
 	}
 
-	resolver := r.resolver(name, auth)
+	resolver := s.resolver(name, auth)
 	resolved, root, err := resolver.Resolve(ctx, name.String())
 	if err != nil {
 		return root, nil, distributionError(name, err)
@@ -169,9 +170,6 @@ func platformsOf(ctx context.Context, f remotes.Fetcher, root ocispec.Descriptor
 	}
 	return out, nil
 }
-
-// maxDocument bounds a manifest, an index or a configuration, in bytes; registries take no manifest above 4 MB.
-const maxDocument = 8 << 20
 
 // fetchJSON fetches a blob, verifies its digest and decodes it.
 func fetchJSON(ctx context.Context, f remotes.Fetcher, d ocispec.Descriptor, v any) error {

@@ -1,32 +1,23 @@
-package ctrd
+package imagestore_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"math/rand/v2"
-	"net"
-	"net/http"
 	"net/http/httptest"
-	"net/url"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
-	"github.com/containerd/errdefs"
-	rules "github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/testing/images/bake"
-	"github.com/minictl/minictl/testing/registry"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/testing/images/bake"
+	"github.com/minictl/minictl/testing/registry"
 )
 
 // random is an image whose layers hold one file of so many bytes each, which no compression shortens.
@@ -128,7 +119,7 @@ func TestPullResumesAfterRestart(t *testing.T) {
 		t.Errorf("no second attempt: %q", out)
 	}
 
-	if err := r.Close(); err != nil {
+	if err := r.runtime.Close(); err != nil {
 		t.Fatal(err)
 	}
 
@@ -146,7 +137,7 @@ func TestPullResumesAfterRestart(t *testing.T) {
 	if a := g.Asked(layers[1])[second:]; len(a) != 1 || !strings.HasPrefix(a[0].Range, "bytes=") || strings.HasPrefix(a[0].Range, "bytes=0-") {
 		t.Errorf("the cut layer: asked %v, want its rest once", a)
 	}
-	if !slices.Contains(out, rules.ShortID(layers[0])+": Already exists") {
+	if !slices.Contains(out, image.ShortID(layers[0])+": Already exists") {
 		t.Errorf("%q", out)
 	}
 
@@ -192,7 +183,7 @@ func TestDropUnfinishedPulls(t *testing.T) {
 	if err := r.Pull(t.Context(), name+":none", "", nil, new(lines)); err == nil {
 		t.Fatal("pulled what is not there")
 	}
-	if all, err := r.client.LeasesService().List(r.ctx(t.Context())); err != nil || len(all) != 0 {
+	if all, err := r.Client().LeasesService().List(r.WithNamespace(t.Context())); err != nil || len(all) != 0 {
 		t.Errorf("leases %v, %v", all, err)
 	}
 }
@@ -201,20 +192,20 @@ func TestDropUnfinishedPulls(t *testing.T) {
 func TestLeftoversOfACrash(t *testing.T) {
 	h := newHost(t)
 	r := h.start(t)
-	ctx, _, err := r.client.WithLease(r.ctx(t.Context()))
+	ctx, _, err := r.Client().WithLease(r.WithNamespace(t.Context()))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if _, err := r.writeJSON(ctx, ocispec.MediaTypeImageConfig, "half of an image"); err != nil {
+	if _, err := r.WriteJSON(ctx, ocispec.MediaTypeImageConfig, "half of an image"); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Close(); err != nil {
+	if err := r.runtime.Close(); err != nil {
 		t.Fatal(err)
 	}
 
 	r = h.start(t)
-	if all, err := r.client.LeasesService().List(r.ctx(t.Context())); err != nil || len(all) != 0 {
+	if all, err := r.Client().LeasesService().List(r.WithNamespace(t.Context())); err != nil || len(all) != 0 {
 		t.Errorf("leases %v, %v", all, err)
 	}
 
@@ -232,8 +223,8 @@ func TestPullIsParallel(t *testing.T) {
 	defer release()
 
 	go func() { failed <- r.Pull(t.Context(), name, "", nil, new(lines)) }()
-	if err := await(t, g, func() bool { now, _ := g.UnderWay(); return now == rules.Downloads }); err != nil {
-		t.Fatalf("%d layers at the same time: %v", rules.Downloads, err)
+	if err := await(t, g, func() bool { now, _ := g.UnderWay(); return now == image.Downloads }); err != nil {
+		t.Fatalf("%d layers at the same time: %v", image.Downloads, err)
 	}
 
 	release()
@@ -247,8 +238,8 @@ func TestPullIsParallel(t *testing.T) {
 		}
 	}
 
-	if _, most := g.UnderWay(); most != rules.Downloads {
-		t.Errorf("%d blobs at the same time, want %d", most, rules.Downloads)
+	if _, most := g.UnderWay(); most != image.Downloads {
+		t.Errorf("%d blobs at the same time, want %d", most, image.Downloads)
 	}
 }
 
@@ -288,83 +279,6 @@ func TestPullTheSameAtOnce(t *testing.T) {
 	}
 }
 
-func TestTransient(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want bool
-	}{
-		{io.ErrUnexpectedEOF, true}, {&url.Error{Op: "Get", Err: &net.OpError{Op: "dial", Err: errors.New("refused")}}, true},
-		{remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusBadGateway}, true}, {remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusTooManyRequests}, true},
-		{remoteerrors.ErrUnexpectedStatus{StatusCode: http.StatusForbidden}, false}, {errors.New("unexpected commit digest"), false},
-	} {
-		if got := transient(fmt.Errorf("fetch: %w", c.err)); got != c.want {
-			t.Errorf("%v: %v, want %v", c.err, got, c.want)
-		}
-	}
-}
-
-// A registry that asks for a client certificate gets the one in its directory.
-func TestClientCertificate(t *testing.T) {
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.TLS.PeerCertificates[0].Subject.CommonName)
-	}))
-	srv.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
-	srv.Config.ErrorLog = log.New(io.Discard, "", 0)
-	srv.StartTLS()
-	defer srv.Close()
-
-	host, dir := srv.Listener.Addr().String(), t.TempDir()
-	at := filepath.Join(dir, host)
-
-	// The lab's registry brings a key and its certificate; here they are the client's.
-	made := t.TempDir()
-	if _, err := registry.Prepare(t.Context(), made, registry.Options{TLS: true}); err != nil {
-		t.Fatal(err)
-	}
-
-	put := func(from, name string) {
-		t.Helper()
-		b, err := os.ReadFile(filepath.Join(made, from))
-		if err := errors.Join(err, os.MkdirAll(at, 0o755), os.WriteFile(filepath.Join(at, name), b, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	get := func() (string, error) {
-		conf, err := registryTLS([]string{filepath.Join(dir, "none"), dir}, host)
-		if err != nil {
-			return "", err
-		}
-		conf.InsecureSkipVerify = true
-		resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: conf}}).Get(srv.URL)
-		if err != nil {
-			return "", err
-		}
-		defer resp.Body.Close()
-		b, err := io.ReadAll(resp.Body)
-		return string(b), err
-	}
-
-	if got, err := get(); err == nil {
-		t.Errorf("without a certificate: %s", got)
-	}
-
-	put("cert.pem", "client.cert")
-	if _, err := get(); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "missing key "+filepath.Join(at, "client.key")) {
-		t.Errorf("without its key: %v", err)
-	}
-
-	put("cert.pem", "client.key")
-	if _, err := get(); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("a key that is none: %v", err)
-	}
-
-	put("key.pem", "client.key")
-	if got, err := get(); err != nil || got != "lab registry" {
-		t.Errorf("%q, %v", got, err)
-	}
-}
-
 func TestPullAllTags(t *testing.T) {
 	r := newHost(t).start(t)
 	reg := registry.Start(t, t.TempDir(), registry.Options{TLS: true, User: "u", Password: "p"})
@@ -373,7 +287,7 @@ func TestPullAllTags(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	name, auth := reg.Addr+"/team/app", &rules.Auth{Username: "u", Password: "p"}
+	name, auth := reg.Addr+"/team/app", &image.Auth{Username: "u", Password: "p"}
 	if err := r.PullAll(t.Context(), name, "", auth, new(lines)); err != nil {
 		t.Fatal(err)
 	}
@@ -391,26 +305,6 @@ func TestPullAllTags(t *testing.T) {
 	}
 }
 
-func TestNextPage(t *testing.T) {
-	at, err := url.Parse("https://r.example/v2/x/tags/list")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for link, want := range map[string]string{
-		"": "", "junk": "", `</v2/x/tags/list?last=b>; rel="prev"`: "", `</v2/x/tags/list?last=b&n=2>; rel="next"`: "https://r.example/v2/x/tags/list?last=b&n=2",
-		`<https://evil.example/v2/x/tags/list>; rel="next"`: "", `<http://r.example/v2/x/tags/list>; rel="next"`: "",
-	} {
-		got := ""
-		if u := nextPage(at, link); u != nil {
-			got = u.String()
-		}
-		if got != want {
-			t.Errorf("%s: %q, want %q", link, got, want)
-		}
-	}
-}
-
 // watch sees each status as it comes.
 type watch struct {
 	*lines
@@ -420,17 +314,4 @@ type watch struct {
 func (w *watch) Status(status, id string, current, total int64) {
 	w.lines.Status(status, id, current, total)
 	w.seen(status)
-}
-
-// Whatever a registry says, the next page is asked of that registry.
-func FuzzNextPage(f *testing.F) {
-	for _, s := range []string{"", `</v2/x/tags/list?last=b&n=2>; rel="next"`, `<//evil.example/>; rel="next"`, `<https://u@r.example:1/>; rel=next`} {
-		f.Add(s)
-	}
-	at := &url.URL{Scheme: "https", Host: "r.example", Path: "/v2/x/tags/list"}
-	f.Fuzz(func(t *testing.T, link string) {
-		if u := nextPage(at, link); u != nil && (u.Host != at.Host || u.Scheme != at.Scheme) {
-			t.Errorf("%q leads to %s", link, u)
-		}
-	})
 }

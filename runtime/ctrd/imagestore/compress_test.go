@@ -1,4 +1,4 @@
-package ctrd
+package imagestore_test
 
 import (
 	"archive/tar"
@@ -42,10 +42,10 @@ func bomb(t testing.TB, mib int64) []byte {
 	return b.Bytes()
 }
 
-// small makes a runtime believe that its disk has so many MiB beside what is there now.
-func small(r *Runtime, mib uint64) (used func() uint64) {
+// small makes a store believe that its disk has so many MiB beside what is there now.
+func small(r *fixture, mib uint64) (used func() uint64) {
 	used = func() (n uint64) {
-		_ = filepath.WalkDir(r.cfg.Root, func(_ string, d fs.DirEntry, err error) error {
+		_ = filepath.WalkDir(r.root, func(_ string, d fs.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() {
 				if i, err := d.Info(); err == nil {
 					n += uint64(i.Size())
@@ -56,10 +56,10 @@ func small(r *Runtime, mib uint64) (used func() uint64) {
 		return n
 	}
 	before := used()
-	r.disk = func() (unix.Statfs_t, error) {
+	r.SetDisk(func() (unix.Statfs_t, error) {
 		left := mib<<20 - min(mib<<20, max(used(), before)-before)
 		return unix.Statfs_t{Bsize: 1, Blocks: mib << 20, Bavail: left}, nil
-	}
+	})
 	return used
 }
 
@@ -70,7 +70,7 @@ func TestBombs(t *testing.T) {
 	layer := bomb(t, size)
 	used := small(r, disk)
 	before := used()
-	image := bake.Image{Names: []string{"bomb:1"}, Arch: runtime.GOARCH, Layers: [][]byte{layer}}
+	img := bake.Image{Names: []string{"bomb:1"}, Arch: runtime.GOARCH, Layers: [][]byte{layer}}
 	var packed bytes.Buffer
 	g := gzip.NewWriter(&packed)
 
@@ -87,7 +87,7 @@ func TestBombs(t *testing.T) {
 
 	for name, do := range map[string]func(context.Context) error{
 		"load": func(ctx context.Context) error {
-			_, err := r.Load(ctx, saved(t, image), "", new(lines))
+			_, err := r.Load(ctx, saved(t, img), "", new(lines))
 			return err
 		},
 		"load, the archive compressed": func(ctx context.Context) error {

@@ -1,6 +1,7 @@
-package ctrd
+package imagestore
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -92,4 +93,48 @@ func denied(verb string, name reference.Named, err, class error) error {
 	}
 	return fmt.Errorf("%s access denied for %s, repository does not exist or may require 'docker login': %s: %w",
 		verb, reference.FamiliarName(name), text, class)
+}
+
+// pullError translates a registry error to docker's text. The error class determines the HTTP status.
+func pullError(name reference.Named, err error) error {
+	familiar := reference.FamiliarString(name)
+	switch {
+	case errors.Is(err, docker.ErrInvalidAuthorization) && strings.Contains(err.Error(), "no basic auth credentials"):
+		// Without a class, as docker answers it: on a 401 its CLI would ask for a login in the middle of a script.
+		return fmt.Errorf("pull %s: no basic auth credentials", familiar)
+	case isAuthError(err):
+		return denied("pull", name, err, errdefs.ErrNotFound)
+	case errdefs.IsNotFound(err) && strings.Contains(err.Error(), "matching manifest"),
+		errdefs.IsNotFound(err) && strings.Contains(err.Error(), "does not match the specified platform"):
+		return err
+	case errdefs.IsNotFound(err):
+		return manifestUnknown(familiar)
+	}
+	return fmt.Errorf("pull %s: %w", familiar, withAdvice(reference.Domain(name), quote(err)))
+}
+
+// withAdvice adds a remedy to TLS errors.
+func withAdvice(host string, err error) error {
+	var unknown x509.UnknownAuthorityError
+	switch {
+	case errors.As(err, &unknown):
+		return fmt.Errorf("%w: put its authority's certificate into /etc/minictl/certs.d/%s/ca.crt, "+
+			"or start the daemon with --insecure-registry %s",
+			err, host, host)
+	case strings.Contains(err.Error(), "server gave HTTP response to HTTPS client"):
+		return fmt.Errorf("%w: the registry has no TLS: start the daemon with --insecure-registry %s to use it all the same", err, host)
+	}
+	return err
+}
+
+func manifestUnknown(familiar string) error {
+	return fmt.Errorf("manifest for %s not found: manifest unknown: manifest unknown: %w", familiar, errdefs.ErrNotFound)
+}
+
+// pushError translates a registry error to docker's text.
+func pushError(name reference.Named, err error) error {
+	if isAuthError(err) {
+		return denied("push", name, err, errdefs.ErrPermissionDenied)
+	}
+	return fmt.Errorf("push %s: %w", reference.FamiliarString(name), withAdvice(reference.Domain(name), quote(err)))
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore
 
 import (
 	"context"
@@ -13,21 +13,22 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // maxTags bounds the number of tags that PullAll lists.
 const maxTags = 10000
 
 // PullAll is Pull for every tag of a repository.
-func (r *Runtime) PullAll(ctx context.Context, repository, platform string, auth *rules.Auth, p rules.Progress) error {
+func (s *Store) PullAll(ctx context.Context, repository, platform string, auth *image.Auth, p image.Progress) error {
 	name, err := reference.ParseNormalizedNamed(repository)
 	if err != nil {
 		return fmt.Errorf("pull image: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
 	name = reference.TrimNamed(name)
-	tags, err := r.tags(ctx, name, auth)
+	tags, err := s.tags(ctx, name, auth)
 	if err != nil {
 		return pullError(name, err)
 	}
@@ -37,7 +38,7 @@ func (r *Runtime) PullAll(ctx context.Context, repository, platform string, auth
 		if err != nil {
 			return fmt.Errorf("pull %s: the registry names a tag %q: %w", reference.FamiliarName(name), t, err)
 		}
-		if err := r.Pull(ctx, tagged.String(), platform, auth, p); err != nil {
+		if err := s.Pull(ctx, tagged.String(), platform, auth, p); err != nil {
 			return err
 		}
 	}
@@ -45,8 +46,8 @@ func (r *Runtime) PullAll(ctx context.Context, repository, platform string, auth
 }
 
 // tags lists a repository's tags, following pagination.
-func (r *Runtime) tags(ctx context.Context, name reference.Named, auth *rules.Auth) ([]string, error) {
-	h, err := r.registryHost(reference.Domain(name), auth)
+func (s *Store) tags(ctx context.Context, name reference.Named, auth *image.Auth) ([]string, error) {
+	h, err := s.registryHost(reference.Domain(name), auth)
 	if err != nil {
 		return nil, err
 	}

@@ -1,14 +1,11 @@
-package ctrd
+package imagestore
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -16,20 +13,21 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
-	rules "github.com/minictl/minictl/runtime/image"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Pull fetches an image from its registry and unpacks it, reporting progress as docker does. An empty platform means
 // this host's, and auth may be nil. An interrupted pull resumes where it stopped.
-func (r *Runtime) Pull(ctx context.Context, ref, platform string, auth *rules.Auth, p rules.Progress) error {
-	return r.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
+func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth, p image.Progress) error {
+	return s.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
 }
 
 // pull sets up a lease and the disk space guard, then calls fetchImage.
-func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progress, fetchImage func(context.Context, *pull) error) error {
-	name, err := rules.ParseName(ref)
+func (s *Store) pull(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
+	name, err := image.ParseName(ref)
 	if err != nil {
 		return err
 	}
@@ -43,13 +41,13 @@ func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progre
 		match = platforms.Only(want)
 	}
 
-	ctx, done, err := r.leasePull(r.ctx(ctx), name.String())
+	ctx, done, err := s.leasePull(s.ctx(ctx), name.String())
 	if err != nil {
 		return fmt.Errorf("pull image: %w", err)
 	}
 
-	pl := &pull{r: r, cs: r.client.ContentStore(), name: name, out: &lockedProgress{p: p}, match: match, want: want}
-	err = r.withSpaceGuard(ctx, func(ctx context.Context) error { return fetchImage(ctx, pl) })
+	pl := &pull{store: s, cs: s.client.ContentStore(), name: name, out: &lockedProgress{p: p}, match: match, want: want}
+	err = s.withSpaceGuard(ctx, func(ctx context.Context) error { return fetchImage(ctx, pl) })
 	done(err == nil, pl.fetched)
 	if err != nil {
 		return pullError(name, err)
@@ -59,18 +57,18 @@ func (r *Runtime) pull(ctx context.Context, ref, platform string, p rules.Progre
 
 // pull is the state of one image download.
 type pull struct {
-	r       *Runtime
+	store   *Store
 	cs      content.Store
 	name    reference.Named
-	out     rules.Progress
+	out     image.Progress
 	match   platforms.MatchComparer
 	want    ocispec.Platform
 	fetcher remotes.Fetcher
 	fetched bool // whether there may be layers worth keeping
 }
 
-func (p *pull) run(ctx context.Context, auth *rules.Auth) error {
-	resolver := p.r.resolver(p.name, auth)
+func (p *pull) run(ctx context.Context, auth *image.Auth) error {
+	resolver := p.store.resolver(p.name, auth)
 	resolved, root, err := resolver.Resolve(ctx, p.name.String())
 	if err != nil {
 		return err
@@ -89,18 +87,18 @@ func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 		return err
 	}
 
-	before, _ := p.r.Image(ctx, p.name.String())
+	before, _ := p.store.Image(ctx, p.name.String())
 	id, err := p.layers(ctx, target)
 	if err != nil {
 		return err
 	}
 
-	if err := p.r.keepIndex(ctx, root, target); err != nil {
+	if err := p.store.keepIndex(ctx, root, target); err != nil {
 		return err
 	}
 
 	known := reference.TrimNamed(p.name).String() + "@" + root.Digest.String()
-	if _, err := p.r.setName(ctx, p.name.String(), target, map[string]string{labelRepoDigest: known}); err != nil {
+	if _, err := p.store.setName(ctx, p.name.String(), target, map[string]string{labelRepoDigest: known}); err != nil {
 		return err
 	}
 
@@ -186,13 +184,13 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 
 	p.fetched = true
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(cmp.Or(p.r.cfg.Registries().Downloads, rules.Downloads) + 1) // one more: the goroutine that starts them
+	g.SetLimit(cmp.Or(p.store.registries().Downloads, image.Downloads) + 1) // one more: the goroutine that starts them
 	here := make([]chan struct{}, len(m.Layers))
 	had := make([]bool, len(m.Layers)) // each is written before its channel is closed
 
 	for i, l := range m.Layers {
 		here[i] = make(chan struct{})
-		p.out.Status("Pulling fs layer", rules.ShortID(l.Digest.String()), 0, 0)
+		p.out.Status("Pulling fs layer", image.ShortID(l.Digest.String()), 0, 0)
 	}
 
 	g.Go(func() error {
@@ -207,7 +205,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 		return nil
 	})
 
-	id, err := p.r.assemble(gctx, target, layerHooks{
+	id, err := p.store.assemble(gctx, target, layerHooks{
 		ready: func(i int) error {
 			select {
 			case <-here[i]:
@@ -215,13 +213,13 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 				return context.Cause(gctx)
 			}
 			if !had[i] {
-				p.out.Status("Extracting", rules.ShortID(m.Layers[i].Digest.String()), m.Layers[i].Size, m.Layers[i].Size)
+				p.out.Status("Extracting", image.ShortID(m.Layers[i].Digest.String()), m.Layers[i].Size, m.Layers[i].Size)
 			}
 			return nil
 		},
 		done: func(i int, l ocispec.Descriptor) {
 			if !had[i] {
-				p.out.Status("Pull complete", rules.ShortID(l.Digest.String()), 0, 0)
+				p.out.Status("Pull complete", image.ShortID(l.Digest.String()), 0, 0)
 			}
 		},
 	})
@@ -235,7 +233,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 
 // layer downloads a layer, or adds a stored one to the pull's lease. It reports whether the layer was stored already.
 func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err error) {
-	short := rules.ShortID(l.Digest.String())
+	short := image.ShortID(l.Digest.String())
 	asked := false
 	counted := remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 		asked = true
@@ -261,58 +259,6 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 		p.out.Status("Download complete", short, 0, 0)
 	}
 	return !asked, nil
-}
-
-// counter reports the progress of a transfer, at most ten times a second.
-type counter struct {
-	io.ReadCloser
-	n, total int64
-	last     time.Time
-	report   func(n int64)
-}
-
-// Read implements io.Reader.
-func (c *counter) Read(b []byte) (int, error) {
-	n, err := c.ReadCloser.Read(b)
-	c.n += int64(n)
-	if now := time.Now(); now.Sub(c.last) >= 100*time.Millisecond {
-		c.last = now
-		c.report(c.n)
-	}
-	return n, err
-}
-
-// Seek implements io.Seeker, so that a transfer can resume.
-func (c *counter) Seek(offset int64, whence int) (int64, error) {
-	s, ok := c.ReadCloser.(io.Seeker)
-	if !ok {
-		return 0, errors.ErrUnsupported
-	}
-	n, err := s.Seek(offset, whence)
-	if err == nil {
-		c.n = n
-	}
-	return n, err
-}
-
-// lockedProgress makes a Progress safe for concurrent use.
-type lockedProgress struct {
-	mu sync.Mutex
-	p  rules.Progress
-}
-
-// Status implements rules.Progress.
-func (o *lockedProgress) Status(status, id string, current, total int64) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.p.Status(status, id, current, total)
-}
-
-// Stream implements rules.Progress.
-func (o *lockedProgress) Stream(text string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.p.Stream(text)
 }
 
 // resolveManifest follows stored indexes from d down to a manifest.

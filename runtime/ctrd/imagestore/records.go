@@ -1,23 +1,22 @@
-package ctrd
+package imagestore
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	containerd "github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
-	rules "github.com/minictl/minictl/runtime/image"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // A containerd image record is one name of an image. Our records always target a single-platform manifest, never an
@@ -44,20 +43,20 @@ type record struct {
 }
 
 // records returns all records, and their images by ID. Damaged images are logged and skipped.
-func (r *Runtime) records(ctx context.Context) ([]record, map[string]rules.Image, error) {
-	all, err := r.client.ImageService().List(ctx)
+func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, error) {
+	all, err := s.client.ImageService().List(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list images: %w", err)
 	}
 
 	var out []record
-	byTarget := map[digest.Digest]rules.Image{}
-	byID := map[string]rules.Image{}
+	byTarget := map[digest.Digest]image.Image{}
+	byID := map[string]image.Image{}
 	for _, rec := range all {
 		img, read := byTarget[rec.Target.Digest]
 		if !read {
-			if img, err = r.describe(ctx, rec.Target); err != nil {
-				r.log.Warn("image cannot be read: pull or load it again", "image", rec.Name, "err", err)
+			if img, err = s.describe(ctx, rec.Target); err != nil {
+				s.log.Warn("image cannot be read: pull or load it again", "image", rec.Name, "err", err)
 				continue
 			}
 			byTarget[rec.Target.Digest] = img
@@ -72,7 +71,7 @@ func (r *Runtime) records(ctx context.Context) ([]record, map[string]rules.Image
 }
 
 // named adds a record's names to the image it belongs to.
-func named(img rules.Image, rec images.Image) rules.Image {
+func named(img image.Image, rec images.Image) image.Image {
 	add := func(names []string, name string) []string {
 		if i, found := slices.BinarySearch(names, name); !found {
 			names = slices.Insert(names, i, name)
@@ -80,34 +79,34 @@ func named(img rules.Image, rec images.Image) rules.Image {
 		return names
 	}
 	if !strings.HasPrefix(rec.Name, danglingPrefix) && !strings.Contains(rec.Name, "@") {
-		img.RepoTags = add(img.RepoTags, rules.Familiar(rec.Name))
+		img.RepoTags = add(img.RepoTags, image.Familiar(rec.Name))
 		if rec.UpdatedAt.After(img.Tagged) {
 			img.Tagged = rec.UpdatedAt
 		}
 	}
 
 	if d := rec.Labels[labelRepoDigest]; d != "" {
-		img.RepoDigests = add(img.RepoDigests, rules.Familiar(d))
+		img.RepoDigests = add(img.RepoDigests, image.Familiar(d))
 	}
 	return img
 }
 
 // describe reads an image without its names.
-func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rules.Image, error) {
-	cs := r.client.ContentStore()
+func (s *Store) describe(ctx context.Context, target ocispec.Descriptor) (image.Image, error) {
+	cs := s.client.ContentStore()
 	m, err := images.Manifest(ctx, cs, target, anyOf())
 	if err != nil {
-		return rules.Image{}, fmt.Errorf("read manifest %s: %w", target.Digest, err)
+		return image.Image{}, fmt.Errorf("read manifest %s: %w", target.Digest, err)
 	}
 
 	var d dockerspec.DockerOCIImage
 	if err := readJSON(ctx, cs, m.Config, &d); err != nil {
-		return rules.Image{}, fmt.Errorf("read image configuration: %w", err)
+		return image.Image{}, fmt.Errorf("read image configuration: %w", err)
 	}
 
 	c := d.Image
 	c.Config = d.Config.ImageConfig
-	img := rules.Image{
+	img := image.Image{
 		ID:      m.Config.Digest.String(),
 		Config:  c,
 		Docker:  d.Config.DockerOCIImageConfigExt,
@@ -126,13 +125,13 @@ func (r *Runtime) describe(ctx context.Context, target ocispec.Descriptor) (rule
 		img.Content += l.Size
 	}
 
-	img.Size = r.imageSize(ctx, m, c)
+	img.Size = s.imageSize(ctx, m, c)
 	return img, nil
 }
 
 // imageSize returns the disk usage of the layers, counting the compressed size of those that are not unpacked.
-func (r *Runtime) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.Image) int64 {
-	sn := r.client.SnapshotService(r.snapshotter)
+func (s *Store) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.Image) int64 {
+	sn := s.client.SnapshotService(s.snapshotter)
 	var size int64
 	for i, l := range m.Layers {
 		if i < len(c.RootFS.DiffIDs) {
@@ -148,33 +147,21 @@ func (r *Runtime) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.I
 	return size
 }
 
-// readJSON decodes a manifest, index or configuration. It bounds the size, which comes from an untrusted source.
-func readJSON(ctx context.Context, cs content.Provider, d ocispec.Descriptor, v any) error {
-	if d.Size > maxDocument {
-		return fmt.Errorf("%s: %d bytes are too many for a manifest or a configuration: %w", d.Digest, d.Size, errdefs.ErrInvalidArgument)
-	}
-	b, err := content.ReadBlob(ctx, cs, d)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(b, v)
-}
-
 // Images lists this host's images, newest first.
-func (r *Runtime) Images(ctx context.Context) ([]rules.Image, error) {
-	_, byID, err := r.records(r.ctx(ctx))
+func (s *Store) Images(ctx context.Context) ([]image.Image, error) {
+	_, byID, err := s.records(s.ctx(ctx))
 	if err != nil {
 		return nil, err
 	}
 	return newestFirst(byID), nil
 }
 
-func newestFirst(byID map[string]rules.Image) []rules.Image {
-	all := make([]rules.Image, 0, len(byID))
+func newestFirst(byID map[string]image.Image) []image.Image {
+	all := make([]image.Image, 0, len(byID))
 	for _, i := range byID {
 		all = append(all, i)
 	}
-	slices.SortFunc(all, func(a, b rules.Image) int {
+	slices.SortFunc(all, func(a, b image.Image) int {
 		return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID))
 	})
 	return all
@@ -182,56 +169,56 @@ func newestFirst(byID map[string]rules.Image) []rules.Image {
 
 // Image finds an image by name, name:tag, name@digest, ID or ID prefix. For a missing image it returns
 // errdefs.ErrNotFound with docker's text.
-func (r *Runtime) Image(ctx context.Context, ref string) (rules.Image, error) {
-	all, err := r.Images(ctx)
+func (s *Store) Image(ctx context.Context, ref string) (image.Image, error) {
+	all, err := s.Images(ctx)
 	if err != nil {
-		return rules.Image{}, err
+		return image.Image{}, err
 	}
-	img, _, err := rules.Find(all, ref)
+	img, _, err := image.Find(all, ref)
 	return img, err
 }
 
-// resolveImage is like Image, but returns containerd's handle.
-func (r *Runtime) resolveImage(ctx context.Context, ref string) (containerd.Image, error) {
-	ctx = r.ctx(ctx)
-	recs, byID, err := r.records(ctx)
+// Resolve is like Image, but returns containerd's handle.
+func (s *Store) Resolve(ctx context.Context, ref string) (containerd.Image, error) {
+	ctx = s.ctx(ctx)
+	recs, byID, err := s.records(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	img, _, err := rules.Find(newestFirst(byID), ref)
+	img, _, err := image.Find(newestFirst(byID), ref)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, rec := range recs {
 		if rec.id == img.ID {
-			return containerd.NewImageWithPlatform(r.client, rec.Image, anyOf()), nil
+			return containerd.NewImageWithPlatform(s.client, rec.Image, anyOf()), nil
 		}
 	}
-	return nil, rules.NotFound(ref)
+	return nil, image.NotFound(ref)
 }
 
 // Tag adds a name to an image, taking it from any image that had it.
-func (r *Runtime) Tag(ctx context.Context, ref, target string) error {
-	name, err := rules.NewName(target)
+func (s *Store) Tag(ctx context.Context, ref, target string) error {
+	name, err := image.NewName(target)
 	if err != nil {
 		return fmt.Errorf("tag image: %w", err)
 	}
-	img, err := r.resolveImage(ctx, ref)
+	img, err := s.Resolve(ctx, ref)
 	if err != nil {
 		return err
 	}
-	_, err = r.setName(r.ctx(ctx), name, img.Target(), nil)
+	_, err = s.setName(s.ctx(ctx), name, img.Target(), nil)
 	return err
 }
 
 // setName points name at target and returns the ID of the image that had the name before, if any. An image that loses
 // its last name is kept as dangling.
-func (r *Runtime) setName(
+func (s *Store) setName(
 	ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string,
 ) (displaced string, err error) {
-	recs, _, err := r.records(ctx)
+	recs, _, err := s.records(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -243,10 +230,10 @@ func (r *Runtime) setName(
 		}
 	}
 
-	is := r.client.ImageService()
+	is := s.client.ImageService()
 	if old.Name != "" && old.Target.Digest != target.Digest {
 		displaced = old.id
-		if err := r.keepDangling(ctx, recs, old); err != nil {
+		if err := s.keepDangling(ctx, recs, old); err != nil {
 			return "", err
 		}
 	}
@@ -262,26 +249,26 @@ func (r *Runtime) setName(
 	if err != nil {
 		return "", fmt.Errorf("name image %s: %w", name, err)
 	}
-	return displaced, r.dropDangling(ctx, recs, target)
+	return displaced, s.dropDangling(ctx, recs, target)
 }
 
 // keepDangling names an image by its ID when the given name is the last one it has.
-func (r *Runtime) keepDangling(ctx context.Context, recs []record, last record) error {
+func (s *Store) keepDangling(ctx context.Context, recs []record, last record) error {
 	if slices.ContainsFunc(recs, func(o record) bool { return o.id == last.id && o.Name != last.Name }) {
 		return nil
 	}
 	rec := images.Image{Name: danglingPrefix + last.id, Target: last.Target}
-	if _, err := r.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
+	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("keep image %s: %w", last.id, err)
 	}
 	return nil
 }
 
 // dropDangling removes the placeholder record of an image that has a name again.
-func (r *Runtime) dropDangling(ctx context.Context, recs []record, target ocispec.Descriptor) error {
+func (s *Store) dropDangling(ctx context.Context, recs []record, target ocispec.Descriptor) error {
 	for _, rec := range recs {
 		if rec.Target.Digest == target.Digest && strings.HasPrefix(rec.Name, danglingPrefix) {
-			if err := r.client.ImageService().Delete(ctx, rec.Name); err != nil && !errdefs.IsNotFound(err) {
+			if err := s.client.ImageService().Delete(ctx, rec.Name); err != nil && !errdefs.IsNotFound(err) {
 				return fmt.Errorf("drop name %s: %w", rec.Name, err)
 			}
 		}
@@ -290,14 +277,14 @@ func (r *Runtime) dropDangling(ctx context.Context, recs []record, target ocispe
 }
 
 // RemoveImage untags or deletes an image by docker's rules. inUse returns the containers created from an image.
-func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []rules.User) ([]rules.Removed, error) {
-	ctx = r.ctx(ctx)
-	recs, byID, err := r.records(ctx)
+func (s *Store) RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []image.User) ([]image.Removed, error) {
+	ctx = s.ctx(ctx)
+	recs, byID, err := s.records(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	plan, err := rules.PlanRemoval(newestFirst(byID), ref, force, inUse)
+	plan, err := image.PlanRemoval(newestFirst(byID), ref, force, inUse)
 	if err != nil {
 		return nil, err
 	}
@@ -309,27 +296,27 @@ func (r *Runtime) RemoveImage(ctx context.Context, ref string, force bool, inUse
 		}
 	}
 
-	stays := func(rec record) bool { return !slices.Contains(plan.Untag, rules.Familiar(rec.Name)) }
+	stays := func(rec record) bool { return !slices.Contains(plan.Untag, image.Familiar(rec.Name)) }
 	if !plan.Delete && !slices.ContainsFunc(mine, stays) {
-		if err := r.keepDangling(ctx, mine[:1], mine[0]); err != nil {
+		if err := s.keepDangling(ctx, mine[:1], mine[0]); err != nil {
 			return nil, err
 		}
 	}
 
 	for i, rec := range mine {
-		if err := r.removeName(ctx, rec, plan, i == len(mine)-1); err != nil {
-			return nil, fmt.Errorf("remove image %s: %w", rules.Familiar(rec.Name), err)
+		if err := s.removeName(ctx, rec, plan, i == len(mine)-1); err != nil {
+			return nil, fmt.Errorf("remove image %s: %w", image.Familiar(rec.Name), err)
 		}
 	}
 	return plan.Steps(), nil
 }
 
 // removeName applies a removal plan to one record.
-func (r *Runtime) removeName(ctx context.Context, rec record, plan rules.Removal, last bool) error {
-	is := r.client.ImageService()
-	if !plan.Delete && !slices.Contains(plan.Untag, rules.Familiar(rec.Name)) {
+func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal, last bool) error {
+	is := s.client.ImageService()
+	if !plan.Delete && !slices.Contains(plan.Untag, image.Familiar(rec.Name)) {
 		// The record stays, but may lose its digest, which is stored as a label.
-		if d := rec.Labels[labelRepoDigest]; d != "" && slices.Contains(plan.Untag, rules.Familiar(d)) {
+		if d := rec.Labels[labelRepoDigest]; d != "" && slices.Contains(plan.Untag, image.Familiar(d)) {
 			_, err := is.Update(ctx, images.Image{Name: rec.Name, Target: rec.Target}, "labels")
 			return err
 		}
@@ -346,4 +333,16 @@ func (r *Runtime) removeName(ctx context.Context, rec record, plan rules.Removal
 		return err
 	}
 	return nil
+}
+
+func (s *Store) nameDangling(ctx context.Context, id string, m ocispec.Descriptor) error {
+	recs, _, err := s.records(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(recs, func(o record) bool { return o.id == id }) {
+		return nil
+	}
+	_, err = s.setName(ctx, danglingPrefix+id, m, nil)
+	return err
 }

@@ -1,4 +1,4 @@
-package ctrd
+package imagestore_test
 
 import (
 	"context"
@@ -11,15 +11,16 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
-	rules "github.com/minictl/minictl/runtime/image"
+	"github.com/opencontainers/go-digest"
+
+	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/testing/images/bake"
 	"github.com/minictl/minictl/testing/registry"
-	"github.com/opencontainers/go-digest"
 )
 
 // asked is a source that writes down what it is asked for, and may break off.
 type asked struct {
-	from *Runtime
+	from *fixture
 	mu   sync.Mutex
 	all  []digest.Digest
 	cut  int64 // of the next blob longer than that only so much comes
@@ -34,7 +35,10 @@ func (a *asked) open(ctx context.Context, d digest.Digest, offset int64) (io.Rea
 		return rc, err
 	}
 	defer func() { a.cut = 0 }()
-	return section{io.MultiReader(io.LimitReader(rc, a.cut), broken{}), rc}, nil
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(io.LimitReader(rc, a.cut), broken{}), rc}, nil
 }
 
 type broken struct{}
@@ -59,7 +63,7 @@ func TestPullFrom(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		return out, errors.Join(b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: src.open}, &out))
+		return out, errors.Join(b.PullFrom(ctx, ref, image.Source{Name: "host1", Root: offer.Root, Open: src.open}, &out))
 	}
 
 	if _, err := take("shop:1"); err != nil || len(src.all) != 4 { // manifest, configuration, two layers
@@ -102,7 +106,7 @@ func TestPullFrom(t *testing.T) {
 	}
 
 	for _, ref := range []string{byDigest, "shop:1"} {
-		if err := b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: forged}, new(lines)); err == nil {
+		if err := b.PullFrom(ctx, ref, image.Source{Name: "host1", Root: offer.Root, Open: forged}, new(lines)); err == nil {
 			t.Errorf("%s: something else was taken for it", ref)
 		}
 	}
@@ -133,7 +137,7 @@ func TestPullFromByIndex(t *testing.T) {
 	}
 
 	var out lines
-	if err := b.PullFrom(ctx, ref, rules.Source{Name: "host1", Root: offer.Root, Open: a.Blob}, &out); err != nil {
+	if err := b.PullFrom(ctx, ref, image.Source{Name: "host1", Root: offer.Root, Open: a.Blob}, &out); err != nil {
 		t.Fatal(err)
 	}
 

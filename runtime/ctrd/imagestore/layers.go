@@ -1,0 +1,125 @@
+package imagestore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/pkg/rootfs"
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+	"github.com/opencontainers/image-spec/identity"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// Layers returns an image's layers and their disk usage, lowest first.
+func (s *Store) Layers(ctx context.Context, img image.Image) ([]image.Layer, error) {
+	sn := s.client.SnapshotService(s.snapshotter)
+	out := make([]image.Layer, len(img.Config.RootFS.DiffIDs))
+	for i := range out {
+		// ChainID writes into its argument.
+		out[i].Chain = identity.ChainID(slices.Clone(img.Config.RootFS.DiffIDs[:i+1])).String()
+		u, err := sn.Usage(s.ctx(ctx), out[i].Chain)
+		if err != nil && !errdefs.IsNotFound(err) {
+			return nil, fmt.Errorf("size of layer %s: %w", out[i].Chain, err)
+		}
+		out[i].Size = u.Size
+	}
+	return out, nil
+}
+
+// LayersSize returns the disk usage of all image layers in bytes, excluding containers' writable layers.
+func (s *Store) LayersSize(ctx context.Context) (int64, error) {
+	ctx = s.ctx(ctx)
+	sn := s.client.SnapshotService(s.snapshotter)
+	var size int64
+	err := sn.Walk(ctx, func(ctx context.Context, i snapshots.Info) error {
+		if i.Kind != snapshots.KindCommitted {
+			return nil
+		}
+		u, err := sn.Usage(ctx, i.Name)
+		size += u.Size
+		if errdefs.IsNotFound(err) {
+			return nil // collected meanwhile
+		}
+		return err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("size of layers: %w", err)
+	}
+	return size, nil
+}
+
+// layerHooks are called for each layer in order. Both may be nil.
+type layerHooks struct {
+	ready func(i int) error // before a layer is unpacked; blocks until its blob is stored
+	done  func(i int, l ocispec.Descriptor)
+}
+
+// assemble unpacks a manifest and returns the image's ID. It labels the blobs so that containerd's garbage collector
+// keeps them while the image has a name. Layers may still be arriving; see layerHooks.
+func (s *Store) assemble(ctx context.Context, target ocispec.Descriptor, h layerHooks) (string, error) {
+	cs := s.client.ContentStore()
+	var m ocispec.Manifest
+	if err := readJSON(ctx, cs, target, &m); err != nil {
+		return "", fmt.Errorf("read manifest: %w", err)
+	}
+
+	var c ocispec.Image
+	if err := readJSON(ctx, cs, m.Config, &c); err != nil {
+		return "", fmt.Errorf("read image configuration: %w", err)
+	}
+
+	if _, err := images.SetChildrenLabels(cs, images.ChildrenHandler(cs))(ctx, target); err != nil {
+		return "", fmt.Errorf("tie image together: %w", err)
+	}
+	if err := s.unpack(ctx, m, c.RootFS.DiffIDs, h); err != nil {
+		return "", err
+	}
+	return m.Config.Digest.String(), nil
+}
+
+// unpack applies the layers to the snapshotter in order, skipping those that it has.
+func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.Digest, h layerHooks) error {
+	if len(diffs) != len(m.Layers) {
+		return fmt.Errorf("unpack image: %d layers for %d digests in its configuration: %w",
+			len(m.Layers), len(diffs), errdefs.ErrInvalidArgument)
+	}
+
+	sn, applier := s.client.SnapshotService(s.snapshotter), s.client.DiffService()
+	var chain []digest.Digest
+	for i, l := range m.Layers {
+		if h.ready != nil {
+			if err := h.ready(i); err != nil {
+				return err
+			}
+		}
+
+		layer := rootfs.Layer{Diff: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: diffs[i]}, Blob: l}
+		// Clipped, so that ChainID inside never writes over our list.
+		if _, err := rootfs.ApplyLayer(ctx, layer, slices.Clip(slices.Clone(chain)), sn, applier); err != nil {
+			if f := unsupportedCompression(ctx, s.client.ContentStore(), l); f != "" {
+				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w",
+					l.Digest, f, errdefs.ErrInvalidArgument)
+			}
+			return fmt.Errorf("unpack layer %s: %w", l.Digest, err)
+		}
+
+		chain = append(chain, diffs[i])
+		if h.done != nil {
+			h.done(i, l)
+		}
+	}
+
+	key := "containerd.io/gc.ref.snapshot." + s.snapshotter
+	info := content.Info{Digest: m.Config.Digest, Labels: map[string]string{key: identity.ChainID(slices.Clone(chain)).String()}}
+	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+key); err != nil {
+		return fmt.Errorf("tie layers to image: %w", err)
+	}
+	return nil
+}

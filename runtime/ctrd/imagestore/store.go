@@ -1,0 +1,57 @@
+// Package imagestore keeps a host's images in containerd. It moves them to and from registries, archives and other
+// hosts, and unpacks their layers. Docker's rules for names and removal are in runtime/image.
+package imagestore
+
+import (
+	"context"
+	"log/slog"
+
+	containerd "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/room"
+)
+
+// Config holds the dependencies of a Store.
+type Config struct {
+	Client      *containerd.Client // owned by the caller
+	Namespace   string             // containerd namespace of the images
+	Snapshotter string             // unpacks the layers
+	Dir         string             // on the file system whose free space limits pulls, loads and imports
+	// Registries returns the current registry settings. It may be nil.
+	Registries func() image.Registries
+	Log        *slog.Logger
+}
+
+// Store holds the images of one containerd namespace.
+type Store struct {
+	client      *containerd.Client
+	namespace   string
+	snapshotter string
+	disk        room.FileSystem
+	registries  func() image.Registries
+	log         *slog.Logger
+
+	pulls activePulls
+}
+
+// New returns a Store.
+func New(cfg Config) *Store {
+	if cfg.Registries == nil {
+		cfg.Registries = func() image.Registries { return image.Registries{} }
+	}
+	return &Store{
+		client:      cfg.Client,
+		namespace:   cfg.Namespace,
+		snapshotter: cfg.Snapshotter,
+		disk:        room.At(cfg.Dir),
+		registries:  cfg.Registries,
+		log:         cfg.Log,
+	}
+}
+
+// ctx adds the store's containerd namespace to a context.
+func (s *Store) ctx(ctx context.Context) context.Context {
+	return namespaces.WithNamespace(ctx, s.namespace)
+}
