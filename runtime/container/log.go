@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/runtime/logs"
 	"github.com/minictl/minictl/runtime/logs/syslog"
 )
 
@@ -46,19 +47,10 @@ const (
 	maxBuffer     = 1 << 30
 )
 
-// Log says how a container's output is kept.
+// Log is the parsed form of a container's log options.
 type Log struct {
-	None bool // nothing is kept on this host
-	// Forward says which program outside gets it, under "driver", and what that one has to know; nil: none.
-	Forward map[string]string
-	// MaxSize is the size in bytes at which a file is rotated, 0 for never, and MaxFiles how many are kept.
-	MaxSize  int64
-	MaxFiles int
-	Compress bool // the files that are full
-	// Buffer is how many bytes of output may wait for the disk before some is dropped; 0: the container waits.
-	Buffer int
-	// Attrs are kept with each line, for logs --details.
-	Attrs map[string]string
+	logs.Config      // without Dir, which the engine chooses
+	None        bool // nothing is stored on this host
 }
 
 // NewLog parses a container's log options.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/runtime/logs"
 )
 
 func TestNewLog(t *testing.T) {
@@ -18,25 +20,25 @@ func TestNewLog(t *testing.T) {
 	}{
 		{"json-file", nil, Log{}, ""},
 		{"none", nil, Log{None: true}, ""},
-		{"local", nil, Log{MaxSize: 20e6, MaxFiles: 5, Compress: true}, ""},
-		{"local", map[string]string{"max-size": "1m", "max-file": "2"}, Log{MaxSize: 1e6, MaxFiles: 2, Compress: true}, ""},
-		{"json-file", map[string]string{"max-size": "10k", "max-file": "3"}, Log{MaxSize: 1e4, MaxFiles: 3}, ""},
-		{"json-file", map[string]string{"max-size": "10k", "max-file": "3", "compress": "true"}, Log{MaxSize: 1e4, MaxFiles: 3, Compress: true}, ""},
-		{"local", map[string]string{"compress": "false", "max-file": "1"}, Log{MaxSize: 20e6, MaxFiles: 1}, ""},
+		{"local", nil, Log{Config: logs.Config{MaxSize: 20e6, MaxFiles: 5, Compress: true}}, ""},
+		{"local", map[string]string{"max-size": "1m", "max-file": "2"}, Log{Config: logs.Config{MaxSize: 1e6, MaxFiles: 2, Compress: true}}, ""},
+		{"json-file", map[string]string{"max-size": "10k", "max-file": "3"}, Log{Config: logs.Config{MaxSize: 1e4, MaxFiles: 3}}, ""},
+		{"json-file", map[string]string{"max-size": "10k", "max-file": "3", "compress": "true"}, Log{Config: logs.Config{MaxSize: 1e4, MaxFiles: 3, Compress: true}}, ""},
+		{"local", map[string]string{"compress": "false", "max-file": "1"}, Log{Config: logs.Config{MaxSize: 20e6, MaxFiles: 1}}, ""},
 		{"local", map[string]string{"max-file": "1"}, Log{}, "compression cannot be enabled when max file count is 1"},
 		{"json-file", map[string]string{"compress": "true"}, Log{}, "compress cannot be true when max-file is less than 2 or max-size is not set"},
 		{"json-file", map[string]string{"compress": "x"}, Log{}, "compress=x"},
 		{"json-file", map[string]string{"max-size": "-1"}, Log{}, ""},
 		{"json-file", map[string]string{"max-size": "much"}, Log{}, "max-size must be a positive number"},
 		{"json-file", map[string]string{"max-file": "x"}, Log{}, "max-file cannot be less than 1"},
-		{"json-file", map[string]string{"mode": "non-blocking"}, Log{Buffer: 1e6}, ""},
-		{"local", map[string]string{"mode": "non-blocking", "max-buffer-size": "4m"}, Log{MaxSize: 20e6, MaxFiles: 5, Compress: true, Buffer: 4 << 20}, ""},
+		{"json-file", map[string]string{"mode": "non-blocking"}, Log{Config: logs.Config{Buffer: 1e6}}, ""},
+		{"local", map[string]string{"mode": "non-blocking", "max-buffer-size": "4m"}, Log{Config: logs.Config{MaxSize: 20e6, MaxFiles: 5, Compress: true, Buffer: 4 << 20}}, ""},
 		{"json-file", map[string]string{"mode": "non-blocking", "max-buffer-size": "x"}, Log{}, "max-buffer-size: invalid size: 'x'"},
-		{"json-file", map[string]string{"labels": "a,none", "env": "E"}, Log{Attrs: map[string]string{"a": "1", "E": "x=y"}}, ""},
-		{"json-file", map[string]string{"labels-regex": "^a", "env-regex": "^F"}, Log{Attrs: map[string]string{"a": "1", "ab": "2", "F": ""}}, ""},
-		{"json-file", map[string]string{"tag": "{{.Name}}/{{.ID}}/{{.ImageName}}/{{.ImageID}}/{{.Command}}"}, Log{Attrs: map[string]string{"tag": "web/" + strings.Repeat("c", 12) + "/busybox/0123456789ab/sh -c"}}, ""},
+		{"json-file", map[string]string{"labels": "a,none", "env": "E"}, Log{Config: logs.Config{Attrs: map[string]string{"a": "1", "E": "x=y"}}}, ""},
+		{"json-file", map[string]string{"labels-regex": "^a", "env-regex": "^F"}, Log{Config: logs.Config{Attrs: map[string]string{"a": "1", "ab": "2", "F": ""}}}, ""},
+		{"json-file", map[string]string{"tag": "{{.Name}}/{{.ID}}/{{.ImageName}}/{{.ImageID}}/{{.Command}}"}, Log{Config: logs.Config{Attrs: map[string]string{"tag": "web/" + strings.Repeat("c", 12) + "/busybox/0123456789ab/sh -c"}}}, ""},
 		{"json-file", map[string]string{"tag": "{{"}, Log{}, "invalid log opt tag"},
-		{"json-file", map[string]string{"tag": `{{pad .Name 1 2}}`}, Log{Attrs: map[string]string{"tag": " web  "}}, ""},
+		{"json-file", map[string]string{"tag": `{{pad .Name 1 2}}`}, Log{Config: logs.Config{Attrs: map[string]string{"tag": " web  "}}}, ""},
 		{"json-file", map[string]string{"tag": `{{pad .Name 1 999999999999}}`}, Log{}, "want 0 to 1024"},
 		{"json-file", map[string]string{"tag": `{{printf "%2000d" 1}}`}, Log{}, "longer than 1024"},
 		{"json-file", map[string]string{"env-regex": "("}, Log{}, "invalid log opt env-regex"},

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/minictl/minictl/runtime/logs"
 )
 
 // BenchmarkTrue is one start of "true": task created, started, ended, deleted.
@@ -21,7 +23,7 @@ func BenchmarkTrue(b *testing.B) {
 	var create, run, del time.Duration
 	for b.Loop() {
 		t0 := time.Now()
-		task, err := r.NewTask(b.Context(), id, TaskOptions{Spec: h.spec(id, "true"), LogDir: h.logDir(id)})
+		task, err := r.NewTask(b.Context(), id, TaskOptions{Spec: h.spec(id, "true"), Log: logs.Config{Dir: h.logDir(id)}})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -49,7 +51,7 @@ func BenchmarkTrue(b *testing.B) {
 func BenchmarkShimMemory(b *testing.B) {
 	h := newHost(b)
 	r := h.start(b)
-	_, task := create(b, r, h, busybox(b, r), TaskOptions{LogDir: h.logDir("x")}, "sh", "-c", "seq 20000; sleep 1000")
+	_, task := create(b, r, h, busybox(b, r), TaskOptions{Log: logs.Config{Dir: h.logDir("x")}}, "sh", "-c", "seq 20000; sleep 1000")
 	if err := task.Start(b.Context()); err != nil {
 		b.Fatal(err)
 	}

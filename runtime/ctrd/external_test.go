@@ -63,7 +63,7 @@ func testExternal(t *testing.T, h host, sock string) {
 	t.Log("containerd", r.Version())
 	img := busybox(t, r)
 	logDir := filepath.Join(h.Base, "log")
-	id, task := create(t, r, h, img, TaskOptions{LogDir: logDir}, "sh", "-c", "echo out; cat /file; exit 7")
+	id, task := create(t, r, h, img, TaskOptions{Log: logs.Config{Dir: logDir}}, "sh", "-c", "echo out; cat /file; exit 7")
 	err = r.RootFS(t.Context(), id, func(root string) error {
 		return os.WriteFile(filepath.Join(root, "file"), []byte("from outside\n"), 0o644)
 	})

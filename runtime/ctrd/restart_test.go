@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/runtime/logs"
 )
 
 // daemonEnv makes the test binary a daemon that can be killed: its value is a plan.
@@ -44,7 +46,7 @@ func daemonMain() {
 
 	for i, id := range p.IDs {
 		fail(r.Create(ctx, id, p.Image, nil))
-		t, err := r.NewTask(ctx, id, TaskOptions{Spec: p.Host.spec(id, p.Args[i]...), OpenStdin: true, LogDir: p.Host.logDir(id)})
+		t, err := r.NewTask(ctx, id, TaskOptions{Spec: p.Host.spec(id, p.Args[i]...), OpenStdin: true, Log: logs.Config{Dir: p.Host.logDir(id)}})
 		fail(err)
 		fail(t.Start(ctx))
 		rd, wr, err := os.Pipe()

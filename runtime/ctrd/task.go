@@ -20,24 +20,15 @@ import (
 	"github.com/containerd/typeurl/v2"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/minictl/minictl/runtime/logs"
 	"github.com/minictl/minictl/runtime/shim/wire"
 )
 
 // TaskOptions configure one run of a container.
 type TaskOptions struct {
-	Spec   *specs.Spec
-	OCI    string // the name of an OCI runtime; "": the default
-	LogDir string // "": no log
-	// LogMaxSize (bytes) and LogMaxFiles rotate the log; 0: never.
-	LogMaxSize  int64
-	LogMaxFiles int
-	LogCompress bool // the files that are full
-	// LogBuffer is how many bytes of output may wait for the disk; 0: none, the container waits.
-	LogBuffer int
-	// LogAttrs are kept with each line.
-	LogAttrs map[string]string
-	// LogForward says which program outside gets the log as well: see wire.Stdio.
-	LogForward map[string]string
+	Spec *specs.Spec
+	OCI  string // the name of an OCI runtime; "": the default
+	Log  logs.Config
 	// StdinOnce ends the container's input with the first client's.
 	TTY, OpenStdin, StdinOnce bool
 	// Netns is the path of the network namespace; "" leaves it to Spec.
@@ -95,19 +86,7 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	}
 
 	t := r.newTask(id, spec)
-	stdio := wire.Stdio{
-		Socket:    t.socket,
-		LogDir:    o.LogDir,
-		MaxSize:   o.LogMaxSize,
-		MaxFiles:  o.LogMaxFiles,
-		Compress:  o.LogCompress,
-		Buffer:    o.LogBuffer,
-		Attrs:     o.LogAttrs,
-		Forward:   o.LogForward,
-		TTY:       o.TTY,
-		Stdin:     o.OpenStdin,
-		StdinOnce: o.StdinOnce,
-	}
+	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
 	t.tty = o.TTY
 
 	done := r.cgroups.holdParents(t.cgroup)

@@ -55,7 +55,7 @@ func TestRunAndLog(t *testing.T) {
 	r := h.start(t)
 	img := busybox(t, r)
 	logDir := filepath.Join(h.Base, "log")
-	id, task := create(t, r, h, img, TaskOptions{LogDir: logDir}, "sh", "-c", "echo out; echo err >&2; printf 'no newline'; exit 7")
+	id, task := create(t, r, h, img, TaskOptions{Log: logs.Config{Dir: logDir}}, "sh", "-c", "echo out; echo err >&2; printf 'no newline'; exit 7")
 	s, err := task.Attach(t.Context(), AttachOptions{Stdout: true, Stderr: true})
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestStdin(t *testing.T) {
 	}{{"once", true}, {"kept open", false}} {
 		t.Run(tc.name, func(t *testing.T) {
 			logDir := filepath.Join(t.TempDir(), "log")
-			_, task := create(t, r, h, img, TaskOptions{OpenStdin: true, StdinOnce: tc.once, LogDir: logDir}, "cat")
+			_, task := create(t, r, h, img, TaskOptions{OpenStdin: true, StdinOnce: tc.once, Log: logs.Config{Dir: logDir}}, "cat")
 			s, err := task.Attach(t.Context(), AttachOptions{Stdin: true, Stdout: true, Stderr: true})
 			if err != nil {
 				t.Fatal(err)
@@ -193,7 +193,7 @@ func TestTTY(t *testing.T) {
 	r := h.start(t)
 	img := busybox(t, r)
 	logDir := filepath.Join(h.Base, "log")
-	_, task := create(t, r, h, img, TaskOptions{TTY: true, OpenStdin: true, LogDir: logDir}, "sh")
+	_, task := create(t, r, h, img, TaskOptions{TTY: true, OpenStdin: true, Log: logs.Config{Dir: logDir}}, "sh")
 	s, err := task.Attach(t.Context(), AttachOptions{Stdin: true, Stdout: true, Stderr: true})
 	if err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestSlowClient(t *testing.T) {
 	img := busybox(t, r)
 	logDir := filepath.Join(h.Base, "log")
 	const lines = 200000
-	_, task := create(t, r, h, img, TaskOptions{LogDir: logDir}, "seq", fmt.Sprint(lines))
+	_, task := create(t, r, h, img, TaskOptions{Log: logs.Config{Dir: logDir}}, "seq", fmt.Sprint(lines))
 	s, err := task.Attach(t.Context(), AttachOptions{Stdout: true, Stderr: true})
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +349,7 @@ func TestRootFS(t *testing.T) {
 		}
 	}
 	write("before")
-	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "cat", "/before", "/during"), LogDir: filepath.Join(h.Base, "log")})
+	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "cat", "/before", "/during"), Log: logs.Config{Dir: filepath.Join(h.Base, "log")}})
 	if err != nil {
 		t.Fatal(err)
 	}

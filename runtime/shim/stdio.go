@@ -43,7 +43,7 @@ type logWriter interface {
 	Close() error
 }
 
-func openLog(o wire.Stdio) (logWriter, error) {
+func openLog(o logs.Config) (logWriter, error) {
 	limits := logs.Limits{MaxSize: o.MaxSize, MaxFiles: o.MaxFiles, Compress: o.Compress}
 	to, err := openSink(o.Forward)
 	if err != nil {
@@ -52,9 +52,9 @@ func openLog(o wire.Stdio) (logWriter, error) {
 
 	var w *logs.Writer
 	if to == nil {
-		w, err = logs.NewWriter(o.LogDir, limits, o.Attrs)
+		w, err = logs.NewWriter(o.Dir, limits, o.Attrs)
 	} else {
-		w, err = logs.NewForwarder(o.LogDir, limits, o.Attrs, to)
+		w, err = logs.NewForwarder(o.Dir, limits, o.Attrs, to)
 	}
 	if err != nil {
 		return nil, err
@@ -108,8 +108,8 @@ func openStdio(bundle string, o wire.Stdio, closeStdin func()) (_ *stdio, err er
 		}
 	}()
 
-	if o.LogDir != "" || o.Forward != nil {
-		if s.log, err = openLog(o); err != nil {
+	if o.Log.Dir != "" || o.Log.Forward != nil {
+		if s.log, err = openLog(o.Log); err != nil {
 			return nil, err
 		}
 	}

@@ -1,8 +1,10 @@
 package shim
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -28,7 +30,7 @@ func newFixture(t *testing.T, o wire.Stdio) *fixture {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 
 	o.Socket = filepath.Join(dir, "s.sock")
-	o.LogDir = filepath.Join(dir, "log")
+	o.Log.Dir = filepath.Join(dir, "log")
 	f := &fixture{ended: make(chan struct{})}
 	if f.stdio, err = openStdio(dir, o, func() { close(f.ended) }); err != nil {
 		t.Fatal(err)
@@ -169,7 +171,7 @@ func TestStalledClient(t *testing.T) {
 	f.close()
 	n := 0
 	var line string
-	for e, err := range logs.Read(t.Context(), f.opts.LogDir, logs.Options{Tail: -1}) {
+	for e, err := range logs.Read(t.Context(), f.opts.Log.Dir, logs.Options{Tail: -1}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -280,5 +282,29 @@ func TestFDStore(t *testing.T) {
 	}
 	if _, err := wire.Get(t.Context(), f.opts.Socket, "n"); err == nil {
 		t.Error("deleted descriptors come back")
+	}
+}
+
+// A log without local files is still queued and forwarded.
+func TestQueueWithoutFiles(t *testing.T) {
+	server, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	forward := map[string]string{"driver": "syslog", "syslog-address": "udp://" + server.LocalAddr().String()}
+	w, err := openLog(logs.Config{Buffer: 1 << 10, MaxSize: 1, Forward: forward})
+	if _, queued := w.(*logs.Queue); err != nil || !queued {
+		t.Fatalf("%T, %v", w, err)
+	}
+	w.Write(logs.Stdout, []byte("hello\n"), time.Time{})
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	buf := make([]byte, 1<<10)
+	if n, _, err := server.ReadFrom(buf); err != nil || !bytes.HasSuffix(buf[:n], []byte("hello\n")) {
+		t.Errorf("%q, %v", buf[:n], err)
 	}
 }

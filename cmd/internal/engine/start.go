@@ -146,17 +146,23 @@ func (r *run) makeTask(ctx context.Context) error {
 		r.warnings = append(r.warnings, warning)
 	}
 
-	c := r.spec.Config
-	o := ctrd.TaskOptions{Spec: spec, OCI: program, TTY: c.Tty, OpenStdin: c.OpenStdin, StdinOnce: c.StdinOnce, Netns: r.network.Netns()}
 	log, err := container.NewLog(&r.spec)
 	if err != nil {
 		return err
 	}
-
-	o.LogForward = log.Forward
 	if !log.None {
-		o.LogDir, o.LogMaxSize, o.LogMaxFiles = r.e.logDir(r.c.ID), log.MaxSize, log.MaxFiles
-		o.LogCompress, o.LogBuffer, o.LogAttrs = log.Compress, log.Buffer, log.Attrs
+		log.Dir = r.e.logDir(r.c.ID)
+	}
+
+	c := r.spec.Config
+	o := ctrd.TaskOptions{
+		Spec:      spec,
+		OCI:       program,
+		Log:       log.Config,
+		TTY:       c.Tty,
+		OpenStdin: c.OpenStdin,
+		StdinOnce: c.StdinOnce,
+		Netns:     r.network.Netns(),
 	}
 	if err := failpoint.Step("task"); err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"path/filepath"
 	"strconv"
+
+	"github.com/minictl/minictl/runtime/logs"
 )
 
 // Scheme is the URI scheme of the stdout that makes the shim own the stdio.
@@ -23,19 +25,8 @@ const maxSocket = 100
 type Stdio struct {
 	// Socket is the path of the unix socket that the shim listens on.
 	Socket string
-	// LogDir takes the JSON log; empty: no log.
-	LogDir string
-	// MaxSize (bytes) and MaxFiles rotate the log; 0: not at all.
-	MaxSize  int64
-	MaxFiles int
-	// Forward says which program outside gets the log as well, under "driver", and what that one has to know; nil: none.
-	Forward map[string]string
-	// Compress the files that are full.
-	Compress bool
-	// Buffer is the bytes of output that may wait for the disk; 0: none, the container waits.
-	Buffer int
-	// Attrs are kept with each line of the log.
-	Attrs map[string]string
+	// Log describes where the output is stored and forwarded.
+	Log logs.Config
 	// TTY selects one raw output stream instead of frames.
 	TTY bool
 	// Stdin opens the container's input. StdinOnce closes it when the first client's input ends.
@@ -45,30 +36,30 @@ type Stdio struct {
 // URI encodes s for the stdout field of containerd's task request.
 func (s Stdio) URI() string {
 	q := url.Values{"socket": {s.Socket}}
-	if s.MaxSize > 0 {
-		q.Set("max-size", strconv.FormatInt(s.MaxSize, 10))
+	if s.Log.MaxSize > 0 {
+		q.Set("max-size", strconv.FormatInt(s.Log.MaxSize, 10))
 	}
-	if s.MaxFiles > 0 {
-		q.Set("max-files", strconv.Itoa(s.MaxFiles))
+	if s.Log.MaxFiles > 0 {
+		q.Set("max-files", strconv.Itoa(s.Log.MaxFiles))
 	}
-	if s.Buffer > 0 {
-		q.Set("buffer", strconv.Itoa(s.Buffer))
+	if s.Log.Buffer > 0 {
+		q.Set("buffer", strconv.Itoa(s.Log.Buffer))
 	}
 
-	for name, values := range map[string]map[string]string{"attrs": s.Attrs, "forward": s.Forward} {
+	for name, values := range map[string]map[string]string{"attrs": s.Log.Attrs, "forward": s.Log.Forward} {
 		if len(values) > 0 {
 			b, _ := json.Marshal(values) // a map of strings cannot fail
 			q.Set(name, string(b))
 		}
 	}
 
-	for name, on := range map[string]bool{"compress": s.Compress, "tty": s.TTY, "stdin": s.Stdin, "stdin-once": s.StdinOnce} {
+	for name, on := range map[string]bool{"compress": s.Log.Compress, "tty": s.TTY, "stdin": s.Stdin, "stdin-once": s.StdinOnce} {
 		if on {
 			q.Set(name, "1")
 		}
 	}
 
-	u := url.URL{Scheme: Scheme, Path: s.LogDir, RawQuery: q.Encode()}
+	u := url.URL{Scheme: Scheme, Path: s.Log.Dir, RawQuery: q.Encode()}
 	return u.String()
 }
 
@@ -81,36 +72,39 @@ func ParseURI(uri string) (s Stdio, ok bool, err error) {
 
 	q := u.Query()
 	s = Stdio{
-		Socket: q.Get("socket"), LogDir: u.Path,
-		Compress: q.Has("compress"), TTY: q.Has("tty"), Stdin: q.Has("stdin"), StdinOnce: q.Has("stdin-once"),
+		Socket:    q.Get("socket"),
+		Log:       logs.Config{Dir: u.Path, Compress: q.Has("compress")},
+		TTY:       q.Has("tty"),
+		Stdin:     q.Has("stdin"),
+		StdinOnce: q.Has("stdin-once"),
 	}
 	if !filepath.IsAbs(s.Socket) || len(s.Socket) > maxSocket {
 		return Stdio{}, true, fmt.Errorf("stdio socket %q: need an absolute path of at most %d characters", s.Socket, maxSocket)
 	}
 
-	if s.LogDir != "" && !filepath.IsAbs(s.LogDir) {
-		return Stdio{}, true, fmt.Errorf("log directory %q: not absolute", s.LogDir)
+	if s.Log.Dir != "" && !filepath.IsAbs(s.Log.Dir) {
+		return Stdio{}, true, fmt.Errorf("log directory %q: not absolute", s.Log.Dir)
 	}
 
 	if v := q.Get("max-size"); v != "" {
-		if s.MaxSize, err = strconv.ParseInt(v, 10, 64); err != nil || s.MaxSize < 0 {
+		if s.Log.MaxSize, err = strconv.ParseInt(v, 10, 64); err != nil || s.Log.MaxSize < 0 {
 			return Stdio{}, true, fmt.Errorf("max-size %q: not a size in bytes", v)
 		}
 	}
 
 	if v := q.Get("max-files"); v != "" {
-		if s.MaxFiles, err = strconv.Atoi(v); err != nil || s.MaxFiles < 0 {
+		if s.Log.MaxFiles, err = strconv.Atoi(v); err != nil || s.Log.MaxFiles < 0 {
 			return Stdio{}, true, fmt.Errorf("max-files %q: not a number", v)
 		}
 	}
 
 	if v := q.Get("buffer"); v != "" {
-		if s.Buffer, err = strconv.Atoi(v); err != nil || s.Buffer < 0 {
+		if s.Log.Buffer, err = strconv.Atoi(v); err != nil || s.Log.Buffer < 0 {
 			return Stdio{}, true, fmt.Errorf("buffer %q: not a size in bytes", v)
 		}
 	}
 
-	for name, into := range map[string]*map[string]string{"attrs": &s.Attrs, "forward": &s.Forward} {
+	for name, into := range map[string]*map[string]string{"attrs": &s.Log.Attrs, "forward": &s.Log.Forward} {
 		if v := q.Get(name); v != "" {
 			if err := json.Unmarshal([]byte(v), into); err != nil {
 				return Stdio{}, true, fmt.Errorf("%s %q: %w", name, v, err)

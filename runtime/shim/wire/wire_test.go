@@ -6,14 +6,16 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
+
+	"github.com/minictl/minictl/runtime/logs"
 )
 
 func TestURI(t *testing.T) {
 	for _, s := range []Stdio{
 		{Socket: "/run/x.sock"},
-		{Socket: "/run/x.sock", LogDir: "/var/lib/a b/%41?#", MaxSize: 10 << 20, MaxFiles: 3, TTY: true, Stdin: true, StdinOnce: true},
-		{Socket: "/run/x.sock", LogDir: "/log", Buffer: 9, Compress: true, Attrs: map[string]string{"a=b": "c&d=e", "": "\x00ä", "tag": ""}},
-		{Socket: "/run/x.sock", Forward: map[string]string{"driver": "syslog", "syslog-address": "udp://h:1"}},
+		{Socket: "/run/x.sock", Log: logs.Config{Dir: "/var/lib/a b/%41?#", MaxSize: 10 << 20, MaxFiles: 3}, TTY: true, Stdin: true, StdinOnce: true},
+		{Socket: "/run/x.sock", Log: logs.Config{Dir: "/log", Buffer: 9, Compress: true, Attrs: map[string]string{"a=b": "c&d=e", "": "\x00ä", "tag": ""}}},
+		{Socket: "/run/x.sock", Log: logs.Config{Forward: map[string]string{"driver": "syslog", "syslog-address": "udp://h:1"}}},
 	} {
 		got, ok, err := ParseURI(s.URI())
 		if !reflect.DeepEqual(got, s) || !ok || err != nil {
