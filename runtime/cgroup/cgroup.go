@@ -25,9 +25,9 @@ type Stats struct {
 
 // CPU is processor time.
 type CPU struct {
-	Total, User, Kernel          uint64
-	PerCPU                       []uint64 // version 1 only
-	Periods, Throttled, Withheld uint64   // CFS quota: all periods, throttled periods, throttled time
+	Total, User, Kernel               uint64
+	PerCPU                            []uint64 // version 1 only
+	Periods, Throttled, ThrottledTime uint64   // CFS quota: all periods, throttled periods, throttled time
 }
 
 // Memory holds the memory controller's counters. Without a limit, Limit is the maximum value.
@@ -75,7 +75,7 @@ func readV1(in func(controller string) dir) Stats {
 	ticks := acct.table("cpuacct.stat")
 	s.CPU.User, s.CPU.Kernel = ticks["user"]*(1e9/userHz), ticks["system"]*(1e9/userHz)
 	quota := cpu.table("cpu.stat")
-	s.CPU.Periods, s.CPU.Throttled, s.CPU.Withheld = quota["nr_periods"], quota["nr_throttled"], quota["throttled_time"]
+	s.CPU.Periods, s.CPU.Throttled, s.CPU.ThrottledTime = quota["nr_periods"], quota["nr_throttled"], quota["throttled_time"]
 
 	s.Memory = Memory{
 		Usage: mem.number("memory.usage_in_bytes"), Peak: mem.number("memory.max_usage_in_bytes"),
@@ -92,7 +92,7 @@ func readV2(d dir) Stats {
 	cpu, mem := d.table("cpu.stat"), d
 	s := Stats{V2: true, CPU: CPU{
 		Total: cpu["usage_usec"] * 1000, User: cpu["user_usec"] * 1000, Kernel: cpu["system_usec"] * 1000,
-		Periods: cpu["nr_periods"], Throttled: cpu["nr_throttled"], Withheld: cpu["throttled_usec"] * 1000,
+		Periods: cpu["nr_periods"], Throttled: cpu["nr_throttled"], ThrottledTime: cpu["throttled_usec"] * 1000,
 	}}
 	s.Memory = Memory{
 		Usage: mem.number("memory.current"), Peak: mem.number("memory.peak"), Limit: mem.number("memory.max"),

@@ -34,7 +34,7 @@ func TestReadV1(t *testing.T) {
 	}
 
 	want := cgroup.Stats{
-		CPU: cgroup.CPU{Total: 3e9, User: 2e9, Kernel: 1e9, PerCPU: []uint64{1e9, 2e9}, Periods: 10, Throttled: 4, Withheld: 500},
+		CPU: cgroup.CPU{Total: 3e9, User: 2e9, Kernel: 1e9, PerCPU: []uint64{1e9, 2e9}, Periods: 10, Throttled: 4, ThrottledTime: 500},
 		Memory: cgroup.Memory{Usage: 1 << 20, Peak: 2 << 20, Limit: 32 << 20, Failures: 3,
 			Detail: map[string]uint64{"cache": 4096, "total_inactive_file": 8192}},
 		Pids:    cgroup.Pids{Current: 2},
@@ -65,7 +65,7 @@ func TestReadV2(t *testing.T) {
 
 	want := cgroup.Stats{
 		V2:  true,
-		CPU: cgroup.CPU{Total: 3e6, User: 2e6, Kernel: 1e6, Periods: 10, Throttled: 4, Withheld: 5000},
+		CPU: cgroup.CPU{Total: 3e6, User: 2e6, Kernel: 1e6, Periods: 10, Throttled: 4, ThrottledTime: 5000},
 		Memory: cgroup.Memory{Usage: 1 << 20, Peak: 2 << 20, Limit: math.MaxUint64, Failures: 2,
 			Detail: map[string]uint64{"anon": 4096, "inactive_file": 8192}},
 		Pids:    cgroup.Pids{Current: 2, Limit: 64},

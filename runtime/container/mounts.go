@@ -65,7 +65,7 @@ func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 		}
 		if m.Type == mount.TypeBind && m.Propagation == "" {
 			m.Propagation = "rprivate"
-			if m.Shows(dirs...) {
+			if m.Overlaps(dirs...) {
 				m.Propagation = "rslave"
 			}
 		}
@@ -73,8 +73,8 @@ func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 	return out, nil
 }
 
-// Shows reports whether a bind's source contains one of dirs, or lies inside one.
-func (m *Mount) Shows(dirs ...string) bool {
+// Overlaps reports whether a bind's source contains one of dirs, or lies inside one.
+func (m *Mount) Overlaps(dirs ...string) bool {
 	within := func(inner, outer string) bool {
 		return inner == outer || strings.HasPrefix(inner, strings.TrimSuffix(outer, "/")+"/")
 	}

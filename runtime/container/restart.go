@@ -21,9 +21,9 @@ func NextDelay(before, ran time.Duration) time.Duration {
 	return min(2*before, maxDelay)
 }
 
-// StartsAgain reports whether the restart policy restarts a container that has just exited. It never overrides a user's
+// ShouldRestart reports whether the restart policy restarts a container that has just exited. It never overrides a user's
 // stop.
-func StartsAgain(p container.RestartPolicy, s *Status) bool {
+func ShouldRestart(p container.RestartPolicy, s *Status) bool {
 	return !s.ManuallyStopped && policyRestarts(p, s)
 }
 

@@ -60,7 +60,7 @@ func TestPolicies(t *testing.T) {
 		{"on-failure", 2, bad, false, false},
 	} {
 		p := mobycontainer.RestartPolicy{Name: mobycontainer.RestartPolicyMode(c.policy), MaximumRetryCount: c.retry}
-		if got := container.StartsAgain(p, &c.status); got != c.again {
+		if got := container.ShouldRestart(p, &c.status); got != c.again {
 			t.Errorf("%v after %+v: again %v", p, c.status, got)
 		}
 		if got := container.StartsAtBoot(p, &c.status); got != c.boot {

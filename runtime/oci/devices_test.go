@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-func sharingWish(h *mobycontainer.HostConfig) Wish {
-	return Wish{Spec: &container.Spec{ID: "1234567890abcdef", Config: &mobycontainer.Config{Cmd: []string{"sh"}}, HostConfig: h}}
+func sharingWish(h *mobycontainer.HostConfig) Input {
+	return Input{Spec: &container.Spec{ID: "1234567890abcdef", Config: &mobycontainer.Config{Cmd: []string{"sh"}}, HostConfig: h}}
 }
 
 func TestDeviceRules(t *testing.T) {

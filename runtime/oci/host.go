@@ -157,7 +157,7 @@ func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIOD
 }
 
 // cgroupPath returns the container's cgroup, below --cgroup-parent if that is set.
-func cgroupPath(in *Wish) string {
+func cgroupPath(in *Input) string {
 	parent := in.Host.CgroupParent
 	if p := in.Spec.HostConfig.CgroupParent; p != "" {
 		parent = path.Clean("/" + p)

@@ -13,7 +13,7 @@ import (
 // TestNoSwapLimit: where the kernel cannot limit swap, a limit on memory still holds.
 func TestNoSwapLimit(t *testing.T) {
 	without := Host{Missing: []string{FlagMemorySwap}}
-	w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: mobycontainer.Resources{Memory: 8 << 20, MemorySwap: 16 << 20}})
+	w := input(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: mobycontainer.Resources{Memory: 8 << 20, MemorySwap: 16 << 20}})
 	for _, host := range []Host{{}, without} {
 		w.Host = host
 		s, _, err := Build(w)
@@ -63,7 +63,7 @@ func TestDropMissing(t *testing.T) {
 			t.Errorf("%s, nothing left to drop: %q", flag, again)
 		}
 
-		w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: all()})
+		w := input(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: all()})
 		w.Host = host
 		if _, warnings, err := Build(w); err != nil || len(warnings) != 1 {
 			t.Errorf("%s at start: %q, %v", flag, warnings, err)

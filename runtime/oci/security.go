@@ -120,7 +120,7 @@ func defaultProfile(s *specs.Spec, host Host) (*specs.LinuxSeccomp, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Architectures = slices.DeleteFunc(p.Architectures, func(a specs.Arch) bool { return slices.Contains(host.NotRun, a) })
+	p.Architectures = slices.DeleteFunc(p.Architectures, func(a specs.Arch) bool { return slices.Contains(host.UnsupportedArchs, a) })
 	return p, nil
 }
 

@@ -27,16 +27,16 @@ type Host struct {
 	CgroupV2     bool
 	// Missing lists the flags of the limits that the kernel does not support.
 	Missing []string
-	// NotRun lists the architectures whose programs the kernel cannot run.
-	NotRun []specs.Arch
+	// UnsupportedArchs lists the architectures whose programs the kernel cannot run.
+	UnsupportedArchs []specs.Arch
 	// AppArmor is the profile that containers get by default; empty: the kernel has no AppArmor.
 	AppArmor string
 	// RecursiveReadOnly is set if the kernel can make submounts read-only (mount_setattr(2), Linux 5.12).
 	RecursiveReadOnly bool
 }
 
-// Wish is a container's Spec together with everything that the engine resolved for one run.
-type Wish struct {
+// Input is a container's Spec together with everything that the engine resolved for one run.
+type Input struct {
 	Spec   *container.Spec
 	User   specs.User
 	Home   string        // of that user; empty: no HOME is set
@@ -54,7 +54,7 @@ type Wish struct {
 }
 
 // Build returns the runtime specification, and a warning for each setting that was reduced to fit this machine.
-func Build(in Wish) (s *specs.Spec, warnings []string, err error) {
+func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	c := in.Spec.Config
 	clone := *in.Spec.HostConfig
 	h := &clone
@@ -173,7 +173,7 @@ func SetEnv(env, requested []string) []string {
 	return env
 }
 
-func namespaces(h *mobycontainer.HostConfig, in *Wish) []specs.LinuxNamespace {
+func namespaces(h *mobycontainer.HostConfig, in *Input) []specs.LinuxNamespace {
 	ns := []specs.LinuxNamespace{{Type: specs.MountNamespace}}
 	if !h.PidMode.IsHost() {
 		ns = append(ns, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: in.PIDNS})
@@ -245,8 +245,8 @@ func defaultMounts(h *mobycontainer.HostConfig, sec container.Security, shmDir s
 	return m
 }
 
-// ExecWish describes an additional process in a running container.
-type ExecWish struct {
+// ExecInput describes an additional process in a running container.
+type ExecInput struct {
 	Args, Env []string
 	Cwd       string
 	TTY       bool
@@ -259,7 +259,7 @@ type ExecWish struct {
 
 // Exec returns the process of an exec, which inherits the container's environment, working directory, capabilities and
 // limits.
-func Exec(s *container.Spec, in ExecWish) (*specs.Process, error) {
+func Exec(s *container.Spec, in ExecInput) (*specs.Process, error) {
 	caps, err := capabilities(s.HostConfig)
 	if err != nil {
 		return nil, err

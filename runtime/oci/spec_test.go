@@ -16,11 +16,11 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-func wish(c mobycontainer.Config, h mobycontainer.HostConfig) Wish {
+func input(c mobycontainer.Config, h mobycontainer.HostConfig) Input {
 	if c.Cmd == nil {
 		c.Cmd = []string{"true"}
 	}
-	return Wish{
+	return Input{
 		Spec: &container.Spec{ID: strings.Repeat("a", 64), Config: &c, HostConfig: &h}, Netns: "/run/ns/a", Home: "/root",
 		Host: Host{CgroupParent: "/minictl", Rlimits: map[string]specs.POSIXRlimit{"RLIMIT_NOFILE": {Type: "RLIMIT_NOFILE", Hard: 20000, Soft: 1024}}},
 	}
@@ -35,7 +35,7 @@ func namespaceTypes(s *specs.Spec) []specs.LinuxNamespaceType {
 }
 
 func TestBuild(t *testing.T) {
-	s, warnings, err := Build(wish(mobycontainer.Config{Hostname: "web", Env: []string{"PATH=/x", "HOSTNAME=y"}}, mobycontainer.HostConfig{}))
+	s, warnings, err := Build(input(mobycontainer.Config{Hostname: "web", Env: []string{"PATH=/x", "HOSTNAME=y"}}, mobycontainer.HostConfig{}))
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}
@@ -57,7 +57,7 @@ func TestBuild(t *testing.T) {
 
 // The filter has docker's architectures, less those that the kernel runs no programs of.
 func TestFilterArchitectures(t *testing.T) {
-	w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{})
+	w := input(mobycontainer.Config{}, mobycontainer.HostConfig{})
 	for range 2 {
 		s, _, err := Build(w)
 		if err != nil {
@@ -69,16 +69,16 @@ func TestFilterArchitectures(t *testing.T) {
 			t.Fatal("none at all")
 		}
 
-		for _, a := range w.Host.NotRun {
+		for _, a := range w.Host.UnsupportedArchs {
 			if slices.Contains(got, a) {
 				t.Errorf("%s is among %q", a, got)
 			}
 		}
 
-		if runtime.GOARCH == "amd64" && len(w.Host.NotRun)+len(got) != 3 {
-			t.Errorf("%q, without %q", got, w.Host.NotRun)
+		if runtime.GOARCH == "amd64" && len(w.Host.UnsupportedArchs)+len(got) != 3 {
+			t.Errorf("%q, without %q", got, w.Host.UnsupportedArchs)
 		}
-		w.Host.NotRun = []specs.Arch{specs.ArchX32}
+		w.Host.UnsupportedArchs = []specs.Arch{specs.ArchX32}
 	}
 }
 
@@ -120,7 +120,7 @@ func TestBuildOptions(t *testing.T) {
 			})
 		}},
 	} {
-		s, _, err := Build(wish(c.c, c.h))
+		s, _, err := Build(input(c.c, c.h))
 		if err != nil || !c.ok(s) {
 			t.Errorf("%s: %v %+v", c.name, err, s)
 		}
@@ -128,7 +128,7 @@ func TestBuildOptions(t *testing.T) {
 }
 
 func TestClamps(t *testing.T) {
-	w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{
+	w := input(mobycontainer.Config{}, mobycontainer.HostConfig{
 		CapAdd:    []string{"SYS_RESOURCE"},
 		Resources: mobycontainer.Resources{Ulimits: []*units.Ulimit{{Name: "nofile", Soft: 99999, Hard: 99999}}},
 	})
@@ -148,11 +148,11 @@ func TestClamps(t *testing.T) {
 		t.Errorf("warnings %q", warnings)
 	}
 
-	if _, _, err := Build(wish(mobycontainer.Config{}, mobycontainer.HostConfig{CapAdd: []string{"NOPE"}})); !errdefs.IsInvalidArgument(err) {
+	if _, _, err := Build(input(mobycontainer.Config{}, mobycontainer.HostConfig{CapAdd: []string{"NOPE"}})); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an unknown capability: %v", err)
 	}
 
-	w = wish(mobycontainer.Config{}, mobycontainer.HostConfig{})
+	w = input(mobycontainer.Config{}, mobycontainer.HostConfig{})
 	w.Spec.Config.Cmd = nil
 	if _, _, err := Build(w); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("no command: %v", err)
@@ -249,7 +249,7 @@ func TestAppArmor(t *testing.T) {
 		{"ours", "apparmor=mine", true, "mine"},
 		{"ours", "apparmor=unconfined", false, "unconfined"},
 	} {
-		w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{Privileged: c.privileged})
+		w := input(mobycontainer.Config{}, mobycontainer.HostConfig{Privileged: c.privileged})
 		if c.opt != "" {
 			w.Spec.HostConfig.SecurityOpt = []string{c.opt}
 		}
@@ -258,7 +258,7 @@ func TestAppArmor(t *testing.T) {
 		if err != nil || s.Process.ApparmorProfile != c.want {
 			t.Errorf("%+v: %+v, %v", c, s.Process, err)
 		}
-		p, err := Exec(w.Spec, ExecWish{Args: []string{"true"}, Host: w.Host})
+		p, err := Exec(w.Spec, ExecInput{Args: []string{"true"}, Host: w.Host})
 		if err != nil || p.ApparmorProfile != c.want {
 			t.Errorf("%+v: exec %+v, %v", c, p, err)
 		}
@@ -276,7 +276,7 @@ func TestAppArmor(t *testing.T) {
 
 // TestBlockIO: what --blkio-weight, --blkio-weight-device and the rates ask for is in the specification.
 func TestBlockIO(t *testing.T) {
-	w := wish(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: mobycontainer.Resources{
+	w := input(mobycontainer.Config{}, mobycontainer.HostConfig{Resources: mobycontainer.Resources{
 		BlkioWeight: 300, BlkioWeightDevice: []*blkiodev.WeightDevice{{Path: "/dev/a", Weight: 20}},
 		BlkioDeviceReadBps: []*blkiodev.ThrottleDevice{{Path: "/dev/b", Rate: 7}}, BlkioDeviceWriteIOps: []*blkiodev.ThrottleDevice{{Path: "/dev/a", Rate: 8}},
 	}})

@@ -112,9 +112,9 @@ func (m *mountSpec) check() error {
 		m.kind, errdefs.ErrNotImplemented)
 }
 
-// Fills reports whether the volume can be populated from an image. Read-only mounts cannot, and a tmpfs loses its
+// Fillable reports whether the volume can be populated from an image. Read-only mounts cannot, and a tmpfs loses its
 // contents when it is unmounted.
-func (v *Volume) Fills() bool {
+func (v *Volume) Fillable() bool {
 	m, err := parse(v.Options)
 	return err == nil && (m == nil || m.kind != "tmpfs" && m.flags&unix.MS_RDONLY == 0)
 }

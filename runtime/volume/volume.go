@@ -121,8 +121,8 @@ func (l *Local) Remove(v *Volume) error {
 	return nil
 }
 
-// Tidy removes the staging directory of an interrupted Fill.
-func (l *Local) Tidy(name string) error {
+// RemoveStaging removes the staging directory of an interrupted Fill.
+func (l *Local) RemoveStaging(name string) error {
 	if err := os.RemoveAll(filepath.Join(l.dir, name, fillDir)); err != nil {
 		return fmt.Errorf("tidy volume %s: %w", name, err)
 	}

@@ -410,7 +410,7 @@ func TestFillCutOff(t *testing.T) {
 
 	// What a daemon that died left behind is no content, and is tidied.
 	sh(t, filepath.Join(l.dir, v.Name), "mkdir -p _fill/x")
-	if err := errors.Join(l.Fill(t.Context(), v, root, "/data"), l.Tidy(v.Name)); err != nil {
+	if err := errors.Join(l.Fill(t.Context(), v, root, "/data"), l.RemoveStaging(v.Name)); err != nil {
 		t.Error(err)
 	}
 	if got := sh(t, filepath.Join(l.dir, v.Name), "ls _data; ls -d _*"); got != "a\nb\n_data\n" {

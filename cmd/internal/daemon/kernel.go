@@ -40,7 +40,7 @@ func probeKernel() (oci.Host, error) {
 	}
 
 	h.Missing = missingLimits(cgroupRoot, h.CgroupV2)
-	h.NotRun = notRun()
+	h.UnsupportedArchs = notRun()
 
 	// With an invalid descriptor, this only shows whether the system call exists and is allowed.
 	h.RecursiveReadOnly = errors.Is(unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}), unix.EBADF)

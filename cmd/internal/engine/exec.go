@@ -266,7 +266,7 @@ func (e *Engine) process(c *inventory.Container, x *execution, req mobycontainer
 		linked = &spec // a linked container has stopped since
 	}
 
-	p, err := oci.Exec(linked, oci.ExecWish{
+	p, err := oci.Exec(linked, oci.ExecInput{
 		Args: x.req.Cmd, Env: x.req.Env, Cwd: x.req.WorkingDir, TTY: x.req.Tty, User: user, Home: home, Host: e.cfg.Host,
 		Privileged: x.req.Privileged,
 	})

@@ -133,7 +133,7 @@ func (e *Engine) prepareBind(b *container.Mount) error {
 	}
 
 	err := checkPropagation(*b)
-	if err != nil && b.Propagation == "rslave" && b.Shows(e.cfg.Root, e.cfg.ExecRoot) {
+	if err != nil && b.Propagation == "rslave" && b.Overlaps(e.cfg.Root, e.cfg.ExecRoot) {
 		b.Propagation, err = "rprivate", nil // the host shares no mounts, and the user asked for no propagation
 	}
 	return err

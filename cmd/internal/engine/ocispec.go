@@ -36,7 +36,7 @@ func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns string) (
 		return nil, nil, err
 	}
 
-	w := oci.Wish{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Host: e.cfg.Host}
+	w := oci.Input{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Host: e.cfg.Host}
 	if err := e.addShared(s, &w); err != nil {
 		return nil, nil, err
 	}
@@ -44,7 +44,7 @@ func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns string) (
 }
 
 // addShared adds what a container shares with the host or with other containers: devices, namespaces, shared memory, init.
-func (e *Engine) addShared(s *container.Spec, w *oci.Wish) (err error) {
+func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 	h := s.HostConfig
 	if w.Devices, err = hostDevices(h); err != nil {
 		return err

@@ -20,7 +20,7 @@ func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
 	default:
 		return false
 	}
-	if e.halting.Load() || !container.StartsAgain(c.Spec().HostConfig.RestartPolicy, &end.Status) {
+	if e.halting.Load() || !container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status) {
 		return false
 	}
 	c.Backoff.Next(end.FinishedAt.Sub(end.StartedAt))

@@ -98,7 +98,7 @@ func fillStats(s *mobycontainer.StatsResponse, used cgroup.Stats, memory int64) 
 	}
 
 	s.CPUStats.ThrottlingData = mobycontainer.ThrottlingData{
-		Periods: used.CPU.Periods, ThrottledPeriods: used.CPU.Throttled, ThrottledTime: used.CPU.Withheld,
+		Periods: used.CPU.Periods, ThrottledPeriods: used.CPU.Throttled, ThrottledTime: used.CPU.ThrottledTime,
 	}
 
 	s.MemoryStats = mobycontainer.MemoryStats{

@@ -110,7 +110,7 @@ func (h *host) boot() {
 
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
-		Led: func() bool { return c.Standing().Decides },
+		HasLeader: func() bool { return c.Standing().Decides },
 	}).Run)
 
 	run(h.keeper.Run)

@@ -114,7 +114,7 @@ func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
 
 func (v *Volumes) fillable(name string) bool {
 	e := v.find(name)
-	if e == nil || !e.Fills() {
+	if e == nil || !e.Fillable() {
 		return false
 	}
 	empty, err := v.local.Empty(name)

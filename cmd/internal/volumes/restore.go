@@ -57,7 +57,7 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 	if made {
 		v.cfg.Log.Warn("a volume's directory was missing; recreated it empty", "volume", e.Name)
 	}
-	if err := errors.Join(err, v.local.Tidy(e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := errors.Join(err, v.local.RemoveStaging(e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return v.unmountUnused(e)

@@ -65,8 +65,8 @@ type Config struct {
 	Ports      Ports
 	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks
-	// Led reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
-	Led func() bool
+	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
+	HasLeader func() bool
 }
 
 // Agent runs the tasks of one host.

@@ -181,7 +181,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Ports: r.host,
-		Led: func() bool { return r.led.Load() },
+		HasLeader: func() bool { return r.led.Load() },
 	})
 	done := make(chan struct{})
 	go func() {

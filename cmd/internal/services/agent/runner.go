@@ -302,7 +302,7 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed)
 
 // leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.
 func (r *runner) leaderResponds(ctx context.Context) bool {
-	if !r.a.cfg.Led() {
+	if !r.a.cfg.HasLeader() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
