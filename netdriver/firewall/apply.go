@@ -73,7 +73,7 @@ func (k *kernel) commit(l *layout, recreate bool) error {
 		c.DelTable(t)
 	}
 	if l != nil {
-		err = errors.Join(l.clear(c, t, recreate), l.queue(c, t))
+		err = errors.Join(l.clear(c, t, recreate), queueCounters(c, t, recreate), l.queue(c, t))
 	}
 	if err == nil {
 		err = c.Flush()

@@ -120,10 +120,11 @@ func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
 func forwardRules(ifs interfaces, nats []nat) [][]expr.Any {
 	rules := [][]expr.Any{
 		rule(oifIn(ifs.bridges), jump("to_bridge")),
-		rule(iifIn(ifs.internal), drop()),
+		rule(iifIn(ifs.internal), dropFor(dropIsolation)),
 	}
 	for _, n := range nats {
-		rules = append(rules, rule(n.Match(), ctState(expr.CtStateBitINVALID), []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, drop()))
+		rules = append(rules,
+			rule(n.Match(), ctState(expr.CtStateBitINVALID), []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, dropFor(dropInvalid)))
 	}
 	return rules
 }
@@ -136,7 +137,8 @@ func forwardRules(ifs interfaces, nats []nat) [][]expr.Any {
 func strayRules() [][]expr.Any {
 	var rules [][]expr.Any
 	for _, proto := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_SCTP} {
-		rules = append(rules, rule([]expr.Any{meta(expr.MetaKeyL4PROTO, reg1), equals(proto)}, ctState(expr.CtStateBitINVALID), drop()))
+		rules = append(rules,
+			rule([]expr.Any{meta(expr.MetaKeyL4PROTO, reg1), equals(proto)}, ctState(expr.CtStateBitINVALID), dropFor(dropInvalid)))
 	}
 	return rules
 }
@@ -152,9 +154,9 @@ func hostRules(ifs interfaces, nats []nat) [][]expr.Any {
 	rules = append(rules,
 		rule(iifIn(ifs.internal), nats[1].onLinkOnly(), accept()),
 		rule(iifIn(ifs.internal), nats[1].multicast(), accept()),
-		rule(iifIn(ifs.internal), drop()))
+		rule(iifIn(ifs.internal), dropFor(dropIsolation)))
 	for _, n := range nats {
-		rules = append(rules, rule(n.Match(), []expr.Any{n.Load(n.Dst, reg1), in(n.gateways)}, drop()))
+		rules = append(rules, rule(n.Match(), []expr.Any{n.Load(n.Dst, reg1), in(n.gateways)}, dropFor(dropIsolation)))
 	}
 	return rules
 }
@@ -169,9 +171,9 @@ func hostRules(ifs interfaces, nats []nat) [][]expr.Any {
 // Every packet passes these rules, so the cheapest and most selective match comes first.
 func loopbackRules(ifs interfaces, v4 nat) [][]expr.Any {
 	return [][]expr.Any{
-		rule(v4.loopback(v4.Dst), iifIn(ifs.bridges), drop()),
-		rule(v4.loopback(v4.Src), iifIn(ifs.bridges), drop()),
-		rule(v4.loopback(v4.Dst), notLoopbackInterface(), v4.keyAddr(), []expr.Any{in(v4.private)}, drop()),
+		rule(v4.loopback(v4.Dst), iifIn(ifs.bridges), dropFor(dropLoopback)),
+		rule(v4.loopback(v4.Src), iifIn(ifs.bridges), dropFor(dropLoopback)),
+		rule(v4.loopback(v4.Dst), notLoopbackInterface(), v4.keyAddr(), []expr.Any{in(v4.private)}, dropFor(dropLoopback)),
 	}
 }
 
@@ -181,8 +183,8 @@ func loopbackRules(ifs interfaces, v4 nat) [][]expr.Any {
 func toBridgeRules(ifs interfaces, nats []nat) [][]expr.Any {
 	rules := [][]expr.Any{
 		rule(pairIn(ifs.icc), accept()),
-		rule(iifIn(ifs.internal), drop()),
-		rule(oifIn(ifs.internal), drop()),
+		rule(iifIn(ifs.internal), dropFor(dropIsolation)),
+		rule(oifIn(ifs.internal), dropFor(dropIsolation)),
 		rule(ctDNAT(), accept()),
 	}
 	for _, n := range nats {
@@ -192,7 +194,7 @@ func toBridgeRules(ifs interfaces, nats []nat) [][]expr.Any {
 			rule(n.Match(), oifIn(n.routed), n.keyAddr(), []expr.Any{in(n.direct)}, accept()),
 			rule(n.Match(), pairIn(ifs.trusted), n.keyAddr(), []expr.Any{in(n.direct)}, accept()))
 	}
-	return append(rules, drop())
+	return append(rules, dropFor(dropUnpublished))
 }
 
 // leaveRules returns the source NAT rules. Packets to a bridge keep their source, with two exceptions. Hairpin
@@ -226,15 +228,16 @@ func leaveRules(ifs interfaces, nats []nat) [][]expr.Any {
 func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 	var rules, leaving, sent, received [][]expr.Any
 	if bridges != nil {
-		rules = append(rules, rule(udpTo(g.port), iifIn(bridges), drop()))
+		rules = append(rules, rule(udpTo(g.port), iifIn(bridges), dropFor(dropContainerTunnel)))
 	}
 
 	for _, f := range families {
 		s := &nftables.Set{Table: t, Name: "members" + f.Suffix, KeyType: f.AddrType}
 		l.set(s, addressElements(f, g.members))
-		rules = append(rules, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), notIn(s)}, drop()))
+		rules = append(rules, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), notIn(s)}, dropFor(dropNonMember)))
 		if bridges != nil {
-			leaving = append(leaving, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, iifIn(bridges), drop()))
+			leaving = append(leaving,
+				rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, iifIn(bridges), dropFor(dropContainerTunnel)))
 		}
 		received = append(received, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), in(s)}, local(), notrack()))
 		sent = append(sent, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, notrack()))
