@@ -625,8 +625,15 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 		t.Errorf("the same once more: %s", got)
 	}
 
+	if ages := a.RecordAges(); ages["b"] <= 0 {
+		t.Errorf("record ages while b lags: %v", ages)
+	}
+
 	close(gate)
 	eventually(t, "b has taken what it was sent", func() bool { return again() == "[] <nil>" })
+	if age, ok := a.RecordAges()["b"]; !ok || age != 0 {
+		t.Errorf("record age after b caught up: %v, %t", age, ok)
+	}
 	eventually(t, "b has both in the end", func() bool { return len(b.Records("n")) == 2 })
 	last := byte(4)
 	eventually(t, "b is waited for again", func() bool {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/minictl/minictl/cluster/presence"
 	"github.com/minictl/minictl/cluster/records"
@@ -38,3 +39,6 @@ func (c *Cluster) OwnRecords() []Record { return c.presence.Own() }
 
 // CaughtUp waits until every other member has sent its current records or is known to be gone.
 func (c *Cluster) CaughtUp(ctx context.Context) error { return c.presence.CaughtUp(ctx) }
+
+// RecordAges returns how long each live member, by name, has lacked a change to this host's records.
+func (c *Cluster) RecordAges() map[string]time.Duration { return c.presence.Ages() }

@@ -65,6 +65,10 @@ func (r *Replicator) compare(ctx context.Context, v versions) {
 		}
 	}
 
+	if r.table.isLate(v.From) { // catchUp may have given up on it
+		r.events.add(event{behind: v.From})
+	}
+
 	missing := slices.DeleteFunc(r.table.missing(v.Versions), func(owner string) bool {
 		if owner == string(v.From) || !s.Alive(owner) {
 			return false

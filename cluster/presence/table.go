@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/records"
@@ -15,7 +16,7 @@ type table struct {
 	mu      sync.Mutex
 	records *records.Table
 	owners  map[string]*sync.Mutex // held while one owner's change is merged and applied
-	late    map[node.ID]bool       // members that missed an update; Publish does not wait for them
+	late    map[node.ID]time.Time  // when members first missed an update; Publish does not wait for them
 	synced  map[node.ID]bool       // members that have sent their records since startup, or are gone
 
 	news    chan struct{} // closed at the next change of synced or of remote records
@@ -26,7 +27,7 @@ func newTable(rs *records.Table) *table {
 	return &table{
 		records: rs,
 		owners:  map[string]*sync.Mutex{},
-		late:    map[node.ID]bool{},
+		late:    map[node.ID]time.Time{},
 		synced:  map[node.ID]bool{},
 		news:    make(chan struct{}),
 		changed: make(chan struct{}, 1),
@@ -208,16 +209,16 @@ func (t *table) unsuspended() []records.Update {
 func (t *table) isLate(id node.ID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.late[id]
+	return !t.late[id].IsZero()
 }
 
 func (t *table) setLate(id node.ID, late bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if late {
-		t.late[id] = true
-	} else {
+	if !late {
 		delete(t.late, id)
+	} else if t.late[id].IsZero() {
+		t.late[id] = time.Now()
 	}
 }
 

@@ -1,0 +1,21 @@
+package presence
+
+import "time"
+
+// Ages returns, for each other live member by name, how long it has lacked a change to this host's endpoint
+// records. The age is zero for a member that has acknowledged every change.
+func (r *Replicator) Ages() map[string]time.Duration {
+	live := r.host.Live()
+
+	r.table.mu.Lock()
+	defer r.table.mu.Unlock()
+
+	ages := make(map[string]time.Duration, len(live))
+	for _, n := range live {
+		ages[n.Name] = 0
+		if since, late := r.table.late[n.ID]; late {
+			ages[n.Name] = time.Since(since)
+		}
+	}
+	return ages
+}
