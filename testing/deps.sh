@@ -12,6 +12,7 @@
 #   qemu, linux-image   an emulated machine on the kernel of Debian 11, which is unpacked likewise
 #   containernetworking-plugins   CNI's reference plugins, below /usr/lib/cni, with iptables
 #   mkfs.ext4       for disks that fail
+#   ethtool         switches offloads, as minictl doctor advises
 #   crun            makes containers where there is no runc
 #   chromium        without a screen, opens the web page (64 MB, 230 MB unpacked)
 #   promtool        judges figures and alerts; unpacked
@@ -35,6 +36,7 @@ if [ "${1:-}" = test ]; then
   need ssh openssh-client
   need mkfs.ext4 e2fsprogs
   need crun crun
+  need ethtool ethtool
   command -v chromium >/dev/null 2>&1 || need chromium-headless-shell chromium-headless-shell
   need qemu-system-x86_64 qemu-system-x86
   [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)

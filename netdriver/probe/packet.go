@@ -1,8 +1,8 @@
-// Package probe finds out what the way between two hosts carries: one end watches, the other sends it packets of several sizes.
+// Package probe tests which packets get from one host to another. One host watches while the other sends.
 //
-// They are tunnels' packets (VXLAN, RFC 7348) of a network that does not exist, so that they meet the routes, the rules and
-// the socket that containers' packets meet. The watcher sees each of them twice: where it comes in by the wire, before any
-// rule, and behind the tunnel's socket. What is seen there only once was dropped by the watcher's own host.
+// Probes are VXLAN packets (RFC 7348) with an unused VNI, so they meet the same routes, firewall rules and socket as
+// container traffic. The watcher sees a probe twice: on the interface, before the firewall, and after decapsulation. A
+// probe seen only on the interface was dropped by the watching host.
 package probe
 
 import (
@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// VNI is the network that probes belong to, below all that minictl gives to networks.
-const VNI = 255
+// vni is the VXLAN network identifier of probes. It is below the range that minictl assigns to networks.
+const vni = 255
 
-// Token tells one probe's packets from another's.
+// Token identifies the packets of one series of probes.
 type Token [16]byte
 
 // The parts of a packet, in bytes.
@@ -28,10 +28,10 @@ const (
 	label          = len(Token{}) + 2 // the token and the packet's size
 )
 
-// etherType is what a standard leaves to experiments (IEEE 802, local experimental 1): no host answers it.
+// etherType is IEEE 802 local experimental 1, which no host responds to.
 const etherType = 0x88b5
 
-// ipHeader is the length of the outer one, without options.
+// ipHeader returns the length of an IP header without options.
 func ipHeader(six bool) int {
 	if six {
 		return 40
@@ -39,15 +39,15 @@ func ipHeader(six bool) int {
 	return 20
 }
 
-// Smallest is the size of the smallest packet, the outer IP header included.
-func Smallest(six bool) int { return ipHeader(six) + udpHeader + tunnelHeader + ethernetHeader + label }
+// smallest returns the size of the smallest probe, including the outer IP header.
+func smallest(six bool) int { return ipHeader(six) + udpHeader + tunnelHeader + ethernetHeader + label }
 
-// payload is what an outer UDP packet carries so that it has a size, with its IP header.
+// payload returns the UDP payload of a probe whose size, including the outer IP header, is size.
 func payload(t Token, size int, six bool) []byte {
-	size = max(size, Smallest(six))
+	size = max(size, smallest(six))
 	b := make([]byte, size-ipHeader(six)-udpHeader)
-	b[0] = 0x08 // there is a VNI
-	binary.BigEndian.PutUint32(b[4:], VNI<<8)
+	b[0] = 0x08 // the VNI is valid
+	binary.BigEndian.PutUint32(b[4:], vni<<8)
 
 	frame := b[tunnelHeader:]
 	copy(frame, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02, 0x42})
@@ -57,7 +57,7 @@ func payload(t Token, size int, six bool) []byte {
 	return b
 }
 
-// read finds the size of a probe in its inner frame.
+// read returns the size recorded in a probe's inner frame, if the frame carries the token.
 func read(frame []byte, t Token) (size int, ok bool) {
 	if len(frame) < ethernetHeader+label || !bytes.Equal(frame[ethernetHeader:ethernetHeader+len(t)], t[:]) {
 		return 0, false
@@ -65,7 +65,7 @@ func read(frame []byte, t Token) (size int, ok bool) {
 	return int(binary.BigEndian.Uint16(frame[ethernetHeader+len(t):])), true
 }
 
-// outer takes an IP packet that fits the filter apart.
+// outer returns the source address and inner frame of a packet that passed the filter.
 func outer(packet []byte) (from netip.Addr, frame []byte) {
 	head := 0
 	switch {
@@ -79,25 +79,25 @@ func outer(packet []byte) (from netip.Addr, frame []byte) {
 	return from, packet[min(len(packet), head+udpHeader+tunnelHeader):]
 }
 
-// filter lets probes alone pass to a socket that sees every IP packet of the host: nobody pays for the others.
+// filter returns a socket filter that passes only probes, so that other traffic is not copied to user space.
 func filter(port uint16, six bool) ([]bpf.RawInstruction, error) {
-	vni := bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: VNI << 8, SkipTrue: 1}
+	isProbe := bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1}
 	take, leave := bpf.RetConstant{Val: 1 << 16}, bpf.RetConstant{}
 	if six {
 		return bpf.Assemble([]bpf.Instruction{
 			bpf.LoadAbsolute{Off: 6, Size: 1}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 5},
 			bpf.LoadAbsolute{Off: 42, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
-			bpf.LoadAbsolute{Off: 52, Size: 4}, vni,
+			bpf.LoadAbsolute{Off: 52, Size: 4}, isProbe,
 			take, leave,
 		})
 	}
 
 	return bpf.Assemble([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: 9, Size: 1}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_UDP, SkipTrue: 8},
-		bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x1fff, SkipTrue: 6}, // the rest of a fragmented one
+		bpf.LoadAbsolute{Off: 6, Size: 2}, bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x1fff, SkipTrue: 6}, // not the first fragment
 		bpf.LoadMemShift{Off: 0},
 		bpf.LoadIndirect{Off: 2, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(port), SkipTrue: 3},
-		bpf.LoadIndirect{Off: udpHeader + 4, Size: 4}, vni,
+		bpf.LoadIndirect{Off: udpHeader + 4, Size: 4}, isProbe,
 		take, leave,
 	})
 }

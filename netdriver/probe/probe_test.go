@@ -13,25 +13,25 @@ import (
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 )
 
-// last is the size of the packet behind which nothing more comes of what was sent before.
+// last is the size of the probe that marks the end of a series.
 const last = 99
 
-// TestArrivals has rules drop probes here and there, and a link that carries less than its ends believe.
+// TestArrivals checks where probes are seen when the sender's or the receiver's firewall drops them.
 func TestArrivals(t *testing.T) {
 	hosts := netdrivertest.Hosts(t, 2)
 	a, b := hosts[0], hosts[1]
 	for _, six := range []bool{false, true} {
-		from, to, whole := a.Addr, b.Addr, []int{Smallest(six), 1500}
+		from, to, whole := a.Addr, b.Addr, []int{smallest(six), 1500}
 		if six {
 			from, to = a.Addr6, b.Addr6
 		}
 
 		for _, c := range []struct {
-			name        string
-			at          netdrivertest.Host
-			hook        string
-			left        []bool
-			wire, taken []int
+			name           string
+			at             netdrivertest.Host
+			hook           string
+			left           []bool
+			wire, accepted []int
 		}{
 			{"open", a, "", []bool{true, true, false}, whole, whole},
 			{"the watcher drops them", b, "input", []bool{true, true, false}, whole, nil},
@@ -58,9 +58,9 @@ func TestArrivals(t *testing.T) {
 				}
 
 				a.Do(t, func() error { return sendLast(netip.AddrPortFrom(to, 4789), token) })
-				wire, taken := seen(t, w, from)
-				if !slices.Equal(wire, c.wire) || !slices.Equal(taken, c.taken) {
-					t.Errorf("by the wire %v, taken %v, want %v and %v", wire, taken, c.wire, c.taken)
+				wire, accepted := seen(t, w, from)
+				if !slices.Equal(wire, c.wire) || !slices.Equal(accepted, c.accepted) {
+					t.Errorf("by the wire %v, taken %v, want %v and %v", wire, accepted, c.wire, c.accepted)
 				}
 			})
 		}
@@ -89,21 +89,21 @@ func sendLast(to netip.AddrPort, token Token) error {
 	return err
 }
 
-// seen gives what came before the last packet.
-func seen(t *testing.T, w *Watch, from netip.Addr) (wire, taken []int) {
+// seen returns the sizes of the probes that arrived before the last one.
+func seen(t *testing.T, w *Watch, from netip.Addr) (wire, accepted []int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 
 	ended := 0
-	w.See(ctx, func(a Arrival) {
+	w.Run(ctx, func(a Arrival) {
 		switch {
 		case a.Size == last:
 			if ended++; ended == 2 {
 				cancel()
 			}
-		case a.Taken:
-			taken = append(taken, a.Size)
+		case a.Accepted:
+			accepted = append(accepted, a.Size)
 		case a.From == from:
 			wire = append(wire, a.Size)
 		}
@@ -112,5 +112,5 @@ func seen(t *testing.T, w *Watch, from netip.Addr) (wire, taken []int) {
 	if ended != 2 {
 		t.Errorf("the last packet was seen %d times, want by the wire and taken", ended)
 	}
-	return wire, taken
+	return wire, accepted
 }

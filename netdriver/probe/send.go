@@ -14,12 +14,13 @@ import (
 // MaxPackets bounds one Send.
 const MaxPackets = 64
 
-// Send sends one packet of each size in bytes, the outer IP header included; 0 is the smallest. It tells which of them left this
-// host: its own rules may refuse them all, and its interface those that are too large.
+// Send sends one probe of each size in bytes, including the outer IP header; 0 means the smallest. It reports which
+// probes left this host, whose firewall or interface MTU may reject them.
 func Send(from netip.Addr, to netip.AddrPort, t Token, sizes []int) (left []bool, err error) {
 	if len(sizes) > MaxPackets {
 		return nil, fmt.Errorf("send probes to %s: %d packets, at most %d", to, len(sizes), MaxPackets)
 	}
+
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)))
 	if err != nil {
 		return nil, fmt.Errorf("send probes to %s: %w", to, err)
@@ -42,16 +43,18 @@ func Send(from netip.Addr, to netip.AddrPort, t Token, sizes []int) (left []bool
 	return left, nil
 }
 
-// Unfragmented has a socket's packets arrive whole or not at all, whatever the kernel believes of the way (ip(7), IP_PMTUDISC_PROBE).
+// Unfragmented sets the don't-fragment bit on a socket and ignores the cached path MTU (ip(7), IP_PMTUDISC_PROBE).
 func Unfragmented(c syscall.Conn, six bool) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err
 	}
+
 	level, option, value := unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE
 	if six {
 		level, option, value = unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE
 	}
+
 	var set error
 	err = raw.Control(func(fd uintptr) {
 		set = os.NewSyscallError("setsockopt", unix.SetsockoptInt(int(fd), level, option, value))

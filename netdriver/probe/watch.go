@@ -14,34 +14,38 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// device is the tunnel's end, alone in a namespace without a name.
+// device is the VXLAN device for probes. It has an anonymous network namespace to itself.
 const device = "probe0"
 
-// Arrival is one packet that was seen.
+// Arrival is one sighting of a probe.
 type Arrival struct {
-	Size  int        `json:"size"`          // in bytes, with the outer IP header
-	Taken bool       `json:"taken"`         // behind the tunnel's socket; false: by the wire
-	From  netip.Addr `json:"from,omitzero"` // its outer source, if it was seen by the wire
+	Size     int        `json:"size"`          // in bytes, with the outer IP header
+	Accepted bool       `json:"taken"`         // seen after decapsulation rather than on the interface
+	From     netip.Addr `json:"from,omitzero"` // outer source address, unless Accepted
+
+	// Offload is set for an offload probe that arrived intact. Such an Arrival has no Size.
+	Offload Offload `json:"offload,omitempty"`
 }
 
-// Port is the tunnels' port of this host, at which any number may watch at a time. The zero Port is ready.
+// Port is this host's VXLAN port, shared by any number of Watches and Senders. The zero value is ready to use.
 type Port struct {
-	mu       sync.Mutex
-	watchers int
-	ns       *os.File // with the device in it; nil without watchers
+	mu    sync.Mutex
+	users int
+	ns    *os.File // the device's namespace; nil without users
 }
 
-// Watch looks out for the packets of one probe, from Listen to Close.
+// Watch captures the probes with one token, from Listen until Close.
 type Watch struct {
-	port        *Port
-	token       Token
-	wire, taken *os.File
-	close       sync.Once
+	port           *Port
+	token          Token
+	wire, accepted *os.File
+	offloaded      *os.File
+	close          sync.Once
 }
 
-// Listen begins to look out at one of this host's addresses. What it makes in the kernel ends with this process, if not before.
+// Listen starts a Watch at a local address. Its kernel objects disappear with the process at the latest.
 func (p *Port) Listen(at netip.AddrPort, t Token) (_ *Watch, err error) {
-	ns, err := p.enter(at)
+	ns, err := p.acquire(at)
 	if err != nil {
 		return nil, fmt.Errorf("watch for probes at %s: %w", at, err)
 	}
@@ -54,7 +58,9 @@ func (p *Port) Listen(at netip.AddrPort, t Token) (_ *Watch, err error) {
 	}()
 
 	err = nl.Enter(ns, func() (err error) {
-		w.taken, err = sniff(unix.SOCK_RAW, etherType, nil)
+		if w.accepted, err = sniff(unix.SOCK_RAW, etherType, nil); err == nil {
+			w.offloaded, err = sniff(unix.SOCK_DGRAM, unix.ETH_P_IP, nil)
+		}
 		return err
 	})
 	if err != nil {
@@ -77,25 +83,25 @@ func (p *Port) Listen(at netip.AddrPort, t Token) (_ *Watch, err error) {
 	return w, err
 }
 
-// Close ends the watch, and See with it.
+// Close ends the watch and makes Run return.
 func (w *Watch) Close() (err error) {
 	w.close.Do(func() {
-		for _, f := range []*os.File{w.wire, w.taken} {
+		for _, f := range []*os.File{w.wire, w.accepted, w.offloaded} {
 			if f != nil {
 				err = errors.Join(err, f.Close())
 			}
 		}
-		err = errors.Join(err, w.port.leave())
+		err = errors.Join(err, w.port.release())
 	})
 	return err
 }
 
-// enter makes the tunnel's end for the first watcher, and gives the path of its namespace.
-func (p *Port) enter(at netip.AddrPort) (path string, err error) {
+// acquire creates the device for its first user and returns the path of its namespace.
+func (p *Port) acquire(at netip.AddrPort) (path string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ns == nil {
-		ns, err := nameless()
+		ns, err := anonymousNamespace()
 		if err != nil {
 			return "", err
 		}
@@ -104,15 +110,15 @@ func (p *Port) enter(at netip.AddrPort) (path string, err error) {
 		}
 		p.ns = ns
 	}
-	p.watchers++
+	p.users++
 	return pathOf(p.ns), nil
 }
 
-// leave removes it after the last one. The namespace alone would take it away too, but some time later.
-func (p *Port) leave() error {
+// release deletes the device after its last user. Closing the namespace would delete it too, but asynchronously.
+func (p *Port) release() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.watchers--; p.watchers > 0 {
+	if p.users--; p.users > 0 {
 		return nil
 	}
 	err := errors.Join(removeDevice(pathOf(p.ns)), p.ns.Close())
@@ -122,10 +128,10 @@ func (p *Port) leave() error {
 
 func pathOf(ns *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", ns.Fd()) }
 
-// See tells of each packet that comes, until ctx ends. seen is called by one goroutine at a time.
-func (w *Watch) See(ctx context.Context, seen func(Arrival)) {
+// Run calls seen for each probe until ctx ends. The calls are serialised.
+func (w *Watch) Run(ctx context.Context, seen func(Arrival)) {
 	var mu sync.Mutex
-	tell := func(a Arrival) {
+	report := func(a Arrival) {
 		mu.Lock()
 		defer mu.Unlock()
 		if ctx.Err() == nil {
@@ -136,38 +142,34 @@ func (w *Watch) See(ctx context.Context, seen func(Arrival)) {
 
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		each(w.wire, func(packet []byte) {
+		readPackets(w.wire, func(packet []byte, _ bool) {
 			from, frame := outer(packet)
 			if size, ok := read(frame, w.token); ok {
-				tell(Arrival{Size: size, From: from})
+				report(Arrival{Size: size, From: from})
 			}
 		})
 	})
 
 	wg.Go(func() {
-		each(w.taken, func(frame []byte) {
+		readPackets(w.accepted, func(frame []byte, _ bool) {
 			if size, ok := read(frame, w.token); ok {
-				tell(Arrival{Size: size, Taken: true})
+				report(Arrival{Size: size, Accepted: true})
+			}
+		})
+	})
+
+	wg.Go(func() {
+		readPackets(w.offloaded, func(packet []byte, trusted bool) {
+			if o, ok := readOffload(packet, w.token, trusted); ok {
+				report(Arrival{Accepted: true, Offload: o})
 			}
 		})
 	})
 	wg.Wait()
 }
 
-// each gives what a socket receives until it is closed.
-func each(from *os.File, do func([]byte)) {
-	b := make([]byte, 1<<16)
-	for {
-		n, err := from.Read(b)
-		if err != nil && !errors.Is(err, unix.ENETDOWN) {
-			return
-		}
-		do(b[:n])
-	}
-}
-
-// nameless makes a network namespace that is there as long as its file is open.
-func nameless() (*os.File, error) {
+// anonymousNamespace creates a network namespace that lives as long as the returned file is open.
+func anonymousNamespace() (*os.File, error) {
 	type made struct {
 		ns  *os.File
 		err error
@@ -175,7 +177,7 @@ func nameless() (*os.File, error) {
 
 	done := make(chan made)
 	go func() {
-		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			done <- made{nil, fmt.Errorf("make network namespace: %w", err)}
 			return
@@ -188,17 +190,21 @@ func nameless() (*os.File, error) {
 	return m.ns, m.err
 }
 
-// addDevice makes the tunnel's end. Its socket is that of the overlays' tunnels where there are some.
+// addDevice creates the VXLAN device. It shares its UDP socket with the overlay networks, if there are any.
 func addDevice(at netip.AddrPort, ns string) error {
 	here, err := nl.Here()
 	if err != nil {
 		return err
 	}
 	defer here.Close()
-	if err := here.AddVXLAN(device, nl.VXLAN{VNI: VNI, Port: at.Port(), Local: at.Addr()}, 0, ns); err != nil {
+
+	if err := here.AddVXLAN(device, nl.VXLAN{VNI: vni, Port: at.Port(), Local: at.Addr()}, 0, ns); err != nil {
 		return err
 	}
-	return withDevice(ns, (*nl.Conn).SetUp)
+	if err := withDevice(ns, (*nl.Conn).SetUp); err != nil {
+		return errors.Join(err, removeDevice(ns)) // free the VNI for the next attempt
+	}
+	return nil
 }
 
 func removeDevice(ns string) error { return withDevice(ns, (*nl.Conn).Delete) }
@@ -214,23 +220,4 @@ func withDevice(ns string, do func(*nl.Conn, int) error) error {
 		return err
 	}
 	return do(c, l.Index)
-}
-
-// sniff opens a socket that sees the packets of a protocol on all of its namespace's interfaces (packet(7)).
-func sniff(kind int, protocol uint16, program []unix.SockFilter) (*os.File, error) {
-	network := protocol<<8 | protocol>>8
-	fd, err := unix.Socket(unix.AF_PACKET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0) // sees nothing yet
-	if err != nil {
-		return nil, fmt.Errorf("open packet socket: %w", err)
-	}
-	if len(program) > 0 {
-		err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
-	}
-	if err == nil {
-		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: network})
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("set up packet socket: %w", err), unix.Close(fd))
-	}
-	return os.NewFile(uintptr(fd), "packets"), nil
 }

@@ -26,7 +26,7 @@ func TestDoctorFix(t *testing.T) {
 	d.Handle("GET /info", clitest.JSON(200, `{"HttpProxy":"http://me:secret@proxy"}`))
 
 	r := clitest.RunInput(t, d, "y\nn\n", "doctor", "--fix", "--report", file("found.tgz"))
-	if r.Code != 2 || strings.Count(r.Out, "It is taken back by:\n\n    rm it\n") != 2 {
+	if r.Code != 2 || strings.Count(r.Out, "To undo it:\n\n    rm it\n") != 2 {
 		t.Errorf("%+v", r)
 	}
 	for name, want := range map[string]bool{"agreed": true, "refused": false, "elsewhere": false, "forever": false} {
@@ -54,7 +54,7 @@ func TestDoctorArguments(t *testing.T) {
 	if r := clitest.Run(t, d, "doctor", "bbox2"); r.Code != 2 || !strings.Contains(r.Err, "name a second container") {
 		t.Errorf("%+v", r)
 	}
-	if r := clitest.Run(t, d, "doctor", "--host", "192.168.66.12"); r.Code != 0 || !strings.Contains(r.Out, "Nothing is in the way from here to 192.168.66.12") {
+	if r := clitest.Run(t, d, "doctor", "--host", "192.168.66.12"); r.Code != 0 || !strings.Contains(r.Out, "Nothing blocks the path from here to 192.168.66.12") {
 		t.Errorf("%+v", r)
 	}
 

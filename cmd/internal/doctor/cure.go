@@ -7,17 +7,19 @@ import (
 	"strings"
 )
 
-// open is the command that lets in, or out, what rules refuse, in the words of the program whose rules they are, and the one that
-// takes it back. All that a firewall refuses of what a cluster needs is opened at once: the next port would be the next finding.
-func open(refusals []Refusal) (cure, undo string) {
+// openPorts returns the command that opens the refused ports in the firewall that refuses them, and the command that
+// undoes it. It opens all of them at once, because otherwise the next port would be the next finding.
+func openPorts(refusals []Refusal) (cure, undo string) {
 	refusals = slices.Clone(refusals)
 	slices.SortStableFunc(refusals, func(a, b Refusal) int {
-		return cmp.Or(strings.Compare(a.Firewall, b.Firewall), strings.Compare(a.Chain, b.Chain), cmp.Compare(a.Port.Number, b.Port.Number), strings.Compare(a.Port.Proto, b.Port.Proto))
+		return cmp.Or(
+			strings.Compare(a.Firewall, b.Firewall), strings.Compare(a.Chain, b.Chain),
+			cmp.Compare(a.Port.Number, b.Port.Number), strings.Compare(a.Port.Proto, b.Port.Proto))
 	})
 
 	var do, back []string
 	add := func(cure, undo string) {
-		if !slices.Contains(do, cure) { // the rules of both families say the same
+		if !slices.Contains(do, cure) { // IPv4 and IPv6 rules can need the same command
 			do, back = append(do, cure), append(back, undo)
 		}
 	}
@@ -53,12 +55,13 @@ func open(refusals []Refusal) (cure, undo string) {
 
 	if len(permanent) > 0 {
 		const end = " && firewall-cmd --reload"
-		add("firewall-cmd --permanent --add"+strings.Join(permanent, " --add")+end, "firewall-cmd --permanent --remove"+strings.Join(permanent, " --remove")+end)
+		add("firewall-cmd --permanent --add"+strings.Join(permanent, " --add")+end,
+			"firewall-cmd --permanent --remove"+strings.Join(permanent, " --remove")+end)
 	}
 	return strings.Join(do, " && "), strings.Join(back, " && ")
 }
 
-// undo takes back what iptables and ufw are told; "" for what has no plain opposite.
+// undo returns the inverse of an iptables or ufw command, or "" if it has no simple inverse.
 func undo(cure string) string {
 	var out []string
 	for _, c := range strings.Split(cure, " && ") {
@@ -72,4 +75,12 @@ func undo(cure string) string {
 		}
 	}
 	return strings.Join(out, " && ")
+}
+
+// disableFeatures returns the commands that turn features of a network card off and on again.
+func disableFeatures(device string, features ...string) (cure, undo string) {
+	set := func(state string) string {
+		return "ethtool -K " + device + " " + strings.Join(features, " "+state+" ") + " " + state
+	}
+	return set("off"), set("on")
 }

@@ -1,7 +1,8 @@
-// Package doctor says why hosts and containers do not reach each other: facts of both ends go in, findings come out, each with
-// its cause in a sentence and the command that cures it. It is pure; package survey gathers the facts.
+// Package doctor explains why hosts and containers cannot reach each other. It turns observations from both ends into
+// findings, each with a one-sentence cause and the command that cures it. It is pure; package survey collects the
+// observations.
 //
-// What is wrong on one layer explains what is wrong above it, so of each way between two hosts only the lowest is told.
+// A failure at one layer explains the failures above it, so only the lowest failing layer of each path is reported.
 package doctor
 
 import (
@@ -9,52 +10,53 @@ import (
 	"time"
 )
 
-// Facts are what hosts say of themselves, and what was tried between them. Hosts send them to each other: fields may be added,
-// and none may come to mean something else.
+// Facts holds what hosts report about themselves and the results of the probes between them. Hosts exchange it as JSON,
+// so fields may be added but must keep their meaning.
 type Facts struct {
 	Hosts []Host `json:"hosts"`
-	Ways  []Way  `json:"ways"`
+	Paths []Path `json:"ways"`
 }
 
-// Between are the facts of the ways between two hosts, without what is wrong with the hosts for other reasons.
+// Between returns the facts about the paths between two hosts, without the hosts' unrelated problems.
 func (f Facts) Between(a, b string) Facts {
 	var out Facts
 	for _, h := range f.Hosts {
 		if h.Name == a || h.Name == b {
-			h.Ahead, h.NoForward, h.Obstacles, h.Undecided, h.Overlaps = 0, false, nil, false, nil
+			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps = 0, false, nil, false, nil
 			out.Hosts = append(out.Hosts, h)
 		}
 	}
-	for _, w := range f.Ways {
+	for _, w := range f.Paths {
 		if w.From == a && w.To == b || w.From == b && w.To == a {
-			out.Ways = append(out.Ways, w)
+			out.Paths = append(out.Paths, w)
 		}
 	}
 	return out
 }
 
-// Host is what a host says of itself. One that was not heard has a name and its addresses only.
+// Host is a host's report about itself. A host that has never responded has only a name and addresses.
 type Host struct {
-	Name     string         `json:"name"`
-	Heard    bool           `json:"heard"`
-	Addr     netip.AddrPort `json:"addr,omitzero"`     // of the cluster's port, TCP and UDP
-	DataPath netip.AddrPort `json:"dataPath,omitzero"` // of the tunnels' port, UDP
-	Witness  bool           `json:"witness,omitempty"` // it has no tunnels
-	MTU      int            `json:"mtu,omitempty"`     // of the interface that has DataPath, in bytes
-	Device   string         `json:"device,omitempty"`  // that interface
+	Name      string         `json:"name"`
+	Responded bool           `json:"heard"`
+	Addr      netip.AddrPort `json:"addr,omitzero"`     // cluster port, TCP and UDP
+	DataPath  netip.AddrPort `json:"dataPath,omitzero"` // VXLAN port, UDP
+	Witness   bool           `json:"witness,omitempty"` // a witness has no tunnels
+	MTU       int            `json:"mtu,omitempty"`     // of the interface that has DataPath, in bytes
+	Device    string         `json:"device,omitempty"`  // that interface
 
-	// Ahead is by how much its clock is ahead of that of the host which asks.
-	Ahead     time.Duration `json:"ahead,omitempty"`
-	NoForward bool          `json:"noForward,omitempty"` // the kernel forwards no packets (net.ipv4.ip_forward)
-	Refusals  []Refusal     `json:"refusals,omitempty"`  // what its rules drop of the cluster's packets
-	Obstacles []Obstacle    `json:"obstacles,omitempty"` // what else its rules drop
-	Undecided bool          `json:"undecided,omitempty"` // it hears nobody who decides
-	Overlaps  []Overlap     `json:"overlaps,omitempty"`  // networks that hide what the host had a way to
+	// ClockOffset is how far the host's clock is ahead of the asking host's.
+	ClockOffset time.Duration `json:"ahead,omitempty"`
+	NoForward   bool          `json:"noForward,omitempty"` // net.ipv4.ip_forward is off
+	Refusals    []Refusal     `json:"refusals,omitempty"`  // cluster ports that its firewall blocks
+	Obstacles   []Obstacle    `json:"obstacles,omitempty"` // container traffic that its firewall blocks
+	NoLeader    bool          `json:"undecided,omitempty"` // it has no contact with a leader
+	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
+	NoTunnel    string        `json:"noTunnel,omitempty"`  // why VXLAN is unusable: KindPortInUse or KindModule
 }
 
-// Refusal is a chain of packet rules that drops what comes to a port of its host, or goes to that of another.
+// Refusal is a firewall chain that drops packets to a port of its own host, or of other hosts if Out is set.
 type Refusal struct {
-	Firewall string `json:"firewall"` // whose rules: ufw, firewalld, iptables, docker or nft
+	Firewall string `json:"firewall"` // ufw, firewalld, iptables, docker or nft
 	Family   string `json:"family"`   // ip, ip6 or inet
 	Table    string `json:"table"`
 	Chain    string `json:"chain"`
@@ -62,60 +64,66 @@ type Refusal struct {
 	Port     Port   `json:"port"`
 }
 
-// Port is one that hosts of a cluster need of each other.
+// Port is a port that must be open between the hosts of a cluster.
 type Port struct {
 	Proto  string `json:"proto"` // tcp or udp
 	Number uint16 `json:"number"`
 }
 
-// Obstacle is what a host's rules do to its containers' own packets, in words.
+// Obstacle describes a firewall rule that blocks the traffic of a host's own containers.
 type Obstacle struct {
 	Cause string `json:"cause"`
 	Cure  string `json:"cure"`
 }
 
-// Overlap is a network among whose addresses the host has another way to some.
+// Overlap is a network whose subnet covers one of the host's routes.
 type Overlap struct {
 	Network string       `json:"network"`
 	Subnet  netip.Prefix `json:"subnet"`
 	Route   netip.Prefix `json:"route"`
 }
 
-// Way is what was tried from one host to another.
-type Way struct {
+// Path holds the results of the probes from one host to another.
+type Path struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 
-	Control Contact `json:"control"`         // at the cluster's port, TCP
-	Pings   bool    `json:"pings,omitempty"` // it answers an echo request; asked only without an answer at the port
+	Control Contact `json:"control"`         // TCP connection to the cluster port
+	Pings   bool    `json:"pings,omitempty"` // To answers pings; set only if Control failed
 	Refused string  `json:"refused,omitempty"`
-	Old     bool    `json:"old,omitempty"` // its minictl does not know what it was asked: nothing below was tried
+	Clone   bool    `json:"clone,omitempty"` // refused because another live host has From's node key
+	Old     bool    `json:"old,omitempty"`   // To's version has no probes, so the fields below are unset
 
-	Gossip Packets `json:"gossip"`          // to the cluster's port, UDP
-	Tunnel Packets `json:"tunnel"`          // to the tunnels' port
-	Blind  string  `json:"blind,omitempty"` // why the other host cannot tell what comes to it
-	// MTU is the size in bytes that packets should have room for, Carries that of the largest which came.
+	Gossip     Packets `json:"gossip"`          // UDP to the cluster port
+	Tunnel     Packets `json:"tunnel"`          // UDP to the VXLAN port
+	WatchError string  `json:"blind,omitempty"` // why To could not watch for probes
+
+	// MTU is the smaller of the two interfaces' MTUs. PathMTU is the size of the largest packet that arrived.
 	MTU     int `json:"mtu,omitempty"`
-	Carries int `json:"carries,omitempty"`
+	PathMTU int `json:"carries,omitempty"`
+
+	// Plain packets arrived, but none that relied on this offload of From's network card did.
+	BadChecksum     bool `json:"badChecksum,omitempty"`
+	BadSegmentation bool `json:"badSegmentation,omitempty"`
 }
 
-// Contact is how the call of a port ended.
+// Contact is the outcome of a TCP connection attempt.
 type Contact string
 
-// How it may end.
+// Outcomes of a connection attempt.
 const (
 	Answered    Contact = "answered"
-	Closed      Contact = "closed"      // refused at once: nobody listens
-	Silent      Contact = "silent"      // no answer
-	Unreachable Contact = "unreachable" // the network knows no such host
+	Closed      Contact = "closed"      // connection refused
+	Silent      Contact = "silent"      // timed out
+	Unreachable Contact = "unreachable" // no route to host
 )
 
-// Packets is what became of some that were sent alike.
+// Packets is the outcome of a series of UDP probes.
 type Packets struct {
-	Tried   bool       `json:"tried,omitempty"`
-	Held    bool       `json:"held,omitempty"`    // the sender's own rules let none out
-	Arrived bool       `json:"arrived,omitempty"` // the other host saw them come in; not told for gossip
-	Taken   bool       `json:"taken,omitempty"`   // and its rules let them in
-	Source  netip.Addr `json:"source,omitzero"`   // where they seemed to come from
-	Astray  bool       `json:"astray,omitempty"`  // the other host's kernel dropped them for the way by which they came (rp_filter)
+	Tried      bool       `json:"tried,omitempty"`
+	BlockedOut bool       `json:"held,omitempty"`    // the sender's firewall dropped them all
+	Arrived    bool       `json:"arrived,omitempty"` // seen on the receiver's interface; unset for gossip
+	Accepted   bool       `json:"taken,omitempty"`   // they passed the receiver's firewall
+	Source     netip.Addr `json:"source,omitzero"`   // the source address that the receiver saw
+	RPFiltered bool       `json:"astray,omitempty"`  // dropped by the receiver's rp_filter
 }

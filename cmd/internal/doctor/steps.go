@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Steps say of each pair of hosts whether they reach each other both ways.
+// Steps reports for each pair of hosts whether they reach each other in both directions.
 func Steps(f Facts) []api.DoctorStep {
 	hosts := map[string]Host{}
 	var names []string
@@ -20,36 +20,42 @@ func Steps(f Facts) []api.DoctorStep {
 	var out []api.DoctorStep
 	for i, a := range names {
 		for _, b := range names[i+1:] {
-			out = append(out, pair(a, b, f.Ways, hosts))
+			out = append(out, pair(a, b, f.Paths, hosts))
 		}
 	}
 	return out
 }
 
-func pair(a, b string, ways []Way, hosts map[string]Host) api.DoctorStep {
-	step := api.DoctorStep{What: a + " - " + b, Result: api.StepSkipped, Detail: "neither could be asked"}
-	tried, carries := 0, 0
-	for _, w := range ways {
+func pair(a, b string, paths []Path, hosts map[string]Host) api.DoctorStep {
+	for _, name := range []string{a, b} {
+		if kind := hosts[name].NoTunnel; kind != "" {
+			return api.DoctorStep{What: a + " - " + b, Result: api.StepFailed, Detail: kind}
+		}
+	}
+
+	step := api.DoctorStep{What: a + " - " + b, Result: api.StepSkipped, Detail: "neither host responded"}
+	tried, size := 0, 0
+	for _, w := range paths {
 		if !(w.From == a && w.To == b || w.From == b && w.To == a) {
 			continue
 		}
-		if x, bad := judge(w, hosts, ways); bad && x.kind != KindOld {
+		if x, bad := classify(w, hosts, paths); bad && x.kind != KindOld {
 			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind}
 		} else if bad {
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " has an older minictl"}
 		}
 		tried++
-		carries = w.Carries
-		if w.Blind != "" {
-			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot look out for containers' packets: " + w.Blind}
+		size = w.PathMTU
+		if w.WatchError != "" {
+			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot watch for probes: " + w.WatchError}
 		}
 	}
 
 	if tried > 0 {
 		step.Result, step.Detail = api.StepOK, ""
 	}
-	if carries > 0 {
-		step.Detail = fmt.Sprintf("packets of %d bytes", carries)
+	if size > 0 {
+		step.Detail = fmt.Sprintf("packets of %d bytes", size)
 	}
 	return step
 }

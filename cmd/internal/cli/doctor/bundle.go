@@ -15,7 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 )
 
-// pack makes an archive of what somebody needs who helps from afar. No token, key or password is in it; names and addresses are.
+// pack returns a support bundle as a gzipped tar archive. It contains names and addresses, but no token, key or
+// password.
 func pack(ctx context.Context, cl *client.Client, d *clusterapi.Client, report api.DoctorReport) (io.ReadCloser, error) {
 	files := map[string]any{"doctor.json": report}
 	status, err := d.Status(ctx)
@@ -23,6 +24,7 @@ func pack(ctx context.Context, cl *client.Client, d *clusterapi.Client, report a
 		return nil, err
 	}
 	files["status.json"] = status
+
 	info, err := cl.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return nil, err

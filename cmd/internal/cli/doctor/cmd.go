@@ -1,4 +1,4 @@
-// Package doctor has the command that says why hosts and containers do not reach each other, and what to type.
+// Package doctor implements minictl doctor, which explains why hosts or containers cannot reach each other.
 package doctor
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/streams"
@@ -20,25 +21,26 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// The exit codes, as scripts read them.
+// Exit codes for the worst finding.
 const (
 	exitWarning = 1
 	exitError   = 2
 )
 
-// NewCommand gives minictl doctor.
+// NewCommand returns the doctor command.
 func NewCommand(c *console.Console) *cobra.Command {
 	var asJSON, fix bool
 	var bundle string
 	var req api.DoctorRequest
 	cmd := &cobra.Command{
 		Use:   "doctor [OPTIONS] [CONTAINER CONTAINER[:PORT]]",
-		Short: "Say why hosts and containers do not reach each other, and what to type",
-		Long: `Every host sends packets to every other, on the ports that the cluster uses, and the other end tells what came. What is wrong is
-named with its cause and the command that cures it. With two containers, a packet is followed from the first to the second, or to a port
-of it.
+		Short: "Diagnose why hosts or containers cannot reach each other",
+		Long: `Every host probes every other on the ports that the cluster uses. Each problem
+is reported with its cause and the command that cures it. Given two containers,
+doctor traces a packet from the first to the second, or to one of its ports.
 
-Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 after warnings, and 2 if something does not work.`,
+Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
+1 if there are warnings, and 2 if something is broken.`,
 		Example: `  minictl doctor
   minictl doctor bbox2 bbox1
   minictl doctor bbox2 bbox1:5432
@@ -51,7 +53,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 			case len(args) == 1:
 				return console.Exit(exitError, fmt.Errorf("from %s to where? name a second container", args[0]))
 			case len(args) == 2 && req.Host != "":
-				return console.Exit(exitError, errors.New("--host is about hosts: leave the containers out"))
+				return console.Exit(exitError, errors.New("--host cannot be combined with container names"))
 			case len(args) == 2:
 				req.From, req.To = args[0], args[1]
 			}
@@ -68,10 +70,10 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 				}
 			}
 			if asJSON {
-				return print(c.Out, report)
+				return writeJSON(c.Out, report)
 			}
 
-			write(c.Out, report, req)
+			write(c.Out, c.Paint, report, req)
 			if fix {
 				return repair(ctx, c, report)
 			}
@@ -80,17 +82,17 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong, 1 af
 	}
 
 	fs := cmd.Flags()
-	fs.BoolVar(&asJSON, "json", false, "Print all that was found as JSON")
-	fs.BoolVar(&fix, "fix", false, "Run the cures of this host that can be undone, after a question for each")
-	fs.StringVar(&bundle, "report", "", "Pack the findings, and the state of cluster and host, into a `file` (.tgz) for somebody who helps")
-	fs.StringVar(&req.Host, "host", "", "Say whether this host and the one at an `address` could be in one cluster")
+	fs.BoolVar(&asJSON, "json", false, "Print the report as JSON")
+	fs.BoolVar(&fix, "fix", false, "Run the reversible cures for this host, asking before each")
+	fs.StringVar(&bundle, "report", "", "Write the findings and the cluster's state to a support bundle `file` (.tgz)")
+	fs.StringVar(&req.Host, "host", "", "Check whether this host could form a cluster with the one at `address`")
 	return cmd
 }
 
-// repair types the cures of this host, each after a question.
+// repair runs the reversible cures for this host, asking before each.
 func repair(ctx context.Context, c *console.Console, report api.DoctorReport) error {
 	if !strings.HasPrefix(c.Host(), "unix://") {
-		return console.Exit(exitError, fmt.Errorf("--fix works on the daemon's own host, and %s is another", c.Host()))
+		return console.Exit(exitError, fmt.Errorf("--fix must be run on the daemon's host, but %s is remote", c.Host()))
 	}
 
 	for _, f := range report.Findings {
@@ -98,7 +100,7 @@ func repair(ctx context.Context, c *console.Console, report api.DoctorReport) er
 			continue
 		}
 
-		yes, err := c.Confirm(ctx, false, fmt.Sprintf("\nThis will be typed here:\n\n    %s\n\nIt is taken back by:\n\n    %s\n", f.Cure, f.Undo))
+		yes, err := c.Confirm(ctx, false, fmt.Sprintf("\nThis will run:\n\n    %s\n\nTo undo it:\n\n    %s\n", f.Cure, f.Undo))
 		if err != nil {
 			return console.Exit(exitError, err)
 		}
@@ -111,13 +113,13 @@ func repair(ctx context.Context, c *console.Console, report api.DoctorReport) er
 		if err := sh.Run(); err != nil {
 			return console.Exit(exitError, fmt.Errorf("%s: %w", f.Cure, err))
 		}
-		fmt.Fprintln(c.Out, "Done. minictl doctor looks again.")
+		fmt.Fprintln(c.Out, "Done. Run minictl doctor again to check.")
 	}
 	return exitCode(report)
 }
 
-// print is for programs, which read the exit status as people do.
-func print(out io.Writer, report api.DoctorReport) error {
+// writeJSON prints the report as JSON and returns the same exit status as the text form.
+func writeJSON(out io.Writer, report api.DoctorReport) error {
 	e := json.NewEncoder(out)
 	e.SetIndent("", "  ")
 	if err := e.Encode(report); err != nil {
@@ -139,8 +141,8 @@ func exitCode(report api.DoctorReport) error {
 	return console.Exit(code, nil)
 }
 
-// write prints what was looked at, and then each cause with its cure.
-func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
+// write prints the checks, then each finding with its cure.
+func write(out *streams.Out, paint func(color, text string) string, report api.DoctorReport, req api.DoctorRequest) {
 	_, w := out.GetTtySize()
 	width := int(w)
 	longest := 0
@@ -148,8 +150,9 @@ func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
 		longest = max(longest, len(s.What))
 	}
 
+	colors := map[string]string{api.StepOK: console.Green, api.StepFailed: console.Red, api.StepSkipped: console.Yellow}
 	for _, s := range report.Steps {
-		line := fmt.Sprintf("%-*s  %s", longest, s.What, s.Result)
+		line := fmt.Sprintf("%-*s  %s", longest, s.What, paint(colors[s.Result], s.Result))
 		if s.Detail != "" {
 			line += ": " + s.Detail
 		}
@@ -160,7 +163,7 @@ func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
 		fmt.Fprintln(out)
 	}
 	if len(report.Findings) == 0 {
-		fmt.Fprintln(out, wrap(well(report, req), width))
+		fmt.Fprintln(out, wrap(allClear(report, req), width))
 	}
 
 	for i, f := range report.Findings {
@@ -177,18 +180,21 @@ func write(out *streams.Out, report api.DoctorReport, req api.DoctorRequest) {
 	}
 }
 
-// well is said when nothing is wrong.
-func well(report api.DoctorReport, req api.DoctorRequest) string {
+// allClear returns the message for a report without findings.
+func allClear(report api.DoctorReport, req api.DoctorRequest) string {
 	switch {
+	case slices.ContainsFunc(report.Steps, func(s api.DoctorStep) bool { return s.Result == api.StepSkipped }):
+		return "No problem was found, but some checks were skipped."
 	case req.Host != "":
-		return fmt.Sprintf("Nothing is in the way from here to %s. Type minictl doctor --host there, too, with this host's address: a way can be open in one direction alone.", req.Host)
+		return fmt.Sprintf("Nothing blocks the path from here to %s. "+
+			"To check the other direction, run minictl doctor --host there with this host's address.", req.Host)
 	case req.From == "" && len(report.Steps) == 0:
-		return "Nothing is wrong with this host. It is alone: minictl doctor --host ADDRESS says whether it could be in a cluster with another."
+		return "Nothing is wrong with this host. To check whether it could form a cluster with another, run minictl doctor --host ADDRESS."
 	}
 	return "Nothing is wrong."
 }
 
-// where says on which host a cure is to be typed.
+// where returns the line that introduces a cure and names the host to run it on.
 func where(f api.Finding, self string) string {
 	switch f.On {
 	case "":
@@ -199,7 +205,7 @@ func where(f api.Finding, self string) string {
 	return "Type on " + f.On + ":"
 }
 
-// wrap breaks a sentence between words so that it fits a terminal; 0 is no terminal.
+// wrap breaks s between words to fit width. A width of 0 disables wrapping.
 func wrap(s string, width int) string {
 	if width == 0 {
 		return s

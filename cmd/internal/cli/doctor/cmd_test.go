@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// TestWrite: a person sees what fails, why, and what to type where; a script sees how bad it is.
+// TestWrite checks the text and the exit status for each kind of report.
 func TestWrite(t *testing.T) {
 	steps := []api.DoctorStep{{What: "host1 - host2", Result: api.StepOK, Detail: "packets of 1500 bytes"}, {What: "host1 - host10", Result: api.StepFailed, Detail: "tunnel-port"}}
 	closed := api.Finding{Severity: api.SeverityError, Cause: "host10 drops them.", Cure: "ufw allow 4789/udp", On: "host10"}
@@ -30,11 +30,13 @@ func TestWrite(t *testing.T) {
 		{"a warning without a command, and a note", api.DoctorReport{Findings: []api.Finding{{Severity: api.SeverityWarning, Cause: "A.", Advice: "B."}, {Severity: api.SeverityNote, Cause: "C."}}}, api.DoctorRequest{},
 			"A.\nB.\n\nC.\n", 1},
 		{"a lone host", api.DoctorReport{}, api.DoctorRequest{},
-			"Nothing is wrong with this host. It is alone: minictl doctor --host ADDRESS says whether it could be in a cluster with another.\n", 0},
+			"Nothing is wrong with this host. To check whether it could form a cluster with another, run minictl doctor --host ADDRESS.\n", 0},
+		{"a skipped check", api.DoctorReport{Steps: []api.DoctorStep{{What: "a - b", Result: api.StepSkipped}}}, api.DoctorRequest{},
+			"a - b  skipped\n\nNo problem was found, but some checks were skipped.\n", 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var b bytes.Buffer
-			write(streams.NewOut(&b), c.report, c.req)
+			write(streams.NewOut(&b), func(_, text string) string { return text }, c.report, c.req)
 			if b.String() != c.want {
 				t.Errorf("%s\nwant\n%s", &b, c.want)
 			}

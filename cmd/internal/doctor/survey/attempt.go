@@ -17,13 +17,13 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// attemptRequest has a host send from one of its containers to another, on a network that both are on.
+// attemptRequest asks a host to probe from one of its containers to another container on the same network.
 type attemptRequest struct {
-	From string      `json:"from"`
-	To   string      `json:"to"`
-	At   doctor.Plug `json:"at"`   // of the second
-	Port uint16      `json:"port"` // 0: none
-	Host netip.Addr  `json:"host"` // where tunnels lead to it; invalid: it is on the same host
+	From string          `json:"from"`
+	To   string          `json:"to"`
+	At   doctor.Endpoint `json:"at"`   // the destination's endpoint
+	Port uint16          `json:"port"` // 0: none
+	Host netip.Addr      `json:"host"` // VTEP of the destination; invalid if it is on the same host
 }
 
 func (s *Survey) serveAttempt(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
@@ -31,23 +31,46 @@ func (s *Survey) serveAttempt(ctx context.Context, request json.RawMessage) (io.
 	if err := s.read(request, &req); err != nil {
 		return nil, err
 	}
-	from, sandbox, err := s.box(ctx, req.From)
+
+	from, sandbox, err := s.inspect(ctx, req.From)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(from.Plugs, func(p doctor.Plug) bool { return p.ID == req.At.ID }) || !s.covers(ctx, req.At) {
+	if !slices.ContainsFunc(from.Endpoints, func(p doctor.Endpoint) bool { return p.ID == req.At.ID }) || !s.covers(ctx, req.At) {
 		return nil, fmt.Errorf("%s is on no network with %s: %w", req.From, req.At.Addr, errdefs.ErrPermissionDenied)
 	}
-	return answer(ctx, func(ctx context.Context, say func(any) error) error { return say(attempt(ctx, sandbox, req)) }), nil
+
+	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
+		a := attempt(ctx, sandbox, req)
+		if !a.Pings && !req.Host.IsValid() {
+			a.Bridged = s.bridgedObstacle(ctx, req.At.Addr)
+		}
+		return emit(a)
+	}), nil
 }
 
-// covers tells whether an address belongs to its network.
-func (s *Survey) covers(ctx context.Context, p doctor.Plug) bool {
-	n, err := s.parts().boxes.NetworkInspect(ctx, p.ID, "", false)
+// bridgedObstacle returns the first firewall chain that drops traffic within the bridge of addr, if any.
+func (s *Survey) bridgedObstacle(ctx context.Context, addr netip.Addr) doctor.Obstacle {
+	blocks, err := s.rules.BridgedBlocks(ctx, addr)
+	if err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	}
+	if len(blocks) == 0 {
+		return doctor.Obstacle{}
+	}
+
+	b := blocks[0]
+	chain := doctor.Refusal{Firewall: b.Owner, Family: b.Family, Table: b.Table, Chain: b.Chain}
+	return doctor.Obstacle{Cause: chain.String(), Cure: b.Help()}
+}
+
+// covers reports whether the endpoint's address is in a subnet of its network.
+func (s *Survey) covers(ctx context.Context, p doctor.Endpoint) bool {
+	n, err := s.parts().containers.NetworkInspect(ctx, p.ID, "", false)
 	return err == nil && slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(p.Addr) })
 }
 
-// attempt does in a sandbox what a program in the container would.
+// attempt resolves, pings and connects from inside a sandbox, as a program in the container would.
 func attempt(ctx context.Context, sandbox string, req attemptRequest) (a doctor.Attempt) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
@@ -65,13 +88,15 @@ func attempt(ctx context.Context, sandbox string, req attemptRequest) (a doctor.
 		family = "ip6"
 	}
 
-	a.Found, _ = r.LookupNetIP(ctx, family, req.To+".") // none says it all
+	if !req.At.Unnamed {
+		a.Found, _ = r.LookupNetIP(ctx, family, req.To+".") // an empty result is the finding
+	}
 	for i := range a.Found {
 		a.Found[i] = a.Found[i].Unmap()
 	}
 
 	_ = nl.Enter(sandbox, func() error {
-		a.Pings = len(echoes(ctx, netip.Addr{}, req.At.Addr, []int{0})) > 0
+		a.Pings = len(ping(ctx, netip.Addr{}, req.At.Addr, []int{0})) > 0
 		if req.Port != 0 {
 			a.Contact = contact(ctx, netip.Addr{}, netip.AddrPortFrom(req.At.Addr, req.Port))
 		}
@@ -83,13 +108,13 @@ func attempt(ctx context.Context, sandbox string, req attemptRequest) (a doctor.
 	return a
 }
 
-// Where the overlay driver keeps a network: `ip netns` lists it, and `bridge -n` shows its rows.
+// The directory of the overlay driver's namespaces, and the VXLAN device in each.
 const (
 	namespaces = "/run/netns"
 	tunnel     = "vxlan0"
 )
 
-// wrongRow says what is wrong with the kernel's rows that lead to a container of another host; "": nothing.
+// wrongRow describes what is wrong with the neighbour and FDB entries for a remote container, or returns "".
 func wrongRow(req attemptRequest) string {
 	c, err := nl.At(filepath.Join(namespaces, "1-"+req.At.ID[:min(10, len(req.At.ID))]))
 	if err != nil {
@@ -99,7 +124,7 @@ func wrongRow(req attemptRequest) string {
 
 	l, err := c.Link(tunnel)
 	if err != nil {
-		return "the network's tunnel is gone"
+		return "the network's VXLAN device is missing"
 	}
 
 	neighbours, err := c.Neighbours(l.Index)
@@ -109,7 +134,7 @@ func wrongRow(req attemptRequest) string {
 
 	i := slices.IndexFunc(neighbours, func(r nl.Row) bool { return r.Address == req.At.Addr && r.Permanent })
 	if i < 0 {
-		return fmt.Sprintf("the neighbour row of %s is gone", req.At.Addr)
+		return fmt.Sprintf("the neighbour entry for %s is missing", req.At.Addr)
 	}
 
 	forwarding, err := c.FDB(l.Index)
@@ -120,9 +145,9 @@ func wrongRow(req attemptRequest) string {
 	j := slices.IndexFunc(forwarding, func(r nl.Row) bool { return r.MAC == neighbours[i].MAC })
 	switch {
 	case j < 0:
-		return fmt.Sprintf("the forwarding row of %s is gone", neighbours[i].MAC)
+		return fmt.Sprintf("the FDB entry for %s is missing", neighbours[i].MAC)
 	case forwarding[j].Address != req.Host:
-		return fmt.Sprintf("the forwarding row of %s leads to %s, not to %s", neighbours[i].MAC, forwarding[j].Address, req.Host)
+		return fmt.Sprintf("the FDB entry for %s points to %s instead of %s", neighbours[i].MAC, forwarding[j].Address, req.Host)
 	}
 	return ""
 }

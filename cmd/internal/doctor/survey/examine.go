@@ -12,12 +12,13 @@ import (
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
 	switch {
 	case req.Host != "":
-		return s.stranger(ctx, req.Host)
+		return s.preflight(ctx, req.Host)
 	case req.From != "":
 		return s.follow(ctx, req)
 	}
+
 	report := api.DoctorReport{At: time.Now(), Self: s.cluster().Self().Name}
-	facts, err := s.All(ctx)
+	facts, err := s.surveyAll(ctx)
 	if err != nil {
 		return report, err
 	}

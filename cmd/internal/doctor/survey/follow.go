@@ -26,9 +26,10 @@ func (s *Survey) follow(ctx context.Context, req api.DoctorRequest) (api.DoctorR
 		return report, fmt.Errorf("from %s to where? name a second container: %w", req.From, errdefs.ErrInvalidArgument)
 	}
 
-	j := doctor.Journey{Port: port}
-	j.From, j.Deaf = s.find(ctx, req.From)
-	j.To, _ = s.find(ctx, to)
+	tr := doctor.Trace{Port: port}
+	tr.From, tr.Unanswered = s.find(ctx, req.From)
+	tr.To, _ = s.find(ctx, to)
+
 	step := func(what, detail string, findings []api.Finding) bool {
 		result := api.StepOK
 		if len(findings) > 0 {
@@ -37,34 +38,49 @@ func (s *Survey) follow(ctx context.Context, req api.DoctorRequest) (api.DoctorR
 		report.Steps, report.Findings = append(report.Steps, api.DoctorStep{What: what, Result: result, Detail: detail}), findings
 		return len(findings) == 0
 	}
-	plug, _ := j.Meeting()
-	if !step("a common network", plug.Network, j.Sets()) {
+
+	dst, _ := tr.Destination()
+	if !step("shared network", dst.Network, tr.CheckSetup()) {
 		return report, nil
 	}
 
-	if j.From.Host != j.To.Host {
-		facts, err := s.All(ctx)
+	if tr.From.Host != tr.To.Host {
+		facts, err := s.surveyAll(ctx)
 		if err != nil {
 			return report, err
 		}
-		between := slices.DeleteFunc(doctor.Diagnose(facts.Between(j.From.Host, j.To.Host)), func(f api.Finding) bool { return f.Severity != api.SeverityError })
-		if !step("from "+j.From.Host+" to "+j.To.Host, "", between) {
+		between := doctor.Diagnose(facts.Between(tr.From.Host, tr.To.Host))
+		between = slices.DeleteFunc(between, func(f api.Finding) bool { return f.Severity != api.SeverityError })
+		if !step("from "+tr.From.Host+" to "+tr.To.Host, "", between) {
 			return report, nil
 		}
 	}
 
-	ask := attemptRequest{From: j.From.Name, To: j.To.Name, At: plug, Port: port}
-	if j.From.Host != j.To.Host {
-		ask.Host = s.member(j.To.Host).DataPath
-	}
-	if j.Attempt, err = call[doctor.Attempt](ctx, s, s.member(j.From.Host).ID, streamAttempt, ask); err != nil {
+	if tr.Attempt, err = s.requestAttempt(ctx, tr); err != nil {
 		return report, err
 	}
-	step("from "+req.From+" to "+req.To, plug.Addr.String(), j.Arrives())
+	if !tr.Attempt.Pings && tr.Attempt.Row == "" && dst.Global && tr.From.Host != tr.To.Host {
+		// The requests may arrive while the replies are lost.
+		if back, err := s.requestAttempt(ctx, doctor.Trace{From: tr.To, To: tr.From}); err == nil {
+			tr.ReturnRow = back.Row
+		}
+	}
+
+	step("from "+req.From+" to "+req.To, dst.Addr.String(), tr.CheckDelivery())
 	return report, nil
 }
 
-// member is the host of that name; the zero Member if it has just gone.
+// requestAttempt asks the host of the source container to probe the destination.
+func (s *Survey) requestAttempt(ctx context.Context, tr doctor.Trace) (doctor.Attempt, error) {
+	req := attemptRequest{From: tr.From.Name, To: tr.To.Name, Port: tr.Port}
+	req.At, _ = tr.Destination()
+	if tr.From.Host != tr.To.Host {
+		req.Host = s.member(tr.To.Host).DataPath
+	}
+	return call[doctor.Attempt](ctx, s, s.member(tr.From.Host).ID, streamAttempt, req)
+}
+
+// member returns the member with the given name, or the zero Member if it has just left.
 func (s *Survey) member(name string) (found cluster.Member) {
 	for _, m := range s.cluster().Members() {
 		if m.Name == name {
@@ -74,7 +90,7 @@ func (s *Survey) member(name string) (found cluster.Member) {
 	return found
 }
 
-// target reads NAME or NAME:PORT.
+// target parses NAME or NAME:PORT.
 func target(s string) (name string, port uint16, err error) {
 	name, number, found := strings.Cut(s, ":")
 	if !found {
@@ -82,7 +98,7 @@ func target(s string) (name string, port uint16, err error) {
 	}
 	p, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || p == 0 {
-		return "", 0, fmt.Errorf("%s: %q is no port: %w", s, number, errdefs.ErrInvalidArgument)
+		return "", 0, fmt.Errorf("%s: %q is not a port number: %w", s, number, errdefs.ErrInvalidArgument)
 	}
 	return name, uint16(p), nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/doctor"
 	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -41,33 +42,39 @@ func (a alone) Stream(ctx context.Context, _ cluster.NodeID, name string, reques
 	return a.s.Streams()[name](ctx, b)
 }
 
-// boxes are containers by name, all on one network.
-type boxes map[string]*container.InspectResponse
+// fakeContainers holds containers by name, all on one network.
+type fakeContainers map[string]*container.InspectResponse
 
-func (b boxes) ContainerInspect(_ context.Context, ref string, _ bool) (container.InspectResponse, error) {
+func (b fakeContainers) ContainerInspect(_ context.Context, ref string, _ bool) (container.InspectResponse, error) {
 	if c, ok := b[ref]; ok {
 		return *c, nil
 	}
 	return container.InspectResponse{}, errdefs.ErrNotFound
 }
 
-func (b boxes) NetworkInspect(context.Context, string, string, bool) (api.NetworkInspect, error) {
+func (b fakeContainers) NetworkInspect(context.Context, string, string, bool) (api.NetworkInspect, error) {
 	var n api.NetworkInspect
 	n.Name, n.Scope = "net1", "local"
 	n.IPAM.Config = []network.IPAMConfig{{Subnet: netip.MustParsePrefix("10.9.0.0/24")}}
 	return n, nil
 }
 
-func (b boxes) NetworkList(context.Context, api.Filters) ([]network.Summary, error) { return nil, nil }
+func (b fakeContainers) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
+	return nil, nil
+}
 
-// TestFollow sends from one namespace to another as a container would, by a name that a resolver gives, to ports where a program
-// listens for all, for itself, or not at all.
+// noRules is a host without a firewall.
+type noRules struct{ Rules }
+
+func (noRules) BridgedBlocks(context.Context, netip.Addr) ([]firewall.Block, error) { return nil, nil }
+
+// TestFollow traces packets between two namespaces, to ports that are open, bound to loopback, closed and filtered.
 func TestFollow(t *testing.T) {
 	dir := netdrivertest.Dir(t)
 	wire := netdrivertest.NewSandbox(t, filepath.Join(dir, "boxes"), "wire")
 	netdrivertest.MustRun(t, wire.Path, "ip link add wire type bridge")
 	netdrivertest.MustRun(t, wire.Path, "ip link set wire up")
-	all := boxes{}
+	all := fakeContainers{}
 	for i, name := range []string{"bbox1", "bbox2"} {
 		addr := netip.AddrFrom4([4]byte{10, 9, 0, byte(2 + i)})
 		sandbox := netdrivertest.NewSandbox(t, filepath.Join(dir, "boxes"), name)
@@ -97,13 +104,16 @@ func TestFollow(t *testing.T) {
 	run(t, all["bbox1"].NetworkSettings.SandboxKey, "busybox", "httpd", "-f", "-p", "127.0.0.1:5432")
 	resolve(t, all["bbox2"].NetworkSettings.SandboxKey, dnsd.Host{Names: []string{"bbox1"}, Addrs: []netip.Addr{netip.MustParseAddr("10.9.0.2")}})
 
-	s := New(slog.New(slog.DiscardHandler), nil)
+	netdrivertest.MustRun(t, all["bbox1"].NetworkSettings.SandboxKey, "iptables -A INPUT -p tcp --dport 82 -j DROP")
+
+	s := New(slog.New(slog.DiscardHandler), noRules{})
 	s.Use(alone{s: s}, all)
 	for _, c := range []struct{ from, to, want string }{
 		{"bbox2", "bbox1", ""},
 		{"bbox2", "bbox1:80", ""},
 		{"bbox2", "bbox1:5432", doctor.KindLoopback},
 		{"bbox2", "bbox1:81", doctor.KindNoListener},
+		{"bbox2", "bbox1:82", doctor.KindInside},
 		{"bbox2", "bbox3", doctor.KindNoContainer},
 		{"bbox1", "bbox2", doctor.KindNoName},
 	} {
@@ -121,7 +131,6 @@ func TestFollow(t *testing.T) {
 				for _, f := range r.Findings {
 					got += f.Kind
 				}
-
 			}
 
 			if got != c.want {

@@ -2,9 +2,12 @@ package survey
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/doctor"
@@ -12,16 +15,16 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// host is what this host says of itself.
+// host returns this host's report about itself.
 func (s *Survey) host(ctx context.Context) doctor.Host {
 	return s.hostAmong(ctx, s.cluster().Self(), s.others())
 }
 
-// hostAmong is the same of a host that has, or is to have, the addresses of a node, and others around it.
+// hostAmong returns the report for this host as the node self, with peers at the addresses in others.
 func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
 	h := identity(self)
-	h.Heard = true
-	h.Undecided = !s.cluster().Standing().Decides
+	h.Responded = true
+	h.NoLeader = !s.cluster().Standing().Decides
 	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
 		h.MTU = self.MTU
 	}
@@ -34,36 +37,48 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 		}
 	}
 	if self.Witness {
-		return h // without containers
+		return h // a witness runs no containers
 	}
 
 	if forward, err := nl.Sysctl(nl.Forwarding); err == nil && forward == "0" && bridged() {
 		h.NoForward = true
 	}
 	h.Overlaps = s.overlaps(ctx, self.Routes)
+
 	blocks, err := s.rules.Blocks(ctx)
 	if err != nil {
 		s.log.Debug("read the packet rules", "err", err)
 	}
 	for _, b := range blocks {
-		if b.Port == 0 { // else it is a refusal
+		if b.Port == 0 { // blocked ports are in Refusals
 			h.Obstacles = append(h.Obstacles, doctor.Obstacle{Cause: b.Cause(), Cure: b.Help()})
 		}
 	}
 	return h
 }
 
-// overlaps finds networks of all hosts that have the same addresses as something which this host routes elsewhere. A route to more
-// than the network is none: the network was given a part of it on purpose.
+// tunnelFailure returns the kind of finding for an error from creating a VXLAN device, or "" if there is none.
+func tunnelFailure(err error) string {
+	switch {
+	case errors.Is(err, unix.EADDRINUSE):
+		return doctor.KindPortInUse
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return doctor.KindModule
+	}
+	return ""
+}
+
+// overlaps returns the cluster-wide networks that cover one of this host's routes. A route wider than the network does
+// not count: the subnet was presumably cut from it on purpose.
 func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.Overlap {
-	boxes := s.parts().boxes
-	if boxes == nil {
+	containers := s.parts().containers
+	if containers == nil {
 		return nil
 	}
 
-	networks, err := boxes.NetworkList(ctx, nil)
+	networks, err := containers.NetworkList(ctx, nil)
 	if err != nil {
-		return nil // nobody has told it of them yet
+		return nil // the networks are not known yet
 	}
 
 	var out []doctor.Overlap
@@ -78,12 +93,12 @@ func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.O
 	return out
 }
 
-// identity is what any member knows of another.
+// identity returns what every member knows about a node without asking it.
 func identity(n cluster.Node) doctor.Host {
 	return doctor.Host{Name: n.Name, Addr: n.Addr, DataPath: netip.AddrPortFrom(n.DataPath, n.DataPathPort), Witness: n.Witness, MTU: n.MTU}
 }
 
-// others are the addresses by which members send to each other's ports.
+// others returns the control and data path addresses of the other members.
 func (s *Survey) others() []netip.Addr {
 	var out []netip.Addr
 	for _, m := range s.cluster().Members() {
@@ -99,7 +114,7 @@ func (s *Survey) others() []netip.Addr {
 	return out
 }
 
-// wanted are the ports that members reach at each other.
+// wanted returns the ports that must be open between members.
 func wanted(n cluster.Node) []firewall.Wanted {
 	return []firewall.Wanted{{TCP: true, Port: n.Addr.Port()}, {Port: n.Addr.Port()}, {Port: n.DataPathPort, Untracked: true}}
 }
@@ -112,11 +127,11 @@ func refusal(r firewall.Refusal) doctor.Refusal {
 	return doctor.Refusal{Firewall: r.Owner, Family: r.Family, Table: r.Table, Chain: r.Chain, Out: r.Out, Port: p}
 }
 
-// deviceOf is the interface that has an address, and its MTU.
+// deviceOf returns the name and MTU of the interface that has an address.
 func deviceOf(a netip.Addr) (name string, mtu int) {
 	all, _ := net.Interfaces()
 	for _, i := range all {
-		addrs, _ := i.Addrs() // one that has gone has none
+		addrs, _ := i.Addrs() // fails only if the interface was just removed
 		for _, x := range addrs {
 			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr().Unmap() == a {
 				return i.Name, i.MTU
@@ -126,7 +141,7 @@ func deviceOf(a netip.Addr) (name string, mtu int) {
 	return "", 0
 }
 
-// bridged tells whether there is a bridge, whose containers need the kernel to forward.
+// bridged reports whether the host has a bridge, whose containers need IP forwarding.
 func bridged() bool {
 	links, err := nl.LinksHere()
 	return err == nil && slices.ContainsFunc(links, func(l nl.Link) bool { return l.Kind == "bridge" && l.Up })

@@ -29,20 +29,20 @@ func TestMain(m *testing.M) {
 	lab.Main(m)
 }
 
-// memberRole makes this test program a member of a cluster, with all that a daemon has of the doctor, and no containers.
+// memberRole makes the test binary run as a cluster member with a Survey and no containers.
 const memberRole = "member"
 
-// bridge is there for containers, of which there are none.
+// bridge stands in for a container network.
 const bridge = "mini0"
 
 // Files of a member's host.
 const (
 	socketFile = "/run/doctor.sock"
 	tokenFile  = "/run/token"
-	lateFile   = "/run/late" // with it the clock is an hour late
+	lateFile   = "/run/late" // if it exists, the clock is an hour behind
 )
 
-// member is called with a name, an address, and to join others with one of theirs and a token.
+// member runs a member. Its arguments are a name and an address, followed by a peer and a token if it is to join.
 func member(args []string) error {
 	ctx, log := context.Background(), slog.New(slog.NewTextHandler(os.Stderr, nil))
 	fw := firewall.New(log)
@@ -117,7 +117,7 @@ func member(args []string) error {
 // host is a lab's host with a member on it.
 type host struct {
 	*lab.Host
-	t    *testing.T
+	t    testing.TB
 	args []string
 	proc *lab.Process
 }
@@ -138,7 +138,7 @@ func (h *host) examine(l *lab.Lab) (report api.DoctorReport) {
 	return report
 }
 
-// findings are what it knows without looking.
+// findings returns the host's background results.
 func (h *host) findings(l *lab.Lab) (out []api.Finding) {
 	h.t.Helper()
 	h.ask(l, http.MethodGet, "/cluster/findings", nil, &out)
@@ -178,7 +178,7 @@ func (h *host) ask(l *lab.Lab, method, path string, body, answer any) {
 }
 
 // members makes a cluster of n hosts.
-func members(t *testing.T, l *lab.Lab, n int) []*host {
+func members(t testing.TB, l *lab.Lab, n int) []*host {
 	t.Helper()
 	var hosts []*host
 	for i := range n {
@@ -212,8 +212,8 @@ type cause struct {
 	asked  *host
 	kind   string
 	on     *host  // where to type the cure; nil: on no host, or none in particular
-	mends  func() // what the cure stands for where it cannot be typed here
-	after  func() // takes back what breaks did, if the cure leaves it
+	mends  func() // replaces a cure that cannot be run in the lab
+	after  func() // removes what the cure leaves of the fault
 }
 
 // sh types a line on a host.
@@ -221,7 +221,7 @@ func sh(h *host, line string) func() {
 	return func() { h.MustRun("sh", "-c", line) }
 }
 
-// TestPorts closes the ports that hosts need of each other, here and there.
+// TestPorts blocks each cluster port at the sender, at the receiver and in between.
 func TestPorts(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -247,23 +247,27 @@ func TestCauses(t *testing.T) {
 	l := lab.New(t)
 	hosts := members(t, l, 2)
 	h1, h2 := hosts[0], hosts[1]
+
+	// A real link carries segments, but veth passes a large packet whole, and the size limit would drop it.
+	h1.MustRun("ethtool", "-K", "eth0", "tx", "off")
 	const narrow = "nft add table netdev way; nft add chain netdev way in '{ type filter hook ingress device eth0 priority 0; }'; nft add rule netdev way in ip length '>' 1437 drop"
 	cureAll(t, l, h1, []cause{
 		{"path MTU", sh(h2, narrow), h1, doctor.KindPathMTU, h1, nil, sh(h2, "nft delete table netdev way; ip link set dev eth0 mtu 1500")},
 		{"a translated address", sh(h1, "nft add table ip way; nft add chain ip way out '{ type filter hook postrouting priority 0; }'; nft add rule ip way out udp dport 4789 ip saddr set 192.168.66.99"),
 			h2, doctor.KindTranslated, h1, sh(h1, "nft delete table ip way"), nil},
-		{"the way back is another", sh(h2, "ip link add other type bridge; ip link set other up; ip route add 192.168.66.11 dev other table 77; ip rule add pref 10 ipproto udp sport 4789 lookup 77; sysctl -qw net.ipv4.conf.eth0.rp_filter=1"),
+		{"an asymmetric route", sh(h2, "ip link add other type bridge; ip link set other up; ip route add 192.168.66.11 dev other table 77; ip rule add pref 10 ipproto udp sport 4789 lookup 77; sysctl -qw net.ipv4.conf.eth0.rp_filter=1"),
 			h1, doctor.KindReversePath, h2, nil, sh(h2, "ip rule del pref 10; ip link del other")},
 		{"forwarding", sh(h1, "sysctl -qw net.ipv4.ip_forward=0"), h2, doctor.KindForwarding, h1, nil, nil},
 		{"others' rules for containers", sh(h1, "iptables -P FORWARD DROP"), h2, doctor.KindFirewall, h1, nil, sh(h1, "iptables -P FORWARD ACCEPT; iptables -F")},
 		{"clock", sh(h2, "touch "+lateFile), h1, doctor.KindClock, nil, sh(h2, "rm "+lateFile), nil},
 		{"no daemon", func() { _ = h2.proc.Kill() }, h1, doctor.KindStopped, h2, h2.start, nil},
+		{"no leader", func() { _ = h1.proc.Kill() }, h2, doctor.KindStopped, h1, h1.start, nil},
 		{"no cable", func() { l.Unplug(h2.Host) }, h1, doctor.KindDown, nil, func() { l.Plug(h2.Host) }, nil},
 	})
 }
 
-// cureAll breaks one thing after another. Each is named, and nothing else; what is said to type is typed, and nothing is found any
-// more.
+// cureAll injects each cause in turn, checks that it is the only finding, runs its cure and checks that the finding is
+// gone.
 func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 	t.Helper()
 	healthy(t, l, first, "")
@@ -298,8 +302,8 @@ func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 	}
 }
 
-// TestUnasked: what a host finds twice is told on every host until it is over.
-func TestUnasked(t *testing.T) {
+// TestBackground checks that a problem found twice is reported on every host until it ends.
+func TestBackground(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	hosts := members(t, l, 3)
@@ -323,8 +327,8 @@ func TestUnasked(t *testing.T) {
 	}
 }
 
-// TestStranger: before there is a cluster, a host tells whether it could be in one with another.
-func TestStranger(t *testing.T) {
+// TestPreflight checks two hosts that are not in a cluster yet.
+func TestPreflight(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := members(t, l, 1)[0], l.Host("host2")
@@ -352,8 +356,8 @@ func TestStranger(t *testing.T) {
 	}
 }
 
-// healthy waits until nothing is found: hosts that did not hear each other need a moment to meet again.
-func healthy(t *testing.T, l *lab.Lab, asked *host, cure string) {
+// healthy waits until nothing is found. Hosts need a moment to reconnect after a fault.
+func healthy(t testing.TB, l *lab.Lab, asked *host, cure string) {
 	t.Helper()
 	l.Eventually(time.Minute, func() error {
 		if r := asked.examine(l); len(r.Findings) > 0 || len(r.Steps) == 0 || slices.ContainsFunc(r.Steps, func(s api.DoctorStep) bool { return s.Result != api.StepOK }) {

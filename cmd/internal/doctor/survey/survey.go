@@ -1,7 +1,8 @@
-// Package survey gathers what package doctor judges: facts of this host, and by probes what the ways to the other hosts carry.
+// Package survey collects the observations that package doctor interprets: the state of this host and the results of
+// probes to the other hosts.
 //
-// Members ask each other for it over the connections that they have anyway. None can have another send to anybody but members,
-// nor more than one survey at a time does; a host that is no member can ask for nothing.
+// Members request them over their existing authenticated connections. A member can make another probe only members, one
+// survey at a time. A host outside the cluster can request nothing.
 package survey
 
 import (
@@ -24,17 +25,17 @@ import (
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
-// The streams by which members ask each other.
+// Names of the streams that members request from each other.
 const (
-	streamWatch  = "doctor-watch"  // for what arrives of one probe
-	streamSurvey = "doctor-survey" // for a survey's facts
-	streamFound  = "doctor-found"  // for what it has found by itself
+	streamWatch  = "doctor-watch"  // report which probes arrive
+	streamSurvey = "doctor-survey" // run a survey
+	streamFound  = "doctor-found"  // return the background results
 
-	streamBox     = "doctor-container" // for a container
-	streamAttempt = "doctor-attempt"   // for what becomes of a packet from one container to another
+	streamContainer = "doctor-container" // describe a container
+	streamAttempt   = "doctor-attempt"   // probe from one container to another
 )
 
-// Cluster is what is used of package cluster.
+// Cluster is the part of cluster.Cluster that a Survey uses.
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
@@ -44,47 +45,48 @@ type Cluster interface {
 	HearProbes(token cluster.ProbeToken, heard func()) (stop func())
 }
 
-// Rules are this host's packet rules.
+// Rules analyses this host's firewall.
 type Rules interface {
 	Refusals(ctx context.Context, others []netip.Addr, wanted []firewall.Wanted) ([]firewall.Refusal, error)
 	Blocks(ctx context.Context) ([]firewall.Block, error)
+	BridgedBlocks(ctx context.Context, addr netip.Addr) ([]firewall.Block, error)
 }
 
-// Survey is this host's part.
+// Survey runs this host's probes and answers those of other members.
 type Survey struct {
 	log   *slog.Logger
 	rules Rules
-	in    atomic.Pointer[parts] // nil until they are there: the cluster is opened with what members can ask
+	in    atomic.Pointer[parts] // nil until Use; the cluster needs Streams before it can be opened
 	port  probe.Port
 
-	now   func() time.Time
-	one   sync.Mutex // a survey at a time
-	found ledger
+	now     func() time.Time
+	running sync.Mutex // held for the duration of a survey
+	found   tracker
 
 	mu      sync.Mutex
 	watches int
-	known   map[string]doctor.Host // what hosts last said of themselves: one that is silent may have told who closes its ports
+	known   map[string]doctor.Host // each host's last report, which may explain why it is silent now
 }
 
-// parts are what a Survey asks.
+// parts holds the dependencies that are set by Use.
 type parts struct {
-	cluster Cluster
-	boxes   Containers // nil: this host has none
+	cluster    Cluster
+	containers Containers // nil on a witness
 }
 
-// New makes a Survey, which can do nothing before Use.
+// New returns a Survey. Call Use before any method other than Streams.
 func New(log *slog.Logger, rules Rules) *Survey {
 	return &Survey{log: log, rules: rules, now: time.Now, known: map[string]doctor.Host{}}
 }
 
-// Use gives it the cluster, and this host's containers if it has any.
-func (s *Survey) Use(c Cluster, boxes Containers) { s.in.Store(&parts{c, boxes}) }
+// Use sets the cluster and this host's containers, which are nil on a witness.
+func (s *Survey) Use(c Cluster, containers Containers) { s.in.Store(&parts{c, containers}) }
 
 func (s *Survey) parts() parts { return *s.in.Load() }
 
 func (s *Survey) cluster() Cluster { return s.parts().cluster }
 
-// read takes a member's request, if there is something to answer it with.
+// read decodes a member's request. It fails until Use has been called.
 func (s *Survey) read(request json.RawMessage, into any) error {
 	if s.in.Load() == nil {
 		return cluster.ErrStarting
@@ -95,29 +97,39 @@ func (s *Survey) read(request json.RawMessage, into any) error {
 	return nil
 }
 
-// Streams are what members can ask of this host.
+// Streams returns the handlers for other members' requests.
 func (s *Survey) Streams() map[string]cluster.StreamFunc {
 	return map[string]cluster.StreamFunc{
-		streamWatch: s.serveWatch, streamSurvey: s.serveSurvey, streamFound: s.serveFound, streamBox: s.serveBox, streamAttempt: s.serveAttempt,
+		streamWatch:     s.serveWatch,
+		streamSurvey:    s.serveSurvey,
+		streamFound:     s.serveFound,
+		streamContainer: s.serveContainer,
+		streamAttempt:   s.serveAttempt,
 	}
 }
 
-// surveyTime bounds what one host needs for the ways from it.
+// surveyTime bounds one host's survey.
 const surveyTime = 15 * time.Second
 
-// surveyPause is from the beginning of one survey to that of the next, whoever asks.
+// surveyPause is the minimum time between the starts of two surveys.
 const surveyPause = 200 * time.Millisecond
 
-// Own are the facts of this host, of the ways from it, and what the hosts at their ends say of themselves.
-func (s *Survey) Own(ctx context.Context) (doctor.Facts, error) {
-	s.one.Lock()
-	defer s.one.Unlock()
+// surveyLocal probes the paths from this host. The result includes the reports of the hosts at their other ends.
+func (s *Survey) surveyLocal(ctx context.Context) (doctor.Facts, error) {
+	s.running.Lock()
+	defer s.running.Unlock()
 	defer func(next <-chan time.Time) { <-next }(time.After(surveyPause))
 	bounded, cancel := context.WithTimeout(ctx, surveyTime)
 	defer cancel()
 
 	self := s.host(bounded)
-	out := doctor.Facts{Hosts: []doctor.Host{self}} // and behind it those at the ends of Ways, in their order
+	var sender *probe.Sender
+	if self.DataPath.IsValid() && !self.Witness && len(s.others()) > 0 {
+		sender = s.openSender(&self)
+		defer sender.Close()
+	}
+
+	out := doctor.Facts{Hosts: []doctor.Host{self}} // Hosts[i+1] is the destination of Paths[i]
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range s.cluster().Members() {
@@ -125,10 +137,10 @@ func (s *Survey) Own(ctx context.Context) (doctor.Facts, error) {
 			continue
 		}
 		wg.Go(func() {
-			way, there := s.way(bounded, self, m)
+			path, there := s.probePath(bounded, self, m, sender)
 			mu.Lock()
 			defer mu.Unlock()
-			out.Ways, out.Hosts = append(out.Ways, way), append(out.Hosts, there)
+			out.Paths, out.Hosts = append(out.Paths, path), append(out.Hosts, there)
 		})
 	}
 	wg.Wait()
@@ -140,10 +152,20 @@ func (s *Survey) Own(ctx context.Context) (doctor.Facts, error) {
 	return out, nil
 }
 
-// All are the facts of all hosts that can be asked. One that this host does not reach is asked by another that does.
-func (s *Survey) All(ctx context.Context) (doctor.Facts, error) {
+// openSender opens this host's VXLAN port for offload probes. On failure it records the reason in self and returns nil.
+func (s *Survey) openSender(self *doctor.Host) *probe.Sender {
+	sender, err := s.port.Sender(self.DataPath)
+	if err != nil {
+		s.log.Debug("open the probe device", "err", err)
+		self.NoTunnel = tunnelFailure(err)
+	}
+	return sender
+}
+
+// surveyAll runs a survey on every host. A host that is unreachable from here is asked through one that reaches it.
+func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 	self := s.cluster().Self().ID
-	told := map[cluster.NodeID]doctor.Facts{}
+	surveys := map[cluster.NodeID]doctor.Facts{}
 	giveUp := map[string]context.CancelFunc{} // by name
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -159,67 +181,67 @@ func (s *Survey) All(ctx context.Context) (doctor.Facts, error) {
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				told[m.ID] = f
+				surveys[m.ID] = f
 			}
 		})
 	}
 
-	own, err := s.Own(ctx)
+	own, err := s.surveyLocal(ctx)
 	if err != nil {
 		return own, err
 	}
 
-	for i, w := range own.Ways {
-		if w.Control != doctor.Answered && !own.Hosts[i+1].Heard {
-			giveUp[w.To]() // it would be waited for until the call ends
+	for i, w := range own.Paths {
+		if cancel := giveUp[w.To]; cancel != nil && w.Control != doctor.Answered && !own.Hosts[i+1].Responded {
+			cancel() // do not wait for the call to time out
 		}
 	}
 	wg.Wait()
-	told[self] = own
+	surveys[self] = own
 
 	for _, m := range s.cluster().Members() {
-		if _, ok := told[m.ID]; ok {
+		if _, ok := surveys[m.ID]; ok {
 			continue
 		}
-		if by, ok := reaches(told, m.Name); ok {
+		if by, ok := reaches(surveys, m.Name); ok {
 			if f, err := call[doctor.Facts](ctx, s, by, streamSurvey, surveyRequest{Of: m.ID}); err == nil {
-				told[m.ID] = f
+				surveys[m.ID] = f
 			}
 		}
 	}
-	return join(self, told), nil
+	return join(self, surveys), nil
 }
 
-// reaches finds a host that has reached another.
-func reaches(told map[cluster.NodeID]doctor.Facts, name string) (cluster.NodeID, bool) {
-	for id, f := range told {
-		if slices.ContainsFunc(f.Ways, func(w doctor.Way) bool { return w.To == name && w.Control == doctor.Answered }) {
+// reaches returns a host that could connect to the named one.
+func reaches(surveys map[cluster.NodeID]doctor.Facts, name string) (cluster.NodeID, bool) {
+	for id, f := range surveys {
+		if slices.ContainsFunc(f.Paths, func(w doctor.Path) bool { return w.To == name && w.Control == doctor.Answered }) {
 			return id, true
 		}
 	}
 	return "", false
 }
 
-// join puts together what hosts have said. What a host says of itself counts for more than what it said to another before, but for
-// its clock: that of self is what all are measured by.
-func join(self cluster.NodeID, told map[cluster.NodeID]doctor.Facts) doctor.Facts {
+// join merges the surveys of several hosts. A host's own report takes precedence over a copy relayed by another. Clock
+// offsets are those that self measured.
+func join(self cluster.NodeID, surveys map[cluster.NodeID]doctor.Facts) doctor.Facts {
 	var out doctor.Facts
 	ahead := map[string]time.Duration{}
-	for _, h := range told[self].Hosts {
-		ahead[h.Name] = h.Ahead
+	for _, h := range surveys[self].Hosts {
+		ahead[h.Name] = h.ClockOffset
 	}
 
 	at := map[string]int{}
-	for _, f := range told {
-		out.Ways = append(out.Ways, f.Ways...)
+	for _, f := range surveys {
+		out.Paths = append(out.Paths, f.Paths...)
 		for i, h := range f.Hosts {
-			h.Ahead = ahead[h.Name]
+			h.ClockOffset = ahead[h.Name]
 			j, there := at[h.Name]
 			switch {
 			case !there:
 				at[h.Name] = len(out.Hosts)
 				out.Hosts = append(out.Hosts, h)
-			case i == 0 || !out.Hosts[j].Heard:
+			case i == 0 || !out.Hosts[j].Responded:
 				out.Hosts[j] = h
 			}
 		}
@@ -227,7 +249,7 @@ func join(self cluster.NodeID, told map[cluster.NodeID]doctor.Facts) doctor.Fact
 	return out
 }
 
-// surveyRequest asks a host for its own survey, or for another's that it is to ask in turn.
+// surveyRequest asks a host to run a survey, or to forward the request to the host Of.
 type surveyRequest struct {
 	Of cluster.NodeID `json:"of,omitempty"`
 }
@@ -238,25 +260,25 @@ func (s *Survey) serveSurvey(ctx context.Context, request json.RawMessage) (io.R
 		return nil, err
 	}
 
-	return answer(ctx, func(ctx context.Context, say func(any) error) error {
+	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
 		var f doctor.Facts
 		var err error
 		if req.Of == "" || req.Of == s.cluster().Self().ID {
-			f, err = s.Own(ctx)
+			f, err = s.surveyLocal(ctx)
 		} else {
 			f, err = call[doctor.Facts](ctx, s, req.Of, streamSurvey, surveyRequest{})
 		}
 		if err != nil {
 			return err
 		}
-		return say(f)
+		return emit(f)
 	}), nil
 }
 
-// maxAnswer bounds what another host says: it knows of some dozens.
+// maxAnswer bounds the size of a response, in bytes.
 const maxAnswer = 4 << 20
 
-// call asks a host, this one included, for one value.
+// call requests a single JSON value from a host, which may be this one.
 func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name string, req any) (out T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*surveyTime)
 	defer cancel()
@@ -268,8 +290,8 @@ func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name strin
 	return out, json.NewDecoder(io.LimitReader(r, maxAnswer)).Decode(&out)
 }
 
-// answer gives a stream of what do says, one JSON value after the other, until it returns or the reader is closed.
-func answer(ctx context.Context, do func(ctx context.Context, say func(any) error) error) io.ReadCloser {
+// answer runs do and returns a stream of the JSON values that it emits. Closing the stream cancels do.
+func answer(ctx context.Context, do func(ctx context.Context, emit func(any) error) error) io.ReadCloser {
 	r, w := io.Pipe()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // ends with the reader
 	go func() {

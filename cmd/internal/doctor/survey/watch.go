@@ -19,25 +19,27 @@ import (
 )
 
 const (
-	watchTime  = surveyTime // of one watch at most
-	maxWatches = 64         // at a time
+	watchTime  = surveyTime // maximum duration of a watch
+	maxWatches = 64         // maximum number of concurrent watches
 )
 
-// watchRequest asks a host to tell what arrives of a probe.
+// watchRequest asks a host to report which probes arrive.
 type watchRequest struct {
 	Token probe.Token `json:"token"`
-	// Caller is what the asking host says of itself. It may be silent when it is asked for that.
+	// Caller is the asking host's own report. It is sent along because connections in the other direction may be
+	// blocked.
 	Caller doctor.Host `json:"caller"`
 }
 
-// news is what a watcher tells. The first is about the host itself: from then on it looks out.
-type news struct {
-	Host   *doctor.Host   `json:"host,omitempty"`
-	Blind  string         `json:"blind,omitempty"` // with Host: why it cannot look out for tunnels' packets
-	Time   time.Time      `json:"time,omitzero"`   // with Host
-	Gossip bool           `json:"gossip,omitempty"`
-	Tunnel *probe.Arrival `json:"tunnel,omitempty"`
-	Astray bool           `json:"astray,omitempty"` // the kernel has dropped packets for the way by which they came
+// watchEvent is one message from the watching host. The first one has Host set and means that the watch has begun.
+type watchEvent struct {
+	Host       *doctor.Host   `json:"host,omitempty"`
+	WatchError string         `json:"blind,omitempty"`    // with Host: why it cannot watch the VXLAN port
+	Time       time.Time      `json:"time,omitzero"`      // with Host
+	Offloads   bool           `json:"offloads,omitempty"` // with Host: this version recognises offload probes
+	Gossip     bool           `json:"gossip,omitempty"`
+	Tunnel     *probe.Arrival `json:"tunnel,omitempty"`
+	RPFiltered bool           `json:"astray,omitempty"` // rp_filter has dropped packets during the watch
 }
 
 func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
@@ -50,25 +52,26 @@ func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.Re
 		s.remember(req.Caller)
 	}
 	if !s.enter() {
-		return nil, fmt.Errorf("look out for probes: %d others do: %w", maxWatches, errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("watch for probes: %d watches are running already: %w", maxWatches, errdefs.ErrResourceExhausted)
 	}
 
-	return answer(ctx, func(ctx context.Context, say func(any) error) error {
+	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
 		defer s.leave()
 		ctx, cancel := context.WithTimeout(ctx, watchTime)
 		defer cancel()
-		s.watch(ctx, req.Token, say)
+		s.watch(ctx, req.Token, emit)
 		return nil
 	}), nil
 }
 
-func (s *Survey) watch(ctx context.Context, token probe.Token, say func(any) error) {
+func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) error) {
 	var mu sync.Mutex
-	tell := func(n news) { // whoever has gone has closed the stream, which ends ctx
+	report := func(n watchEvent) { // a caller that has gone closes the stream, which ends ctx
 		mu.Lock()
 		defer mu.Unlock()
-		_ = say(n)
+		_ = emit(n)
 	}
+
 	heard := make(chan struct{}, 1)
 	defer s.cluster().HearProbes([16]byte(token), func() {
 		select {
@@ -78,27 +81,28 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, say func(any) err
 	})()
 
 	host := s.host(ctx)
-	hello := news{Host: &host, Time: s.now()}
+	hello := watchEvent{Host: &host, Time: s.now(), Offloads: true}
 	var w *probe.Watch
 	if at := host.DataPath; at.IsValid() && !host.Witness {
 		var err error
 		if w, err = s.port.Listen(at, token); err != nil {
-			hello.Blind = err.Error()
+			hello.WatchError, host.NoTunnel = err.Error(), tunnelFailure(err)
 		}
 	}
 	if w != nil {
 		defer w.Close()
 	}
-	before := astray()
-	tell(hello)
+
+	before := rpFilterDrops()
+	report(hello)
 
 	var wg sync.WaitGroup
 	if w != nil {
 		wg.Go(func() {
-			w.See(ctx, func(a probe.Arrival) {
-				tell(news{Tunnel: &a})
-				if !a.Taken && astray() > before {
-					tell(news{Astray: true})
+			w.Run(ctx, func(a probe.Arrival) {
+				report(watchEvent{Tunnel: &a})
+				if !a.Accepted && rpFilterDrops() > before {
+					report(watchEvent{RPFiltered: true})
 				}
 			})
 		})
@@ -107,7 +111,7 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, say func(any) err
 	for done := false; !done; {
 		select {
 		case <-heard:
-			tell(news{Gossip: true})
+			report(watchEvent{Gossip: true})
 		case <-ctx.Done():
 			done = true
 		}
@@ -131,8 +135,8 @@ func (s *Survey) leave() {
 	s.watches--
 }
 
-// astray counts the packets that the kernel has dropped since they came by another interface than an answer would leave by.
-func astray() (n int) {
+// rpFilterDrops returns the number of packets that the kernel's reverse path filter has dropped.
+func rpFilterDrops() (n int) {
 	b, _ := os.ReadFile("/proc/thread-self/net/netstat")
 	var names []string
 	for line := range strings.Lines(string(b)) {

@@ -11,9 +11,9 @@ import (
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
-// echoes asks a host for echoes (RFC 792, RFC 4443) by packets of several sizes in bytes, 0 being the smallest, and gives the sizes
-// of those that it answers. Its kernel does, whatever becomes of its daemon.
-func echoes(ctx context.Context, from, to netip.Addr, sizes []int) (answered []int) {
+// ping sends ICMP echo requests (RFC 792, RFC 4443) of the given sizes in bytes and returns the sizes that were
+// answered. Size 0 means the smallest packet. The peer's kernel answers even if its daemon is down.
+func ping(ctx context.Context, from, to netip.Addr, sizes []int) (answered []int) {
 	network, request, reply, header := "ip4:icmp", byte(8), byte(0), 20
 	if to.Is6() {
 		network, request, reply, header = "ip6:ipv6-icmp", 128, 129, 40
@@ -40,9 +40,9 @@ func echoes(ctx context.Context, from, to netip.Addr, sizes []int) (answered []i
 		packet := make([]byte, max(8, size-header))
 		packet[0] = request
 		binary.BigEndian.PutUint16(packet[4:], id)
-		binary.BigEndian.PutUint16(packet[6:], uint16(size)) // instead of a sequence's number
-		binary.BigEndian.PutUint16(packet[2:], checksum(packet))
-		_, _ = c.Write(packet) // one that does not leave is not answered
+		binary.BigEndian.PutUint16(packet[6:], uint16(size))           // the sequence number carries the size
+		binary.BigEndian.PutUint16(packet[2:], probe.Checksum(packet)) // the kernel overwrites it for IPv6
+		_, _ = c.Write(packet)                                         // a failed send counts as unanswered
 	}
 
 	_ = c.SetReadDeadline(time.Now().Add(2 * roundTime))
@@ -57,20 +57,4 @@ func echoes(ctx context.Context, from, to netip.Addr, sizes []int) (answered []i
 		}
 	}
 	return answered
-}
-
-// checksum is the Internet's (RFC 1071). The kernel writes that of IPv6 itself.
-func checksum(b []byte) uint16 {
-	sum := uint32(0)
-	for i := 0; i < len(b); i += 2 {
-		word := uint32(b[i]) << 8
-		if i+1 < len(b) {
-			word |= uint32(b[i+1])
-		}
-		sum += word
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
 }

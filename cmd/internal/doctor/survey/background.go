@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,51 +16,51 @@ import (
 	"github.com/minictl/minictl/cmd/internal/doctor"
 )
 
-// Unasked, a host looks around now and then, and soon again when something is wrong.
+// Mean intervals of the background checks: normally, and while something is wrong.
 const (
-	lookEvery = 3 * time.Minute
-	lookAgain = 20 * time.Second
+	checkInterval   = 3 * time.Minute
+	recheckInterval = 20 * time.Second
 )
 
-// tellWait bounds how long the other hosts are asked what they have found.
-const tellWait = 300 * time.Millisecond
+// findingsTimeout bounds the wait for the other hosts' findings.
+const findingsTimeout = 300 * time.Millisecond
 
-// Run looks around until ctx ends, and tells the log once of what is wrong, and once when it is over.
+// Run checks in the background until ctx ends. Each problem is logged once when it begins and once when it ends.
 func (s *Survey) Run(ctx context.Context) {
-	wait := lookAgain
+	wait := recheckInterval
 	for {
 		select {
-		case <-time.After(wait/2 + rand.N(wait)): // hosts that start together do not look together
+		case <-time.After(wait/2 + rand.N(wait)): // jitter spreads out hosts that started together
 		case <-ctx.Done():
 			return
 		}
-		wait = lookEvery
-		if _, err := s.Own(ctx); err != nil {
-			continue // it ends, or has had no time
+		wait = checkInterval
+		if _, err := s.surveyLocal(ctx); err != nil {
+			continue // ctx has ended
 		}
 		if s.found.troubled() {
-			wait = lookAgain
+			wait = recheckInterval
 		}
 	}
 }
 
-// note keeps what a survey has shown.
+// note records the result of a survey and logs what changed.
 func (s *Survey) note(f doctor.Facts) {
-	begun, over := s.found.take(f, s.now())
+	begun, over := s.found.record(f, s.now())
 	for _, x := range begun {
-		s.log.Warn("hosts do not reach each other as they should", "kind", x.Kind, "found", x.Cause, "help", x.Cure+x.Advice, "on", x.On)
+		s.log.Warn("connectivity problem found", "kind", x.Kind, "found", x.Cause, "help", strings.TrimSpace(x.Cure+" "+x.Advice), "on", x.On)
 	}
 	for _, x := range over {
-		s.log.Info("over: "+x.Cause, "kind", x.Kind)
+		s.log.Info("connectivity problem resolved", "kind", x.Kind, "found", x.Cause)
 	}
 }
 
-// Findings implements api.DoctorBackend: what this host and the others have found, as if one had looked.
+// Findings implements api.DoctorBackend. It merges the background results of all live hosts and sends no probes.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	self := s.cluster().Self().ID
-	own := s.found.tell()
-	told, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
-	ctx, cancel := context.WithTimeout(ctx, tellWait)
+	own := s.found.snapshot()
+	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
+	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
 	defer cancel()
 
 	var mu sync.Mutex
@@ -70,13 +71,13 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 		}
 
 		wg.Go(func() {
-			a, err := call[account](ctx, s, m.ID, streamFound, struct{}{})
+			a, err := call[confirmed](ctx, s, m.ID, streamFound, struct{}{})
 			if err != nil {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			told[m.ID] = a.Facts
+			surveys[m.ID] = a.Facts
 			for key, at := range a.Since {
 				if have, ok := since[key]; !ok || at.Before(have) {
 					since[key] = at
@@ -86,7 +87,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	}
 	wg.Wait()
 
-	out := lasting(join(self, told))
+	out := lasting(join(self, surveys))
 	for i := range out {
 		out[i].Since = since[keyOf(out[i])]
 	}
@@ -94,26 +95,28 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 }
 
 func (s *Survey) serveFound(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
-	return answer(ctx, func(_ context.Context, say func(any) error) error { return say(s.found.tell()) }), nil
+	return answer(ctx, func(_ context.Context, emit func(any) error) error { return emit(s.found.snapshot()) }), nil
 }
 
-// ledger is what a host has found by itself. What was seen once may have been a moment's; it counts when it is seen again.
-type ledger struct {
+// tracker holds a host's background results. A problem may be transient, so it counts only once two surveys in a row
+// have found it.
+type tracker struct {
 	mu       sync.Mutex
-	suspects map[string]bool // what the last look has shown
-	account
+	suspects map[string]bool // findings of the last survey, by key
+	confirmed
 }
 
-// account is what a host tells of it.
-type account struct {
+// confirmed holds the last confirmed survey, in the form sent to other hosts.
+type confirmed struct {
 	Facts doctor.Facts         `json:"facts"`
 	Since map[string]time.Time `json:"since"` // by finding
 }
 
-// take enters a look, and gives the findings that are new and those that are over.
-func (l *ledger) take(f doctor.Facts, now time.Time) (begun, over []api.Finding) {
+// record adds a survey and returns the findings that began and those that ended.
+func (l *tracker) record(f doctor.Facts, now time.Time) (begun, over []api.Finding) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	was, is := lasting(l.Facts), lasting(f)
 	known, sure := l.suspects, true
 	l.suspects = map[string]bool{}
@@ -146,27 +149,28 @@ func (l *ledger) take(f doctor.Facts, now time.Time) (begun, over []api.Finding)
 	return begun, over
 }
 
-// troubled tells whether something is wrong, or may be.
-func (l *ledger) troubled() bool {
+// troubled reports whether the last survey found anything, confirmed or not.
+func (l *tracker) troubled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.suspects) > 0
 }
 
-func (l *ledger) tell() account {
+func (l *tracker) snapshot() confirmed {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	since := maps.Clone(l.Since)
 	if since == nil {
 		since = map[string]time.Time{}
 	}
-	return account{l.Facts, since}
+	return confirmed{l.Facts, since}
 }
 
-// keyOf tells findings apart.
+// keyOf identifies a finding across surveys.
 func keyOf(f api.Finding) string { return f.Kind + " " + f.On }
 
-// lasting are the findings that nothing else of the daemon's tells: who is down and whether somebody decides is known at once.
+// lasting returns the findings to track. It omits those that the daemon reports without probes, such as a host that is
+// down.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
 		return slices.Contains([]string{doctor.KindDown, doctor.KindUndecided, doctor.KindOld}, x.Kind)

@@ -1,0 +1,102 @@
+package probe
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// Offload is work on a packet that the kernel leaves to the network card. Some cards and hypervisors get it wrong for
+// encapsulated packets. Pings use no offload, so they keep working while TCP fails.
+type Offload uint8
+
+// The offloads that a probe can depend on. The values are sent between hosts.
+const (
+	NoOffload           Offload = iota
+	ChecksumOffload             // filling in the inner TCP checksum
+	SegmentationOffload         // cutting a large TCP packet into segments
+)
+
+// An offload probe is a TCP packet over IPv4 whose payload ends in a trailer. Sizes are in bytes.
+const (
+	innerIPHeader = 20
+	tcpHeader     = 20
+	tcpChecksumAt = 16
+	trailer       = len(Token{}) + 2 // the token, the Offload and padding
+	segmentSize   = 400              // fits any path
+	segments      = 5
+)
+
+// offloadFrame returns an Ethernet frame behind a virtio_net_hdr that requests the offload (packet(7),
+// PACKET_VNET_HDR). The kernel then treats it like a packet from a container's TCP socket.
+func offloadFrame(dst nl.HardwareAddr, t Token, o Offload) []byte {
+	const tcpAt = ethernetHeader + innerIPHeader
+
+	vnet, size := make([]byte, 10), trailer
+	vnet[0] = unix.VIRTIO_NET_HDR_F_NEEDS_CSUM
+	binary.NativeEndian.PutUint16(vnet[2:], tcpAt+tcpHeader) // hdr_len
+	binary.NativeEndian.PutUint16(vnet[6:], tcpAt)           // csum_start
+	binary.NativeEndian.PutUint16(vnet[8:], tcpChecksumAt)   // csum_offset
+	if o == SegmentationOffload {
+		vnet[1], size = unix.VIRTIO_NET_HDR_GSO_TCPV4, segments*segmentSize
+		binary.NativeEndian.PutUint16(vnet[4:], segmentSize) // gso_size
+	}
+
+	frame := make([]byte, tcpAt+tcpHeader+size)
+	copy(frame, dst[:])
+	copy(frame[len(dst):], []byte{0x02, 0x42})
+	binary.BigEndian.PutUint16(frame[12:], unix.ETH_P_IP)
+	copy(frame[len(frame)-trailer:], append(t[:], byte(o)))
+
+	// The addresses are from TEST-NET-1. The receiving namespace has no address and no route, so nothing replies.
+	ip := frame[ethernetHeader:]
+	ip[0], ip[6], ip[8], ip[9] = 0x45, 0x40, 64, unix.IPPROTO_TCP // version and length, don't fragment, TTL
+	binary.BigEndian.PutUint16(ip[2:], uint16(len(ip)))
+	copy(ip[12:], []byte{192, 0, 2, 1, 192, 0, 2, 2})
+	binary.BigEndian.PutUint16(ip[10:], Checksum(ip[:innerIPHeader]))
+
+	// The card expects the sum of the pseudo header in the checksum field.
+	tcp := frame[tcpAt:]
+	tcp[1], tcp[3], tcp[12], tcp[13] = 9, 9, tcpHeader/4<<4, 0x18 // the discard port twice, length, PSH and ACK
+	binary.BigEndian.PutUint16(tcp[tcpChecksumAt:], ^Checksum(pseudoHeader(ip)))
+	return append(vnet, frame...)
+}
+
+// readOffload reports whether an inner IP packet is an intact offload probe, or its last segment, and of which kind.
+// It verifies the TCP checksum unless the kernel trusts it.
+func readOffload(ip []byte, t Token, trusted bool) (Offload, bool) {
+	if len(ip) < innerIPHeader+tcpHeader+trailer || int(binary.BigEndian.Uint16(ip[2:])) != len(ip) {
+		return NoOffload, false
+	}
+
+	kind, ours := bytes.CutPrefix(ip[len(ip)-trailer:], t[:])
+	if !ours || Checksum(ip[:innerIPHeader]) != 0 {
+		return NoOffload, false
+	}
+	return Offload(kind[0]), trusted || Checksum(append(pseudoHeader(ip), ip[innerIPHeader:]...)) == 0
+}
+
+// pseudoHeader returns the part of an IPv4 packet that the TCP checksum covers (RFC 9293, 3.1).
+func pseudoHeader(ip []byte) []byte {
+	return binary.BigEndian.AppendUint16(slices.Concat(ip[12:20], []byte{0, unix.IPPROTO_TCP}), uint16(len(ip)-innerIPHeader))
+}
+
+// Checksum returns the Internet checksum of b (RFC 1071).
+func Checksum(b []byte) uint16 {
+	sum := uint32(0)
+	for i := 0; i < len(b); i += 2 {
+		word := uint32(b[i]) << 8
+		if i+1 < len(b) {
+			word |= uint32(b[i+1])
+		}
+		sum += word
+	}
+	for sum > 0xffff {
+		sum = sum>>16 + sum&0xffff
+	}
+	return ^uint16(sum)
+}
