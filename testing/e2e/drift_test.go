@@ -21,6 +21,8 @@ func TestDrift(t *testing.T) {
 	awaitListener(t, l, h1, "web1", 80)
 	awaitListener(t, l, h1, "web2", 80)
 	wantMatch(t, "figures", fetch(t, h1, "http://127.0.0.1:9323/metrics"), `(?s)minictl_drift_repaired_total\{kind="nft"\} 0\n.*minictl_endpoints 3\n.*minictl_host_up\{host="host2"\} 1\n.*minictl_leader_known 1\n.*minictl_members\{state="alive"\} 2\n`)
+	wantMatch(t, "drops and record age", fetch(t, h1, "http://127.0.0.1:9323/metrics"),
+		`(?s)minictl_firewall_drops_total\{reason="non_member"\} \d.*minictl_records_age_seconds\{host="host2"\} \d`)
 	ns := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "ov_net1"))[:10]
 
 	works := func() error {

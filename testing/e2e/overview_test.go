@@ -53,5 +53,5 @@ func TestOverview(t *testing.T) {
 	})
 	h2.Halt()
 	verdict("1 of 3 hosts down")
-	wantMatch(t, "the page", fetch(t, h1, "http://127.0.0.1:7947/"), `Host host2 is down, and 1 container that ran there\.`)
+	wantMatch(t, "the page", fetch(t, h1, "http://127.0.0.1:7947/"), `Host host2 is down; it was running 1 container\.`)
 }

@@ -50,6 +50,7 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 
 	fw := firewall.New(d.log)
+	d.firewall = fw
 	d.onClose(func() error { fw.Close(); return nil })
 	d.survey = survey.New(d.log.With("component", "doctor"), fw)
 

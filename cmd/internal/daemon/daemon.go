@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/volumes"
 	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver/firewall"
 )
 
 // netnsDir is where plain `ip netns` looks, so that an operator sees the overlays' namespaces.
@@ -78,6 +79,7 @@ type daemon struct {
 	volumes  *volumes.Volumes
 	services *control.Control
 	survey   *survey.Survey
+	firewall *firewall.Firewall
 	resolver *dnsd.Server
 	members  background.Wakeup     // a host has joined, left or failed
 	seen     background.Wakeup     // the same, for the overview

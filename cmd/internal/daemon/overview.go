@@ -27,10 +27,10 @@ func tellOthers(root string, ready *atomic.Pointer[parts]) *overview.Teller {
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: viewOf(d.host), Services: d.services, Found: d.survey.Findings, Changed: d.seen,
-		Ask: func(ctx context.Context, node string) (overview.Facts, error) {
+		Ask: func(ctx context.Context, node string) (overview.Report, error) {
 			r, err := d.cluster.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {
-				return overview.Facts{}, err
+				return overview.Report{}, err
 			}
 			return overview.Read(r)
 		},

@@ -10,47 +10,57 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Counts are what only its events tell of a daemon. They begin at zero with it.
+// Counts holds the counters that are derived from the daemon's events. They start at zero with the daemon.
 type Counts struct {
-	ends     *prometheus.CounterVec
+	exits    *prometheus.CounterVec
 	restarts prometheus.Counter
 	pulls    prometheus.Counter
 }
 
-// NewCounts gives counters at zero.
+// NewCounts returns counters at zero.
 func NewCounts() *Counts {
 	c := &Counts{
-		ends:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "minictl_container_exits_total", Help: "Containers of this host that have ended, by how."}, []string{"how"}),
-		restarts: prometheus.NewCounter(prometheus.CounterOpts{Name: "minictl_container_restarts_total", Help: "Containers of this host that their restart policy has started again."}),
-		pulls:    prometheus.NewCounter(prometheus.CounterOpts{Name: "minictl_image_pulls_total", Help: "Images that this host has pulled."}),
+		exits: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "minictl_container_exits_total",
+			Help: "Container exits on this host, by outcome.",
+		}, []string{"how"}),
+		restarts: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "minictl_container_restarts_total",
+			Help: "Container restarts on this host caused by a restart policy.",
+		}),
+		pulls: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "minictl_image_pulls_total",
+			Help: "Images pulled by this host.",
+		}),
 	}
+
 	for _, how := range []string{"ok", "error", "out_of_memory"} {
-		c.ends.WithLabelValues(how)
+		c.exits.WithLabelValues(how)
 	}
 	return c
 }
 
 // Describe implements prometheus.Collector.
 func (c *Counts) Describe(out chan<- *prometheus.Desc) {
-	c.ends.Describe(out)
+	c.exits.Describe(out)
 	c.restarts.Describe(out)
 	c.pulls.Describe(out)
 }
 
 // Collect implements prometheus.Collector.
 func (c *Counts) Collect(out chan<- prometheus.Metric) {
-	c.ends.Collect(out)
+	c.exits.Collect(out)
 	c.restarts.Collect(out)
 	c.pulls.Collect(out)
 }
 
-// Source tells what happens, and how a container is.
+// Source provides the daemon's events and the state of its containers.
 type Source interface {
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 }
 
-// Run counts until ctx ends.
+// Run counts until ctx exits.
 func (c *Counts) Run(ctx context.Context, from Source) error {
 	happened, err := from.Events(ctx, "", "", nil)
 	if err != nil {
@@ -74,9 +84,9 @@ func (c *Counts) count(ctx context.Context, from Source, m events.Message) {
 		} else if r, err := from.ContainerInspect(ctx, m.Actor.ID, false); err == nil && r.State != nil && r.State.OOMKilled {
 			how = "out_of_memory"
 		}
-		c.ends.WithLabelValues(how).Inc()
+		c.exits.WithLabelValues(how).Inc()
 	case m.Action == events.ActionStart:
-		if r, err := from.ContainerInspect(ctx, m.Actor.ID, false); err == nil && r.RestartCount > 0 { // a user's start begins at 0
+		if r, err := from.ContainerInspect(ctx, m.Actor.ID, false); err == nil && r.RestartCount > 0 { // a manual start resets the count
 			c.restarts.Inc()
 		}
 	}

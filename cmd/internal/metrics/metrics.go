@@ -1,7 +1,7 @@
-// Package metrics serves the daemon's figures as Prometheus reads them. Names, units and labels follow its conventions; a label's
-// values are hosts, services or words of our own, never containers, of which there may be any number over time.
+// Package metrics serves the daemon's metrics to Prometheus and follows its naming conventions. Label values are hosts,
+// services or fixed words. They are never containers, whose number over time is unbounded.
 //
-// Each host tells of itself, and of the cluster what it sees: so an alert fires also if only one host is asked.
+// Each host exports its own state and its view of the cluster, so cluster alerts fire even if only one host is scraped.
 package metrics
 
 import (
@@ -18,19 +18,22 @@ import (
 	"github.com/minictl/minictl/dnsd"
 )
 
-// Config is where the figures come from.
+// Config holds the sources of the metrics.
 type Config struct {
 	Version string
 	Commit  string
 	Engine  Engine
 	Look    func(context.Context) overview.View
-	Term    func() uint64                  // of the cluster's decisions; grows by one with each election
-	DNS     func() map[dnsd.Outcome]uint64 // without those that Engine's queries count beside
-	Dropped func() uint64                  // frames in which containers gave themselves out as others
+	Term    func() uint64                  // the Raft term
+	DNS     func() map[dnsd.Outcome]uint64 // queries by outcome, except those for container names
+	Dropped func() uint64                  // frames that containers sent with a spoofed source
 	Counts  *Counts
+
+	FirewallDrops func() (map[string]uint64, error) // packets by reason
+	RecordAges    func() map[string]time.Duration   // by host name
 }
 
-// Engine has figures of its own.
+// Engine provides the metrics that the engine keeps itself.
 type Engine interface{ Metrics() []api.Metric }
 
 // Handler serves GET /metrics and nothing else.
@@ -42,35 +45,37 @@ func Handler(cfg Config) http.Handler {
 	return mux
 }
 
-// desc describes a metric with its labels' names.
+// desc describes a metric with the given label names.
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("minictl_"+name, help, labels, nil)
 }
 
 var (
-	buildInfo = desc("build_info", "1, with the version of this daemon.", "version", "commit")
+	buildInfo = desc("build_info", "Always 1, labelled with the daemon's version.", "version", "commit")
 
-	hostUp      = desc("host_up", "1 while a host of the cluster is heard, 0 while it is down.", "host")
+	hostUp      = desc("host_up", "Whether a host of the cluster is reachable from this one.", "host")
 	hostHeard   = desc("host_last_heard_timestamp_seconds", "When a host was last known to be up.", "host")
-	leaderHeard = desc("leader_last_heard_timestamp_seconds", "When this host heard another one lead last.")
-	elections   = desc("elections_total", "Elections of a leader so far, as this host knows of them.")
-	behind      = desc("decisions_behind", "By how many decisions of the cluster a host is behind.", "host")
+	leaderHeard = desc("leader_last_heard_timestamp_seconds", "When this host last heard from the leader.")
+	elections   = desc("elections_total", "Leader elections known to this host.")
+	behind      = desc("decisions_behind", "Log entries by which a host's replica lags.", "host")
+	recordsAge  = desc("records_age_seconds", "Age of this host's oldest endpoint change that a live host has not acknowledged.", "host")
 
-	findings = desc("findings", "What is wrong in the cluster, as cluster status lists it.", "severity")
-	wanted   = desc("service_replicas_wanted", "Replicas that a service is to have.", "service")
-	running  = desc("service_replicas_running", "Replicas of a service that run, or are done.", "service")
+	findings = desc("findings", "Problems listed by cluster status, by severity.", "severity")
+	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
+	running  = desc("service_replicas_running", "Running or completed replicas of a service.", "service")
 
-	containers = desc("containers", "Containers of this host by their state.", "state")
-	health     = desc("containers_health", "Running containers of this host that have a health check, by what it says.", "health")
-	diskFree   = desc("disk_free_bytes", "What is free of the disk that has images, containers and volumes.")
-	diskSize   = desc("disk_size_bytes", "How large that disk is.")
+	containers = desc("containers", "Containers on this host, by state.", "state")
+	health     = desc("containers_health", "Running containers on this host with a health check, by status.", "health")
+	diskFree   = desc("disk_free_bytes", "Free space on the file system of the data root.")
+	diskSize   = desc("disk_size_bytes", "Size of the file system of the data root.")
 
-	answers  = desc("dns_answers_total", "Queries of this host's containers that were answered, by who knew the answer.", "from")
-	drops    = desc("guard_drops_total", "Packets of containers that were dropped at their ports, by the reason.", "reason")
-	failures = desc("dns_errors_total", "Queries of this host's containers that failed, by the reason.", "reason")
+	answers       = desc("dns_answers_total", "Answered DNS queries of this host's containers, by source of the answer.", "from")
+	failures      = desc("dns_errors_total", "Failed DNS queries of this host's containers, by reason.", "reason")
+	drops         = desc("guard_drops_total", "Packets dropped at the bridge ports of containers, by reason.", "reason")
+	firewallDrops = desc("firewall_drops_total", "Packets dropped by minictl's nftables rules, by reason.", "reason")
 )
 
-// The values of labels that are always there, so that a rate begins at zero.
+// These label values are always exported, so that their series start at zero.
 func states() []string {
 	return []string{"created", "running", "paused", "restarting", "exited", "dead"}
 }
@@ -85,10 +90,10 @@ func reasons() map[dnsd.Outcome]string {
 	}
 }
 
-// patience is how long a scrape may wait for other hosts.
-const patience = 5 * time.Second
+// scrapeTimeout bounds how long a scrape waits for other hosts.
+const scrapeTimeout = 5 * time.Second
 
-// collector asks for everything at each scrape.
+// collector reads all sources on each scrape.
 type collector struct{ Config }
 
 // Describe implements prometheus.Collector. The engine's own metrics are not known beforehand.
@@ -102,20 +107,34 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v uint64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
 	}
+
 	gauge(buildInfo, 1, c.Version, c.Commit)
 	counter(elections, c.Term())
 	counter(drops, c.Dropped(), "forged_source")
-	c.dns(counter, c.own(out))
+	c.dns(counter, c.collectEngine(out))
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	byReason, _ := c.FirewallDrops() // on failure, a gap in these series is better than a failed scrape
+	for reason, n := range byReason {
+		counter(firewallDrops, n, reason)
+	}
+	for host, age := range c.RecordAges() {
+		gauge(recordsAge, age.Seconds(), host)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
+	collectView(c.Look(ctx), gauge)
+}
 
-	v := c.Look(ctx)
+// gaugeFunc exports one sample of a gauge.
+type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
+
+// collectView exports this host's view of the cluster.
+func collectView(v overview.View, gauge gaugeFunc) {
 	n := map[string]int{}
 	for _, f := range v.Findings {
 		n[f.Severity]++
 	}
-
 	for _, s := range severities() {
 		gauge(findings, float64(n[s]), s)
 	}
@@ -141,21 +160,22 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		if h.Behind != nil {
 			gauge(behind, float64(*h.Behind), h.Name)
 		}
-		if h.ID == v.Status.Self && h.Facts != nil {
-			self(*h.Facts, gauge)
+		if h.ID == v.Status.Self && h.Report != nil {
+			collectSelf(*h.Report, gauge)
 		}
 	}
 }
 
 func stamp(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
 
-// self is what a host tells of its own.
-func self(f overview.Facts, gauge func(d *prometheus.Desc, v float64, labels ...string)) {
+// collectSelf exports this host's own report.
+func collectSelf(f overview.Report, gauge gaugeFunc) {
 	in, checked := map[string]int{}, map[string]int{}
 	for _, c := range f.Containers {
 		in[c.State]++
 		checked[c.Health]++
 	}
+
 	for _, s := range states() {
 		gauge(containers, float64(in[s]), s)
 	}
@@ -166,8 +186,8 @@ func self(f overview.Facts, gauge func(d *prometheus.Desc, v float64, labels ...
 	gauge(diskSize, float64(f.Disk.Size))
 }
 
-// own passes on the engine's figures, and gives the number of queries among them.
-func (c collector) own(out chan<- prometheus.Metric) (queries uint64) {
+// collectEngine exports the engine's metrics and returns the total of DNS queries among them.
+func (c collector) collectEngine(out chan<- prometheus.Metric) (queries uint64) {
 	for _, m := range c.Engine.Metrics() {
 		kind := prometheus.GaugeValue
 		if m.Counter {
@@ -187,12 +207,13 @@ func (c collector) own(out chan<- prometheus.Metric) (queries uint64) {
 	return queries
 }
 
-// dns tells apart what the engine counts together: what is in no other group was a container's name.
+// dns exports the queries by outcome. Those without a recorded outcome were for container names.
 func (c collector) dns(counter func(d *prometheus.Desc, v uint64, labels ...string), queries uint64) {
 	n := c.DNS()
 	for o, reason := range reasons() {
 		counter(failures, n[o], reason)
 	}
+
 	var others uint64
 	for _, k := range n {
 		others += k

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/dnsd"
 )
 
-// daemon is a made-up one: its events come from a channel, and its containers end as their names say.
+// daemon is a fake whose events come from a channel. A container's name selects how it exited.
 type daemon struct{ events chan events.Message }
 
 func (daemon) Metrics() []api.Metric {
@@ -44,7 +44,7 @@ func (daemon) ContainerInspect(_ context.Context, ref string, _ bool) (container
 	return r, nil
 }
 
-// scrape gives the figures of a cluster of two hosts.
+// scrape returns the metrics of a cluster of two hosts.
 func scrape(t *testing.T) string {
 	t.Helper()
 	d := daemon{make(chan events.Message, 16)}
@@ -68,11 +68,11 @@ func scrape(t *testing.T) string {
 	v := overview.View{
 		Status: api.ClusterStatus{Self: "1", LastContact: heard},
 		Hosts: []overview.Host{
-			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "1", Name: "host1", Status: "Ready"}, Heard: heard, Facts: &overview.Facts{
-				Disk:       overview.Room{Free: 1, Size: 4},
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "1", Name: "host1", Status: "Ready"}, Heard: heard, Report: &overview.Report{
+				Disk:       overview.Capacity{Free: 1, Size: 4},
 				Containers: []overview.Container{{State: "running", Health: "unhealthy"}, {State: "running"}, {State: "exited"}},
 			}},
-			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three}, Facts: &overview.Facts{Containers: []overview.Container{{State: "running"}}}},
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
 		},
 		Services: []overview.Service{{Name: "web", Wanted: 3, Running: 2}},
 		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
@@ -80,7 +80,9 @@ func scrape(t *testing.T) string {
 
 	h := Handler(Config{
 		Version: "1.0", Commit: "abc", Engine: d, Look: func(context.Context) overview.View { return v }, Term: func() uint64 { return 7 }, Dropped: func() uint64 { return 8 },
-		DNS: func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Silent: 2} }, Counts: counts,
+		FirewallDrops: func() (map[string]uint64, error) { return map[string]uint64{"non_member": 5}, nil },
+		RecordAges:    func() map[string]time.Duration { return map[string]time.Duration{"host2": 1500 * time.Millisecond} },
+		DNS:           func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Silent: 2} }, Counts: counts,
 	})
 
 	w := httptest.NewRecorder()
@@ -110,6 +112,7 @@ func TestFigures(t *testing.T) {
 		`minictl_dns_answers_total{from="containers"} 5`, `minictl_dns_answers_total{from="upstream"} 3`, `minictl_dns_errors_total{reason="upstream_silent"} 2`,
 		`minictl_container_exits_total{how="ok"} 1`, `minictl_container_exits_total{how="error"} 1`, `minictl_container_exits_total{how="out_of_memory"} 1`,
 		`minictl_container_restarts_total 1`, `minictl_image_pulls_total 1`,
+		`minictl_firewall_drops_total{reason="non_member"} 5`, `minictl_records_age_seconds{host="host2"} 1.5`,
 	} {
 		if !strings.Contains(got, "\n"+want+"\n") {
 			t.Errorf("no %s", want)
@@ -121,7 +124,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// TestPackaged holds alerts and dashboard to the metrics that there are.
+// TestPackaged checks that the alerts and the dashboard use only metrics that exist.
 func TestPackaged(t *testing.T) {
 	figures := scrape(t)
 	metric := regexp.MustCompile(`\b(minictl|process|go)_[a-z_]+`)
@@ -154,7 +157,7 @@ func TestPackaged(t *testing.T) {
 	}
 }
 
-// TestPromtool has Prometheus' own tool judge names, help and units, and the alerts with what makes them fire.
+// TestPromtool has promtool lint the metrics, test the alerts and evaluate the dashboard's queries.
 func TestPromtool(t *testing.T) {
 	tool, err := filepath.Abs("../../../bin/promtool")
 	if err != nil {
@@ -175,6 +178,7 @@ func TestPromtool(t *testing.T) {
 		{scrape(t), []string{"check", "metrics"}},
 		{"", []string{"check", "rules", "../../packaging/minictl.rules.yml"}},
 		{"", []string{"test", "rules", "testdata/alerts.yml"}},
+		{"", []string{"test", "rules", dashboardTest(t)}},
 	} {
 		cmd := exec.Command(tool, tt.args...)
 		cmd.Stdin = strings.NewReader(tt.in)

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// kind is what a fault is about. The verdict counts them, in this order.
+// kind classifies a fault. The verdict lists the kinds in this order.
 type kind int
 
 const (
@@ -24,40 +24,40 @@ const (
 	witnessDown
 	unhealthy
 	restarting
-	lacking // of replicas
+	lacking // a service lacks replicas
 	fullDisk
 	fullMemory
-	warned  // by the host itself
-	mixture // of versions
-	twins   // containers of one name
+	warned        // a warning from a host's info
+	mixedVersions // hosts run different versions
+	duplicateName // containers on one network share a name
 )
 
-// String names a kind for the memory of since when it is there.
+// String returns the kind's part of the keys in Overview.since.
 func (k kind) String() string {
 	return [...]string{"undecided", "host", "witness", "unhealthy", "restarting", "short", "disk", "memory", "warned", "versions", "twins"}[k]
 }
 
-// fault is a finding of this package's own.
+// fault is a finding made by this package, as opposed to one from Config.Found.
 type fault struct {
 	api.Finding
 	kind    kind
-	subject string // which host, container or service: with the kind it names the fault
+	subject string // the host, container or service; with kind it identifies the fault
 }
 
-// How full a disk or the memory may be. The share alone would warn of terabytes that are free.
+// Thresholds for free disk and memory. The fraction alone would warn about disks with terabytes free.
 const (
 	littleShare = 20 // one 20th
 	littleDisk  = 10 << 30
 	noDisk      = 512 << 20
 )
 
-// A container that was started again so often and runs for so short a time does not get anywhere.
+// A container with this many restarts and less uptime than this is in a restart loop.
 const (
 	manyRestarts = 3
 	shortRun     = 2 * time.Minute
 )
 
-// findFaults says what is plain to see.
+// findFaults returns the faults that can be read from a view without probing.
 func findFaults(v View) []fault {
 	var out []fault
 	add := func(k kind, subject string, f api.Finding) { out = append(out, fault{f, k, subject}) }
@@ -77,15 +77,21 @@ func findFaults(v View) []fault {
 		case h.Up():
 			hostFaults(h, v.At, add)
 		case h.Witness():
-			add(witnessDown, h.ID, api.Finding{Severity: api.SeverityWarning, Since: h.Heard, Hosts: []string{h.Name}, Cause: fmt.Sprintf("The witness %s is down.", h.Name)})
+			add(witnessDown, h.ID, api.Finding{
+				Severity: api.SeverityWarning, Since: h.Heard, Hosts: []string{h.Name},
+				Cause: fmt.Sprintf("The witness %s is down.", h.Name),
+			})
 		default:
-			add(hostDown, h.ID, api.Finding{Severity: api.SeverityError, Since: h.Heard, Hosts: []string{h.Name}, Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h))})
+			add(hostDown, h.ID, api.Finding{
+				Severity: api.SeverityError, Since: h.Heard, Hosts: []string{h.Name},
+				Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h)),
+			})
 		}
 	}
 
 	for _, s := range v.Services {
 		if !s.Whole {
-			add(lacking, s.ID, api.Finding{Severity: api.SeverityError, Cause: s.lack(), Cure: "minictl service ps --no-trunc " + s.Name})
+			add(lacking, s.ID, api.Finding{Severity: api.SeverityError, Cause: s.shortfall(), Cure: "minictl service ps --no-trunc " + s.Name})
 		}
 	}
 
@@ -95,16 +101,16 @@ func findFaults(v View) []fault {
 			words = append(words, version+" on "+strings.Join(hosts, ", "))
 		}
 		slices.Sort(words)
-		add(mixture, "", api.Finding{Severity: api.SeverityNote, Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."})
+		add(mixedVersions, "", api.Finding{Severity: api.SeverityNote, Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."})
 	}
 
 	findWarnings(v.Hosts, add)
-	findTwins(v.Hosts, add)
+	findDuplicates(v.Hosts, add)
 	return out
 }
 
-// findTwins finds names that lead to several containers of a network: each host looks after its own only.
-func findTwins(hosts []Host, add func(kind, string, api.Finding)) {
+// findDuplicates finds names shared by several containers on one network. Names are unique only per host.
+func findDuplicates(hosts []Host, add func(kind, string, api.Finding)) {
 	type place struct{ network, name string }
 	on := map[place][]string{}
 	networks := map[string]string{}
@@ -124,24 +130,25 @@ func findTwins(hosts []Host, add func(kind, string, api.Finding)) {
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(on), byName) {
 		if where := on[p]; len(where) > 1 {
-			add(twins, p.network+" "+p.name, api.Finding{
+			add(duplicateName, p.network+" "+p.name, api.Finding{
 				Severity: api.SeverityNote, Hosts: where,
-				Cause: fmt.Sprintf("The name %s leads to %d containers of network %s in turn, on %s.", p.name, len(where), networks[p.network], strings.Join(where, " and ")),
+				Cause: fmt.Sprintf("The name %s resolves to %d containers on network %s, on %s.",
+					p.name, len(where), networks[p.network], strings.Join(where, " and ")),
 			})
 		}
 	}
 }
 
-// ran says how many containers went down with a host.
+// ran returns a clause that says how many containers went down with a host.
 func ran(h Host) string {
 	n := h.running()
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", and %s that ran there", count(n, "container", "containers"))
+	return "; it was running " + count(n, "container", "containers")
 }
 
-// running counts the containers that run there, or did when it was heard last.
+// running counts the running containers in the host's last report.
 func (h Host) running() (n int) {
 	for _, c := range h.Containers() {
 		if c.running() {
@@ -152,45 +159,53 @@ func (h Host) running() (n int) {
 }
 
 func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
-	if h.Facts == nil {
+	if h.Report == nil {
 		return
 	}
 
 	on := []string{h.Name}
-	for _, c := range h.Facts.Containers {
+	for _, c := range h.Report.Containers {
 		f := api.Finding{Severity: api.SeverityError, Hosts: on, On: h.Name, Since: c.Since, Cure: "minictl logs " + c.Name}
 		switch {
 		case c.Health == "unhealthy":
 			f.Cause = fmt.Sprintf("Container %s is unhealthy%s", c.Name, because(c.Why))
 			add(unhealthy, c.ID, f)
 		case c.looping(now):
-			f.Since = time.Time{} // that of the last start says nothing
-			f.Cause = fmt.Sprintf("Container %s ends again and again: %s, last exit code %d%s", c.Name, count(c.Restarts, "restart", "restarts"), c.ExitCode, because(c.Why))
+			f.Since = time.Time{} // the last start is not when the loop began
+			f.Cause = fmt.Sprintf("Container %s keeps restarting: %s, last exit code %d%s",
+				c.Name, count(c.Restarts, "restart", "restarts"), c.ExitCode, because(c.Why))
 			add(restarting, c.ID, f)
 		}
 	}
 
-	if d := h.Facts.Disk; d.Size > 0 && d.Free < littleDisk && d.Free < d.Size/littleShare {
-		f := api.Finding{Severity: api.SeverityWarning, Hosts: on, Cause: fmt.Sprintf("The disk of %s is nearly full: %s of %s are free.", h.Name, bytes(d.Free), bytes(d.Size)), On: h.Name, Cure: "minictl system df"}
+	if d := h.Report.Disk; d.Size > 0 && d.Free < littleDisk && d.Free < d.Size/littleShare {
+		f := api.Finding{
+			Severity: api.SeverityWarning, Hosts: on, On: h.Name, Cure: "minictl system df",
+			Cause: fmt.Sprintf("The disk of %s is nearly full: %s of %s are free.", h.Name, bytes(d.Free), bytes(d.Size)),
+		}
 		if d.Free < noDisk {
 			f.Severity = api.SeverityError
 		}
 		add(fullDisk, h.ID, f)
 	}
-	if m := h.Facts.Memory; m.Size > 0 && m.Free < m.Size/littleShare {
-		add(fullMemory, h.ID, api.Finding{Severity: api.SeverityWarning, Hosts: on, Cause: fmt.Sprintf("%s has hardly any memory left: %s of %s.", h.Name, bytes(m.Free), bytes(m.Size)), On: h.Name, Cure: "minictl stats"})
+
+	if m := h.Report.Memory; m.Size > 0 && m.Free < m.Size/littleShare {
+		add(fullMemory, h.ID, api.Finding{
+			Severity: api.SeverityWarning, Hosts: on, On: h.Name, Cure: "minictl stats",
+			Cause: fmt.Sprintf("%s is low on memory: %s of %s are free.", h.Name, bytes(m.Free), bytes(m.Size)),
+		})
 	}
 }
 
-// findWarnings are what info warns of on each host. What many say is said once; what is repaired is over.
+// findWarnings adds the warnings from each host's info. It merges equal warnings and skips notices of past repairs.
 func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 	var texts []string
 	by := map[string][]string{}
 	for _, h := range hosts {
-		if !h.Up() || h.Facts == nil {
+		if !h.Up() || h.Report == nil {
 			continue
 		}
-		for _, w := range h.Facts.Warnings {
+		for _, w := range h.Report.Warnings {
 			w = strings.TrimPrefix(w, "WARNING: ")
 			if strings.HasPrefix(w, api.Repaired) {
 				continue
@@ -203,28 +218,30 @@ func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 	}
 
 	for _, w := range texts {
-		add(warned, w, api.Finding{Severity: api.SeverityWarning, Hosts: by[w], Cause: fmt.Sprintf("On %s: %s", strings.Join(by[w], ", "), ended(w))})
+		cause := fmt.Sprintf("On %s: %s", strings.Join(by[w], ", "), ended(w))
+		add(warned, w, api.Finding{Severity: api.SeverityWarning, Hosts: by[w], Cause: cause})
 	}
 }
 
 func (c Container) running() bool { return c.State == "running" || c.State == "paused" }
 
-// looping tells whether it was started again so often, and a moment ago, that it gets nowhere.
+// looping reports whether the container is in a restart loop.
 func (c Container) looping(now time.Time) bool {
 	return c.State == "restarting" || c.State == "running" && c.Restarts >= manyRestarts && now.Sub(c.Since) < shortRun
 }
 
-// Bad tells whether it is in a state that somebody should look at.
+// Bad reports whether the container needs attention.
 func (c Container) Bad(now time.Time) bool {
 	return c.Health == "unhealthy" || c.State == "dead" || c.looping(now)
 }
 
-// verdict is the view in one line.
+// verdict summarises the view in one line.
 func verdict(v View, faults []fault, others []api.Finding) string {
 	n := map[kind]int{}
 	for _, f := range faults {
 		n[f.kind]++
 	}
+
 	hosts, running := 0, 0
 	for _, h := range v.Hosts {
 		if !h.Witness() {
@@ -249,6 +266,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(lacking, count(n[lacking], "service lacks", "services lack")+" replicas")
 	say(fullDisk, count(n[fullDisk], "disk", "disks")+" nearly full")
 	say(fullMemory, count(n[fullMemory], "host", "hosts")+" short of memory")
+
 	more := n[warned]
 	for _, f := range others {
 		if f.Severity != api.SeverityNote {
@@ -267,9 +285,9 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 		return sentenceCase(strings.Join(words, ", "))
 	}
 
-	containers := count(running, "container runs", "containers run")
+	containers := count(running, "container", "containers") + " running"
 	if running == 0 {
-		containers = "no container runs"
+		containers = "no containers running"
 	}
 	if hosts == 1 {
 		return "All is well: " + containers
@@ -277,7 +295,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	return fmt.Sprintf("All is well: %d hosts up, %s", hosts, containers)
 }
 
-// explains tells which of the faults here are explained by what minictl doctor finds.
+// explains returns the kind of fault that a kind of doctor finding explains, or -1.
 func explains(kindFound string) kind {
 	switch kindFound {
 	case "host-down", "daemon-stopped":
@@ -288,11 +306,11 @@ func explains(kindFound string) kind {
 	return -1
 }
 
-// explain puts the cause in the place of the fault that it explains, and gives what explains none.
+// explain replaces each fault with the finding that explains it, and returns the remaining findings.
 func explain(faults []fault, found []api.Finding) (others []api.Finding) {
 	for _, f := range found {
 		i := slices.IndexFunc(faults, func(own fault) bool {
-			if own.kind == warned { // info knows some causes, too, with their cure
+			if own.kind == warned { // info reports some of the same causes, with the same cure
 				return f.Cure != "" && strings.Contains(own.Cause, f.Cure)
 			}
 			return own.kind == explains(f.Kind) && (len(own.Hosts) == 0 || slices.Contains(f.Hosts, own.Hosts[0]))
@@ -309,7 +327,7 @@ func explain(faults []fault, found []api.Finding) (others []api.Finding) {
 	return others
 }
 
-// findings are all there are, the worst first.
+// findings returns all findings, the worst first.
 func findings(faults []fault, others []api.Finding) []api.Finding {
 	slices.SortStableFunc(faults, func(a, b fault) int { return cmp.Compare(a.kind, b.kind) })
 	var out []api.Finding
@@ -317,6 +335,7 @@ func findings(faults []fault, others []api.Finding) []api.Finding {
 		out = append(out, f.Finding)
 	}
 	out = append(out, others...)
+
 	rank := func(f api.Finding) int {
 		return slices.Index([]string{api.SeverityError, api.SeverityWarning, api.SeverityNote}, f.Severity)
 	}
@@ -333,7 +352,7 @@ func count(n int, one, many string) string {
 
 func bytes(n uint64) string { return units.BytesSize(float64(n)) }
 
-// because is the end of a sentence: with a reason, if there is one.
+// because returns the end of a sentence, including the reason if there is one.
 func because(why string) string {
 	if why == "" {
 		return "."
@@ -341,10 +360,10 @@ func because(why string) string {
 	return ": " + strings.TrimSuffix(why, ".") + "."
 }
 
-// sentence makes one of an error's text.
+// sentence turns an error text into a sentence.
 func sentence(s string) string { return ended(sentenceCase(strings.TrimSpace(s))) }
 
-// ended ends a text as a sentence does.
+// ended appends a full stop unless s ends in punctuation.
 func ended(s string) string {
 	if s != "" && !strings.ContainsAny(s[len(s)-1:], ".!?:") {
 		s += "."

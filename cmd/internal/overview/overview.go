@@ -1,8 +1,8 @@
-// Package overview is what all hosts are and run, as one of them sees it, and what is wrong with that. Hosts tell each other
-// when they are asked: every minute, and when somebody looks. So this host still knows what another one ran that is gone.
+// Package overview assembles one host's view of the cluster: its hosts, what they run and what is wrong. It polls the
+// hosts every minute and on demand, so it still knows what a host was running after that host dies.
 //
-// It finds fault with what is plain to see: hosts that are down, containers that are not well, services that lack replicas,
-// full disks. Who looks deeper brings findings of its own (Config.Found).
+// It reports the problems that need no probing: hosts that are down, unhealthy containers, missing replicas and full
+// disks. Deeper diagnoses come in through Config.Found.
 package overview
 
 import (
@@ -20,84 +20,84 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Facts are what a host says of itself.
-type Facts struct {
-	Disk       Room        `json:"disk"` // where containers, images and volumes are
-	Memory     Room        `json:"memory"`
-	Warnings   []string    `json:"warnings,omitempty"` // info's
+// Report is a host's description of itself.
+type Report struct {
+	Disk       Capacity    `json:"disk"` // of the data root
+	Memory     Capacity    `json:"memory"`
+	Warnings   []string    `json:"warnings,omitempty"` // from info
 	Containers []Container `json:"containers,omitempty"`
 }
 
-// Room is how much there is of something, in bytes. Size 0: not known.
-type Room struct {
+// Capacity is the size and free space of a disk or of memory, in bytes. A Size of 0 means unknown.
+type Capacity struct {
 	Free uint64 `json:"free"`
 	Size uint64 `json:"size"`
 }
 
-// Used is the used part in per cent.
-func (r Room) Used() int {
+// Used returns the used percentage.
+func (r Capacity) Used() int {
 	if r.Size == 0 || r.Free > r.Size {
 		return 0
 	}
 	return int(100 - r.Free*100/r.Size)
 }
 
-// String is the whole of it, for people.
-func (r Room) String() string { return bytes(r.Size) }
+// String returns the size in human-readable form.
+func (r Capacity) String() string { return bytes(r.Size) }
 
 // Container is one container of a host.
 type Container struct {
 	ID       string     `json:"id"`
 	Name     string     `json:"name"`
 	Image    string     `json:"image"`
-	State    string     `json:"state"`            // docker's word
-	Health   string     `json:"health,omitempty"` // docker's word; empty: nobody checks it
-	Since    time.Time  `json:"since,omitzero"`   // of this state, or of this health if it is bad
+	State    string     `json:"state"`            // as in the Docker API
+	Health   string     `json:"health,omitempty"` // as in the Docker API; empty without a health check
+	Since    time.Time  `json:"since,omitzero"`   // when it entered State, or became unhealthy
 	Restarts int        `json:"restarts,omitempty"`
 	ExitCode int        `json:"exitCode,omitempty"`
-	Why      string     `json:"why,omitempty"` // it is not well: what it, its check or the runtime said
+	Why      string     `json:"why,omitempty"` // the runtime's error or the health check's output
 	Ports    []string   `json:"ports,omitempty"`
 	Networks []Endpoint `json:"networks,omitempty"`
 }
 
-// minPrefix is how much of an ID is no name that somebody got wrong.
+// minPrefix is the shortest ID prefix that is matched. A shorter one is more likely a mistyped name.
 const minPrefix = 6
 
-// named tells whether a user can mean this container by ref.
+// named reports whether ref is the container's name or a prefix of its ID.
 func (c Container) named(ref string) bool {
 	return strings.TrimPrefix(ref, "/") == c.Name || len(ref) >= minPrefix && strings.HasPrefix(c.ID, ref)
 }
 
-// Endpoint is a container's place on a network.
+// Endpoint is a container's attachment to a network.
 type Endpoint struct {
 	Network string     `json:"network"` // ID
 	Name    string     `json:"name"`    // of the network
 	Address netip.Addr `json:"address,omitzero"`
 }
 
-// Host is a member, and what it said last.
+// Host is a member with its last report.
 type Host struct {
 	api.ClusterNodeStatus
-	Facts  *Facts    // nil: this host never heard it tell
+	Report *Report   // nil if it has never reported
 	Heard  time.Time // when it was last known to be up; zero: not since this daemon started
-	Silent string    // why Facts are old, or missing, though the host is up
+	Silent string    // why Report is stale or missing although the host is up
 }
 
-// Up tells whether the host is heard.
+// Up reports whether the host is reachable.
 func (h Host) Up() bool { return h.Status == statusReady }
 
-// Containers are those that it told of last.
+// Containers returns the containers in the host's last report.
 func (h Host) Containers() []Container {
-	if h.Facts == nil {
+	if h.Report == nil {
 		return nil
 	}
-	return h.Facts.Containers
+	return h.Report.Containers
 }
 
-// Witness tells whether it only votes.
+// Witness reports whether the host only votes and runs no containers.
 func (h Host) Witness() bool { return strings.HasPrefix(h.Role, "witness") }
 
-// View is everything at one moment.
+// View is a snapshot of the cluster.
 type View struct {
 	At       time.Time
 	Status   api.ClusterStatus
@@ -108,7 +108,7 @@ type View struct {
 	Verdict  string            // one line
 }
 
-// Self is the name of the host that looks.
+// Self returns the name of the host that took the snapshot.
 func (v View) Self() string {
 	for _, h := range v.Hosts {
 		if h.ID == v.Status.Self {
@@ -118,7 +118,7 @@ func (v View) Self() string {
 	return ""
 }
 
-// Worst is the severity of the worst finding; "" means that all is well.
+// Worst returns the highest severity among the findings, or "" if there are only notes.
 func (v View) Worst() string {
 	for _, f := range v.Findings {
 		if f.Severity != api.SeverityNote {
@@ -128,13 +128,13 @@ func (v View) Worst() string {
 	return ""
 }
 
-// Cluster is asked for what all hosts know.
+// Cluster provides the cluster-wide state.
 type Cluster interface {
 	ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 }
 
-// Services are asked for services and their tasks.
+// Services lists services and their tasks.
 type Services interface {
 	ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error)
 	TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error)
@@ -144,37 +144,37 @@ type Services interface {
 type Config struct {
 	Cluster  Cluster
 	Services Services
-	// Ask has a member, this host included, tell its Facts.
-	Ask func(ctx context.Context, node string) (Facts, error)
-	// Changed is sent to when a host has come, gone or died.
+	// Ask fetches the Report of a member, which may be this host.
+	Ask func(ctx context.Context, node string) (Report, error)
+	// Changed receives a value when a host joins, leaves or dies.
 	Changed <-chan struct{}
-	// Found gives what others have found out. Nil: nobody looks.
+	// Found returns findings from other sources. It may be nil.
 	Found func(ctx context.Context) []api.Finding
 }
 
 const (
-	statusReady = "Ready"
-	fresh       = 2 * time.Second        // so old may be what somebody is shown
-	pause       = time.Minute            // between two looks that nobody asked for
-	patience    = 500 * time.Millisecond // with hosts that do not answer
+	statusReady  = "Ready"
+	maxAge       = 2 * time.Second        // of a cached View
+	pollInterval = time.Minute            // between background refreshes
+	askTimeout   = 500 * time.Millisecond // for the hosts' reports
 )
 
-// Overview remembers what was seen last.
+// Overview builds Views and caches the last one.
 type Overview struct {
 	cfg Config
 
-	mu    sync.Mutex // held while the hosts are asked: who comes meanwhile gets the same answer
+	mu    sync.Mutex // held during a refresh, so concurrent callers share its result
 	last  View
 	hosts map[string]Host      // by node ID
-	since map[string]time.Time // when a fault was first seen; zero: it was there at the first look
+	since map[string]time.Time // when each fault was first seen; zero if it predates the first View
 }
 
-// New gives an Overview that has not looked yet.
+// New returns an Overview with an empty cache.
 func New(cfg Config) *Overview { return &Overview{cfg: cfg, hosts: map[string]Host{}} }
 
-// Run looks from time to time until ctx ends, so that there is something to remember of a host that dies.
+// Run refreshes the view until ctx ends, so that a recent report exists of any host that dies.
 func (o *Overview) Run(ctx context.Context) {
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		o.look(ctx, 0)
@@ -187,8 +187,9 @@ func (o *Overview) Run(ctx context.Context) {
 	}
 }
 
-// Look gives the view of this moment, or of one a moment ago. It goes on when who asked has gone: others wait for the same answer.
-func (o *Overview) Look(ctx context.Context) View { return o.look(context.WithoutCancel(ctx), fresh) }
+// Look returns a view that is at most maxAge old. It ignores the cancellation of ctx, because other callers may be
+// waiting for the same refresh.
+func (o *Overview) Look(ctx context.Context) View { return o.look(context.WithoutCancel(ctx), maxAge) }
 
 // Judge implements api.OverviewBackend.
 func (o *Overview) Judge(ctx context.Context) (string, []api.Finding) {
@@ -235,13 +236,14 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	if !o.last.At.IsZero() && time.Since(o.last.At) < old {
 		return o.last
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*patience)
+
+	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
 	defer cancel()
 
 	v := View{}
 	var problems []api.Finding
 	failed := func(err error) {
-		if err != nil && !errdefs.IsUnavailable(err) { // that nobody decides is said anyway
+		if err != nil && !errdefs.IsUnavailable(err) { // a missing leader has its own finding
 			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(api.Sentence(err))})
 		}
 	}
@@ -268,12 +270,12 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	return v
 }
 
-// ask has all hosts that are up tell, at once; of the others it gives what they said last.
+// ask fetches the reports of all live hosts concurrently. The other hosts keep their last report.
 func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Host {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	if len(nodes) == 0 { // the status could not be told: what is known of the hosts stays
+	if len(nodes) == 0 { // the status query failed; keep the cached reports
 		return nil
 	}
 
@@ -298,7 +300,7 @@ func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Hos
 				out[i].Silent = api.Sentence(err)
 				return
 			}
-			out[i].Facts = &f
+			out[i].Report = &f
 		})
 	}
 	wg.Wait()
@@ -311,7 +313,7 @@ func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Hos
 	return out
 }
 
-// date gives each fault the moment since when it is known, if it does not know better, and forgets those that are over.
+// date sets each fault's Since to the earliest known time, and forgets the faults that have ended.
 func (o *Overview) date(faults []fault, now time.Time) {
 	first := o.since == nil
 	before := o.since
@@ -320,7 +322,7 @@ func (o *Overview) date(faults []fault, now time.Time) {
 		key := f.kind.String() + " " + f.subject
 		at, known := before[key]
 		switch {
-		case !known && first: // it may have been so for long
+		case !known && first: // its start is unknown
 		case !known:
 			at = now
 		}

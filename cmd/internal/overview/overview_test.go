@@ -21,7 +21,7 @@ type cluster struct {
 	status   api.ClusterStatus
 	services []swarm.Service
 	tasks    []swarm.Task
-	facts    map[string]Facts
+	report   map[string]Report
 	found    []api.Finding
 	broken   error
 }
@@ -38,11 +38,11 @@ func (c *cluster) ServiceList(context.Context, api.Filters, bool) ([]swarm.Servi
 func (c *cluster) TaskList(context.Context, api.Filters) ([]swarm.Task, error) { return c.tasks, nil }
 
 func (c *cluster) overview() *Overview {
-	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string) (Facts, error) {
-		if f, ok := c.facts[node]; ok {
+	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string) (Report, error) {
+		if f, ok := c.report[node]; ok {
 			return f, nil
 		}
-		return Facts{}, errors.New("upgrade its minictl")
+		return Report{}, errors.New("upgrade its minictl")
 	}})
 }
 
@@ -63,48 +63,48 @@ func hosts(words ...string) api.ClusterStatus {
 	return s
 }
 
-func box(name, state string, since time.Time) Container {
+func newContainer(name, state string, since time.Time) Container {
 	return Container{ID: name, Name: name, State: state, Since: since}
 }
 
-// TestVerdict says in one line, and in a sentence each, what is wrong.
+// TestVerdict checks the one-line verdict and the sentence for each fault.
 func TestVerdict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		sick, loop, settled, ended := box("sick", "running", now), box("loop", "running", now), box("settled", "running", now.Add(-time.Hour)), box("ended", "exited", now)
+		sick, loop, settled, ended := newContainer("sick", "running", now), newContainer("loop", "running", now), newContainer("settled", "running", now.Add(-time.Hour)), newContainer("ended", "exited", now)
 		sick.Health, sick.Why = "unhealthy", "refused."
 		loop.Restarts, loop.ExitCode, settled.Restarts, ended.ExitCode = 4, 3, 9, 1
 		noLeader, mixed := hosts("a"), hosts("a", "b")
 		noLeader.Leader, mixed.Nodes[1].Version = "", "2"
-		web := box("web", "running", now)
+		web := newContainer("web", "running", now)
 		web.Networks = []Endpoint{{Network: "1", Name: "shop"}}
-		plenty := Room{Free: 1 << 40, Size: 100 << 40}
+		plenty := Capacity{Free: 1 << 40, Size: 100 << 40}
 		for _, tt := range []struct {
 			c       cluster
 			verdict string
 			causes  []string
 		}{
-			{cluster{status: hosts("a"), facts: map[string]Facts{"a": {Disk: plenty}}}, "All is well: no container runs", nil},
-			{cluster{status: hosts("a", "b", "w"), facts: map[string]Facts{"a": {Containers: []Container{settled, ended}}, "b": {}}}, "All is well: 2 hosts up, 1 container runs", nil},
+			{cluster{status: hosts("a"), report: map[string]Report{"a": {Disk: plenty}}}, "All is well: no containers running", nil},
+			{cluster{status: hosts("a", "b", "w"), report: map[string]Report{"a": {Containers: []Container{settled, ended}}, "b": {}}}, "All is well: 2 hosts up, 1 container running", nil},
 			{cluster{status: hosts("a", "b!", "c", "w!")}, "1 of 3 hosts down, the witness is down", []string{"Host b is down.", "The witness w is down."}},
 			{cluster{status: hosts("a", "b!"), found: []api.Finding{{Severity: api.SeverityError, Kind: "daemon-stopped", Hosts: []string{"b"}, Cause: "Nobody started minictl on b."}}},
 				"1 of 2 hosts down", []string{"Nobody started minictl on b."}},
-			{cluster{status: hosts("a"), facts: map[string]Facts{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
+			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
 				found: []api.Finding{{Severity: api.SeverityError, Kind: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
 			{cluster{status: noLeader}, "Nobody decides", []string{"Nobody decides: containers go on, networks and services cannot be changed."}},
-			{cluster{status: hosts("a"), facts: map[string]Facts{"a": {Containers: []Container{loop, sick}}}}, "1 container unhealthy, 1 container restarting", []string{
-				"Container sick is unhealthy: refused.", "Container loop ends again and again: 4 restarts, last exit code 3.",
+			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container unhealthy, 1 container restarting", []string{
+				"Container sick is unhealthy: refused.", "Container loop keeps restarting: 4 restarts, last exit code 3.",
 			}},
-			{cluster{status: hosts("a", "b"), facts: map[string]Facts{
-				"a": {Disk: Room{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: runc is old", "WARNING: " + api.Repaired + "; last at"}}, "b": {Warnings: []string{"WARNING: runc is old"}, Disk: Room{Free: 1, Size: 100 << 30}, Memory: Room{Free: 1 << 20, Size: 1 << 30}},
+			{cluster{status: hosts("a", "b"), report: map[string]Report{
+				"a": {Disk: Capacity{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: runc is old", "WARNING: " + api.Repaired + "; last at"}}, "b": {Warnings: []string{"WARNING: runc is old"}, Disk: Capacity{Free: 1, Size: 100 << 30}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}},
 			}, found: []api.Finding{{Severity: api.SeverityWarning, Cause: "From elsewhere."}, {Severity: api.SeverityNote, Cause: "By the way."}}},
 				"2 disks nearly full, 1 host short of memory, 2 other problems", []string{
 					"The disk of b is nearly full: 1B of 100GiB are free.", "The disk of a is nearly full: 1GiB of 100GiB are free.",
-					"b has hardly any memory left: 1MiB of 1GiB.", "On a, b: runc is old.", "From elsewhere.", "By the way.",
+					"b is low on memory: 1MiB of 1GiB are free.", "On a, b: runc is old.", "From elsewhere.", "By the way.",
 				}},
-			{cluster{status: hosts("a", "b"), facts: map[string]Facts{"a": {Containers: []Container{web}}, "b": {Containers: []Container{web}}}}, "All is well: 2 hosts up, 2 containers run",
-				[]string{"The name web leads to 2 containers of network shop in turn, on a and b."}},
-			{cluster{status: mixed}, "All is well: 2 hosts up, no container runs", []string{"Hosts have different versions: 1 on a; 2 on b."}},
+			{cluster{status: hosts("a", "b"), report: map[string]Report{"a": {Containers: []Container{web}}, "b": {Containers: []Container{web}}}}, "All is well: 2 hosts up, 2 containers running",
+				[]string{"The name web resolves to 2 containers on network shop, on a and b."}},
+			{cluster{status: mixed}, "All is well: 2 hosts up, no containers running", []string{"Hosts have different versions: 1 on a; 2 on b."}},
 			{cluster{broken: errors.New("disk on fire")}, "1 problem", []string{"Disk on fire."}},
 		} {
 			v := tt.c.overview().Look(t.Context())
@@ -119,12 +119,12 @@ func TestVerdict(t *testing.T) {
 	})
 }
 
-// TestSince follows a host that dies: what it ran is remembered, and since when it is gone; what was wrong at the first look has
-// been so for nobody knows how long.
+// TestSince checks that a dead host's containers and time of death are remembered, and that a fault which predates the
+// first view has no start time.
 func TestSince(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		changed := make(chan struct{}, 1)
-		c := &cluster{status: hosts("a", "b", "c!"), facts: map[string]Facts{"a": {}, "b": {Containers: []Container{box("db", "running", time.Now())}}}}
+		c := &cluster{status: hosts("a", "b", "c!"), report: map[string]Report{"a": {}, "b": {Containers: []Container{newContainer("db", "running", time.Now())}}}}
 		o := c.overview()
 		o.cfg.Changed = changed
 		ctx, cancel := context.WithCancel(t.Context())
@@ -139,7 +139,7 @@ func TestSince(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(20 * time.Minute) //nolint:forbidigo // virtual time
 		v := o.Look(ctx)
-		for i, want := range []string{"Host b is down, and 1 container that ran there.", "Host c is down."} {
+		for i, want := range []string{"Host b is down; it was running 1 container.", "Host c is down."} {
 			f := v.Findings[i]
 			since := died.Add(-10 * time.Second) // when b was last known to be up
 			if i == 1 {
@@ -150,19 +150,19 @@ func TestSince(t *testing.T) {
 			}
 		}
 
-		if b := v.Hosts[1]; b.Up() || len(b.Facts.Containers) != 1 {
+		if b := v.Hosts[1]; b.Up() || len(b.Report.Containers) != 1 {
 			t.Errorf("%+v", b)
 		}
 
 		c.status = hosts("a", "b", "c!")
-		time.Sleep(fresh) //nolint:forbidigo // virtual time
+		time.Sleep(maxAge) //nolint:forbidigo // virtual time
 		if v := o.Look(ctx); len(v.Findings) != 1 || v.Hosts[1].Silent != "" {
 			t.Errorf("after it came back: %+v", v.Findings)
 		}
 	})
 }
 
-// TestServices tells what runs, and why something does not, if need be with the words of the task before.
+// TestServices checks the listed replicas and the reasons given for those that do not run.
 func TestServices(t *testing.T) {
 	service := func(id string, running, wanted uint64) swarm.Service {
 		s := swarm.Service{ID: id, ServiceStatus: &swarm.ServiceStatus{RunningTasks: running, DesiredTasks: wanted}}
@@ -208,11 +208,11 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestElsewhere finds a container that is not here by its name or ID, and nothing of this host's own.
+// TestElsewhere looks up other hosts' containers by name and ID.
 func TestElsewhere(t *testing.T) {
-	mine, theirs := box("mine", "running", time.Time{}), box("theirs", "exited", time.Time{})
+	mine, theirs := newContainer("mine", "running", time.Time{}), newContainer("theirs", "exited", time.Time{})
 	theirs.ID, theirs.Networks = "0123456789abcdef", []Endpoint{{Name: "shop"}}
-	c := &cluster{status: hosts("a", "b", "c"), facts: map[string]Facts{"a": {Containers: []Container{mine}}, "b": {Containers: []Container{theirs}}}}
+	c := &cluster{status: hosts("a", "b", "c"), report: map[string]Report{"a": {Containers: []Container{mine}}, "b": {Containers: []Container{theirs}}}}
 	c.status.Self = "a"
 	o := c.overview()
 	for ref, want := range map[string][]string{"theirs": {"b"}, "/theirs": {"b"}, "0123456789ab": {"b"}, "0123": nil, "mine": nil, "the": nil, "": nil} {

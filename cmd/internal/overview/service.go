@@ -18,7 +18,7 @@ import (
 type Service struct {
 	ID, Name, Image string
 	Ports           []string
-	Update          string // what an update that is not done says
+	Update          string // message of an unfinished update
 	Running, Wanted uint64
 	Completed       uint64 // of a job
 	Whole           bool
@@ -28,7 +28,7 @@ type Service struct {
 // Replica is a task that is meant to run, or that has failed and has no successor.
 type Replica struct{ Name, Host, State, Why string }
 
-// Places are the hosts of those that run, with how many if it is more than one.
+// Places returns the hosts that run replicas, each with a count if it runs several.
 func (s Service) Places() []string {
 	n := map[string]int{}
 	for _, r := range s.Replicas {
@@ -46,18 +46,20 @@ func (s Service) Places() []string {
 	return out
 }
 
-// lack says how many replicas are missing, and why one is.
-func (s Service) lack() string {
+// shortfall describes how many replicas run, and why one is missing.
+func (s Service) shortfall() string {
 	why := ""
 	for _, r := range s.Replicas {
 		if why == "" {
 			why = r.Why
 		}
 	}
-	return fmt.Sprintf("Service %s has %d of %s%s", s.Name, s.Running+s.Completed, count(int(s.Wanted), "replica", "replicas"), because(clip(why))) //nolint:gosec // some thousand at most
+
+	wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
+	return fmt.Sprintf("Service %s has %d of %s%s", s.Name, s.Running+s.Completed, wanted, because(clip(why)))
 }
 
-// readServices are all services, by their names.
+// readServices returns all services, sorted by name.
 func readServices(ctx context.Context, b Services, nodes []api.ClusterNodeStatus) ([]Service, error) {
 	services, err := b.ServiceList(ctx, nil, true)
 	if err != nil || len(services) == 0 {
@@ -73,6 +75,7 @@ func readServices(ctx context.Context, b Services, nodes []api.ClusterNodeStatus
 	for _, n := range nodes {
 		hosts[n.ID] = n.Name
 	}
+
 	var out []Service
 	for _, s := range services {
 		row := describeService(s)
@@ -90,7 +93,8 @@ func describeService(s swarm.Service) Service {
 	}
 
 	for _, p := range s.Endpoint.Ports {
-		row.Ports = append(row.Ports, port(container.PortSummary{PublicPort: uint16(p.PublishedPort), PrivatePort: uint16(p.TargetPort), Type: string(p.Protocol)}))
+		summary := container.PortSummary{PublicPort: uint16(p.PublishedPort), PrivatePort: uint16(p.TargetPort), Type: string(p.Protocol)}
+		row.Ports = append(row.Ports, port(summary))
 	}
 
 	if u := s.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
@@ -104,35 +108,35 @@ func describeService(s swarm.Service) Service {
 	return row
 }
 
-// replicas are a service's rows. Tasks come newest first, so the first reason of a place is the latest.
+// replicas returns the replicas of a service. tasks must be sorted newest first.
 func replicas(s swarm.Service, tasks []swarm.Task, hosts map[string]string) []Replica {
-	var places []string
+	var slots []string
 	of := map[string][]swarm.Task{}
 	for _, t := range tasks {
 		if t.ServiceID != s.ID || t.DesiredState == swarm.TaskStateRemove {
 			continue
 		}
-		place := fmt.Sprintf("%s.%d", s.Spec.Name, t.Slot)
-		if t.Slot == 0 { // one on each host
-			place = s.Spec.Name + "." + cmp.Or(hosts[t.NodeID], short(t.NodeID))
+		slot := fmt.Sprintf("%s.%d", s.Spec.Name, t.Slot)
+		if t.Slot == 0 { // a global service
+			slot = s.Spec.Name + "." + cmp.Or(hosts[t.NodeID], short(t.NodeID))
 		}
-		if of[place] == nil {
-			places = append(places, place)
+		if of[slot] == nil {
+			slots = append(slots, slot)
 		}
-		of[place] = append(of[place], t)
+		of[slot] = append(of[slot], t)
 	}
-	slices.SortFunc(places, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b)) })
+	slices.SortFunc(slots, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b)) })
 
 	var rows []Replica
-	for _, place := range places {
-		rows = append(rows, atPlace(place, of[place], hosts)...)
+	for _, slot := range slots {
+		rows = append(rows, inSlot(slot, of[slot], hosts)...)
 	}
 	return rows
 }
 
-// atPlace are the rows of one place: what is to run there, else what has failed last. What does not run says why, if
-// need be with the words of the one before.
-func atPlace(place string, tasks []swarm.Task, hosts map[string]string) []Replica {
+// inSlot returns the tasks of one slot that should run, and the newest if it failed. A task that is not running and has
+// no error of its own shows that of its predecessor.
+func inSlot(slot string, tasks []swarm.Task, hosts map[string]string) []Replica {
 	why := ""
 	for _, t := range tasks {
 		if why == "" && broken(t) {
@@ -145,7 +149,7 @@ func atPlace(place string, tasks []swarm.Task, hosts map[string]string) []Replic
 		if !toRun(t) && (i > 0 || !broken(t)) {
 			continue
 		}
-		row := Replica{Name: place, Host: cmp.Or(hosts[t.NodeID], short(t.NodeID)), State: string(t.Status.State)}
+		row := Replica{Name: slot, Host: cmp.Or(hosts[t.NodeID], short(t.NodeID)), State: string(t.Status.State)}
 		if t.Status.State != swarm.TaskStateRunning {
 			row.Why = cmp.Or(t.Status.Err, why)
 		}
@@ -154,15 +158,16 @@ func atPlace(place string, tasks []swarm.Task, hosts map[string]string) []Replic
 	return rows
 }
 
-// broken reports whether a task has ended as it should not.
+// broken reports whether a task failed or was rejected.
 func broken(t swarm.Task) bool {
 	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
 }
 
-// toRun reports whether a task is to run, and has not ended yet.
+// toRun reports whether a task should run and has not ended.
 func toRun(t swarm.Task) bool {
 	switch t.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
+	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed,
+		swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
 		return false
 	}
 	return t.DesiredState != swarm.TaskStateShutdown

@@ -34,7 +34,7 @@ func serve(t *testing.T, view *atomic.Pointer[overview.View]) string {
 	return s.URL
 }
 
-// TestBrowser opens the page as people do: it fits every screen, and nothing that a user has named does anything.
+// TestBrowser checks in a real browser that the page fits every screen and that names cannot inject markup.
 func TestBrowser(t *testing.T) {
 	b := browser.Start(t)
 	phone, wide := browser.Screen{Width: 360, Height: 740, Scale: 2}, browser.Screen{Width: 1280, Height: 900}
@@ -46,16 +46,16 @@ func TestBrowser(t *testing.T) {
 		made   func(time.Time) *cluster
 		later  func(*cluster)
 		screen browser.Screen
-		title  string // "": of no interest, or there is only something to be seen
+		title  string // not checked if empty
 	}{
 		{"down", shop, host3Dies, wide, "✗ 1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas · host1"},
 		{"dark", shop, host3Dies, dark, ""},
 		{"phone", shop, host3Dies, phone, "✗ 1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas · host1"},
 		{"plain", shop, host3Dies, plain, ""},
-		{"empty", empty, nil, wide, "✓ All is well: no container runs · host1"},
+		{"empty", empty, nil, wide, "✓ All is well: no containers running · host1"},
 		{"nasty", nasty, nil, wide, ""},
 		{"nasty-phone", nasty, nil, phone, ""},
-		{"crowded", crowded, nil, wide, "✓ All is well: 50 hosts up, 500 containers run · host01"},
+		{"crowded", crowded, nil, wide, "✓ All is well: 50 hosts up, 500 containers running · host01"},
 		{"crowded-phone", crowded, nil, phone, ""},
 	} {
 		if seen := tt.screen.Dark || tt.screen.NoScript || tt.name == "crowded-phone"; seen && *folder == "" {
@@ -97,7 +97,7 @@ func TestBrowser(t *testing.T) {
 	}
 }
 
-// TestLive has the page show what has changed without being loaded again, and leave open what is open.
+// TestLive checks that the page updates without a reload and keeps expanded sections open.
 func TestLive(t *testing.T) {
 	before, after := look(t, shop, 0, nil), look(t, shop, time.Minute, host3Dies)
 	var view atomic.Pointer[overview.View]

@@ -1,6 +1,6 @@
-// Package page is the web page that shows how all hosts do: what is wrong first, then hosts, services, containers and
-// networks. It reads and never writes, needs nothing from elsewhere, and is whole without JavaScript; with it, what changes is
-// replaced in place. What users and containers wrote is text here and nothing else.
+// Package page serves the cluster's status page: problems first, then hosts, services, containers and networks. The
+// page is read-only, loads no external resources and works without JavaScript; with JavaScript it updates in place. All
+// text from users and containers is escaped.
 package page
 
 import (
@@ -38,21 +38,22 @@ type Config struct {
 	Log     *slog.Logger
 	Version string
 	Look    func(context.Context) overview.View
-	// BuiltIn tells networks that no user has made; they come last.
+	// BuiltIn reports whether minictl created a network itself. Such networks are listed last.
 	BuiltIn func(network.Summary) bool
 }
 
-// New gives the page. Browsers run its own script and no other, whatever a name might smuggle in.
+// New returns the page's handler. Its content security policy allows only the page's own script.
 func New(cfg Config) http.Handler {
 	tmpl := template.Must(template.New("page").Funcs(template.FuncMap{"ago": ago}).Parse(pageHTML))
 	sum := sha256.Sum256([]byte(script))
-	policy := "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'; " +
-		"script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+	policy := "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; " +
+		"form-action 'none'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var b bytes.Buffer
 		if err := tmpl.Execute(&b, show(cfg, cfg.Look(r.Context()))); err != nil {
-			cfg.Log.Error("web page not made", "err", err)
-			http.Error(w, "the page could not be made; the daemon's log has the details", http.StatusInternalServerError)
+			cfg.Log.Error("render web page", "err", err)
+			http.Error(w, "the page could not be rendered; see the daemon's log", http.StatusInternalServerError)
 			return
 		}
 
@@ -62,10 +63,11 @@ func New(cfg Config) http.Handler {
 		h.Set("Content-Security-Policy", policy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
+
 		sum := sha256.Sum256(b.Bytes())
 		tag := `"` + hex.EncodeToString(sum[:12]) + `"`
 		h.Set("ETag", tag)
-		if r.Header.Get("If-None-Match") == tag { // the script asks every few seconds
+		if r.Header.Get("If-None-Match") == tag { // the script polls every two seconds
 			w.WriteHeader(http.StatusNotModified)
 			return
 		}
@@ -83,9 +85,9 @@ type content struct {
 	Style      template.CSS
 	Script     template.JS
 	Containers []row
-	Silent     []overview.Host // up, but telling nothing
+	Silent     []overview.Host // up, but without a report
 	Pictures   []picture
-	Idle       []network.Summary // the user's, without containers
+	Idle       []network.Summary // user-defined networks without containers
 	BuiltIn    []builtIn
 }
 
@@ -98,7 +100,7 @@ type row struct {
 	Age      string // of its state
 }
 
-// builtIn is a network that no user has made, and who is on it.
+// builtIn is a built-in network with its number of containers.
 type builtIn struct {
 	network.Summary
 	Containers int
@@ -108,7 +110,7 @@ func show(cfg Config, v overview.View) content {
 	c := content{View: v, Version: cfg.Version, Style: template.CSS(style), Script: template.JS(script)} //nolint:gosec // our own files
 	on := map[string]int{}
 	for _, h := range v.Hosts {
-		if h.Silent != "" && h.Facts == nil {
+		if h.Silent != "" && h.Report == nil {
 			c.Silent = append(c.Silent, h)
 		}
 		for _, x := range h.Containers() {
@@ -123,7 +125,7 @@ func show(cfg Config, v overview.View) content {
 		}
 	}
 
-	slices.SortStableFunc(c.Containers, func(a, b row) int { // what needs a look comes first
+	slices.SortStableFunc(c.Containers, func(a, b row) int { // containers that need attention come first
 		if a.Bad != b.Bad {
 			return map[bool]int{true: -1, false: 1}[a.Bad]
 		}
@@ -141,7 +143,7 @@ func show(cfg Config, v overview.View) content {
 		}
 	}
 
-	for _, h := range v.Hosts { // those that other hosts have by themselves have no ID that is known here
+	for _, h := range v.Hosts { // other hosts' built-in networks have their own IDs, so match them by name
 		for _, x := range h.Containers() {
 			for _, e := range x.Networks {
 				if cfg.BuiltIn(network.Summary{Network: network.Network{Name: e.Name}}) {
@@ -155,7 +157,7 @@ func show(cfg Config, v overview.View) content {
 	return c
 }
 
-// Title is the browser tab's text: what matters comes first, since tabs are narrow.
+// Title returns the page title. The verdict comes first because tabs are narrow.
 func (c content) Title() string {
 	mark := map[string]string{"": "✓", api.SeverityWarning: "!", api.SeverityError: "✗"}[c.Worst()]
 	title := mark + " " + c.Verdict
@@ -165,7 +167,7 @@ func (c content) Title() string {
 	return title
 }
 
-// ago is how long something has been so, coarsely: a page that says the same need not be sent again.
+// ago formats the time since at. It is coarse so that the page, and with it the ETag, seldom changes.
 func ago(now, at time.Time) string {
 	d := now.Sub(at)
 	switch {

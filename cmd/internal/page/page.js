@@ -1,7 +1,7 @@
-// Asks for the page again and puts in place what has changed, so that nothing jumps and what is open stays open.
+// Polls the page and replaces only the parts that changed, which keeps the scroll position and expanded sections.
 const live = document.getElementById("live");
 let tag = null;
-async function look() {
+async function refresh() {
   try {
     const answer = await fetch(location.pathname, { headers: tag ? { "If-None-Match": tag } : {} });
     if (answer.status === 200) {
@@ -15,7 +15,7 @@ async function look() {
       }
       tag = answer.headers.get("ETag");
     }
-    live.textContent = answer.status === 200 || answer.status === 304 ? "live" : "the daemon answers " + answer.status;
+    live.textContent = answer.status === 200 || answer.status === 304 ? "live" : "HTTP error " + answer.status;
     live.className = answer.ok || answer.status === 304 ? "" : "bad";
   } catch {
     if (live.className !== "bad") live.textContent = "no answer since " + new Date().toLocaleTimeString();
@@ -25,6 +25,6 @@ async function look() {
 }
 function next() {
   if (document.hidden) document.addEventListener("visibilitychange", next, { once: true });
-  else look();
+  else refresh();
 }
-look();
+refresh();

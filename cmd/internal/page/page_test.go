@@ -31,7 +31,7 @@ func get(v overview.View, header http.Header) *httptest.ResponseRecorder {
 
 var tag = regexp.MustCompile(`<[^>]*>`)
 
-// TestPage says what is wrong before all else, and in words that are whole without a script.
+// TestPage checks that problems come first and that the page is complete without JavaScript.
 func TestPage(t *testing.T) {
 	w := get(look(t, shop, 12*time.Minute, host3Dies), nil)
 	_, body, _ := strings.Cut(w.Body.String(), "<body>")
@@ -39,9 +39,9 @@ func TestPage(t *testing.T) {
 	from := 0
 	for _, want := range []string{
 		"minictl on host1", "1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas",
-		"Host host3 is down, and 2 containers that ran there. for 12 min",
+		"Host host3 is down; it was running 2 containers. for 12 min",
 		"Container search is unhealthy: curl: (7) Failed to connect to localhost port 9200. for 20 min on host2: minictl logs search",
-		"Hosts", "host1 (this one) up voter, leads 3 39 % 39 % of 100GiB", "host3 down last heard 12 min ago",
+		"Hosts", "host1 (this host) up voter, leader 3 39 % 39 % of 100GiB", "host3 down last heard 12 min ago",
 		"Services 1", "shop 2 of 3 shop.3 pending : no suitable node",
 		"Containers 9", "cache host3 is down host3 valkey:9", "proxy running 26 h host1 traefik:3.5 80→80 443→443",
 		"Networks", "back 10.0.2.0/24", "search 10.0.2.5", "metrics 10.0.3.0/24", "Built-in networks", "bridge",
@@ -54,7 +54,7 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// TestHostile has text stay text.
+// TestHostile checks that names are escaped.
 func TestHostile(t *testing.T) {
 	w := get(look(t, nasty, 0, nil), nil)
 	if n := strings.Count(w.Body.String(), "<script"); n != 1 { // the page's own
@@ -68,7 +68,7 @@ func TestHostile(t *testing.T) {
 	}
 }
 
-// TestUnchanged sends nothing to who has it already.
+// TestUnchanged checks that a client with the current ETag gets no body.
 func TestUnchanged(t *testing.T) {
 	v := look(t, shop, 0, nil)
 	first := get(v, nil)

@@ -10,9 +10,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/overview"
 )
 
-// A picture shows networks that have containers in common, as a map of metro lines: each network is a line that begins at its
-// name and stops at its containers, which are grouped by their hosts. Networks that have none in common are pictures of their
-// own. Its width is that of a phone; the page puts as many side by side as there is room for.
+// A picture draws networks that share containers as a metro map. Each network is a line that starts at its name and
+// stops at its containers, which are grouped by host. Unconnected networks get separate pictures. A picture is as wide
+// as a phone screen, and the page puts several side by side.
 type picture struct {
 	Height int
 	Lines  []line
@@ -29,18 +29,18 @@ type stop struct {
 	Class string // off, bad
 	Text  string
 	Note  string // at the right edge
-	Title string // what there is no room for
+	Title string // tooltip
 	X     int    // of the text
 	Dots  []dot
 	Link  [2]int // from the first to the last dot, if there are several
 }
 
-// DotY is where its dots are, beside the middle of its letters.
+// DotY returns the vertical position of the dots, level with the middle of the text.
 func (s stop) DotY() int { return s.Y - 4 }
 
 type dot struct{ Color, X int }
 
-// The picture's measures, in the units of its view box. Its font has one width for all letters, so that it is known what fits.
+// Dimensions in view box units. The font is monospaced, so the width of a text can be computed.
 const (
 	width   = 360
 	lane    = 14
@@ -48,7 +48,7 @@ const (
 	letter  = 7.3 // at 12px
 	small   = 6.1 // at 10px
 	palette = 8
-	crowd   = 60 // so many containers are drawn one by one
+	crowd   = 60 // above this many containers, only counts are drawn
 )
 
 // member is a container with the networks that it is on.
@@ -63,11 +63,11 @@ type group struct {
 	members []member
 }
 
-// draw makes the pictures of all networks but those to skip.
+// draw returns the pictures of all networks except those in skip.
 func draw(v overview.View, skip map[string]bool) []picture {
 	names := map[string]string{}
 	notes := map[string]string{}
-	parent := map[string]string{} // of each network: one that it has containers in common with
+	parent := map[string]string{} // union-find over the networks that share containers
 	var root func(id string) string
 	root = func(id string) string {
 		if parent[id] != id {
@@ -119,6 +119,7 @@ func draw(v overview.View, skip map[string]bool) []picture {
 	for id := range parent {
 		together[root(id)] = append(together[root(id)], id)
 	}
+
 	var out []picture
 	byName := func(a, b string) int { return cmp.Or(strings.Compare(names[a], names[b]), strings.Compare(a, b)) }
 	for _, ids := range together {
@@ -207,7 +208,7 @@ type stopOn struct {
 	nets []string
 }
 
-// each gives a stop to every container.
+// each returns one stop per container.
 func each(members []member) []stopOn {
 	var out []stopOn
 	for _, m := range members {
@@ -220,7 +221,7 @@ func each(members []member) []stopOn {
 			}
 		}
 
-		if len(m.nets) > 1 { // which of them it would be is not to be seen
+		if len(m.nets) > 1 { // a single address would be ambiguous
 			s.Note = ""
 		}
 		if m.Health == "unhealthy" || m.State == "restarting" {
@@ -233,7 +234,7 @@ func each(members []member) []stopOn {
 	return out
 }
 
-// counted gives one stop to all containers of a host that are on the same networks.
+// counted returns one stop for each group of containers that are on the same networks.
 func counted(members []member) []stopOn {
 	n := map[string]int{}
 	var out []stopOn
@@ -254,7 +255,7 @@ func counted(members []member) []stopOn {
 	return out
 }
 
-// fit shortens text and note so that they stand beside each other.
+// fit truncates the text and the note so that they fit side by side.
 func (s *stop) fit() {
 	room := float64(width - s.X)
 	s.Note = cut(s.Note, int(room*0.6/small))
@@ -264,7 +265,7 @@ func (s *stop) fit() {
 	s.Text = cut(s.Text, int(room/letter))
 }
 
-// columns is how wide a text is where all letters of Latin script have one width, and those of East Asia two.
+// columns estimates the width of s in a monospaced font, where East Asian characters take two columns.
 func columns(s string) (n int) {
 	for _, r := range s {
 		n++

@@ -16,13 +16,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/overview"
 )
 
-// cluster is a made-up one, which an Overview looks at as at a real one.
+// cluster is a fake source for an Overview.
 type cluster struct {
 	status   api.ClusterStatus
 	networks []network.Summary
 	services []swarm.Service
 	tasks    []swarm.Task
-	facts    map[string]overview.Facts
+	facts    map[string]overview.Report
 	found    []api.Finding
 }
 
@@ -38,11 +38,11 @@ func (c *cluster) TaskList(context.Context, api.Filters) ([]swarm.Task, error) {
 func (c *cluster) overview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found },
-		Ask: func(_ context.Context, node string) (overview.Facts, error) { return c.facts[node], nil },
+		Ask: func(_ context.Context, node string) (overview.Report, error) { return c.facts[node], nil },
 	})
 }
 
-func (c *cluster) host(name string, f overview.Facts) {
+func (c *cluster) host(name string, f overview.Report) {
 	id := "id-" + name
 	c.status.Nodes = append(c.status.Nodes, api.ClusterNodeStatus{
 		ID: id, Name: name, Addr: fmt.Sprintf("192.168.66.%d:7946", 11+len(c.status.Nodes)), Role: "voter", Status: "Ready", Version: "1.0",
@@ -59,7 +59,7 @@ func (c *cluster) network(name, subnet string) {
 	}})
 }
 
-// service adds one whose replicas are where nodes says; what does not run says why.
+// service adds a service with replicas on the given nodes.
 func (c *cluster) service(name, image string, port uint32, replicas ...[2]string) {
 	s := swarm.Service{ID: "id-" + name, ServiceStatus: &swarm.ServiceStatus{DesiredTasks: uint64(len(replicas))}}
 	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image}
@@ -82,7 +82,7 @@ func (c *cluster) service(name, image string, port uint32, replicas ...[2]string
 	c.services = append(c.services, s)
 }
 
-// at gives an endpoint of a network by its name.
+// at returns an endpoint on the named network.
 func at(name, address string) overview.Endpoint {
 	return overview.Endpoint{Network: "id-" + name, Name: name, Address: netip.MustParseAddr(address)}
 }
@@ -91,11 +91,11 @@ func running(name, image string, since time.Time, nets ...overview.Endpoint) ove
 	return overview.Container{ID: "id-" + name, Name: name, Image: image, State: "running", Since: since, Networks: nets}
 }
 
-func free(disk, memory uint64) (overview.Room, overview.Room) {
-	return overview.Room{Free: disk << 30, Size: 100 << 30}, overview.Room{Free: memory << 30, Size: 8 << 30}
+func free(disk, memory uint64) (overview.Capacity, overview.Capacity) {
+	return overview.Capacity{Free: disk << 30, Size: 100 << 30}, overview.Capacity{Free: memory << 30, Size: 8 << 30}
 }
 
-// look gives the view of a made-up cluster, and of what has become of it some time later.
+// look returns the view of a fake cluster, optionally some time after a change.
 func look(t *testing.T, made func(now time.Time) *cluster, wait time.Duration, later func(*cluster)) (v overview.View) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -115,7 +115,7 @@ func look(t *testing.T, made func(now time.Time) *cluster, wait time.Duration, l
 
 // shop is a cluster of three hosts that runs a web shop.
 func shop(now time.Time) *cluster {
-	c := &cluster{facts: map[string]overview.Facts{}}
+	c := &cluster{facts: map[string]overview.Report{}}
 	c.status.State = "cluster"
 	c.status.Summary = []string{"3 hosts; host1, host2, host3 decide together on networks and addresses: 2 of them must be up."}
 	c.network("front", "10.0.1.0/24")
@@ -129,7 +129,7 @@ func shop(now time.Time) *cluster {
 	db := running("db", "postgres:17", day, at("back", "10.0.2.3"))
 	db.Health = "healthy"
 	disk, memory := free(61, 5)
-	c.host("host1", overview.Facts{Disk: disk, Memory: memory, Containers: []overview.Container{
+	c.host("host1", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
 		proxy, db, running("shop.1", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.3"), at("back", "10.0.2.4")),
 	}})
 
@@ -137,13 +137,13 @@ func shop(now time.Time) *cluster {
 	search.Health, search.Since, search.Why = "unhealthy", now.Add(-8*time.Minute), "curl: (7) Failed to connect to localhost port 9200"
 	backup := overview.Container{ID: "b", Name: "backup", Image: "restic:0.18", State: "exited", Since: now.Add(-7 * time.Hour)}
 	disk, memory = free(24, 2)
-	c.host("host2", overview.Facts{Disk: disk, Memory: memory, Containers: []overview.Container{
+	c.host("host2", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
 		running("shop.2", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.4"), at("back", "10.0.2.6")), search, backup,
 		running("prometheus", "prometheus:3", day, at("metrics", "10.0.3.2")),
 	}})
 
 	disk, memory = free(70, 6)
-	c.host("host3", overview.Facts{Disk: disk, Memory: memory, Containers: []overview.Container{
+	c.host("host3", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
 		running("shop.3", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.5"), at("back", "10.0.2.7")),
 		running("cache", "valkey:9", day, at("back", "10.0.2.8")),
 	}})
@@ -163,14 +163,14 @@ func host3Dies(c *cluster) {
 func nasty(now time.Time) *cluster {
 	const evil = `"><script>document.title="owned"</script><img src=x onerror=document.title="owned">`
 	long := strings.Repeat("a-very-long-name-", 14)
-	c := &cluster{facts: map[string]overview.Facts{}}
+	c := &cluster{facts: map[string]overview.Report{}}
 	c.network(evil, "10.0.1.0/24")
 	c.network(long, "10.0.2.0/24")
 	c.network("网络网络网络网络网络网络网络网络网络网络", "10.0.4.0/24")
 	bad := running(evil, evil, now, at(evil, "10.0.1.2"), at(long, "10.0.2.2"))
 	bad.Health, bad.Why = "unhealthy", evil
 
-	c.host(strings.Repeat("h", 63), overview.Facts{Warnings: []string{evil}, Containers: []overview.Container{
+	c.host(strings.Repeat("h", 63), overview.Report{Warnings: []string{evil}, Containers: []overview.Container{
 		bad, running(long, "registry.example.org/"+long+"/"+long+":latest", now, at(long, "fd00::1234:5678:9abc:def0")),
 		running("容器容器容器容器容器容器容器容器容器容器容器", "x", now, at("网络网络网络网络网络网络网络网络网络网络", "10.0.4.2")),
 	}})
@@ -182,12 +182,12 @@ func nasty(now time.Time) *cluster {
 
 // crowded is as large as a cluster gets.
 func crowded(now time.Time) *cluster {
-	c := &cluster{facts: map[string]overview.Facts{}}
+	c := &cluster{facts: map[string]overview.Report{}}
 	c.network("apps", "10.0.0.0/20")
 	c.network("data", "10.1.0.0/20")
 	for h := range 50 {
 		disk, memory := free(50, 4)
-		f := overview.Facts{Disk: disk, Memory: memory}
+		f := overview.Report{Disk: disk, Memory: memory}
 		for i := range 10 {
 			name := fmt.Sprintf("app-%02d-%d", h, i)
 			f.Containers = append(f.Containers, running(name, "app:1", now.Add(-time.Hour), at("apps", fmt.Sprintf("10.0.%d.%d", h/10, h%10*10+i+2))))
@@ -199,9 +199,9 @@ func crowded(now time.Time) *cluster {
 }
 
 func empty(time.Time) *cluster {
-	c := &cluster{facts: map[string]overview.Facts{}}
+	c := &cluster{facts: map[string]overview.Report{}}
 	disk, memory := free(90, 7)
-	c.host("host1", overview.Facts{Disk: disk, Memory: memory})
+	c.host("host1", overview.Report{Disk: disk, Memory: memory})
 	c.status.State = "single"
 	c.status.Summary = []string{"host1 is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it."}
 	return c

@@ -17,7 +17,25 @@ tests:
       - {series: 'minictl_disk_size_bytes{instance="h1"}', values: '100000000000x30'}
       - {series: 'minictl_disk_free_bytes{instance="h2"}', values: '100000000000x30'}
       - {series: 'minictl_disk_size_bytes{instance="h2"}', values: '10000000000000x30'}
+      - {series: 'minictl_findings{severity="error",instance="h1"}', values: '0x5 1x25'}
+      - {series: 'minictl_records_age_seconds{host="h2",instance="h1"}', values: '0x5 0+60x25'}
     alert_rule_test:
+      - {eval_time: 10m, alertname: MinictlErrors, exp_alerts: []}
+      - eval_time: 20m
+        alertname: MinictlErrors
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "The cluster reports errors"
+              description: "minictl cluster status lists them with their cures."
+      - {eval_time: 4m, alertname: MinictlRecordsStale, exp_alerts: []}
+      - eval_time: 20m
+        alertname: MinictlRecordsStale
+        exp_alerts:
+          - exp_labels: {severity: warning, host: h2}
+            exp_annotations:
+              summary: "Host h2 has stale container names and addresses"
+              description: "It is up but does not acknowledge changes. Run minictl doctor."
       - {eval_time: 4m, alertname: MinictlHostDown, exp_alerts: []}
       - eval_time: 20m
         alertname: MinictlHostDown
@@ -25,7 +43,7 @@ tests:
           - exp_labels: {severity: critical, host: h3}
             exp_annotations:
               summary: "Host h3 is down"
-              description: "No other host hears it. Its containers cannot be reached."
+              description: "No other host can reach it. Its containers cannot be reached."
       - {eval_time: 20m, alertname: MinictlNobodyDecides, exp_alerts: []}
       - eval_time: 20m
         alertname: MinictlServiceLacksReplicas
@@ -46,12 +64,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: h1}
             exp_annotations:
-              summary: "Containers on h1 end again and again"
+              summary: "Containers on h1 keep restarting"
               description: "15 restarts within 15 minutes. minictl cluster status names them."
       - eval_time: 20m
         alertname: MinictlDiskFull
         exp_alerts:
           - exp_labels: {severity: warning, instance: h1}
             exp_annotations:
-              summary: "1% of the disk of h1 are left"
-              description: "minictl system df tells what takes it, minictl system prune removes what nobody uses."
+              summary: "1% of the disk of h1 is free"
+              description: "minictl system df shows what uses the space; minictl system prune removes unused data."

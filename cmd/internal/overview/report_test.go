@@ -41,8 +41,8 @@ func (e engine) ContainerInspect(_ context.Context, ref string, _ bool) (contain
 	return c, nil
 }
 
-// TestFacts takes what a host tells across the wire.
-func TestFacts(t *testing.T) {
+// TestReport sends a host's report through Serve and Read.
+func TestReport(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	check := func(at time.Duration, code int, output string) *container.HealthcheckResult {
 		return &container.HealthcheckResult{Start: start.Add(at), ExitCode: code, Output: output}

@@ -20,77 +20,77 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Stream is the name under which hosts ask each other for their Facts.
+// Stream is the name of the stream on which hosts request each other's Report.
 const Stream = "overview"
 
-// maxFacts bounds what another host says: some thousand containers.
-const maxFacts = 16 << 20
+// maxReport bounds the size of a Report in bytes. It allows for thousands of containers.
+const maxReport = 16 << 20
 
-// maxWhy bounds a reason: what a health check has printed may be long.
+// maxWhy bounds the length of Container.Why, since a health check's output may be long.
 const maxWhy = 200
 
-// Engine has this host's containers.
+// Engine gives access to this host's containers.
 type Engine interface {
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	Info(ctx context.Context) (system.Info, error)
 }
 
-// Teller tells this host's Facts.
+// Teller serves this host's Report.
 type Teller struct {
-	Engine func() (Engine, error) // an error while there is none yet
-	Root   string                 // a folder on the disk that matters
+	Engine func() (Engine, error) // fails while the daemon is starting
+	Root   string                 // the data root
 
-	mu   sync.Mutex // who asks at the same time gets the same answer
-	at   time.Time
-	told []byte
+	mu     sync.Mutex // guards the cached report, which concurrent callers share
+	at     time.Time
+	cached []byte
 }
 
 // Serve answers a member.
 func (t *Teller) Serve(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.told == nil || time.Since(t.at) > fresh/2 {
-		f, err := t.facts(ctx)
+	if t.cached == nil || time.Since(t.at) > maxAge/2 {
+		f, err := t.report(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if t.told, err = json.Marshal(f); err != nil {
+		if t.cached, err = json.Marshal(f); err != nil {
 			return nil, err
 		}
 		t.at = time.Now()
 	}
-	return io.NopCloser(strings.NewReader(string(t.told))), nil
+	return io.NopCloser(strings.NewReader(string(t.cached))), nil
 }
 
-// Read takes in what Serve gave.
-func Read(r io.ReadCloser) (f Facts, err error) {
+// Read decodes the response of Serve and closes r.
+func Read(r io.ReadCloser) (f Report, err error) {
 	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, maxFacts))
+	b, err := io.ReadAll(io.LimitReader(r, maxReport))
 	if err != nil {
 		return f, err
 	}
 	if err := json.Unmarshal(b, &f); err != nil {
-		return f, fmt.Errorf("read what a host says of itself: %w: %w", err, errdefs.ErrInvalidArgument)
+		return f, fmt.Errorf("decode host report: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	return f, nil
 }
 
-func (t *Teller) facts(ctx context.Context) (Facts, error) {
+func (t *Teller) report(ctx context.Context) (Report, error) {
 	e, err := t.Engine()
 	if err != nil {
-		return Facts{}, err
+		return Report{}, err
 	}
 
 	info, err := e.Info(ctx)
 	if err != nil {
-		return Facts{}, err
+		return Report{}, err
 	}
 
-	f := Facts{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings}
+	f := Report{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings}
 	list, err := e.ContainerList(ctx, api.ListOptions{All: true})
 	if err != nil {
-		return Facts{}, err
+		return Report{}, err
 	}
 
 	for _, s := range list {
@@ -107,9 +107,9 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 	out := Container{ID: s.ID, Name: strings.TrimPrefix(c.Name, "/"), Image: s.Image, State: string(s.State), Restarts: c.RestartCount}
 	if st := c.State; st != nil {
 		out.ExitCode, out.Why = st.ExitCode, clip(st.Error)
-		out.Since = moment(st.StartedAt)
+		out.Since = parseTime(st.StartedAt)
 		if !st.Running && !st.Restarting {
-			out.Since = moment(st.FinishedAt)
+			out.Since = parseTime(st.FinishedAt)
 		}
 		if st.OOMKilled {
 			out.Why = "out of memory"
@@ -145,7 +145,7 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 	return out
 }
 
-// failing says since when checks fail, as far back as they are kept, and what the last one printed.
+// failing returns the start of the current run of failed checks, as far as the log reaches, and the last output.
 func failing(h *container.Health) (since time.Time, why string) {
 	for i := len(h.Log) - 1; i >= 0 && h.Log[i].ExitCode != 0; i-- {
 		since = h.Log[i].Start
@@ -156,7 +156,7 @@ func failing(h *container.Health) (since time.Time, why string) {
 	return since, why
 }
 
-// port is a published port as short as it can be said; "" for one that is not published.
+// port formats a published port compactly. It returns "" for an unpublished one.
 func port(p container.PortSummary) string {
 	if p.PublicPort == 0 {
 		return ""
@@ -171,8 +171,8 @@ func port(p container.PortSummary) string {
 	return text
 }
 
-// moment reads the API's time; its zero one stays zero.
-func moment(s string) time.Time {
+// parseTime parses an API timestamp. An invalid or unset one yields the zero Time.
+func parseTime(s string) time.Time {
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil || t.Year() <= 1 {
 		return time.Time{}
@@ -180,7 +180,7 @@ func moment(s string) time.Time {
 	return t
 }
 
-// clip makes one line of a text, and a short one.
+// clip reduces s to one short line.
 func clip(s string) string {
 	s = strings.ToValidUTF8(strings.Join(strings.Fields(s), " "), "?")
 	if r := []rune(s); len(r) > maxWhy {
@@ -189,24 +189,24 @@ func clip(s string) string {
 	return s
 }
 
-func disk(path string) Room {
+func disk(path string) Capacity {
 	var st unix.Statfs_t
 	if unix.Statfs(path, &st) != nil {
-		return Room{}
+		return Capacity{}
 	}
 	size := uint64(st.Bsize) //nolint:gosec // the kernel's own block size
-	return Room{Free: st.Bavail * size, Size: st.Blocks * size}
+	return Capacity{Free: st.Bavail * size, Size: st.Blocks * size}
 }
 
-func memory() Room {
+func memory() Capacity {
 	b, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
-		return Room{}
+		return Capacity{}
 	}
-	return Room{Free: meminfo(string(b), "MemAvailable:"), Size: meminfo(string(b), "MemTotal:")}
+	return Capacity{Free: meminfo(string(b), "MemAvailable:"), Size: meminfo(string(b), "MemTotal:")}
 }
 
-// meminfo is a line of /proc/meminfo, in bytes.
+// meminfo returns a value from the text of /proc/meminfo, in bytes.
 func meminfo(text, key string) uint64 {
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == key {
