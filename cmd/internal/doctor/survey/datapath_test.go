@@ -40,6 +40,22 @@ func TestDataPath(t *testing.T) {
 	})
 }
 
+// TestPartition cuts two of three hosts apart and asks the third.
+func TestPartition(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	hosts := members(t, l, 3)
+	for _, h := range hosts {
+		healthy(t, l, h, "")
+	}
+
+	l.Partition(hosts[1].Host, hosts[2].Host)
+	r := hosts[0].examine(l)
+	if len(r.Findings) != 2 || r.Findings[0].Kind != doctor.KindCut || r.Findings[1].Kind != doctor.KindCut {
+		t.Errorf("want one cut for each direction: %s", text(r))
+	}
+}
+
 // TestMissingModule covers the one step that the lab cannot, since all its hosts share a kernel.
 func TestMissingModule(t *testing.T) {
 	if got := tunnelFailure(fmt.Errorf("add vxlan: %w", unix.EOPNOTSUPP)); got != doctor.KindModule {
