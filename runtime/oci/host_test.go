@@ -32,7 +32,7 @@ func TestDropMissing(t *testing.T) {
 	seven, yes, rate := int64(7), true, []*blkiodev.ThrottleDevice{{Path: "/dev/a", Rate: 9}}
 	all := func() mobycontainer.Resources {
 		return mobycontainer.Resources{
-			Memory: 8 << 20, MemorySwap: 16 << 20, MemorySwappiness: &seven, OomKillDisable: &yes,
+			Memory: 8 << 20, MemorySwap: 16 << 20, MemoryReservation: 8 << 20, MemorySwappiness: &seven, OomKillDisable: &yes,
 			BlkioWeight: 300, BlkioWeightDevice: []*blkiodev.WeightDevice{{Path: "/dev/a", Weight: 20}},
 			BlkioDeviceReadBps: rate, BlkioDeviceWriteBps: rate, BlkioDeviceReadIOps: rate, BlkioDeviceWriteIOps: rate,
 		}
@@ -43,6 +43,7 @@ func TestDropMissing(t *testing.T) {
 		dropped func(*mobycontainer.Resources)
 	}{
 		FlagMemorySwap:        {"Memory limited without swap.", func(r *mobycontainer.Resources) { r.MemorySwap = -1 }},
+		FlagMemoryReservation: {"Limitation discarded.", func(r *mobycontainer.Resources) { r.MemoryReservation = 0 }},
 		FlagSwappiness:        {"Memory swappiness discarded.", func(r *mobycontainer.Resources) { r.MemorySwappiness = nil }},
 		FlagOomKillDisable:    {"OomKillDisable discarded.", func(r *mobycontainer.Resources) { r.OomKillDisable = nil }},
 		FlagBlkioWeight:       {"Weight discarded.", func(r *mobycontainer.Resources) { r.BlkioWeight = 0 }},

@@ -14,6 +14,7 @@ const (
 	FlagDeviceWriteBps    = "--device-write-bps"
 	FlagDeviceReadIOps    = "--device-read-iops"
 	FlagDeviceWriteIOps   = "--device-write-iops"
+	FlagMemoryReservation = "--memory-reservation"
 	FlagSwappiness        = "--memory-swappiness"
 	FlagOomKillDisable    = "--oom-kill-disable"
 	FlagMemorySwap        = "--memory-swap"
@@ -33,6 +34,9 @@ func DropMissing(r *mobycontainer.Resources, host Host) []string {
 	drop(FlagMemorySwap, r.Memory > 0 && r.MemorySwap != -1,
 		"swap limit capabilities or the cgroup is not mounted. Memory limited without swap.",
 		func() { r.MemorySwap = -1 })
+	drop(FlagMemoryReservation, r.MemoryReservation > 0,
+		"memory soft limit capabilities or the cgroup is not mounted. Limitation discarded.",
+		func() { r.MemoryReservation = 0 })
 	drop(FlagSwappiness, r.MemorySwappiness != nil && *r.MemorySwappiness >= 0,
 		"memory swappiness capabilities or the cgroup is not mounted. Memory swappiness discarded.",
 		func() { r.MemorySwappiness = nil })

@@ -53,7 +53,9 @@ func TestRunFlags(t *testing.T) {
 		{"cgroups are read-only", "", "mkdir /sys/fs/cgroup/pids/x", `Read-only file system`, 1},
 		{"system paths", "--security-opt systempaths=unconfined", "test -w /proc/sys/kernel/hostname && grep -c /proc/kcore /proc/mounts", `^0$`, 1},
 		{"cgroup-parent", "--cgroupns host --cgroup-parent /custom/here", "cat /proc/self/cgroup", `:pids:/custom/here/[0-9a-f]{64}\n`, 0},
-		{"memory-reservation", "-m 32m --memory-reservation 16m", "cat /sys/fs/cgroup/memory/memory.soft_limit_in_bytes", `^16777216$`, 0},
+		// Newer kernels ignore the soft limit on cgroup v1.
+		{"memory-reservation", "-m 32m --memory-reservation 16m", "cat /sys/fs/cgroup/memory/memory.soft_limit_in_bytes",
+			`^16777216$|^\d{19}\nWARNING: Your kernel does not support memory soft limit .*Limitation discarded\.$`, 0},
 		{"unlimited swap", "-m 32m --memory-swap -1", "cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes", `^33554432\n\d{17,}$`, 0},
 		{"memory-swappiness", "--memory-swappiness 7", "cat /sys/fs/cgroup/memory/memory.swappiness", `^7$`, 0},
 		{"oom-kill-disable", "-m 32m --oom-kill-disable", "cat /sys/fs/cgroup/memory/memory.oom_control", `^oom_kill_disable 1\n`, 0},

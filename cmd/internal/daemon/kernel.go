@@ -40,6 +40,9 @@ func probeKernel() (oci.Host, error) {
 	}
 
 	h.Missing = missingLimits(cgroupRoot, h.CgroupV2)
+	if !h.CgroupV2 && ignoresSoftLimit(filepath.Join(cgroupRoot, "memory")) {
+		h.Missing = append(h.Missing, oci.FlagMemoryReservation)
+	}
 	h.UnsupportedArchs = notRun()
 
 	// With an invalid descriptor, this only shows whether the system call exists and is allowed.
@@ -112,6 +115,25 @@ func missingLimits(root string, v2 bool) []string {
 
 	slices.Sort(out)
 	return out
+}
+
+// ignoresSoftLimit reports whether a v1 memory hierarchy lacks soft limits.
+// Newer kernels keep the file and accept writes without effect, so the limit is tried on an empty cgroup.
+func ignoresSoftLimit(hierarchy string) bool {
+	dir, err := os.MkdirTemp(hierarchy, "minictl-probe")
+	if err != nil {
+		return false // unknown: the OCI runtime reports what it cannot set
+	}
+	defer os.Remove(dir)
+
+	const limit = "16777216\n"
+	file := filepath.Join(dir, "memory.soft_limit_in_bytes")
+	if err := os.WriteFile(file, []byte(limit), 0); err != nil {
+		return true
+	}
+
+	got, err := os.ReadFile(file)
+	return err != nil || string(got) != limit
 }
 
 // boundingSet returns the daemon's capability bounding set (capabilities(7)).
