@@ -99,6 +99,12 @@ func TestRunFlags(t *testing.T) {
 	if got := strings.TrimSpace(h.MustMinictl("exec", "masked", "stat", "-c", "%a", "/made")); got != "640" {
 		t.Errorf("--umask 027: %q", got)
 	}
+
+	// A warning that only the start can give reaches the user. No kernel allows this many open files.
+	_, warned, code := h.Minictl("run", "-d", "--ulimit", "nofile=1024:4000000000", "busybox", "true")
+	if code != 0 || !strings.Contains(warned, "WARNING: ulimit nofile=1024:4000000000 is above this machine's") {
+		t.Errorf("a ulimit that is clamped: code %d, %q", code, warned)
+	}
 }
 
 // TestRunFlagsRefused checks that unsupported flags are refused by name, and that nothing is created.

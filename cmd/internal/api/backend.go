@@ -24,7 +24,7 @@ type ContainerBackend interface {
 	ContainerCreate(ctx context.Context, name string, o CreateOptions, req container.CreateRequest) (container.CreateResponse, error)
 	ContainerList(ctx context.Context, opts ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
-	// ContainerStart returns an errdefs.ErrNotModified if the container is already running.
+	// ContainerStart returns warnings for the user, or an errdefs.ErrNotModified if the container is already running.
 	ContainerStart(ctx context.Context, ref string) ([]string, error)
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	ContainerRestart(ctx context.Context, ref string, signal string, timeout *int) error

@@ -81,6 +81,9 @@ type CreateOptions struct {
 // commas. The body cannot carry the order, because it holds the networks in a JSON object.
 const NetworkOrderHeader = "Minictl-Network-Order"
 
+// WarningHeader carries one warning of a start, whose response has no body. Docker's clients ignore it.
+const WarningHeader = "Minictl-Warning"
+
 // networkOrder parses NetworkOrderHeader, skipping malformed names.
 func networkOrder(h http.Header) (names []string) {
 	for text := range strings.SplitSeq(h.Get(NetworkOrderHeader), ",") {
@@ -200,8 +203,12 @@ func (s *server) containerStart(w http.ResponseWriter, c *call) error {
 	ctx, cancel := c.detached()
 	defer cancel()
 
-	if _, err := s.Container.ContainerStart(ctx, c.name); err != nil {
+	warnings, err := s.Container.ContainerStart(ctx, c.name)
+	if err != nil {
 		return err
+	}
+	for _, text := range warnings {
+		w.Header().Add(WarningHeader, text)
 	}
 
 	w.WriteHeader(http.StatusNoContent)

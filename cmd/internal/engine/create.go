@@ -25,12 +25,8 @@ import (
 	"github.com/minictl/minictl/runtime/oci"
 )
 
-// ContainerCreate creates a container without starting it.
+// ContainerCreate creates a container without starting it. req.Config must not be nil.
 func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateOptions, req mobycontainer.CreateRequest) (resp mobycontainer.CreateResponse, err error) {
-	if req.Config == nil {
-		return resp, apierror.Invalid("config cannot be empty in order to create a container")
-	}
-
 	img, err := e.cfg.Images.Image(ctx, req.Config.Image)
 	if err != nil {
 		return resp, err

@@ -46,10 +46,7 @@ func (e *Engine) restartLater(c *inventory.Container) {
 // startAgain is an automatic restart. c.Op must be held.
 // Docker gives up if it fails. Here that counts as a failed run, so a host that boots before its cluster's leader keeps trying.
 func (e *Engine) startAgain(ctx context.Context, c *inventory.Container) {
-	warnings, err := e.start(ctx, c)
-	for _, w := range warnings {
-		e.cfg.Log.Warn("started a container again", "container", c.ID, "warning", w)
-	}
+	_, err := e.start(ctx, c)
 	if err == nil {
 		return
 	}

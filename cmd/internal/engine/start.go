@@ -127,6 +127,10 @@ func (e *Engine) start(ctx context.Context, c *inventory.Container) (warnings []
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
+
+	for _, w := range r.warnings {
+		e.cfg.Log.Warn("started a container with a warning", "container", c.ID, "warning", w)
+	}
 	return r.warnings, nil
 }
 

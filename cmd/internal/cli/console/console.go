@@ -66,7 +66,7 @@ func (c *Console) Client() (*client.Client, error) {
 		return nil, err
 	}
 
-	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithHTTPRequestHook(addHeaders))
+	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithHTTPRequestHook(addHeaders), client.WithHTTPResponseHook(keepHeaders))
 	if c.Debug {
 		o = append(o, client.WithHTTPRequestHook(func(r *http.Request) error {
 			fmt.Fprintf(c.Err, "debug: %s %s\n", r.Method, r.URL.RequestURI())
@@ -114,6 +114,19 @@ func (c *Console) Warn(warnings []string) {
 		if w != "" {
 			fmt.Fprintln(c.Err, "WARNING: "+w)
 		}
+	}
+}
+
+type responseKey struct{}
+
+// KeepHeader returns a context whose requests store their response's header in into. The client's methods do not return it.
+func KeepHeader(ctx context.Context, into *http.Header) context.Context {
+	return context.WithValue(ctx, responseKey{}, into)
+}
+
+func keepHeaders(r *http.Response) {
+	if into, ok := r.Request.Context().Value(responseKey{}).(*http.Header); ok {
+		*into = r.Header
 	}
 }
 

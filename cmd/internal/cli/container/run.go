@@ -79,7 +79,7 @@ func runRun(ctx context.Context, cl runClient, c *console.Console, fs *pflag.Fla
 	}
 
 	if o.detach || !attached(s) {
-		_, err = cl.ContainerStart(ctx, id, client.ContainerStartOptions{})
+		err = startDetached(ctx, cl, c, id)
 		if err != nil {
 			err = errNotStarted{err}
 		} else {

@@ -3,10 +3,12 @@ package container
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/stream"
@@ -44,13 +46,19 @@ type inspectFollowClient interface {
 	ContainerInspect(ctx context.Context, id string, o client.ContainerInspectOptions) (client.ContainerInspectResult, error)
 }
 
+// startDetached starts a container and prints the daemon's warnings. An attached start prints none, because its stderr is the
+// container's; the daemon's log has them.
+func startDetached(ctx context.Context, cl followClient, c *console.Console, ref string) error {
+	var header http.Header
+	_, err := cl.ContainerStart(console.KeepHeader(ctx, &header), ref, client.ContainerStartOptions{})
+	c.Warn(header.Values(api.WarningHeader))
+	return err
+}
+
 // runStart starts containers without waiting. With -a or -i it follows a single container, as run does.
 func runStart(ctx context.Context, cl inspectFollowClient, c *console.Console, o startOptions, refs []string) error {
 	if !o.attach && !o.interactive {
-		return c.EachError(refs, "start containers", func(ref string) error {
-			_, err := cl.ContainerStart(ctx, ref, client.ContainerStartOptions{})
-			return err
-		})
+		return c.EachError(refs, "start containers", func(ref string) error { return startDetached(ctx, cl, c, ref) })
 	}
 	if len(refs) > 1 {
 		return errors.New("you cannot start and attach multiple containers at once")
