@@ -76,11 +76,21 @@ var errMoved = errors.New("the journal moved on while it was read")
 
 // catchUp reads the journal to its end; the caller has the turn.
 func (s *Store) catchUp(ctx context.Context) error {
+	var incomplete uint64 // version of the last head that referred to a missing key
 	for {
 		covers := s.asked.Load()
-		err := s.readOn(ctx)
+		h, version, err := s.readHead(ctx)
+		if err == nil {
+			err = s.readUpTo(ctx, h, version)
+		}
+
 		if errors.Is(err, errMoved) && ctx.Err() == nil {
-			continue
+			if version != incomplete {
+				incomplete = version
+				continue
+			}
+			// Compaction changes the head before it deletes a key, so it is not the cause.
+			err = fmt.Errorf("keys of the journal are missing: restore the store's content: %w", errdefs.ErrDataLoss)
 		}
 		if err != nil {
 			return s.unreachable(ctx, err)
@@ -91,12 +101,8 @@ func (s *Store) catchUp(ctx context.Context) error {
 	}
 }
 
-func (s *Store) readOn(ctx context.Context) error {
-	h, version, err := s.readHead(ctx)
-	if err != nil {
-		return err
-	}
-
+// readUpTo brings the replica to the state that h describes.
+func (s *Store) readUpTo(ctx context.Context, h head, version uint64) error {
 	if err := s.follows(h, version); err != nil {
 		return err
 	}

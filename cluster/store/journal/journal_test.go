@@ -323,3 +323,23 @@ func TestNotOurs(t *testing.T) {
 		})
 	}
 }
+
+// TestMissingEntry: an entry that was deleted by hand is reported rather than reread in a busy loop.
+func TestMissingEntry(t *testing.T) {
+	t.Parallel()
+	r := &journaltest.Remote{}
+	a := journal.Open(journal.Config{Remote: r, Name: "test", By: "a"})
+	defer a.Close()
+	if _, err := a.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "k"}}}); err != nil {
+		t.Fatal(err)
+	}
+	r.Set(map[string][]byte{"head": r.All()["head"]})
+
+	b := journal.Open(journal.Config{Remote: r, Name: "test", By: "b"})
+	defer b.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	if err := b.Sync(ctx); !errdefs.IsDataLoss(err) {
+		t.Errorf("sync: %v, want data loss", err)
+	}
+}
