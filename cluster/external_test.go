@@ -401,3 +401,14 @@ func FuzzDecodeClusterRecord(f *testing.F) {
 		}
 	})
 }
+
+// TestExternalNeedsNoRaftPeer: an address change runs ensureMember, which must not wait for a raft that does not exist.
+func TestExternalNeedsNoRaftPeer(t *testing.T) {
+	t.Parallel()
+	a, _, _ := externalPair(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	if a.ensureMember(ctx); ctx.Err() != nil {
+		t.Error("still asking to become a raft peer")
+	}
+}

@@ -118,6 +118,10 @@ func (c *Cluster) setKeys(keys [][]byte) {
 
 // ensureMember finishes an interrupted join by asking to be added to raft until this host is a peer.
 func (c *Cluster) ensureMember(ctx context.Context) {
+	if c.ExternalStore() != "" {
+		return
+	}
+
 	self := c.Self().ID
 	everySecond(ctx, func() (done bool) {
 		if c.Self().ID != self || c.isPeer(self) {
