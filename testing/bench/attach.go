@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// What the project wants to reach: the last size's time as a share of the first's.
+// ratioAttach is the target for the time at larger sizes, relative to the smallest.
 const ratioAttach = 1.2
 
 // crowd is the overlay that fills up; its subnet holds more than a thousand.
@@ -20,8 +20,8 @@ const (
 	attachLimit   = 4
 )
 
-// attach times how long a running container takes to join an overlay, as a function of the endpoints that are there
-// already. They are spread over the two hosts, since a bridge has no more than 1023 ports.
+// attach measures the time to join an overlay as a function of its number of endpoints. They are spread over two hosts,
+// because a bridge has at most 1023 ports.
 func (b *bench) attach() error {
 	if err := b.cluster(); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (b *bench) attach() error {
 
 func crowdName(i int) string { return fmt.Sprintf("crowd%d", i) }
 
-// crowdHost is where the i-th of the crowd runs.
+// crowdHost returns the host of the i-th container.
 func (b *bench) crowdHost(i int) *lab.Host { return []*lab.Host{b.h1, b.h2}[i%2] }
 
 // fill starts containers on the crowd's network until there are n.
@@ -81,7 +81,7 @@ func (b *bench) fill(have, n int) error {
 	return g.Wait()
 }
 
-// empty removes them all.
+// empty removes the containers that attach started.
 func (b *bench) empty(n int) error {
 	lists := [2][]string{{"rm", "-f", "joiner"}, {"rm", "-f"}}
 	for i := range n {

@@ -110,11 +110,11 @@ func TestPointsOf(t *testing.T) {
 }
 
 func TestWeigh(t *testing.T) {
-	u, err := weigh(os.Getpid())
+	u, err := memoryOf(os.Getpid())
 	if err != nil || u.Resident < 1 || u.Private <= 0 || u.Private > u.Resident {
 		t.Errorf("this process: %+v, %v", u, err)
 	}
-	if _, err := weigh(1 << 30); err == nil {
+	if _, err := memoryOf(1 << 30); err == nil {
 		t.Error("a process that is not there has a weight")
 	}
 }
@@ -123,11 +123,11 @@ func TestCardBytes(t *testing.T) {
 	const text = "Inter-|   Receive  |  Transmit\n face |bytes packets errs drop fifo frame compressed multicast|bytes\n" +
 		"    lo:     5       1    0    0    0     0          0         0        5       1    0    0    0     0       0          0\n" +
 		"  eth0: 1000       7    0    0    0     0          0         0      234       2    0    0    0     0       0          0\n"
-	if n, err := cardBytes(text, "eth0"); err != nil || n != 1234 {
+	if n, err := interfaceBytes(text, "eth0"); err != nil || n != 1234 {
 		t.Errorf("%d, %v", n, err)
 	}
 	for _, bad := range []string{"", "eth0: 1 2\n", "eth0: x 0 0 0 0 0 0 0 1\n"} {
-		if n, err := cardBytes(bad, "eth0"); err == nil {
+		if n, err := interfaceBytes(bad, "eth0"); err == nil {
 			t.Errorf("%q: %d", bad, n)
 		}
 	}

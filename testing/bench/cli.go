@@ -12,22 +12,22 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// call is one finished command of a command line.
+// call is the result of one CLI command.
 type call struct {
 	out  string
 	wall time.Duration // from before the process is made until it has been waited for
 	cpu  time.Duration // the process's own
 }
 
-// client is a command line and the socket it talks to. The process itself stays outside the host, so that what is timed is
-// the command and not the lab's way into six namespaces: to a command line, a host is a socket.
+// client is a CLI and the socket that it talks to. The CLI runs outside the host, so that entering the host's
+// namespaces is not timed.
 type client struct {
 	bin    string
 	args   []string // in front of every command
-	config string   // the folder of its configuration: the user's own is none of ours
+	config string   // a configuration directory, to keep the user's own out
 }
 
-// minictl is the command line under test, for a host's daemon.
+// minictl returns the CLI under test for a host's daemon.
 func minictl(h *lab.Host) (client, error) {
 	bin, err := lab.Binary()
 	return client{bin: bin, args: []string{"-H", "unix://" + h.SocketPath()}, config: h.Dir()}, err
@@ -50,7 +50,7 @@ func (c client) run(args ...string) (call, error) {
 	return done, err
 }
 
-// runTo is run with the output going to a writer; an *os.File gets it without a detour.
+// runTo is like run, but writes the output to w. An *os.File is passed to the process directly.
 func (c client) runTo(w io.Writer, args ...string) (call, error) {
 	cmd := exec.Command(c.bin, append(c.args[:len(c.args):len(c.args)], args...)...)
 	var errOut bytes.Buffer

@@ -13,24 +13,24 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// What the project wants of a cluster.
+// Targets for a cluster, in seconds.
 const (
 	targetGoneS   = 5.0
 	targetLeaderS = 3.0
 )
 
-// The sizes that are measured: the two that many have, three and five that vote, and all the rest at once.
+// The cluster sizes measured.
 const (
 	twoHosts   = 2
 	firstHosts = 3
 	someHosts  = 5
 	allHosts   = 20
-	// quietTime is how long the control traffic of hosts without work is counted.
+	// quietTime is how long idle control traffic is counted.
 	quietTime = 15 * time.Second
 )
 
-// clusters measures a cluster of its own that grows: joining, control traffic, the death of the leader and of another
-// host, and whether a name is there when run returns.
+// clusters grows a separate cluster and measures joins, control traffic, the loss of the leader and of another host,
+// and name propagation.
 func (b *bench) clusters() error {
 	g := &growing{bench: b, lab: lab.New(b)}
 	steps := []func() error{
@@ -60,7 +60,7 @@ func (b *bench) clusters() error {
 	return nil
 }
 
-// growing is that cluster.
+// growing is the cluster under measurement.
 type growing struct {
 	*bench
 	lab   *lab.Lab
@@ -118,13 +118,17 @@ func (g *growing) grow(n int, atOnce bool) error {
 	}
 
 	g.hosts = append(g.hosts, more...)
-	g.table.add(figure{what: fmt.Sprintf("joins per second, %d hosts at once into a cluster of %d", len(more), n-len(more)), values: sample{float64(len(more)) / took}, format: "%.1f"})
+	g.table.add(figure{
+		what:   fmt.Sprintf("joins per second, %d hosts at once into a cluster of %d", len(more), n-len(more)),
+		values: sample{float64(len(more)) / took},
+		format: "%.1f",
+	})
 	return g.settled()
 }
 
-// settled waits until everybody sees everybody.
+// settled waits until all hosts see each other as ready.
 func (g *growing) settled() error {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	return await(ctx, func() error {
 		for _, h := range g.hosts {
@@ -140,8 +144,7 @@ func (g *growing) settled() error {
 	})
 }
 
-// traffic counts what a host sends and receives when nothing happens, by the kernel's counters of its one network card, and
-// the processor time that goes into it.
+// traffic measures each idle host's traffic on eth0 and its CPU time.
 func (g *growing) traffic() error {
 	before, used, err := g.counters()
 	if err != nil {
@@ -160,7 +163,11 @@ func (g *growing) traffic() error {
 		busy = append(busy, 100*(now[i]-used[i]).Seconds()/quietTime.Seconds())
 	}
 
-	g.table.add(figure{what: fmt.Sprintf("control traffic of a host without work, %d members, both directions", len(g.hosts)), values: perHost, format: "%.0f kbit/s"})
+	g.table.add(figure{
+		what:   fmt.Sprintf("control traffic of a host without work, %d members, both directions", len(g.hosts)),
+		values: perHost,
+		format: "%.0f kbit/s",
+	})
 	g.table.add(figure{what: "… its processor", values: busy, format: "%.2f %%"})
 	return nil
 }
@@ -184,7 +191,7 @@ func (g *growing) bytes() ([]uint64, error) {
 		if err != nil {
 			return nil, err
 		}
-		n, err := cardBytes(string(text), "eth0")
+		n, err := interfaceBytes(string(text), "eth0")
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name(), err)
 		}
@@ -193,8 +200,8 @@ func (g *growing) bytes() ([]uint64, error) {
 	return out, nil
 }
 
-// cardBytes adds what a card has received and sent up, from the text of /proc/net/dev (proc_pid_net(5)).
-func cardBytes(text, card string) (uint64, error) {
+// interfaceBytes returns an interface's received plus sent bytes, from the text of /proc/net/dev (proc_pid_net(5)).
+func interfaceBytes(text, card string) (uint64, error) {
 	for line := range strings.Lines(text) {
 		name, counts, ok := strings.Cut(line, ":")
 		f := strings.Fields(counts)
@@ -233,7 +240,7 @@ func (g *growing) leaderDies() error {
 
 	dead.Halt()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 
 	err = await(ctx, func() error {
@@ -247,7 +254,12 @@ func (g *growing) leaderDies() error {
 		return err
 	}
 
-	g.table.add(figure{what: "a leader's power cut, 3 voters: until the others have one", values: sample{time.Since(began).Seconds()}, format: "%.1f s", target: targetLeaderS})
+	g.table.add(figure{
+		what:   "a leader's power cut, 3 voters: until the others have one",
+		values: sample{time.Since(began).Seconds()},
+		format: "%.1f s",
+		target: targetLeaderS,
+	})
 	err = await(ctx, func() error {
 		_, err := cli(other, "network", "create", "-d", "overlay", "after-"+dead.Name())
 		return err
@@ -262,12 +274,12 @@ func (g *growing) leaderDies() error {
 	return g.settled()
 }
 
-// reach starts a container on each host in turn, and asks for its name on the next: the time from run's return to the
-// answer to the first ping that gets one, less what a ping between containers that are known takes.
+// reach starts a container on each host in turn and pings its name from the next. It measures the time from run's
+// return to the first reply, which counts as 0 if the first ping succeeds.
 func (g *growing) reach() error {
 	for _, h := range g.hosts {
 		if _, err := cli(h, "start", "prober-"+h.Name()); err == nil {
-			continue // from when there were fewer; its host may have lost power since
+			continue // created in an earlier round; a power cut may have stopped it
 		}
 		if _, err := cli(h, "load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
 			return err
@@ -288,7 +300,7 @@ func (g *growing) reach() error {
 
 		runs = append(runs, ms(c.wall))
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 		tries := 0
 		err = await(ctx, func() error {
 			tries++
@@ -310,7 +322,10 @@ func (g *growing) reach() error {
 		}
 	}
 
-	g.table.add(figure{what: fmt.Sprintf("from `run`'s return until another host of %d resolves and pings it; 0: at the first try", len(g.hosts)), values: late})
+	g.table.add(figure{
+		what:   fmt.Sprintf("from `run`'s return until another host of %d resolves and pings it; 0: at the first try", len(g.hosts)),
+		values: late,
+	})
 	g.table.add(figure{what: fmt.Sprintf("`run -d` on an overlay of %d hosts", len(g.hosts)), values: runs})
 	return nil
 }
@@ -322,7 +337,7 @@ func (g *growing) hostDies() error {
 	name := "prober-" + dead.Name()
 	dead.Halt()
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 
 	var gone sample
@@ -340,7 +355,12 @@ func (g *growing) hostDies() error {
 	}
 
 	last := gone.sorted()[len(gone)-1]
-	g.table.add(figure{what: fmt.Sprintf("a host's power cut: until the last of %d others has forgotten its names", len(rest)), values: sample{last}, format: "%.1f s", target: targetGoneS})
+	g.table.add(figure{
+		what:   fmt.Sprintf("a host's power cut: until the last of %d others has forgotten its names", len(rest)),
+		values: sample{last},
+		format: "%.1f s",
+		target: targetGoneS,
+	})
 	dead.Boot()
 	dead.RestartDaemon()
 	return g.settled()

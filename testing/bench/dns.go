@@ -2,10 +2,10 @@ package main
 
 import "os"
 
-// ratioDNS is what the project wants to reach, as a share of docker's queries a second.
+// ratioDNS is the target query rate, relative to docker's.
 const ratioDNS = 2
 
-// dnsRepeats is how often each is measured.
+// dnsRepeats is the number of measurements per case.
 const dnsRepeats = 7
 
 // dns measures the resolver in a container, for a name on the other host.

@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/testing/machine"
 )
 
-// onKernel has this program do its work in an emulated machine, on another kernel and with the same programs and files. It is
-// many times slower there: what is counted means the same as here, what is timed does not.
+// onKernel reruns this program in an emulated machine with another kernel. Emulation is many times slower, so counts
+// are comparable but timings are not.
 func onKernel(ctx context.Context, kernel string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -41,8 +41,8 @@ func onKernel(ctx context.Context, kernel string) error {
 		}
 	}
 
-	// Docker's swarm needs the modules; it asks for others itself. The lab's hosts share /tmp, and layers cannot lie on a root that
-	// consists of some.
+	// Swarm needs the IPVS modules and loads the others itself. /tmp holds the hosts' image layers, so it cannot stay
+	// on the overlay root.
 	script := fmt.Sprintf("for m in ip_vs ip_vs_rr xt_ipvs; do busybox modprobe $m; done\nmount -t tmpfs tmpfs /tmp\nexport TMPDIR=/tmp\ncd '%s'\n'%s'", root, self)
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name != "kernel" {

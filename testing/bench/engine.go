@@ -6,7 +6,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// engine is one of those that are measured side by side, on a host of its own that is joined to a second one.
+// engine is minictl or docker, on the first of its own two hosts.
 type engine struct {
 	client
 	name   string
@@ -20,7 +20,7 @@ type engine struct {
 // ourName is the name of the engine under test.
 const ourName = "minictl"
 
-// ours is minictl on host1.
+// ours returns minictl on host1.
 func (b *bench) ours() (engine, error) {
 	if err := b.cluster(); err != nil {
 		return engine{}, err
@@ -29,7 +29,7 @@ func (b *bench) ours() (engine, error) {
 	return engine{client: c, name: ourName, host: b.h1, socket: b.h1.SocketPath(), runc: "/run/minictl/containerd/runc/minictl", pids: func() []int { return []int{b.h1.Running().Pid()} }}, err
 }
 
-// engines are minictl and, when it can be had, docker.
+// engines returns minictl and, if available, docker.
 func (b *bench) engines() ([]engine, error) {
 	mine, err := b.ours()
 	if err != nil {
@@ -42,11 +42,10 @@ func (b *bench) engines() ([]engine, error) {
 	return []engine{mine, *docker}, nil
 }
 
-// turn is one measurement of one engine; its value counts as one of a sample.
+// turn takes one measurement of an engine.
 type turn func(e *engine) (float64, error)
 
-// turns measures every engine n times. They take turns, so that a passing load on the machine hits all of them. The samples
-// are minictl's and docker's, the latter empty without it.
+// turns measures every engine n times. The engines alternate, so that transient load affects them equally.
 func (b *bench) turns(n int, measure turn) (pair, error) {
 	all, err := b.engines()
 	if err != nil {

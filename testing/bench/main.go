@@ -1,5 +1,5 @@
-// Command bench measures what minictl's users wait for and what it costs them, on two hosts made of namespaces, beside
-// Debian's Docker Engine on two more, and prints the figures as one markdown table. It judges nothing: it fails only when something did not work at all.
+// Command bench measures minictl's latency and resource use on two simulated hosts, next to Debian's Docker Engine on
+// two more. It prints a Markdown table. A missed target is not an error: it fails only if an operation does.
 package main
 
 import (
@@ -73,13 +73,13 @@ func main() {
 	}
 }
 
-// bench is the lab and what was measured in it. The lab is built when the first part needs it.
+// bench holds the lab, which is built on first use, and the results.
 type bench struct {
 	lab.Program
 	n int
 
-	changes int     // of a service that is asked
-	rate    float64 // of requests, in a second
+	changes int     // service updates under load
+	rate    float64 // requests per second
 
 	only  []string
 	table table
@@ -88,8 +88,8 @@ type bench struct {
 	h1, h2   *lab.Host
 	networks bool // the overlay and its cluster are there
 
-	docker       bool   // it is wanted
-	dockerGone   string // why it is not there, nevertheless
+	docker       bool   // compare with docker
+	dockerGone   string // why docker is unavailable
 	dockerEngine *engine
 	dockerSecond *engine
 }
@@ -100,14 +100,39 @@ type part struct {
 	measure func() error
 }
 
-// is reports whether a part is meant by a name: its own, or the beginning that it shares with others.
+// is reports whether name selects the part, exactly or as its group prefix.
 func (p part) is(name string) bool { return p.name == name || strings.HasPrefix(p.name, name+"-") }
 
-// parts are in the order in which they run: what wants fresh daemons comes first.
+// parts returns the parts in running order. Those that need fresh daemons come first.
 func (b *bench) parts() []part {
 	return []part{
-		{"sizes", b.sizes}, {"start", b.starts}, {"memory", b.memory}, {"idle", b.idle}, {"run", b.runs}, {"trace", b.trace}, {"exec", b.execs}, {"streams", b.streams},
-		{"concurrent", b.concurrent}, {"many", b.many}, {"list", b.list}, {"pull", b.pull}, {"names", b.names}, {"net", b.network}, {"dns", b.dns}, {"services-address", b.serviceAddress}, {"services-change", b.serviceChange}, {"services-ports", func() error { return b.onTrio(b.remotePort) }}, {"services-power", func() error { return b.onTrio(b.powerCut) }}, {"services-create", b.replicas}, {"services-updates", b.updates}, {"services-idle", func() error { return b.onTrio(b.idleServices) }}, {"ports", b.publish}, {"attach", b.attach}, {"members", b.members}, {"cluster", b.clusters}, {"noise", b.noise},
+		{"sizes", b.sizes},
+		{"start", b.starts},
+		{"memory", b.memory},
+		{"idle", b.idle},
+		{"run", b.runs},
+		{"trace", b.trace},
+		{"exec", b.execs},
+		{"streams", b.streams},
+		{"concurrent", b.concurrent},
+		{"many", b.many},
+		{"list", b.list},
+		{"pull", b.pull},
+		{"names", b.names},
+		{"net", b.network},
+		{"dns", b.dns},
+		{"services-address", b.serviceAddress},
+		{"services-change", b.serviceChange},
+		{"services-ports", func() error { return b.onTrio(b.remotePort) }},
+		{"services-power", func() error { return b.onTrio(b.powerCut) }},
+		{"services-create", b.replicas},
+		{"services-updates", b.updates},
+		{"services-idle", func() error { return b.onTrio(b.idleServices) }},
+		{"ports", b.publish},
+		{"attach", b.attach},
+		{"members", b.members},
+		{"cluster", b.clusters},
+		{"noise", b.noise},
 	}
 }
 
@@ -141,7 +166,7 @@ func (b *bench) measure() error {
 	return nil
 }
 
-// hosts gives two hosts with a daemon each and the busybox image; made once.
+// hosts starts two hosts with a daemon and the busybox image, on first use.
 func (b *bench) hosts() error {
 	if b.h1 != nil {
 		return nil
@@ -188,7 +213,7 @@ func (b *bench) cluster() error {
 	return err
 }
 
-// on gives a host by its name.
+// on returns the named host.
 func (b *bench) on(name string) *lab.Host {
 	if name == b.h2.Name() {
 		return b.h2

@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// What the project wants of the parts that are measured without daemons.
+// Targets for the in-process measurements.
 const (
 	targetPublishMs = 20
 	targetAddresses = 200
@@ -35,12 +35,11 @@ const (
 	addressesTaken = 400
 	manyRecords    = 10_000
 	idleMembers    = 10 * time.Second
-	joinPatience   = 5 * time.Second // of each
+	joinLimit      = 5 * time.Second // of each
 	benchNetwork   = "b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0b3c4e1f0"
 )
 
-// members measures the cluster's own work with members that live in this process and talk by TLS over the loopback
-// interface: what is left out is containers, not the cluster.
+// members measures package cluster without containers. The members run in this process and use TLS over loopback.
 func (b *bench) members() error {
 	m := &inProcess{bench: b}
 	return errors.Join(
@@ -48,7 +47,7 @@ func (b *bench) members() error {
 		m.with(mostMembers, m.records))
 }
 
-// with takes steps with n members of their own.
+// with runs steps on a fresh cluster of n members.
 func (m *inProcess) with(n int, steps ...func() error) error {
 	defer m.close()
 	if err := m.open(n); err != nil {
@@ -62,7 +61,7 @@ func (m *inProcess) with(n int, steps ...func() error) error {
 	return nil
 }
 
-// inProcess are the members.
+// inProcess is a cluster within this process.
 type inProcess struct {
 	*bench
 	dir string
@@ -85,7 +84,7 @@ func (m *inProcess) open(n int) (err error) {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience+time.Duration(n)*joinPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit+time.Duration(n)*joinLimit)
 	defer cancel()
 
 	token := ""
@@ -96,7 +95,7 @@ func (m *inProcess) open(n int) (err error) {
 		}
 
 		m.all = append(m.all, c)
-		// The process's number keeps two benches on one machine apart.
+		// The pid in the address separates concurrent runs on one machine.
 		pid := os.Getpid()
 		o := cluster.InitOptions{MTU: 1500, Advertise: netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(100 + pid>>16), byte(pid >> 8), byte(pid)}), uint16(20000+i))}
 		if i == 0 {
@@ -190,7 +189,7 @@ func (m *inProcess) addresses(hosts int) error {
 	return nil
 }
 
-// takeLowest claims the first key that does not exist. Whoever loses the race takes the next one.
+// takeLowest claims the first key that does not exist, moving to the next on a conflict.
 func takeLowest(s store.Store, prefix string) error {
 	value, err := json.Marshal(map[string]string{"node": strings.Repeat("n", 25), "container": strings.Repeat("c", 64)})
 	if err != nil {
@@ -211,7 +210,7 @@ func takeLowest(s store.Store, prefix string) error {
 	}
 }
 
-// records weighs ten thousand endpoints, which every member holds, and what they cost while nothing happens.
+// records measures the memory and idle CPU time of members that hold manyRecords endpoints.
 func (m *inProcess) records() error {
 	before := heap()
 	for owner, c := range m.all {
@@ -225,7 +224,7 @@ func (m *inProcess) records() error {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 
 	held := len(m.all) * (manyRecords / len(m.all))
@@ -241,7 +240,12 @@ func (m *inProcess) records() error {
 	}
 
 	mb := float64(heap()-before) / 1e6 / float64(len(m.all))
-	m.table.add(figure{what: fmt.Sprintf("memory of %d endpoint records in each of %d members (in one process)", manyRecords, len(m.all)), values: sample{mb}, format: "%.1f MB", target: targetRecordsMB})
+	m.table.add(figure{
+		what:   fmt.Sprintf("memory of %d endpoint records in each of %d members (in one process)", manyRecords, len(m.all)),
+		values: sample{mb},
+		format: "%.1f MB",
+		target: targetRecordsMB,
+	})
 	used, err := ownCPU()
 	if err != nil {
 		return err
@@ -254,11 +258,16 @@ func (m *inProcess) records() error {
 	}
 
 	idle := 100 * (now - used).Seconds() / idleMembers.Seconds() / float64(len(m.all))
-	m.table.add(figure{what: "… processor of such a member while nothing happens", values: sample{idle}, format: "%.2f %%", target: targetIdle})
+	m.table.add(figure{
+		what:   "… processor of such a member while nothing happens",
+		values: sample{idle},
+		format: "%.2f %%",
+		target: targetIdle,
+	})
 	return nil
 }
 
-// heap is what is in use after all that is not has been given back.
+// heap returns the size of the live heap.
 func heap() uint64 {
 	runtime.GC()
 	runtime.GC()
@@ -267,7 +276,7 @@ func heap() uint64 {
 	return s.HeapAlloc
 }
 
-// ownCPU is the processor time of this process (getrusage(2)).
+// ownCPU returns this process's CPU time.
 func ownCPU() (time.Duration, error) {
 	var u syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &u)

@@ -13,24 +13,23 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// What the project wants to reach, in MB of 10^6 bytes.
+// Memory targets, in MB of 10^6 bytes.
 const (
 	targetDaemonMB = 80
 	targetShimMB   = 5
 )
 
-// ratioMemory is the same as a share of what dockerd and containerd have.
+// ratioMemory is the target relative to dockerd and containerd together.
 const ratioMemory = 0.5
 
 // memoryContainers is how many containers the second measurement has.
 const memoryContainers = 10
 
-// usage is a process's memory in MB of 10^6 bytes: Resident counts pages shared with others, Private those that would
-// come free with its end.
+// usage is a process's memory in MB of 10^6 bytes. Resident includes shared pages, and Private does not.
 type usage struct{ Resident, Private float64 }
 
-// memory weighs the daemons without containers and with some, and minictl's shims. minictl's daemon is started anew first,
-// and docker's have just been started, so that it is not the work of other parts that is weighed.
+// memory measures the daemons with and without containers, and minictl's shims. It restarts minictl's daemon first, so
+// that earlier parts do not count. Docker's daemons have just started.
 func (b *bench) memory() error {
 	if err := b.cluster(); err != nil {
 		return err
@@ -38,7 +37,7 @@ func (b *bench) memory() error {
 
 	b.h1.StopDaemon()
 	b.h1.RestartDaemon()
-	if err := b.weighDaemons("without containers"); err != nil {
+	if err := b.daemonMemory("without containers"); err != nil {
 		return err
 	}
 
@@ -59,7 +58,7 @@ func (b *bench) memory() error {
 		return err
 	}
 
-	if err := b.weighDaemons(fmt.Sprintf("with %d containers", memoryContainers)); err != nil {
+	if err := b.daemonMemory(fmt.Sprintf("with %d containers", memoryContainers)); err != nil {
 		return err
 	}
 
@@ -81,13 +80,13 @@ func (b *bench) memory() error {
 	})
 }
 
-// weighDaemons adds up what an engine's daemons have: minictl's one, docker's dockerd and containerd.
-func (b *bench) weighDaemons(when string) error {
+// daemonMemory reports the total memory of each engine's daemons.
+func (b *bench) daemonMemory(when string) error {
 	var private pair
 	resident, err := b.turns(1, func(e *engine) (float64, error) {
 		var sum usage
 		for _, pid := range e.pids() {
-			u, err := weigh(pid)
+			u, err := memoryOf(pid)
 			if err != nil {
 				return 0, err
 			}
@@ -115,8 +114,7 @@ func (b *bench) weighDaemons(when string) error {
 // idleTime is how long daemons that have nothing to do are watched.
 const idleTime = 30 * time.Second
 
-// idle measures the processor time that daemons without work take, all in the same span of time. It comes right after
-// memory: by then they have got over their start.
+// idle measures the CPU time of all idle daemons over the same period. It runs after memory, when startup work is over.
 func (b *bench) idle() error {
 	all, err := b.engines()
 	if err != nil {
@@ -144,7 +142,7 @@ func (b *bench) idle() error {
 	return nil
 }
 
-// used is the processor time that an engine's daemons have taken so far.
+// used returns the CPU time of an engine's daemons.
 func (e *engine) used() (time.Duration, error) {
 	var sum time.Duration
 	for _, pid := range e.pids() {
@@ -184,7 +182,7 @@ func processorTime(pid int) (time.Duration, error) {
 	return sum, nil
 }
 
-// shims weighs every shim that runs on a host.
+// shims returns the memory use of each shim on a host.
 func shims(h *lab.Host) ([]usage, error) {
 	space, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", h.Pid()))
 	if err != nil {
@@ -212,7 +210,7 @@ func shims(h *lab.Host) ([]usage, error) {
 			continue
 		}
 
-		u, err := weigh(pid)
+		u, err := memoryOf(pid)
 		if err != nil {
 			return nil, err
 		}
@@ -225,7 +223,7 @@ func shims(h *lab.Host) ([]usage, error) {
 	return out, nil
 }
 
-func weigh(pid int) (usage, error) {
+func memoryOf(pid int) (usage, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
 		return usage{}, err

@@ -9,8 +9,8 @@ import (
 // nameContainers is how many names are asked for; all of them should answer.
 const nameContainers = 50
 
-// names asks on one host for a container that `run` has this moment started on the other: one question, one ping, no
-// second try. The hosts take turns.
+// names pings each container by name from the other host as soon as `run` returns, without a retry. The hosts
+// alternate.
 func (b *bench) names() error {
 	if err := b.cluster(); err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// What the project wants to reach on the network.
+// Targets for the data path.
 const (
 	ratioData     = 1    // of docker's figure on the same path
 	ratioHandMade = 0.97 // of a hand-made VXLAN's TCP and UDP
@@ -25,10 +25,10 @@ const (
 	probeBin   = "/probe"
 )
 
-// path is a way from a client to a server: on hosts, or between containers.
+// path is a route from a client to a server, on hosts or in containers.
 type path struct {
 	what   string
-	theirs *path // docker's same way; nil: there is none to compare with
+	theirs *path // docker's equivalent, if any
 	target string
 	client func(args ...string) (string, error)
 	values map[string]sample
@@ -38,7 +38,7 @@ type path struct {
 type metric struct {
 	kind, what, format string
 	more               bool
-	cpu                bool // the probe gives the processor time as well
+	cpu                bool // the probe also reports CPU time
 	handMade           bool // the hand-made VXLAN's figure is a target
 }
 
@@ -55,7 +55,7 @@ func metrics() []metric {
 	}
 }
 
-// cpuOf is the sample of a metric's processor time.
+// cpuOf returns the key of a metric's CPU time sample.
 func cpuOf(kind string) string { return kind + " cpu" }
 
 // network measures the data path. All paths take turns with all metrics, so that a passing load hits all of them alike.
@@ -85,7 +85,7 @@ func (b *bench) network() error {
 	for i := range all {
 		second, err := b.second(&all[i])
 		if err == nil {
-			ways[i], err = b.ways(&all[i], second, self)
+			ways[i], err = b.paths(&all[i], second, self)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", all[i].name, err)
@@ -102,7 +102,7 @@ func (b *bench) network() error {
 
 	for i := range netRepeats {
 		for _, m := range metrics() {
-			for k := range paths { // each round begins with another: who comes after whom matters, too
+			for k := range paths { // rotate the order, which affects the results
 				p := paths[(i+k)%len(paths)]
 				if err := p.measure(m.kind); err != nil {
 					return fmt.Errorf("%s, %s: %w", p.what, m.what, err)
@@ -136,7 +136,7 @@ func (b *bench) network() error {
 	})
 }
 
-// second is an engine's other host.
+// second returns a client for an engine's other host.
 func (b *bench) second(e *engine) (client, error) {
 	if e.name == ourName {
 		return minictl(b.h2)
@@ -144,7 +144,7 @@ func (b *bench) second(e *engine) (client, error) {
 	return b.dockerSecond.client, nil
 }
 
-// figure is one line about a path, beside docker's same way.
+// figure returns a table row for the path and docker's equivalent.
 func (p *path) figure(kind, what, format string) figure {
 	f := figure{what: what + ", " + p.what, values: p.values[kind], format: format}
 	if p.theirs != nil {
@@ -202,8 +202,7 @@ func onHost(h *lab.Host, self string, prefix ...string) func(args ...string) (st
 	}
 }
 
-// handMade is a bridge and a VXLAN device on each host as ip(8) makes them, with all that is known written down and no
-// rules: what the kernel gives at best in this shape.
+// handMade builds the baseline: a bridge and a VXLAN device on each host, with static entries and no packet rules.
 func (b *bench) handMade(self string) (*path, error) {
 	for i, h := range []*lab.Host{b.h1, b.h2} {
 		other := []*lab.Host{b.h2, b.h1}[i]
@@ -226,7 +225,7 @@ func (b *bench) handMade(self string) (*path, error) {
 
 // awaitProbe waits until a server answers.
 func (b *bench) awaitProbe(client func(args ...string) (string, error), target string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	return await(ctx, func() error {
 		_, err := client("rr", target, "0.01")
@@ -248,8 +247,8 @@ func (e *engine) inside(name string) func(args ...string) (string, error) {
 	}
 }
 
-// ways are an engine's paths: overlay across hosts, on one host, the default bridge, a published port.
-func (b *bench) ways(e *engine, second client, self string) ([]*path, error) {
+// paths sets up an engine's paths: overlay across hosts, overlay on one host, the default bridge and a published port.
+func (b *bench) paths(e *engine, second client, self string) ([]*path, error) {
 	for _, c := range []struct {
 		client        client
 		name, network string
@@ -268,7 +267,7 @@ func (b *bench) ways(e *engine, second client, self string) ([]*path, error) {
 		return strings.TrimSpace(c.out), err
 	}
 
-	// Addresses, not names: a question for each connection would be measured, too.
+	// Use addresses, so that DNS lookups are not measured.
 	bridge, err := address(e.client, "net-br2")
 	if err != nil {
 		return nil, err

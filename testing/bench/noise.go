@@ -4,11 +4,11 @@ import (
 	"os"
 )
 
-// ratioNoise is how much longer others may wait while one container is as loud as it can be.
+// ratioNoise is the acceptable slowdown caused by one noisy container.
 const ratioNoise = 2
 
-// noise measures what others wait for while one container does nothing but make work for the daemon, beside what they wait
-// for without it. It comes last: what a daemon has needed once, it keeps for a while.
+// noise compares latencies with and without a container that keeps the daemon busy. It runs last, because it inflates
+// the daemon's memory for a while.
 func (b *bench) noise() error {
 	if err := b.cluster(); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (b *bench) noise() error {
 	return err
 }
 
-// waits are what others wait for, in ms, and what the daemon has by then, in MB.
+// waits holds latencies in ms, and the daemon's memory afterwards in MB.
 type waits struct{ start, name, page, memory sample }
 
 func (b *bench) others() (w waits, err error) {
@@ -85,7 +85,7 @@ func (b *bench) others() (w waits, err error) {
 		w.page = append(w.page, ms(c.wall))
 	}
 
-	u, err := weigh(b.h1.Running().Pid())
+	u, err := memoryOf(b.h1.Running().Pid())
 	w.memory = sample{u.Resident}
 	return w, err
 }

@@ -23,8 +23,8 @@ const (
 	peerContainer = "/run/containerd/containerd.sock"
 )
 
-// peerPatience bounds the start of the two daemons on a busy machine.
-const peerPatience = 2 * time.Minute
+// waitLimit bounds the start of the two daemons on a busy machine.
+const waitLimit = 2 * time.Minute
 
 // containerdConfig leaves out what docker does not use, some of which would not start.
 const containerdConfig = `version = 2
@@ -36,8 +36,8 @@ disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.snapshotter.v1.a
   address = "` + peerContainer + `"
 `
 
-// peer is docker on two hosts that are a swarm, with an attachable overlay and the busybox image; nil when there is none to
-// be had, or none is wanted. Made once.
+// peer starts a two-host docker swarm with an attachable overlay and the busybox image, on first use. It returns nil if
+// docker is unavailable or disabled.
 func (b *bench) peer() (*engine, error) {
 	if !b.docker || b.dockerGone != "" || b.dockerEngine != nil {
 		return b.dockerEngine, nil
@@ -106,7 +106,7 @@ func startPeer(h *lab.Host, dir string) (*engine, error) {
 		client: client{bin: filepath.Join(dir, "usr/bin/docker"), args: []string{"-H", "unix://" + h.Path(peerSocket)}, config: h.Dir()},
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 
 	err = await(ctx, func() error {
@@ -139,7 +139,7 @@ func swarm(first, second *engine) error {
 
 // awaitFile waits until a file is there.
 func awaitFile(path string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	return await(ctx, func() error {
 		_, err := os.Stat(path)
@@ -147,7 +147,7 @@ func awaitFile(path string) error {
 	})
 }
 
-// await asks every 50 ms until the answer is nil.
+// await calls ask every 50 ms until it returns nil or ctx ends.
 func await(ctx context.Context, ask func() error) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()

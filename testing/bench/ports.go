@@ -2,7 +2,7 @@ package main
 
 import "fmt"
 
-// What the project wants to reach.
+// Targets and sizes for publishing ports.
 const (
 	targetPublish    = 1000 // ms to publish publishPorts
 	targetPublishMem = 20   // MB for them
@@ -10,8 +10,8 @@ const (
 	publishRepeats   = 3
 )
 
-// publish times a container with ten thousand ports against one without, and weighs the daemon before and after. Docker
-// would start twenty thousand processes for it, and is not asked.
+// publish measures the extra time and daemon memory for a container with ten thousand ports. Docker is left out,
+// because it would start twenty thousand processes.
 func (b *bench) publish() error {
 	if err := b.cluster(); err != nil {
 		return err
@@ -29,7 +29,7 @@ func (b *bench) publish() error {
 			return err
 		}
 
-		before, err := weigh(pid)
+		before, err := memoryOf(pid)
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (b *bench) publish() error {
 			return err
 		}
 
-		after, err := weigh(pid)
+		after, err := memoryOf(pid)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,11 @@ func (b *bench) publish() error {
 		}
 	}
 
-	b.table.add(figure{what: fmt.Sprintf("publishing %d ports: `run -d` more than without", publishPorts), values: took, target: targetPublish})
+	b.table.add(figure{
+		what:   fmt.Sprintf("publishing %d ports: `run -d` more than without", publishPorts),
+		values: took,
+		target: targetPublish,
+	})
 	b.table.add(figure{what: "… the daemon's memory more than before", values: grew, format: "%.1f MB", target: targetPublishMem})
 	return nil
 }

@@ -58,10 +58,9 @@ func (b *bench) pull() error {
 	return nil
 }
 
-// awaitCollected waits until the daemon has deleted the layers of a removed image, which it does some time after: what is
-// still there would not be pulled again.
+// awaitCollected waits until a removed image's layers are garbage collected, so that the next pull fetches them again.
 func awaitCollected(h *lab.Host) error {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	return await(ctx, func() error {
 		blobs, err := filepath.Glob(h.Path("/var/lib/minictl/containerd/io.containerd.content.v1.content/blobs/sha256/*"))
@@ -74,9 +73,9 @@ func awaitCollected(h *lab.Host) error {
 	})
 }
 
-// ctrPull gives the seconds that containerd's own client takes. It talks to the registry itself, so it must run in the host.
+// ctrPull returns the seconds that ctr takes to pull. ctr contacts the registry itself, so it must run in the host.
 func ctrPull(e *engine, name, ca string) (float64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	ctr := []string{filepath.Join(e.dir, "usr/bin/ctr"), "-a", peerContainer, "-n", "bench", "images"}
 	begin := time.Now()
@@ -91,8 +90,8 @@ func ctrPull(e *engine, name, ca string) (float64, error) {
 	return took, nil
 }
 
-// registry starts one on a machine of its own and pushes the image to it. host1 trusts it; ca is the path of its
-// authority's certificate.
+// registry starts a registry that host1 trusts on a separate machine, and pushes the image. ca is the path of its CA
+// certificate.
 func (b *bench) registry() (addr, ca string, err error) {
 	far := b.lab.Client("registry")
 	addr = far.Addr().String() + ":5000"
@@ -121,7 +120,7 @@ func (b *bench) registry() (addr, ca string, err error) {
 	return addr, ca, reg.Push(ctx, "bench/large", "1", blobs)
 }
 
-// largeImage is the same one every time.
+// largeImage builds the image deterministically.
 func largeImage() (bake.Blobs, error) {
 	noise := rand.NewChaCha8([32]byte{})
 	img := bake.Image{Arch: runtime.GOARCH, Config: ocispec.ImageConfig{Cmd: []string{"/none"}}}

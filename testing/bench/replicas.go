@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// What the project wants of services on three hosts.
+// Targets for services on three hosts.
 const (
 	targetWholeS     = 8.0
 	targetServicesMB = 20.0
@@ -35,13 +35,13 @@ func (b *bench) replicas() error {
 		func(t *trio) error { return b.created(t, manyReplicas) })
 }
 
-// onTrio takes steps on three hosts of minictl's, one after the other.
+// onTrio runs steps in order on a fresh three-host minictl cluster.
 func (b *bench) onTrio(steps ...func(t *trio) error) error {
 	l := lab.New(b)
 	defer l.Close()
 	t, err := b.trio(l)
 	if err == nil {
-		err = t.furnish(l)
+		err = t.prepare(l)
 	}
 	for _, step := range steps {
 		if err == nil {
@@ -51,7 +51,7 @@ func (b *bench) onTrio(steps ...func(t *trio) error) error {
 	return err
 }
 
-// created times `service create` until each of its replicas has answered somebody outside.
+// created times `service create` until every replica has answered an outside client.
 func (b *bench) created(t *trio, n int) error {
 	var took, used sample
 	for i := range 1 + createRepeats {
@@ -83,12 +83,16 @@ func (b *bench) created(t *trio, n int) error {
 		}
 	}
 
-	b.table.add(figure{what: fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all answer by a port", n), values: took, format: "%.2f s"})
+	b.table.add(figure{
+		what:   fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all answer by a port", n),
+		values: took,
+		format: "%.2f s",
+	})
 	b.table.add(figure{what: "… processor time of all it takes on the hosts", values: used, format: "%.2f s"})
 	return nil
 }
 
-// cpu is the processor time that the hosts have taken, their containers included.
+// cpu returns the hosts' total CPU time, including containers.
 func (t *trio) cpu() (sum time.Duration, err error) {
 	for _, h := range t.hosts {
 		d, err := h.CPU()
@@ -100,7 +104,7 @@ func (t *trio) cpu() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// remove takes services away and waits until no container of theirs is left.
+// remove removes services and waits until their containers are gone.
 func (t *trio) remove(services ...string) error {
 	if _, err := t.run(append([]string{"service", "rm"}, services...)...); err != nil {
 		return err
@@ -122,7 +126,7 @@ func (t *trio) answer(n int, hosts []*lab.Host) error {
 	return t.until(func() error {
 		var all sync.WaitGroup
 		for _, h := range hosts {
-			for range (n + len(hosts) - 1) / len(hosts) { // a host leads to its own replicas first, each in turn
+			for range (n + len(hosts) - 1) / len(hosts) { // a host prefers its own replicas
 				all.Go(func() {
 					ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 					defer cancel()
@@ -142,7 +146,7 @@ func (t *trio) answer(n int, hosts []*lab.Host) error {
 	})
 }
 
-// remotePort measures a published port on a host that has a replica, and on one that has none and hands over to it.
+// remotePort measures a published port on a host with a replica, and on one that has to forward.
 func (b *bench) remotePort(t *trio) error {
 	args := []string{"service", "create", "--quiet", "--name", "far", "--network", shop, "--constraint", "node.hostname==" + t.hosts[1].Name(),
 		"--mount", "type=bind,source=" + t.self + ",target=" + probeBin + ",readonly"}
@@ -182,8 +186,7 @@ func (b *bench) remotePort(t *trio) error {
 	return t.remove("far")
 }
 
-// powerCut cuts the power of each host in turn, the cluster's leader among them, and waits until as many replicas as there shall
-// be answer on the others.
+// powerCut powers off each host in turn, including the leader, and times until all replicas answer on the others.
 func (b *bench) powerCut(t *trio) error {
 	err := t.serve("web", "--replicas", "3", "-p", webPort+":80")
 	if err != nil {
@@ -206,7 +209,7 @@ func (b *bench) powerCut(t *trio) error {
 		b.Logf("without %s: %.1f s", dead.Name(), took[i])
 		dead.Boot()
 		dead.RestartDaemon()
-		if t.client, err = minictl(t.hosts[0]); err == nil { // its socket's path is another one now
+		if t.client, err = minictl(t.hosts[0]); err == nil { // the socket's path changes with a reboot
 			err = t.spread("web")
 		}
 		if err != nil {
@@ -214,11 +217,16 @@ func (b *bench) powerCut(t *trio) error {
 		}
 	}
 
-	b.table.add(figure{what: "a host's power cut: until 3 replicas answer by the other hosts' ports", values: took, format: "%.1f s", target: targetWholeS})
+	b.table.add(figure{
+		what:   "a host's power cut: until 3 replicas answer by the other hosts' ports",
+		values: took,
+		format: "%.1f s",
+		target: targetWholeS,
+	})
 	return t.remove("web")
 }
 
-// spread has a service's replicas go to a host that is back, and waits until each host has one.
+// spread rebalances a service after a host returns, and waits until each host has one replica.
 func (t *trio) spread(service string) error {
 	err := t.until(func() error {
 		c, err := t.run("node", "ls", "--format", "{{.Status}}")
@@ -246,7 +254,7 @@ func (t *trio) spread(service string) error {
 	})
 }
 
-// idleServices weighs a daemon that has just started, and watches it while nothing happens, without services and with many.
+// idleServices measures an idle daemon's memory and CPU time, without services and with many.
 func (b *bench) idleServices(t *trio) error {
 	without, err := t.calm()
 	if err != nil {
@@ -255,14 +263,14 @@ func (b *bench) idleServices(t *trio) error {
 
 	var names []string
 	for i := range idleServices {
-		names = append(names, fmt.Sprintf("idle-%02d", i)) // none begins another
+		names = append(names, fmt.Sprintf("idle-%02d", i)) // padded, so that no name is a prefix of another
 		if err := t.serve(names[i], "--detach"); err != nil {
 			return err
 		}
 	}
 
 	for _, name := range names {
-		if err := t.whole(name); err != nil {
+		if err := t.awaitReplicas(name); err != nil {
 			return err
 		}
 	}
@@ -273,19 +281,29 @@ func (b *bench) idleServices(t *trio) error {
 	}
 
 	what := fmt.Sprintf("%d services on 3 hosts", idleServices)
-	b.table.add(figure{what: what + ": the daemon's memory more than without, resident", values: sample{with.Resident - without.Resident}, format: "%.1f MB", target: targetServicesMB})
+	b.table.add(figure{
+		what:   what + ": the daemon's memory more than without, resident",
+		values: sample{with.Resident - without.Resident},
+		format: "%.1f MB",
+		target: targetServicesMB,
+	})
 	b.table.add(figure{what: "… private", values: sample{with.Private - without.Private}, format: "%.1f MB"})
-	b.table.add(figure{what: "… its processor while nothing happens, more than without", values: sample{with.busy - without.busy}, format: "%.2f %%", target: targetServices})
+	b.table.add(figure{
+		what:   "… its processor while nothing happens, more than without",
+		values: sample{with.busy - without.busy},
+		format: "%.2f %%",
+		target: targetServices,
+	})
 	return t.remove(names...)
 }
 
-// quiet is what a daemon has and uses while nothing happens.
+// quiet is an idle daemon's resource use.
 type quiet struct {
 	usage
 	busy float64 // per cent of a processor
 }
 
-// calm starts the first host's daemon anew, so that it is not its work so far that is weighed.
+// calm measures the first host's idle daemon. It restarts it first, so that earlier work does not count.
 func (t *trio) calm() (q quiet, err error) {
 	t.hosts[0].StopDaemon()
 	pid := t.hosts[0].RestartDaemon().Pid()
@@ -302,6 +320,6 @@ func (t *trio) calm() (q quiet, err error) {
 	}
 
 	q.busy = 100 * (after - before).Seconds() / idleServiceTime.Seconds()
-	q.usage, err = weigh(pid)
+	q.usage, err = memoryOf(pid)
 	return q, err
 }

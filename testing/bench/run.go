@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What the project wants to reach, as shares of what docker takes for the same work in the same run.
+// Targets, relative to docker's time for the same work in the same run.
 const (
 	ratioNone    = 0.5
 	ratioBridge  = 1
@@ -16,7 +16,7 @@ const (
 	ratioMany    = 0.4
 )
 
-// targetOverlayMs is what the project wants to reach, whatever docker takes.
+// targetOverlayMs is the absolute target for a run on an overlay.
 const targetOverlayMs = 300
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -28,8 +28,8 @@ type kind struct {
 	wall, cpu     pair
 }
 
-// runs times `run --rm busybox true`: from the command's start until the container is gone without a trace. An overlay is
-// made on a host with its first container there and goes with its last, so it is measured both ways.
+// runs times `run --rm busybox true` until the container is removed. A host sets up an overlay for its first container
+// and removes it with the last, so the overlay is measured both cold and warm.
 func (b *bench) runs() error {
 	cold := kind{what: "an overlay without other containers here", network: overlay, target: targetOverlayMs, ratio: ratioCold}
 	if err := b.repeat(&cold); err != nil {
@@ -95,7 +95,7 @@ func (b *bench) repeat(kinds ...*kind) error {
 	return nil
 }
 
-// costOf gives the wall clock of a command, and the processor time of the command, the host's daemons, shims and containers.
+// costOf returns a command's wall time, and the CPU time of the command plus everything on the host.
 func (e *engine) costOf(args ...string) (wall, cpu time.Duration, err error) {
 	before, err := e.host.CPU()
 	if err != nil {
@@ -162,7 +162,7 @@ func (b *bench) concurrent() error {
 	return stop()
 }
 
-// atOnce gives the seconds until the last of the runs has ended.
+// atOnce returns the seconds until all concurrent runs have ended.
 func (e *engine) atOnce(network string) (float64, error) {
 	errs := make([]error, concurrentRuns)
 	var all sync.WaitGroup

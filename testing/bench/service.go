@@ -17,9 +17,9 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
-// What the project wants of services.
+// Targets for services.
 const (
-	targetVIP    = 3  // µs more for a byte there and back than straight to the replica
+	targetVIP    = 3  // extra round-trip time in µs, over a direct connection
 	targetChange = 50 // ms on a host
 )
 
@@ -29,7 +29,7 @@ const (
 	changedServices  = 50
 )
 
-// serviceAddress measures the way through a service's address beside the way straight to its replica on the other host.
+// serviceAddress compares connecting to a service's virtual address with connecting directly to its remote replica.
 func (b *bench) serviceAddress() error {
 	e, err := b.ours()
 	if err != nil {
@@ -71,7 +71,7 @@ func (b *bench) serviceAddress() error {
 	}
 
 	address := replica.As4()
-	address[3] = 200 // nobody's
+	address[3] = 200 // unused
 	vip := netip.AddrFrom4(address)
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
@@ -87,7 +87,7 @@ func (b *bench) serviceAddress() error {
 		{"rr", "a byte there and back, both ends on one processor", "%.1f µs", false},
 		{"conns", "new connections, both ends on one processor", "%.0f /s", true},
 	} {
-		// The one that goes straight has no table, as a container without services.
+		// The direct client has no balancer table, like a container without services.
 		straight := &path{what: "straight to the replica", target: replica.String(), client: e.inside("svc-straight")}
 		through := &path{what: "through a service's address", target: vip.String(), client: e.inside("svc-from")}
 		for range serviceRepeats {
@@ -109,7 +109,7 @@ func (b *bench) serviceAddress() error {
 	return err
 }
 
-// serviceChange has one service's replicas change in the sandboxes of a host that has many of both, as the engine has it done.
+// serviceChange times a backend change of one service on a host with many services and sandboxes.
 func (b *bench) serviceChange() (err error) {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "bench-services")
@@ -120,14 +120,14 @@ func (b *bench) serviceChange() (err error) {
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
 
-	wish := balance.Wish{}
+	spec := balance.Wish{}
 	var replicas []netip.Addr
 	for i := range 10 {
 		replicas = append(replicas, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))
 	}
 
 	for i := range changedServices {
-		wish[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = replicas
+		spec[netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})] = replicas
 	}
 
 	var paths []string
@@ -148,11 +148,11 @@ func (b *bench) serviceChange() (err error) {
 	var took sample
 	for i := range 1 + serviceRepeats {
 		began := time.Now()
-		wish[netip.AddrFrom4([4]byte{10, 0, 0, 7})] = replicas[:8+i%2]
+		spec[netip.AddrFrom4([4]byte{10, 0, 0, 7})] = replicas[:8+i%2]
 		var g errgroup.Group
 		g.SetLimit(8)
 		for _, p := range paths {
-			g.Go(func() error { return balancer.Set(ctx, p, wish) })
+			g.Go(func() error { return balancer.Set(ctx, p, spec) })
 		}
 		if err := g.Wait(); err != nil {
 			return err

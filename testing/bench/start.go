@@ -12,7 +12,7 @@ import (
 // startRepeats is how often a daemon is started.
 const startRepeats = 5
 
-// sizes weighs the programs: the daemon's and command line's one, which holds the shim compressed, and the shim unpacked.
+// sizes reports the size of the minictl binary and of the shim that it embeds.
 func (b *bench) sizes() error {
 	bin, err := lab.Binary()
 	if err != nil {
@@ -30,9 +30,8 @@ func (b *bench) sizes() error {
 	return nil
 }
 
-// starts times a daemon from its start until its socket answers, which the lab asks every 10 ms: on a machine that never
-// had one, and again on the folders that it left. It is started as users start it, by the program that is installed; the
-// first start unpacks the daemon's. (The other parts' hosts run that from one file, and share its pages.)
+// starts times a daemon's startup until its socket answers, polled every 10 ms, on a fresh host and with existing
+// state. Unlike the other parts it uses the installed binary, so the first start includes unpacking the daemon.
 func (b *bench) starts() error {
 	bin, err := lab.Binary()
 	if err != nil {
@@ -68,7 +67,7 @@ func (b *bench) starts() error {
 	return nil
 }
 
-// forget empties a host's folders.
+// forget deletes a host's daemon state.
 func forget(h *lab.Host) error {
 	var errs []error
 	for _, pattern := range []string{"/var/lib/minictl/*", "/run/minictl"} {

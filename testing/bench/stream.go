@@ -12,7 +12,7 @@ const (
 	streamRepeats = 3
 )
 
-// printer is the command of a container that prints streamBytes.
+// printer returns the command of a container that prints streamBytes.
 func printer() []string {
 	line := make([]byte, 99)
 	for i := range line {
@@ -21,8 +21,7 @@ func printer() []string {
 	return []string{"busybox", "sh", "-c", fmt.Sprintf("yes %s | head -c %d", line, streamBytes)}
 }
 
-// streams measures how fast a container's output comes to its user: from the log of one that has ended, and live, while the
-// log is written too.
+// streams measures output throughput, from an exited container's log and from an attached run that is also logged.
 func (b *bench) streams() error {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// sample is what one figure's repetitions gave, in the figure's unit.
+// sample holds the repeated measurements of one figure.
 type sample []float64
 
 func (s sample) sorted() sample { return slices.Sorted(slices.Values(s)) }
 
-// median is the middle value, the mean of the middle two of an even number; 0 of none.
+// median returns the median, or 0 for an empty sample.
 func (s sample) median() float64 {
 	o := s.sorted()
 	switch n := len(o); {
@@ -26,7 +26,7 @@ func (s sample) median() float64 {
 	}
 }
 
-// spread is the smallest and the largest value; nothing for fewer than two.
+// spread formats the minimum and maximum. It returns "" for fewer than two values.
 func (s sample) spread(format string) string {
 	if len(s) < 2 {
 		return ""
@@ -35,7 +35,7 @@ func (s sample) spread(format string) string {
 	return fmt.Sprintf(format+" to "+format, o[0], o[len(o)-1])
 }
 
-// cell is a sample as the table shows it: median, range and how many values they are of.
+// cell formats the median, range and count.
 func (s sample) cell(format string) string {
 	if len(s) == 0 {
 		return ""
@@ -47,7 +47,7 @@ func (s sample) cell(format string) string {
 	return fmt.Sprintf("%s, %d", c, len(s))
 }
 
-// pair is the same work done by both engines in turn: minictl, and what it is compared with, empty when that is not there.
+// pair holds minictl's sample and the one it is compared with, which may be empty.
 type pair struct{ ours, theirs sample }
 
 // add keeps one more value of an engine.
@@ -64,18 +64,17 @@ type figure struct {
 	what   string
 	values sample
 	format string // of a value, such as "%.0f ms"
-	// target is what the project wants to reach, in the same unit; 0: none is set. A figure meets it at or below, and where
-	// more is better, at or above.
+	// target is the goal in the same unit, or 0 for none. It is an upper bound, or a lower bound if more is set.
 	target float64
 	more   bool
 	none   bool // the target is 0
 	// peer is what Docker Engine (or the program that what names) took for the same work in the same run.
 	peer sample
-	// ratio is target as a share of the peer's median; 0: none is set.
+	// ratio is the goal relative to the peer's median, or 0 for none.
 	ratio float64
 }
 
-// versus is a figure of both, with the ratio that the project wants to reach.
+// versus returns a figure that compares a pair against a target ratio.
 func versus(what string, p pair, ratio float64) figure {
 	return figure{what: what, values: p.ours, peer: p.theirs, ratio: ratio}
 }
@@ -83,7 +82,7 @@ func versus(what string, p pair, ratio float64) figure {
 // table is the figures as markdown, each with the load at the time it was taken.
 type table struct {
 	lines []string
-	// alone says why there is nothing to compare with; "" when there is.
+	// alone is the reason why docker was not measured, or "".
 	alone string
 }
 
@@ -100,7 +99,7 @@ func (t *table) add(f figure) {
 	t.lines = append(t.lines, fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", f.what, f.values.cell(f.format), peer, ratio, f.verdict(), load()))
 }
 
-// verdict says what was to be reached, and whether it was.
+// verdict formats the targets and whether they were met.
 func (f figure) verdict() string {
 	var out []string
 	say := func(value, target float64, text string) {
@@ -120,7 +119,7 @@ func (f figure) verdict() string {
 	return strings.Join(out, ", ")
 }
 
-// String is the whole table.
+// String formats the table.
 func (t table) String() string {
 	if len(t.lines) == 0 {
 		return ""
@@ -133,7 +132,7 @@ func (t table) String() string {
 	return out
 }
 
-// load is the average of the last minute (proc_loadavg(5)): figures taken on a busy machine say little about an idle one.
+// load returns the one-minute load average, which shows how far a figure can be trusted.
 func load() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// phase is what passes between one point of a command and the next.
+// phase is the part of a command that ends with the event until.
 type phase struct{ until, what string }
 
-// runPhases lie between the command's start, the events that both engines tell, and the command's end.
+// runPhases returns the phases of a run, delimited by events that both engines emit.
 func runPhases() []phase {
 	return []phase{
 		{"create", "the command begins, until the container exists"},
@@ -22,7 +22,7 @@ func runPhases() []phase {
 	}
 }
 
-// execPhases are the same of an exec, whose end the command may hear of before anybody tells the event.
+// execPhases returns the phases of an exec. It omits exec_die, which may come after the command has ended.
 func execPhases() []phase {
 	return []phase{
 		{"exec_create", "the command begins, until the exec exists"},
@@ -31,15 +31,15 @@ func execPhases() []phase {
 	}
 }
 
-// traced is a command whose milliseconds are looked for.
+// traced is a command to break down into phases.
 type traced struct {
 	what   string
 	phases []phase
 	args   []string
 }
 
-// trace says where the milliseconds of one `run --rm` go, on no network and on an overlay, and those of one `exec`. Not
-// every engine tells an event at the same moment of its work, so a phase alone says little about the other's.
+// trace breaks down the time of `run --rm` and `exec`. The engines emit events at different points of their work, so
+// single phases are not comparable between them.
 func (b *bench) trace() error {
 	stop, err := b.keep("keep")
 	if err != nil {
@@ -90,8 +90,7 @@ func (b *bench) traceOne(t traced) error {
 	return nil
 }
 
-// bareExec times what no engine can do without: runc, asked for the same by hand. The lab's way into the host, a fork more,
-// is in it.
+// bareExec times a direct `runc exec`, the lower bound for any engine. It includes the lab's cost of entering the host.
 func (b *bench) bareExec(container string) error {
 	p, err := b.turns(b.n, func(e *engine) (float64, error) {
 		id, err := e.run("inspect", "--format", "{{.Id}}", container)
@@ -113,7 +112,7 @@ func (b *bench) bareExec(container string) error {
 	return nil
 }
 
-// points runs a command and gives the times at which its phases begin, and the end of the last.
+// points runs a command and returns the times of its phase boundaries.
 func (e *engine) points(t traced) ([]time.Time, error) {
 	begin := time.Now()
 	if _, err := e.run(t.args...); err != nil {

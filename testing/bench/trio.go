@@ -22,7 +22,7 @@ const (
 	trioSize = 3
 )
 
-// trio is an engine on three hosts that are one cluster, and somebody outside who makes requests.
+// trio is a three-host cluster of one engine, with an outside client.
 type trio struct {
 	engine
 	hosts   []*lab.Host
@@ -30,7 +30,7 @@ type trio struct {
 	self    string // this program, which is in the containers, too
 }
 
-// trios are those of minictl and, where it can have services, docker's, in a lab of their own, which is closed by done.
+// trios starts a trio for minictl and, if possible, for docker, in a new lab that done closes.
 func (b *bench) trios() (all []*trio, done func(), err error) {
 	l := lab.New(b)
 	ours, err := b.trio(l)
@@ -46,13 +46,13 @@ func (b *bench) trios() (all []*trio, done func(), err error) {
 
 	for _, t := range all {
 		if err == nil {
-			err = t.furnish(l)
+			err = t.prepare(l)
 		}
 	}
 	return all, l.Close, err
 }
 
-// trio is minictl's.
+// trio starts minictl's cluster.
 func (b *bench) trio(l *lab.Lab) (*trio, error) {
 	t := &trio{}
 	var line []string
@@ -74,7 +74,7 @@ func (b *bench) trio(l *lab.Lab) (*trio, error) {
 	return t, err
 }
 
-// dockerTrio is docker's; nil where it cannot be had, or its services could not work: they are balanced by the kernel's IPVS.
+// dockerTrio starts docker's cluster. It returns nil without docker, or without IPVS, which its services need.
 func (b *bench) dockerTrio(l *lab.Lab) (*trio, error) {
 	dir, err := filepath.Abs(peerDir)
 	if err != nil || !b.docker {
@@ -111,13 +111,13 @@ func (b *bench) dockerTrio(l *lab.Lab) (*trio, error) {
 	return t, nil
 }
 
-// furnish gives a trio what all measurements need.
-func (t *trio) furnish(l *lab.Lab) (err error) {
+// prepare adds the client, image and network that all measurements need.
+func (t *trio) prepare(l *lab.Lab) (err error) {
 	if t.self, err = os.Executable(); err != nil {
 		return err
 	}
 	t.visitor = l.Client("to-" + t.name)
-	if t.name == ourName { // docker's have it on every host, since no registry is here
+	if t.name == ourName { // startPeer loads it on docker's hosts
 		if _, err := t.run("load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
 			return err
 		}
@@ -126,15 +126,15 @@ func (t *trio) furnish(l *lab.Lab) (err error) {
 	return err
 }
 
-// serve creates a service whose replicas tell who they are. It returns when the command does.
+// serve creates a service whose replicas answer with their host names.
 func (t *trio) serve(name string, more ...string) error {
 	args := []string{"service", "create", "--quiet", "--name", name, "--network", shop, "--mount", "type=bind,source=" + t.self + ",target=" + probeBin + ",readonly"}
 	_, err := t.run(append(append(args, more...), "busybox", probeBin, "probe", "desk")...)
 	return err
 }
 
-// whole waits until a service has as many replicas as it shall have.
-func (t *trio) whole(service string) error {
+// awaitReplicas waits until a service has all of its replicas.
+func (t *trio) awaitReplicas(service string) error {
 	return t.until(func() error {
 		c, err := t.run("service", "ls", "--filter", "name="+service, "--format", "{{.Replicas}}")
 		if have, want, ok := strings.Cut(strings.TrimSpace(c.out), "/"); err == nil && (!ok || have != want) {
@@ -144,15 +144,15 @@ func (t *trio) whole(service string) error {
 	})
 }
 
-// until asks again and again until the answer is nil.
+// until polls ask until it returns nil.
 func (t *trio) until(ask func() error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), peerPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	return await(ctx, ask)
 }
 
-// visits has a service asked while change happens: half of the requests come from outside, by all hosts' ports in turn, and half
-// from a container, by the service's address.
+// visits sends requests to a service while change runs. Half come from outside through the hosts' ports, and half from
+// a container through the service's address.
 func (t *trio) visits(service string, rate float64, change func() error) (v probe.Visits, err error) {
 	half := fmt.Sprint(rate / 2)
 	most := fmt.Sprint(visitsTime.Seconds())
@@ -179,11 +179,11 @@ func (t *trio) visits(service string, rate float64, change func() error) (v prob
 	}
 
 	err = errors.Join(err, err2, outside.Signal(syscall.SIGTERM))
-	if _, err2 := outside.Wait(peerPatience); err != nil || err2 != nil {
+	if _, err2 := outside.Wait(waitLimit); err != nil || err2 != nil {
 		return v, errors.Join(err, err2)
 	}
 
-	lines := strings.Split(strings.TrimSpace(outside.Output()), "\n") // of earlier ones, too
+	lines := strings.Split(strings.TrimSpace(outside.Output()), "\n") // the log includes earlier runs
 	for _, text := range []string{inside.out, lines[len(lines)-1]} {
 		var some probe.Visits
 		if err := json.Unmarshal([]byte(text), &some); err != nil {

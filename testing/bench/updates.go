@@ -12,13 +12,13 @@ const (
 	updateTimes = 20
 )
 
-// change is something that happens to the service web while people visit it.
+// change is an operation on the service web while it is under load.
 type change struct {
 	what string
 	do   func(t *trio) error
 }
 
-// serviceChanges are made with the same commands by both engines.
+// serviceChanges returns the changes, which use the same commands on both engines.
 func serviceChanges(updates int) []change {
 	return []change{
 		{fmt.Sprintf("%d updates", updates), func(t *trio) error {
@@ -81,7 +81,7 @@ func (b *bench) updates() error {
 	return nil
 }
 
-// left waits until a host has no replicas any more, and the others have all.
+// left waits until all replicas have moved off a host.
 func (t *trio) left(host string) error {
 	err := t.until(func() error {
 		c, err := t.run("node", "ps", host, "--filter", "desired-state=running", "-q")
@@ -93,5 +93,5 @@ func (t *trio) left(host string) error {
 	if err != nil {
 		return err
 	}
-	return t.whole("web")
+	return t.awaitReplicas("web")
 }

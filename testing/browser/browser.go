@@ -1,5 +1,5 @@
-// Package browser opens pages in a real browser, Chromium without a screen, and looks at them as a person does: how wide they
-// are, what stands there, what it looks like. It speaks the DevTools protocol over a pair of pipes, so no port is opened.
+// Package browser drives headless Chromium, so that tests can check a page's layout, text and appearance. It speaks the
+// DevTools protocol over pipes and opens no port.
 package browser
 
 import (
@@ -16,15 +16,15 @@ import (
 // programs are the browser's names in Debian, the smallest first.
 var programs = []string{"chromium-headless-shell", "chromium"}
 
-// Browser is a running one.
+// Browser is a running Chromium.
 type Browser struct {
 	out *os.File
 
 	mu      sync.Mutex
 	next    int
 	waiting map[int]chan reply
-	loaded  map[string]chan struct{} // by session: closed when the page is whole
-	err     error                    // why it answers no more
+	loaded  map[string]chan struct{} // by session; closed on the load event
+	err     error                    // set once the browser has exited
 }
 
 type reply struct {
@@ -64,8 +64,9 @@ func Start(t testing.TB) *Browser {
 		t.Fatal(err)
 	}
 
-	cmd := exec.Command(program, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--remote-debugging-pipe",
-		"--disable-background-networking", "--disable-component-update", "--no-first-run", "--no-proxy-server", "--force-color-profile=srgb", "--user-data-dir="+t.TempDir())
+	cmd := exec.Command(program, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+		"--hide-scrollbars", "--remote-debugging-pipe", "--disable-background-networking", "--disable-component-update",
+		"--no-first-run", "--no-proxy-server", "--force-color-profile=srgb", "--user-data-dir="+t.TempDir())
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -80,7 +81,7 @@ func Start(t testing.TB) *Browser {
 		b.listen(in)
 	}()
 	t.Cleanup(func() {
-		_ = b.call("", "Browser.close", nil, nil) // the answer may not come any more
+		_ = b.call("", "Browser.close", nil, nil) // it may exit before replying
 		out.Close()
 		_ = cmd.Wait()
 		<-ended
@@ -89,7 +90,7 @@ func Start(t testing.TB) *Browser {
 	return b
 }
 
-// listen hands answers to who waits for them. Messages end with a zero byte.
+// listen dispatches the browser's NUL-terminated messages to their callers.
 func (b *Browser) listen(in *os.File) {
 	r := bufio.NewReader(in)
 	for {
@@ -170,12 +171,12 @@ func (b *Browser) call(session, method string, params, result any) error {
 	return json.Unmarshal(m.Result, result)
 }
 
-// Screen is what somebody looks at a page with.
+// Screen describes the emulated device.
 type Screen struct {
 	Width, Height int
 	Dark          bool
 	NoScript      bool
-	Scale         float64 // pixels of a picture for each of the page's; 0: one
+	Scale         float64 // device pixel ratio; default 1
 }
 
 // Page is an open page.
@@ -186,7 +187,7 @@ type Page struct {
 	screen  Screen
 }
 
-// Open opens a page and returns when all of it is there.
+// Open opens a page and waits until it has loaded.
 func (b *Browser) Open(t testing.TB, url string, s Screen) *Page {
 	t.Helper()
 	var target struct{ TargetID string }
@@ -240,7 +241,7 @@ func (p *Page) do(method string, params, result any) {
 	}
 }
 
-// Eval gives what an expression is in the page, or what its promise is kept with.
+// Eval evaluates a JavaScript expression, awaits it if it is a promise, and decodes the value into result.
 func (p *Page) Eval(expression string, result any) {
 	p.t.Helper()
 	var r struct {
@@ -263,7 +264,7 @@ func (p *Page) Eval(expression string, result any) {
 	}
 }
 
-// Picture is the page as a PNG: what is on the screen, or all of it.
+// Picture returns a PNG screenshot of the viewport or of the whole page.
 func (p *Page) Picture(whole bool) []byte {
 	p.t.Helper()
 	params := map[string]any{"format": "png", "captureBeyondViewport": whole}

@@ -1,4 +1,4 @@
-// Package certs makes a CA and a certificate signed by it, in files named as docker's, for tests.
+// Package certs creates a CA and a certificate for tests, under docker's file names.
 package certs
 
 import (
@@ -16,11 +16,11 @@ import (
 	"time"
 )
 
-// Write makes ca.pem, cert.pem and key.pem in dir. The certificate is for a server at one of the addresses, and for a
-// client; it is good for a day.
+// Write creates ca.pem, cert.pem and key.pem in dir. The certificate is valid for one day, for a client and for a
+// server at any of addrs.
 func Write(dir string, addrs ...net.IP) error { return issue(dir, nil, addrs) }
 
-// WriteNamed is Write for a server that is called by a name.
+// WriteNamed is like Write for a server with a DNS name.
 func WriteNamed(dir, name string) error { return issue(dir, []string{name}, nil) }
 
 func issue(dir string, names []string, addrs []net.IP) error {

@@ -99,7 +99,7 @@ func TestHistory(t *testing.T) {
 
 func TestKnown(t *testing.T) {
 	t.Parallel()
-	b := &box{Name: "/c"}
+	b := &container{Name: "/c"}
 	b.State.Status = "running"
 	b.NetworkSettings.Networks = map[string]endpoint{"net0": {}}
 
@@ -112,18 +112,18 @@ func TestKnown(t *testing.T) {
 	}
 
 	for i, c := range []struct {
-		k    known
-		b    *box
+		k    expected
+		b    *container
 		good bool
 	}{
-		{known{}, b, true},
-		{known{}, nil, true},
-		{known{sure: true}, nil, true},
-		{known{sure: true}, b, false},
-		{known{sure: true, exists: true}, nil, false},
-		{known{sure: true, exists: true, nets: on("net0")}, b, false},
-		{known{sure: true, exists: true, running: true, nets: on("net0")}, b, true},
-		{known{sure: true, exists: true, running: true, nets: on("net1")}, b, false},
+		{expected{}, b, true},
+		{expected{}, nil, true},
+		{expected{sure: true}, nil, true},
+		{expected{sure: true}, b, false},
+		{expected{sure: true, exists: true}, nil, false},
+		{expected{sure: true, exists: true, nets: on("net0")}, b, false},
+		{expected{sure: true, exists: true, running: true, nets: on("net0")}, b, true},
+		{expected{sure: true, exists: true, running: true, nets: on("net1")}, b, false},
 	} {
 		if err := c.k.check("c", c.b); (err == nil) != c.good {
 			t.Errorf("%d: %v", i, err)
@@ -134,23 +134,23 @@ func TestKnown(t *testing.T) {
 // TestKnownAfter: what a refused step says of a container, and what it does not.
 func TestKnownAfter(t *testing.T) {
 	t.Parallel()
-	running, stopped := known{sure: true, exists: true, running: true}, known{sure: true, exists: true}
+	running, stopped := expected{sure: true, exists: true, running: true}, expected{sure: true, exists: true}
 	gone := &refused{code: http.StatusNotFound}
 	for _, c := range []struct {
 		op    string
-		was   known
+		was   expected
 		err   error
 		clear bool
-		want  known
+		want  expected
 	}{
 		{opStop, running, nil, true, stopped},
 		{opStop, running, gone, true, running},
 		{opStart, stopped, nil, true, running},
 		{opStart, stopped, gone, true, stopped},
-		{opStart, stopped, gone, false, known{exists: true}},
+		{opStart, stopped, gone, false, expected{exists: true}},
 		{opRestart, running, nil, true, running},
 		{opRestart, stopped, gone, true, stopped},
-		{opRestart, running, gone, true, known{exists: true, running: true}}, // its network was removed meanwhile, say
+		{opRestart, running, gone, true, expected{exists: true, running: true}}, // its network was removed meanwhile, say
 	} {
 		if got := c.was.after(step{op: c.op}, c.err, c.clear); got.sure != c.want.sure || got.exists != c.want.exists || got.running != c.want.running {
 			t.Errorf("%s of %+v, %v: %+v, want %+v", c.op, c.was, c.err, got, c.want)

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// oneCluster waits until all hosts are in one epoch, follow one leader, see each other up, and as many vote as should.
+// oneCluster waits until all hosts agree on the epoch and leader, see each other up, and have the right number of
+// voters.
 func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 	return w.eventually(ctx, within, func() error {
 		var first status
@@ -46,14 +47,14 @@ func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 	})
 }
 
-// noTwins looks at the endpoints of all hosts, now: no two of a network have the same address. Of a host whose daemon is
-// down, the containers live on as they were seen last.
-func (w *world) noTwins(ctx context.Context) {
+// checkUniqueAddrs checks that no two endpoints of a network share an address. For a host whose daemon is down it uses
+// the containers last seen.
+func (w *world) checkUniqueAddrs(ctx context.Context) {
 	for i, d := range w.daemons {
-		if w.dark(i) {
+		if w.isDown(i) {
 			continue
 		}
-		list, err := d.boxes(ctx)
+		list, err := d.containers(ctx)
 		if err != nil {
 			w.violate("host%d: list containers: %w", i+1, err)
 			continue
@@ -66,7 +67,7 @@ func (w *world) noTwins(ctx context.Context) {
 	holder := map[string]string{}
 	for i := range w.hosts {
 		for _, b := range w.last[i] {
-			if b.isTask() && w.dark(i) { // another may have its place by now: nobody says when it ended
+			if b.isTask() && w.isDown(i) { // it may have ended and been replaced
 				continue
 			}
 			for name, ep := range b.NetworkSettings.Networks {
@@ -83,12 +84,12 @@ func (w *world) noTwins(ctx context.Context) {
 	}
 }
 
-// dropHomeless removes the containers whose network somebody has removed behind a partition: status names each, and that
-// is what it says to do.
-func (w *world) dropHomeless(ctx context.Context) error {
+// removeOrphans removes the containers whose network was deleted in another partition, as cluster status advises. It
+// checks that the status names each running one.
+func (w *world) removeOrphans(ctx context.Context) error {
 	var all []network
 	err := w.eventually(ctx, w.patience, func() (err error) {
-		all, err = w.agreed(ctx)
+		all, err = w.agreedNetworks(ctx)
 		return err
 	})
 	if err != nil {
@@ -101,7 +102,7 @@ func (w *world) dropHomeless(ctx context.Context) error {
 	}
 
 	for i, d := range w.daemons {
-		list, err := d.boxes(ctx)
+		list, err := d.containers(ctx)
 		if err != nil {
 			return err
 		}
@@ -119,7 +120,7 @@ func (w *world) dropHomeless(ctx context.Context) error {
 
 			name := strings.TrimPrefix(b.Name, "/")
 			if b.running() {
-				err := w.eventually(ctx, w.patience, func() error { return w.told(ctx, d, name) })
+				err := w.eventually(ctx, w.patience, func() error { return w.checkReported(ctx, d, name) })
 				if err != nil {
 					return fmt.Errorf("host%d: %s is on %s, which is no more: %w", i+1, name, gone, err)
 				}
@@ -130,15 +131,15 @@ func (w *world) dropHomeless(ctx context.Context) error {
 			}
 
 			w.mu.Lock()
-			*w.about(name) = known{sure: true, nets: map[string]bool{}}
+			*w.expectation(name) = expected{sure: true, nets: map[string]bool{}}
 			w.mu.Unlock()
 		}
 	}
 	return nil
 }
 
-// told wants a sentence about a container in a host's cluster status.
-func (w *world) told(ctx context.Context, d *daemon, name string) error {
+// checkReported checks that a host's cluster status mentions an orphaned container.
+func (w *world) checkReported(ctx context.Context, d *daemon, name string) error {
 	s, err := d.status(ctx)
 	if err != nil {
 		return err
@@ -149,8 +150,8 @@ func (w *world) told(ctx context.Context, d *daemon, name string) error {
 	return nil
 }
 
-// agreed gives the networks if all hosts list the same.
-func (w *world) agreed(ctx context.Context) ([]network, error) {
+// agreedNetworks returns the networks, or an error if the hosts list different ones.
+func (w *world) agreedNetworks(ctx context.Context) ([]network, error) {
 	var first []network
 	var text string
 	for i, d := range w.daemons {
@@ -175,17 +176,18 @@ func (w *world) agreed(ctx context.Context) ([]network, error) {
 	return first, nil
 }
 
-// kept wants every container and network that somebody was told of, and learns about those of which nobody knew.
-func (w *world) kept(ctx context.Context) {
+// checkDurable checks that every acknowledged change to a container or network is in effect. It then updates the
+// expectations for calls whose outcome was unknown.
+func (w *world) checkDurable(ctx context.Context) {
 	err := w.eventually(ctx, w.patience, func() error {
 		var errs []error
 		for i, d := range w.daemons {
-			list, err := d.boxes(ctx)
+			list, err := d.containers(ctx)
 			if err != nil {
 				return err
 			}
 
-			by := map[string]*box{}
+			by := map[string]*container{}
 			for _, b := range list {
 				by[strings.TrimPrefix(b.Name, "/")] = &b
 			}
@@ -193,7 +195,7 @@ func (w *world) kept(ctx context.Context) {
 			for slot := range slotsPerHost {
 				name := containerName(i, slot)
 				w.mu.Lock()
-				if err := w.about(name).check(name, by[name]); err != nil {
+				if err := w.expectation(name).check(name, by[name]); err != nil {
 					errs = append(errs, err)
 				}
 				w.mu.Unlock()
@@ -206,7 +208,7 @@ func (w *world) kept(ctx context.Context) {
 	}
 
 	for i, d := range w.daemons {
-		list, err := d.boxes(ctx)
+		list, err := d.containers(ctx)
 		if err != nil {
 			w.violate("host%d: %w", i+1, err)
 			return
@@ -215,14 +217,14 @@ func (w *world) kept(ctx context.Context) {
 		w.mu.Lock()
 		unsure := map[string]bool{}
 		for slot := range slotsPerHost {
-			k := w.about(containerName(i, slot))
+			k := w.expectation(containerName(i, slot))
 			unsure[containerName(i, slot)] = !k.sure && hasPolicy(slot)
-			*k = known{sure: true, nets: map[string]bool{}}
+			*k = expected{sure: true, nets: map[string]bool{}}
 		}
 
 		for _, b := range list {
 			name := strings.TrimPrefix(b.Name, "/")
-			k := w.about(name)
+			k := w.expectation(name)
 			k.exists, k.running = true, b.running()
 			k.sure = k.running || !unsure[name] // its policy may be about to start it
 			for n := range b.NetworkSettings.Networks {
@@ -231,11 +233,11 @@ func (w *world) kept(ctx context.Context) {
 		}
 		w.mu.Unlock()
 	}
-	w.keptNetworks(ctx)
+	w.checkNetworkHistory(ctx)
 }
 
-// check compares what is known with what the daemon says; b is nil if there is no such container.
-func (k *known) check(name string, b *box) error {
+// check compares the expectation with the daemon's view. b is nil if the container does not exist.
+func (k *expected) check(name string, b *container) error {
 	switch {
 	case !k.sure:
 		return nil
@@ -252,10 +254,10 @@ func (k *known) check(name string, b *box) error {
 	return nil
 }
 
-// keptNetworks looks for an order that explains every answer about networks' names. A takeover loses decisions, and may
-// bring them back: then what was made must be there, and no more can be said.
-func (w *world) keptNetworks(ctx context.Context) {
-	all, err := w.agreed(ctx)
+// checkNetworkHistory checks that the calls on network names are linearizable. A recovery can lose or revive writes, so
+// after one it checks only that created networks exist.
+func (w *world) checkNetworkHistory(ctx context.Context) {
+	all, err := w.agreedNetworks(ctx)
 	if err != nil {
 		w.violate("networks: %w", err)
 		return
@@ -295,38 +297,38 @@ func (w *world) keptNetworks(ctx context.Context) {
 	}
 }
 
-// whole compares every host's kernel, names and books with what all hosts' containers are.
-func (w *world) whole(ctx context.Context) error {
-	all, err := w.agreed(ctx)
+// checkConverged compares every host's kernel tables, DNS answers and leases with the containers of all hosts.
+func (w *world) checkConverged(ctx context.Context) error {
+	all, err := w.agreedNetworks(ctx)
 	if err != nil {
 		return err
 	}
 
-	var lists [][]box
+	var lists [][]container
 	for _, d := range w.daemons {
-		list, err := d.boxes(ctx)
+		list, err := d.containers(ctx)
 		if err != nil {
 			return err
 		}
 		lists = append(lists, list)
 	}
 
-	errs := []error{w.servicesWhole(ctx, lists)}
+	errs := []error{w.checkServices(ctx, lists)}
 	for _, n := range all {
-		errs = append(errs, w.wholeNetwork(ctx, n, lists))
+		errs = append(errs, w.checkNetwork(ctx, n, lists))
 	}
 	return errors.Join(errs...)
 }
 
-func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) error {
-	want := placesOf(n.ID, lists)
+func (w *world) checkNetwork(ctx context.Context, n network, lists [][]container) error {
+	want := placementsOf(n.ID, lists)
 	kept, err := keptFor(n.Name, lists)
 	if err != nil {
 		return err
 	}
 
 	used := len(want)
-	if n.Name == serviceNet { // each service has an address there, and none that has gone
+	if n.Name == serviceNet { // each existing service holds one address
 		there, err := w.listServices(ctx)
 		if err != nil {
 			return err
@@ -335,8 +337,8 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 	}
 
 	for i, h := range w.hosts {
-		local := slices.ContainsFunc(want, func(p place) bool { return p.host == i })
-		if err := w.books(ctx, i, n, used, kept); err != nil {
+		local := slices.ContainsFunc(want, func(p placement) bool { return p.host == i })
+		if err := w.checkLeases(ctx, i, n, used, kept); err != nil {
 			return err
 		}
 		if !local {
@@ -344,7 +346,7 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 		}
 
 		ns := "1-" + n.ID[:10]
-		if err := w.rows(ctx, i, ns, want); err != nil {
+		if err := w.checkTables(ctx, i, ns, want); err != nil {
 			return fmt.Errorf("%s, %s: %w", h.Name(), n.Name, err)
 		}
 
@@ -352,7 +354,7 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 			if _, on := b.NetworkSettings.Networks[n.Name]; !on || !b.running() {
 				continue
 			}
-			if err := w.answers(i, b, lists); err != nil {
+			if err := w.checkDNS(i, b, lists); err != nil {
 				return fmt.Errorf("%s on %s, %s: %w", b.Name, h.Name(), n.Name, err)
 			}
 		}
@@ -360,22 +362,22 @@ func (w *world) wholeNetwork(ctx context.Context, n network, lists [][]box) erro
 	return nil
 }
 
-// place is where an endpoint is.
-type place struct {
+// placement is an endpoint and its host.
+type placement struct {
 	host int
 	name string
 	addr netip.Addr
 	mac  string
 }
 
-func placesOf(networkID string, lists [][]box) []place {
-	var out []place
+func placementsOf(networkID string, lists [][]container) []placement {
+	var out []placement
 	for i, list := range lists {
 		for _, b := range list {
 			for _, ep := range b.NetworkSettings.Networks {
 				addr, err := netip.ParseAddr(ep.IPAddress)
 				if b.running() && ep.NetworkID == networkID && err == nil {
-					out = append(out, place{i, strings.TrimPrefix(b.Name, "/"), addr, strings.ToLower(ep.MacAddress)})
+					out = append(out, placement{i, strings.TrimPrefix(b.Name, "/"), addr, strings.ToLower(ep.MacAddress)})
 				}
 			}
 		}
@@ -383,9 +385,9 @@ func placesOf(networkID string, lists [][]box) []place {
 	return out
 }
 
-// keptFor counts the containers that do not run and whose addresses on a network are kept for them, since their users chose
-// them. Those that run have what was chosen.
-func keptFor(network string, lists [][]box) (kept int, err error) {
+// keptFor counts the stopped containers that retain a static address on a network. It also checks that running ones
+// have the address requested.
+func keptFor(network string, lists [][]container) (kept int, err error) {
 	for _, list := range lists {
 		for _, b := range list {
 			ep := b.NetworkSettings.Networks[network]
@@ -401,9 +403,9 @@ func keptFor(network string, lists [][]box) (kept int, err error) {
 	return kept, nil
 }
 
-// books wants every host's reserve whole, and no address taken without a container. One that is kept for a container may have
-// gone with its network, when that was removed and made again meanwhile.
-func (w *world) books(ctx context.Context, host int, n network, used, kept int) error {
+// checkLeases checks that every host's reserve is full and that no address has leaked. A stopped container's static
+// address may be gone if its network was recreated.
+func (w *world) checkLeases(ctx context.Context, host int, n network, used, kept int) error {
 	var full network
 	if err := w.daemons[host].call(ctx, "GET", "/networks/"+n.ID, nil, &full); err != nil {
 		return err
@@ -430,8 +432,8 @@ func (w *world) books(ctx context.Context, host int, n network, used, kept int) 
 	return nil
 }
 
-// rows compares the kernel's two tables of a tunnel with where the endpoints are.
-func (w *world) rows(ctx context.Context, host int, ns string, want []place) error {
+// checkTables compares a tunnel's FDB and neighbour table with the endpoints' placements.
+func (w *world) checkTables(ctx context.Context, host int, ns string, want []placement) error {
 	var fdb, neighbours []string
 	for _, p := range want {
 		if p.host != host {

@@ -15,13 +15,13 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// callTime is how long a daemon may take for anything, on a machine as busy as can be. More is a hang.
+// callTime is the time after which a call counts as hung, even on a busy machine.
 const callTime = 2 * time.Minute
 
-// slow is what is worth a line.
+// slow is the duration above which a call is logged.
 const slow = 5 * time.Second
 
-// refused is a daemon's answer that is not yes.
+// refused is an error response from a daemon.
 type refused struct {
 	code int
 	text string
@@ -29,7 +29,7 @@ type refused struct {
 
 func (r *refused) Error() string { return fmt.Sprintf("%d: %s", r.code, r.text) }
 
-// codeOf is the status of a refusal, 0 when there was no answer.
+// codeOf returns the HTTP status of a refusal, or 0 if there was no response.
 func codeOf(err error) int {
 	var r *refused
 	if errors.As(err, &r) {
@@ -38,7 +38,7 @@ func codeOf(err error) int {
 	return 0
 }
 
-// daemon is a host's, through its socket: what faults there are on the underlay, it can always be asked.
+// daemon is an API client on a host's unix socket, which faults on the underlay do not affect.
 type daemon struct {
 	host *lab.Host
 	http *http.Client
@@ -47,11 +47,11 @@ type daemon struct {
 
 func newDaemon(h *lab.Host, log func(string)) *daemon {
 	c := h.HTTP()
-	c.Transport.(*http.Transport).DisableKeepAlives = true // the host may be another one next time
+	c.Transport.(*http.Transport).DisableKeepAlives = true // the host may reboot between calls
 	return &daemon{host: h, http: c, log: log}
 }
 
-// call asks. out may be nil.
+// call sends a request and decodes the response into out, if it is not nil.
 func (d *daemon) call(ctx context.Context, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
@@ -96,7 +96,7 @@ func (d *daemon) call(ctx context.Context, method, path string, in, out any) err
 	return json.NewDecoder(resp.Body).Decode(out)
 }
 
-// endpoint is what a daemon says of a container's place on a network.
+// endpoint is the API's view of a container on one network.
 type endpoint struct {
 	NetworkID  string
 	EndpointID string
@@ -106,7 +106,7 @@ type endpoint struct {
 	IPAMConfig *struct{ IPv4Address string } // what was asked for
 }
 
-// asked is the address that the container's user chose; empty: none.
+// asked returns the requested static address, or "".
 func (e endpoint) asked() string {
 	if e.IPAMConfig == nil {
 		return ""
@@ -114,8 +114,8 @@ func (e endpoint) asked() string {
 	return e.IPAMConfig.IPv4Address
 }
 
-// box is what a daemon says of a container.
-type box struct {
+// container is the API's view of a container.
+type container struct {
 	ID, Name string
 	State    struct {
 		Status string
@@ -125,18 +125,18 @@ type box struct {
 	NetworkSettings struct{ Networks map[string]endpoint }
 }
 
-func (b *box) running() bool { return b.State.Status == "running" }
+func (b *container) running() bool { return b.State.Status == "running" }
 
-// boxes inspects all containers of a host.
-func (d *daemon) boxes(ctx context.Context) ([]box, error) {
+// containers inspects all containers of a host.
+func (d *daemon) containers(ctx context.Context) ([]container, error) {
 	var list []struct{ ID string }
 	if err := d.call(ctx, "GET", "/containers/json?all=1", nil, &list); err != nil {
 		return nil, err
 	}
 
-	var out []box
+	var out []container
 	for _, c := range list {
-		var b box
+		var b container
 		err := d.call(ctx, "GET", "/containers/"+c.ID+"/json", nil, &b)
 		if codeOf(err) == http.StatusNotFound {
 			continue // removed meanwhile
@@ -149,7 +149,7 @@ func (d *daemon) boxes(ctx context.Context) ([]box, error) {
 	return out, nil
 }
 
-// network is what a daemon says of a global network.
+// network is the API's view of a global network.
 type network struct {
 	ID   string `json:"Id"`
 	Name string
@@ -171,7 +171,7 @@ func (d *daemon) overlays(ctx context.Context) ([]network, error) {
 	return out, d.call(ctx, "GET", "/networks?filters="+filters, nil, &out)
 }
 
-// status is what cluster status tells.
+// status is the response of /cluster/status.
 type status struct {
 	Epoch, Leader, Self string
 	Summary             []string

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// fault does one thing to the underlay, a daemon or a host.
+// fault injects one fault into the underlay, a daemon or a host.
 func (w *world) fault(ctx context.Context, s step) {
 	w.count.add(&w.count.calls, s.op)
 	h := w.hosts[s.host]
@@ -65,7 +65,7 @@ func (w *world) kill(host int) {
 	}
 }
 
-// cut takes a host's power: what ran there does not any more.
+// cut powers a host off.
 func (w *world) cut(host int) {
 	w.mu.Lock()
 	w.off[host] = true
@@ -74,7 +74,7 @@ func (w *world) cut(host int) {
 	w.hosts[host].Halt()
 }
 
-// boot starts what of a host does not run.
+// boot powers a host on and starts its daemon, as far as needed.
 func (w *world) boot(host int) {
 	w.mu.Lock()
 	off := w.off[host]
@@ -86,7 +86,7 @@ func (w *world) boot(host int) {
 		w.mu.Lock()
 		w.off[host] = false
 		for slot := range slotsPerHost {
-			k := w.about(containerName(host, slot))
+			k := w.expectation(containerName(host, slot))
 			k.running = k.running && hasPolicy(slot)
 		}
 		w.mu.Unlock()
@@ -97,7 +97,7 @@ func (w *world) boot(host int) {
 	}
 }
 
-// member changes what a host is in the cluster.
+// member performs a membership change.
 func (w *world) member(ctx context.Context, s step) {
 	w.count.add(&w.count.calls, s.op)
 	var err error
@@ -114,7 +114,7 @@ func (w *world) member(ctx context.Context, s step) {
 	}
 }
 
-// move gives a host another address, and the old one the next time.
+// move toggles a host between its two addresses.
 func (w *world) move(ctx context.Context, s step) error {
 	h := w.hosts[s.host]
 	err := w.eventually(ctx, w.patience, func() error { // the daemon notes its interface a moment after it has its address
@@ -144,11 +144,11 @@ func (w *world) move(ctx context.Context, s step) error {
 		h.RestartDaemon()
 	}
 
-	// Before anybody else moves: those who all move at once have lost each other (cluster find).
+	// Wait before the next move: hosts that all move at once lose each other and need "cluster find".
 	return w.eventually(ctx, w.patience, func() error { return w.located(ctx, h) })
 }
 
-// split has two hosts take over without each other, and one of them join the other again.
+// split recovers two isolated hosts separately, then rejoins one to the other.
 func (w *world) split(ctx context.Context, s step) error {
 	for _, h := range w.hosts {
 		w.lab.Isolate(h)
@@ -181,7 +181,7 @@ func (w *world) replace(ctx context.Context, s step) error {
 	for slot := range slotsPerHost { // they would lose their networks
 		_ = d.call(ctx, "DELETE", "/containers/"+containerName(s.host, slot)+"?force=1", nil, nil)
 		w.mu.Lock()
-		*w.about(containerName(s.host, slot)) = known{sure: true, nets: map[string]bool{}}
+		*w.expectation(containerName(s.host, slot)) = expected{sure: true, nets: map[string]bool{}}
 		w.mu.Unlock()
 	}
 

@@ -8,7 +8,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// opList is a look at all names of a cluster at rest.
+// opList is a read of the network names while the cluster is idle.
 const opList = "list"
 
 // netCall is one call about a network's name, as its caller saw it.
@@ -18,12 +18,12 @@ type netCall struct {
 }
 
 type netAnswer struct {
-	ok      bool // create, rm: it was done; list: it was there
-	inUse   bool // rm: it was there, and stayed
-	unknown bool // it may have been done, now or later
+	ok      bool // create, rm: it succeeded; list: the network existed
+	inUse   bool // rm: refused because the network is in use
+	unknown bool // the call may take effect at any time, or never
 }
 
-// history is every call about networks' names since a moment at which all was known.
+// history records the calls on network names since the last known state.
 type history struct {
 	mu    sync.Mutex
 	began time.Time
@@ -32,7 +32,7 @@ type history struct {
 
 func newHistory() *history { return &history{began: time.Now()} }
 
-// begin notes when a call begins; the function it gives notes its answer.
+// begin records the start of a call. The returned function records its result.
 func (h *history) begin(client int, name, op string) func(netAnswer) {
 	at := time.Since(h.began)
 	return func(a netAnswer) {
@@ -45,8 +45,7 @@ func (h *history) begin(client int, name, op string) func(netAnswer) {
 	}
 }
 
-// check looks for one order of the calls that explains every answer. An answer that never came may have been given at
-// any time until now, or never.
+// check tests the history for linearizability. A call without a result counts as still pending.
 func (h *history) check(limit time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -61,7 +60,7 @@ func (h *history) check(limit time.Duration) error {
 	}
 
 	switch res := porcupine.CheckOperationsTimeout(nameModel(), calls, limit); res {
-	case porcupine.Ok, porcupine.Unknown: // unknown: too many orders to try them all
+	case porcupine.Ok, porcupine.Unknown: // Unknown means that the search timed out
 		return nil
 	default:
 		text := ""
@@ -72,14 +71,14 @@ func (h *history) check(limit time.Duration) error {
 	}
 }
 
-// What a name is: nobody has looked at it yet, or it is there, or it is not.
+// The states of a name in the model.
 const (
 	unseen = iota
 	absent
 	present
 )
 
-// nameModel is a name that is there or not.
+// nameModel models each name as present or absent.
 func nameModel() porcupine.Model {
 	return porcupine.Model{
 		Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
@@ -113,8 +112,8 @@ func nameModel() porcupine.Model {
 	}
 }
 
-// explain gives what a name must have been before a call, unseen for anything, and what it is after it. A call without an
-// answer may always have been: if it was not, it stands last, where it explains nothing.
+// explain returns the state that a call requires (unseen for any) and the state that it leaves. A call without a result
+// is modelled as successful: if it was not, it can be ordered last, where it has no effect.
 func explain(in netCall, out netAnswer) (before, after int) {
 	switch {
 	case in.op == opNetCreate && out.unknown:

@@ -1,10 +1,13 @@
-// Command chaos does random things to a cluster of real daemons, faults among them, and looks whether every promise holds:
-// no two live endpoints of a network share an address, ever; what somebody was told is there is there when all is healed;
-// then every host's names, forwarding and neighbour rows are those of the containers that run, the books of addresses
-// agree with them, networks' names have a history that one order explains, and services have the replicas that they are to
-// have; and when all is removed nothing is left.
+// Command chaos runs random operations and faults against a cluster of real daemons, and checks these invariants:
 //
-// Each seed is a plan of episodes on a cluster of its own. The seed is printed first, and does the same things again.
+//   - No two live endpoints of a network ever share an address.
+//   - After healing, every acknowledged change is in effect.
+//   - After healing, DNS, FDB and neighbour entries and leases match the running containers on every host.
+//   - Operations on network names are linearizable.
+//   - Services reach their desired replicas.
+//   - Removing everything leaves no kernel state behind.
+//
+// Each seed determines a plan of episodes and runs on a fresh cluster. It is printed first, so a run can be replayed.
 package main
 
 import (
@@ -35,9 +38,9 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 12, "of each episode")
 	flag.DurationVar(&o.patience, "patience", 90*time.Second, "what a healed cluster may take to be whole again")
 	flag.StringVar(&o.images, "images", "bin/images", "where make images puts them")
-	flag.StringVar(&o.keep, "keep", "", "a folder for the hosts' logs of seeds that fail")
+	flag.StringVar(&o.keep, "keep", "", "a directory for the hosts' logs of seeds that fail")
 	flag.Parse()
-	if abs, err := filepath.Abs(o.images); err == nil { // hosts have another working folder
+	if abs, err := filepath.Abs(o.images); err == nil { // hosts have another working directory
 		o.images = abs
 	}
 
@@ -66,7 +69,7 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	for seed := o.seed; ; seed++ {
 		seeds++
 		p := lab.Program{Log: func(s string) {
-			if o.keep == "" || !strings.Contains(s, "\n") { // a lab's dump is in what is kept
+			if o.keep == "" || !strings.Contains(s, "\n") { // dumps are omitted when the logs are kept
 				fmt.Fprintln(out, s)
 			}
 		}}
@@ -104,7 +107,7 @@ func (c *counts) report() string {
 	return b.String()
 }
 
-// play does what one seed stands for.
+// play runs one seed's plan.
 func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts) error {
 	hosts := o.hosts
 	if hosts == 0 {
@@ -136,7 +139,7 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 	return nil
 }
 
-// keepLogs copies what the daemons wrote, before the lab goes.
+// keepLogs copies the daemons' logs before the lab is removed.
 func (o options) keepLogs(w *world, seed uint64) error {
 	if o.keep == "" {
 		return nil

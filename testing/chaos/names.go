@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// resolver is where a container asks.
+// resolver is the DNS address inside containers.
 const resolver = "127.0.0.11:53"
 
-// answers wants a container's resolver to know every name of the networks it is on, and no other. Of a name that is on
-// several of them, the address on any will do.
-func (w *world) answers(host int, b box, lists [][]box) error {
+// checkDNS checks that a container resolves exactly the names on its networks. For a name on several of them, any of
+// its addresses is accepted.
+func (w *world) checkDNS(host int, b container, lists [][]container) error {
 	conn, err := dialIn(w.hosts[host].Path(fmt.Sprintf("/proc/%d/ns/net", b.State.Pid)), resolver)
 	if err != nil {
 		return fmt.Errorf("reach its resolver: %w", err)
@@ -28,7 +28,7 @@ func (w *world) answers(host int, b box, lists [][]box) error {
 	c := &dns.Conn{Conn: conn}
 	want := map[string]map[string]bool{}
 	for _, ep := range b.NetworkSettings.Networks {
-		for _, p := range placesOf(ep.NetworkID, lists) {
+		for _, p := range placementsOf(ep.NetworkID, lists) {
 			if want[p.name] == nil {
 				want[p.name] = map[string]bool{}
 			}
@@ -90,20 +90,20 @@ func ask(c *dns.Conn, name string) (map[string]bool, error) {
 	return out, nil
 }
 
-// names sends a packet from a container of each host to one of each other.
-func (w *world) names(ctx context.Context) {
-	var lists [][]box
+// checkConnectivity pings from each endpoint to one on another host.
+func (w *world) checkConnectivity(ctx context.Context) {
+	var lists [][]container
 	for i := range w.hosts {
 		lists = append(lists, w.last[i])
 	}
 
-	all, err := w.agreed(ctx)
+	all, err := w.agreedNetworks(ctx)
 	if err != nil {
-		return // said already
+		return // already reported
 	}
 
 	for _, n := range all {
-		places := placesOf(n.ID, lists)
+		places := placementsOf(n.ID, lists)
 		for _, from := range places {
 			for _, to := range places {
 				if from.host != to.host {
@@ -115,8 +115,8 @@ func (w *world) names(ctx context.Context) {
 	}
 }
 
-// reaches pings, out of a container's network namespace.
-func (w *world) reaches(ctx context.Context, list []box, from, to place) {
+// reaches pings from a container's network namespace.
+func (w *world) reaches(ctx context.Context, list []container, from, to placement) {
 	for _, b := range list {
 		if b.Name != "/"+from.name {
 			continue
@@ -135,7 +135,7 @@ func (w *world) reaches(ctx context.Context, list []box, from, to place) {
 	}
 }
 
-// dialIn opens a UDP socket in a network namespace. The thread that was there is thrown away.
+// dialIn opens a UDP socket in a network namespace, on a thread that is then discarded.
 func dialIn(ns, addr string) (conn net.Conn, err error) {
 	done := make(chan struct{})
 	go func() {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// What may be done. A plan is made of the seed alone, never of answers, so that a seed replays.
+// The operations. A plan depends only on the seed, never on responses, so that it can be replayed.
 const (
 	opRun        = "run"
 	opRemove     = "rm"
@@ -18,23 +18,23 @@ const (
 	opNetCreate  = "network create"
 	opNetRemove  = "network rm"
 
-	opService       = "service" // so many replicas, or all anew if it has as many
+	opService       = "service" // create or scale; forces an update if the count is unchanged
 	opServiceRemove = "service rm"
 
-	opPartition = "partition"  // a split into two sides
+	opPartition = "partition"  // into two groups of hosts
 	opIsolate   = "isolate"    // one host from all others
 	opMute      = "mute"       // one direction between two hosts
 	opLoss      = "loss"       // a third of the frames to a host
-	opDropUDP   = "drop udp"   // the control port's packets of a host; its streams pass
-	opDropTCP   = "drop tcp"   // the other way round
+	opDropUDP   = "drop udp"   // UDP on a host's control port
+	opDropTCP   = "drop tcp"   // TCP on that port
 	opHeal      = "heal"       // all of these
 	opKill      = "kill"       // the daemon, SIGKILL
-	opDaemon    = "new daemon" // the daemon, SIGTERM, and another in its place
-	opBoot      = "boot"       // whatever of a host does not run
+	opDaemon    = "new daemon" // graceful restart of the daemon
+	opBoot      = "boot"       // start the host or its daemon, whichever is down
 	opPowerCut  = "power cut"  // the whole host
 	opRecover   = "recover"    // an operator's takeover
 	opLeave     = "leave"      // and join again through another host
-	opNodeRm    = "node rm"    // of a host without power; it comes back and joins anew
+	opNodeRm    = "node rm"    // of a powered-off host, which then boots and joins again
 	opLostPower = "lost power" // of all hosts at once
 	opMove      = "new address"
 	opMoveOff   = "new address while the daemon is down"
@@ -47,8 +47,11 @@ type step struct {
 	host int
 	slot int // of the container, on its host
 	net  int // or the service
-	arg  int // service: replicas; partition: the bits of one side; mute: the host that does not hear; leave, node rm: through whom it joins; taken over twice: the other side; run: 1 for --ip
-	wait int // milliseconds after the round's begin
+
+	// arg depends on op: the replicas for opService, a bit mask of one group for opPartition, 1 for opRun with --ip,
+	// and the second host for opMute, opLeave, opNodeRm and opSplit.
+	arg  int
+	wait int // milliseconds after the start of the round
 }
 
 func (s step) String() string {
@@ -76,23 +79,23 @@ func (s step) String() string {
 	return fmt.Sprintf("host%d: %s", s.host+1, s.op)
 }
 
-// smallNetwork is the one with few addresses, and those that are asked for by --ip.
+// smallNetwork has few addresses, and is the one on which containers use --ip.
 const (
 	smallNetwork = 1
 	smallSubnet  = "10.77.0.0/27"
 )
 
-// asks tells whether a container is to have an address of its user's choice.
+// asks reports whether the container requests a static address.
 func (s step) asks() bool { return s.op == opRun && s.net == smallNetwork && s.arg == 1 }
 
-// address is that one, another for each container.
+// address returns that address, which is unique per container.
 func (s step) address() string { return fmt.Sprintf("10.77.0.%d", 10+s.host*slotsPerHost+s.slot) }
 
-// round is what is done at once: steps that users take, and at most one fault.
+// round is a set of concurrent user steps with at most one fault.
 type round struct {
 	users  []step
 	fault  *step
-	linger int // milliseconds until the next round: long enough, now and then, for others to notice
+	linger int // milliseconds until the next round; sometimes long enough for failure detection
 }
 
 func (r round) String() string {
@@ -109,7 +112,7 @@ func (r round) String() string {
 	return strings.Join(out, "; ")
 }
 
-// episode is a number of rounds, after which all is healed and looked at, and then one change of the members, or none.
+// episode is a series of rounds, followed by healing, checks and an optional membership change.
 type episode struct {
 	rounds     []round
 	membership *step
@@ -123,7 +126,7 @@ const (
 func containerName(host, slot int) string { return fmt.Sprintf("c%d-%d", host+1, slot) }
 func netName(n int) string                { return fmt.Sprintf("net%d", n) }
 
-// plan is all that a seed stands for.
+// plan generates the episodes for a seed.
 func plan(seed uint64, hosts, episodes, rounds int) []episode {
 	p := &planner{rng: rand.New(rand.NewPCG(seed, 0x6368616f73)), hosts: hosts}
 	var out []episode
@@ -140,16 +143,16 @@ func plan(seed uint64, hosts, episodes, rounds int) []episode {
 	return out
 }
 
-// planner remembers only what keeps a plan from being dull.
+// planner tracks just enough state to avoid pointless steps.
 type planner struct {
 	rng       *rand.Rand
 	hosts     int
 	down      map[int]bool // without a daemon
 	faults    int          // on the underlay
-	recovered bool         // twice would be two clusters
+	recovered bool         // a second recovery would split the cluster
 }
 
-// networks makes those that are missing: without one there is little to do.
+// networks returns a round that creates all networks.
 func (p *planner) networks() round {
 	var r round
 	for n := range networks {
@@ -158,7 +161,7 @@ func (p *planner) networks() round {
 	return r
 }
 
-// containers fills half of the places.
+// containers returns a round that fills about half of the slots.
 func (p *planner) containers() round {
 	var r round
 	for h := range p.hosts {
@@ -207,7 +210,7 @@ func (p *planner) user() step {
 	case n >= 100:
 		s.op, s.net = opServiceRemove, p.rng.IntN(services)
 	case n < 45:
-		s.op, s.arg = opRun, p.rng.IntN(2) // in the place of what had the name
+		s.op, s.arg = opRun, p.rng.IntN(2) // replaces the container in that slot
 	case n < 53:
 		s.op = opRemove
 	case n < 60:
@@ -247,7 +250,7 @@ func (p *planner) fault() *step {
 		s.op, p.recovered = opRecover, true
 	case n < 55:
 		s.op = opPartition
-		s.arg = 1 + p.rng.IntN(1<<p.hosts-2) // neither nobody nor everybody
+		s.arg = 1 + p.rng.IntN(1<<p.hosts-2) // both groups are non-empty
 		p.faults++
 	case n < 62:
 		s.op = opIsolate
@@ -291,7 +294,7 @@ func (p *planner) membership() *step {
 		s.op = opLeave
 	case 1:
 		s.op = opNodeRm
-		if p.hosts < 3 { // of two, the one that decides cannot be removed by the other
+		if p.hosts < 3 { // with two hosts, the only voter cannot be removed
 			s.op = opLeave
 		}
 	case 2:
@@ -300,7 +303,7 @@ func (p *planner) membership() *step {
 		s.op = opMoveOff
 	case 4:
 		s.op = opSplit
-		if p.hosts < 3 { // the one that decides goes on alone
+		if p.hosts < 3 { // the only voter keeps its quorum
 			s.op = opMove
 		}
 	default:

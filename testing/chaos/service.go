@@ -13,27 +13,27 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Services are on a network of their own, which stays. They all have one secret.
+// All services share one permanent network and one secret.
 const (
 	services    = 2
 	serviceNet  = "shop"
 	secretName  = "key"
 	mostWanted  = 4  // replicas
-	unsureCount = -1 // of replicas, when nobody was told
+	unsureCount = -1 // the replica count after a call with an unknown outcome
 )
 
 func serviceName(n int) string { return fmt.Sprint("web", n) }
 
-// isTask tells tasks' containers, which are the cluster's, from those of users.
-func (b *box) isTask() bool { return strings.HasPrefix(b.Name, "/web") }
+// isTask reports whether the container belongs to a service.
+func (b *container) isTask() bool { return strings.HasPrefix(b.Name, "/web") }
 
-// slot is which replica of which service a task's container is: web0.3.ID is web0.3.
-func (b *box) slot() string {
+// slot returns a task's service and slot: web0.3 for web0.3.ID.
+func (b *container) slot() string {
 	return b.Name[1:strings.LastIndex(b.Name, ".")]
 }
 
-// openShop makes what services need.
-func (w *world) openShop(ctx context.Context) error {
+// setUpServices creates the services' network and secret.
+func (w *world) setUpServices(ctx context.Context) error {
 	secret := swarm.SecretSpec{Annotations: swarm.Annotations{Name: secretName}, Data: []byte("s3cret")}
 	var made struct{ ID string }
 	err := w.daemons[0].call(ctx, "POST", "/secrets/create", secret, &made)
@@ -54,7 +54,7 @@ func (w *world) userService(ctx context.Context, s step) {
 
 	now := 0
 	var err error
-	for range 10 { // as clients do: the leader notes how far an update is, and that is another version
+	for range 10 { // retry as clients do: the leader's progress updates bump the version
 		if now, err = w.changeService(ctx, s, name); err == nil || !strings.Contains(err.Error(), "out of sequence") {
 			break
 		}
@@ -73,7 +73,7 @@ func (w *world) userService(ctx context.Context, s step) {
 	}
 }
 
-// changeService gives how many replicas there are to be from then on.
+// changeService performs the step and returns the new desired replica count.
 func (w *world) changeService(ctx context.Context, s step, name string) (replicas int, err error) {
 	d := w.daemons[s.host]
 	if s.op == opServiceRemove {
@@ -108,14 +108,14 @@ func (w *world) service(name string, replicas int) swarm.ServiceSpec {
 		},
 		Networks: []swarm.NetworkAttachmentConfig{{Target: serviceNet}}, RestartPolicy: &swarm.RestartPolicy{Delay: new(time.Second)},
 	}}
-	spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: time.Second} // nothing listens: so long it takes until one is ready
+	spec.UpdateConfig = &swarm.UpdateConfig{Parallelism: 1, Monitor: time.Second} // without a listener, a task is ready after Monitor
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(replicas))}
 	return spec
 }
 
-// servicesWhole wants as many replicas to run as there are to be, each in a slot of its own, no other task's container, no secret where
-// none runs, and services that are as their users were told.
-func (w *world) servicesWhole(ctx context.Context, lists [][]box) error {
+// checkServices checks that each service has its acknowledged replica count, with one running task per slot, and that
+// hosts hold secrets only for running tasks.
+func (w *world) checkServices(ctx context.Context, lists [][]container) error {
 	all, err := w.listServices(ctx)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (w *world) servicesWhole(ctx context.Context, lists [][]box) error {
 	return nil
 }
 
-// listServices gives how many replicas each service is to have, if all hosts say the same.
+// listServices returns each service's desired replicas, or an error if the hosts disagree.
 func (w *world) listServices(ctx context.Context) (map[string]int, error) {
 	var first string
 	out := map[string]int{}
@@ -175,7 +175,7 @@ func (w *world) listServices(ctx context.Context) (map[string]int, error) {
 	return out, nil
 }
 
-// knowServices takes what there is for what was told, after it has been looked at.
+// knowServices makes the current replica counts the expected ones.
 func (w *world) knowServices(ctx context.Context) {
 	all, err := w.listServices(ctx)
 	if err != nil {
@@ -188,7 +188,7 @@ func (w *world) knowServices(ctx context.Context) {
 	}
 }
 
-// drain has a host's replicas run elsewhere before it leaves.
+// drain moves a host's tasks elsewhere before it leaves.
 func (w *world) drain(ctx context.Context, host int) error {
 	d := w.daemons[host]
 	err := w.eventually(ctx, w.patience, func() error {
@@ -204,16 +204,16 @@ func (w *world) drain(ctx context.Context, host int) error {
 	}
 
 	return w.eventually(ctx, w.patience, func() error {
-		list, err := d.boxes(ctx)
-		if i := slices.IndexFunc(list, func(b box) bool { return b.isTask() && b.running() }); i >= 0 {
+		list, err := d.containers(ctx)
+		if i := slices.IndexFunc(list, func(b container) bool { return b.isTask() && b.running() }); i >= 0 {
 			return fmt.Errorf("%s still runs on host%d, which is drained", list[i].Name, host+1)
 		}
 		return err
 	})
 }
 
-// closeShop removes all that services have had.
-func (w *world) closeShop(ctx context.Context) {
+// tearDownServices removes the services, their secret and their network.
+func (w *world) tearDownServices(ctx context.Context) {
 	for _, path := range []string{"/services/" + serviceName(0), "/services/" + serviceName(1), "/secrets/" + secretName, "/networks/" + serviceNet} {
 		err := w.eventually(ctx, w.patience, func() error {
 			err := w.daemons[0].call(ctx, "DELETE", path, nil, nil)

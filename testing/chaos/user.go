@@ -25,8 +25,8 @@ func (w *world) user(ctx context.Context, client int, s step) {
 
 	name := containerName(s.host, s.slot)
 	w.mu.Lock()
-	k := w.about(name)
-	was := known{k.sure, k.exists, k.running, maps.Clone(k.nets)}
+	k := w.expectation(name)
+	was := expected{k.sure, k.exists, k.running, maps.Clone(k.nets)}
 	k.sure = false
 	w.mu.Unlock()
 
@@ -42,23 +42,23 @@ func (w *world) user(ctx context.Context, client int, s step) {
 	}
 
 	err := w.daemons[s.host].call(ctx, method, path, body, nil)
-	clear := w.outcome(s, err)
+	definite := w.outcome(s, err)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*k = was.after(s, err, clear)
+	*k = was.after(s, err, definite)
 }
 
-// after is what is known of a container when a user's step has been answered, if the answer is clear.
-func (k known) after(s step, err error, clear bool) known {
+// after returns the expected state after a step. definite means that the step's outcome is known.
+func (k expected) after(s step, err error, definite bool) expected {
 	switch {
-	case !clear:
+	case !definite:
 		k.sure = false
 	case s.op == opRemove:
-		return known{sure: k.sure || err == nil || codeOf(err) == http.StatusNotFound, nets: map[string]bool{}}
-	case err != nil && s.op == opRestart && k.running: // as with docker, it may have been ended, and not been started again
+		return expected{sure: k.sure || err == nil || codeOf(err) == http.StatusNotFound, nets: map[string]bool{}}
+	case err != nil && s.op == opRestart && k.running: // as in docker, it may have stopped and failed to start
 		k.sure = false
-	case err != nil: // refused: as it was
+	case err != nil: // refused, so unchanged
 	case s.op == opStop:
 		k.running = false
 	case s.op == opStart, s.op == opRestart:
@@ -71,15 +71,15 @@ func (k known) after(s step, err error, clear bool) known {
 	return k
 }
 
-// hasPolicy tells whether a slot's containers are started again by themselves.
+// hasPolicy reports whether a slot's containers have a restart policy.
 func hasPolicy(slot int) bool { return slot == 0 }
 
 // run is rm, create and start.
 func (w *world) run(ctx context.Context, s step) {
 	name := containerName(s.host, s.slot)
 	w.mu.Lock()
-	k := w.about(name)
-	was := known{k.sure, k.exists, k.running, maps.Clone(k.nets)}
+	k := w.expectation(name)
+	was := expected{k.sure, k.exists, k.running, maps.Clone(k.nets)}
 	k.sure = false
 	w.mu.Unlock()
 
@@ -101,30 +101,30 @@ func (w *world) run(ctx context.Context, s step) {
 
 	d := w.daemons[s.host]
 	err := d.call(ctx, "DELETE", "/containers/"+name+"?force=1", nil, nil)
-	var clear bool
+	var definite bool
 	if err != nil && codeOf(err) != http.StatusNotFound {
-		clear = w.outcome(step{op: opRemove, host: s.host, slot: s.slot}, err)
+		definite = w.outcome(step{op: opRemove, host: s.host, slot: s.slot}, err)
 	} else {
-		was = known{sure: true, nets: map[string]bool{}}
+		was = expected{sure: true, nets: map[string]bool{}}
 		err = d.call(ctx, "POST", "/containers/create?name="+url.QueryEscape(name), body, nil)
-		clear = w.outcome(s, err)
+		definite = w.outcome(s, err)
 	}
 
 	created := err == nil
 	if created {
 		err = d.call(ctx, "POST", "/containers/"+name+"/start", nil, nil)
-		clear = w.outcome(step{op: opStart, host: s.host, slot: s.slot}, err)
+		definite = w.outcome(step{op: opStart, host: s.host, slot: s.slot}, err)
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	switch {
-	case !clear:
+	case !definite:
 	case err == nil:
-		*k = known{sure: true, exists: true, running: true, nets: map[string]bool{netName(s.net): true}}
+		*k = expected{sure: true, exists: true, running: true, nets: map[string]bool{netName(s.net): true}}
 	case created:
-		*k = known{sure: true, exists: true, nets: map[string]bool{netName(s.net): true}}
+		*k = expected{sure: true, exists: true, nets: map[string]bool{netName(s.net): true}}
 	default:
 		*k = was
 	}
@@ -151,9 +151,9 @@ func (w *world) userNetwork(ctx context.Context, client int, s step) {
 		err = w.daemons[s.host].call(ctx, "DELETE", "/networks/"+name, nil, nil)
 	}
 
-	clear := w.outcome(s, err)
+	definite := w.outcome(s, err)
 	code := codeOf(err)
-	a := netAnswer{ok: err == nil, unknown: !clear}
+	a := netAnswer{ok: err == nil, unknown: !definite}
 	a.inUse = s.op == opNetRemove && (code == http.StatusForbidden || code == http.StatusConflict)
 	done(a)
 

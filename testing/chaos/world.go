@@ -16,9 +16,9 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// known is what was said of a container by the daemon that owns it, and so must be true.
-type known struct {
-	sure    bool // what follows is true; else a call about it had no clear answer
+// expected is a container's state as acknowledged by its daemon.
+type expected struct {
+	sure    bool // false if a call's outcome is unknown, which voids the other fields
 	exists  bool
 	running bool
 	nets    map[string]bool // by name
@@ -28,7 +28,7 @@ type known struct {
 type world struct {
 	lab *lab.Lab
 	log func(string)
-	// patience is how long a healed cluster may take to be whole again.
+	// patience is how long a healed cluster may take to converge.
 	patience time.Duration
 	hosts    []*lab.Host
 	daemons  []*daemon
@@ -37,22 +37,22 @@ type world struct {
 	count    counts
 
 	mu         sync.Mutex
-	containers map[string]*known
-	mustExist  map[string]bool // networks, by name: made for sure, and nobody has tried to remove them
-	secret     string          // services' (ID)
-	wanted     map[string]int  // replicas of services, by name, as a user was last told
-	last       map[int][]box   // by host: as last seen
-	off        map[int]bool    // without power
-	recovered  bool            // in this episode
+	containers map[string]*expected
+	mustExist  map[string]bool     // networks that were created, with no removal attempted since
+	secret     string              // ID of the services' secret
+	wanted     map[string]int      // acknowledged replicas, by service name
+	last       map[int][]container // by host: as last seen
+	off        map[int]bool        // without power
+	recovered  bool                // in this episode
 	violations []error
 }
 
-// counts are what a report says.
+// counts holds the statistics for the report.
 type counts struct {
 	mu      sync.Mutex
 	calls   map[string]int
 	refused map[string]int
-	settled []time.Duration // how long it took, after each healing, until all was as it should be
+	settled []time.Duration // time to converge after each healing
 }
 
 func (c *counts) settle(took time.Duration) {
@@ -99,15 +99,21 @@ func (w *world) violate(format string, a ...any) {
 	w.log("VIOLATION: " + err.Error())
 }
 
-// movedBy is how far a host's two addresses are from each other, more than there are hosts.
+// movedBy is the distance between a host's two addresses. It exceeds the number of hosts.
 const movedBy = 40
 
 // newWorld boots hosts and joins them.
 func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(string)) (*world, error) {
 	w := &world{
-		patience: o.patience,
-		lab:      lab.New(tb), log: log, history: newHistory(), containers: map[string]*known{}, mustExist: map[string]bool{}, wanted: map[string]int{},
-		last: map[int][]box{}, off: map[int]bool{},
+		patience:   o.patience,
+		lab:        lab.New(tb),
+		log:        log,
+		history:    newHistory(),
+		containers: map[string]*expected{},
+		mustExist:  map[string]bool{},
+		wanted:     map[string]int{},
+		last:       map[int][]container{},
+		off:        map[int]bool{},
 	}
 	for i := range hosts {
 		h := w.lab.Host(fmt.Sprint("host", i+1))
@@ -133,7 +139,7 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 	for _, h := range w.hosts {
 		w.before = append(w.before, traces(h))
 	}
-	return w, w.openShop(ctx)
+	return w, w.setUpServices(ctx)
 }
 
 func (w *world) join(ctx context.Context, host, via int) error {
@@ -148,13 +154,13 @@ func (w *world) join(ctx context.Context, host, via int) error {
 	return nil
 }
 
-// episode does all rounds, heals, looks, and changes the members.
+// episode runs the rounds, heals and checks the cluster, and applies the membership change.
 func (w *world) episode(ctx context.Context, e episode) {
 	w.recovered = false
 	for _, r := range e.rounds {
 		w.log(r.String())
 		w.round(ctx, r)
-		w.noTwins(ctx)
+		w.checkUniqueAddrs(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -168,7 +174,7 @@ func (w *world) episode(ctx context.Context, e episode) {
 	}
 }
 
-// round does steps side by side. Faults are this goroutine's, since the lab is.
+// round runs the steps concurrently. Faults run on this goroutine, because a Lab is not safe for concurrent use.
 func (w *world) round(ctx context.Context, r round) {
 	var wg sync.WaitGroup
 	for i, s := range r.users {
@@ -192,18 +198,18 @@ func pause(ctx context.Context, ms int) {
 	}
 }
 
-// about gives what is known of a container, to be changed under the lock.
-func (w *world) about(name string) *known {
+// expectation returns a container's expected state. w.mu must be held.
+func (w *world) expectation(name string) *expected {
 	k := w.containers[name]
 	if k == nil {
-		k = &known{sure: true, nets: map[string]bool{}}
+		k = &expected{sure: true, nets: map[string]bool{}}
 		w.containers[name] = k
 	}
 	return k
 }
 
-// outcome books what a daemon said. It is clear if there was an answer and it was not "I do not know".
-func (w *world) outcome(s step, err error) (clear bool) {
+// outcome counts a call's result and reports whether it is definite: success or a 4xx response.
+func (w *world) outcome(s step, err error) (definite bool) {
 	w.count.add(&w.count.calls, s.op)
 	if err == nil {
 		return true
@@ -221,7 +227,7 @@ func (w *world) outcome(s step, err error) (clear bool) {
 	}
 
 	w.log(fmt.Sprintf("  %s: %v", s, err))
-	if errors.Is(err, context.DeadlineExceeded) && !w.dark(s.host) {
+	if errors.Is(err, context.DeadlineExceeded) && !w.isDown(s.host) {
 		w.violate("%s: no answer in %v", s, callTime)
 	}
 	if code == http.StatusInternalServerError {
@@ -230,7 +236,7 @@ func (w *world) outcome(s step, err error) (clear bool) {
 	return code != 0 && code < 500
 }
 
-// shape takes what differs from case to case out of a sentence.
+// shape truncates a message and masks its digits, so that similar errors are counted together.
 func shape(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= '0' && r <= '9' {
@@ -240,24 +246,24 @@ func shape(s string) string {
 	}, s[:min(len(s), 160)])
 }
 
-func (w *world) dark(host int) bool {
+func (w *world) isDown(host int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.off[host] || w.hosts[host].Running() == nil
 }
 
-// unseen forgets how a container was seen last: it is about to change, and its host may not live to tell. A daemon that is
-// down changes nothing.
+// unseen forgets a container's last observed state, because it is about to change and the host may die before the next
+// observation. It does nothing if the daemon is down.
 func (w *world) unseen(host int, name string) {
-	if w.dark(host) {
+	if w.isDown(host) {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last[host] = slices.DeleteFunc(slices.Clone(w.last[host]), func(b box) bool { return strings.TrimPrefix(b.Name, "/") == name })
+	w.last[host] = slices.DeleteFunc(slices.Clone(w.last[host]), func(b container) bool { return strings.TrimPrefix(b.Name, "/") == name })
 }
 
-// eventually asks until it is so.
+// eventually polls ok until it returns nil or the time is up.
 func (w *world) eventually(ctx context.Context, within time.Duration, ok func() error) error {
 	began, said := time.Now(), 5*time.Second
 	deadline := began.Add(within)
@@ -274,7 +280,7 @@ func (w *world) eventually(ctx context.Context, within time.Duration, ok func() 
 	}
 }
 
-// settle ends every fault and wants the world whole.
+// settle heals all faults and checks that the cluster converges.
 func (w *world) settle(ctx context.Context) {
 	w.lab.HealAll()
 	for i := range w.hosts {
@@ -288,25 +294,25 @@ func (w *world) settle(ctx context.Context) {
 		return
 	}
 
-	if err := w.dropHomeless(ctx); err != nil {
+	if err := w.removeOrphans(ctx); err != nil {
 		w.violate("after healing: %w", err)
 	}
 
-	w.kept(ctx)
-	if err := w.eventually(ctx, w.patience, func() error { return w.whole(ctx) }); err != nil {
+	w.checkDurable(ctx)
+	if err := w.eventually(ctx, w.patience, func() error { return w.checkConverged(ctx) }); err != nil {
 		w.violate("after healing: %w", err)
 	}
 
-	w.noTwins(ctx)
+	w.checkUniqueAddrs(ctx)
 	w.knowServices(ctx)
 	w.log("  names, rows, books and services are right")
-	w.names(ctx)
+	w.checkConnectivity(ctx)
 	took := time.Since(began)
 	w.count.settle(took)
 	w.log(fmt.Sprintf("whole after %v", took.Round(time.Millisecond)))
 }
 
-// located wants every host to know where one is.
+// located checks that every host knows h's current address.
 func (w *world) located(ctx context.Context, h *lab.Host) error {
 	for i, d := range w.daemons {
 		s, err := d.status(ctx)
@@ -322,14 +328,14 @@ func (w *world) located(ctx context.Context, h *lab.Host) error {
 	return nil
 }
 
-// finish removes everything and wants no trace of it.
+// finish removes everything and checks that nothing is left behind.
 func (w *world) finish(ctx context.Context) {
 	for _, h := range w.hosts {
 		now := h.Addr().As4()
 		if now[3] < movedBy {
 			continue
 		}
-		now[3] -= movedBy // the kernel's lists are to be as they were
+		now[3] -= movedBy // restore the address for the snapshot comparison
 		h.Renumber(netip.AddrFrom4(now))
 		err := w.eventually(ctx, w.patience, func() error { return w.located(ctx, h) })
 		if err == nil {
@@ -350,7 +356,7 @@ func (w *world) finish(ctx context.Context) {
 		}
 	}
 
-	w.closeShop(ctx)
+	w.tearDownServices(ctx)
 	for n := range networks {
 		err := w.eventually(ctx, w.patience, func() error {
 			err := w.daemons[0].call(ctx, "DELETE", "/networks/"+netName(n), nil, nil)
@@ -377,8 +383,7 @@ func (w *world) finish(ctx context.Context) {
 	}
 }
 
-// traces is what a host's kernel lists, without its cable, which is another one after a power cut, and without what other
-// programs had mounted on this machine when it booted.
+// traces returns a host's snapshot without eth0, which a power cut recreates, and without other programs' mounts.
 func traces(h *lab.Host) lab.Snapshot {
 	s := h.Snapshot()
 	for i := range s {
@@ -389,5 +394,5 @@ func traces(h *lab.Host) lab.Snapshot {
 	return s
 }
 
-// sortedNames of what a map knows.
+// sortedNames returns a map's sorted keys.
 func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

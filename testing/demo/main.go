@@ -1,5 +1,5 @@
-// Command demo walks the tutorial on two hosts made of namespaces: every command it shows it runs, and every line it
-// prints is that command's own output. It ends by comparing what the kernel lists with what it listed before.
+// Command demo runs the tutorial on two simulated hosts and prints each command with its real output. At the end it
+// checks that no kernel state is left behind.
 package main
 
 import (
@@ -57,7 +57,7 @@ func (d *demo) walk() error {
 
 func title(s string) { fmt.Printf("\n\033[1m== %s\033[0m\n", s) }
 
-// shell shows a command and its output; a command that fails ends the walk unless it is meant to.
+// shell runs a command and prints it with its output. An unexpected result ends the demo.
 func (d *demo) shell(h *lab.Host, wantFail bool, args ...string) string {
 	fmt.Printf("[root@%s ~]# %s\n", h.Name(), quote(args))
 	if args[0] == "minictl" {

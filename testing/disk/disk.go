@@ -1,4 +1,4 @@
-// Package disk gives tests file systems that fill up, and disks that lose what was written to them. It needs root.
+// Package disk provides file systems that fill up or lose writes, for tests. It needs root.
 package disk
 
 import (
@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Small mounts a tmpfs with options such as "size=1m" or "nr_inodes=100" at dir, which is made.
+// Small creates dir and mounts a tmpfs there, with options such as "size=1m" or "nr_inodes=100".
 func Small(t testing.TB, dir, options string) {
 	t.Helper()
 	needRoot(t)
@@ -24,7 +24,7 @@ func Small(t testing.TB, dir, options string) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// Fill writes a file until there is no room left in dir, and gives the way to make room again.
+// Fill uses up all free space in dir. The returned function frees it again.
 func Fill(t testing.TB, dir string) (free func()) {
 	t.Helper()
 	name := filepath.Join(dir, "filler")
@@ -50,8 +50,8 @@ func Fill(t testing.TB, dir string) (free func()) {
 	}
 }
 
-// Failing mounts a file system of the given size whose disk keeps nothing any more once fail was called: writes go to
-// memory and succeed as before, and fsync is the one to fail. The disk is a file with holes on a tmpfs that is full.
+// Failing mounts a file system of the given size. After fail is called, writes still succeed into the page cache but
+// fsync fails. The disk is a sparse file on a tmpfs, which fail fills up.
 func Failing(t testing.TB, dir, size string) (fail func()) {
 	t.Helper()
 	below := filepath.Join(t.TempDir(), "below")

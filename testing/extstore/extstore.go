@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// patience bounds the wait for a server's first answer; a Java program on a busy machine takes its time.
-const patience = 60 * time.Second
+// startTimeout limits the wait for a server to listen. Java starts slowly on a busy machine.
+const startTimeout = 60 * time.Second
 
 // bin returns the path of a file that make test-deps has unpacked. Tests run somewhere below the checkout's root.
 func bin(name string) string {
@@ -27,14 +27,14 @@ func bin(name string) string {
 	return filepath.Join("bin", name)
 }
 
-// Etcd is the command line of an etcd that keeps its data in dir and answers at host:port.
+// Etcd returns the command line of an etcd that stores its data in dir and listens at addr.
 func Etcd(dir, addr string) []string {
-	const peer = "http://127.0.0.1:0" // it is alone
+	const peer = "http://127.0.0.1:0" // a single node needs no peers
 	return []string{bin("etcd"), "--data-dir", dir, "--listen-client-urls", "http://" + addr, "--advertise-client-urls", "http://" + addr,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default=" + peer}
 }
 
-// ZooKeeper is the same for ZooKeeper; its configuration is written into dir.
+// ZooKeeper is like Etcd. It also writes a configuration file to dir.
 func ZooKeeper(dir, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -45,13 +45,15 @@ func ZooKeeper(dir, addr string) ([]string, error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(conf, []byte(text), 0o644)); err != nil {
 		return nil, err
 	}
-	// No more of the compiler than must be: a server of a few keys does not earn its time. Java trips over the cgroups of
-	// a namespace that has its own root of them.
-	return []string{"java", "-Xmx96m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UseContainerSupport", "-Dzookeeper.forceSync=no", "-cp", bin("zookeeper") + "/*",
+
+	// Full JIT compilation does not pay off for so small a server. Java's container support fails in a cgroup
+	// namespace.
+	return []string{"java", "-Xmx96m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UseContainerSupport",
+		"-Dzookeeper.forceSync=no", "-cp", bin("zookeeper") + "/*",
 		"org.apache.zookeeper.server.ZooKeeperServerMain", conf}, nil
 }
 
-// Consul is the same for Consul's agent.
+// Consul is like Etcd, for a Consul agent.
 func Consul(dir, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -62,7 +64,7 @@ func Consul(dir, addr string) ([]string, error) {
 		"-disable-host-node-id", "-disable-keyring-file", "-log-level", "warn"}, nil
 }
 
-// FreeAddr is an address on loopback that nobody listens on.
+// FreeAddr returns an unused loopback address and port.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -73,7 +75,7 @@ func FreeAddr(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// freePort is one for a server that will not choose by itself.
+// freePort returns an unused port, for a server that cannot pick one itself.
 func freePort() string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -114,7 +116,7 @@ func Start(t testing.TB, addr string, args ...string) {
 		}
 	})
 
-	deadline := time.After(patience)
+	deadline := time.After(startTimeout)
 	for {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {

@@ -1,5 +1,5 @@
-// Package fields holds requests to their word: each field of the API's types does what it says, and a test shows it, or is
-// refused by name. A new field in a newer version of the API is neither, and fails the test until somebody decides.
+// Package fields checks that no field of an API request is silently ignored. Each field must either be honoured and
+// covered by a test, or be rejected. A field added by a newer API version fails the check until it is classified.
 package fields
 
 import (
@@ -14,15 +14,15 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Walk goes over types.
+// Walk checks the fields of a set of types.
 type Walk struct {
 	t     *testing.T
 	known map[string]string
 	texts map[string]string
 }
 
-// New begins a walk. known says of each honoured field, such as "Config.User", which test shows it, as WHERE:TEXT: the text
-// stands in a test file of one of the folders in where. Without a WHERE that is known the text is a reason.
+// New starts a Walk. known maps each honoured field, such as "Config.User", to WHERE:TEXT, and TEXT must occur in a
+// test file in the directory where[WHERE]. A value without a known WHERE is a free-form justification.
 func New(t *testing.T, known, where map[string]string) *Walk {
 	t.Helper()
 	w := &Walk{t: t, known: known, texts: map[string]string{}}
@@ -45,8 +45,8 @@ func New(t *testing.T, known, where map[string]string) *Walk {
 	return w
 }
 
-// Each goes over a type's fields but some, whose own types are walked. refused is given a pointer to a value of the type with
-// one field set, and gives the error that the request comes to.
+// Each checks all fields of a type except skip. For a field that is not known, it calls refused with a pointer to a
+// value that has only that field set, and expects a rejection.
 func (w *Walk) Each(of any, refused func(set any) error, skip ...string) {
 	w.t.Helper()
 	typ := reflect.TypeOf(of)
@@ -75,7 +75,7 @@ func (w *Walk) Each(of any, refused func(set any) error, skip ...string) {
 	}
 }
 
-// Done complains of fields in the list that no type has.
+// Done reports the known fields that no type has.
 func (w *Walk) Done() {
 	w.t.Helper()
 	for name := range w.known {
@@ -83,9 +83,9 @@ func (w *Walk) Done() {
 	}
 }
 
-// Fill makes a value that is not the zero one.
+// Fill sets v to a nonzero value.
 func Fill(v reflect.Value) {
-	switch v.Interface().(type) { // whose own fields are nobody's to set
+	switch v.Interface().(type) { // types with only unexported fields
 	case netip.Addr:
 		v.Set(reflect.ValueOf(netip.MustParseAddr("2001:db8::1")))
 		return

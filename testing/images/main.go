@@ -15,7 +15,7 @@ import (
 )
 
 func main() {
-	dir := flag.String("o", "bin/images", "folder to write the images to")
+	dir := flag.String("o", "bin/images", "directory to write the images to")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -47,7 +47,7 @@ func run(ctx context.Context, dir string) error {
 	return errors.Join(save(filepath.Join(dir, "busybox.tar"), busybox), save(filepath.Join(dir, "httpd.tar"), httpd))
 }
 
-// save writes beside the target and renames, so that nobody loads half an image.
+// save writes an image atomically.
 func save(file string, img bake.Image) error {
 	f, err := os.Create(file + ".new")
 	if err != nil {

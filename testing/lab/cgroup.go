@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// cgroupRoot is where every distribution mounts cgroups; nothing else is looked at.
+// cgroupRoot is the standard cgroup mount point. Other mounts are ignored.
 const cgroupRoot = "/sys/fs/cgroup"
 
 // hierarchy is one mounted cgroup hierarchy: a version 1 controller, or version 2.
@@ -32,7 +32,7 @@ func hierarchies() []hierarchy {
 	var out []hierarchy
 	sc := bufio.NewScanner(f)
 	for sc.Scan() {
-		// proc_pid_mountinfo(5): the type stands after a lone dash, the mount point is the fifth field.
+		// The mount point is the fifth field, and the type follows a lone dash (proc_pid_mountinfo(5)).
 		before, after, ok := strings.Cut(sc.Text(), " - ")
 		fields, fsType := strings.Fields(before), strings.Fields(after)
 		if !ok || len(fields) < 5 || len(fsType) == 0 || !strings.HasPrefix(fields[4], cgroupRoot) {
@@ -57,7 +57,7 @@ func makeCgroups(hs []hierarchy, name string) error {
 			if err := os.Mkdir(at, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("make cgroup: %w", err)
 			}
-			// A new cpuset is empty, and refuses processes until it is not.
+			// A new cpuset is empty and rejects processes until it is filled.
 			for _, f := range []string{"cpuset.cpus", "cpuset.mems"} {
 				if v, err := os.ReadFile(filepath.Join(filepath.Dir(at), f)); err == nil && !h.V2 {
 					_ = os.WriteFile(filepath.Join(at, f), v, 0o644)
@@ -68,9 +68,9 @@ func makeCgroups(hs []hierarchy, name string) error {
 	return nil
 }
 
-// share gives a cgroup as much processor time as so many sessions of this machine get: the kernel divides it among sessions and
-// cgroups, not processes, and a lab of many hosts would starve beside one compiler. Where it does not, there is nothing to do.
-func share(hs []hierarchy, name string, sessions int) {
+// setCPUWeight gives a cgroup the weight of the given number of sessions, if the kernel supports it. CPU time is
+// divided among sessions and cgroups, not processes, so a lab of many hosts would starve next to one compiler.
+func setCPUWeight(hs []hierarchy, name string, sessions int) {
 	for _, h := range hs {
 		file, value := "cpu.shares", 1024*sessions
 		if h.V2 {
@@ -80,8 +80,8 @@ func share(hs []hierarchy, name string, sessions int) {
 	}
 }
 
-// delegate hands every controller of a version 2 cgroup to its children, as far as the kernel lets it: one that is bound
-// to a version 1 hierarchy, or that an outer cgroup withholds, is not there to hand on.
+// delegate enables all available controllers of a version 2 cgroup for its children. Those bound to a version 1
+// hierarchy, or withheld by an outer cgroup, are unavailable.
 func delegate(dir string) {
 	v, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	if err != nil {
@@ -92,8 +92,8 @@ func delegate(dir string) {
 	}
 }
 
-// joinCgroups moves a process into name. Version 1 can move a single thread (file tasks), which is how a process is born
-// in a cgroup: its starter's thread is in it.
+// joinCgroups moves a process into name. In version 1 the file "tasks" moves a single thread, whose children then start
+// in the cgroup.
 func joinCgroups(hs []hierarchy, name, file string, id int) error {
 	for _, h := range hs {
 		if h.V2 && file == "tasks" {
@@ -106,7 +106,7 @@ func joinCgroups(hs []hierarchy, name, file string, id int) error {
 	return nil
 }
 
-// listCgroups lists the cgroups below name, each once however many hierarchies hold it, without name itself.
+// listCgroups returns the distinct cgroups below name, across all hierarchies.
 func listCgroups(hs []hierarchy, name string) []string {
 	var out []string
 	for _, h := range hs {
@@ -122,10 +122,10 @@ func listCgroups(hs []hierarchy, name string) []string {
 	return slices.Compact(out)
 }
 
-// removeCgroups removes name and all below it, leaves first. The kernel says EBUSY for a moment after the last process
-// of a cgroup has gone.
+// removeCgroups removes name and its descendants. It retries, because a cgroup stays busy briefly after its last
+// process exits.
 func removeCgroups(hs []hierarchy, name string) error {
-	return poll(patience, func() error {
+	return poll(waitLimit, func() error {
 		for _, h := range hs {
 			var dirs []string
 			top := filepath.Join(h.Mount, name)

@@ -13,13 +13,13 @@ import (
 	"syscall"
 )
 
-// Socket is where the daemon listens in each host, its own default.
+// Socket is the daemon's default socket path inside each host.
 const Socket = "/run/minictl/minictl.sock"
 
 // binEnv names the binary under test; without it, bin/minictl of this checkout is taken.
 const binEnv = "MINICTL_BIN"
 
-// Binary is the absolute path of the binary under test.
+// Binary returns the absolute path of the binary under test.
 func Binary() (string, error) {
 	if b := os.Getenv(binEnv); b != "" {
 		return filepath.Abs(b)
@@ -35,8 +35,8 @@ func Binary() (string, error) {
 	return b, nil
 }
 
-// checkout is the folder of the source that this program was built from. One built with -trimpath does not know that: it is taken
-// to run somewhere below it, as tests do.
+// checkout returns the root of the source tree. In a build with -trimpath it searches upward from the working
+// directory.
 func checkout() (string, error) {
 	if _, here, _, ok := runtime.Caller(0); ok && filepath.IsAbs(here) {
 		return filepath.Join(filepath.Dir(here), "..", ".."), nil
@@ -51,7 +51,7 @@ func checkout() (string, error) {
 	return "", fmt.Errorf("no binary under test: run this in the checkout, or set %s", binEnv)
 }
 
-// Use makes the lab's hosts run another binary than [Binary]. It is for a lab without hosts yet.
+// Use makes the lab run bin instead of [Binary]. Call it before adding hosts.
 func (l *Lab) Use(bin string) { l.bin = bin }
 
 func (l *Lab) binary() string {
@@ -66,8 +66,7 @@ func (l *Lab) binary() string {
 	return l.bin
 }
 
-// Use makes this host alone run another binary from now on; a daemon that runs already stays what it is until it is
-// restarted.
+// Use makes this host run bin from now on. A running daemon is unaffected until it restarts.
 func (h *Host) Use(bin string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,8 +83,8 @@ func (h *Host) binary() string {
 	return h.lab.binary()
 }
 
-// daemonBinary is what the binary under test becomes when it is asked for the daemon, as the build leaves it: to unpack it
-// on every host of every test would take half a second each.
+// daemonBinary prefers the unpacked daemon that the build leaves next to the binary under test. Unpacking it would take
+// half a second per host.
 func (h *Host) daemonBinary() string {
 	h.lab.tb.Helper()
 	b := h.binary()
@@ -98,13 +97,13 @@ func (h *Host) daemonBinary() string {
 }
 
 // Daemon starts "minictl daemon" with the given flags and waits until its socket answers. Its log goes to daemon.log in
-// the host's folder and survives restarts.
+// the host's directory and survives restarts.
 func (h *Host) Daemon(flags ...string) *Process {
 	h.lab.tb.Helper()
 	return h.serve("daemon", flags)
 }
 
-// Witness starts "minictl witness" in the same way; what is said of a host's daemon is true of it, too.
+// Witness is like Daemon, but starts "minictl witness". The host's daemon methods then apply to the witness.
 func (h *Host) Witness(flags ...string) *Process {
 	h.lab.tb.Helper()
 	return h.serve("witness", flags)
@@ -125,10 +124,10 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	ping := h.HTTP()
 	defer ping.CloseIdleConnections()
 
-	err = poll(patience, func() error {
+	err = poll(waitLimit, func() error {
 		select {
 		case <-p.Done():
-			return nil // looked at below: waiting longer is of no use
+			return nil // reported below
 		default:
 		}
 		resp, err := ping.Get("http://minictl/_ping")
@@ -154,20 +153,20 @@ func (h *Host) serve(verb string, flags []string) *Process {
 	return p
 }
 
-// Running is the daemon's process, nil when none was started or it was stopped.
+// Running returns the daemon's process, or nil if it is stopped or was never started.
 func (h *Host) Running() *Process {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.daemon
 }
 
-// StopDaemon ends the daemon in good order (SIGTERM) and waits; containers live on.
+// StopDaemon sends the daemon SIGTERM and waits for it to exit. Containers keep running.
 func (h *Host) StopDaemon() {
 	h.lab.tb.Helper()
 	h.endDaemon(syscall.SIGTERM)
 }
 
-// KillDaemon ends the daemon alone with SIGKILL, as a crash would; shims and containers live on.
+// KillDaemon simulates a crash of the daemon with SIGKILL. Shims and containers keep running.
 func (h *Host) KillDaemon() {
 	h.lab.tb.Helper()
 	h.endDaemon(syscall.SIGKILL)
@@ -193,9 +192,9 @@ func (h *Host) endDaemon(s syscall.Signal) {
 		h.lab.tb.Fatalf("lab: %s: stop daemon: %v", h.name, err)
 	}
 
-	if _, err := p.Wait(patience); err != nil {
-		_ = p.Signal(syscall.SIGQUIT) // Go prints every goroutine's stack: why it hangs
-		_, _ = p.Wait(patience / 4)
+	if _, err := p.Wait(waitLimit); err != nil {
+		_ = p.Signal(syscall.SIGQUIT) // dump the goroutines to show why it hangs
+		_, _ = p.Wait(waitLimit / 4)
 		h.lab.tb.Fatalf("lab: %s: stop daemon: %v\n%s", h.name, err, tail(p.Output(), 200))
 	}
 }
@@ -206,13 +205,13 @@ func (h *Host) Minictl(args ...string) (stdout, stderr string, code int) {
 	return h.client(append([]string{h.binary()}, args...))
 }
 
-// MustMinictl is Minictl for a command that has to succeed; it gives the standard output.
+// MustMinictl is like Minictl, but fails the test on error. It returns the standard output.
 func (h *Host) MustMinictl(args ...string) string {
 	h.lab.tb.Helper()
 	return h.MustRun(append([]string{h.binary()}, args...)...)
 }
 
-// dockerArgs make the stock CLI talk to the host's daemon, untouched by the caller's own configuration.
+// dockerArgs returns a docker command line for the host's daemon that ignores the caller's configuration.
 func (h *Host) dockerArgs(args []string) ([]string, error) {
 	empty := filepath.Join(h.dir, "docker-config")
 	if err := os.MkdirAll(empty, 0o755); err != nil {
@@ -231,7 +230,7 @@ func (h *Host) Docker(args ...string) (stdout, stderr string, code int) {
 	return h.client(full)
 }
 
-// MustDocker is Docker for a command that has to succeed; it gives the standard output.
+// MustDocker is like Docker, but fails the test on error. It returns the standard output.
 func (h *Host) MustDocker(args ...string) string {
 	h.lab.tb.Helper()
 	full, err := h.dockerArgs(args)
@@ -247,7 +246,7 @@ func (h *Host) client(args []string) (stdout, stderr string, code int) {
 	return h.Run(ctx, args...)
 }
 
-// HTTP is a client of the daemon's socket from outside the host; every URL's host part is ignored.
+// HTTP returns a client for the daemon's socket. It ignores the host part of URLs.
 func (h *Host) HTTP() *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -256,10 +255,10 @@ func (h *Host) HTTP() *http.Client {
 	}}
 }
 
-// SocketPath is the daemon's socket as opened from outside the host: unix:// plus it is what API clients take.
+// SocketPath returns the path of the daemon's socket as seen from outside the host.
 func (h *Host) SocketPath() string { return h.Path(Socket) }
 
-// tail is the last n lines of a text.
+// tail returns the last n lines of text.
 func tail(text string, n int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if len(lines) > n {

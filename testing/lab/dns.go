@@ -10,8 +10,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// names is the underlay's DNS server: it answers what it was told and says NXDOMAIN at once to everything else, so that
-// no test ever waits for a resolver.
+// names is the underlay's DNS server. It answers NXDOMAIN at once for unregistered names, so that no test waits for a
+// resolver.
 type names struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.Addr // by lower-case name with the final dot
@@ -66,7 +66,7 @@ func (n *names) ServeDNS(w dns.ResponseWriter, req *dns.Msg) {
 	if len(req.Question) == 1 {
 		n.answer(m, req.Question[0])
 	}
-	_ = w.WriteMsg(m) // the asker has gone: nothing to do about it
+	_ = w.WriteMsg(m) // fails only if the client is gone
 }
 
 func (n *names) answer(m *dns.Msg, q dns.Question) {

@@ -6,7 +6,7 @@
 // underlay, a bridge in a namespace of its own (192.168.66.0/24; .1 answers DNS). Nothing is put into the machine's own
 // network namespace and nothing is named in /run/netns: every namespace lives exactly as long as the process that holds
 // it, and that process ends when its parent's pipe closes. So even a test killed with SIGKILL leaves no link, mount or
-// process behind; what it does leave is an empty folder in the temporary directory and empty cgroups.
+// process behind; what it does leave is an empty directory in the temporary directory and empty cgroups.
 //
 // Holding processes are the test binary itself, started again. Since the project has no init functions, a test package
 // that uses the lab says so:
@@ -21,5 +21,5 @@
 //	h2.Daemon()
 //	l.Partition(h1, h2)
 //
-// Other namespaces are used in preference to [Host] when a test needs one link and no daemon: see netdrivertest.NewNS.
+// A test that needs links but no daemon should use the lighter netdrivertest.NewNS.
 package lab

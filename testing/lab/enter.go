@@ -8,22 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespaces by their names in /proc/<pid>/ns, the mount namespace last: after it, paths mean something else.
+// Namespaces by their names in /proc/<pid>/ns. The mount namespace comes last, because it changes what paths mean.
 var (
 	netOnly = []string{"net"}
 	allOf   = []string{"cgroup", "ipc", "uts", "net", "pid", "mnt"}
 )
 
-// within calls fn on an operating system thread that is in the given namespaces of process pid. A process that fn starts
-// is born in them, and is our child all the same, so that waiting and killing work as usual. The thread is thrown away:
-// putting one back in order is more fragile than a new one is dear.
+// within calls fn on a thread in the given namespaces of process pid. A process that fn starts inherits them but is our
+// child, so waiting and killing work as usual. The thread is discarded, which is safer than restoring it.
 func within(pid int, kinds []string, fn func() error) error {
 	done := make(chan error, 1)
-	go onSpareThread(func() error { return enter(pid, kinds, fn) }, done)
+	go onDisposableThread(func() error { return enter(pid, kinds, fn) }, done)
 	return <-done
 }
 
-// enter moves the calling thread, which must be a spare one, and calls fn.
+// enter moves the calling thread, which must be disposable, and calls fn.
 func enter(pid int, kinds []string, fn func() error) error {
 	fds := make([]*os.File, 0, len(kinds))
 	defer func() {
@@ -53,17 +52,18 @@ func enter(pid int, kinds []string, fn func() error) error {
 	return fn()
 }
 
-// onSpareThread runs fn on a thread that ends with it, and never on the main thread: that one cannot end, and /proc/self
-// shows its namespaces.
-func onSpareThread(fn func() error, done chan<- error) {
+// onDisposableThread runs fn on a thread that exits afterwards. It avoids the main thread, which cannot exit and whose
+// namespaces /proc/self shows.
+func onDisposableThread(fn func() error, done chan<- error) {
 	runtime.LockOSThread() // never unlocked: the thread ends with this goroutine
 	if unix.Gettid() != unix.Getpid() {
 		done <- fn()
 		return
 	}
-	// We sit on the main thread; stay on it until another goroutine has a thread of its own.
+
+	// Occupy the main thread, so that the next goroutine gets another one.
 	inner := make(chan error, 1)
-	go onSpareThread(fn, inner)
+	go onDisposableThread(fn, inner)
 	err := <-inner
 	runtime.UnlockOSThread()
 	done <- err

@@ -22,7 +22,7 @@ type Host struct {
 	init   *holder // nil while the host is down
 	procs  []*Process
 	daemon *Process
-	bin    string   // the minictl binary of this host alone; empty: the lab's
+	bin    string   // overrides the lab's binary if set
 	verb   string   // of the daemon's last start: daemon or witness
 	flags  []string // of the daemon's last start
 }
@@ -32,13 +32,13 @@ func newHost(l *Lab, name string, octet int) *Host {
 	return &Host{lab: l, name: name, addr: a, dir: filepath.Join(l.dir, name)}
 }
 
-// Name is the host's name, also known to its kernel and in its /etc/hosts.
+// Name returns the host name.
 func (h *Host) Name() string { return h.name }
 
-// Addr is eth0's address on the underlay.
+// Addr returns eth0's address on the underlay.
 func (h *Host) Addr() netip.Addr { return h.addr }
 
-// Renumber gives eth0 another address on the underlay in the place of the one that it has, as a DHCP server may.
+// Renumber changes eth0's address, as a DHCP server might.
 func (h *Host) Renumber(now netip.Addr) {
 	h.MustRun("ip", "addr", "del", h.addr.String()+"/24", "dev", "eth0")
 	h.MustRun("ip", "addr", "add", now.String()+"/24", "dev", "eth0")
@@ -46,15 +46,15 @@ func (h *Host) Renumber(now netip.Addr) {
 	h.addr = now
 }
 
-// Dir is the host's folder on the real disk: logs, and data, which is its /var/lib/minictl.
+// Dir returns the host's directory on the real disk. It holds the logs, and the host's /var/lib/minictl as "data".
 func (h *Host) Dir() string { return h.dir }
 
-// Path is how a file of the host is opened from outside it, its sockets included.
+// Path returns the path by which a file or socket of the host is reached from outside.
 func (h *Host) Path(file string) string {
 	return filepath.Join("/proc", fmt.Sprint(h.pid()), "root", file)
 }
 
-// pid is the host's pid 1 as seen from outside; 0 while it is down.
+// pid returns the outside process ID of the host's pid 1, or 0 while the host is down.
 func (h *Host) pid() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,12 +64,12 @@ func (h *Host) pid() int {
 	return h.init.pid()
 }
 
-// Pid is the host's pid 1 as seen from outside, for nsenter -a -t and debuggers; 0 while it is down.
+// Pid returns the outside process ID of the host's pid 1, for nsenter and debuggers. It is 0 while the host is down.
 func (h *Host) Pid() int { return h.pid() }
 
 func (h *Host) cgroup() string { return h.lab.cgroupName() + "/" + h.name }
 
-// boot starts pid 1, plugs the cable in and waits until the host is furnished.
+// boot starts pid 1, connects the host to the underlay and waits until it is ready.
 func (h *Host) boot() error {
 	if len(h.name) > 15 {
 		return fmt.Errorf("name %q: longer than an interface name's 15 characters", h.name)
@@ -78,7 +78,7 @@ func (h *Host) boot() error {
 		return err
 	}
 
-	share(h.lab.cg, h.lab.cgroupName(), len(h.lab.hosts))
+	setCPUWeight(h.lab.cg, h.lab.cgroupName(), len(h.lab.hosts))
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -140,8 +140,8 @@ func (h *Host) Halt() {
 // Boot starts a halted host again: same name, address and disk, empty /run.
 func (h *Host) Boot() {
 	h.lab.tb.Helper()
-	// The port on the underlay goes with the host's end of the cable, but only when the kernel gets round to its namespace.
-	err := poll(patience, func() error {
+	// The kernel removes the old underlay port asynchronously, with the host's namespace.
+	err := poll(waitLimit, func() error {
 		gone := within(h.lab.underlay.pid(), netOnly, func() error { return absent(h.name) })
 		if gone == nil {
 			return nil
@@ -159,7 +159,7 @@ func (h *Host) Boot() {
 	}
 }
 
-// absent reports an error while a link of that name is in the thread's network namespace.
+// absent returns an error if the link exists in the thread's network namespace.
 func absent(link string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostConf is what a host's pid 1 needs to know.
+// hostConf configures a host's pid 1.
 type hostConf struct {
 	Name    string
-	Dir     string // its folder on disk
+	Dir     string // its directory on disk
 	Self    string // this program
 	Cgroup  string // its cgroup's path in every hierarchy
 	Cgroups []hierarchy
@@ -26,11 +26,11 @@ type hostConf struct {
 	Resolv  string // text of /etc/resolv.conf
 }
 
-// bootMain waits until the parent has moved us into the host's cgroup ("go"), makes that the root of a cgroup namespace,
-// and becomes hostMain. The namespace is a thread's at first; exec makes it the process's.
+// bootMain waits until the parent has moved it into the host's cgroup, creates a cgroup namespace there and execs
+// hostMain. The exec extends the namespace from one thread to the whole process.
 func bootMain() error {
 	var b [1]byte
-	for b[0] != '\n' { // byte by byte: what follows the line is hostMain's
+	for b[0] != '\n' { // unbuffered, because hostMain reads the rest
 		if _, err := os.Stdin.Read(b[:]); err != nil {
 			return err
 		}
@@ -55,8 +55,8 @@ func bootMain() error {
 	return unix.Exec(c.Self, []string{"minictl-lab-" + c.Name}, env)
 }
 
-// hostMain is a host's pid 1: it furnishes the host, says so, and reaps orphans (shims are adopted by it) until its
-// input ends.
+// hostMain is a host's pid 1. It sets up the host, reports the result and reaps orphans, such as shims, until its input
+// ends.
 func hostMain() error {
 	var c hostConf
 	if err := conf(&c); err != nil {
@@ -76,17 +76,17 @@ func hostMain() error {
 		}
 	}()
 
-	furnished := furnish(c)
+	setupErr := setUpHost(c)
 	return serve(func(verb string, _ []string) error {
 		if verb != "ready" {
 			return fmt.Errorf("unknown command %q", verb)
 		}
-		return furnished
+		return setupErr
 	})
 }
 
-// furnish builds the host's view of the file system.
-func furnish(c hostConf) error {
+// setUpHost sets the host name and builds the host's view of the file system.
+func setUpHost(c hostConf) error {
 	if err := unix.Sethostname([]byte(c.Name)); err != nil {
 		return fmt.Errorf("set host name: %w", err)
 	}
@@ -101,18 +101,18 @@ func furnish(c hostConf) error {
 
 func privateMounts(hostConf) error { return mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "") }
 
-// dropForeign lets go of this namespace's copies of what other programs on the machine have mounted for a while, such as
-// other tests' network namespaces and layers: they would vanish from the host's listing whenever those programs end.
+// dropForeign unmounts this namespace's copies of other programs' temporary mounts, such as other tests' namespaces and
+// layers. They would vanish from the host's snapshots at random times.
 func dropForeign(c hostConf) error {
 	tmp := filepath.Clean(os.TempDir()) + "/"
 	mounts, err := mountinfo.GetMounts(func(i *mountinfo.Info) (skip, stop bool) {
-		passing := i.FSType == "nsfs" || strings.HasPrefix(i.Mountpoint, tmp) && !strings.HasPrefix(i.Mountpoint, c.Dir+"/")
-		return !passing, false
+		transient := i.FSType == "nsfs" || strings.HasPrefix(i.Mountpoint, tmp) && !strings.HasPrefix(i.Mountpoint, c.Dir+"/")
+		return !transient, false
 	})
 	if err != nil {
 		return fmt.Errorf("list mounts: %w", err)
 	}
-	for _, m := range slices.Backward(mounts) { // what is mounted inside goes first
+	for _, m := range slices.Backward(mounts) { // innermost first
 		if err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("unmount %s: %w", m.Mountpoint, err)
 		}
@@ -123,8 +123,7 @@ func dropForeign(c hostConf) error {
 // shareMounts makes the root shared among the host's own processes, as systemd does and container engines expect.
 func shareMounts(hostConf) error { return mount("", "/", "", unix.MS_REC|unix.MS_SHARED, "") }
 
-// mountSystem gives the host its own /proc (its pid namespace) and /sys (its links), and of the cgroup hierarchies only
-// its own cgroup, which it takes for the root.
+// mountSystem mounts the host's own /proc and /sys, with its own cgroup as the root of each hierarchy.
 func mountSystem(c hostConf) error {
 	old := filepath.Join(c.Dir, "cgroup")
 	if err := errors.Join(os.MkdirAll(old, 0o755), mount(cgroupRoot, old, "", unix.MS_BIND|unix.MS_REC, "")); err != nil {
@@ -165,7 +164,7 @@ func mountSystem(c hostConf) error {
 	return nil
 }
 
-// optionalSys mounts what a daemon may look for below /sys but no kernel must have.
+// optionalSys mounts a file system below /sys if the kernel has it.
 func optionalSys(fsType string) {
 	at := map[string]string{"bpf": "/sys/fs/bpf", "tracefs": "/sys/kernel/tracing", "securityfs": "/sys/kernel/security"}[fsType]
 	if _, err := os.Stat(at); err == nil {
@@ -195,7 +194,7 @@ func copyLinks(from, to string) error {
 	return nil
 }
 
-// mountState gives the host an empty /run, a /var/lib with nothing but its own minictl folder, and a /tmp for daemons.
+// mountState mounts an empty /run, and a /var/lib that holds only the host's minictl directory.
 func mountState(c hostConf) error {
 	if err := mount("tmpfs", "/run", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755"); err != nil {
 		return err
@@ -212,8 +211,8 @@ func mountState(c hostConf) error {
 	return mount(disk, "/var/lib/minictl", "", unix.MS_BIND, "")
 }
 
-// mountEtc lays a private layer over /etc, so that the host may write there, and puts its names into it. The layer is a
-// tmpfs because the machine's own root may be an overlay, which cannot carry another one's upper folder.
+// mountEtc mounts a writable overlay on /etc with the host's name files. The upper layer is a tmpfs, because the
+// machine's root may itself be an overlay, which cannot serve as one.
 func mountEtc(c hostConf) error {
 	layer := filepath.Join(c.Dir, "etc")
 	if err := errors.Join(os.MkdirAll(layer, 0o755), mount("tmpfs", layer, "tmpfs", 0, "mode=755")); err != nil {

@@ -22,14 +22,14 @@ type TB interface {
 	Cleanup(func())
 }
 
-// patience bounds every wait for something that takes milliseconds when it works at all.
-const patience = 20 * time.Second
+// waitLimit is the timeout for operations that normally take milliseconds.
+const waitLimit = 20 * time.Second
 
-// Lab is one underlay and the hosts on it. Its methods are for one goroutine at a time, a Host's for any number.
+// Lab is one underlay and the hosts on it. Unlike a Host, it is not safe for concurrent use.
 type Lab struct {
 	tb  TB
 	id  string // six hex digits, unique on this machine
-	dir string // state on disk: one folder per host
+	dir string // state on disk: one directory per host
 	bin string // the minictl binary under test
 	cg  []hierarchy
 
@@ -41,8 +41,8 @@ type Lab struct {
 	closing sync.Once
 }
 
-// New makes an underlay without hosts. The lab closes itself when the test ends; a failed test first gets a dump of every
-// host. It needs root: without it the test fails under CI=true and is skipped otherwise, where the TB can skip.
+// New creates a lab without hosts. It is closed when the test ends, after dumping every host if the test failed.
+// Without root, New skips the test, or fails it if CI=true or tb cannot skip.
 func New(tb TB) *Lab {
 	tb.Helper()
 	requireRoot(tb)
@@ -51,14 +51,14 @@ func New(tb TB) *Lab {
 	}
 
 	var b [3]byte
-	rand.Read(b[:]) // never fails (crypto/rand's own promise)
+	rand.Read(b[:]) // never fails
 	l := &Lab{tb: tb, id: hex.EncodeToString(b[:]), next: 11, nextOut: 201}
 	l.cg = hierarchies()
 
-	// Short, since unix socket paths below it may hold 107 characters.
+	// Keep it short: unix socket paths are limited to 107 bytes.
 	l.dir = filepath.Join(os.TempDir(), "mclab-"+l.id)
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
-		tb.Fatalf("lab: make state folder: %v", err)
+		tb.Fatalf("lab: make state directory: %v", err)
 	}
 	tb.Cleanup(l.Close)
 
@@ -71,7 +71,7 @@ func New(tb TB) *Lab {
 	return l
 }
 
-// requireRoot stops a test that cannot work. testing.T has Skip, a demo's TB need not.
+// requireRoot skips or fails the test unless it runs as root.
 func requireRoot(tb TB) {
 	tb.Helper()
 	if os.Geteuid() == 0 {
@@ -83,13 +83,13 @@ func requireRoot(tb TB) {
 	tb.Fatalf("lab: needs root: run it with sudo")
 }
 
-// ID is the lab's six hex digits; they are part of its folder's and cgroup's name.
+// ID returns the six hex digits that are part of the lab's directory and cgroup names.
 func (l *Lab) ID() string { return l.id }
 
-// Dir is the lab's folder on disk. It is gone after Close.
+// Dir returns the lab's directory, which Close removes.
 func (l *Lab) Dir() string { return l.dir }
 
-// Hosts are the hosts made so far, in order, clients included.
+// Hosts returns all hosts and clients in order of creation.
 func (l *Lab) Hosts() []*Host { return append([]*Host(nil), l.hosts...) }
 
 // Host boots a host with the next address: 192.168.66.11 for the first. The name is its host name and its port's name on
@@ -101,7 +101,7 @@ func (l *Lab) Host(name string) *Host {
 	return h
 }
 
-// Client boots another machine on the underlay, 192.168.66.201 and up: someone outside the cluster who fetches a page.
+// Client boots a machine that stays outside the cluster, with an address from 192.168.66.201 up.
 func (l *Lab) Client(name string) *Host {
 	l.tb.Helper()
 	h := l.add(name, l.nextOut)
@@ -119,8 +119,8 @@ func (l *Lab) add(name string, octet int) *Host {
 	return h
 }
 
-// Close ends every process of the lab, then removes its cgroups and its folder, and fails the test when something of it
-// is still there. It may be called twice.
+// Close kills the lab's processes and removes its cgroups and directory. It fails the test if anything remains. It is
+// idempotent.
 func (l *Lab) Close() { l.closing.Do(l.close) }
 
 func (l *Lab) close() {
@@ -146,11 +146,10 @@ func (l *Lab) close() {
 		l.tb.Errorf("lab: %v", err)
 	}
 
-	// Mounts below the folder existed in the hosts' mount namespaces only; with the last process they are gone, but the
-	// kernel lets go of them a moment later.
-	err := poll(patience, func() error { return os.RemoveAll(l.dir) })
+	// Retry, because the kernel releases the hosts' mounts shortly after their last process exits.
+	err := poll(waitLimit, func() error { return os.RemoveAll(l.dir) })
 	if err != nil {
-		l.tb.Errorf("lab: remove state folder: %v", err)
+		l.tb.Errorf("lab: remove state directory: %v", err)
 	}
 }
 

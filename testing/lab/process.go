@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runTime bounds a command that brought no deadline of its own.
+// runTime is the default timeout of a command.
 const runTime = time.Minute
 
 // runIn runs a program in some of a process's namespaces, with script on its standard input. The error holds its output.
@@ -36,7 +36,7 @@ func runIn(pid int, kinds []string, script string, args ...string) error {
 	return nil
 }
 
-// env is what the host's processes inherit, less the lab's own variables.
+// env returns the environment of the host's processes, without the lab's own variables.
 func (h *Host) env() []string {
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		k, _, _ := strings.Cut(kv, "=")
@@ -93,7 +93,8 @@ func exitCode(s *os.ProcessState) int {
 	return s.ExitCode()
 }
 
-// MustRun is Run with a minute's patience; any exit code but 0 fails the test. It gives the standard output.
+// MustRun is like Run with a timeout of one minute. It returns the standard output, and fails the test on a nonzero
+// exit code.
 func (h *Host) MustRun(args ...string) string {
 	h.lab.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), runTime)
@@ -109,8 +110,8 @@ func (h *Host) MustRun(args ...string) string {
 // namespace it was made in.
 func (h *Host) Do(fn func() error) error { return within(h.pid(), netOnly, fn) }
 
-// Dial connects from the host's network namespace, as a DialContext of net/http and the like. addr must be an address
-// literal, since names would be looked up, and connections to several addresses raced, on other threads.
+// Dial connects from the host's network namespace. addr must be an IP literal, because name lookups and parallel dials
+// would run on other threads.
 func (h *Host) Dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
 	if _, perr := netip.ParseAddrPort(addr); perr != nil {
 		return nil, fmt.Errorf("dial from %s: %w", h.name, perr)
@@ -129,7 +130,7 @@ type Process struct {
 	done chan struct{} // closed when it has been waited for
 }
 
-// Start runs a program in the background; what it says goes to a log file named after it, appended. It dies with the host.
+// Start runs a program in the background until the host halts. Its output is appended to a log file named after it.
 func (h *Host) Start(args ...string) *Process {
 	h.lab.tb.Helper()
 	p, err := h.start(filepath.Base(args[0]), args)
@@ -170,8 +171,8 @@ func (h *Host) start(logName string, args []string) (*Process, error) {
 	return p, nil
 }
 
-// launch starts a program that will make processes of its own, so it must be born in the host's cgroups: by its thread
-// in version 1, by clone3's CLONE_INTO_CGROUP in version 2.
+// launch starts a program directly in the host's cgroups, so that none of its children escape them. Version 1 inherits
+// them from the starting thread, and version 2 uses CLONE_INTO_CGROUP.
 func (h *Host) launch(cmd *exec.Cmd) error {
 	pid := h.pid()
 	if pid == 0 {
@@ -191,7 +192,7 @@ func (h *Host) launch(cmd *exec.Cmd) error {
 	}
 
 	done := make(chan error, 1)
-	go onSpareThread(func() error {
+	go onDisposableThread(func() error {
 		if err := joinCgroups(h.lab.cg, h.cgroup(), "tasks", unix.Gettid()); err != nil {
 			return err
 		}
@@ -200,10 +201,10 @@ func (h *Host) launch(cmd *exec.Cmd) error {
 	return <-done
 }
 
-// Pid is the process's number outside the host.
+// Pid returns the process ID as seen from outside the host.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Output is all that was written to its log file so far.
+// Output returns the content of the process's log file.
 func (p *Process) Output() string {
 	b, err := os.ReadFile(p.log)
 	if err != nil {
@@ -218,12 +219,12 @@ func (p *Process) Signal(s syscall.Signal) error { return p.cmd.Process.Signal(s
 // Done is closed once the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Wait waits for its end, at most d, and gives its exit code as Run does.
+// Wait waits up to d for the process to exit and returns its exit code as Run does.
 func (p *Process) Wait(d time.Duration) (int, error) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
-	case <-p.done: // looked at alone first: with d 0 both may be ready
+	case <-p.done: // check first, since with d == 0 the timer is ready too
 		return exitCode(p.cmd.ProcessState), nil
 	default:
 	}
@@ -235,11 +236,11 @@ func (p *Process) Wait(d time.Duration) (int, error) {
 	}
 }
 
-// Kill ends it with SIGKILL and waits.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() error {
 	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
-	_, err := p.Wait(patience)
+	_, err := p.Wait(waitLimit)
 	return err
 }

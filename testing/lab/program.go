@@ -8,12 +8,12 @@ import (
 	"sync"
 )
 
-// Program is the TB of a program that is no test. Its main calls [Reexec] first and does its work in Run. The zero value
-// is ready; its methods are for any number of goroutines, but Fatalf, as in tests, only for the one that Run calls.
+// Program implements TB outside of tests. The program's main must call [Reexec] first and do its work in Run. The zero
+// value is ready and safe for concurrent use, but only the goroutine started by Run may call Fatalf.
 type Program struct {
-	// Log gets what a test would log, the dump of a failed lab included; nil drops it.
+	// Log, if set, receives log messages, including the dump of a failed lab.
 	Log func(text string)
-	// Interrupt, when it is closed, has Run clean up without waiting for fn any longer; nil never does.
+	// Interrupt, when closed, makes Run clean up without waiting for fn.
 	Interrupt <-chan struct{}
 
 	mu       sync.Mutex
@@ -21,8 +21,7 @@ type Program struct {
 	failure  error
 }
 
-// Run calls fn, then what was registered with Cleanup, last first. The error is fn's and everything that Errorf and Fatalf
-// were told.
+// Run calls fn and then the cleanups in reverse order. It returns fn's error joined with those from Errorf and Fatalf.
 func (p *Program) Run(fn func() error) error {
 	select {
 	case <-background(func() {
@@ -51,7 +50,7 @@ func (p *Program) Run(fn func() error) error {
 	return p.failure
 }
 
-// background gives fn a goroutine of its own, because that is what Fatalf ends.
+// background runs fn in its own goroutine, which Fatalf may end.
 func background(fn func()) (done <-chan struct{}) {
 	ended := make(chan struct{})
 	go func() {
@@ -67,7 +66,7 @@ func (p *Program) fail(err error) {
 	p.failure = errors.Join(p.failure, err)
 }
 
-// Helper is for tests.
+// Helper does nothing.
 func (p *Program) Helper() {}
 
 // Logf hands a message to Log.
@@ -77,23 +76,23 @@ func (p *Program) Logf(format string, a ...any) {
 	}
 }
 
-// Errorf remembers what went wrong.
+// Errorf records a failure.
 func (p *Program) Errorf(format string, a ...any) { p.fail(fmt.Errorf(format, a...)) }
 
-// Fatalf remembers what went wrong and ends what Run called.
+// Fatalf records a failure and ends the calling goroutine.
 func (p *Program) Fatalf(format string, a ...any) {
 	p.fail(fmt.Errorf(format, a...))
 	runtime.Goexit()
 }
 
-// Failed tells whether something went wrong.
+// Failed reports whether a failure was recorded.
 func (p *Program) Failed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.failure != nil
 }
 
-// Cleanup registers what Run calls at its end.
+// Cleanup registers fn to be called at the end of Run.
 func (p *Program) Cleanup(fn func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

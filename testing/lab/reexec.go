@@ -32,15 +32,14 @@ func Main(m interface{ Run() int }) {
 	os.Exit(m.Run())
 }
 
-// Reexec must be the first call of a program that makes labs: started again as a namespace's holder, the program never
-// gets past it.
+// Reexec must be the first call in a program that creates labs. If the process was started as a namespace holder,
+// Reexec takes that role and does not return.
 func Reexec() {
 	role := os.Getenv(roleEnv)
 	var err error
 	switch role {
 	case "":
-		// Remembered in the environment under our own pid: a package variable would do as well, but a child that
-		// inherits the environment must not believe it.
+		// Store our pid, so that a child that inherits the variable does not count as having called Reexec.
 		os.Setenv(readyEnv, strconv.Itoa(os.Getpid()))
 		return
 	case roleUnderlay:

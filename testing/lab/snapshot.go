@@ -17,15 +17,15 @@ type Section struct {
 	Lines []string
 }
 
-// Snapshot is what a host's kernel says about everything a daemon may leave behind. Two snapshots of an unchanged host
-// are equal: counters, timers and learned neighbours are left out.
+// Snapshot lists all kernel state that a daemon could leave behind on a host. It omits counters, timers and learned
+// neighbours, so snapshots of an unchanged host are equal.
 type Snapshot []Section
 
 // listing is a section that a program prints.
 type listing struct {
 	title string
 	args  []string
-	keep  bool // the order means something: do not sort
+	keep  bool // order matters: do not sort
 }
 
 // netListings describe a network namespace. Stock tools on purpose: they see what an operator sees, and share no code
@@ -42,14 +42,14 @@ var netListings = []listing{
 	{title: "listeners", args: []string{"ss", "-Hlntu"}},
 }
 
-// netnsDirs are where named network namespaces may lie.
+// netnsDirs are the directories of named network namespaces.
 var netnsDirs = []string{"/run/netns", "/run/minictl/netns"}
 
-// noise is what changes by itself; of listeners that is what waits in their queues.
+// noise matches values that change on their own, including listeners' queue lengths.
 var noise = regexp.MustCompile(`\b\w*_timer +[\d.]+|\btentative\b|\bexpires \d+sec\b|\bvalid_lft \d+sec\b|\bpreferred_lft \d+sec\b|\bpromiscuity \d+|\ballmulti \d+|(?:\bUNCONN|\bLISTEN) +\d+ +\d+`)
 
-// passing are elements of sets that packets make and time removes: who has begun a connection in the last seconds.
-var passing = regexp.MustCompile(`\n\s*elements = \{[^}]*\blimit rate over\b[^}]*\}`)
+// transient matches the elements of rate limit sets, which packets add and timeouts remove.
+var transient = regexp.MustCompile(`\n\s*elements = \{[^}]*\blimit rate over\b[^}]*\}`)
 
 var spaces = regexp.MustCompile(`[ \t\\]+`)
 
@@ -67,9 +67,9 @@ func (h *Host) Snapshot() Snapshot {
 	)
 }
 
-// list runs a listing program, behind prefix when given. What it cannot say is part of the snapshot as well.
+// list runs a listing command, after an optional prefix. Its errors become part of the snapshot.
 func (h *Host) list(l listing, prefix []string) Section {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 
 	out, errs, code := h.Run(ctx, append(slices.Clone(prefix), l.args...)...)
@@ -78,7 +78,7 @@ func (h *Host) list(l listing, prefix []string) Section {
 	}
 
 	var lines []string
-	for line := range strings.SplitSeq(passing.ReplaceAllString(out, ""), "\n") {
+	for line := range strings.SplitSeq(transient.ReplaceAllString(out, ""), "\n") {
 		if l.keep {
 			line = strings.TrimRight(line, " \t")
 		} else {
@@ -109,7 +109,7 @@ func (h *Host) netns() []string {
 	return out
 }
 
-// mounts gives mount point and type of each mount of the host, not its options or number.
+// mounts returns the mount point and type of each of the host's mounts.
 func (h *Host) mounts() []string {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/mountinfo", h.pid()))
 	if err != nil {
@@ -131,7 +131,7 @@ func (h *Host) mounts() []string {
 	return out
 }
 
-// processes gives the command lines of the host's processes but for pid 1.
+// processes returns the command lines of the host's processes, except pid 1.
 func (h *Host) processes() []string {
 	files, err := filepath.Glob(h.Path("/proc/[0-9]*/cmdline"))
 	if err != nil {
@@ -149,7 +149,7 @@ func (h *Host) processes() []string {
 	return out
 }
 
-// String is the snapshot as text, a heading line "== title" before each section.
+// String formats the snapshot with a line "== title" before each section.
 func (s Snapshot) String() string {
 	var b strings.Builder
 	for _, sec := range s {
@@ -161,7 +161,7 @@ func (s Snapshot) String() string {
 	return b.String()
 }
 
-// Diff says what a later snapshot has more (+) or less (-) than an earlier one, by section; "" when they agree.
+// Diff returns the lines added (+) and removed (-) between two snapshots, by section, or "" if they are equal.
 func Diff(before, after Snapshot) string {
 	var b strings.Builder
 	for _, title := range titles(before, after) {
@@ -201,7 +201,7 @@ func (s Snapshot) lines(title string) []string {
 	return nil
 }
 
-// compare gives the lines that only a or only b has, counting repeats, in their order.
+// compare returns the multiset differences of a and b, in their original order.
 func compare(a, b []string) (onlyA, onlyB []string) {
 	count := map[string]int{}
 	for _, l := range b {

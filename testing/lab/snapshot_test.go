@@ -88,7 +88,7 @@ func (r *recorder) leftovers(l *Lab) (out string) {
 		out += l.dir
 	}
 
-	// Every process of the lab inherited or was given the lab's folder somewhere in its environment or arguments.
+	// Every process of the lab inherited or was given the lab's directory somewhere in its environment or arguments.
 	for _, kind := range []string{"environ", "cmdline", "mountinfo"} {
 		files, _ := filepath.Glob("/proc/[0-9]*/" + kind)
 		for _, f := range files {

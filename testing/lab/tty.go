@@ -13,7 +13,7 @@ import (
 	"github.com/creack/pty"
 )
 
-// TTY is a program of a host with a terminal of its own, and somebody typing at it.
+// TTY is a program that runs in a host on its own pseudo-terminal.
 type TTY struct {
 	lab  *Lab
 	proc *Process
@@ -107,7 +107,7 @@ func (t *TTY) Type(keys string) {
 	}
 }
 
-// Expect waits until text appears after what the last Expect found, at most d.
+// Expect waits up to d for text to appear after the previous match.
 func (t *TTY) Expect(text string, d time.Duration) {
 	t.lab.tb.Helper()
 	err := poll(d, func() error {
@@ -125,7 +125,7 @@ func (t *TTY) Expect(text string, d time.Duration) {
 	}
 }
 
-// Output is all the terminal showed so far.
+// Output returns everything that the terminal has shown.
 func (t *TTY) Output() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -140,7 +140,7 @@ func (t *TTY) Resize(rows, cols uint16) {
 	}
 }
 
-// Wait waits for the program's end, at most d, and gives its exit code.
+// Wait waits up to d for the program to exit and returns its exit code.
 func (t *TTY) Wait(d time.Duration) (int, error) { return t.proc.Wait(d) }
 
 // Hangup closes the window: the program gets SIGHUP.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Subnet is the underlay's; Gateway is its first address, where DNS is answered.
+// The underlay's subnet, and its first address, which serves DNS.
 const (
 	Subnet  = "192.168.66.0/24"
 	Gateway = "192.168.66.1"
@@ -23,8 +23,8 @@ const (
 // underlay is the switch between the hosts: a bridge in a namespace of its own, and the faults put on it.
 type underlay struct {
 	*holder
-	faults []string // nft rules of the bridge's forward chain
-	parted map[[2]string]bool
+	faults     []string // nft rules of the bridge's forward chain
+	partitions map[[2]string]bool
 }
 
 func startUnderlay(l *Lab) (*underlay, error) {
@@ -33,9 +33,9 @@ func startUnderlay(l *Lab) (*underlay, error) {
 		return nil, err
 	}
 
-	u := &underlay{holder: h, parted: map[[2]string]bool{}}
-	// mcast_snooping off: a switch without a querier would swallow IPv6's neighbour discovery. An address of its own: a bridge
-	// without one takes that of a port, and another when a host boots, to which no host sends until it has asked anew.
+	u := &underlay{holder: h, partitions: map[[2]string]bool{}}
+	// Multicast snooping without a querier would drop IPv6 neighbour discovery. The MAC is fixed, because otherwise it
+	// could change when a host boots and leave the other hosts with stale ARP entries.
 	script := `link set lo up
 link add ul0 address ` + gatewayMAC + ` type bridge stp_state 0 forward_delay 0 mcast_snooping 0
 addr add ` + Gateway + `/24 dev ul0
@@ -60,20 +60,22 @@ func plainSwitch() error {
 	return err
 }
 
-// plug lays a cable from a host's eth0 to a port named after it.
+// plug connects a host's eth0 to a bridge port named after the host.
 func (u *underlay) plug(h *Host) error {
 	add := fmt.Sprintf("link add name %s type veth peer name eth0 netns %d\nlink set dev %s master ul0 up\n", h.name, h.pid(), h.name)
 	if err := runIn(u.pid(), netOnly, add, "ip", "-batch", "-"); err != nil {
 		return err
 	}
-	// No IPv6 address by itself: it would come up a second or two later, between one listing and the next.
+
+	// Disable the automatic IPv6 address, which would appear between two snapshots.
 	up := fmt.Sprintf("link set lo up\nlink set eth0 addrgenmode none\naddr add %s/24 dev eth0\nlink set eth0 up\nroute add default via %s\n", h.addr, Gateway)
-	// A host is as most machines are, where br_netfilter is a module that nobody has loaded.
+	// Behave like most machines, where br_netfilter is not loaded.
 	if err := errors.Join(runIn(h.pid(), netOnly, up, "ip", "-batch", "-"), within(h.pid(), netOnly, plainSwitch)); err != nil {
 		return err
 	}
-	// The kernel notices a moment later that both ends are up; a listing before that would differ from all others.
-	return poll(patience, func() error { return within(h.pid(), netOnly, func() error { return running("eth0") }) })
+
+	// The carrier comes up asynchronously, and a snapshot taken before that would differ from later ones.
+	return poll(waitLimit, func() error { return within(h.pid(), netOnly, func() error { return running("eth0") }) })
 }
 
 // running reports an error while a link of the thread's network namespace has no carrier (netdevice(7)).
@@ -109,16 +111,16 @@ func (l *Lab) Name(name string, addr netip.Addr) {
 // Partition stops every frame between two hosts, both ways, until Heal.
 func (l *Lab) Partition(a, b *Host) {
 	l.tb.Helper()
-	l.underlay.parted[pair(a, b)] = true
+	l.underlay.partitions[pair(a, b)] = true
 	l.applyFaults()
 }
 
-// Isolate parts a host from every other host made so far; it still reaches the underlay's own address.
+// Isolate partitions a host from all existing hosts. It can still reach Gateway.
 func (l *Lab) Isolate(h *Host) {
 	l.tb.Helper()
 	for _, other := range l.hosts {
 		if other != h {
-			l.underlay.parted[pair(h, other)] = true
+			l.underlay.partitions[pair(h, other)] = true
 		}
 	}
 	l.applyFaults()
@@ -127,20 +129,20 @@ func (l *Lab) Isolate(h *Host) {
 // Heal ends the partition of two hosts; HealAll ends every fault on the underlay.
 func (l *Lab) Heal(a, b *Host) {
 	l.tb.Helper()
-	delete(l.underlay.parted, pair(a, b))
+	delete(l.underlay.partitions, pair(a, b))
 	l.applyFaults()
 }
 
 // HealAll takes away every partition, drop and loss.
 func (l *Lab) HealAll() {
 	l.tb.Helper()
-	clear(l.underlay.parted)
+	clear(l.underlay.partitions)
 	l.underlay.faults = nil
 	l.applyFaults()
 }
 
-// Drop swallows what comes from or goes to a host on a destination port: Drop(h, "udp", 4789) is the firewall that
-// somebody forgot to open.
+// Drop drops a host's traffic to a destination port, in both directions. Drop(h, "udp", 4789) simulates a firewall that
+// blocks VXLAN.
 func (l *Lab) Drop(h *Host, proto string, port uint16) {
 	l.tb.Helper()
 	for _, dir := range []string{"iifname", "oifname"} {
@@ -160,7 +162,7 @@ func (l *Lab) Loss(h *Host, percent int) {
 	l.applyFaults()
 }
 
-// Mute swallows every frame from one host to another and lets the other direction through, until HealAll.
+// Mute drops all frames from one host to another, in that direction only, until HealAll.
 func (l *Lab) Mute(from, to *Host) {
 	l.tb.Helper()
 	l.underlay.faults = append(l.underlay.faults, fmt.Sprintf("iifname %q oifname %q drop", from.name, to.name))
@@ -190,21 +192,21 @@ func pair(a, b *Host) [2]string {
 // applyFaults writes the whole table in one transaction.
 func (l *Lab) applyFaults() {
 	l.tb.Helper()
-	if err := runIn(l.underlay.pid(), netOnly, faultTable(l.underlay.parted, l.underlay.faults), "nft", "-f", "-"); err != nil {
+	if err := runIn(l.underlay.pid(), netOnly, faultTable(l.underlay.partitions, l.underlay.faults), "nft", "-f", "-"); err != nil {
 		l.tb.Fatalf("lab: set faults: %v", err)
 	}
 }
 
-// faultTable is the nft text of the faults. The first line makes the delete that follows succeed always.
-func faultTable(parted map[[2]string]bool, faults []string) string {
+// faultTable returns the nft script for the faults. It declares the table first, so that the delete always succeeds.
+func faultTable(partitions map[[2]string]bool, faults []string) string {
 	rules := slices.Clone(faults)
-	for p := range parted {
+	for p := range partitions {
 		rules = append(rules,
 			fmt.Sprintf("iifname %q oifname %q drop", p[0], p[1]),
 			fmt.Sprintf("iifname %q oifname %q drop", p[1], p[0]))
 	}
 
-	slices.Sort(rules) // a map's order is no order
+	slices.Sort(rules) // for a deterministic script
 	var b strings.Builder
 	b.WriteString("table bridge lab\ndelete table bridge lab\n")
 	if len(rules) == 0 {

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// CPU is the processor time that all processes of the lab's hosts have used so far, the ended ones included, in user and
-// in kernel mode. Programs run with Run and Minictl are the caller's children and are not in it.
+// CPU returns the user and system time used by all of the lab's processes, including exited ones. It excludes programs
+// started with Run and Minictl, which are outside the hosts' cgroups.
 func (l *Lab) CPU() (time.Duration, error) { return usedCPU(l.cg, l.cgroupName()) }
 
 // CPU is Lab.CPU for the processes of one host.

@@ -25,12 +25,12 @@ func TestCPUCountsEndedProcesses(t *testing.T) {
 	}
 
 	p := h.Start("sh", "-c", "i=0; while [ $i -lt 200000 ]; do i=$((i+1)); done")
-	if _, err := p.Wait(patience); err != nil {
+	if _, err := p.Wait(waitLimit); err != nil {
 		t.Fatal(err)
 	}
 
 	after, err := l.CPU()
-	if used := after - before; err != nil || used < 10*time.Millisecond || used > patience {
+	if used := after - before; err != nil || used < 10*time.Millisecond || used > waitLimit {
 		t.Errorf("a loop of 200000 turns used %v: %v", used, err)
 	}
 

@@ -1,5 +1,5 @@
-// Package memnet is a network in memory, for tests that run whole clusters in virtual time: streams and packets between hosts, and
-// links that are cut in one direction or both.
+// Package memnet is an in-memory network for tests that run whole clusters in virtual time. It carries streams and
+// packets, and its links can be cut in either direction.
 package memnet
 
 import (
@@ -15,50 +15,49 @@ import (
 	"time"
 )
 
-// Net is the network. What is cut swallows packets and holds back what is written to streams, as a cable that is out does;
-// streams that are cut for long break.
+// Net is the network. A cut link drops packets and stalls streams, which break after streamTimeout.
 type Net struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
 	sockets   map[netip.AddrPort]*socket
 	cuts      map[Link]bool
-	news      chan struct{} // closed when cuts change
+	changed   chan struct{} // closed when cuts change
 }
 
 // Link is one direction between two hosts: from the first to the second.
 type Link [2]netip.Addr
 
-// New gives a network on which all hosts reach each other.
+// New returns a fully connected network.
 func New() *Net {
-	return &Net{listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, news: make(chan struct{})}
+	return &Net{listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, changed: make(chan struct{})}
 }
 
-// Change cuts links and mends others, all at once: who waits for a link looks once at what has become of it.
+// Change lets fn edit the set of cut links atomically.
 func (n *Net) Change(fn func(cuts map[Link]bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	fn(n.cuts)
-	close(n.news)
-	n.news = make(chan struct{})
+	close(n.changed)
+	n.changed = make(chan struct{})
 }
 
-func (n *Net) state(from, to netip.Addr) (cut bool, news chan struct{}) {
+func (n *Net) state(from, to netip.Addr) (cut bool, changed chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cuts[Link{from, to}], n.news
+	return n.cuts[Link{from, to}], n.changed
 }
 
-// Wire gives a host its end of the network.
+// Wire returns a host's attachment to the network.
 func (n *Net) Wire(addr netip.Addr) Wire { return Wire{n, addr} }
 
-// Wire is one host's end; a transport.Wire.
+// Wire implements transport.Wire for one host.
 type Wire struct {
 	net  *Net
 	addr netip.Addr
 }
 
-// streamPatience is how long a stream lives whose other end is silent; see transport's keep-alive.
-const streamPatience = 11 * time.Second
+// streamTimeout is how long a stream survives a cut link. See transport's keep-alive.
+const streamTimeout = 11 * time.Second
 
 // Listen implements transport.Wire.
 func (w Wire) Listen(_ context.Context, addr netip.AddrPort) (net.Listener, net.PacketConn, error) {
@@ -73,7 +72,7 @@ func (w Wire) Listen(_ context.Context, addr netip.AddrPort) (net.Listener, net.
 	return l, s, nil
 }
 
-// Dial implements transport.Wire. A host that is cut off does not answer; one where nobody listens refuses.
+// Dial implements transport.Wire. It blocks while the link is cut, and is refused if nothing listens.
 func (w Wire) Dial(ctx context.Context, _ netip.Addr, to string) (net.Conn, error) {
 	addr, err := netip.ParseAddrPort(to)
 	if err != nil {
@@ -81,13 +80,13 @@ func (w Wire) Dial(ctx context.Context, _ netip.Addr, to string) (net.Conn, erro
 	}
 
 	for {
-		there, news := w.net.state(w.addr, addr.Addr())
+		there, changed := w.net.state(w.addr, addr.Addr())
 		back, _ := w.net.state(addr.Addr(), w.addr)
 		if !there && !back {
 			break
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -155,7 +154,7 @@ type packet struct {
 	from netip.AddrPort
 }
 
-// socket is UDP.
+// socket simulates a UDP socket.
 type socket struct {
 	net     *Net
 	addr    netip.AddrPort
@@ -183,7 +182,7 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	if other != nil && !cut {
 		select {
 		case other.packets <- packet{bytes.Clone(b), s.addr}:
-		default: // as UDP does
+		default: // the queue is full: drop it
 		}
 	}
 	return len(b), nil
@@ -212,22 +211,22 @@ type half struct {
 	mu       sync.Mutex
 	buf      bytes.Buffer
 	ended    bool // the writer has closed it
-	broken   bool // the reader has
+	broken   bool // the reader has closed it
 	deadline time.Time
-	news     chan struct{}
+	changed  chan struct{}
 }
 
 func newHalf(n *Net, from, to netip.Addr) *half {
-	return &half{net: n, from: from, to: to, news: make(chan struct{})}
+	return &half{net: n, from: from, to: to, changed: make(chan struct{})}
 }
 
-// change does fn under the lock and wakes who waits.
+// change runs fn under the lock and wakes the readers.
 func (h *half) change(fn func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fn()
-	close(h.news)
-	h.news = make(chan struct{})
+	close(h.changed)
+	h.changed = make(chan struct{})
 }
 
 func (h *half) write(b []byte) (int, error) {
@@ -249,7 +248,7 @@ func (h *half) read(b []byte) (int, error) {
 	for {
 		cut, healed := h.net.state(h.from, h.to)
 		h.mu.Lock()
-		broken, ended, deadline, news := h.broken, h.ended, h.deadline, h.news
+		broken, ended, deadline, changed := h.broken, h.ended, h.deadline, h.changed
 		if !cut && !broken && h.buf.Len() > 0 {
 			n, err := h.buf.Read(b)
 			h.mu.Unlock()
@@ -269,7 +268,7 @@ func (h *half) read(b []byte) (int, error) {
 		if !cut {
 			silence = nil
 		} else if silence == nil {
-			t := time.NewTimer(streamPatience)
+			t := time.NewTimer(streamTimeout)
 			defer t.Stop()
 			silence = t.C
 		}
@@ -282,7 +281,7 @@ func (h *half) read(b []byte) (int, error) {
 		}
 
 		select {
-		case <-news:
+		case <-changed:
 		case <-healed:
 		case <-late:
 		case <-silence:
@@ -291,7 +290,7 @@ func (h *half) read(b []byte) (int, error) {
 	}
 }
 
-// conn is TCP.
+// conn simulates a TCP connection.
 type conn struct{ in, out *half }
 
 func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }

@@ -9,7 +9,7 @@ import (
 	"net/http"
 )
 
-// Control speaks to a plugin as a test, by its socket.
+// Control is a test's client for a running plugin.
 type Control struct{ Socket string }
 
 func (c Control) ask(ctx context.Context, what string, in, out any) error {
@@ -41,19 +41,19 @@ func (c Control) ask(ctx context.Context, what string, in, out any) error {
 	return json.NewDecoder(resp.Body).Decode(out)
 }
 
-// Calls are the calls heard since the last time: method and body, with short names for IDs.
+// Calls returns the method and body of each call received since the last Calls, with IDs shortened.
 func (c Control) Calls(ctx context.Context) (calls []string, err error) {
 	err = c.ask(ctx, "Calls", nil, &calls)
 	return calls, err
 }
 
-// Books are what the plugin holds.
+// Books returns the plugin's state.
 func (c Control) Books(ctx context.Context) (b Books, err error) {
 	err = c.ask(ctx, "Books", nil, &b)
 	return b, err
 }
 
-// Set changes how the plugin is.
+// Set replaces the plugin's options.
 func (c Control) Set(ctx context.Context, o Options) error {
 	return c.ask(ctx, "Options", o, &struct{}{})
 }

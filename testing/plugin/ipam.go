@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// manage answers the calls of an address manager.
+// manage handles the IpamDriver methods.
 func (p *Plugin) manage(method string, r request) (any, error) {
 	ok := struct{}{}
 	switch method {
@@ -28,7 +28,7 @@ func (p *Plugin) manage(method string, r request) (any, error) {
 	return nil, errUnknown
 }
 
-// requestPool gives the pool that is asked for, or the next of 10.77.0.0/16's and fd77::/16's.
+// requestPool allocates the requested pool, or the next free one in 10.77.0.0/16 or fd77::/16.
 func (p *Plugin) requestPool(r request) (id string, prefix netip.Prefix, err error) {
 	if r.AddressSpace != "here" && r.AddressSpace != "everywhere" {
 		return "", prefix, fmt.Errorf("address space %q is unknown", r.AddressSpace)

@@ -11,20 +11,19 @@ import (
 	"strings"
 )
 
-// Known plugins whose ways Options.As takes on, where these are not what libnetwork's pages lead one to expect.
+// Real plugins that Options.As can imitate where they deviate from libnetwork's documentation.
 const (
-	// Weave has one pool for all networks, which comes with its own base as the gateway, and tells the MAC address of
-	// what it has made.
+	// Weave uses one pool for all networks, returns its base address as the gateway, and reports its links' MACs.
 	Weave = "weave"
-	// Calico knows no subnets: its pool is everything, its addresses stand alone, and containers lead to an address that is
-	// of no network. It asks the engine for each endpoint's network, and refuses every option that is on.
+	// Calico has no subnets: its pool is 0.0.0.0/0, its addresses are /32s and its gateway is link-local. It queries
+	// the engine for each endpoint's network and rejects enabled options.
 	Calico = "calico"
 )
 
-// calicoHop is where Calico's containers lead. The host answers for it on each port.
+// calicoHop is the gateway of Calico's containers. The host answers for it by proxy ARP.
 const calicoHop = "169.254.1.1"
 
-// knownAnswer is what the plugin does that Options.As names; errUnknown where that is what any does.
+// knownAnswer handles a call as the imitated plugin would. It returns errUnknown where the default behaviour applies.
 func (p *Plugin) knownAnswer(method string, r request) (any, error) {
 	ok := struct{}{}
 	switch p.opts.As + " " + method {
@@ -67,7 +66,7 @@ func endpointMAC(mac string) any {
 	return map[string]any{"Interface": map[string]string{"MacAddress": mac}}
 }
 
-// sharedPool gives the same pool to whoever asks.
+// sharedPool returns the same pool for every request.
 func (p *Plugin) sharedPool(prefix string) (any, error) {
 	id := p.opts.As + "-" + prefix
 	if p.pools[id] == nil {
@@ -78,7 +77,7 @@ func (p *Plugin) sharedPool(prefix string) (any, error) {
 	return map[string]any{"PoolID": id, "Pool": prefix, "Data": map[string]string{"com.docker.network.gateway": prefix}}, nil
 }
 
-// calicoAddress gives an address of the pools that only Calico knows of, 192.168.0.0/16 by default.
+// calicoAddress allocates from Calico's own default pool, 192.168.0.0/16.
 func (p *Plugin) calicoAddress(r request) (any, error) {
 	if r.Options["RequestAddressType"] != nil {
 		return nil, errors.New("Calico IPAM does not support specifying a gateway.")
@@ -109,7 +108,7 @@ func (p *Plugin) calicoNetwork(r request) error {
 	return nil
 }
 
-// calicoJoin makes the pair of links, and does what Calico's agent does then: the host routes to the container.
+// calicoJoin creates the veth pair and, like Calico's agent, a host route to the container.
 func (p *Plugin) calicoJoin(r request) (any, error) {
 	if err := p.change(r, func(e *endpoint) bool { was := e.joined; e.joined = true; return !was }); err != nil {
 		return nil, err

@@ -1,8 +1,8 @@
-// Package plugin is a network driver and an address manager as a third party writes one: from libnetwork's pages on the
-// protocol alone, with the program ip for the kernel and nothing of minictl's.
+// Package plugin is a libnetwork network and IPAM plugin for tests. It follows the protocol's documentation, uses the
+// ip command and shares no code with minictl.
 //
-// Its networks are bridges, its endpoints veth pairs; its books are in memory, and it refuses whatever does not fit them.
-// A test can read the calls it heard and its books, and make methods fail or hang.
+// Its networks are bridges and its endpoints veth pairs. It keeps its state in memory and rejects calls that are
+// inconsistent with it. Tests can read the calls and the state, and make methods fail or hang.
 package plugin
 
 import (
@@ -24,10 +24,10 @@ import (
 	"sync"
 )
 
-// Options are how a plugin is. They can be changed while it runs (Control).
+// Options configures a plugin. Control.Set changes them at run time.
 type Options struct {
-	As         string   // Weave or Calico: a known plugin whose ways it has
-	Engine     string   // path of the engine's socket, for those that ask back
+	As         string   // Weave or Calico: the real plugin to imitate
+	Engine     string   // the engine's socket, for plugins that query it
 	Implements []string // nil: NetworkDriver and IpamDriver
 	Scope      string   // local unless given
 	Reach      string   // ConnectivityScope
@@ -40,7 +40,7 @@ type Options struct {
 	Routes     []Route  // StaticRoutes
 	Missing    []string // methods answered with 404
 	Namespace  string   // path of the network namespace it works in; empty: its own
-	// Fail makes methods answer so, Hang makes them answer nothing until the caller is gone. Answer is given as it is.
+	// By method: Fail returns an error message, Hang blocks until the caller leaves, and Answer returns a raw response.
 	Fail   map[string]string
 	Hang   []string
 	Answer map[string]json.RawMessage
@@ -53,7 +53,7 @@ type Route struct {
 	NextHop     string
 }
 
-// Books are what a plugin has been told and not to forget.
+// Books lists the objects that the plugin currently holds.
 type Books struct {
 	Networks  []string
 	Endpoints []string
@@ -65,12 +65,12 @@ type Books struct {
 	Addresses []string
 }
 
-// Empty tells whether nothing is left but nodes.
+// Empty reports whether the plugin holds nothing but nodes.
 func (b Books) Empty() bool {
 	return len(b.Networks)+len(b.Endpoints)+len(b.Joined)+len(b.External)+len(b.Allocated)+len(b.Pools)+len(b.Addresses) == 0
 }
 
-// Plugin is one. It serves HTTP.
+// Plugin is an http.Handler that speaks the protocol.
 type Plugin struct {
 	mu    sync.Mutex
 	opts  Options
@@ -87,7 +87,7 @@ type Plugin struct {
 
 type network struct {
 	bridge  string
-	tunnel  string // to the other nodes, of a plugin that connects them
+	tunnel  string // the VXLAN device, with global connectivity
 	gateway string
 }
 
@@ -100,10 +100,10 @@ type endpoint struct {
 type pool struct {
 	prefix, sub netip.Prefix
 	given       map[netip.Addr]bool
-	users       int // of one that networks share
+	users       int // reference count of a shared pool
 }
 
-// New gives a plugin with empty books.
+// New returns a plugin without state.
 func New(o Options) *Plugin {
 	return &Plugin{
 		opts: o, networks: map[string]network{}, allocated: map[string]bool{}, endpoints: map[string]endpoint{},
@@ -111,7 +111,7 @@ func New(o Options) *Plugin {
 	}
 }
 
-// Serve answers on a unix socket until ctx ends. The socket is gone then.
+// Serve serves p on a unix socket until ctx ends, and then removes the socket.
 func Serve(ctx context.Context, socket string, p *Plugin) error {
 	if err := os.MkdirAll(filepath.Dir(socket), 0o755); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var errUnknown = errors.New("no such method")
 
-// test answers a test's own questions.
+// test handles the requests of Control.
 func (p *Plugin) test(w http.ResponseWriter, name string, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -225,8 +225,11 @@ func (p *Plugin) test(w http.ResponseWriter, name string, body []byte) {
 
 func (p *Plugin) books() Books {
 	b := Books{
-		Networks: slices.Sorted(maps.Keys(p.networks)), Endpoints: slices.Sorted(maps.Keys(p.endpoints)), Pools: slices.Sorted(maps.Keys(p.pools)),
-		Allocated: slices.Sorted(maps.Keys(p.allocated)), Nodes: slices.Sorted(maps.Keys(p.nodes)),
+		Networks:  slices.Sorted(maps.Keys(p.networks)),
+		Endpoints: slices.Sorted(maps.Keys(p.endpoints)),
+		Pools:     slices.Sorted(maps.Keys(p.pools)),
+		Allocated: slices.Sorted(maps.Keys(p.allocated)),
+		Nodes:     slices.Sorted(maps.Keys(p.nodes)),
 	}
 	for _, id := range b.Endpoints {
 		if p.endpoints[id].joined {
@@ -247,7 +250,7 @@ func (p *Plugin) books() Books {
 	return b
 }
 
-// short gives a request's body with N1, E1 … for the IDs in it, in the order in which they were heard of.
+// short replaces the IDs in a request body by N1, E1 …, numbered by first appearance.
 func (p *Plugin) short(body []byte) string {
 	text := strings.TrimSpace(string(body))
 	var ids struct{ NetworkID, EndpointID string }
@@ -281,7 +284,7 @@ type request struct {
 	V6                                           bool
 }
 
-// answer does what a call asks for.
+// answer dispatches a call.
 func (p *Plugin) answer(method string, body []byte) (any, error) {
 	var r request
 	if len(body) > 0 {
@@ -368,7 +371,8 @@ func (p *Plugin) createNetwork(r request) error {
 		return err
 	}
 
-	// A bridge that never had a port says that it carries frames, one whose last port has gone does not: the latter, always.
+	// A new bridge reports a carrier, but one that lost its last port does not. Add and remove a port, so that an empty
+	// bridge always looks the same.
 	port, inside := ends(r.NetworkID)
 	if err := errors.Join(p.ip("link", "add", port, "type", "veth", "peer", "name", inside), p.ip("link", "set", port, "master", n.bridge),
 		p.ip("link", "set", port, "up"), p.ip("link", "del", port)); err != nil {
@@ -385,7 +389,7 @@ func (p *Plugin) createNetwork(r request) error {
 	return nil
 }
 
-// tunnel connects a bridge with those of the other nodes. All of them derive the same number from the network.
+// tunnel connects a bridge to those on the other nodes, with a VNI derived from the network's ID.
 func (p *Plugin) tunnel(n *network, id string) error {
 	n.tunnel = "pv" + id[:8]
 	vni := crc32.ChecksumIEEE([]byte(id)) & 0xffffff
@@ -401,12 +405,12 @@ func (p *Plugin) tunnel(n *network, id string) error {
 	return err
 }
 
-// flood has frames for all sent to a node too.
+// flood adds a node to the tunnel's flood list.
 func (p *Plugin) flood(n network, addr string) error {
 	return p.run("bridge", "fdb", "append", "00:00:00:00:00:00", "dev", n.tunnel, "dst", addr)
 }
 
-// meet takes up a node.
+// meet registers a node.
 func (p *Plugin) meet(addr string, self bool) error {
 	if _, ok := p.nodes[addr]; ok {
 		return fmt.Errorf("node %s is known", addr)
@@ -443,7 +447,7 @@ func (p *Plugin) deleteNetwork(r request) error {
 	return p.ip("link", "del", n.bridge)
 }
 
-// ends are the names of an endpoint's two ends: the bridge's and the container's.
+// ends returns the names of an endpoint's veth pair.
 func ends(id string) (port, inside string) { return "pp" + id[:8], "pc" + id[:8] }
 
 func (p *Plugin) createEndpoint(r request) error {
@@ -515,12 +519,12 @@ func (p *Plugin) join(r request) (any, error) {
 	return answer, nil
 }
 
-// ip runs the program in the plugin's namespace.
+// ip runs the ip command in the plugin's namespace.
 func (p *Plugin) ip(args ...string) error {
 	return p.run(append([]string{"ip"}, args...)...)
 }
 
-// run is ip for any program.
+// run runs a command in the plugin's namespace.
 func (p *Plugin) run(args ...string) error {
 	if ns := p.opts.Namespace; ns != "" {
 		args = append([]string{"nsenter", "--net=" + ns}, args...)

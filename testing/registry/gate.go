@@ -3,7 +3,6 @@ package registry
 import (
 	"context"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -12,35 +11,40 @@ import (
 	"sync"
 )
 
-// Gate stands before a registry, writes down what is asked of it, and can cut answers short.
+// Gate is a reverse proxy for a registry that records requests and injects faults.
 type Gate struct {
 	proxy *httputil.ReverseProxy
 
-	mu    sync.Mutex
-	asked []Request
-	cut   map[string]int64         // by digest: bytes of its blob that pass
-	held  map[string]chan struct{} // by digest: closed when its answer may pass
-	no    []refusal
-	now   int // answers with a blob that are under way
-	most  int
-	news  chan struct{} // closed and made anew whenever something is asked or answered
+	mu      sync.Mutex
+	asked   []Request
+	cut     map[string]int64         // by digest: bytes of its blob that pass
+	held    map[string]chan struct{} // by digest: closed when its answer may pass
+	no      []refusal
+	now     int // blob downloads in flight
+	most    int
+	changed chan struct{} // closed and replaced on every request and finished download
 }
 
-// Request is one that came to a Gate.
+// Request is a request recorded by a Gate.
 type Request struct {
 	Method, Path, Range string
 }
 
-// Gate makes one. Like a registry, it serves what comes from the listener of the caller's choice.
+// Gate returns a new Gate for r. The caller serves it on a listener of its choice.
 func (r *Registry) Gate() *Gate {
-	g := &Gate{proxy: httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.Addr}), cut: map[string]int64{}, held: map[string]chan struct{}{}, news: make(chan struct{})}
+	g := &Gate{
+		proxy:   httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.Addr}),
+		cut:     map[string]int64{},
+		held:    map[string]chan struct{}{},
+		changed: make(chan struct{}),
+	}
 	if d := r.opts.Dial; d != nil {
-		g.proxy.Transport = &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) { return d(ctx, network, addr) }}
+		g.proxy.Transport = &http.Transport{DialContext: d}
 	}
 	return g
 }
 
-// Cut lets only so many bytes of a blob's answer pass from now on; then the connection breaks. -1 lets all pass again.
+// Cut aborts each later download of a blob after the given number of bytes. A negative number undoes it.
 func (g *Gate) Cut(digest string, bytes int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -51,7 +55,7 @@ func (g *Gate) Cut(digest string, bytes int64) {
 	g.cut[digest] = bytes
 }
 
-// refusal is an answer that a Gate gives by itself.
+// refusal is an injected error response.
 type refusal struct {
 	fits   func(*http.Request) bool
 	times  int
@@ -59,14 +63,14 @@ type refusal struct {
 	body   string
 }
 
-// Refuse answers the next requests that fit by a status, after it has taken what they bring; 0 breaks the connection.
+// Refuse answers the next matching requests with status, after reading their bodies. Status 0 aborts the connection.
 func (g *Gate) Refuse(times, status int, body string, fits func(*http.Request) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.no = append(g.no, refusal{fits, times, status, body})
 }
 
-// refuses tells whether a request was answered by Refuse's wish.
+// refuses applies a matching refusal and reports whether there was one.
 func (g *Gate) refuses(w http.ResponseWriter, req *http.Request) bool {
 	g.mu.Lock()
 	i := slices.IndexFunc(g.no, func(r refusal) bool { return r.times > 0 && r.fits(req) })
@@ -88,7 +92,7 @@ func (g *Gate) refuses(w http.ResponseWriter, req *http.Request) bool {
 	return true
 }
 
-// Hold keeps the answers with these blobs back until the function that it gives is called.
+// Hold blocks downloads of these blobs until release is called.
 func (g *Gate) Hold(digests ...string) (release func()) {
 	held := make(chan struct{})
 	g.mu.Lock()
@@ -99,37 +103,37 @@ func (g *Gate) Hold(digests ...string) (release func()) {
 	return sync.OnceFunc(func() { close(held) })
 }
 
-// UnderWay is how many blobs are being asked for now, and the most there have been at the same time.
+// UnderWay returns the current and peak number of concurrent blob downloads.
 func (g *Gate) UnderWay() (now, most int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.now, g.most
 }
 
-// Await waits until a condition about what was asked is met.
+// Await waits until met returns true, checking after every request.
 func (g *Gate) Await(ctx context.Context, met func() bool) error {
 	for {
 		g.mu.Lock()
-		news := g.news
+		changed := g.changed
 		g.mu.Unlock()
 		if met() {
 			return nil
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// tell wakes those who wait; the caller holds the lock.
-func (g *Gate) tell() {
-	close(g.news)
-	g.news = make(chan struct{})
+// broadcast wakes the callers of Await. g.mu must be held.
+func (g *Gate) broadcast() {
+	close(g.changed)
+	g.changed = make(chan struct{})
 }
 
-// Asked gives the requests for a blob or manifest, oldest first, and forgets none.
+// Asked returns all requests for a blob or manifest, oldest first.
 func (g *Gate) Asked(digest string) []Request {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -157,7 +161,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		g.most = max(g.most, g.now)
 	}
 
-	g.tell()
+	g.broadcast()
 	g.mu.Unlock()
 
 	if !blob && g.refuses(w, req) {
@@ -170,7 +174,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer func() {
 		g.mu.Lock()
 		g.now--
-		g.tell()
+		g.broadcast()
 		g.mu.Unlock()
 	}()
 

@@ -38,7 +38,7 @@ type TB interface {
 	Cleanup(func())
 }
 
-// Options say what kind of registry it is.
+// Options configures a registry.
 type Options struct {
 	// Listen is host:port; empty means a free port of 127.0.0.1.
 	Listen string
@@ -46,7 +46,7 @@ type Options struct {
 	TLS bool
 	// User and Password turn basic auth on.
 	User, Password string
-	// Dial is how Push reaches it when it runs in another network namespace; nil means from here.
+	// Dial, if set, connects to a registry in another network namespace.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
@@ -61,8 +61,8 @@ type Registry struct {
 	client *http.Client
 }
 
-// Prepare writes a registry's configuration into dir without starting it: Args is the command line that does, to run it
-// in a lab's host, say. dir must live as long as the registry.
+// Prepare writes a registry's configuration to dir, which must outlive the registry. Run Args to start it, for example
+// in a lab host.
 func Prepare(ctx context.Context, dir string, o Options) (*Registry, error) {
 	bin, err := binary(ctx)
 	if err != nil {
@@ -102,7 +102,7 @@ func Prepare(ctx context.Context, dir string, o Options) (*Registry, error) {
 	return r, os.WriteFile(r.config, []byte(text), 0o600)
 }
 
-// Args is the registry's command line.
+// Args returns the registry's command line.
 func (r *Registry) Args() []string { return []string{r.bin, "serve", r.config} }
 
 // Start runs a registry on this machine's loopback until the test ends.
@@ -138,7 +138,7 @@ func Start(tb TB, dir string, o Options) *Registry {
 	return r
 }
 
-// Await polls until the registry answers anything at all; a value on ended, which may be nil, means that it never will.
+// Await polls until the registry responds. It gives up on a value from ended, which may be nil.
 func (r *Registry) Await(ended chan error) error {
 	deadline := time.NewTimer(10 * time.Second)
 	defer deadline.Stop()
@@ -219,7 +219,7 @@ const (
 	imageType = "application/vnd.oci.image.manifest.v1+json"
 )
 
-// manifestType is a manifest's or index's media type, "" for any other blob: both begin with their version and type.
+// manifestType returns the media type of a manifest or index, recognized by its first bytes, or "" for other blobs.
 func manifestType(blob []byte) string {
 	head := blob[:min(len(blob), 120)]
 	if !bytes.HasPrefix(head, []byte(`{"schemaVersion":2`)) {
@@ -259,7 +259,7 @@ func (r *Registry) do(ctx context.Context, method, to, mediaType string, body []
 	return resp, nil
 }
 
-// certify makes a certificate that is its own authority, and gives the pool that trusts it.
+// certify writes a self-signed certificate and returns a pool that trusts it.
 func (r *Registry) certify(dir string) (*x509.CertPool, error) {
 	host, _, err := net.SplitHostPort(r.Addr)
 	if err != nil {
@@ -301,7 +301,7 @@ func (r *Registry) certify(dir string) (*x509.CertPool, error) {
 		os.WriteFile(filepath.Join(dir, "key.pem"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}), 0o600))
 }
 
-// binary finds docker-registry in PATH or in the user's cache, where it is fetched to at first use.
+// binary finds docker-registry in PATH or in the user's cache, downloading it on first use.
 func binary(ctx context.Context) (string, error) {
 	if p, err := exec.LookPath("docker-registry"); err == nil {
 		return p, nil
@@ -318,7 +318,7 @@ func binary(ctx context.Context) (string, error) {
 		return bin, nil
 	}
 
-	// Unpacked beside its place and renamed, since several tests may come here at once.
+	// Unpack and rename, since several tests may do this at once.
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", err
 	}

@@ -7,11 +7,11 @@ import (
 	"net/url"
 )
 
-// token is what the gate hands out and lets in.
+// token is the only bearer token that the gate issues and accepts.
 const token = "lab-bearer-token"
 
-// TokenGate stands before an open registry the way public registries do: it demands a bearer token, which its own
-// /token gives to those who know user and password. self is the gate's own address, host:port.
+// TokenGate returns a proxy that requires a bearer token, as public registries do. Its /token issues one for user and
+// password. self returns the gate's own host:port.
 func (r *Registry) TokenGate(self func() string, user, password string) http.Handler {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: r.Addr})
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// queries asks for a name at 127.0.0.11 and gives how many answers come in a second, and the 99th percentile of their
-// times in ms. One that does not come in two seconds, or holds no address, is an error.
+// queries measures lookups at 127.0.0.11: answers per second and the 99th percentile latency in ms. An empty answer, or
+// none within two seconds, is an error.
 func queries(clients int) func(name string, d time.Duration) ([]float64, error) {
 	return func(name string, d time.Duration) ([]float64, error) {
 		var mu sync.Mutex
@@ -33,8 +33,8 @@ func queries(clients int) func(name string, d time.Duration) ([]float64, error) 
 	}
 }
 
-// ask is one client. It does as a C library does, and no more: the question is packed once, calls block, and of an answer
-// the header is read. So it is the resolver that is measured.
+// ask runs one minimal client, so that the resolver dominates the measurement. It packs the query once, uses blocking
+// calls and checks only the response's header.
 func ask(name string, until time.Time) (took []float64, err error) {
 	q, err := new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.TypeA).Pack()
 	if err != nil {
@@ -63,7 +63,7 @@ func ask(name string, until time.Time) (took []float64, err error) {
 		}
 
 		n, err := unix.Read(fd, in)
-		for errors.Is(err, unix.EINTR) { // of a read with a time-out, even where signals restart calls (signal(7))
+		for errors.Is(err, unix.EINTR) { // a read with a timeout is never restarted (signal(7))
 			n, err = unix.Read(fd, in)
 		}
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// flood asks the resolver for ever new names below one, and waits for no answer. It gives how many a second.
+// flood queries distinct names in a domain without waiting for answers, and returns the rate per second.
 func flood(below string, d time.Duration) ([]float64, error) {
 	conn, err := net.Dial("udp", "127.0.0.11:53")
 	if err != nil {
@@ -33,7 +33,7 @@ func flood(below string, d time.Duration) ([]float64, error) {
 	return []float64{float64(asked) / time.Since(begin).Seconds()}, nil
 }
 
-// begin begins ever new connections with a host, by UDP, and waits for no answer. It gives how many a second.
+// begin opens distinct UDP flows to a host without waiting for answers, and returns the rate per second.
 func begin(host string, d time.Duration) ([]float64, error) {
 	to, err := netip.ParseAddr(host)
 	if err != nil {
@@ -46,18 +46,18 @@ func begin(host string, d time.Duration) ([]float64, error) {
 
 	began, n := time.Now(), 0
 	for time.Since(began) < d {
-		if n%ports == 0 && n > 0 { // the same again from another port
+		if n%ports == 0 && n > 0 { // continue from a new source port
 			_ = conn.Close()
 			if conn, err = net.ListenUDP("udp", nil); err != nil {
 				return nil, err
 			}
 		}
-		// What is refused is begun again.
+		// Refusals are expected.
 		_, _ = conn.WriteToUDPAddrPort([]byte("?"), netip.AddrPortFrom(to, uint16(firstPort+n%ports)))
 		n++
 	}
 	return []float64{float64(n) / time.Since(began).Seconds()}, conn.Close()
 }
 
-// firstPort and ports are those that connections are begun with.
+// The range of destination ports.
 const firstPort, ports = 10_000, 50_000

@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pinProcess keeps all of the process on one processor. A thread made meanwhile has its maker's affinity, so a second look
-// finds the last.
+// pinProcess pins all threads to one CPU. The second pass catches threads created during the first.
 func pinProcess(cpu int) error {
 	for range 2 {
 		threads, err := filepath.Glob("/proc/self/task/*")
@@ -41,8 +40,8 @@ func pinThread(tid, cpu int) error {
 	return nil
 }
 
-// blocking calls do with the descriptor of a connection or a listener, without O_NONBLOCK, on the client's processor: what
-// is measured is the network, not a runtime's poller.
+// blocking calls do on the client's CPU with a blocking descriptor for c, which keeps Go's poller out of the
+// measurement.
 func blocking(c any, do func(fd int) error) error {
 	f, err := c.(interface{ File() (*os.File, error) }).File()
 	if err != nil {
@@ -70,7 +69,7 @@ func pinned(do func() error) error {
 	return <-done
 }
 
-// ownCPU is the processor time that this process has taken, in ns.
+// ownCPU returns this process's CPU time in ns.
 func ownCPU() int64 {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

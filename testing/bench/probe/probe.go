@@ -1,5 +1,5 @@
-// Package probe is the two ends of a measurement of a network: a server that takes what comes, and clients that say how
-// much went through. The bench runs itself as either, on hosts and in containers.
+// Package probe implements the servers and clients of the network benchmarks. The bench binary runs as either, on hosts
+// and in containers.
 package probe
 
 import (
@@ -21,14 +21,15 @@ import (
 
 // The server's ports, one for each kind of work.
 const (
-	portSink   = "7001" // reads and forgets
+	portSink   = "7001" // discards its input
 	portEcho   = "7002" // sends back a byte for each
 	portClose  = "7003" // accepts and closes
-	portCount  = "7004" // TCP tells a tally, of which UDP's datagrams are a part
-	portSource = "7005" // sends until nobody reads
+	portCount  = "7004" // counts UDP datagrams, and reports a tally over TCP
+	portSource = "7005" // sends until the client closes
 )
 
-// Published are the -p of a container with the server in it, ten thousand up, since the host may serve itself as well.
+// Published returns the -p flags for a server's container. Host ports are 10000 higher, because the host may run a
+// server too.
 func Published() []string {
 	var list []string
 	for _, p := range []string{portSink, portEcho, portClose, portCount, portCount + "/udp", portSource} {
@@ -37,10 +38,10 @@ func Published() []string {
 	return list
 }
 
-// PublishedOn is the target of a server that a host publishes.
+// PublishedOn returns the target for a server published on host.
 func PublishedOn(host string) string { return host + "+" }
 
-// at is a server's address.
+// at returns the address of one of a target's ports.
 func at(host, port string) string {
 	if bare, published := strings.CutSuffix(host, "+"); published {
 		return net.JoinHostPort(bare, "1"+port)
@@ -48,13 +49,12 @@ func at(host, port string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// Where the two ends run: what moves much has a processor for each end, what goes there and back has one for both, so that
-// no end's waking on the other's processor is measured.
+// Throughput tests give each end its own CPU. Latency tests run both on the client's, to exclude cross-CPU wakeups.
 func clientCPU() int { return 0 }
 func serverCPU() int { return runtime.NumCPU() - 1 }
 
-// Main is one of the servers, "serve" and "desk"; "visit RATE SECONDS ADDRESS...", which prints [Visits]; or "KIND TARGET SECONDS",
-// which prints one number, for streams a second one: the processor time of both ends in seconds per GB.
+// Main runs a probe. "serve" and "desk" start servers. "visit RATE SECONDS ADDRESS..." prints [Visits]. "KIND TARGET
+// SECONDS" prints the results of one measurement.
 func Main(args []string) error {
 	switch {
 	case len(args) == 1 && args[0] == "serve":
@@ -96,7 +96,7 @@ func Main(args []string) error {
 	return err
 }
 
-// one is the work that gives one number.
+// one adapts a measurement that has a single result.
 func one(work func(string, time.Duration) (float64, error)) func(string, time.Duration) ([]float64, error) {
 	return func(host string, d time.Duration) ([]float64, error) {
 		v, err := work(host, d)
@@ -175,7 +175,7 @@ func serve() error {
 // blockSize is how much a stream's end writes or reads at once.
 const blockSize = 128 << 10
 
-// streams gives Gbit/s, and the processor time of both ends in seconds per GB. back is from the server to the client.
+// streams measures Gbit/s, and the CPU time of both ends in seconds per GB. With back set, the server sends.
 func streams(n int, back bool) func(host string, d time.Duration) ([]float64, error) {
 	port, move := portSink, net.Conn.Write
 	if back {
@@ -226,7 +226,7 @@ func streams(n int, back bool) func(host string, d time.Duration) ([]float64, er
 	}
 }
 
-// datagrams gives how many of 64 bytes arrive in a second.
+// datagrams returns the number of 64-byte datagrams delivered per second.
 func datagrams(host string, d time.Duration) (float64, error) {
 	before, err := tallied(host)
 	if err != nil {
@@ -262,7 +262,7 @@ func tallied(host string) (t tally, err error) {
 	return t, err
 }
 
-// roundTrips gives the median time of a byte there and back, in µs.
+// roundTrips returns the median round-trip time of one byte, in µs.
 func roundTrips(host string, d time.Duration) (float64, error) {
 	c, err := net.Dial("tcp", at(host, portEcho))
 	if err != nil {
@@ -304,8 +304,8 @@ func echo(c net.Conn) error {
 	})
 }
 
-// connections gives how many are made and closed in a second, one after the other, each in the median time: so what others
-// do on the processor meanwhile does not count.
+// connections returns the rate of sequential connections per second. It uses the median time, to exclude interference
+// from other processes.
 func connections(host string, d time.Duration) (float64, error) {
 	to, err := net.ResolveTCPAddr("tcp4", at(host, portClose))
 	if err != nil {
@@ -342,7 +342,7 @@ func connect(to *net.TCPAddr) error {
 	return err
 }
 
-// acceptAndClose is the other end.
+// acceptAndClose is the server for connect.
 func acceptAndClose(fd int) error {
 	for {
 		c, _, err := unix.Accept4(fd, unix.SOCK_CLOEXEC)

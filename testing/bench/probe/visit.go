@@ -15,14 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// patience is how long a visitor waits for an answer. The kernel tries again after one, three and seven seconds, so one that gets
-// none by then has been lost.
+// patience is the timeout after which a request counts as lost. It covers SYN retransmissions at 1, 3 and 7 seconds.
 const patience = 10 * time.Second
 
-// mostReasons is how many of the failures are told in words.
+// mostReasons limits the number of failures that are described.
 const mostReasons = 20
 
-// Visits are what visitors tell in the end, as JSON.
+// Visits is the result of "visit", printed as JSON.
 type Visits struct {
 	Asked, Failed int
 	Reasons       []string
@@ -54,7 +53,7 @@ func desk() error {
 	}
 }
 
-// Ask makes a request by a connection of its own. It returns who has answered.
+// Ask makes one request on a new connection and returns the responder's name.
 func Ask(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), addr string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -81,7 +80,7 @@ func Ask(ctx context.Context, dial func(ctx context.Context, network, addr strin
 	return string(who), err
 }
 
-// visit makes so many requests a second however long each takes, to the addresses in turn, until SIGTERM or for some seconds.
+// visit sends requests at a fixed rate, round robin over the addresses, until SIGTERM or the time is up.
 func visit(perSecond, seconds string, names []string) error {
 	rate, err := strconv.ParseFloat(perSecond, 64)
 	if err != nil {
@@ -94,7 +93,7 @@ func visit(perSecond, seconds string, names []string) error {
 	}
 
 	var addrs []string
-	for _, name := range names { // looked up once: it is connections that are counted
+	for _, name := range names { // resolve once, so that only connections can fail
 		addr, err := net.ResolveTCPAddr("tcp", name)
 		if err != nil {
 			return err

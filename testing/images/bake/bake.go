@@ -19,12 +19,12 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Epoch is the time of everything in the images: a fixed day, so that bytes never change.
+// Epoch returns the fixed timestamp that makes the images reproducible.
 func Epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // Image is an image before it is written in some form.
 type Image struct {
-	Names  []string // such as busybox:latest; none is legal
+	Names  []string // such as busybox:latest; may be empty
 	Config ocispec.ImageConfig
 	Arch   string   // such as amd64
 	Layers [][]byte // uncompressed tars, the lowest first
@@ -32,13 +32,13 @@ type Image struct {
 
 // File is one entry of a layer.
 type File struct {
-	Path string // without a leading slash; a folder ends with one
+	Path string // without a leading slash; a directory ends with one
 	Mode int64  // permission bits, 1777 included
 	Body []byte
 	Link string // a hard link to this path instead of a body
 }
 
-// Layer packs files into a tar in the given order, owned by root. Parent folders are not made up: list them.
+// Layer packs files into a tar in the given order, owned by root. Parent directories must be listed.
 func Layer(files []File) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -76,13 +76,13 @@ func (i Image) config() ([]byte, error) {
 	return json.Marshal(c)
 }
 
-// ID is what docker calls the image's ID.
+// ID returns docker's image ID.
 func (i Image) ID() (string, error) {
 	c, err := i.config()
 	return digest.FromBytes(c).String(), err
 }
 
-// Save writes images the way "docker save" did up to version 24: a manifest.json, and a folder with a tar per layer.
+// Save writes images as "docker save" did up to version 24: a manifest.json, and a directory per layer.
 func Save(w io.Writer, images ...Image) error {
 	type entry struct {
 		Config   string
@@ -136,7 +136,7 @@ type Blobs struct {
 	ByDigest map[digest.Digest][]byte
 }
 
-// Layers are the digests of an image's layers, the lowest first.
+// Layers returns the digests of an image's layers, lowest first.
 func (b Blobs) Layers() ([]string, error) {
 	var m ocispec.Manifest
 	if err := json.Unmarshal(b.ByDigest[b.Manifest.Digest], &m); err != nil {
@@ -149,7 +149,7 @@ func (b Blobs) Layers() ([]string, error) {
 	return out, nil
 }
 
-// Blobs gives the image's blobs in OCI's media types.
+// Blobs returns the image's blobs with OCI media types.
 func (i Image) Blobs() (Blobs, error) {
 	out := Blobs{ByDigest: map[digest.Digest][]byte{}}
 	put := func(mediaType string, b []byte) ocispec.Descriptor {
@@ -236,7 +236,7 @@ func Layout(w io.Writer, name string, b Blobs) error {
 		digests = append(digests, d)
 	}
 
-	slices.Sort(digests) // a map's order is no order
+	slices.Sort(digests) // for reproducible output
 	for _, d := range digests {
 		files = append(files, File{Path: "blobs/sha256/" + d.Encoded(), Mode: 0o644, Body: b.ByDigest[d]})
 	}

@@ -16,8 +16,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// FindBusybox gives the path of a static busybox: the machine's own, or Debian's busybox-static fetched with apt-get and
-// unpacked into dir.
+// FindBusybox returns the path of a static busybox. If the machine has none, it unpacks Debian's busybox-static into
+// dir.
 func FindBusybox(ctx context.Context, dir string) (string, error) {
 	places := []string{"/bin/busybox", "/usr/bin/busybox", filepath.Join(dir, "bin/busybox"), filepath.Join(dir, "usr/bin/busybox")}
 	if i := slices.IndexFunc(places, static); i >= 0 {
@@ -32,7 +32,7 @@ func FindBusybox(ctx context.Context, dir string) (string, error) {
 	return "", errors.New("find busybox: not in Debian's busybox-static package: install a static busybox as /bin/busybox")
 }
 
-// static tells whether a file is a program that runs without libraries: Debian's other busybox package does not.
+// static reports whether a file is a statically linked program.
 func static(file string) bool {
 	f, err := elf.Open(file)
 	if err != nil {
@@ -75,7 +75,7 @@ func FetchDebian(ctx context.Context, dir, pkg string) error {
 	return nil
 }
 
-// Busybox is busybox:latest: a root file system with every applet of the given static busybox, and a shell as command.
+// Busybox builds busybox:latest, with every applet of the given static binary and a shell as its command.
 func Busybox(ctx context.Context, binary string) (Image, error) {
 	bin, err := os.ReadFile(binary)
 	if err != nil {
@@ -123,7 +123,7 @@ users:x:100:
 nogroup:x:65534:
 `
 
-// busyboxFiles is the root file system, folders before what is in them.
+// busyboxFiles returns the root file system, with directories before their contents.
 func busyboxFiles(bin []byte, applets []string) []File {
 	var files []File
 	for _, d := range []string{"bin", "dev", "etc", "home", "proc", "run", "sbin", "sys", "usr", "usr/bin", "usr/sbin", "var", "var/spool", "var/www"} {
@@ -153,7 +153,7 @@ func busyboxFiles(bin []byte, applets []string) []File {
 	return files
 }
 
-// HTTPD is httpd:latest on top of busybox: serves /var/www on port 80.
+// HTTPD builds httpd:latest on top of base. It serves /var/www on port 80.
 func HTTPD(base Image) (Image, error) {
 	layer, err := Layer([]File{{Path: "var/", Mode: 0o755}, {Path: "var/www/", Mode: 0o755},
 		{Path: "var/www/index.html", Mode: 0o644, Body: []byte("<html><body><h1>It works!</h1></body></html>\n")}})
