@@ -28,10 +28,10 @@ type View struct {
 	// Suffix, if set, is a domain that may be appended to every name. Such a view is for a client that has other
 	// resolvers, so unknown names are never forwarded.
 	Suffix string
-	// Beyond, if set, supplies Upstreams and Ndots. It is called only for names in no zone, so that most queries need
+	// LoadUpstreams, if set, supplies Upstreams and Ndots. It is called only for names in no zone, so that most queries need
 	// not read resolv.conf.
-	Beyond func() (upstreams []netip.AddrPort, ndots int)
-	Ndots  int // the user's ndots option, or -1
+	LoadUpstreams func() (upstreams []netip.AddrPort, ndots int)
+	Ndots         int // the user's ndots option, or -1
 }
 
 // local answers a question from the zones. ok is false if the name is not ours.

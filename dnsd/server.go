@@ -49,12 +49,12 @@ type Outcome int
 
 // The outcomes. Refused and those after it are failures.
 const (
-	Forwarded Outcome = iota // an upstream server answered
-	Missing                  // the name is unknown and may not be forwarded
-	Refused                  // too many queries were in flight
-	Alone                    // there is no upstream server
-	Silent                   // no upstream server answered
-	Malformed                // not a standard query with one question
+	Forwarded  Outcome = iota // an upstream server answered
+	Missing                   // the name is unknown and may not be forwarded
+	Refused                   // too many queries were in flight
+	NoUpstream                // there is no upstream server
+	Unanswered                // no upstream server answered
+	Malformed                 // not a standard query with one question
 	outcomes
 )
 
@@ -305,8 +305,8 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return pack(reply(req, dns.RcodeSuccess, rrs), req, overTCP)
 	}
 
-	if v.Beyond != nil {
-		v.Upstreams, v.Ndots = v.Beyond()
+	if v.LoadUpstreams != nil {
+		v.Upstreams, v.Ndots = v.LoadUpstreams()
 	}
 	if v.needsSearchList(q) {
 		s.count(Missing)
@@ -317,7 +317,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return pack(reply(req, v.rcodeForUnknown(q.Name), nil), req, overTCP)
 	}
 	if v.Internal && v.Dial == nil || len(v.Upstreams) == 0 {
-		s.count(Alone)
+		s.count(NoUpstream)
 		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
 
@@ -335,7 +335,7 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 		return nil, nil
 	case err != nil:
 		s.log.Debug("no upstream answered", "name", q.Name, "err", err)
-		s.count(Silent)
+		s.count(Unanswered)
 		return pack(reply(req, dns.RcodeServerFailure, nil), req, overTCP)
 	}
 

@@ -25,10 +25,10 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Wish maps each service address to its backends, which must be of the same IP family.
-type Wish map[netip.Addr][]netip.Addr
+// Spec maps each service address to its backends, which must be of the same IP family.
+type Spec map[netip.Addr][]netip.Addr
 
-func (w Wish) equal(o Wish) bool { return maps.EqualFunc(w, o, slices.Equal) }
+func (w Spec) equal(o Spec) bool { return maps.EqualFunc(w, o, slices.Equal) }
 
 // Balancer manages the tables of this host's sandboxes. A sandbox is identified by the path of its namespace.
 type Balancer struct {
@@ -51,7 +51,7 @@ type sandbox struct {
 	kernel *kernel    // nil before the first use and after a failure
 	flows  *os.File   // the namespace's nf_conntrack_count
 	known  bool       // have matches the kernel's table
-	have   Wish
+	have   Spec
 	gone   bool
 }
 
@@ -89,7 +89,7 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 }
 
 // Set replaces all services of a sandbox. No table is created until a service has a backend.
-func (b *Balancer) Set(_ context.Context, path string, w Wish) error {
+func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	w = maps.Clone(w)
 	maps.DeleteFunc(w, func(_ netip.Addr, backends []netip.Addr) bool { return len(backends) == 0 })
 	s := b.find(path, len(w) > 0)
@@ -110,7 +110,7 @@ func (b *Balancer) Set(_ context.Context, path string, w Wish) error {
 }
 
 // write updates the table to w and deletes connectionless flows to removed backends.
-func (s *sandbox) write(w Wish) (err error) {
+func (s *sandbox) write(w Spec) (err error) {
 	fresh := s.known && s.have == nil
 	if s.kernel == nil {
 		if s.kernel, err = dial(s.path); err != nil {
@@ -131,7 +131,7 @@ func (s *sandbox) write(w Wish) (err error) {
 	before := s.have
 	s.have, s.known = w, true
 	if w == nil {
-		s.have = Wish{}
+		s.have = Spec{}
 	}
 
 	if s.flows == nil {
@@ -187,7 +187,7 @@ func (s *sandbox) forget() {
 type route struct{ address, backend netip.Addr }
 
 // lost returns the routes that are in before but not in now.
-func lost(before, now Wish) map[route]bool {
+func lost(before, now Spec) map[route]bool {
 	out := map[route]bool{}
 	for a, backends := range before {
 		for _, b := range backends {

@@ -67,8 +67,8 @@ func golden(t *testing.T, name, got string) {
 }
 
 // parseSpec reads "10.0.0.9: 10.0.0.2 10.0.0.3", a line an address.
-func parseSpec(lines ...string) Wish {
-	w := Wish{}
+func parseSpec(lines ...string) Spec {
+	w := Spec{}
 	for _, line := range lines {
 		a, backends, _ := strings.Cut(line, ": ")
 		var list []netip.Addr
@@ -87,15 +87,15 @@ func newBalancer(t testing.TB) *Balancer {
 	return b
 }
 
-func set(t testing.TB, b *Balancer, path string, w Wish) {
+func set(t testing.TB, b *Balancer, path string, w Spec) {
 	t.Helper()
 	if err := b.Set(t.Context(), path, w); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func states() []Wish {
-	return []Wish{
+func states() []Spec {
+	return []Spec{
 		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3", "10.0.0.10: 10.0.0.4", "fd00::9: fd00::2 fd00::3"),
 		parseSpec("10.0.0.9: 10.0.0.2 10.0.0.3 10.0.0.5", "10.0.0.10: 10.0.0.4"),
 		parseSpec("10.0.0.9: 10.0.0.3"), parseSpec("fd00::a: fd00::2"), parseSpec(),
@@ -232,7 +232,7 @@ func TestNoSuchSandbox(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	for _, c := range []struct {
-		have, want Wish
+		have, want Spec
 		steps      string
 	}{
 		{nil, nil, ""},
@@ -278,7 +278,7 @@ func TestTurned(t *testing.T) {
 func BenchmarkChange(b *testing.B) {
 	dir := netdrivertest.Dir(b)
 	balancer := newBalancer(b)
-	w := Wish{}
+	w := Spec{}
 	var backends []netip.Addr
 	for i := range 10 {
 		backends = append(backends, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))

@@ -66,7 +66,7 @@ func (k *kernel) set(f nft.Family) *nftables.Set {
 
 // replace rewrites the whole table in one transaction. It keeps the base chains: a packet that slipped between the old
 // hook and a new one would leave its connection untranslated.
-func (k *kernel) replace(w Wish, sandbox string) error {
+func (k *kernel) replace(w Spec, sandbox string) error {
 	there, err := k.present()
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (k *kernel) clear(t *nftables.Table) error {
 }
 
 // change updates the table from have to want in one transaction.
-func (k *kernel) change(have, want Wish, sandbox string) error {
+func (k *kernel) change(have, want Spec, sandbox string) error {
 	return k.commit(plan(have, want), sandbox)
 }
 
@@ -253,7 +253,7 @@ func (k *kernel) untouched() (bool, error) {
 
 // differs reports whether the table has other numbers of chains, rules or elements than w needs. If it does not,
 // differs records the current generation.
-func (k *kernel) differs(w Wish) (bool, error) {
+func (k *kernel) differs(w Spec) (bool, error) {
 	gen, err := k.conn.Generation()
 	if err != nil {
 		return false, err

@@ -19,7 +19,7 @@ type change struct {
 }
 
 // plan returns the changes that turn have into want: removals first, then updates, each ordered by address.
-func plan(have, want Wish) (steps []change) {
+func plan(have, want Spec) (steps []change) {
 	for _, a := range slices.SortedFunc(maps.Keys(have), netip.Addr.Compare) {
 		if len(have[a]) > 0 && len(want[a]) == 0 {
 			steps = append(steps, change{address: a})

@@ -88,7 +88,7 @@ func answer(c net.Conn, name string) {
 // lead sets the service's backends on a host.
 func (l *lab) lead(h netdrivertest.Host, replicas ...netdrivertest.Host) {
 	l.t.Helper()
-	w := Wish{}
+	w := Spec{}
 	for _, r := range replicas {
 		w[l.v4], w[l.v6] = append(w[l.v4], r.Addr), append(w[l.v6], r.Addr6)
 	}

@@ -401,8 +401,8 @@ func TestOptions(t *testing.T) {
 	for _, o := range []map[string]string{
 		{OptionICC: "maybe"}, {OptionMasquerade: "2"}, {OptionNoAddress: ""}, {OptionDefault: "x"}, {OptionName: "a-name-of-16-char"},
 		{OptionName: "a/b"}, {OptionName: ".."}, {OptionName: "-x"}, {OptionMTU: "1e3"}, {OptionMTU: "67"}, {OptionMTU: "65536"},
-		{OptionHostBinding: "localhost"}, {OptionMode4: "bridged"}, {OptionMode6: "NAT"}, {OptionTrusted: "eth0::eth1"}, {OptionHost4: "::1"},
-		{OptionHost6: "192.0.2.1"}, {OptionPrefix: "a/b"},
+		{OptionHostBinding: "localhost"}, {OptionMode4: "bridged"}, {OptionMode6: "NAT"}, {optionTrusted: "eth0::eth1"}, {optionHost4: "::1"},
+		{optionHost6: "192.0.2.1"}, {OptionPrefix: "a/b"},
 	} {
 		key := slices.Collect(maps.Keys(o))[0]
 		err := New(Config{Log: netdrivertest.Quiet()}).Check(testNetwork(o))

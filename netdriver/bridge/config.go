@@ -23,9 +23,9 @@ const (
 	OptionDefault     = "com.docker.network.bridge.default_bridge"          // all networks may reach the host at this gateway
 	OptionMode4       = "com.docker.network.bridge.gateway_mode_ipv4"       // a firewall.Mode; default nat
 	OptionMode6       = "com.docker.network.bridge.gateway_mode_ipv6"       // likewise
-	OptionTrusted     = "com.docker.network.bridge.trusted_host_interfaces" // colon-separated; see firewall.Bridge.Trusted
-	OptionHost4       = "com.docker.network.host_ipv4"                      // source address of outbound packets
-	OptionHost6       = "com.docker.network.host_ipv6"
+	optionTrusted     = "com.docker.network.bridge.trusted_host_interfaces" // colon-separated; see firewall.Bridge.Trusted
+	optionHost4       = "com.docker.network.host_ipv4"                      // source address of outbound packets
+	optionHost6       = "com.docker.network.host_ipv6"
 	OptionPrefix      = "com.docker.network.container_iface_prefix" // default eth; applied by the caller
 	OptionMTU         = "com.docker.network.driver.mtu"             // default 1500
 )
@@ -126,10 +126,10 @@ func (o *options) parseRouting(n netdriver.Network) error {
 		}
 	}
 
-	if text := n.Options[OptionTrusted]; text != "" {
+	if text := n.Options[optionTrusted]; text != "" {
 		for name := range strings.SplitSeq(text, ":") {
 			if name == "" || !validName(name) {
-				return invalidOption(OptionTrusted, text, "a list of interface names with colons between")
+				return invalidOption(optionTrusted, text, "a list of interface names with colons between")
 			}
 			o.trusted = append(o.trusted, name)
 		}
@@ -138,7 +138,7 @@ func (o *options) parseRouting(n netdriver.Network) error {
 	for _, h := range []struct {
 		key string
 		is4 bool
-	}{{OptionHost4, true}, {OptionHost6, false}} {
+	}{{optionHost4, true}, {optionHost6, false}} {
 		text := n.Options[h.key]
 		if text == "" {
 			continue
@@ -163,8 +163,8 @@ func (o options) mode(a netip.Addr) firewall.Mode {
 // Options returns the names of the supported options.
 func (d *Driver) Options() []string {
 	return []string{
-		OptionName, OptionICC, OptionMasquerade, OptionHostBinding, OptionNoAddress, OptionDefault, OptionMode4, OptionMode6, OptionTrusted,
-		OptionHost4, OptionHost6, OptionPrefix, OptionMTU, guard.Option,
+		OptionName, OptionICC, OptionMasquerade, OptionHostBinding, OptionNoAddress, OptionDefault, OptionMode4, OptionMode6, optionTrusted,
+		optionHost4, optionHost6, OptionPrefix, OptionMTU, guard.Option,
 	}
 }
 

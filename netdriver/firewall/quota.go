@@ -43,9 +43,9 @@ const sampleInterval = time.Second
 // sampleSize is the number of entries read per sample. It gives shares a standard deviation of at most 0.7 %.
 const sampleSize = 5000
 
-// Share enforces the conntrack quotas until ctx ends or an error occurs. It calls notify whenever the list of sources
+// EnforceQuotas enforces the conntrack quotas until ctx ends or an error occurs. It calls notify whenever the list of sources
 // over quota changes. It returns errdefs.ErrNotImplemented if the kernel lacks the nftables features needed.
-func (f *Firewall) Share(ctx context.Context, notify func(spent []netip.Addr)) error {
+func (f *Firewall) EnforceQuotas(ctx context.Context, notify func(spent []netip.Addr)) error {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 
@@ -62,7 +62,7 @@ func (f *Firewall) Share(ctx context.Context, notify func(spent []netip.Addr)) e
 			return err
 		}
 		if changed {
-			notify(f.Spent())
+			notify(f.OverQuota())
 		}
 
 		select {
@@ -73,8 +73,8 @@ func (f *Firewall) Share(ctx context.Context, notify func(spent []netip.Addr)) e
 	return nil
 }
 
-// Spent returns the sources whose new connections are rejected because they are over quota.
-func (f *Firewall) Spent() []netip.Addr {
+// OverQuota returns the sources whose new connections are rejected because they are over quota.
+func (f *Firewall) OverQuota() []netip.Addr {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.spec.quota.spent

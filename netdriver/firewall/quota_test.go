@@ -111,7 +111,7 @@ func TestShares(t *testing.T) {
 		l.ok(err)
 		_, err = l.fw.updateQuota(t.Context(), used, used+free)
 		l.ok(err)
-		if got := l.fw.Spent(); !slices.Equal(got, want) {
+		if got := l.fw.OverQuota(); !slices.Equal(got, want) {
 			t.Fatalf("%d connections, and room for %d: %v have spent their share, want %v", used, free, got, want)
 		}
 	}

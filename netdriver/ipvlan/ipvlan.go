@@ -22,8 +22,8 @@ import (
 
 // Docker's ipvlan options, in addition to those of package wire.
 const (
-	OptionMode = "ipvlan_mode" // l2 (default), l3 or l3s
-	OptionFlag = "ipvlan_flag" // bridge (default), private or vepa
+	optionMode = "ipvlan_mode" // l2 (default), l3 or l3s
+	optionFlag = "ipvlan_flag" // bridge (default), private or vepa
 )
 
 // Driver creates ipvlan networks in the calling thread's namespace.
@@ -36,7 +36,7 @@ func New(c wire.Config) *Driver {
 
 // Options returns the names of the supported options.
 func (*Driver) Options() []string {
-	return []string{wire.OptionParent, OptionMode, OptionFlag, wire.OptionMTU}
+	return []string{wire.OptionParent, optionMode, optionFlag, wire.OptionMTU}
 }
 
 // Ensure sets up the parent. It fails early if the kernel lacks ipvlan.
@@ -54,7 +54,7 @@ func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 
 // Join creates the endpoint's device in the sandbox.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
-	if n.Options[OptionMode] == "l3" || n.Options[OptionMode] == "l3s" {
+	if n.Options[optionMode] == "l3" || n.Options[optionMode] == "l3s" {
 		e = routedByHost(e)
 	}
 	return d.Driver.Join(ctx, n, e, s)
@@ -111,16 +111,16 @@ func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 func read(n netdriver.Network) (port, error) {
 	modes := map[string]nl.IPvlanMode{"": nl.IPvlanL2, "l2": nl.IPvlanL2, "l3": nl.IPvlanL3, "l3s": nl.IPvlanL3S}
 	flags := map[string]nl.IPvlanFlag{"": nl.IPvlanBridge, "bridge": nl.IPvlanBridge, "private": nl.IPvlanPrivate, "vepa": nl.IPvlanVEPA}
-	mode, ok := modes[n.Options[OptionMode]]
+	mode, ok := modes[n.Options[optionMode]]
 	if !ok {
 		return port{}, fmt.Errorf("requested ipvlan mode '%s' is not valid, 'l2' mode is the ipvlan driver default (l2, l3, l3s): %w",
-			n.Options[OptionMode], errdefs.ErrInvalidArgument)
+			n.Options[optionMode], errdefs.ErrInvalidArgument)
 	}
-	flag, ok := flags[n.Options[OptionFlag]]
+	flag, ok := flags[n.Options[optionFlag]]
 	if !ok {
 		return port{}, fmt.Errorf("requested ipvlan flag '%s' is not valid, 'bridge' is the ipvlan driver default (bridge, "+
 			"private, vepa): %w",
-			n.Options[OptionFlag], errdefs.ErrInvalidArgument)
+			n.Options[optionFlag], errdefs.ErrInvalidArgument)
 	}
 	return port{mode, flag}, nil
 }

@@ -106,7 +106,7 @@ func TestModes(t *testing.T) {
 			cable(t)
 			netdrivertest.MustRun(t, "", "ip addr add 192.0.2.9/24 dev parent0")
 			dir := netdrivertest.Dir(t)
-			d, n := New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{OptionMode: c.mode, OptionFlag: c.flag})
+			d, n := New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: c.mode, optionFlag: c.flag})
 			a, b := netdrivertest.NewSandbox(t, dir, "a"), netdrivertest.NewSandbox(t, dir, "b")
 			for i, s := range []netdriver.Sandbox{a, b} {
 				if _, err := d.Join(context.Background(), n, testEndpoint(c.subnet+string("23"[i]), "eth0"), s); err != nil {
@@ -134,20 +134,20 @@ func TestRoutedByHost(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	d := New(wire.Config{Log: netdrivertest.Quiet()})
 	for text, options := range map[string]map[string]string{
-		"requested ipvlan mode 'l4' is not valid, 'l2' mode is the ipvlan driver default":      {OptionMode: "l4"},
-		"requested ipvlan flag 'passthru' is not valid, 'bridge' is the ipvlan driver default": {OptionFlag: "passthru"},
+		"requested ipvlan mode 'l4' is not valid, 'l2' mode is the ipvlan driver default":      {optionMode: "l4"},
+		"requested ipvlan flag 'passthru' is not valid, 'bridge' is the ipvlan driver default": {optionFlag: "passthru"},
 	} {
 		if err := d.Check(testNetwork(options)); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), text) {
 			t.Errorf("%v: %v", options, err)
 		}
 	}
 
-	l2, l3 := testNetwork(map[string]string{}), testNetwork(map[string]string{OptionMode: "l3"})
+	l2, l3 := testNetwork(map[string]string{}), testNetwork(map[string]string{optionMode: "l3"})
 	if err := d.CheckBeside(l3, []netdriver.Network{l2}); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "network lan is already using parent interface parent0") {
 		t.Errorf("two modes on one parent: %v", err)
 	}
 
-	if err := d.CheckBeside(l2, []netdriver.Network{testNetwork(map[string]string{OptionMode: "l2"})}); err != nil {
+	if err := d.CheckBeside(l2, []netdriver.Network{testNetwork(map[string]string{optionMode: "l2"})}); err != nil {
 		t.Errorf("one mode on one parent: %v", err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/netdriver/wire"
 )
 
-// OptionMode selects bridge (the default), private, vepa or passthru mode.
-const OptionMode = "macvlan_mode"
+// optionMode selects bridge (the default), private, vepa or passthru mode.
+const optionMode = "macvlan_mode"
 
 // Driver creates macvlan networks in the calling thread's namespace.
 type Driver struct{ *wire.Driver }
@@ -25,19 +25,19 @@ func New(c wire.Config) *Driver {
 }
 
 // Options returns the names of the supported options.
-func (*Driver) Options() []string { return []string{wire.OptionParent, OptionMode, wire.OptionMTU} }
+func (*Driver) Options() []string { return []string{wire.OptionParent, optionMode, wire.OptionMTU} }
 
-// parse parses OptionMode. It returns ErrInvalidArgument for an unknown mode.
+// parse parses optionMode. It returns ErrInvalidArgument for an unknown mode.
 func parse(n netdriver.Network) (wire.DeviceSpec, error) {
 	mode := nl.MacvlanBridge
-	if text := n.Options[OptionMode]; text != "" {
+	if text := n.Options[optionMode]; text != "" {
 		var ok bool
 		mode, ok = map[string]nl.MacvlanMode{
 			"bridge": nl.MacvlanBridge, "private": nl.MacvlanPrivate, "vepa": nl.MacvlanVEPA, "passthru": nl.MacvlanPassthru,
 		}[text]
 		if !ok {
 			return wire.DeviceSpec{}, fmt.Errorf("option %s: %q is not bridge, private, vepa or passthru: %w",
-				OptionMode, text, errdefs.ErrInvalidArgument)
+				optionMode, text, errdefs.ErrInvalidArgument)
 		}
 	}
 

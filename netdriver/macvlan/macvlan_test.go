@@ -55,7 +55,7 @@ func TestConformance(t *testing.T) {
 					New: func(*testing.T) netdriver.Driver {
 						return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: filepath.Join(dir, "sandboxes")})
 					},
-					Network:   testNetwork(map[string]string{OptionMode: mode, wire.OptionMTU: "1400"}),
+					Network:   testNetwork(map[string]string{optionMode: mode, wire.OptionMTU: "1400"}),
 					Endpoints: [2]netdriver.Endpoint{testEndpoint(2, "eth0"), testEndpoint(3, "eth1")},
 				}
 			})
@@ -99,7 +99,7 @@ func TestModes(t *testing.T) {
 			t.Errorf("the endpoint's MAC is said to be %s (%v)", mac, err)
 		}
 
-		if mac, err := d.FixedMAC(testNetwork(map[string]string{OptionMode: "vepa"})); err != nil || mac != nil {
+		if mac, err := d.FixedMAC(testNetwork(map[string]string{optionMode: "vepa"})); err != nil || mac != nil {
 			t.Errorf("an endpoint of vepa is said to have %s (%v)", mac, err)
 		}
 		if _, err := d.Join(context.Background(), n, testEndpoint(3, "eth0"), b); !errdefs.IsConflict(err) {
@@ -120,7 +120,7 @@ func lab(t *testing.T, mode string) (*Driver, netdriver.Network, string) {
 	netdrivertest.NewNS(t)
 	cable(t)
 	dir := netdrivertest.Dir(t)
-	return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{OptionMode: mode}), dir
+	return New(wire.Config{Log: netdrivertest.Quiet(), Sandboxes: dir}), testNetwork(map[string]string{optionMode: mode}), dir
 }
 
 func join(t *testing.T, d *Driver, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) {
@@ -132,7 +132,7 @@ func join(t *testing.T, d *Driver, n netdriver.Network, e netdriver.Endpoint, s 
 
 func TestRefusals(t *testing.T) {
 	d := New(wire.Config{Log: netdrivertest.Quiet()})
-	err := d.Check(testNetwork(map[string]string{OptionMode: "l2"}))
+	err := d.Check(testNetwork(map[string]string{optionMode: "l2"}))
 	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), `"l2" is not bridge, private, vepa or passthru`) {
 		t.Error(err)
 	}

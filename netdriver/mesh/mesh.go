@@ -37,7 +37,7 @@ type Mesh struct {
 	firewall Firewall
 
 	mu   sync.Mutex
-	spec *Wish // nil before Set and after Clear
+	spec *Spec // nil before Set and after Clear
 	home *os.File
 }
 
@@ -60,7 +60,7 @@ func (m *Mesh) Sandbox() (netdriver.Sandbox, error) {
 }
 
 // Set applies a spec. The interface must exist. Routes are added before, and removed after, the rules that need them.
-func (m *Mesh) Set(ctx context.Context, spec Wish) error {
+func (m *Mesh) Set(ctx context.Context, spec Spec) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, err := m.apply(ctx, spec); err != nil {
@@ -97,7 +97,7 @@ func (m *Mesh) Repair(ctx context.Context) (int, error) {
 }
 
 // apply implements Set and returns the number of routes and rules changed.
-func (m *Mesh) apply(ctx context.Context, spec Wish) (changed int, err error) {
+func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	c, err := nl.Here()
 	if err != nil {
 		return 0, err
@@ -157,7 +157,7 @@ func (m *Mesh) apply(ctx context.Context, spec Wish) (changed int, err error) {
 
 // setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to
 // 127.0.0.1. The firewall drops other loopback traffic on the interface.
-func setSysctls(spec Wish) error {
+func setSysctls(spec Spec) error {
 	conf := "net/ipv4/conf/" + spec.Interface
 	err := errors.Join(nl.SetSysctl(conf+"/rp_filter", "2"), nl.SetSysctl(conf+"/route_localnet", "1"), nl.SetSysctl(nl.Forwarding, "1"))
 	if err != nil || !slices.ContainsFunc(spec.Self.Addresses, isSix) {

@@ -116,7 +116,7 @@ func member(h netdrivertest.Host, i int) Host {
 func (l *lab) state(serving ...int) {
 	l.t.Helper()
 	for i := range l.meshes {
-		w := Wish{Interface: link, MTU: 1450, Subnets: subnets, Self: member(l.hosts[i], i)}
+		w := Spec{Interface: link, MTU: 1450, Subnets: subnets, Self: member(l.hosts[i], i)}
 		for j := range l.meshes {
 			if j != i {
 				w.Others = append(w.Others, member(l.hosts[j], j))

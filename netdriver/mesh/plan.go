@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Wish is the desired state of the mesh on this host.
-type Wish struct {
+// Spec is the desired state of the mesh on this host.
+type Spec struct {
 	Interface string // this host's interface on the ingress network
 	MTU       int    // bytes
 	Subnets   []netip.Prefix
@@ -50,7 +50,7 @@ type plan struct {
 }
 
 // derive computes the plan. It skips a host whose number collides with an earlier one's.
-func derive(spec Wish) plan {
+func derive(spec Spec) plan {
 	p := plan{mesh: firewall.Mesh{Interface: spec.Interface, MTU: spec.MTU, Subnets: spec.Subnets}}
 	self, seen := spec.number(spec.Self), map[uint16]bool{}
 	transit := map[netip.Addr][]netip.Addr{} // a host's transit addresses, by each of its ingress addresses
@@ -123,7 +123,7 @@ const maxHosts = 1 << 12
 
 // number returns the offset of the host's address in the first subnet that contains one. It depends only on the
 // address, so existing marks keep their meaning when the daemon restarts.
-func (spec Wish) number(h Host) uint16 {
+func (spec Spec) number(h Host) uint16 {
 	for _, s := range spec.Subnets {
 		for _, a := range h.Addresses {
 			if s.Contains(a) {
@@ -136,8 +136,8 @@ func (spec Wish) number(h Host) uint16 {
 	return 0
 }
 
-// Doors contains all IPv4 transit addresses. The IPv6 ones lie in the ingress network's subnet.
-var Doors = netip.PrefixFrom(netip.AddrFrom4([4]byte{240}), 8)
+// TransitRange contains all IPv4 transit addresses. The IPv6 ones lie in the ingress network's subnet.
+var TransitRange = netip.PrefixFrom(netip.AddrFrom4([4]byte{240}), 8)
 
 // transitAddr returns the destination that one host gives to connections it forwards to another. No interface holds the
 // address: a route leads it to the receiver, which translates it on arrival. Each pair of hosts has its own address, or
@@ -146,7 +146,7 @@ var Doors = netip.PrefixFrom(netip.AddrFrom4([4]byte{240}), 8)
 // IPv4 uses the reserved range 240.0.0.0/4 (RFC 1112 section 4), and IPv6 the receiver's subnet.
 func transitAddr(to netip.Addr, from, host uint16) netip.Addr {
 	if to.Is4() {
-		return netip.AddrFrom4([4]byte{Doors.Addr().As4()[0], byte(from >> 4), byte(from<<4) | byte(host>>8), byte(host)})
+		return netip.AddrFrom4([4]byte{TransitRange.Addr().As4()[0], byte(from >> 4), byte(from<<4) | byte(host>>8), byte(host)})
 	}
 	b := to.As16()
 	copy(b[8:], []byte{0x6d, 0x69, 0, 0, byte(from >> 8), byte(from), byte(host >> 8), byte(host)})

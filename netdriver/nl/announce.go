@@ -11,8 +11,8 @@ import (
 // Announce broadcasts a gratuitous ARP request (RFC 5227 section 3) or an unsolicited neighbour advertisement (RFC 4861
 // section 7.2.6) for each entry, so that neighbours update their caches. It takes tens of milliseconds, because closing
 // a packet socket waits for an RCU grace period.
-func (c *Conn) Announce(index int, rows []Row) error {
-	if len(rows) == 0 {
+func (c *Conn) Announce(index int, entries []Entry) error {
+	if len(entries) == 0 {
 		return nil
 	}
 
@@ -25,7 +25,7 @@ func (c *Conn) Announce(index int, rows []Row) error {
 		defer unix.Close(fd)
 
 		to := &unix.SockaddrLinklayer{Ifindex: index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255}}
-		for _, r := range rows {
+		for _, r := range entries {
 			frame := arpFrame
 			if r.Address.Is6() {
 				frame = advertisement

@@ -9,38 +9,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Row is an entry in a device's neighbour table (Address → MAC) or in a tunnel device's forwarding database (MAC →
+// Entry is an entry in a device's neighbour table (Address → MAC) or in a tunnel device's forwarding database (MAC →
 // Address of the remote host).
-type Row struct {
+type Entry struct {
 	Address   netip.Addr
 	MAC       HardwareAddr
 	Permanent bool // false: learned, ageing or not resolved
 }
 
 // Neighbours lists a device's neighbour entries of both families.
-func (c *Conn) Neighbours(index int) ([]Row, error) {
-	return c.rows("neighbours", index, unix.AF_UNSPEC, 0)
+func (c *Conn) Neighbours(index int) ([]Entry, error) {
+	return c.entries("neighbours", index, unix.AF_UNSPEC, 0)
 }
 
 // FDB lists the unicast entries of a tunnel device's own forwarding database ("self" in `bridge fdb show`).
-func (c *Conn) FDB(index int) ([]Row, error) {
-	return c.rows("forwarding rows", index, unix.AF_BRIDGE, netlink.NTF_SELF)
+func (c *Conn) FDB(index int) ([]Entry, error) {
+	return c.entries("FDB entries", index, unix.AF_BRIDGE, netlink.NTF_SELF)
 }
 
-// rows dumps one of the two tables.
-func (c *Conn) rows(what string, index, family, flag int) ([]Row, error) {
+// entries dumps one of the two tables.
+func (c *Conn) entries(what string, index, family, flag int) ([]Entry, error) {
 	all, err := dump(func() ([]netlink.Neigh, error) { return c.h.NeighList(index, family) })
 	if err != nil {
 		return nil, wrap(err, "list "+what+" of link", index)
 	}
 
-	var list []Row
+	var list []Entry
 	for _, n := range all {
 		addr, ok := netip.AddrFromSlice(n.IP)
 		if n.Flags&flag != flag || !ok || addr.IsMulticast() {
 			continue
 		}
-		r := Row{Address: addr.Unmap(), Permanent: n.State&netlink.NUD_PERMANENT != 0}
+		r := Entry{Address: addr.Unmap(), Permanent: n.State&netlink.NUD_PERMANENT != 0}
 		copy(r.MAC[:], n.HardwareAddr)
 		list = append(list, r)
 	}
@@ -48,26 +48,26 @@ func (c *Conn) rows(what string, index, family, flag int) ([]Row, error) {
 }
 
 // SetNeighbour adds or replaces a permanent neighbour entry.
-func (c *Conn) SetNeighbour(index int, r Row) error {
+func (c *Conn) SetNeighbour(index int, r Entry) error {
 	n := neighbour(index, r)
 	n.HardwareAddr = r.MAC[:]
 	return wrap(c.h.NeighSet(n), fmt.Sprintf("set neighbour %s of link", r.Address), index)
 }
 
 // DeleteNeighbour removes an address's neighbour entry, if it exists.
-func (c *Conn) DeleteNeighbour(index int, r Row) error {
+func (c *Conn) DeleteNeighbour(index int, r Entry) error {
 	return wrap(ignoreMissing(c.h.NeighDel(neighbour(index, r))), fmt.Sprintf("delete neighbour %s of link", r.Address), index)
 }
 
 // SetFDB adds or replaces a permanent FDB entry of a tunnel device. An exclusive create would fail if the kernel had
 // learned the MAC.
-func (c *Conn) SetFDB(index int, r Row) error {
-	return wrap(c.h.NeighSet(fdb(index, r)), fmt.Sprintf("set forwarding row %s of link", r.MAC), index)
+func (c *Conn) SetFDB(index int, r Entry) error {
+	return wrap(c.h.NeighSet(fdb(index, r)), fmt.Sprintf("set FDB entry %s of link", r.MAC), index)
 }
 
 // DeleteFDB removes an FDB entry of a tunnel device, if it exists.
-func (c *Conn) DeleteFDB(index int, r Row) error {
-	return wrap(ignoreMissing(c.h.NeighDel(fdb(index, r))), fmt.Sprintf("delete forwarding row %s of link", r.MAC), index)
+func (c *Conn) DeleteFDB(index int, r Entry) error {
+	return wrap(ignoreMissing(c.h.NeighDel(fdb(index, r))), fmt.Sprintf("delete FDB entry %s of link", r.MAC), index)
 }
 
 // ntfSticky is NTF_STICKY of linux/neighbour.h, which the library has no name for.
@@ -80,11 +80,11 @@ func (c *Conn) SetPortFDB(index int, mac HardwareAddr) error {
 		LinkIndex: index, Family: unix.AF_BRIDGE, State: netlink.NUD_NOARP, HardwareAddr: mac[:],
 		Flags: netlink.NTF_MASTER | ntfSticky,
 	}
-	return wrap(c.h.NeighSet(n), fmt.Sprintf("set forwarding row %s of bridge port", mac), index)
+	return wrap(c.h.NeighSet(n), fmt.Sprintf("set FDB entry %s of bridge port", mac), index)
 }
 
 // neighbour converts r to an IP neighbour entry.
-func neighbour(index int, r Row) *netlink.Neigh {
+func neighbour(index int, r Entry) *netlink.Neigh {
 	family := netlink.FAMILY_V4
 	if r.Address.Is6() {
 		family = netlink.FAMILY_V6
@@ -95,7 +95,7 @@ func neighbour(index int, r Row) *netlink.Neigh {
 }
 
 // fdb converts r to an FDB entry.
-func fdb(index int, r Row) *netlink.Neigh {
+func fdb(index int, r Entry) *netlink.Neigh {
 	return &netlink.Neigh{
 		LinkIndex: index, Family: unix.AF_BRIDGE, State: netlink.NUD_PERMANENT, Flags: netlink.NTF_SELF,
 		IP: r.Address.AsSlice(), HardwareAddr: r.MAC[:],

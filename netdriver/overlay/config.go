@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// OptionMTU sets the containers' MTU. It is capped at what the tunnels carry, since larger packets would be lost.
-const OptionMTU = "com.docker.network.driver.mtu"
+// optionMTU sets the containers' MTU. It is capped at what the tunnels carry, since larger packets would be lost.
+const optionMTU = "com.docker.network.driver.mtu"
 
 // OptionVNI selects the VXLAN identifier. Docker takes one per subnet, but here all subnets of a network share one.
 const OptionVNI = "com.docker.network.driver.overlay.vxlanid_list"
@@ -49,10 +49,10 @@ func parse(n netdriver.Network) (o options, err error) {
 		return o, fmt.Errorf("network %s: it has no subnet: %w", n.Name, errdefs.ErrInvalidArgument)
 	}
 
-	if text, ok := n.Options[OptionMTU]; ok && text != "" {
+	if text, ok := n.Options[optionMTU]; ok && text != "" {
 		mtu, err := strconv.Atoi(text)
 		if err != nil || mtu < minMTU || mtu > maxMTU {
-			return o, fmt.Errorf("option %s: %q is not an MTU in %d … %d: %w", OptionMTU, text, minMTU, maxMTU, errdefs.ErrInvalidArgument)
+			return o, fmt.Errorf("option %s: %q is not an MTU in %d … %d: %w", optionMTU, text, minMTU, maxMTU, errdefs.ErrInvalidArgument)
 		}
 		o.mtu = mtu
 	}

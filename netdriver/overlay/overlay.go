@@ -79,7 +79,7 @@ func New(c Config) *Driver {
 func (d *Driver) Type() string { return netdriver.TypeOverlay }
 
 // Options returns the names of the supported options.
-func (d *Driver) Options() []string { return []string{OptionMTU, OptionVNI, guard.Option} }
+func (d *Driver) Options() []string { return []string{optionMTU, OptionVNI, guard.Option} }
 
 // Check rejects a network without a VNI or subnet, or with a bad option value.
 func (d *Driver) Check(n netdriver.Network) error {

@@ -25,14 +25,14 @@ type topology struct {
 
 // tables holds a tunnel device's FDB (MAC → host) and neighbour table (address → MAC).
 type tables struct {
-	fdb        []nl.Row
-	neighbours []nl.Row
+	fdb        []nl.Entry
+	neighbours []nl.Entry
 }
 
 // plan lists the changes to the tables. Writes replace, so a changed entry needs no delete.
 type plan struct {
-	setFDB, deleteFDB               []nl.Row
-	setNeighbours, deleteNeighbours []nl.Row
+	setFDB, deleteFDB               []nl.Entry
+	setNeighbours, deleteNeighbours []nl.Entry
 }
 
 // derive returns the desired tables.
@@ -60,10 +60,10 @@ func derive(topo topology) tables {
 			continue
 		}
 		addrs[addr] = true
-		r.neighbours = append(r.neighbours, nl.Row{Address: addr, MAC: mac, Permanent: true})
+		r.neighbours = append(r.neighbours, nl.Entry{Address: addr, MAC: mac, Permanent: true})
 		if !macs[mac] {
 			macs[mac] = true
-			r.fdb = append(r.fdb, nl.Row{Address: host, MAC: mac, Permanent: true})
+			r.fdb = append(r.fdb, nl.Entry{Address: host, MAC: mac, Permanent: true})
 		}
 	}
 	return r
@@ -83,15 +83,15 @@ func without(have tables, local []netip.Addr) tables {
 // diff returns the changes that turn have into want.
 func diff(want, have tables) plan {
 	var p plan
-	p.setFDB, p.deleteFDB = compare(want.fdb, have.fdb, func(r nl.Row) nl.HardwareAddr { return r.MAC })
-	p.setNeighbours, p.deleteNeighbours = compare(want.neighbours, have.neighbours, func(r nl.Row) netip.Addr { return r.Address })
+	p.setFDB, p.deleteFDB = compare(want.fdb, have.fdb, func(r nl.Entry) nl.HardwareAddr { return r.MAC })
+	p.setNeighbours, p.deleteNeighbours = compare(want.neighbours, have.neighbours, func(r nl.Entry) netip.Addr { return r.Address })
 	return p
 }
 
 // compare diffs one table. If the kernel has several entries for a key (one MAC behind several hosts), the wrong ones
 // are deleted, because a replace overwrites only one.
-func compare[K comparable](want, have []nl.Row, key func(nl.Row) K) (set, del []nl.Row) {
-	wanted := make(map[K]nl.Row, len(want))
+func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, del []nl.Entry) {
+	wanted := make(map[K]nl.Entry, len(want))
 	for _, r := range want {
 		wanted[key(r)] = r
 	}
@@ -177,7 +177,7 @@ func readTables(c *nl.Conn, tunnel int) (r tables, err error) {
 // apply carries out a plan. An FDB entry is added before, and deleted after, the neighbour entries that rely on it.
 func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
 	var errs []error
-	each := func(list []nl.Row, do func(int, nl.Row) error) {
+	each := func(list []nl.Entry, do func(int, nl.Entry) error) {
 		for _, r := range list {
 			if ctx.Err() == nil {
 				errs = append(errs, do(tunnel.Index, r))
@@ -194,8 +194,8 @@ func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
 // changedMACs records the entries' MACs and returns those that need announcing, because local containers may have
 // cached another MAC. An unrecorded IPv4 address is assumed cached with its derived MAC. An unrecorded IPv6 address
 // cannot be cached.
-func (nw *network) changedMACs(set []nl.Row) []nl.Row {
-	var list []nl.Row
+func (nw *network) changedMACs(set []nl.Entry) []nl.Entry {
+	var list []nl.Entry
 	for _, r := range set {
 		was, seen := nw.lastMAC[r.Address]
 		if !seen {

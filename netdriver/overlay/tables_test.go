@@ -25,8 +25,8 @@ var (
 )
 
 // row is a permanent row with the MAC 02:42:0a:00:00:last.
-func row(a netip.Addr, last byte) nl.Row {
-	return nl.Row{Address: a, MAC: nl.HardwareAddr{2, 0x42, 10, 0, 0, last}, Permanent: true}
+func row(a netip.Addr, last byte) nl.Entry {
+	return nl.Entry{Address: a, MAC: nl.HardwareAddr{2, 0x42, 10, 0, 0, last}, Permanent: true}
 }
 
 func TestDerive(t *testing.T) {
@@ -37,7 +37,7 @@ func TestDerive(t *testing.T) {
 		return p
 	}
 
-	one := tables{fdb: []nl.Row{row(host2, 3)}, neighbours: []nl.Row{row(addr(3), 3)}}
+	one := tables{fdb: []nl.Entry{row(host2, 3)}, neighbours: []nl.Entry{row(addr(3), 3)}}
 	for name, c := range map[string]struct {
 		topology topology
 		want     tables
@@ -57,7 +57,7 @@ func TestDerive(t *testing.T) {
 		},
 		"two addresses share a MAC": {
 			topology{peers: []netdriver.Peer{odd(func(p *netdriver.Peer) { p.Address = addr(4) }), p3}, self: self},
-			tables{fdb: one.fdb, neighbours: []nl.Row{row(addr(3), 3), row(addr(4), 3)}},
+			tables{fdb: one.fdb, neighbours: []nl.Entry{row(addr(3), 3), row(addr(4), 3)}},
 		},
 	} {
 		if got := derive(c.topology); fmt.Sprint(got) != fmt.Sprint(c.want) {
@@ -70,16 +70,16 @@ func TestDiff(t *testing.T) {
 	learned := row(host2, 3)
 	learned.Permanent = false
 	for name, c := range map[string]struct {
-		want, have, set, del []nl.Row
+		want, have, set, del []nl.Entry
 	}{
-		"nothing to do":           {want: []nl.Row{row(host2, 3)}, have: []nl.Row{row(host2, 3)}},
-		"missing":                 {want: []nl.Row{row(host2, 3)}, set: []nl.Row{row(host2, 3)}},
-		"stale":                   {have: []nl.Row{row(host2, 3)}, del: []nl.Row{row(host2, 3)}},
-		"moved: replaced only":    {want: []nl.Row{row(host3, 3)}, have: []nl.Row{row(host2, 3)}, set: []nl.Row{row(host3, 3)}},
-		"learned: replaced":       {want: []nl.Row{row(host2, 3)}, have: []nl.Row{learned}, set: []nl.Row{row(host2, 3)}},
-		"right and one too many":  {want: []nl.Row{row(host2, 3)}, have: []nl.Row{row(host2, 3), row(host3, 3)}, del: []nl.Row{row(host3, 3)}},
-		"several and none right":  {want: []nl.Row{row(self, 3)}, have: []nl.Row{row(host2, 3), row(host3, 3)}, set: []nl.Row{row(self, 3)}, del: []nl.Row{row(host2, 3), row(host3, 3)}},
-		"another key's row stays": {want: []nl.Row{row(host2, 3), row(host2, 4)}, have: []nl.Row{row(host2, 4)}, set: []nl.Row{row(host2, 3)}},
+		"nothing to do":           {want: []nl.Entry{row(host2, 3)}, have: []nl.Entry{row(host2, 3)}},
+		"missing":                 {want: []nl.Entry{row(host2, 3)}, set: []nl.Entry{row(host2, 3)}},
+		"stale":                   {have: []nl.Entry{row(host2, 3)}, del: []nl.Entry{row(host2, 3)}},
+		"moved: replaced only":    {want: []nl.Entry{row(host3, 3)}, have: []nl.Entry{row(host2, 3)}, set: []nl.Entry{row(host3, 3)}},
+		"learned: replaced":       {want: []nl.Entry{row(host2, 3)}, have: []nl.Entry{learned}, set: []nl.Entry{row(host2, 3)}},
+		"right and one too many":  {want: []nl.Entry{row(host2, 3)}, have: []nl.Entry{row(host2, 3), row(host3, 3)}, del: []nl.Entry{row(host3, 3)}},
+		"several and none right":  {want: []nl.Entry{row(self, 3)}, have: []nl.Entry{row(host2, 3), row(host3, 3)}, set: []nl.Entry{row(self, 3)}, del: []nl.Entry{row(host2, 3), row(host3, 3)}},
+		"another key's row stays": {want: []nl.Entry{row(host2, 3), row(host2, 4)}, have: []nl.Entry{row(host2, 4)}, set: []nl.Entry{row(host2, 3)}},
 	} {
 		p := diff(tables{fdb: c.want}, tables{fdb: c.have})
 		if fmt.Sprint(p.setFDB, p.deleteFDB) != fmt.Sprint(c.set, c.del) {
@@ -89,32 +89,32 @@ func TestDiff(t *testing.T) {
 }
 
 // table is the kernel's forwarding table as the plan sees it: a replace takes the first row of a MAC, or adds one.
-type table []nl.Row
+type table []nl.Entry
 
-func (k *table) set(r nl.Row) {
-	if i := slices.IndexFunc(*k, func(o nl.Row) bool { return o.MAC == r.MAC }); i >= 0 {
+func (k *table) set(r nl.Entry) {
+	if i := slices.IndexFunc(*k, func(o nl.Entry) bool { return o.MAC == r.MAC }); i >= 0 {
 		(*k)[i] = r
 		return
 	}
 	*k = append(*k, r)
 }
 
-func (k *table) del(r nl.Row) {
-	*k = slices.DeleteFunc(*k, func(o nl.Row) bool { return o.MAC == r.MAC && o.Address == r.Address })
+func (k *table) del(r nl.Entry) {
+	*k = slices.DeleteFunc(*k, func(o nl.Entry) bool { return o.MAC == r.MAC && o.Address == r.Address })
 }
 
 // TestPlanConverges applies plans to a model of the kernel's table, from any state of it.
 func TestPlanConverges(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		any := rapid.Custom(func(t *rapid.T) nl.Row {
+		any := rapid.Custom(func(t *rapid.T) nl.Entry {
 			r := row(rapid.SampledFrom([]netip.Addr{self, host2, host3}).Draw(t, "host"), rapid.ByteRange(1, 5).Draw(t, "mac"))
 			r.Permanent = rapid.Bool().Draw(t, "permanent")
 			return r
 		})
 
-		same := func(r nl.Row) string { return r.MAC.String() + r.Address.String() }
+		same := func(r nl.Entry) string { return r.MAC.String() + r.Address.String() }
 		kernel := table(rapid.SliceOfDistinct(any, same).Draw(t, "have"))
-		wanted := make(map[nl.HardwareAddr]nl.Row)
+		wanted := make(map[nl.HardwareAddr]nl.Entry)
 		for _, r := range rapid.SliceOf(any).Draw(t, "want") {
 			r.Permanent = true
 			wanted[r.MAC] = r
@@ -163,8 +163,8 @@ func TestCheck(t *testing.T) {
 		"VNI 0":        change(func(n *netdriver.Network) { n.VNI = 0 }),
 		"VNI 16777216": change(func(n *netdriver.Network) { n.VNI = 1 << 24 }),
 		"no subnet":    change(func(n *netdriver.Network) { n.Subnets = nil }),
-		OptionMTU + `: "lots"`: change(func(n *netdriver.Network) {
-			n.Options = map[string]string{OptionMTU: "lots"}
+		optionMTU + `: "lots"`: change(func(n *netdriver.Network) {
+			n.Options = map[string]string{optionMTU: "lots"}
 		}),
 		OptionVNI + `: "0" is not a VXLAN identifier`:        change(func(n *netdriver.Network) { n.Options = map[string]string{OptionVNI: "0"} }),
 		OptionVNI + `: "16777216" is not a VXLAN identifier`: change(func(n *netdriver.Network) { n.Options = map[string]string{OptionVNI: "16777216"} }),

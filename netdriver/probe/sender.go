@@ -53,7 +53,7 @@ func (s *Sender) open() (err error) {
 // Send sends one probe for each Offload to the host at to, which must use the same VXLAN port.
 func (s *Sender) Send(to netip.Addr, t Token) error {
 	// Each token has its own MAC address, so that one device can probe several hosts at once.
-	entry := nl.Row{Address: to, MAC: nl.HardwareAddr{0x02}}
+	entry := nl.Entry{Address: to, MAC: nl.HardwareAddr{0x02}}
 	copy(entry.MAC[1:], t[:])
 	if err := s.conn.SetFDB(s.index, entry); err != nil {
 		return fmt.Errorf("send probes to %s: %w", to, err)

@@ -121,7 +121,7 @@ func (p *plugin) call(ctx context.Context, limit time.Duration, kind, method str
 // notify calls a method that reports a deletion or a membership change. A refusal is only logged, since the plugin has
 // received the message. It returns ErrUnavailable or ErrNotFound if the message was not delivered.
 func (p *plugin) notify(ctx context.Context, kind, method string, in any) error {
-	err := p.call(ctx, min(notifyTimeout, p.cfg.Patience), kind, method, in, nil)
+	err := p.call(ctx, min(notifyTimeout, p.cfg.Timeout), kind, method, in, nil)
 	if refused(err) {
 		p.log.Warn("the plugin rejected a notification", "method", method, "err", err)
 		return nil
@@ -155,7 +155,7 @@ func (p *plugin) drop(to *peer, err error) {
 
 // describe returns the peer for its capabilities. It makes a single, time-limited attempt.
 func (p *plugin) describe(ctx context.Context, kind string) (*peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
 	to, err := p.connect(ctx, kind)
 	var gone *unreachable

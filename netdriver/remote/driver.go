@@ -49,7 +49,7 @@ func newDriver(c Config, p *plugin) *Driver {
 	return &Driver{
 		plugin:    p,
 		sandboxes: c.Sandboxes,
-		timeout:   c.Patience,
+		timeout:   c.Timeout,
 		created:   map[netdriver.NetworkID]map[netdriver.EndpointID]bool{},
 	}
 }
@@ -501,7 +501,7 @@ func (d *Driver) SetNodes(ctx context.Context, nodes []Node) error {
 	defer d.nodesMu.Unlock()
 
 	caps, err := d.Capabilities(ctx)
-	if err != nil || caps.ConnectivityScope != ScopeGlobal {
+	if err != nil || caps.ConnectivityScope != scopeGlobal {
 		return err
 	}
 

@@ -195,7 +195,7 @@ func TestAnswers(t *testing.T) {
 			dir := t.TempDir()
 			serve(t, dir, "third", scripted{"NetworkDriver.CreateNetwork": c.answer})
 			cfg := config(dir)
-			cfg.Patience = 900 * time.Millisecond
+			cfg.Timeout = 900 * time.Millisecond
 			err := New(cfg).Driver("third").Ensure(context.Background(), testNetwork())
 			if err == nil || !strings.Contains(err.Error(), c.want) || c.class != nil && !c.class(err) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("got %v, want %q", err, c.want)
@@ -303,7 +303,7 @@ func TestLocate(t *testing.T) {
 // TestNodes checks that each member is announced once, and again after the plugin restarts.
 func TestNodes(t *testing.T) {
 	dir := t.TempDir()
-	o := third.Options{Scope: ScopeGlobal}
+	o := third.Options{Scope: scopeGlobal}
 	ctx, stop := context.WithCancel(t.Context())
 	socket := filepath.Join(dir, "third.sock")
 	start := func() chan error {

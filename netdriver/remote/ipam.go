@@ -33,8 +33,8 @@ func (a *Allocator) NeedsMAC(ctx context.Context) (bool, error) {
 	return c.RequiresMACAddress, err
 }
 
-// Forgets reports whether the plugin needs all requests replayed when the daemon starts.
-func (a *Allocator) Forgets(ctx context.Context) (bool, error) {
+// NeedsReplay reports whether the plugin needs all requests replayed when the daemon starts.
+func (a *Allocator) NeedsReplay(ctx context.Context) (bool, error) {
 	c, err := a.capabilities(ctx)
 	return c.RequiresRequestReplay, err
 }
@@ -50,7 +50,7 @@ func (a *Allocator) capabilities(ctx context.Context) (ipamCapabilities, error) 
 // Space returns the plugin's default local or global address space.
 func (a *Allocator) Space(ctx context.Context, global bool) (string, error) {
 	var answer struct{ LocalDefaultAddressSpace, GlobalDefaultAddressSpace string }
-	if err := a.call(ctx, a.plugin.cfg.Patience, "GetDefaultAddressSpaces", nil, &answer); err != nil {
+	if err := a.call(ctx, a.plugin.cfg.Timeout, "GetDefaultAddressSpaces", nil, &answer); err != nil {
 		return "", err
 	}
 	if global {
@@ -59,8 +59,8 @@ func (a *Allocator) Space(ctx context.Context, global bool) (string, error) {
 	return answer.LocalDefaultAddressSpace, nil
 }
 
-// PoolWish holds the parameters of RequestPool.
-type PoolWish struct {
+// PoolRequest holds the parameters of RequestPool.
+type PoolRequest struct {
 	Space   string
 	Prefix  netip.Prefix // invalid lets the plugin choose
 	Range   netip.Prefix // limits dynamic allocation; invalid means all of Prefix
@@ -76,7 +76,7 @@ type Pool struct {
 }
 
 // RequestPool allocates a pool.
-func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
+func (a *Allocator) RequestPool(ctx context.Context, w PoolRequest) (Pool, error) {
 	in := struct {
 		AddressSpace, Pool, SubPool string
 		Options                     map[string]string
@@ -96,7 +96,7 @@ func (a *Allocator) RequestPool(ctx context.Context, w PoolWish) (Pool, error) {
 		PoolID, Pool string
 		Data         map[string]string
 	}
-	if err := a.call(ctx, a.plugin.cfg.Patience, "RequestPool", in, &answer); err != nil {
+	if err := a.call(ctx, a.plugin.cfg.Timeout, "RequestPool", in, &answer); err != nil {
 		return Pool{}, err
 	}
 
@@ -148,7 +148,7 @@ func (a *Allocator) RequestAddress(ctx context.Context, pool string, asked netip
 	}
 
 	var answer struct{ Address string }
-	if err := a.call(ctx, a.plugin.cfg.Patience, "RequestAddress", in, &answer); err != nil {
+	if err := a.call(ctx, a.plugin.cfg.Timeout, "RequestAddress", in, &answer); err != nil {
 		return netip.Prefix{}, err
 	}
 

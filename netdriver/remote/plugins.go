@@ -42,7 +42,7 @@ type Config struct {
 	Sockets   string   // the directory of plugin sockets
 	Specs     []string // the directories of spec files
 	Sandboxes string   // the directory of all sandboxes, which is searched for endpoints
-	Patience  time.Duration
+	Timeout   time.Duration
 }
 
 // defaultTimeout is the time limit for one call, including retries. It is the same as in docker's client.
@@ -60,8 +60,8 @@ type Plugins struct {
 
 // New returns an empty registry. Plugins are contacted on first use.
 func New(c Config) *Plugins {
-	if c.Patience == 0 {
-		c.Patience = defaultTimeout
+	if c.Timeout == 0 {
+		c.Timeout = defaultTimeout
 	}
 	return &Plugins{cfg: c, log: c.Log.With("component", "plugins"), plugins: map[string]*plugin{}, drivers: map[string]*Driver{}}
 }

@@ -23,8 +23,8 @@ const (
 
 // Scopes a plugin may have.
 const (
-	ScopeLocal  = "local"
-	ScopeGlobal = "global"
+	scopeLocal  = "local"
+	scopeGlobal = "global"
 )
 
 // Capabilities is a network driver's response to GetCapabilities.
@@ -39,7 +39,7 @@ func (c *Capabilities) check(name string) error {
 		c.ConnectivityScope = c.Scope
 	}
 	for _, s := range []string{c.Scope, c.ConnectivityScope} {
-		if s != ScopeLocal && s != ScopeGlobal {
+		if s != scopeLocal && s != scopeGlobal {
 			return fmt.Errorf("plugin %s: invalid capability: expecting 'local' or 'global', got %q", name, printable(s))
 		}
 	}

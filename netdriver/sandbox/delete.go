@@ -6,9 +6,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Unplug deletes a sandbox's veth, macvlan and ipvlan interfaces in one request. The caller must still call each
+// DeleteInterfaces deletes a sandbox's veth, macvlan and ipvlan interfaces in one request. The caller must still call each
 // driver's Leave, which then has no deletion to wait for. A missing sandbox is not an error.
-func Unplug(path string) error {
+func DeleteInterfaces(path string) error {
 	c, err := nl.At(path)
 	if errdefs.IsNotFound(err) {
 		return nil

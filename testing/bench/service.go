@@ -76,7 +76,7 @@ func (b *bench) serviceAddress() error {
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
 
-	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Wish{vip: {replica}}); err != nil {
+	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Spec{vip: {replica}}); err != nil {
 		return err
 	}
 
@@ -120,7 +120,7 @@ func (b *bench) serviceChange() (err error) {
 	balancer := balance.New(slog.New(slog.DiscardHandler))
 	defer balancer.Close()
 
-	spec := balance.Wish{}
+	spec := balance.Spec{}
 	var replicas []netip.Addr
 	for i := range 10 {
 		replicas = append(replicas, netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}))

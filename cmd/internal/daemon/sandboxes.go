@@ -26,8 +26,8 @@ func (sandboxes) Create(ctx context.Context, path string) (netdriver.Sandbox, er
 // Remove removes a namespace.
 func (sandboxes) Remove(path string) error { return sandbox.Remove(path) }
 
-// Unplug removes a namespace's interfaces.
-func (sandboxes) Unplug(path string) error { return sandbox.Unplug(path) }
+// DeleteInterfaces removes a namespace's interfaces.
+func (sandboxes) DeleteInterfaces(path string) error { return sandbox.DeleteInterfaces(path) }
 
 // List returns the namespaces in a directory.
 func (sandboxes) List(dir string) ([]string, error) { return sandbox.List(dir) }

@@ -26,8 +26,8 @@ import (
 type Sandboxes interface {
 	Create(ctx context.Context, path string) (netdriver.Sandbox, error)
 	Remove(path string) error
-	// Unplug removes all of a namespace's interfaces at once.
-	Unplug(path string) error
+	// DeleteInterfaces removes all of a namespace's interfaces at once.
+	DeleteInterfaces(path string) error
 	List(dir string) ([]string, error)
 }
 

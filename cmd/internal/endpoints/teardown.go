@@ -28,7 +28,7 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	if len(status.Endpoints) > 1 && !slices.ContainsFunc(status.Endpoints, byCNI) {
 		e.unplugging.RLock()
 		defer e.unplugging.RUnlock()
-		if err := e.cfg.Sandboxes.Unplug(status.SandboxPath); err != nil {
+		if err := e.cfg.Sandboxes.DeleteInterfaces(status.SandboxPath); err != nil {
 			e.cfg.Log.Error("unplug container", "container", c.ID, "err", err)
 		}
 	}

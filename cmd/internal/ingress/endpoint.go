@@ -197,6 +197,6 @@ func (in *Ingress) Record() []cluster.Record {
 // Routes reports whether a prefix is routed over the ingress network.
 func (in *Ingress) Routes(to netip.Prefix) bool {
 	ep := in.endpoint.Load()
-	return ep != nil && (mesh.Doors.Contains(to.Addr()) ||
+	return ep != nil && (mesh.TransitRange.Contains(to.Addr()) ||
 		slices.ContainsFunc(ep.Addresses(), func(p netip.Prefix) bool { return p.Contains(to.Addr()) }))
 }

@@ -48,7 +48,7 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 		return err
 	}
 
-	w := mesh.Wish{Interface: ep.Interface, Self: mesh.Host{Addresses: state.Addrs(ep.Addresses()), MAC: ep.HardwareAddr()}}
+	w := mesh.Spec{Interface: ep.Interface, Self: mesh.Host{Addresses: state.Addrs(ep.Addresses()), MAC: ep.HardwareAddr()}}
 	for _, s := range n.Subnets {
 		w.Subnets = append(w.Subnets, s.Prefix)
 	}

@@ -36,7 +36,7 @@ const (
 type Mesh interface {
 	// Sandbox is the host's own network namespace.
 	Sandbox() (netdriver.Sandbox, error)
-	Set(ctx context.Context, w mesh.Wish) error
+	Set(ctx context.Context, w mesh.Spec) error
 	Clear(ctx context.Context) error
 	Repair(ctx context.Context) (int, error)
 }

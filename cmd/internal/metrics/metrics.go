@@ -86,7 +86,7 @@ func severities() []string {
 
 func reasons() map[dnsd.Outcome]string {
 	return map[dnsd.Outcome]string{
-		dnsd.Refused: "too_many", dnsd.Alone: "no_upstream", dnsd.Silent: "upstream_silent", dnsd.Malformed: "malformed",
+		dnsd.Refused: "too_many", dnsd.NoUpstream: "no_upstream", dnsd.Unanswered: "upstream_silent", dnsd.Malformed: "malformed",
 	}
 }
 

@@ -82,7 +82,7 @@ func scrape(t *testing.T) string {
 		Version: "1.0", Commit: "abc", Engine: d, Look: func(context.Context) overview.View { return v }, Term: func() uint64 { return 7 }, Dropped: func() uint64 { return 8 },
 		FirewallDrops: func() (map[string]uint64, error) { return map[string]uint64{"non_member": 5}, nil },
 		RecordAges:    func() map[string]time.Duration { return map[string]time.Duration{"host2": 1500 * time.Millisecond} },
-		DNS:           func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Silent: 2} }, Counts: counts,
+		DNS:           func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Unanswered: 2} }, Counts: counts,
 	})
 
 	w := httptest.NewRecorder()

@@ -115,7 +115,7 @@ func (nm *Names) view(c *inventory.Container) dnsd.View {
 		}
 	}
 
-	v.Beyond = func() ([]netip.AddrPort, int) {
+	v.LoadUpstreams = func() ([]netip.AddrPort, int) {
 		set := nm.host.addTo(nm.overrides(&spec, status.Endpoints))
 		set.Embedded = true
 		return set.Upstreams(), set.Ndots()

@@ -41,7 +41,7 @@ func (ns *Networks) findManager(ctx context.Context, n *catalog.Network) error {
 	a, err := ns.manager(n)
 	forgets := false
 	if err == nil {
-		forgets, err = a.Forgets(ctx)
+		forgets, err = a.NeedsReplay(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("create network %s: IPAM driver: %w", n.Name, err)
@@ -90,7 +90,7 @@ func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4,
 }
 
 func (ns *Networks) requestPool(ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps) (netdriver.Subnet, error) {
-	req := remote.PoolWish{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
+	req := remote.PoolRequest{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
 	var routes []hostRoute
 	if s.Prefix.Bits() > 0 {
 		req.Prefix = s.Prefix
@@ -134,7 +134,7 @@ func (ns *Networks) requestPool(ctx context.Context, a *remote.Allocator, n *cat
 // Overlapping pools are held until a better one is found, or the manager would offer them again. Failing that, the first pool
 // that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
 // weave's and Calico's do, and the route is probably its own.
-func (ns *Networks) freePool(ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolWish, routes []hostRoute) (remote.Pool, error) {
+func (ns *Networks) freePool(ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute) (remote.Pool, error) {
 	var held []remote.Pool
 	release := func() {
 		for _, p := range held {

@@ -26,7 +26,7 @@ func (rp *Repairer) ShareConnections(ctx context.Context) {
 	}
 
 	for {
-		err := rp.cfg.Firewall.Share(ctx, tell)
+		err := rp.cfg.Firewall.EnforceQuotas(ctx, tell)
 		if ctx.Err() != nil {
 			return
 		}
@@ -69,7 +69,7 @@ func (rp *Repairer) owners(addrs []netip.Addr) []string {
 // shareWarnings returns the lines for docker info.
 func (rp *Repairer) shareWarnings() []string {
 	var out []string
-	for _, who := range rp.owners(rp.cfg.Firewall.Spent()) {
+	for _, who := range rp.owners(rp.cfg.Firewall.OverQuota()) {
 		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has begun more than are left for all others on this host", who))
 	}
 	return out

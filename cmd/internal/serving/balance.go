@@ -16,7 +16,7 @@ import (
 
 // Balancer translates services' addresses to tasks' inside the sandbox at path; see netdriver/balance.
 type Balancer interface {
-	Set(ctx context.Context, path string, w balance.Wish) error
+	Set(ctx context.Context, path string, w balance.Spec) error
 }
 
 // parallelWrites is how many sandboxes are updated at once. The kernel mostly waits during an update.
@@ -34,7 +34,7 @@ func (sv *Serving) Update(ctx context.Context, containers ...*inventory.Containe
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 
-	on := map[string]balance.Wish{} // by network ID
+	on := map[string]balance.Spec{} // by network ID
 	errs := make([]error, len(containers))
 	var g errgroup.Group
 	g.SetLimit(parallelWrites)
@@ -45,7 +45,7 @@ func (sv *Serving) Update(ctx context.Context, containers ...*inventory.Containe
 			continue
 		}
 
-		desired := balance.Wish{}
+		desired := balance.Spec{}
 		for _, ep := range st.Endpoints {
 			if ep.Key == "" || !ep.OnCluster() {
 				continue
@@ -68,8 +68,8 @@ func (sv *Serving) Update(ctx context.Context, containers ...*inventory.Containe
 
 // servicesOn returns the virtual IPs of a network's services, each with its ready tasks.
 // Local tasks are read from their containers, because their records are written only afterwards.
-func (sv *Serving) servicesOn(networkID string) balance.Wish {
-	w := balance.Wish{}
+func (sv *Serving) servicesOn(networkID string) balance.Spec {
+	w := balance.Spec{}
 	add := func(vip, backend netip.Addr) {
 		if vip.IsValid() && backend.IsValid() && !slices.Contains(w[vip], backend) {
 			w[vip] = append(w[vip], backend)

@@ -132,7 +132,7 @@ func wrongRow(req attemptRequest) string {
 		return ""
 	}
 
-	i := slices.IndexFunc(neighbours, func(r nl.Row) bool { return r.Address == req.At.Addr && r.Permanent })
+	i := slices.IndexFunc(neighbours, func(r nl.Entry) bool { return r.Address == req.At.Addr && r.Permanent })
 	if i < 0 {
 		return fmt.Sprintf("the neighbour entry for %s is missing", req.At.Addr)
 	}
@@ -142,7 +142,7 @@ func wrongRow(req attemptRequest) string {
 		return ""
 	}
 
-	j := slices.IndexFunc(forwarding, func(r nl.Row) bool { return r.MAC == neighbours[i].MAC })
+	j := slices.IndexFunc(forwarding, func(r nl.Entry) bool { return r.MAC == neighbours[i].MAC })
 	switch {
 	case j < 0:
 		return fmt.Sprintf("the FDB entry for %s is missing", neighbours[i].MAC)

@@ -37,10 +37,10 @@ type Balancer struct {
 	host.Balancer
 
 	mu    sync.Mutex
-	rules map[string]balance.Wish // by the sandbox's path
+	rules map[string]balance.Spec // by the sandbox's path
 }
 
-func (b *Balancer) Set(_ context.Context, path string, rules balance.Wish) error {
+func (b *Balancer) Set(_ context.Context, path string, rules balance.Spec) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.rules[path] = rules
@@ -48,18 +48,18 @@ func (b *Balancer) Set(_ context.Context, path string, rules balance.Wish) error
 }
 
 // Rules returns what was last set for a sandbox.
-func (b *Balancer) Rules(path string) balance.Wish {
+func (b *Balancer) Rules(path string) balance.Spec {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.rules[path]
 }
 
 // Mesh records the desired state.
-type Mesh struct{ Desired mesh.Wish }
+type Mesh struct{ Desired mesh.Spec }
 
 func (m *Mesh) Sandbox() (netdriver.Sandbox, error)            { return netdriver.Sandbox{}, nil }
-func (m *Mesh) Set(_ context.Context, desired mesh.Wish) error { m.Desired = desired; return nil }
-func (m *Mesh) Clear(context.Context) error                    { m.Desired = mesh.Wish{}; return nil }
+func (m *Mesh) Set(_ context.Context, desired mesh.Spec) error { m.Desired = desired; return nil }
+func (m *Mesh) Clear(context.Context) error                    { m.Desired = mesh.Spec{}; return nil }
 func (m *Mesh) Repair(context.Context) (int, error)            { return 0, nil }
 
 // Port returns the desired state of a port, which must have one.

@@ -59,7 +59,7 @@ func New(t *testing.T, st store.Store, name string) *Host {
 	h := &Host{
 		Cluster:  &Cluster{Node: cluster.Node{ID: cluster.NodeID(name), Name: name}, store: st},
 		Mesh:     &Mesh{},
-		Balancer: &Balancer{rules: map[string]balance.Wish{}},
+		Balancer: &Balancer{rules: map[string]balance.Spec{}},
 		State:    db,
 	}
 	h.Reconfigure(t, func(cfg *host.Config) {
