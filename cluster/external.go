@@ -108,7 +108,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 	case x == nil && was == "", x != nil && was == x.Name:
 		return nil
 	case x == nil && c.st.Clustered:
-		return fmt.Errorf("the decisions of this host's cluster are made by %s: "+
+		return fmt.Errorf("the state of this host's cluster is kept by %s: "+
 			"start the daemon with --cluster-store and that address; to take this host out of the cluster, "+
 			"run `minictl cluster leave` then: %w",
 			was, errdefs.ErrFailedPrecondition)
@@ -117,7 +117,7 @@ func (c *Cluster) chooseStore(ctx context.Context) error {
 			return err
 		}
 	case c.st.Clustered:
-		return fmt.Errorf("the decisions of this host's cluster are made by its own hosts, not by %s: to move this host, "+
+		return fmt.Errorf("the state of this host's cluster is kept by its own hosts, not by %s: to move this host, "+
 			"start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w",
 			x.Name, errdefs.ErrFailedPrecondition)
 	case was == "":
@@ -147,7 +147,7 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the decisions of this host's cluster are made by %s, and it is not certain that %s is the same store: "+
+	return fmt.Errorf("the state of this host's cluster is kept by %s, and it is not certain that %s is the same store: "+
 		"start the daemon with --cluster-store and the former address; to move this host, run `minictl cluster leave` then, "+
 		"and start it with the new one: %w (%w)",
 		c.st.Store, c.cfg.External.Name, err, errdefs.ErrFailedPrecondition)

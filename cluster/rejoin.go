@@ -75,7 +75,7 @@ func (c *Cluster) handleSighting(ctx context.Context, m sighting) {
 		c.followTakeover(ctx, m.node)
 	case transport.Split:
 		if first {
-			c.log.Error("both sides of this cluster were taken over: run `minictl cluster rejoin` on the hosts of one side",
+			c.log.Error("two partitions of this cluster were recovered separately: run `minictl cluster rejoin` on the hosts of one partition",
 				"node", m.node, "name", c.nameOf(m.node), "there", m.fence.Epoch, "here", own.Epoch)
 		}
 	case transport.Behind:

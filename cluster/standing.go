@@ -10,21 +10,21 @@ import (
 	"github.com/minictl/minictl/cluster/raft"
 )
 
-// How long Deciding waits for a silent leader, which may only be busy.
+// How long WithLeader waits for a silent leader, which may only be busy.
 const (
 	Impatient = 300 * time.Millisecond // for callers with a fallback
 	Patient   = 3 * time.Second        // for callers without one
 )
 
-// leaderCheck is how often Deciding checks the leader.
+// leaderCheck is how often WithLeader checks the leader.
 const leaderCheck = 50 * time.Millisecond
 
-// errNoLeader is the cause with which Deciding cancels its context.
+// errNoLeader is the cause with which WithLeader cancels its context.
 var errNoLeader = fmt.Errorf("no leader can be heard: %w", errdefs.ErrUnavailable)
 
-// Deciding returns a context for store requests that is canceled once no answer can be expected: at once if there is no
+// WithLeader returns a context for store requests that is canceled once no answer can be expected: at once if there is no
 // leader, and after patience if the leader is silent.
-func (c *Cluster) Deciding(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+func (c *Cluster) WithLeader(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancelCause(ctx)
 	done := func() { cancel(context.Canceled) }
 	if prospectOf(c.replica()) == raft.Hopeless {
@@ -54,10 +54,10 @@ func (c *Cluster) Deciding(ctx context.Context, patience time.Duration) (context
 
 // Standing is this host's view of the cluster's ability to commit.
 type Standing struct {
-	Decides bool      // store requests can be expected to succeed
-	Heard   time.Time // last contact with another leader, or when this host stepped down; zero: never since Open
-	Led     NodeID    // the last known leader; empty: none since Open
-	Since   time.Time // the later of Heard and the opening of the replica
+	HasLeader bool      // store requests can be expected to succeed
+	Heard     time.Time // last contact with another leader, or when this host stepped down; zero: never since Open
+	Led       NodeID    // the last known leader; empty: none since Open
+	Since     time.Time // the later of Heard and the opening of the replica
 	// Shown lists members that are down but whose records stay in effect, because only their daemon is away or their
 	// host has not been probed yet.
 	Shown []NodeID
@@ -70,7 +70,7 @@ type Standing struct {
 // Standing returns this host's view without contacting other members.
 func (c *Cluster) Standing() Standing {
 	b := c.replica()
-	st := Standing{Decides: prospectOf(b) == raft.Answered, Estranged: c.Estranged()}
+	st := Standing{HasLeader: prospectOf(b) == raft.Answered, Estranged: c.Estranged()}
 	if q, ok := b.(quorum); ok {
 		st.Heard, st.Led = q.LastContact(), NodeID(q.LastLeader())
 	}

@@ -23,14 +23,14 @@ func TestStandingOfWhoLed(t *testing.T) {
 
 		a := s.hosts[0]
 		pass(time.Minute)
-		if st := a.up().Standing(); !st.Decides || st.Led != a.up().Self().ID {
+		if st := a.up().Standing(); !st.HasLeader || st.Led != a.up().Self().ID {
 			t.Fatalf("it leads: %+v", st)
 		}
 
 		s.cutOff(a, true)
 		pass(10 * time.Second)
 		st := a.up().Standing()
-		if silent := time.Since(st.Since); st.Decides || st.Led != a.up().Self().ID || silent < 5*time.Second || silent > 10*time.Second {
+		if silent := time.Since(st.Since); st.HasLeader || st.Led != a.up().Self().ID || silent < 5*time.Second || silent > 10*time.Second {
 			t.Errorf("it has led, silent for %v: %+v", silent, st)
 		}
 	})

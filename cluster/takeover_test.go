@@ -374,16 +374,16 @@ func TestTakeoverCrash(t *testing.T) {
 	}
 }
 
-// TestDeciding: a pending request is canceled when the leader falls silent, and a later one at once. With a leader,
+// TestWithLeader: a pending request is canceled when the leader falls silent, and a later one at once. With a leader,
 // neither is.
-func TestDeciding(t *testing.T) {
+func TestWithLeader(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	ctx, cancel := b.Deciding(t.Context(), 100*time.Millisecond)
+	ctx, cancel := b.WithLeader(t.Context(), 100*time.Millisecond)
 	defer cancel()
 
 	put(t, b, "x", "1")
-	if ctx.Err() != nil || !b.Standing().Decides {
+	if ctx.Err() != nil || !b.Standing().HasLeader {
 		t.Error("called off while a decides")
 	}
 
@@ -394,17 +394,17 @@ func TestDeciding(t *testing.T) {
 	}
 
 	eventually(t, "called off at once", func() bool {
-		ctx, cancel := b.Deciding(t.Context(), 100*time.Millisecond)
+		ctx, cancel := b.WithLeader(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		return ctx.Err() != nil
 	})
 
-	if b.Standing().Decides {
+	if b.Standing().HasLeader {
 		t.Error("nobody decides")
 	}
 
 	a.open(t)
-	eventually(t, "a decides again", func() bool { return b.Standing().Decides })
+	eventually(t, "a decides again", func() bool { return b.Standing().HasLeader })
 }
 
 // TestRemoveAfterTakeover: what a host that never comes back had is free once it is removed.

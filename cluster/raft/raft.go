@@ -227,7 +227,7 @@ func (b *Backend) watchReplica() {
 	case <-b.ctx.Done():
 		return
 	}
-	b.log.Error("store stopped, this host no longer follows the cluster's decisions", "err", b.fsm.failed())
+	b.log.Error("store stopped, this host no longer replicates the cluster's state", "err", b.fsm.failed())
 	_ = b.raft.Shutdown().Error() // logs for itself
 }
 

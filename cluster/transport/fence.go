@@ -61,7 +61,7 @@ func (f Fence) Check(theirs Fence) error {
 		return fmt.Errorf("this node is from before a takeover of its cluster (epoch %s, now %s) and rejoins automatically: %w",
 			f.Epoch, theirs.Epoch, errdefs.ErrPermissionDenied)
 	default:
-		return fmt.Errorf("both sides of this cluster were taken over (epochs %s and %s): "+
+		return fmt.Errorf("two partitions of this cluster were recovered separately (epochs %s and %s): "+
 			"run `minictl cluster rejoin` on the nodes of the partition to abandon: %w",
 			f.Epoch, theirs.Epoch, errdefs.ErrPermissionDenied)
 	}

@@ -141,7 +141,7 @@ func TestRefusals(t *testing.T) {
 		"not a member":      {ca, fence, false, bID, "not a member"},
 		"another cluster":   {ca, Fence{Cluster: "d", Epoch: "2.b"}, true, bID, "another cluster"},
 		"before a takeover": {ca, Fence{Cluster: "c", Epoch: "1.a"}, true, bID, "from before a takeover"},
-		"two takeovers":     {ca, Fence{Cluster: "c", Epoch: "2.x"}, true, bID, "both sides"},
+		"two takeovers":     {ca, Fence{Cluster: "c", Epoch: "2.x"}, true, bID, "two partitions"},
 		"another authority": {authority(t), fence, true, bID, "certificate"},
 		"not whom it meant": {ca, fence, true, strings.Repeat("0", 25), "certificate"},
 	} {

@@ -19,10 +19,10 @@ import (
 // Module is the path every import of our own begins with.
 const Module = "github.com/minictl/minictl"
 
-// parts are the folders that never import each other, nor what is made of them; cmd/internal/daemon brings them together.
+// parts are the directories that never import each other, nor what is made of them; cmd/internal/daemon brings them together.
 var parts = []string{"runtime", "netdriver", "dnsd", "cluster"}
 
-// only says which folders may import a module, or a package of our own. What is not listed is free.
+// only says which directories may import a module, or a package of our own. What is not listed is free.
 var only = map[string][]string{
 	"github.com/containerd/containerd/v2": {"runtime/ctrd", "runtime/shim", "cmd/minictl-shim"},
 	"github.com/moby/buildkit":            {"runtime/ctrd/buildkit"},
@@ -51,6 +51,12 @@ func layerOf(dir string) int {
 	return slices.IndexFunc(layers, func(l string) bool { return under(dir, "cmd/internal/"+l) })
 }
 
+// Limits that keep a package readable by itself.
+const (
+	maxLines   = 5000 // of a package, without its tests
+	maxMethods = 10   // that an interface declares; the API's back ends follow docker's routes and are exempt
+)
+
 // vague are package names that say nothing about what is inside.
 var vague = []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base", "shared", "lib"}
 
@@ -63,7 +69,7 @@ type File struct {
 	Path, Text string
 }
 
-// Read collects the Go sources below a module's root, without testdata, hidden folders and the root folder itself.
+// Read collects the Go sources below a module's root, without testdata, hidden directories and the root directory itself.
 func Read(root string) ([]File, error) {
 	var out []File
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
@@ -91,10 +97,11 @@ func Read(root string) ([]File, error) {
 	return out, err
 }
 
-// Check gives every violation as "path: what is wrong", sorted.
+// Check returns every violation as "path: what is wrong", sorted.
 func Check(files []File) []string {
 	var bad []string
-	documented := map[string]bool{} // by folder; present for each folder that holds more than tests
+	documented := map[string]bool{} // by directory; present for each directory that holds more than tests
+	lines := map[string]int{}
 	for _, f := range files {
 		fset := token.NewFileSet()
 		parsed, err := parser.ParseFile(fset, f.Path, f.Text, parser.ParseComments|parser.SkipObjectResolution)
@@ -107,11 +114,15 @@ func Check(files []File) []string {
 		}
 		if !isTest(f.Path) {
 			dir := path.Dir(f.Path)
+			lines[dir] += strings.Count(f.Text, "\n")
 			documented[dir] = documented[dir] || hasDoc(dir, parsed)
 		}
 	}
 
 	for dir, ok := range documented {
+		if lines[dir] > maxLines {
+			bad = append(bad, fmt.Sprintf("%s: has %d lines, more than %d: split it", dir, lines[dir], maxLines))
+		}
 		if !ok {
 			bad = append(bad, dir+": no package doc that begins with its name")
 		}
@@ -123,7 +134,7 @@ func Check(files []File) []string {
 
 func isTest(file string) bool { return strings.HasSuffix(file, "_test.go") }
 
-// under tells whether a folder is one of, or below one of, the given ones.
+// under reports whether a directory is one of, or below one of, the given ones.
 func under(dir string, tops ...string) bool {
 	return slices.ContainsFunc(tops, func(t string) bool { return dir == t || strings.HasPrefix(dir, t+"/") })
 }
@@ -165,7 +176,7 @@ func imports(file string, f *ast.File) []string {
 	return bad
 }
 
-// code looks for what STYLE forbids in declarations and calls.
+// code looks for forbidden declarations and calls.
 func code(file File, f *ast.File) []string {
 	var bad []string
 	// In a synctest bubble time is virtual, and sleeping costs nothing and proves something.
@@ -181,6 +192,14 @@ func code(file File, f *ast.File) []string {
 		case *ast.FuncDecl:
 			if n.Recv == nil && n.Name.Name == "init" {
 				bad = append(bad, "has an init function: call it from main")
+			}
+		case *ast.InterfaceType:
+			methods := 0
+			for _, m := range n.Methods.List {
+				methods += len(m.Names)
+			}
+			if methods > maxMethods && path.Dir(file.Path) != "cmd/internal/api" {
+				bad = append(bad, fmt.Sprintf("has an interface of %d methods, more than %d", methods, maxMethods))
 			}
 		case *ast.SelectorExpr:
 			x, ok := n.X.(*ast.Ident)

@@ -99,7 +99,7 @@ func storeMembers(t *testing.T, w *walk, keys *keyServer) {
 		wantMatch(t, "node ls", w.c.must(h, "node", "ls"), `(?m)^\w{25}.*host1 +Ready`)
 		wantMatch(t, "info", h.MustMinictl("info"), `(?m)^ Cluster Store: `+keys.shown()+`$`)
 		wantMatch(t, "node ls", h.MustMinictl("node", "ls"), keys.scheme+` client +`+h.Addr().String()+`:7946`)
-		wantMatch(t, "cluster status", h.MustMinictl("cluster", "status"), `2 hosts; `+keys.shown()+` decides on networks and addresses\.`)
+		wantMatch(t, "cluster status", h.MustMinictl("cluster", "status"), `2 hosts; `+keys.shown()+` holds the cluster's state\.`)
 
 		for _, args := range [][]string{{"cluster", "init"}, {"cluster", "join", "--token", "x", "192.168.66.11"}, {"cluster", "token"}} {
 			fails(t, h, 1, `--cluster-store `+keys.shown(), args...)
@@ -115,7 +115,7 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 	}
 
 	w.l.Eventually(3*soon, func() error {
-		if out := w.h1.MustMinictl("cluster", "status"); !strings.Contains(out, "nobody decides") {
+		if out := w.h1.MustMinictl("cluster", "status"); !strings.Contains(out, "the store is unavailable") {
 			return errf("host1 has not noticed: %s", out)
 		}
 		return nil
@@ -145,7 +145,7 @@ func storeAway(t *testing.T, w *walk, keys *keyServer) {
 	})
 
 	w.l.Eventually(6*soon, func() error {
-		if out := w.h2.MustMinictl("cluster", "status"); strings.Contains(out, "nobody decides") {
+		if out := w.h2.MustMinictl("cluster", "status"); strings.Contains(out, "the store is unavailable") {
 			return errf("host2 has not noticed that the store is back: %s", out)
 		}
 		return nil

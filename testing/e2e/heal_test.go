@@ -90,7 +90,7 @@ func TestServicesHeal(t *testing.T) {
 		t.Fatalf("nobody leads:\n%s", h1.MustDocker("node", "ls"))
 	}
 	dead, left := hosts[i], hosts[(i+1)%3]
-	t.Logf("%s, which decides, loses its power", dead.Name())
+	t.Logf("%s, the leader, loses its power", dead.Name())
 	began := time.Now()
 	dead.Halt()
 	l.Eventually(soon, func() error { return replicasRun(left, 3, dead) })

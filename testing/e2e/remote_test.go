@@ -466,7 +466,7 @@ func TestRemoteGone(t *testing.T) {
 	h.MustMinictl("network", "disconnect", "net1", "box2")
 	wantInterfaces(t, h, "box2", "")
 	warnings := h.MustMinictl("info", "--format", "{{.Warnings}}")
-	wantMatch(t, "what it still has", warnings, `plugin third could not be told that this has ended, and is told when it answers: endpoint [0-9a-f]{12} \(box3\) of network net1`)
+	wantMatch(t, "what it still has", warnings, `plugin third missed a delete, which is repeated until it answers: endpoint [0-9a-f]{12} \(box3\) of network net1`)
 	wantMatch(t, "what it still has", warnings, `\(box2\) of network net1`)
 	wantMatch(t, "what it still has", warnings, `address 10.77.0.4 of network net1`)
 	h.KillDaemon() // it remembers

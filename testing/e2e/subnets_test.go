@@ -60,7 +60,7 @@ func TestSubnets(t *testing.T) {
 		"run", "--rm", "--network", "small", "busybox")
 	h2.MustDocker("network", "create", "-d", "overlay", "--subnet", "0.0.0.0/22", "--subnet", "::/80", "sized")
 	wantMatch(t, "subnets of asked sizes", h1.MustDocker("network", "inspect", "-f", "{{range .IPAM.Config}}{{.Subnet}} {{end}}", "sized"), `^10\.[\d.]+/22 fd[0-9a-f:]+/80 `)
-	fails(t, h1, 1, `subnet fd00::/64 is of IPv6, which is switched off`, "network", "create", "--ipv6=false", "--subnet", "fd00::/64", "never")
+	fails(t, h1, 1, `subnet fd00::/64 is IPv6, which is disabled`, "network", "create", "--ipv6=false", "--subnet", "fd00::/64", "never")
 	fails(t, h1, 1, `IPv4 or IPv6 must be enabled`, "network", "create", "--ipv4=false", "never")
 
 	mtu := func(h *lab.Host, name, want string) {

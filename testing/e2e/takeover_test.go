@@ -136,7 +136,7 @@ func TestVoterDies(t *testing.T) {
 				t.Errorf("network create: code %d, %s", code, out)
 			}
 
-			wantMatch(t, "who is missing and what to type", errOut, `create network ov_net2: host1 \(192\.168\.66\.11\), which decides.*not been heard.*minictl cluster recover`)
+			wantMatch(t, "who is missing and what to type", errOut, `create network ov_net2: host1 \(192\.168\.66\.11\), which votes.*not been heard.*minictl cluster recover`)
 			c.must(h2, "rm", "-f", "bbox4")
 			h1.Boot()
 			h1.RestartDaemon()
@@ -274,7 +274,7 @@ func TestPartitionOfFour(t *testing.T) {
 
 	for _, h := range few {
 		says(t, l, h, "minictl cluster recover, here.")
-		fails(t, h, 1, `, which decides? for this cluster, ha(s|ve) not been heard .*minictl cluster recover`, "network", "create", "-d", "overlay", "nobody")
+		fails(t, h, 1, `, which votes? in this cluster, ha(s|ve) not been heard .*minictl cluster recover`, "network", "create", "-d", "overlay", "nobody")
 	}
 
 	reaches(t, l, most[0], "c00", "c01", "d01")

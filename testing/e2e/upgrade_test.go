@@ -5,6 +5,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -160,7 +161,7 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 
 	for i, h := range w.hosts {
 		w.l.Eventually(patient, func() error {
-			if s := statusOf(t, h); s.State != "cluster" || !strings.Contains(strings.Join(s.Summary, " "), "have all that was decided") {
+			if s := statusOf(t, h); s.State != "cluster" || !upToDate.MatchString(strings.Join(s.Summary, " ")) {
 				return errf("%d upgraded: %s is not well: %+v", upgraded, h.Name(), s)
 			}
 			return nil
@@ -297,3 +298,6 @@ func (w *upgrade) back(t *testing.T, h *lab.Host) {
 	}
 	h.RestartDaemon()
 }
+
+// upToDate matches what cluster status says when no host lags, in this release and in earlier ones.
+var upToDate = regexp.MustCompile(`All hosts (are up to date|have all that was decided)`)

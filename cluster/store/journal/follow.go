@@ -148,12 +148,12 @@ func (s *Store) follows(h head, version uint64) error {
 	case s.journal == "":
 		return nil
 	case version == 0:
-		return fmt.Errorf("%s has lost this cluster's decisions: nothing is there, and this host knows %d of them: %s: %w",
+		return fmt.Errorf("%s has lost this cluster's log entries: nothing is there, and this host knows %d of them: %s: %w",
 			s.cfg.Name, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	case h.Journal != s.journal:
-		return fmt.Errorf("%s holds another cluster's decisions than this host's: %s: %w", s.cfg.Name, cure, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s holds another cluster's log than this host's: %s: %w", s.cfg.Name, cure, errdefs.ErrFailedPrecondition)
 	case h.Index < s.applied.Index():
-		return fmt.Errorf("%s was set back: it ends at decision %d, and this host knows %d: %s: %w",
+		return fmt.Errorf("%s was set back: it ends at entry %d, and this host knows %d: %s: %w",
 			s.cfg.Name, h.Index, s.applied.Index(), cure, errdefs.ErrFailedPrecondition)
 	}
 	return nil
@@ -335,7 +335,7 @@ func (s *Store) unreachable(ctx context.Context, err error) error {
 	s.mu.Unlock()
 
 	if first {
-		s.log.Warn("the cluster store cannot be used; containers go on, decisions wait", "store", s.cfg.Name, "err", err)
+		s.log.Warn("the cluster store cannot be used; containers keep running, writes wait", "store", s.cfg.Name, "err", err)
 	}
 
 	wake() // the follower finds out when it is back

@@ -288,9 +288,9 @@ func TestNotOurs(t *testing.T) {
 		name, want string
 		change     func(old, other map[string][]byte) map[string][]byte
 	}{
-		{"emptied", "has lost this cluster's decisions", func(_, _ map[string][]byte) map[string][]byte { return nil }},
-		{"another", "another cluster's decisions", func(_, other map[string][]byte) map[string][]byte { return other }},
-		{"set back", "was set back: it ends at decision 2, and this host knows 3", func(old, _ map[string][]byte) map[string][]byte { return old }},
+		{"emptied", "has lost this cluster's log entries", func(_, _ map[string][]byte) map[string][]byte { return nil }},
+		{"another", "another cluster's log", func(_, other map[string][]byte) map[string][]byte { return other }},
+		{"set back", "was set back: it ends at entry 2, and this host knows 3", func(old, _ map[string][]byte) map[string][]byte { return old }},
 		{"newer", "upgrade this host", func(_, _ map[string][]byte) map[string][]byte {
 			return map[string][]byte{"head": []byte(`{"v":2,"news":1}`)}
 		}},

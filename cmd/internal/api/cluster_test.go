@@ -113,7 +113,7 @@ func TestClientSwarm(t *testing.T) {
 	f.cl.recover = func(dryRun bool) (ClusterRecoverResponse, error) {
 		note("recover %v", dryRun)
 		if len(calls) > 9 {
-			return ClusterRecoverResponse{}, errdefs.ErrFailedPrecondition.WithMessage("recover cluster: host1 decides for the cluster and answers")
+			return ClusterRecoverResponse{}, errdefs.ErrFailedPrecondition.WithMessage("recover cluster: host1 is the leader and answers")
 		}
 		return ClusterRecoverResponse{NodeID: "node1"}, nil
 	}
@@ -121,7 +121,7 @@ func TestClientSwarm(t *testing.T) {
 	if res, err := c.SwarmInit(ctx, client.SwarmInitOptions{ForceNewCluster: true}); err != nil || res.NodeID != "node1" {
 		t.Error(res, err)
 	}
-	if _, err := c.SwarmInit(ctx, client.SwarmInitOptions{ForceNewCluster: true}); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "host1 decides") {
+	if _, err := c.SwarmInit(ctx, client.SwarmInitOptions{ForceNewCluster: true}); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "host1 is the leader") {
 		t.Error(err)
 	}
 

@@ -27,16 +27,16 @@ const (
 // Cluster stores the global networks.
 type Cluster interface {
 	Store() store.Store
-	// Deciding returns a context for requests to the store. It ends once it is clear that there is no leader.
-	Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
+	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
+	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 }
 
 // Config is what a [Catalog] is built of.
 type Config struct {
 	State   *state.DB
 	Cluster Cluster
-	// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do.
-	Undecided func(what string, err error) error
+	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
+	Explain func(what string, err error) error
 }
 
 // Catalog finds networks. Records are immutable: a change replaces the record.

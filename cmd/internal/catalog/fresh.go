@@ -31,7 +31,7 @@ func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) err
 	}
 
 	if err := c.Refresh(ctx); err != nil {
-		return &Unconfirmed{c.cfg.Undecided(missing.Error()+" on this host, which may not have heard of it", err)}
+		return &Unconfirmed{c.cfg.Explain(missing.Error()+" on this host, which may not have heard of it", err)}
 	}
 	if all, err = c.All(ctx); err != nil {
 		return err
@@ -41,11 +41,11 @@ func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) err
 
 // Unconfirmed reports a network that is missing here, while no leader can confirm that it does not exist.
 type Unconfirmed struct {
-	Undecided error // says what is missing and who does not answer
+	Cause error // says what is missing and who does not answer
 }
 
 // Error says what is missing and who does not answer.
-func (u *Unconfirmed) Error() string { return u.Undecided.Error() }
+func (u *Unconfirmed) Error() string { return u.Cause.Error() }
 
 // Unwrap returns the class: as far as this host knows, there is no such network.
 func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
@@ -54,7 +54,7 @@ func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
 func (c *Catalog) Refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
-	ctx, stop := c.cfg.Cluster.Deciding(ctx, cluster.Patient)
+	ctx, stop := c.cfg.Cluster.WithLeader(ctx, cluster.Patient)
 	defer stop()
 
 	_, rev, err := c.Global(ctx, true)
@@ -66,7 +66,7 @@ func (c *Catalog) Refresh(ctx context.Context) error {
 		select {
 		case <-time.After(freshPoll):
 		case <-ctx.Done():
-			return apierror.Unavailable("it does not hear in time what the cluster has decided; try again")
+			return apierror.Unavailable("its copy of the cluster's state has not caught up; try again")
 		}
 	}
 	return err

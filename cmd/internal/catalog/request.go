@@ -76,7 +76,7 @@ func (n *Network) checkCNI(req network.CreateRequest) error {
 
 	for _, flag := range slices.Sorted(maps.Keys(asked)) {
 		if asked[flag] {
-			return apierror.Unsupported("minictl does not support %s for networks of the driver %s: their configuration decides about addresses and routes, say it there", flag, n.Driver)
+			return apierror.Unsupported("minictl does not support %s for networks of the driver %s: set addresses and routes in the CNI configuration", flag, n.Driver)
 		}
 	}
 	return nil
@@ -92,9 +92,9 @@ func (n *Network) addSubnet(c network.IPAMConfig, chosen6 bool) error {
 	}
 	switch is6 := c.Subnet.Addr().Is6(); {
 	case is6 && chosen6 && !n.EnableIPv6:
-		return apierror.Invalid("invalid network config: subnet %s is of IPv6, which is switched off: leave out --ipv6=false", c.Subnet)
+		return apierror.Invalid("invalid network config: subnet %s is IPv6, which is disabled: leave out --ipv6=false", c.Subnet)
 	case !is6 && n.DisableIPv4:
-		return apierror.Invalid("invalid network config: subnet %s is of IPv4, which is switched off: leave out --ipv4=false", c.Subnet)
+		return apierror.Invalid("invalid network config: subnet %s is IPv4, which is disabled: leave out --ipv4=false", c.Subnet)
 	case is6:
 		n.EnableIPv6 = true
 	}

@@ -146,8 +146,8 @@ func TestClusterTokenAndLeave(t *testing.T) {
 }
 
 func TestClusterRecover(t *testing.T) {
-	const plan = `{"Epoch":"1.a","Summary":["Not heard for 12s: host1 (10.0.0.1), which decides for this cluster.","From now on host2 decides alone."]}`
-	question := "Not heard for 12s: host1 (10.0.0.1), which decides for this cluster.\nFrom now on host2 decides alone.\nAre you sure you want to continue? [y/N] "
+	const plan = `{"Epoch":"1.a","Summary":["Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.","From now on host2 is the only voter."]}`
+	question := "Not heard for 12s: host1 (10.0.0.1), which votes in this cluster.\nFrom now on host2 is the only voter.\nAre you sure you want to continue? [y/N] "
 	for _, c := range []struct {
 		in   string
 		args []string
@@ -180,8 +180,8 @@ func TestClusterRecover(t *testing.T) {
 	}
 
 	d := clitest.Start(t)
-	d.Handle("POST /cluster/recover", clitest.Fail(409, "recover cluster: host1 decides for the cluster and answers"))
-	if r := clitest.RunInput(t, d, "y\n", "cluster", "recover"); r.Code != 1 || r.Out != "" || !strings.Contains(r.Err, "host1 decides") {
+	d.Handle("POST /cluster/recover", clitest.Fail(409, "recover cluster: host1 is the leader and answers"))
+	if r := clitest.RunInput(t, d, "y\n", "cluster", "recover"); r.Code != 1 || r.Out != "" || !strings.Contains(r.Err, "host1 is the leader") {
 		t.Errorf("refused after the question: %+v", r)
 	}
 }

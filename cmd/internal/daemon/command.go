@@ -31,8 +31,8 @@ func Command(version string) *cobra.Command {
 			"that work at once. Ending it leaves containers running; the next one takes them up again.\n\n" +
 			"SIGHUP makes it read its configuration file again. While it runs there can change: debug, log-level and labels, how registries\n" +
 			"are reached, and what containers get that do not say.\n\n" +
-			"With --cluster-store an etcd, Consul or ZooKeeper that you run decides for the cluster: hosts whose daemons are started\n" +
-			"so find each other there, without cluster init or join.\n\n" +
+			"With --cluster-store an etcd, Consul or ZooKeeper that you run holds the cluster's state. Hosts whose daemons are started\n" +
+			"with it find each other there, without cluster init or join.\n\n" +
 			"With --halt it ends the daemon that runs, and all containers: each as stop would, and those that their restart policy wants\n" +
 			"come back with the next daemon. systemd does this before the host goes down; other inits have to be told.\n\n" +
 			"With --cleanup nothing is run: what a stopped daemon and its containers left in the kernel is removed, as a reboot\n" +

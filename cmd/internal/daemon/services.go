@@ -64,7 +64,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Balancer:   h.Serving,
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
-		HasLeader:  func() bool { return cl.Standing().Decides },
+		HasLeader:  func() bool { return cl.Standing().HasLeader },
 	})
 	g.Go(func() error { return a.Run(ctx) })
 }

@@ -39,8 +39,8 @@ func WitnessCommand(version string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "witness [OPTIONS]",
 		Short: "Vote in a cluster of other hosts, and run no containers",
-		Long: "Vote in a cluster of other hosts, and run no containers. With two hosts one of them decides, and when it dies the other\n" +
-			"cannot until an operator says so; a witness on any third machine makes it two of three. It needs port 7946 (TCP and UDP)\n" +
+		Long: "Vote in a cluster of other hosts, and run no containers. Of two hosts only one votes, and if it dies the other has\n" +
+			"no leader until an operator recovers. With a witness, any two of the three suffice. It needs port 7946 (TCP and UDP)\n" +
 			"and no runc, and touches neither links nor firewall.\n\n" +
 			"--join and --token are needed once; afterwards it knows its cluster. minictl cluster leave, on it, ends that.",
 		Example: `  minictl witness --join 192.168.66.11 --token MCTL1-...
@@ -56,7 +56,7 @@ func WitnessCommand(version string) *cobra.Command {
 				return err
 			}
 			if cfg.ClusterStore != "" {
-				return errors.New("with --cluster-store that store decides: a witness has no vote there")
+				return errors.New("with --cluster-store there are no voters, so a witness has no use")
 			}
 
 			if (join.Remote == "") != (join.Token == "") {

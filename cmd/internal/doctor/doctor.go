@@ -26,7 +26,7 @@ const (
 	KindForwarding   = "forwarding"
 	KindFirewall     = "firewall"
 	KindOverlap      = "subnet-overlap"
-	KindUndecided    = "undecided"
+	KindNoLeader     = "undecided"
 	KindChecksum     = "checksum-offload"
 	KindSegmentation = "segmentation-offload"
 	KindPortInUse    = "tunnel-port-in-use"

@@ -190,7 +190,7 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 
 	if h.NoLeader && reportLeader {
 		add(api.Finding{
-			Kind:  KindUndecided,
+			Kind:  KindNoLeader,
 			Cause: fmt.Sprintf("%s has no contact with a leader: containers keep running, but networks and services cannot be changed.", h.Name),
 			Cure:  "minictl cluster status",
 		})

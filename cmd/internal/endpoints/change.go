@@ -87,7 +87,7 @@ func (r *change) save() {
 	r.c.Update(func(s *state.Status) { s.Endpoints = slices.Clone(r.now) })
 	r.e.cfg.Names.Invalidate(r.now)
 	if err := r.e.cfg.Serving.Update(r.e.cfg.Background.Context(), r.c); err != nil {
-		r.e.cfg.Log.Error("lead a container to services", "container", r.c.ID, "err", err)
+		r.e.cfg.Log.Error("write a container's rules for services", "container", r.c.ID, "err", err)
 	}
 }
 
@@ -170,7 +170,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		n := r.e.cfg.Networks.Of(ctx, was[i])
 		r.undo.Add(func(ctx context.Context) {
 			if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
-				r.e.cfg.Log.Error("take a change of the gateway back", "container", r.c.ID, "network", n.Name, "err", err)
+				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
 			}
 		})
 		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
@@ -226,7 +226,7 @@ func (r *change) finish(ctx context.Context) {
 
 	if networks := c.Status().Serves.NetworkIDs(); len(networks) > 0 {
 		if err := e.cfg.Serving.UpdateNetworks(ctx, networks); err != nil {
-			e.cfg.Log.Error("lead containers to services", "err", err)
+			e.cfg.Log.Error("write containers' rules for services", "err", err)
 		}
 	}
 

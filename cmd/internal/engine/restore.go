@@ -38,7 +38,7 @@ func (e *Engine) restore(ctx context.Context, c *inventory.Container) {
 		}
 	case st.Running():
 		if err := e.restoreRunning(ctx, c); err != nil {
-			e.cfg.Log.Error("take up a running container", "container", c.ID, "err", err)
+			e.cfg.Log.Error("restore a running container", "container", c.ID, "err", err)
 		}
 	default: // the earlier daemon may have left a start unfinished
 		c.Op.Lock()
@@ -73,7 +73,7 @@ func (e *Engine) restoreRunning(ctx context.Context, c *inventory.Container) err
 	// The network is restored even if the task does not answer or has just exited: other containers and hosts rely on
 	// it.
 	if err != nil {
-		e.cfg.Log.Warn("a container's task cannot be taken up yet, trying on", "container", c.ID, "err", err)
+		e.cfg.Log.Warn("cannot restore a container's task yet, will retry", "container", c.ID, "err", err)
 		e.cfg.Background.Go(func() { e.restoreLater(c) })
 		return e.cfg.Endpoints.Restore(ctx, c, nil)
 	}
@@ -123,7 +123,7 @@ func (e *Engine) restoreLater(c *inventory.Container) {
 			continue
 		}
 		if err := e.restoreRunning(e.cfg.Background.Context(), c); err != nil {
-			e.cfg.Log.Error("take up a running container", "container", c.ID, "err", err)
+			e.cfg.Log.Error("restore a running container", "container", c.ID, "err", err)
 		}
 		return
 	}
@@ -136,7 +136,7 @@ func (e *Engine) sweepDirs() {
 			continue
 		}
 		if err := os.RemoveAll(e.cfg.Containers.Dir(id)); err != nil {
-			e.cfg.Log.Error("remove the folder of a container that nobody knows", "container", id, "err", err)
+			e.cfg.Log.Error("remove an unknown container's directory", "container", id, "err", err)
 		}
 	}
 
@@ -156,7 +156,7 @@ func (e *Engine) sweepDirs() {
 func (e *Engine) dirsIn(dir string) []string {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		e.cfg.Log.Error("look for what nobody uses", "folder", dir, "err", err)
+		e.cfg.Log.Error("list directory", "dir", dir, "err", err)
 	}
 	var names []string
 	for _, f := range entries {

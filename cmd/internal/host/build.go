@@ -27,18 +27,18 @@ func (h *Host) buildRecords() (err error) {
 	cfg := &h.cfg
 	h.Containers = inventory.New(inventory.Config{Log: h.log("inventory"), State: cfg.State, Root: cfg.Root})
 	h.Quorum = quorum.New(h.log("quorum"), cfg.Cluster)
-	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Cluster: cfg.Cluster, Undecided: h.Quorum.Undecided})
+	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Cluster: cfg.Cluster, Explain: h.Quorum.Explain})
 
 	h.Leases, err = leases.New(leases.Config{
-		Log:       h.log("leases"),
-		NodeName:  cfg.NodeName,
-		State:     cfg.State,
-		Networks:  h.Catalog,
-		Cluster:   cfg.Cluster,
-		Takeover:  cfg.Cluster,
-		Host:      leaseHost{h},
-		Undecided: h.Quorum.Undecided,
-		Witness:   cfg.Witness,
+		Log:      h.log("leases"),
+		NodeName: cfg.NodeName,
+		State:    cfg.State,
+		Networks: h.Catalog,
+		Cluster:  cfg.Cluster,
+		Takeover: cfg.Cluster,
+		Host:     leaseHost{h},
+		Explain:  h.Quorum.Explain,
+		Witness:  cfg.Witness,
 	})
 	return err
 }

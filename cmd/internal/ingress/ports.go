@@ -58,7 +58,7 @@ func (in *Ingress) Run(ctx context.Context) {
 	for {
 		var again <-chan time.Time
 		if err := in.Sync(ctx); err != nil && ctx.Err() == nil {
-			in.cfg.Log.Warn("services' ports are not open on this host yet, trying on", "err", err)
+			in.cfg.Log.Warn("services' ports are not open on this host yet, will retry", "err", err)
 			again = time.After(portsAgain)
 		}
 

@@ -39,7 +39,7 @@ func TestReserveOfBothFamilies(t *testing.T) {
 	hosts[1].fake.sever(t)
 	hosts[1].fake.leader = false
 	if got := take(hosts[1], "b"); got != "10.6.0.239/24 fd00:6::ffff:ffff:ffff:fff0/64" {
-		t.Errorf("while nobody decides: %s", got)
+		t.Errorf("without a leader: %s", got)
 	}
 	if got := take(hosts[1], "c"); got != "10.6.0.240/24 fd00:6::ffff:ffff:ffff:fff1/64" {
 		t.Errorf("the next: %s", got)

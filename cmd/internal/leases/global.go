@@ -23,7 +23,7 @@ import (
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
 	// Not cancelled with the request: a lease committed after the client has left would never be released.
-	decided, cancel := l.cfg.Cluster.Deciding(context.WithoutCancel(ctx), cluster.Impatient)
+	decided, cancel := l.cfg.Cluster.WithLeader(context.WithoutCancel(ctx), cluster.Impatient)
 	defer cancel()
 	a, err := l.takeFromStore(decided, n, pool, asked, want)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
@@ -35,7 +35,7 @@ func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.P
 		return own, nil
 	}
 	if errdefs.IsUnavailable(err) {
-		return a, l.cfg.Undecided(noReserve(n, asked), err)
+		return a, l.cfg.Explain(noReserve(n, asked), err)
 	}
 	return a, err
 }
@@ -124,7 +124,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	defer cancel()
 	_, err = l.cfg.Cluster.Yield(ctx, cluster.NodeID(old.Node), txn)
 	if err != nil && !errdefs.IsConflict(err) {
-		l.cfg.Log.Info("another host does not let an address go", "network", n.Name, "address", a, "node", old.Node, "err", err)
+		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
 		return l.heldElsewhere(n, a, old)
 	}
 	return err
@@ -186,7 +186,7 @@ func (l *Leases) Partition() string {
 func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, end func(lease) (lease, bool)) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.Patient)
 	defer cancel()
-	ctx, done := l.cfg.Cluster.Deciding(ctx, cluster.Impatient)
+	ctx, done := l.cfg.Cluster.WithLeader(ctx, cluster.Impatient)
 	defer done()
 
 	if l.returnReserved(ctx, networkID, a, ctx.Err() != nil, end) {

@@ -118,7 +118,7 @@ func (c *fakeCluster) Records(string) []cluster.Owned { return c.records }
 func (c *fakeCluster) Yield(ctx context.Context, owner cluster.NodeID, t store.Txn) (store.Revision, error) {
 	return c.yield(ctx, owner, t)
 }
-func (c *fakeCluster) Deciding(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
+func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if !c.leader {
 		cancel()
@@ -230,9 +230,9 @@ func newHost(t *testing.T, l *link, name string) *host {
 
 	h := &host{containers: map[string]*fakeContainer{}, fake: &fakeCluster{link: l, self: cluster.Node{ID: cluster.NodeID(name), Name: name}, leader: true}}
 	noLeader := func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-	networks := catalog.New(catalog.Config{State: own, Cluster: h.fake, Undecided: noLeader})
+	networks := catalog.New(catalog.Config{State: own, Cluster: h.fake, Explain: noLeader})
 	h.Leases, err = New(Config{
-		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks, Cluster: h.fake, Takeover: h.fake, Host: h, Undecided: noLeader,
+		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks, Cluster: h.fake, Takeover: h.fake, Host: h, Explain: noLeader,
 	})
 	if err != nil {
 		t.Fatal(err)

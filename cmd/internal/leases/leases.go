@@ -38,8 +38,8 @@ const attempts = 100
 // Cluster stores the leases of global networks.
 type Cluster interface {
 	Store() store.Store
-	// Deciding returns a context for requests to the store. It ends once it is clear that there is no leader.
-	Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
+	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
+	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Self() cluster.Node
 	Members() []cluster.Member
 	Records(network string) []cluster.Owned
@@ -78,8 +78,8 @@ type Config struct {
 	Cluster  Cluster
 	Takeover Takeover
 	Host     Host
-	// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do.
-	Undecided func(what string, err error) error
+	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
+	Explain func(what string, err error) error
 	// Witness is a host that only votes: it has no addresses.
 	Witness bool
 }

@@ -106,7 +106,7 @@ func (l *Leases) concernsRequest(ev store.Event) bool {
 // Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
 // It returns errBusy if some containers had to be skipped.
 func (l *Leases) Reconcile(ctx context.Context) error {
-	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
+	ctx, cancel := l.cfg.Cluster.WithLeader(ctx, cluster.Patient)
 	defer cancel()
 	epoch := l.cfg.Takeover.Epoch()
 	pairs, _, err := l.cfg.Cluster.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet

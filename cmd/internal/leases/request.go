@@ -90,7 +90,7 @@ func (l *Leases) DropRequest(ctx context.Context, n *catalog.Network, a netip.Ad
 func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, matches func(id, name string) bool) (found bool, err error) {
 	held, err := l.committed(ctx, n.ID)
 	if err != nil {
-		return false, l.cfg.Undecided("disconnect "+ref, err)
+		return false, l.cfg.Explain("disconnect "+ref, err)
 	}
 
 	for a, h := range held {
@@ -141,7 +141,7 @@ func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, 
 
 // queue makes a container of this host the heir of an address that another host has, unless there is an heir.
 func (l *Leases) queue(ctx context.Context, networkID string, a netip.Addr, want lease) {
-	ctx, done := l.cfg.Cluster.Deciding(ctx, cluster.Impatient)
+	ctx, done := l.cfg.Cluster.WithLeader(ctx, cluster.Impatient)
 	defer done()
 	err := l.change(ctx, networkID, a, func(old lease) (lease, bool) {
 		free := old.Node != want.Node && !old.reserved() && old.Heir == heir{}

@@ -296,7 +296,7 @@ func (l *Leases) noteAsked(ctx context.Context, networkID string, a netip.Addr, 
 		}
 	})
 	if err != nil {
-		l.cfg.Log.Error("keep what a container asked for", "network", networkID, "address", a, "err", err)
+		l.cfg.Log.Error("save a requested address", "network", networkID, "address", a, "err", err)
 		l.Wake()
 	}
 }

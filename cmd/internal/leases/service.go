@@ -32,12 +32,12 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		return nil, take, apierror.Invalid("an address for no service")
 	}
 
-	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
+	ctx, cancel := l.cfg.Cluster.WithLeader(ctx, cluster.Patient)
 	defer cancel()
 
 	all, _, err := l.cfg.Networks.Global(ctx, true)
 	if err != nil {
-		return nil, take, l.cfg.Undecided("take an address for service "+name, err)
+		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
 
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.ID == networkID })
@@ -52,7 +52,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 
 	held, err := l.committed(ctx, n.ID)
 	if err != nil {
-		return nil, take, l.cfg.Undecided("take an address for service "+name, err)
+		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
 
 	take.If = []store.Cond{n.There()}
@@ -88,7 +88,7 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 // FreeServiceAddresses frees the virtual IPs that services no longer use. They can be reassigned at once.
 // uses is called after the leases are read, so its answer is the newer one.
 func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
-	ctx, cancel := l.cfg.Cluster.Deciding(ctx, cluster.Patient)
+	ctx, cancel := l.cfg.Cluster.WithLeader(ctx, cluster.Patient)
 	defer cancel()
 
 	pairs, _, err := l.cfg.Cluster.Store().Range(ctx, keyAddress, false)
@@ -112,7 +112,7 @@ func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, 
 			return now, same
 		}
 		if err := l.change(ctx, networkID, a, ends); err != nil {
-			return l.cfg.Undecided("free the address "+a.String()+" of service "+h.Name, err)
+			return l.cfg.Explain("free the address "+a.String()+" of service "+h.Name, err)
 		}
 	}
 	return nil

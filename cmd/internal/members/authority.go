@@ -19,7 +19,7 @@ func (ms *Members) ClusterRotateCA(ctx context.Context, finish bool) error {
 	}
 	err := do(ctx)
 	if errdefs.IsUnavailable(err) {
-		return ms.cfg.Quorum.Undecided("rotate the cluster's authority", err)
+		return ms.cfg.Quorum.Explain("rotate the cluster's authority", err)
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 func (ms *Members) ClusterBackup(ctx context.Context, w io.Writer) error {
 	b, err := ms.cfg.Recovery.Backup(ctx)
 	if errdefs.IsUnavailable(err) {
-		return ms.cfg.Quorum.Undecided("back up the cluster", err)
+		return ms.cfg.Quorum.Explain("back up the cluster", err)
 	}
 	if err != nil {
 		return err

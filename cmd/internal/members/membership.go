@@ -182,7 +182,7 @@ func (ms *Members) ClusterToken(ctx context.Context, rotate bool) (t api.Cluster
 
 	t.Token, t.Expires, err = ms.cfg.Membership.Token(ctx, rotate)
 	if errdefs.IsUnavailable(err) {
-		return t, ms.cfg.Quorum.Undecided("get join token", err)
+		return t, ms.cfg.Quorum.Explain("get join token", err)
 	}
 	if err != nil {
 		return t, err

@@ -206,7 +206,7 @@ func TestTokenWithoutALeader(t *testing.T) {
 	c.Hosts = []cluster.Member{{Node: cluster.Node{ID: "15ew2geu", Name: "h2", Addr: netip.MustParseAddrPort("192.0.2.2:7946")}, Voter: true}}
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster = mute{c} })
 	_, err := h.Members.ClusterToken(t.Context(), false)
-	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "get join token: h2 (192.0.2.2), which decides") || strings.Contains(err.Error(), "15ew") {
+	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "get join token: h2 (192.0.2.2), which votes") || strings.Contains(err.Error(), "15ew") {
 		t.Error(err)
 	}
 }

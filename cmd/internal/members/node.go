@@ -24,7 +24,7 @@ func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, e
 
 	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store())
 	if err != nil {
-		return nil, ms.cfg.Quorum.Undecided("list nodes", err)
+		return nil, ms.cfg.Quorum.Explain("list nodes", err)
 	}
 
 	tls := ms.tlsInfo(ctx)
@@ -72,7 +72,7 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 	}
 	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store())
 	if err != nil {
-		return swarm.Node{}, ms.cfg.Quorum.Undecided("inspect node "+m.Name, err)
+		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
 	}
 	return ms.swarmNode(m, specs[m.ID], ms.tlsInfo(ctx)), nil
 }
@@ -102,7 +102,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return apierror.Invalid("update out of sequence: node %s was changed by somebody else; look at it again", now.Description.Hostname)
 	}
 	if err != nil {
-		return ms.cfg.Quorum.Undecided("update node "+now.Description.Hostname, err)
+		return ms.cfg.Quorum.Explain("update node "+now.Description.Hostname, err)
 	}
 	return ms.cfg.Quorum.Synced(ctx)
 }
@@ -110,7 +110,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 // checkNodeSpec refuses changes to the other parts.
 func checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 	if spec.Role != now.Spec.Role {
-		return fmt.Errorf("node %s cannot be made a %s: the cluster itself chooses who decides, one host of up to two, three of up to four, five of more; every host takes all commands: %w",
+		return fmt.Errorf("node %s cannot be made a %s: the cluster itself chooses its voters (one of up to two hosts, three of up to four, else five); every host takes all commands: %w",
 			now.Description.Hostname, spec.Role, errdefs.ErrNotImplemented)
 	}
 	if spec.Name != now.Spec.Name {
@@ -186,7 +186,7 @@ func (ms *Members) NodeRemove(ctx context.Context, ref string, force bool) error
 	}
 	err = ms.cfg.Membership.Remove(ctx, cmp.Or(m.Name, string(m.ID)), force)
 	if errdefs.IsUnavailable(err) {
-		return ms.cfg.Quorum.Undecided("remove node "+m.Name, err)
+		return ms.cfg.Quorum.Explain("remove node "+m.Name, err)
 	}
 	if err != nil {
 		return err

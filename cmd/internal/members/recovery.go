@@ -44,7 +44,7 @@ func (ms *Members) ClusterRejoin(ctx context.Context, via string) error {
 func (ms *Members) ClusterAccept(ctx context.Context, node string) error {
 	err := ms.cfg.Recovery.Accept(ctx, node)
 	if errdefs.IsUnavailable(err) {
-		return ms.cfg.Quorum.Undecided("accept "+node, err)
+		return ms.cfg.Quorum.Explain("accept "+node, err)
 	}
 	return err
 }

@@ -27,7 +27,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	if id, ok := ms.cfg.Health.Leader(); ok {
 		s.Leader = string(id)
 	}
-	if v.Clustered && !v.Standing.Decides {
+	if v.Clustered && !v.Standing.HasLeader {
 		v.Reserves = ms.cfg.Leases.Left(ctx)
 	}
 

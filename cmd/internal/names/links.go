@@ -173,7 +173,7 @@ func (nm *Names) UpdateLinks(c *inventory.Container) {
 				continue
 			}
 			if err := nm.rewriteLink(spec.ID, &l); err != nil {
-				nm.cfg.Log.Error("tell a container where one that it links to is now", "container", spec.ID, "err", err)
+				nm.cfg.Log.Error("update a link in a container's hosts file", "container", spec.ID, "err", err)
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func (nm *Names) Run(ctx context.Context) {
 		for _, c := range nm.cfg.Containers.All() {
 			nm.cfg.Background.Go(func() {
 				if err := nm.renewResolv(ctx, c); err != nil && ctx.Err() == nil {
-					nm.cfg.Log.Error("bring a container's resolv.conf up to the host's", "container", c.ID, "err", err)
+					nm.cfg.Log.Error("update a container's resolv.conf", "container", c.ID, "err", err)
 				}
 			})
 		}

@@ -94,7 +94,7 @@ func (nm *Names) Release() {
 		ctx, cancel := context.WithTimeout(nm.cfg.Background.Context(), namesTimeout)
 		defer cancel()
 		if err := nm.cfg.Cluster.CaughtUp(ctx); err != nil && nm.cfg.Background.Context().Err() == nil {
-			nm.cfg.Log.Warn("names are answered by what this host had of some members before it restarted", "err", err)
+			nm.cfg.Log.Warn("some members did not answer; using their records from before the restart", "err", err)
 		}
 		nm.cfg.Resolver.Release()
 	})

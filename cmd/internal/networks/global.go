@@ -48,19 +48,19 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 	}
 
 	asked := slices.Clone(n.Subnets)
-	ctx, cancel := ns.cfg.Quorum.Deciding(ctx)
+	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
 	defer cancel()
 
 	for range casAttempts {
 		n.Subnets = slices.Clone(asked)
 		cond, err := ns.cfg.Catalog.Generation(ctx)
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("create network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
 		}
 
 		others, _, err := ns.cfg.Catalog.Global(ctx, true)
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("create network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
 		}
 
 		if err := ns.fillGlobal(ctx, n, others); err != nil {
@@ -86,7 +86,7 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 			continue
 		}
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("create network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
 		}
 		return ns.cfg.Quorum.Synced(ctx)
 	}
@@ -114,7 +114,7 @@ func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others [
 	partition := ns.cfg.Leases.Partition() // another partition may have created networks unknown here
 	blocks, ula, err := ns.overlayBlocks(ctx)
 	if err != nil {
-		return ns.cfg.Quorum.Undecided("create network "+n.Name, err)
+		return ns.cfg.Quorum.Explain("create network "+n.Name, err)
 	}
 	if partition != "" {
 		blocks, ula = ipam.BlocksApart(blocks, partition), ipam.BlocksApart(ula, partition)

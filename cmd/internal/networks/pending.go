@@ -77,7 +77,7 @@ func (d *pendingDeletes) all() []pendingDelete {
 // deleteLater records a delete that a plugin missed. It is retried until the plugin answers.
 func (ns *Networks) deleteLater(d pendingDelete, why error) {
 	d.ID = state.NewID()
-	ns.cfg.Log.Warn("a plugin could not be told of an end, and is told later", "plugin", d.Plugin, "has", d.describe(), "err", why)
+	ns.cfg.Log.Warn("a plugin missed a delete, will retry", "plugin", d.Plugin, "object", d.describe(), "err", why)
 	ns.pending.mu.Lock()
 	if ns.pending.list == nil {
 		ns.pending.list = map[string]pendingDelete{}
@@ -85,7 +85,7 @@ func (ns *Networks) deleteLater(d pendingDelete, why error) {
 	ns.pending.list[d.ID] = d
 	ns.pending.mu.Unlock()
 	if err := ns.cfg.State.Put(state.PendingDeletes, d.ID, d); err != nil {
-		ns.cfg.Log.Error("keep what a plugin has to be told", "plugin", d.Plugin, "err", err)
+		ns.cfg.Log.Error("save a pending delete", "plugin", d.Plugin, "err", err)
 	}
 }
 
@@ -160,17 +160,17 @@ func (ns *Networks) retryDeletes(ctx context.Context, which func(pendingDelete) 
 
 		if err := ns.retryDelete(ctx, d); err != nil {
 			missing[d.Plugin] = fmt.Errorf("plugin %s still has %s: %w", d.Plugin, d.describe(), err)
-			ns.cfg.Log.Debug("a plugin can still not be told of an end", "plugin", d.Plugin, "has", d.describe(), "err", err)
+			ns.cfg.Log.Debug("a pending delete failed again", "plugin", d.Plugin, "object", d.describe(), "err", err)
 			continue
 		}
 
-		ns.cfg.Log.Info("a plugin has been told of an end at last", "plugin", d.Plugin, "had", d.describe())
+		ns.cfg.Log.Info("a pending delete succeeded", "plugin", d.Plugin, "object", d.describe())
 		ns.pending.mu.Lock()
 		delete(ns.pending.list, d.ID)
 		ns.pending.mu.Unlock()
 
 		if err := ns.cfg.State.Delete(state.PendingDeletes, d.ID); err != nil {
-			ns.cfg.Log.Error("forget what a plugin had to be told", "plugin", d.Plugin, "err", err)
+			ns.cfg.Log.Error("remove a pending delete", "plugin", d.Plugin, "err", err)
 		}
 	}
 	return errors.Join(slices.Collect(maps.Values(missing))...)
@@ -224,7 +224,7 @@ func (ns *Networks) announceNodes(ctx context.Context) {
 			continue
 		}
 		if err := d.SetNodes(ctx, nodes); err != nil {
-			ns.cfg.Log.Debug("a plugin is told of the cluster's members later", "plugin", d.Type(), "err", err)
+			ns.cfg.Log.Debug("cannot send the members to a plugin, will retry", "plugin", d.Type(), "err", err)
 		}
 	}
 }
@@ -250,7 +250,7 @@ func (ns *Networks) Warnings(ctx context.Context) []string {
 	}
 
 	for _, d := range ns.pending.all() {
-		out = append(out, fmt.Sprintf("WARNING: plugin %s could not be told that this has ended, and is told when it answers: %s", d.Plugin, d.describe()))
+		out = append(out, fmt.Sprintf("WARNING: plugin %s missed a delete, which is repeated until it answers: %s", d.Plugin, d.describe()))
 	}
 	return out
 }

@@ -46,7 +46,7 @@ func (ns *Networks) createWithPlugins(ctx context.Context, n *catalog.Network) (
 	}
 	u.Add(func(ctx context.Context) {
 		if err := d.Remove(ctx, n.ForDriver()); err != nil {
-			ns.cfg.Log.Error("a network that was not made stays behind", "network", n.ID, "err", err)
+			ns.cfg.Log.Error("remove a half-created network", "network", n.ID, "err", err)
 		}
 	})
 
@@ -202,7 +202,7 @@ func (ns *Networks) freePlugin(ctx context.Context, n *catalog.Network) {
 		return
 	}
 	if err := d.Free(ctx, netdriver.NetworkID(n.ID)); err != nil {
-		ns.cfg.Log.Error("a plugin keeps what it allocated for a network that there is no more", "plugin", n.Driver, "network", n.ID, "err", err)
+		ns.cfg.Log.Error("free a plugin's allocation for a removed network", "plugin", n.Driver, "network", n.ID, "err", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func (ns *Networks) pluginInfo(ctx context.Context, n *catalog.Network) map[stri
 	for _, u := range ns.cfg.Containers.EndpointsOn(n.ID) {
 		info, err := d.Info(ctx, netdriver.NetworkID(n.ID), netdriver.EndpointID(u.Endpoint.ID))
 		if err != nil {
-			ns.cfg.Log.Warn("a plugin tells nothing of its endpoints", "plugin", n.Driver, "network", n.Name, "err", err)
+			ns.cfg.Log.Warn("get a plugin's endpoint information", "plugin", n.Driver, "network", n.Name, "err", err)
 			break
 		}
 		out[u.Endpoint.ID] = info

@@ -79,7 +79,7 @@ func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int
 	}
 
 	if _, err := ns.cfg.Cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
-		return nil, ns.cfg.Quorum.Undecided("choose address pools", err)
+		return nil, ns.cfg.Quorum.Explain("choose address pools", err)
 	}
 
 	return func() {

@@ -32,10 +32,10 @@ func (ns *Networks) MergeOwn(ctx context.Context) error {
 			return errors.Join(err, ctx.Err()) // the caller retries
 		}
 		if err != nil {
-			ns.cfg.Log.Error("a network that was made here meanwhile cannot become the cluster's", "network", n.Name, "id", n.ID, "err", err)
+			ns.cfg.Log.Error("cannot add a network created during a partition to the cluster", "network", n.Name, "id", n.ID, "err", err)
 			continue
 		}
-		ns.cfg.Log.Info("a network that was made here meanwhile is the cluster's now", "network", n.Name, "id", n.ID)
+		ns.cfg.Log.Info("added a network created during a partition to the cluster", "network", n.Name, "id", n.ID)
 	}
 	return ns.cfg.Recovery.ForgetBefore(ctx, pairs)
 }

@@ -64,7 +64,7 @@ func TestUnheard(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := "network new not found on this host, which may not have heard of it: host1 (192.0.2.1), which decides for this cluster, has not been heard"
+	want := "network new not found on this host, which may not have heard of it: host1 (192.0.2.1), which votes in this cluster, has not been heard"
 	if err := look(); !errdefs.IsNotFound(err) || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("cut off: %v", err)
 	}

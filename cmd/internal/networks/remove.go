@@ -24,7 +24,7 @@ import (
 func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 	n, err := ns.cfg.Catalog.Find(ctx, ref)
 	if u := (*catalog.Unconfirmed)(nil); errors.As(err, &u) {
-		return u.Undecided // a "not found" would pass for success
+		return u.Cause // a "not found" would pass for success
 	}
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (ns *Networks) forget(n *catalog.Network) error {
 }
 
 func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error {
-	ctx, cancel := ns.cfg.Quorum.Deciding(ctx)
+	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
 	defer cancel()
 
 	for range casAttempts {
@@ -105,7 +105,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 
 		record, there, err := store.Get(ctx, ns.cfg.Cluster.Store(), catalog.KeyNetwork+n.ID, true)
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("remove network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 		}
 		if !there { // removed by another host
 			return apierror.NotFound("network %s not found", n.Name)
@@ -113,7 +113,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 
 		txn, users, err := ns.cfg.Leases.Clear(ctx, n)
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("remove network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 		}
 
 		if len(users) > 0 {
@@ -137,7 +137,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 			continue // a container has taken an address meanwhile, or the network is gone: look again
 		}
 		if err != nil {
-			return ns.cfg.Quorum.Undecided("remove network "+n.Name, err)
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 		}
 
 		ns.freeGlobal(ctx, n)

@@ -159,10 +159,10 @@ func (ns *Networks) SweepEndpoints(ctx context.Context) {
 func (ns *Networks) checkEndpoints(ctx context.Context, n *catalog.Network, books bookkeeper, valid []netdriver.EndpointID) {
 	for _, id := range valid {
 		if err := books.Verify(ctx, n.ForDriver(), id); err != nil && ctx.Err() == nil {
-			ns.cfg.Log.Warn("a network's programs find an endpoint not as they made it: restart its container if it is not reached", "network", n.Name, "endpoint", string(id), "err", err)
+			ns.cfg.Log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable", "network", n.Name, "endpoint", string(id), "err", err)
 		}
 	}
 	if err := books.Collect(ctx, n.ForDriver()); err != nil && ctx.Err() == nil {
-		ns.cfg.Log.Error("clear up a network", "network", n.Name, "err", err)
+		ns.cfg.Log.Error("run CNI garbage collection", "network", n.Name, "err", err)
 	}
 }

@@ -30,7 +30,7 @@ func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (sto
 		return store.Cond{}, err
 	}
 	if err != nil {
-		return store.Cond{}, ns.cfg.Quorum.Undecided("remove network "+n.Name, err)
+		return store.Cond{}, ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 	}
 	return store.Cond{Key: object.KeyNames, Rev: names.Rev}, nil
 }

@@ -64,7 +64,7 @@ func findFaults(v View) []fault {
 	if v.Status.State == "cluster" && v.Status.Leader == "" && v.Status.Store == "" {
 		add(undecided, "", api.Finding{
 			Severity: api.SeverityError, Since: v.Status.LastContact,
-			Cause: "Nobody decides: containers go on, networks and services cannot be changed.", Cure: "minictl cluster status",
+			Cause: "No leader: containers keep running, but networks and services cannot be changed.", Cure: "minictl cluster status",
 		})
 	}
 
@@ -258,7 +258,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 			words = append(words, text)
 		}
 	}
-	say(undecided, "nobody decides")
+	say(undecided, "no leader")
 	say(hostDown, fmt.Sprintf("%d of %s down", n[hostDown], count(hosts, "host", "hosts")))
 	say(witnessDown, "the witness is down")
 	say(unhealthy, count(n[unhealthy], "container", "containers")+" unhealthy")

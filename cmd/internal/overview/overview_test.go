@@ -91,7 +91,7 @@ func TestVerdict(t *testing.T) {
 				"1 of 2 hosts down", []string{"Nobody started minictl on b."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
 				found: []api.Finding{{Severity: api.SeverityError, Kind: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
-			{cluster{status: noLeader}, "Nobody decides", []string{"Nobody decides: containers go on, networks and services cannot be changed."}},
+			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but networks and services cannot be changed."}},
 			{cluster{status: hosts("a"), report: map[string]Report{"a": {Containers: []Container{loop, sick}}}}, "1 container unhealthy, 1 container restarting", []string{
 				"Container sick is unhealthy: refused.", "Container loop keeps restarting: 4 restarts, last exit code 3.",
 			}},

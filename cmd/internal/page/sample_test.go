@@ -117,7 +117,7 @@ func look(t *testing.T, made func(now time.Time) *cluster, wait time.Duration, l
 func shop(now time.Time) *cluster {
 	c := &cluster{facts: map[string]overview.Report{}}
 	c.status.State = "cluster"
-	c.status.Summary = []string{"3 hosts; host1, host2, host3 decide together on networks and addresses: 2 of them must be up."}
+	c.status.Summary = []string{"3 hosts; host1, host2, host3 are the voters: 2 of them must be up."}
 	c.network("front", "10.0.1.0/24")
 	c.network("back", "10.0.2.0/24")
 	c.network("metrics", "10.0.3.0/24")

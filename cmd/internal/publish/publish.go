@@ -175,7 +175,7 @@ func (pub *Publisher) WithdrawStale(ctx context.Context, own *state.Endpoint) {
 	var gone []string
 	for _, r := range pub.cfg.Cluster.OwnRecords() {
 		if !live[r.ID] {
-			pub.cfg.Log.Info("withdraw an endpoint's record that nothing stands behind", "endpoint", r.ID, "container", r.Container)
+			pub.cfg.Log.Info("withdraw a stale endpoint record", "endpoint", r.ID, "container", r.Container)
 			gone = append(gone, r.ID)
 		}
 	}

@@ -21,7 +21,7 @@ type Cluster interface {
 	Members() []cluster.Member
 	Standing() cluster.Standing
 	Refused() string
-	Deciding(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
+	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Synced(ctx context.Context) error
 }
 
@@ -47,13 +47,13 @@ func (q *Quorum) View() standing.View {
 	}
 }
 
-// Deciding returns a context for requests to the store. It ends once it is clear that there is no leader.
-func (q *Quorum) Deciding(ctx context.Context) (context.Context, context.CancelFunc) {
-	return q.cluster.Deciding(ctx, cluster.Patient)
+// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
+func (q *Quorum) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
+	return q.cluster.WithLeader(ctx, cluster.Patient)
 }
 
-// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do.
-func (q *Quorum) Undecided(what string, err error) error { return q.View().Undecided(what, err) }
+// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
+func (q *Quorum) Explain(what string, err error) error { return q.View().Explain(what, err) }
 
 // Synced waits briefly until the live hosts have applied the last write. A lagging host catches up later, which is no error.
 func (q *Quorum) Synced(ctx context.Context) error {

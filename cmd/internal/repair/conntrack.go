@@ -20,7 +20,7 @@ func (rp *Repairer) ShareConnections(ctx context.Context) {
 		for _, who := range rp.owners(spent) {
 			if time.Since(told[who]) > time.Minute {
 				told[who] = time.Now()
-				rp.cfg.Log.Warn("new connections are refused: more have been begun than are left for all others", "of", who)
+				rp.cfg.Log.Warn("new connections are refused: the source has used up its share of connection tracking", "of", who)
 			}
 		}
 	}
@@ -69,8 +69,8 @@ func (rp *Repairer) owners(addrs []netip.Addr) []string {
 // shareWarnings returns the lines for docker info.
 func (rp *Repairer) shareWarnings() []string {
 	var out []string
-	for _, who := range rp.owners(rp.cfg.Firewall.OverQuota()) {
-		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has begun more than are left for all others on this host", who))
+	for _, who := range rp.owners(rp.cfg.Firewall.Spent()) {
+		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has used up its share of this host's connection tracking", who))
 	}
 	return out
 }

@@ -152,7 +152,7 @@ func (rp *Repairer) repairServices(ctx context.Context) {
 
 func (rp *Repairer) repairFailed(ctx context.Context, what string, err error) {
 	if err != nil && ctx.Err() == nil {
-		rp.cfg.Log.Error("compare the kernel with what it ought to hold", "what", what, "err", err)
+		rp.cfg.Log.Error("compare the kernel with the desired state", "what", what, "err", err)
 	}
 }
 

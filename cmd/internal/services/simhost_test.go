@@ -110,7 +110,7 @@ func (h *host) boot() {
 
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
-		HasLeader: func() bool { return c.Standing().Decides },
+		HasLeader: func() bool { return c.Standing().HasLeader },
 	}).Run)
 
 	run(h.keeper.Run)
@@ -409,11 +409,11 @@ func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {
 	return swarm.Node{}, errdefs.ErrNotFound
 }
 
-func (h *host) Deciding(ctx context.Context) (context.Context, context.CancelFunc) {
-	return h.cluster.Deciding(ctx, 2*time.Second)
+func (h *host) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
+	return h.cluster.WithLeader(ctx, 2*time.Second)
 }
-func (h *host) Undecided(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-func (h *host) Clustered() bool                        { return h.cluster.Clustered() }
+func (h *host) Explain(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
+func (h *host) Clustered() bool                      { return h.cluster.Clustered() }
 
 // Synced waits for hosts that lag, for a while: they get it later.
 func (h *host) Synced(ctx context.Context) error {

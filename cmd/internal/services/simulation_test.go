@@ -403,7 +403,7 @@ func (s *simulation) checkPartitions() error {
 				return false
 			}
 			id, led := h.cluster.Leader()
-			return led && id == h.cluster.Self().ID && h.cluster.Standing().Decides
+			return led && id == h.cluster.Self().ID && h.cluster.Standing().HasLeader
 		})
 		if i < 0 {
 			continue

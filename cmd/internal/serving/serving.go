@@ -72,7 +72,7 @@ func (sv *Serving) Serve(ctx context.Context, containerID string, t *object.Task
 	defer c.Op.Unlock()
 	st := c.Status()
 	if !st.Running() {
-		return nil, apierror.Conflict("container %s does not run, and can serve nobody", c.ID)
+		return nil, apierror.Conflict("container %s is not running, so it cannot serve", c.ID)
 	}
 
 	c.Update(func(s *state.Status) { s.Serves = served(t, st.Endpoints) })
@@ -163,7 +163,7 @@ func (sv *Serving) announce(ctx context.Context, c *inventory.Container, network
 		case <-time.After(serveAgain):
 		case <-ctx.Done():
 			slices.Sort(missing)
-			sv.cfg.Log.Warn("some hosts have not said that they know who serves", "container", c.ID, "nodes", missing)
+			sv.cfg.Log.Warn("some hosts have not confirmed a change of a service's tasks", "container", c.ID, "nodes", missing)
 			return slices.Compact(missing), nil
 		}
 	}

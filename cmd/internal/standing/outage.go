@@ -19,10 +19,10 @@ const recoverHint = "minictl cluster recover"
 // electing is how long an election may take. A host that hears no leader after that is cut off from it.
 const electing = 10 * time.Second
 
-// Undecided turns an error of the store into one for the user: which hosts are missing, and what to do. Other errors
+// Explain turns an error of the store into one for the user: which hosts are missing, and what to do. Other errors
 // keep their text.
-func (v View) Undecided(what string, err error) error {
-	if !errdefs.IsUnavailable(err) || v.Standing.Decides {
+func (v View) Explain(what string, err error) error {
+	if !errdefs.IsUnavailable(err) || v.Standing.HasLeader {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if v.Refused != "" {
@@ -60,12 +60,12 @@ func (v View) findOutage() outage {
 	i := slices.IndexFunc(st.Estranged, func(x cluster.Estranged) bool { return x.How == transport.Ahead })
 	switch {
 	case i >= 0: // estrangedWords says it in sentences
-		why := v.nameOf(string(st.Estranged[i].ID)) + " has gone on without this host, which joins again by itself"
-		return outage{why: why, hint: "try again in a few seconds", says: []string{"Nobody decides for this host yet."}, soon: true}
+		why := v.nameOf(string(st.Estranged[i].ID)) + " has gone on without this host, which rejoins automatically"
+		return outage{why: why, hint: "try again in a few seconds", says: []string{"This host has no leader yet."}, soon: true}
 	case len(voters) == 0: // its replica is empty yet
-		return outage{says: []string{"Nobody decides for this host yet."}, soon: true}
+		return outage{says: []string{"This host has no leader yet."}, soon: true}
 	case len(others) == 0:
-		return outage{says: []string{"Nobody decides now."}, soon: true}
+		return outage{says: []string{"There is no leader."}, soon: true}
 	case 2*len(down) >= len(voters):
 		return majorityGone(down, st.Since, now)
 	case now.Sub(st.Since) <= electing:
@@ -77,12 +77,12 @@ func (v View) findOutage() outage {
 // majorityGone: too few voters are up.
 func majorityGone(down []cluster.Member, since, now time.Time) outage {
 	is := plural(down, "it is", "they are")
-	why := silentWords(down, plural(down, "decides", "decide")+" for this cluster", since, now)
+	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", since, now)
 	return outage{
 		why:  why,
 		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" here", plural(down, "it", "them"), is, recoverHint),
 		says: []string{
-			"Nobody decides now: " + why + ".",
+			"There is no leader: " + why + ".",
 			fmt.Sprintf("When %s back, all goes on by itself. If %s gone for good: %s, here.", is, is, recoverHint),
 		},
 	}
@@ -94,13 +94,13 @@ func election(voters, others []cluster.Member, st cluster.Standing, now time.Tim
 	then := "If it stays silent, those that are up choose another one within seconds."
 	switch {
 	case len(voters) == 1:
-		o.why, o.hint = silentWords(others, "decides for this cluster", st.Since, now), "try again in a few seconds"
+		o.why, o.hint = silentWords(others, "votes in this cluster", st.Since, now), "try again in a few seconds"
 		then = "Whether it is down shows within seconds."
 	case len(led(others, st)) == 0:
-		o.hint = "those that are up choose who does: try again in a few seconds"
-		then = "Those that are up choose who does within seconds."
+		o.hint = "those that are up elect one: try again in a few seconds"
+		then = "Those that are up elect one within seconds."
 	}
-	o.says = []string{"Nobody decides at this moment: " + o.why + ".", then}
+	o.says = []string{"There is no leader at the moment: " + o.why + ".", then}
 	return o
 }
 
@@ -113,7 +113,7 @@ func cutOff(others, up []cluster.Member, st cluster.Standing, now time.Time) out
 	hint := fmt.Sprintf("%s %s up: if it stays so, look at the link between this host and %s", strings.Join(Names(up), ", "), plural(up, "is", "are"),
 		strings.Join(Names(to), ", "))
 	why := leaderWords(others, st, now)
-	return outage{why: why, hint: hint, says: []string{fmt.Sprintf("Nobody decides for this host: %s, and %s.", why, hint)}}
+	return outage{why: why, hint: hint, says: []string{fmt.Sprintf("This host has no leader: %s, and %s.", why, hint)}}
 }
 
 // led returns the member that led last, if it is on the list.
@@ -126,10 +126,10 @@ func leaderWords(others []cluster.Member, st cluster.Standing, now time.Time) st
 	if l := led(others, st); len(l) > 0 {
 		return silentWords(l, "led", st.Since, now)
 	}
-	return "nobody has been heard to lead for " + lengthOf(st.Since, now)
+	return "no leader has been heard for " + lengthOf(st.Since, now)
 }
 
-// silentWords name hosts that do something and say nothing: "host1 (192.168.66.11), which decides for this cluster, has not
+// silentWords name hosts that do something and say nothing: "host1 (192.168.66.11), which votes in this cluster, has not
 // been heard for 12s".
 func silentWords(missing []cluster.Member, does string, since, now time.Time) string {
 	return fmt.Sprintf("%s, which %s, %s not been heard for %s", addressedNames(missing), does, plural(missing, "has", "have"), lengthOf(since, now))

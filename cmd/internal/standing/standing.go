@@ -38,7 +38,7 @@ func (v View) Summary() []string {
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
 	out := []string{v.describeVoters(voters)}
 	switch {
-	case !v.Standing.Decides:
+	case !v.Standing.HasLeader:
 		out = append(out, v.noLeaderWords()...)
 	case len(cluster.Hosts(v.Members)) > 1:
 		out = append(out, v.ifOneDies(voters)...)
@@ -52,8 +52,8 @@ func (v View) Summary() []string {
 			out = append(out, fmt.Sprintf("The witness %s is down.", m.Name))
 		}
 	}
-	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Standing.Decides {
-		out = append(out, "minictl witness, on any third machine, lets either host die and the other go on deciding.")
+	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Standing.HasLeader {
+		out = append(out, "minictl witness, on any third machine, lets either host die without losing the quorum.")
 	}
 
 	if away := v.Standing.Missing; len(away) > 0 {
@@ -80,7 +80,7 @@ func (v View) stoppedWords() []string {
 	if v.Stopped == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("This host follows the others' decisions no further: %v. Its containers go on.", v.Stopped)}
+	return []string{fmt.Sprintf("This host no longer replicates the cluster's state: %v. Its containers go on.", v.Stopped)}
 }
 
 // aloneWords describes a host that is in no cluster with others.
@@ -114,11 +114,11 @@ func (v View) describeVoters(voters []cluster.Member) string {
 	case len(v.Members) == 1 && !v.Self.Witness:
 		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
 	case len(voters) == 1:
-		return fmt.Sprintf("%s; %s decides on networks and addresses.", v.howMany(), who)
+		return fmt.Sprintf("%s; %s is the only voter.", v.howMany(), who)
 	case len(voters) == 0:
-		return fmt.Sprintf("%s; who decides is not known here yet.", v.howMany())
+		return fmt.Sprintf("%s; the voters are not known here yet.", v.howMany())
 	default:
-		return fmt.Sprintf("%s; %s decide together on networks and addresses: %d of them must be up.", v.howMany(), who, len(voters)/2+1)
+		return fmt.Sprintf("%s; %s are the voters: %d of them must be up.", v.howMany(), who, len(voters)/2+1)
 	}
 }
 
@@ -211,7 +211,7 @@ func (v View) noLeaderWords() []string {
 // lagWords list lagging members. They say that all are up to date only if every member has reported.
 func (v View) lagWords() []string {
 	var out []string
-	known := v.Standing.Decides && len(v.Members) > 1
+	known := v.Standing.HasLeader && len(v.Members) > 1
 	for _, m := range v.Members {
 		behind, told := v.Lags[m.ID]
 		known = known && m.Alive && told
@@ -224,7 +224,7 @@ func (v View) lagWords() []string {
 	}
 
 	if len(out) == 0 && known {
-		out = append(out, "All hosts have all that was decided.")
+		out = append(out, "All hosts are up to date.")
 	}
 	return out
 }

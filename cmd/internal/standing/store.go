@@ -17,10 +17,10 @@ func Store(name string, hosts int, away error, down []string) []string {
 	if hosts == 1 {
 		all = "One host"
 	}
-	out := []string{fmt.Sprintf("%s; %s decides on networks and addresses.", all, name),
+	out := []string{fmt.Sprintf("%s; %s holds the cluster's state.", all, name),
 		"If it goes away, containers go on and reach each other, and each host starts more with its addresses in reserve; networks cannot be made or removed until it is back."}
 	if away != nil {
-		out = []string{fmt.Sprintf("%s; nobody decides on networks and addresses now: %v.", all, away),
+		out = []string{fmt.Sprintf("%s; the store is unavailable: %v.", all, away),
 			"Containers go on and reach each other, and each host starts more with its addresses in reserve; networks cannot be made or removed until it is back."}
 	}
 	return append(out, down...)

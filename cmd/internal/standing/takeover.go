@@ -14,7 +14,7 @@ import (
 func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, since, now time.Time) []string {
 	var out []string
 	if len(r.Missing) > 0 {
-		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s for this cluster.", lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "decides", "decide")))
+		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.", lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "votes", "vote")))
 	}
 
 	up := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Alive || m.ID == self.ID })
@@ -25,12 +25,12 @@ func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, s
 		out = append(out, "No other host is heard here.")
 	}
 
-	out = append(out, fmt.Sprintf("From now on %s decides alone, by what it knows. What the others have decided and not told it is lost.", self.Name))
+	out = append(out, fmt.Sprintf("From now on %s is the only voter. Changes that have not reached it are lost.", self.Name))
 	switch {
 	case r.Lag == 1:
-		out = append(out, "The last entry that it has heard of may not have been decided; it will count.")
+		out = append(out, "The last entry that it has heard of may not have been committed; it will count.")
 	case r.Lag > 1:
-		out = append(out, fmt.Sprintf("The last %d entries that it has heard of may not have been decided; they will count.", r.Lag))
+		out = append(out, fmt.Sprintf("The last %d entries that it has heard of may not have been committed; they will count.", r.Lag))
 	}
 	if away := Names(slices.Concat(r.Missing, r.Others)); len(away) > 0 {
 		slices.Sort(away)
@@ -50,15 +50,15 @@ func estrangedWords(list []cluster.Estranged, name func(node string) string) []s
 		case transport.Split:
 			split = append(split, fmt.Sprintf("%s (epoch %s)", who, x.Epoch))
 		case transport.Behind:
-			out = append(out, fmt.Sprintf("This cluster has gone on without %s, which is up: it joins again by itself.", who))
+			out = append(out, fmt.Sprintf("This cluster has gone on without %s, which is up: it rejoins automatically.", who))
 		case transport.Ahead:
-			out = append(out, fmt.Sprintf("This cluster has gone on without this host, on %s: this host joins again by itself.", who))
+			out = append(out, fmt.Sprintf("This cluster has gone on without this host, on %s: this host rejoins automatically.", who))
 		}
 	}
 
 	if len(split) > 0 {
 		slices.Sort(split)
-		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these sides. Choose the one whose decisions to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
+		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these partitions. Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
 			strings.Join(split, ", ")))
 	}
 	return out

@@ -42,5 +42,5 @@ func describeFull(root string, st unix.Statfs_t) string {
 		return ""
 	}
 	return fmt.Sprintf("the file system of %s is full (%s); make room there: \"minictl system df\" tells what takes it, \"minictl system prune\" "+
-		"removes what nobody uses. What runs goes on, and nothing has to be restarted", root, what)
+		"removes what is unused. Containers keep running, and nothing needs a restart", root, what)
 }

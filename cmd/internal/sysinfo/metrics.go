@@ -38,7 +38,7 @@ func (sys *System) Metrics() []api.Metric {
 		{Name: "minictl_members", Help: "Hosts of the cluster, this one among them.", Samples: []api.Sample{
 			{Label: "state", Of: "alive", Value: uint64(alive)}, {Label: "state", Of: "down", Value: uint64(down)},
 		}},
-		{Name: "minictl_leader_known", Help: "1 while somebody decides for the cluster.", Samples: one(known)},
+		{Name: "minictl_leader_known", Help: "1 while this host knows the cluster's leader.", Samples: one(known)},
 		{Name: "minictl_endpoints", Help: "Endpoints of this host's containers.", Samples: one(endpoints)},
 		{Name: "minictl_dns_queries_total", Help: "Queries of this host's containers.", Counter: true, Samples: []api.Sample{{Value: queries}}},
 		{Name: "minictl_dns_failures_total", Help: "Queries answered with SERVFAIL, or not at all.", Counter: true, Samples: []api.Sample{{Value: failures}}},

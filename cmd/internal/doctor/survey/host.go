@@ -24,7 +24,7 @@ func (s *Survey) host(ctx context.Context) doctor.Host {
 func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
 	h := identity(self)
 	h.Responded = true
-	h.NoLeader = !s.cluster().Standing().Decides
+	h.NoLeader = !s.cluster().Standing().HasLeader
 	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
 		h.MTU = self.MTU
 	}

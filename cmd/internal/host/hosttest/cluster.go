@@ -47,10 +47,10 @@ func (c *Cluster) Synced(context.Context) error          { return nil }
 func (c *Cluster) Settled(context.Context, string) error { return nil }
 
 func (c *Cluster) Standing() cluster.Standing {
-	return cluster.Standing{Decides: !c.NoLeader, Since: time.Now()}
+	return cluster.Standing{HasLeader: !c.NoLeader, Since: time.Now()}
 }
 
-func (c *Cluster) Deciding(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
+func (c *Cluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if c.NoLeader {
 		cancel()

@@ -325,7 +325,7 @@ func TestDoesNotStart(t *testing.T) {
 }
 
 // Without a leader the agent restarts an exited task in place. With one it leaves that to the leader.
-func TestNobodyDecides(t *testing.T) {
+func TestNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.task(swarm.TaskStateRunning)

@@ -23,10 +23,10 @@ type Cluster interface {
 	ServiceNetworks(ctx context.Context, look func(all []Network) error) error
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
-	// Deciding returns a context that is cancelled once the cluster is known to have no leader.
-	Deciding(ctx context.Context) (context.Context, context.CancelFunc)
-	// Undecided explains an operation that failed for lack of a quorum: which hosts are missing, and what to do.
-	Undecided(what string, err error) error
+	// WithLeader returns a context that is cancelled once the cluster is known to have no leader.
+	WithLeader(ctx context.Context) (context.Context, context.CancelFunc)
+	// Explain explains an operation that failed for lack of a quorum: which hosts are missing, and what to do.
+	Explain(what string, err error) error
 	// Clustered reports whether this host is a member of a cluster that others may join.
 	Clustered() bool
 	// Synced waits, for a bounded time, until the live hosts have applied the latest write.
@@ -83,14 +83,14 @@ const attempts = 100
 func (c *Control) commit(
 	ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error),
 ) (store.Revision, error) {
-	ctx, cancel := c.Cluster.Deciding(ctx)
+	ctx, cancel := c.Cluster.WithLeader(ctx)
 	defer cancel()
 
 	for n := range attempts {
 		fresh := n > 0
 		names, _, err := store.Get(ctx, c.Store, object.KeyNames, fresh)
 		if err != nil {
-			return 0, c.Cluster.Undecided(what, err)
+			return 0, c.Cluster.Explain(what, err)
 		}
 
 		txn, err := plan(ctx, fresh)
@@ -109,7 +109,7 @@ func (c *Control) commit(
 			continue
 		}
 		if err != nil {
-			return 0, c.Cluster.Undecided(what, err)
+			return 0, c.Cluster.Explain(what, err)
 		}
 		return rev, c.Cluster.Synced(ctx)
 	}

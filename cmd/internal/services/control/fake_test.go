@@ -30,12 +30,12 @@ func (h *hosts) NodeInspect(_ context.Context, ref string) (swarm.Node, error) {
 	return swarm.Node{ID: "node1", Description: swarm.NodeDescription{Hostname: "host1"}}, nil
 }
 
-func (h *hosts) Deciding(ctx context.Context) (context.Context, context.CancelFunc) {
+func (h *hosts) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)
 }
-func (h *hosts) Undecided(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-func (h *hosts) Clustered() bool                        { return true }
-func (h *hosts) Synced(context.Context) error           { return nil }
+func (h *hosts) Explain(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
+func (h *hosts) Clustered() bool                      { return true }
+func (h *hosts) Synced(context.Context) error         { return nil }
 
 // addresses gives each service the next one on each network, by a key of the store.
 type addresses struct{ store store.Store }

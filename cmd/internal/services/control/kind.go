@@ -35,7 +35,7 @@ var (
 func (k kind[T]) all(ctx context.Context, c *Control, fresh bool) ([]*T, error) {
 	all, err := k.read(ctx, c.Store, fresh)
 	if err != nil {
-		return nil, c.Cluster.Undecided("read "+k.noun+"s", err)
+		return nil, c.Cluster.Explain("read "+k.noun+"s", err)
 	}
 	return all, nil
 }

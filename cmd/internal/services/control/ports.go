@@ -99,7 +99,7 @@ func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool
 func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[string]string, error) {
 	closed, err := object.ClosedPorts(ctx, c.Store)
 	if err != nil {
-		return nil, c.Cluster.Undecided("read services' ports", err)
+		return nil, c.Cluster.Explain("read services' ports", err)
 	}
 
 	messages := map[string][]string{}

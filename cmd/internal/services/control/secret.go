@@ -126,7 +126,7 @@ func (c *Control) relabel(ctx context.Context, what, key string, version uint64,
 	_, err := c.commit(ctx, what, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		now, _, err := store.Get(ctx, c.Store, key, fresh)
 		if err != nil {
-			return store.Txn{}, c.Cluster.Undecided(what, err)
+			return store.Txn{}, c.Cluster.Explain(what, err)
 		}
 		if uint64(now.Rev) != version || version == 0 {
 			return store.Txn{}, outOfSequence()

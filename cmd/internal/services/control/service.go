@@ -250,14 +250,14 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 	_, err = c.commit(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		now, exists, err := store.Get(ctx, c.Store, object.KeyService+s.ID, fresh)
 		if err != nil {
-			return store.Txn{}, c.Cluster.Undecided("remove service "+s.Spec.Name, err)
+			return store.Txn{}, c.Cluster.Explain("remove service "+s.Spec.Name, err)
 		}
 		if !exists {
 			return store.Txn{}, notFound("service", ref)
 		}
 		tasks, err := object.Tasks(ctx, c.Store, fresh)
 		if err != nil {
-			return store.Txn{}, c.Cluster.Undecided("remove service "+s.Spec.Name, err)
+			return store.Txn{}, c.Cluster.Explain("remove service "+s.Spec.Name, err)
 		}
 
 		txn := store.Txn{If: []store.Cond{{Key: now.Key, Rev: now.Rev}}, Then: []store.Op{{Key: now.Key, Delete: true}}}
