@@ -14,7 +14,8 @@ import (
 // leads outside.
 func Options(advertise, dataPath string, port uint16) (o cluster.InitOptions, err error) {
 	if port != 0 && (port < 1024 || port > 49151) {
-		return o, apierror.Invalid("data path port %d is outside of docker's range: choose one from 1024 to 49151, or leave it out for 4789", port)
+		return o, apierror.Invalid("data path port %d is outside of docker's range: choose one from 1024 to 49151, or leave it out for 4789",
+			port)
 	}
 
 	a, err := localAddress(advertise, "--advertise-addr")
@@ -41,7 +42,8 @@ func CheckReached(a netip.Addr, flag string) error {
 	if !a.IsLoopback() {
 		return nil
 	}
-	return apierror.Invalid("%s is a loopback address, by which no other host reaches this one: give %s an address or an interface that others reach; this host's interfaces are %s", a, flag, interfaceNames())
+	return apierror.Invalid("%s is a loopback address, by which no other host reaches this one: "+
+		"give %s an address or an interface that others reach; this host's interfaces are %s", a, flag, interfaceNames())
 }
 
 // AddressTo returns this host's address on the way to another: the natural one to advertise there. It is empty if no route leads

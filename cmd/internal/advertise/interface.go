@@ -57,7 +57,8 @@ func localAddress(s, flag string) (netip.AddrPort, error) {
 func interfaceAddress(s, flag string) (netip.Addr, error) {
 	ifc, err := net.InterfaceByName(s)
 	if err != nil {
-		return netip.Addr{}, apierror.Invalid("%s %s is neither an address nor an interface of this host; its interfaces are %s", flag, s, interfaceNames())
+		return netip.Addr{}, apierror.Invalid("%s %s is neither an address nor an interface of this host; its interfaces are %s",
+			flag, s, interfaceNames())
 	}
 	addrs, err := ifc.Addrs()
 	if err != nil {

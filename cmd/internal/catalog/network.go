@@ -87,16 +87,33 @@ func (n *Network) ForDriver() netdriver.Network {
 		maps.Copy(options, n.State)
 	}
 	return netdriver.Network{
-		ID: netdriver.NetworkID(n.ID), Name: n.Name, Driver: n.Driver, Subnets: n.Subnets, Internal: n.Internal, Global: n.Global(), VNI: n.VNI, Options: options,
+		ID:       netdriver.NetworkID(n.ID),
+		Name:     n.Name,
+		Driver:   n.Driver,
+		Subnets:  n.Subnets,
+		Internal: n.Internal,
+		Global:   n.Global(),
+		VNI:      n.VNI,
+		Options:  options,
 	}
 }
 
 // View returns the network in docker's form.
 func (n *Network) View() network.Network {
 	v := network.Network{
-		Name: n.Name, ID: n.ID, Created: n.Created, Scope: n.Scope, Driver: n.Driver, EnableIPv4: !n.DisableIPv4, EnableIPv6: n.EnableIPv6, Internal: n.Internal,
-		Attachable: n.Attachable, Ingress: n.Ingress, Options: n.Options, Labels: n.Labels,
-		IPAM: network.IPAM{Driver: cmp.Or(n.IPAM, "default"), Options: n.IPAMOptions, Config: []network.IPAMConfig{}},
+		Name:       n.Name,
+		ID:         n.ID,
+		Created:    n.Created,
+		Scope:      n.Scope,
+		Driver:     n.Driver,
+		EnableIPv4: !n.DisableIPv4,
+		EnableIPv6: n.EnableIPv6,
+		Internal:   n.Internal,
+		Attachable: n.Attachable,
+		Ingress:    n.Ingress,
+		Options:    n.Options,
+		Labels:     n.Labels,
+		IPAM:       network.IPAM{Driver: cmp.Or(n.IPAM, "default"), Options: n.IPAMOptions, Config: []network.IPAMConfig{}},
 	}
 
 	if n.CNI() {

@@ -17,7 +17,8 @@ func (n *Network) CheckScope(asked string) error {
 	if asked == "" || asked == n.Scope || asked == ScopeSwarm && n.Global() {
 		return nil
 	}
-	return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
+	return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: "+
+		"leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
 }
 
 // SetIPAM copies the requested families and subnets. An IPv6 subnet enables IPv6, and is an error if IPv6 was disabled
@@ -76,7 +77,8 @@ func (n *Network) checkCNI(req network.CreateRequest) error {
 
 	for _, flag := range slices.Sorted(maps.Keys(asked)) {
 		if asked[flag] {
-			return apierror.Unsupported("minictl does not support %s for networks of the driver %s: set addresses and routes in the CNI configuration", flag, n.Driver)
+			return apierror.Unsupported("minictl does not support %s for networks of the driver %s: "+
+				"set addresses and routes in the CNI configuration", flag, n.Driver)
 		}
 	}
 	return nil
@@ -102,7 +104,8 @@ func (n *Network) addSubnet(c network.IPAMConfig, chosen6 bool) error {
 	s := netdriver.Subnet{Prefix: c.Subnet, Gateway: c.Gateway, Range: c.IPRange, Aux: c.AuxAddress}
 	if OnlySize(c.Subnet) {
 		if c.Gateway.IsValid() || c.IPRange.IsValid() || len(c.AuxAddress) > 0 {
-			return apierror.Invalid("invalid network config: --gateway, --ip-range and --aux-address need a --subnet that is no mere size, which %s is", c.Subnet)
+			return apierror.Invalid("invalid network config: "+
+				"--gateway, --ip-range and --aux-address need a --subnet that is no mere size, which %s is", c.Subnet)
 		}
 		n.Subnets = append(n.Subnets, s)
 		return nil

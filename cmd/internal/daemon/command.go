@@ -17,7 +17,8 @@ import (
 )
 
 // errNotRoot says why the daemon needs to be root.
-var errNotRoot = errors.New("the daemon makes network namespaces, mounts and cgroups, which only root may: run it as root, for example sudo minictl daemon")
+var errNotRoot = errors.New("the daemon makes network namespaces, mounts and cgroups, which only root may: " +
+	"run it as root, for example sudo minictl daemon")
 
 // Command is `minictl daemon`.
 func Command(version string) *cobra.Command {
@@ -110,7 +111,8 @@ func Command(version string) *cobra.Command {
 // refuseClientFlags refuses flags before "daemon", which configure the client.
 func refuseClientFlags(f *pflag.FlagSet) (err error) {
 	f.Visit(func(flag *pflag.Flag) {
-		err = fmt.Errorf("--%s in front of daemon says where a client finds one: the daemon's own flags stand behind: see 'minictl daemon --help'", flag.Name)
+		err = fmt.Errorf("--%s in front of daemon says where a client finds one: the daemon's own flags stand behind: "+
+			"see 'minictl daemon --help'", flag.Name)
 	})
 	return err
 }

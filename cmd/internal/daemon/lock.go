@@ -38,7 +38,8 @@ func acquire(cfg config.Config) (*dirLock, error) {
 func notDockers(dir string) error {
 	for _, mark := range []string{"engine-id", "network/files", "libnetwork", "runtime-runc"} {
 		if _, err := os.Stat(filepath.Join(dir, mark)); err == nil {
-			return fmt.Errorf("%s is a folder of docker's daemon (it holds %s), whose containers live there: leave data-root and exec-root out, or give folders of minictl's own", dir, mark)
+			return fmt.Errorf("%s is a folder of docker's daemon (it holds %s), whose containers live there: "+
+				"leave data-root and exec-root out, or give folders of minictl's own", dir, mark)
 		}
 	}
 	return nil

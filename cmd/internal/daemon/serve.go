@@ -139,7 +139,14 @@ func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*ht
 	}
 
 	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: metrics.Handler(metrics.Config{
-		Version: d.cfg.Version, Commit: version.GitCommit, Engine: d.host.System, Look: o.Look, Term: d.cluster.Term, DNS: d.resolver.Outcomes, Dropped: forged(), Counts: counts,
+		Version:       d.cfg.Version,
+		Commit:        version.GitCommit,
+		Engine:        d.host.System,
+		Look:          o.Look,
+		Term:          d.cluster.Term,
+		DNS:           d.resolver.Outcomes,
+		Dropped:       forged(),
+		Counts:        counts,
 		FirewallDrops: d.firewall.Drops,
 		RecordAges:    d.cluster.RecordAges,
 	})}

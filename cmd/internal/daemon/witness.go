@@ -137,7 +137,9 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	return serveWitness(ctx, cfg, cl, h, look, members, log)
 }
 
-func serveWitness(ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, members background.Wakeup, log *slog.Logger) error {
+func serveWitness(
+	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, members background.Wakeup, log *slog.Logger,
+) error {
 	backends := apiOf(h, look, log)
 	backends.Witness = h.Members.WitnessNotice
 	handler := api.New(backends)

@@ -123,7 +123,9 @@ func (e *Endpoints) keyOf(ctx context.Context, s *container.Spec, n *catalog.Net
 
 // changeNetworks replaces the networks in a container's spec, and applies the change if it is running.
 // prepare reserves what the new networks need. On error nothing has changed. c.Op must be held.
-func (e *Endpoints) changeNetworks(ctx context.Context, c *inventory.Container, old, next *container.Spec, running bool, prepare func(*undo.Steps) error) (err error) {
+func (e *Endpoints) changeNetworks(
+	ctx context.Context, c *inventory.Container, old, next *container.Spec, running bool, prepare func(*undo.Steps) error,
+) (err error) {
 	var u undo.Steps
 	defer func() {
 		if err != nil {

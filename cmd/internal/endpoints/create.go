@@ -93,7 +93,9 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 }
 
 // allocateAddress leases the endpoint's address of one family.
-func (e *Endpoints) allocateAddress(ctx context.Context, spec *container.Spec, p *endpointPlan, pool ipam.Pool, ep *state.Endpoint, u *undo.Steps) error {
+func (e *Endpoints) allocateAddress(
+	ctx context.Context, spec *container.Spec, p *endpointPlan, pool ipam.Pool, ep *state.Endpoint, u *undo.Steps,
+) error {
 	n := p.network
 	asked := container.StaticAddress(p.set, pool.Is6())
 	user := leases.User{Container: spec.ID, Name: spec.Name, Endpoint: ep.ID, Static: asked.IsValid() && n.IPAM == ""}
@@ -127,7 +129,9 @@ func (e *Endpoints) join(ctx context.Context, n *catalog.Network, ep *state.Endp
 }
 
 // makeDefault gives an endpoint that a plugin has created its default routes and ports, if the plan says so.
-func (e *Endpoints) makeDefault(ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps) (state.Endpoint, error) {
+func (e *Endpoints) makeDefault(
+	ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps,
+) (state.Endpoint, error) {
 	ep := *p.have
 	if !p.gateway && !p.gateway6 && !p.publishes {
 		return ep, nil

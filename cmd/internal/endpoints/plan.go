@@ -84,7 +84,8 @@ func (e *Endpoints) requested(spec *container.Spec, all []*catalog.Network, have
 			return nil, err
 		}
 		if n.Ingress {
-			return nil, apierror.Forbidden("Could not attach to network %[1]s: rpc error: code = PermissionDenied desc = network %[1]s not manually attachable", n.Name)
+			return nil, apierror.Forbidden("Could not attach to network %[1]s: rpc error: "+
+				"code = PermissionDenied desc = network %[1]s not manually attachable", n.Name)
 		}
 		if n.Driver == netdriver.TypeHost || n.Driver == netdriver.TypeNull {
 			return nil, apierror.Invalid("container cannot be connected to %s network together with others", n.Name)
@@ -214,7 +215,8 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 		}
 		p.iface = p.set.DriverOpts[optionIfname]
 		if other, taken := used[p.iface]; taken {
-			return apierror.Conflict("interface name %s of network %s is in use on network %s: give another %s", p.iface, p.network.Name, other, optionIfname)
+			return apierror.Conflict("interface name %s of network %s is in use on network %s: give another %s",
+				p.iface, p.network.Name, other, optionIfname)
 		}
 		used[p.iface] = p.network.Name
 	}

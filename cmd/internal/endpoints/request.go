@@ -126,7 +126,8 @@ const maxInterface = 15
 
 func checkInterfaceName(s string) error {
 	if s == "" || len(s) > maxInterface || s == "." || s == ".." || s == "lo" || strings.ContainsAny(s, "/: \t\r\n%") {
-		return apierror.Invalid("invalid %s %q: it must be an interface name of at most %d characters without slash, colon and space", optionIfname, s, maxInterface)
+		return apierror.Invalid("invalid %s %q: it must be an interface name of at most %d characters without slash, colon and space",
+			optionIfname, s, maxInterface)
 	}
 	return nil
 }

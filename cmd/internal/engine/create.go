@@ -26,7 +26,9 @@ import (
 )
 
 // ContainerCreate creates a container without starting it. req.Config must not be nil.
-func (e *Engine) ContainerCreate(ctx context.Context, name string, o api.CreateOptions, req mobycontainer.CreateRequest) (resp mobycontainer.CreateResponse, err error) {
+func (e *Engine) ContainerCreate(
+	ctx context.Context, name string, o api.CreateOptions, req mobycontainer.CreateRequest,
+) (resp mobycontainer.CreateResponse, err error) {
 	img, err := e.cfg.Images.Image(ctx, req.Config.Image)
 	if err != nil {
 		return resp, err

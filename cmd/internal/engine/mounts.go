@@ -106,7 +106,13 @@ func (e *Engine) mountPoints(s *container.Spec) []mobycontainer.MountPoint {
 	out := []mobycontainer.MountPoint{}
 	for _, m := range s.Mounts {
 		p := mobycontainer.MountPoint{
-			Type: m.Type, Name: m.Name, Source: m.Source, Destination: m.Target, Mode: m.Mode, RW: !m.ReadOnly, Propagation: mount.Propagation(m.Propagation),
+			Type:        m.Type,
+			Name:        m.Name,
+			Source:      m.Source,
+			Destination: m.Target,
+			Mode:        m.Mode,
+			RW:          !m.ReadOnly,
+			Propagation: mount.Propagation(m.Propagation),
 		}
 		if m.Type == mount.TypeVolume {
 			p.Source, p.Driver = e.cfg.Volumes.Path(m.Name), volume.Driver

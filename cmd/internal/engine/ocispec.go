@@ -73,7 +73,8 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 			return err
 		}
 		if !donor.HostConfig.IpcMode.IsShareable() {
-			return apierror.Invalid("cannot join IPC of a container %s: non-shareable IPC (hint: use IpcMode:shareable for the donor container)", h.IpcMode.Container())
+			return apierror.Invalid("cannot join IPC of a container %s: non-shareable IPC (hint: use IpcMode:shareable for the donor container)",
+				h.IpcMode.Container())
 		}
 		w.IPCNS, w.ShmDir = fmt.Sprintf("/proc/%d/ns/ipc", st.Pid), e.shmDir(donor.ID)
 	}

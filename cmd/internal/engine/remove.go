@@ -24,7 +24,8 @@ func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes
 
 	if st := c.Status(); st.Active() {
 		if !force {
-			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove", "/"+c.Spec().Name, st.State)
+			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove",
+				"/"+c.Spec().Name, st.State)
 		}
 		if !e.cancelRestart(c) && c.Status().Running() {
 			if err := e.kill(ctx, c); err != nil {

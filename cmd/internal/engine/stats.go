@@ -32,7 +32,9 @@ func (e *Engine) ContainerStats(ctx context.Context, ref string, stream, oneShot
 }
 
 // sampled implements the timing of ContainerStats. take reports false once the container is removed.
-func sampled(ctx context.Context, stream, oneShot bool, take func() (mobycontainer.StatsResponse, bool), send func(mobycontainer.StatsResponse) error) error {
+func sampled(
+	ctx context.Context, stream, oneShot bool, take func() (mobycontainer.StatsResponse, bool), send func(mobycontainer.StatsResponse) error,
+) error {
 	s, ok := take()
 	if oneShot || !ok || (!stream && s.Read.IsZero()) {
 		return send(s)

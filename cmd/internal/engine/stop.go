@@ -104,7 +104,8 @@ func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
 	if ended, err = c.WaitGone(ctx, time.After(clearTimeout)); ended || err != nil {
 		return err
 	}
-	return fmt.Errorf("container %s has ended, and what it used is not given back after %s: its disk or a plugin of its networks hangs; the daemon's log says more", c.ID[:12], clearTimeout)
+	return fmt.Errorf("container %s has ended, and what it used is not given back after %s: "+
+		"its disk or a plugin of its networks hangs; the daemon's log says more", c.ID[:12], clearTimeout)
 }
 
 // signal signals a container's process. A process that has already exited is not an error.

@@ -42,14 +42,21 @@ func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Networ
 // Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
 func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) {
 	n := &catalog.Network{
-		ID: state.NewID(), Name: catalog.IngressName, Created: time.Now().UTC(), Scope: catalog.ScopeGlobal, Driver: netdriver.TypeOverlay, EnableIPv6: true, Ingress: true,
-		Options: map[string]string{guard.Option: "false"},
+		ID:         state.NewID(),
+		Name:       catalog.IngressName,
+		Created:    time.Now().UTC(),
+		Scope:      catalog.ScopeGlobal,
+		Driver:     netdriver.TypeOverlay,
+		EnableIPv6: true,
+		Ingress:    true,
+		Options:    map[string]string{guard.Option: "false"},
 	}
 	err := in.cfg.Networks.CreateGlobal(ctx, n)
 	if errdefs.IsConflict(err) {
 		other, ferr := in.findNetwork(ctx, true)
 		if errdefs.IsNotFound(ferr) {
-			return nil, fmt.Errorf("services' ports need a network called %s, and another one is called so: remove that one: %w", catalog.IngressName, err)
+			return nil, fmt.Errorf("services' ports need a network called %s, and another one is called so: remove that one: %w",
+				catalog.IngressName, err)
 		}
 		return other, ferr
 	}

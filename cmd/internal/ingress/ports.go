@@ -158,7 +158,8 @@ func (in *Ingress) ClosedPorts() []object.ClosedPort {
 func (in *Ingress) Warnings() []string {
 	var out []string
 	for _, p := range in.ClosedPorts() {
-		out = append(out, fmt.Sprintf("WARNING: port %s of service %s is not open on this host, only on the others: %s", p.Port, p.Service, p.Why))
+		out = append(out, fmt.Sprintf("WARNING: port %s of service %s is not open on this host, only on the others: %s",
+			p.Port, p.Service, p.Why))
 	}
 	return out
 }

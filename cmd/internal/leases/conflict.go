@@ -57,7 +57,8 @@ func (l *Leases) setConflicts(ctx context.Context, now []networkConflict) {
 	var hide []string
 	for _, c := range now {
 		if c.mine.Endpoint != "" && !has(before, c.mine.Endpoint) {
-			l.cfg.Log.Error("an address is not this container's any more", "container", c.mine.Name, "network", c.networkID, "address", c.addr, "holder", c.other.Name)
+			l.cfg.Log.Error("an address is not this container's any more",
+				"container", c.mine.Name, "network", c.networkID, "address", c.addr, "holder", c.other.Name)
 			hide = append(hide, c.mine.Endpoint)
 		}
 	}
@@ -109,7 +110,8 @@ func (l *Leases) endpoint(holder lease) (state.Endpoint, bool) {
 // The network was removed meanwhile, or was created here and conflicts with another. A restart looks it up again by the
 // user's reference.
 func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint) string {
-	out := fmt.Sprintf("%s is on a network, %s, that the cluster does not have: it was removed, or made, while this host was apart from the others.",
+	out := fmt.Sprintf("%s is on a network, %s, that the cluster does not have: "+
+		"it was removed, or made, while this host was apart from the others.",
 		name, cmp.Or(ep.NetworkName, ep.NetworkID))
 	all, err := l.cfg.Networks.All(ctx)
 	if err != nil {

@@ -307,14 +307,16 @@ func (l *Leases) heldElsewhere(n *catalog.Network, a netip.Addr, h lease) error 
 		return apierror.Forbidden("Address already in use: %s on network %s is held by service %s", a, n.Name, h.Name)
 	}
 	if h.reserved() {
-		return apierror.Forbidden("Address already in use: %s on network %s is in the reserve of %s; choose one that minictl network inspect does not list there", a, n.Name, l.nodeName(h.Node))
+		return apierror.Forbidden("Address already in use: %s on network %s is in the reserve of %s; "+
+			"choose one that minictl network inspect does not list there", a, n.Name, l.nodeName(h.Node))
 	}
 	return inUse(a, n, l.holderName(n.ID, h), l.nodeName(h.Node))
 }
 
 // exhausted says how many addresses a pool has, and who has them.
 func exhausted(n *catalog.Network, pool ipam.Pool, holders string) error {
-	return apierror.New(errdefs.ErrResourceExhausted, "no available %s addresses on this network's address pools: %s (%s): all %d are in use: %s; remove containers or make a network with a larger --subnet",
+	return apierror.New(errdefs.ErrResourceExhausted, "no available %s addresses on this network's address pools: %s (%s): "+
+		"all %d are in use: %s; remove containers or make a network with a larger --subnet",
 		pool.Family(), n.Name, n.ID, pool.Total(), holders)
 }
 

@@ -51,7 +51,9 @@ func (l *Leases) takeLocal(n *catalog.Network, pool ipam.Pool, asked netip.Addr,
 
 // chooseLocal gives an address to an endpoint: the asked one, unless it has a holder, or the lowest that is free and not
 // requested.
-func (l *Leases) chooseLocal(n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string, requested map[netip.Addr]bool) (a netip.Addr, holder string, err error) {
+func (l *Leases) chooseLocal(
+	n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string, requested map[netip.Addr]bool,
+) (a netip.Addr, holder string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	held := l.holdersOf(n)

@@ -208,7 +208,9 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 	return full, len(changing) > 0, nil
 }
 
-func (l *Leases) reconcileNetwork(ctx context.Context, n *catalog.Network, held, uses, list map[netip.Addr]lease, busy map[string]bool) ([]networkConflict, error) {
+func (l *Leases) reconcileNetwork(
+	ctx context.Context, n *catalog.Network, held, uses, list map[netip.Addr]lease, busy map[string]bool,
+) ([]networkConflict, error) {
 	v := view{
 		self: l.self(), held: held, uses: uses, reserve: list, busy: func(container string) bool { return busy[container] },
 		pools: ipam.Pools(n.Subnets), size: func(p ipam.Pool) int {

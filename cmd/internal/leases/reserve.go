@@ -108,7 +108,9 @@ func (r *reserve) forget(known func(node, networkID string) bool) error {
 
 // take gives an address of a pool: the asked one, or the lowest that is free and that no container requests. ok is false if
 // there is none.
-func (r *reserve) take(networkID string, pool ipam.Pool, asked netip.Addr, requested map[netip.Addr]bool, want lease) (a netip.Addr, ok bool, err error) {
+func (r *reserve) take(
+	networkID string, pool ipam.Pool, asked netip.Addr, requested map[netip.Addr]bool, want lease,
+) (a netip.Addr, ok bool, err error) {
 	err = r.change(want.Node, networkID, func(addrs map[netip.Addr]lease) {
 		for _, one := range slices.SortedFunc(maps.Keys(addrs), netip.Addr.Compare) {
 			holder := addrs[one]

@@ -47,7 +47,8 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 
 	n := all[i]
 	if n.IPAM != "" {
-		return nil, take, apierror.New(errdefs.ErrNotImplemented, "network %s has its addresses from plugin %s, which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
+		return nil, take, apierror.New(errdefs.ErrNotImplemented, "network %s has its addresses from plugin %s, "+
+			"which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
 	}
 
 	held, err := l.committed(ctx, n.ID)

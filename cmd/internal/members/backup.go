@@ -44,7 +44,13 @@ func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreReq
 	ms.cfg.Leases.Wake()
 	ms.cfg.Publisher.RepublishAll()
 	self := ms.cfg.Cluster.Self()
-	r = api.ClusterRestoreResponse{NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Epoch: ms.cfg.Cluster.Epoch(), Made: b.Made}
+	r = api.ClusterRestoreResponse{
+		NodeID:    string(self.ID),
+		NodeName:  self.Name,
+		ClusterID: ms.cfg.Cluster.ID(),
+		Epoch:     ms.cfg.Cluster.Epoch(),
+		Made:      b.Made,
+	}
 	for _, id := range ms.cfg.Health.Standing().Missing {
 		r.Missing = append(r.Missing, ms.nodeName(string(id)))
 	}

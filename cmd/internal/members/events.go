@@ -105,5 +105,10 @@ func nodeChanges(old, now swarm.Node) map[string]string {
 func nodeEvent(n swarm.Node, action events.Action, changes map[string]string) events.Message {
 	attrs := map[string]string{"name": n.Description.Hostname}
 	maps.Copy(attrs, changes)
-	return events.Message{Type: events.NodeEventType, Action: action, Scope: catalog.ScopeSwarm, Actor: events.Actor{ID: n.ID, Attributes: attrs}}
+	return events.Message{
+		Type:   events.NodeEventType,
+		Action: action,
+		Scope:  catalog.ScopeSwarm,
+		Actor:  events.Actor{ID: n.ID, Attributes: attrs},
+	}
 }

@@ -21,7 +21,8 @@ import (
 // ClusterInit makes this host the first member of a cluster that others can join.
 func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) (r api.ClusterInitResponse, err error) {
 	if ms.cfg.Witness {
-		return r, apierror.New(errdefs.ErrFailedPrecondition, "a witness joins a cluster and cannot be the first of one: run minictl cluster init on a host that runs containers")
+		return r, apierror.New(errdefs.ErrFailedPrecondition, "a witness joins a cluster and cannot be the first of one: "+
+			"run minictl cluster init on a host that runs containers")
 	}
 
 	o, err := advertise.Options(req.AdvertiseAddr, req.DataPathAddr, req.DataPathPort)
@@ -135,7 +136,8 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 	}
 
 	if len(running) > 0 && !force {
-		return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; remove them, or leave with --force, which stops them", strings.Join(names, ", "))
+		return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; "+
+			"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 	}
 	if err := ms.cfg.StopAll(ctx, running); err != nil {
 		return err
@@ -171,13 +173,15 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 
 	slices.Sort(names)
 	list := strings.Join(names, " ")
-	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, whose global networks (%s) would be lost: run `minictl network rm %s` first, or leave with --force, which removes them and stops the containers on them", list, list)
+	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, "+
+		"whose global networks (%s) would be lost: run `minictl network rm %s` first, or leave with --force, which removes them and stops the containers on them", list, list)
 }
 
 // ClusterToken returns the join token, and the command that uses it.
 func (ms *Members) ClusterToken(ctx context.Context, rotate bool) (t api.ClusterToken, err error) {
 	if !ms.cfg.Cluster.Clustered() {
-		return t, apierror.New(errdefs.ErrFailedPrecondition, "this host is a cluster of its own that no other can join yet: minictl cluster init opens it")
+		return t, apierror.New(errdefs.ErrFailedPrecondition, "this host is a cluster of its own that no other can join yet: "+
+			"minictl cluster init opens it")
 	}
 
 	t.Token, t.Expires, err = ms.cfg.Membership.Token(ctx, rotate)

@@ -110,11 +110,13 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 // checkNodeSpec refuses changes to the other parts.
 func checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 	if spec.Role != now.Spec.Role {
-		return fmt.Errorf("node %s cannot be made a %s: the cluster itself chooses its voters (one of up to two hosts, three of up to four, else five); every host takes all commands: %w",
+		return fmt.Errorf("node %s cannot be made a %s: "+
+			"the cluster itself chooses its voters (one of up to two hosts, three of up to four, else five); every host takes all commands: %w",
 			now.Description.Hostname, spec.Role, errdefs.ErrNotImplemented)
 	}
 	if spec.Name != now.Spec.Name {
-		return fmt.Errorf("node %s cannot be given another name: it is the daemon's --node-name: %w", now.Description.Hostname, errdefs.ErrNotImplemented)
+		return fmt.Errorf("node %s cannot be given another name: it is the daemon's --node-name: %w",
+			now.Description.Hostname, errdefs.ErrNotImplemented)
 	}
 	for k := range spec.Labels {
 		if strings.TrimSpace(k) == "" {

@@ -19,7 +19,13 @@ import (
 func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	v := ms.cfg.Quorum.View()
 	v.Lags, v.Stopped = ms.cfg.Health.Lags(ctx), ms.cfg.Health.Stopped()
-	s := api.ClusterStatus{ClusterID: ms.cfg.Cluster.ID(), Epoch: ms.cfg.Cluster.Epoch(), State: "single", Self: string(v.Self.ID), Nodes: []api.ClusterNodeStatus{}}
+	s := api.ClusterStatus{
+		ClusterID: ms.cfg.Cluster.ID(),
+		Epoch:     ms.cfg.Cluster.Epoch(),
+		State:     "single",
+		Self:      string(v.Self.ID),
+		Nodes:     []api.ClusterNodeStatus{},
+	}
 	if v.Clustered {
 		s.State, s.LastContact = "cluster", v.Standing.Heard
 	}

@@ -22,7 +22,12 @@ func (nm *Names) Mounts(s *container.Spec) ([]specs.Mount, error) {
 	}
 	var out []specs.Mount
 	for _, f := range []string{"resolv.conf", "hostname", "hosts"} {
-		out = append(out, specs.Mount{Type: "bind", Source: filepath.Join(nm.cfg.Containers.Dir(owner.ID), f), Destination: "/etc/" + f, Options: []string{"rbind", "rprivate"}})
+		out = append(out, specs.Mount{
+			Type:        "bind",
+			Source:      filepath.Join(nm.cfg.Containers.Dir(owner.ID), f),
+			Destination: "/etc/" + f,
+			Options:     []string{"rbind", "rprivate"},
+		})
 	}
 	return out, nil
 }

@@ -29,7 +29,8 @@ func (nm *Names) hostsFile(spec *container.Spec, endpoints []state.Endpoint) ([]
 
 	w.WriteString("127.0.0.1\tlocalhost\n")
 	if !withoutIPv6(spec) {
-		w.WriteString("::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
+		w.WriteString("::1\tlocalhost ip6-localhost " +
+			"ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
 	}
 
 	for _, h := range spec.HostConfig.ExtraHosts {

@@ -77,7 +77,8 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	case req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "":
 		return nil, apierror.Unsupported("minictl does not support --config-only and --config-from; give the network its options itself")
 	case req.Ingress:
-		return nil, apierror.Unsupported("minictl does not support --ingress: it makes the network %s itself, with the first service that has a port", catalog.IngressName)
+		return nil, apierror.Unsupported("minictl does not support --ingress: "+
+			"it makes the network %s itself, with the first service that has a port", catalog.IngressName)
 	}
 
 	ns.defaultOptions(n)

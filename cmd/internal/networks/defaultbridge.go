@@ -49,7 +49,8 @@ func (ns *Networks) updateBridge() error {
 			names[i] = u.Name
 		}
 		slices.Sort(names)
-		ns.cfg.Log.Warn("the default bridge keeps its settings while containers are on it: stop them and start the daemon again", "containers", strings.Join(names, ","))
+		ns.cfg.Log.Warn("the default bridge keeps its settings while containers are on it: stop them and start the daemon again",
+			"containers", strings.Join(names, ","))
 		return nil
 	}
 
@@ -70,7 +71,12 @@ func (ns *Networks) wantedBridge() (*catalog.Network, error) {
 	req := ns.cfg.Defaults.Bridge
 	n := &catalog.Network{
 		ID: state.NewID(), Name: network.NetworkBridge, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: netdriver.TypeBridge,
-		Options: map[string]string{bridge.OptionICC: "true", bridge.OptionMasquerade: "true", bridge.OptionName: defaultBridgeLink, bridge.OptionDefault: "true"},
+		Options: map[string]string{
+			bridge.OptionICC:        "true",
+			bridge.OptionMasquerade: "true",
+			bridge.OptionName:       defaultBridgeLink,
+			bridge.OptionDefault:    "true",
+		},
 	}
 	maps.Copy(n.Options, req.Options)
 	if req.IPAM != nil || req.EnableIPv6 != nil || len(req.Options) > 0 { // otherwise empty, like records of older versions

@@ -55,7 +55,8 @@ func (ns *Networks) findDriver(ctx context.Context, n *catalog.Network) (scope s
 		}
 		missing = err
 	}
-	return "", apierror.NotFound("could not find plugin %s in v1 plugin registry: minictl has the drivers %s: %v", n.Driver, ns.driverNames(), missing)
+	return "", apierror.NotFound("could not find plugin %s in v1 plugin registry: minictl has the drivers %s: %v",
+		n.Driver, ns.driverNames(), missing)
 }
 
 // DriverTypes lists the built-in drivers, and the plugins that have networks.

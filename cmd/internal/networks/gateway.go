@@ -58,7 +58,11 @@ func (ns *Networks) GatewayBridge(ctx context.Context, all []*catalog.Network, v
 // newGateway returns the gateway bridge's record: no traffic between its containers, masquerading to the outside.
 func (ns *Networks) newGateway() *catalog.Network {
 	return &catalog.Network{
-		ID: state.NewID(), Name: ns.cfg.Defaults.GatewayBridge, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: netdriver.TypeBridge,
+		ID:      state.NewID(),
+		Name:    ns.cfg.Defaults.GatewayBridge,
+		Created: time.Now().UTC(),
+		Scope:   catalog.ScopeLocal,
+		Driver:  netdriver.TypeBridge,
 		Options: map[string]string{bridge.OptionICC: "false", bridge.OptionMasquerade: "true", bridge.OptionName: ns.cfg.Defaults.GatewayBridge},
 	}
 }

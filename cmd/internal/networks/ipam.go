@@ -48,7 +48,8 @@ func (ns *Networks) findManager(ctx context.Context, n *catalog.Network) error {
 	}
 
 	if forgets {
-		return apierror.Unsupported("minictl does not support IPAM drivers that want their requests again after each start (RequiresRequestReplay), as %s does: it has to keep its own books", n.IPAM)
+		return apierror.Unsupported("minictl does not support IPAM drivers that want their requests again after each start "+
+			"(RequiresRequestReplay), as %s does: it has to keep its own books", n.IPAM)
 	}
 	return nil
 }
@@ -89,8 +90,10 @@ func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4,
 	return nil
 }
 
-func (ns *Networks) requestPool(ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps) (netdriver.Subnet, error) {
-	req := remote.PoolRequest{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
+func (ns *Networks) requestPool(
+	ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps,
+) (netdriver.Subnet, error) {
+	req := remote.PoolWish{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
 	var routes []hostRoute
 	if s.Prefix.Bits() > 0 {
 		req.Prefix = s.Prefix
@@ -134,7 +137,9 @@ func (ns *Networks) requestPool(ctx context.Context, a *remote.Allocator, n *cat
 // Overlapping pools are held until a better one is found, or the manager would offer them again. Failing that, the first pool
 // that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
 // weave's and Calico's do, and the route is probably its own.
-func (ns *Networks) freePool(ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute) (remote.Pool, error) {
+func (ns *Networks) freePool(
+	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolWish, routes []hostRoute,
+) (remote.Pool, error) {
 	var held []remote.Pool
 	release := func() {
 		for _, p := range held {
@@ -224,7 +229,9 @@ func (ns *Networks) returnAddress(ctx context.Context, n *catalog.Network, addr 
 
 // TakeAddress leases the requested address to an endpoint, or one that minictl or the network's manager chooses.
 // Some managers need the endpoint's MAC address.
-func (ns *Networks) TakeAddress(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string) (netip.Prefix, error) {
+func (ns *Networks) TakeAddress(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
+) (netip.Prefix, error) {
 	if n.IPAM == "" {
 		return ns.cfg.Leases.Take(ctx, n, pool, asked, user)
 	}
@@ -252,7 +259,9 @@ func (ns *Networks) ReleaseAddress(ctx context.Context, n *catalog.Network, a ne
 }
 
 // requestAddress has the network's manager choose an endpoint's address. On a global network the cluster must record it, too.
-func (ns *Networks) requestAddress(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string) (netip.Prefix, error) {
+func (ns *Networks) requestAddress(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
+) (netip.Prefix, error) {
 	a, err := ns.manager(n)
 	if err != nil {
 		return netip.Prefix{}, err

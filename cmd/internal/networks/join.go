@@ -153,7 +153,14 @@ func (ns *Networks) pluginLeave(ctx context.Context, d *remote.Driver, n *catalo
 		err = d.Leave(ctx, n.ForDriver(), ep.ForDriver())
 	}
 	if err != nil {
-		ns.deleteLater(pendingDelete{Plugin: n.Driver, Network: n.ID, NetworkName: n.Name, Global: n.Global(), Endpoint: ep.ID, Names: ep.Names}, err)
+		ns.deleteLater(pendingDelete{
+			Plugin:      n.Driver,
+			Network:     n.ID,
+			NetworkName: n.Name,
+			Global:      n.Global(),
+			Endpoint:    ep.ID,
+			Names:       ep.Names,
+		}, err)
 	}
 	ns.mu.Lock()
 	last := ns.detach(n, ep.ID)

@@ -159,7 +159,8 @@ func (ns *Networks) SweepEndpoints(ctx context.Context) {
 func (ns *Networks) checkEndpoints(ctx context.Context, n *catalog.Network, books bookkeeper, valid []netdriver.EndpointID) {
 	for _, id := range valid {
 		if err := books.Verify(ctx, n.ForDriver(), id); err != nil && ctx.Err() == nil {
-			ns.cfg.Log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable", "network", n.Name, "endpoint", string(id), "err", err)
+			ns.cfg.Log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable",
+				"network", n.Name, "endpoint", string(id), "err", err)
 		}
 	}
 	if err := books.Collect(ctx, n.ForDriver()); err != nil && ctx.Err() == nil {

@@ -101,7 +101,8 @@ func (ns *Networks) checkHostLAN(n *catalog.Network) error {
 	}
 	for _, s := range n.Subnets {
 		if link, on := hiddenBy(s.Prefix, links, around); link != "" {
-			return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: this host is on %s itself, by %s, and %s would take it from there; %s",
+			return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: "+
+				"this host is on %s itself, by %s, and %s would take it from there; %s",
 				on.Masked(), link, s.Prefix, hint)
 		}
 	}
@@ -131,7 +132,8 @@ func (ns *Networks) hidesMembers(n *catalog.Network) string {
 	for _, m := range ns.cfg.Cluster.Members() {
 		for _, s := range n.Subnets {
 			if a := m.Addr.Addr(); s.Prefix.Contains(a) {
-				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; another --subnet avoids that",
+				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; "+
+					"another --subnet avoids that",
 					m.Name, a, s.Prefix, n.Name)
 			}
 		}

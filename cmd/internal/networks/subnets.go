@@ -22,7 +22,8 @@ func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network,
 		for _, s := range o.Subnets {
 			for _, mine := range n.Subnets {
 				if !catalog.OnlySize(mine.Prefix) && s.Prefix.Overlaps(mine.Prefix) {
-					return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: network %s has %s; choose another --subnet", o.Name, s.Prefix)
+					return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: network %s has %s; "+
+						"choose another --subnet", o.Name, s.Prefix)
 				}
 			}
 			taken = append(taken, s.Prefix)
@@ -84,7 +85,8 @@ func nextSubnet(asked netip.Prefix, blocks []ipam.Block, taken []netip.Prefix, r
 	p, err := ipam.NextPool(blocks, taken, routed)
 	if err != nil {
 		family := ipam.Pool{{Prefix: asked}}.Family()
-		return netdriver.Subnet{}, fmt.Errorf("could not find an available, non-overlapping %s address pool among the defaults to assign to the network%s; give one with --subnet: %w",
+		return netdriver.Subnet{}, fmt.Errorf("could not find an available, "+
+			"non-overlapping %s address pool among the defaults to assign to the network%s; give one with --subnet: %w",
 			family, describeRoutes(blocks, routes), err)
 	}
 	return ipam.Validate(netdriver.Subnet{Prefix: p})

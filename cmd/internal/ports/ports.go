@@ -78,14 +78,17 @@ func Requests(s *container.Spec) ([]portmap.Request, error) {
 }
 
 // Reserve reserves host ports for an endpoint, and returns its mappings. u releases them.
-func (ps *Ports) Reserve(ctx context.Context, spec *container.Spec, ep state.Endpoint, reqs []portmap.Request, u *undo.Steps) ([]netdriver.PortMapping, error) {
+func (ps *Ports) Reserve(
+	ctx context.Context, spec *container.Spec, ep state.Endpoint, reqs []portmap.Request, u *undo.Steps,
+) ([]netdriver.PortMapping, error) {
 	reqs, out := ps.split(ep, reqs)
 	if len(reqs) == 0 {
 		return out, nil
 	}
 	mappings, err := ps.cfg.Allocator.Reserve(ctx, spec.Name, reqs)
 	if err != nil {
-		return nil, fmt.Errorf("failed to set up container networking: driver failed programming external connectivity on endpoint %s (%s): %w", spec.Name, ep.ID, err)
+		return nil, fmt.Errorf("failed to set up container networking: driver failed programming external connectivity on endpoint %s (%s): %w",
+			spec.Name, ep.ID, err)
 	}
 	u.Add(func(context.Context) { ps.cfg.Allocator.Release(spec.Name) })
 	return append(out, mappings...), nil

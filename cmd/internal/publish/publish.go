@@ -96,11 +96,13 @@ func (pub *Publisher) Publish(ctx context.Context, put []cluster.Record, del []s
 	var warnings []string
 	if missing := pub.Send(ctx, put, del); len(missing) > 0 {
 		pub.cfg.Log.Warn("some hosts do not have the endpoint's record yet", "nodes", strings.Join(missing, ","))
-		warnings = append(warnings, fmt.Sprintf("%s did not confirm the container's address within %s; names may resolve there a moment later", strings.Join(missing, ", "), publishTimeout))
+		warnings = append(warnings, fmt.Sprintf("%s did not confirm the container's address within %s; names may resolve there a moment later",
+			strings.Join(missing, ", "), publishTimeout))
 	}
 
 	if names := pub.Unattended(put); len(names) > 0 {
-		warnings = append(warnings, fmt.Sprintf("minictl's daemon is not running on %s: the containers there may not reach this one until it is", strings.Join(names, ", ")))
+		warnings = append(warnings, fmt.Sprintf("minictl's daemon is not running on %s: the containers there may not reach this one until it is",
+			strings.Join(names, ", ")))
 	}
 	return warnings
 }

@@ -70,7 +70,8 @@ func (rp *Repairer) owners(addrs []netip.Addr) []string {
 func (rp *Repairer) shareWarnings() []string {
 	var out []string
 	for _, who := range rp.owners(rp.cfg.Firewall.Spent()) {
-		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has used up its share of this host's connection tracking", who))
+		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has used up its share of this host's connection tracking",
+			who))
 	}
 	return out
 }

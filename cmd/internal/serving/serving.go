@@ -174,7 +174,11 @@ func portsOf(t *object.Task) []state.ServicePort {
 	var out []state.ServicePort
 	for _, p := range t.Endpoint.Ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-			out = append(out, state.ServicePort{Proto: strings.ToLower(cmp.Or(string(p.Protocol), "tcp")), Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort)})
+			out = append(out, state.ServicePort{
+				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),
+				Published: uint16(p.PublishedPort),
+				Target:    uint16(p.TargetPort),
+			})
 		}
 	}
 	return out

@@ -110,7 +110,8 @@ func cutOff(others, up []cluster.Member, st cluster.Standing, now time.Time) out
 	if len(to) == 0 {
 		to = up
 	}
-	hint := fmt.Sprintf("%s %s up: if it stays so, look at the link between this host and %s", strings.Join(Names(up), ", "), plural(up, "is", "are"),
+	hint := fmt.Sprintf("%s %s up: if it stays so, look at the link between this host and %s",
+		strings.Join(Names(up), ", "), plural(up, "is", "are"),
 		strings.Join(Names(to), ", "))
 	why := leaderWords(others, st, now)
 	return outage{why: why, hint: hint, says: []string{fmt.Sprintf("This host has no leader: %s, and %s.", why, hint)}}

@@ -62,7 +62,8 @@ func (v View) Summary() []string {
 			who = append(who, v.nameOf(string(id)))
 		}
 		slices.Sort(who)
-		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm removes %s, %s, and new ones are given from the middle of each network.",
+		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm removes %s, %s, "+
+			"and new ones are given from the middle of each network.",
 			strings.Join(who, ", "), plural(who, "it is", "they are"), plural(who, "it", "them"),
 			plural(who, "its addresses stay its own", "their addresses stay theirs")))
 	}
@@ -70,7 +71,8 @@ func (v View) Summary() []string {
 	others := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.ID == v.Self.ID })
 	heard := slices.ContainsFunc(others, func(m cluster.Member) bool { return m.Alive }) || len(v.Standing.Estranged) > 0
 	if len(others) > 0 && !heard {
-		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: minictl cluster find NODE ADDRESS.")
+		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: "+
+			"minictl cluster find NODE ADDRESS.")
 	}
 	out = append(out, v.stoppedWords()...)
 	return append(out, estrangedWords(v.Standing.Estranged, v.nameOf)...)
@@ -88,7 +90,8 @@ func aloneWords(self cluster.Node) string {
 	if self.Witness {
 		return fmt.Sprintf("%s is a witness of no cluster: minictl cluster token, on a host of one, prints what to type here.", self.Name)
 	}
-	return fmt.Sprintf("%s is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it.", self.Name)
+	return fmt.Sprintf("%s is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it.",
+		self.Name)
 }
 
 // Down says what happens to the names on hosts that are down.
@@ -103,7 +106,8 @@ func Down(down []cluster.Member, shown []cluster.NodeID) []string {
 			plural(hidden, "Its", "Their"), plural(hidden, "it returns", "they return")))
 	}
 	if len(stay) > 0 {
-		out = append(out, fmt.Sprintf("Down: %s. %s containers' names stay while the host answers, and are hidden then until %s.", strings.Join(Names(stay), ", "),
+		out = append(out, fmt.Sprintf("Down: %s. %s containers' names stay while the host answers, and are hidden then until %s.",
+			strings.Join(Names(stay), ", "),
 			plural(stay, "Its", "Their"), plural(stay, "it returns", "they return")))
 	}
 	return out
@@ -163,7 +167,8 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 	case len(voters) == 1 && mine:
 		return []string{"If this host dies, " + fmt.Sprintf(afterDeath, "it is") + " on another."}
 	case len(voters) == 1:
-		return []string{fmt.Sprintf("If %s dies, %s here. If this host dies, the others go on as they are.", voters[0].Name, fmt.Sprintf(afterDeath, "it is"))}
+		return []string{fmt.Sprintf("If %s dies, %s here. If this host dies, the others go on as they are.",
+			voters[0].Name, fmt.Sprintf(afterDeath, "it is"))}
 	}
 
 	var out []string
@@ -205,7 +210,8 @@ func (v View) noLeaderWords() []string {
 	if o.soon || v.Reserves == "" || v.Self.Witness {
 		return o.says
 	}
-	return slices.Insert(o.says, 1, fmt.Sprintf("Containers go on, and new ones can be started here with the addresses in reserve: %s. Networks cannot be made or removed.", v.Reserves))
+	return slices.Insert(o.says, 1, fmt.Sprintf("Containers go on, and new ones can be started here with the addresses in reserve: "+
+		"%s. Networks cannot be made or removed.", v.Reserves))
 }
 
 // lagWords list lagging members. They say that all are up to date only if every member has reported.

@@ -14,7 +14,8 @@ import (
 func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, since, now time.Time) []string {
 	var out []string
 	if len(r.Missing) > 0 {
-		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.", lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "votes", "vote")))
+		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.",
+			lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "votes", "vote")))
 	}
 
 	up := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Alive || m.ID == self.ID })
@@ -34,7 +35,8 @@ func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, s
 	}
 	if away := Names(slices.Concat(r.Missing, r.Others)); len(away) > 0 {
 		slices.Sort(away)
-		out = append(out, fmt.Sprintf("Until minictl node rm, the addresses and reserves of %s stay %s. Whoever returns is kept out until it has joined again, which it does by itself, its containers running.",
+		out = append(out, fmt.Sprintf("Until minictl node rm, the addresses and reserves of %s stay %s. "+
+			"Whoever returns is kept out until it has joined again, which it does by itself, its containers running.",
 			strings.Join(away, ", "), plural(away, "its own", "theirs")))
 	}
 	return out
@@ -58,7 +60,8 @@ func estrangedWords(list []cluster.Estranged, name func(node string) string) []s
 
 	if len(split) > 0 {
 		slices.Sort(split)
-		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these partitions. Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
+		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these partitions. "+
+			"Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
 			strings.Join(split, ", ")))
 	}
 	return out

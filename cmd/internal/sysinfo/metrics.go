@@ -41,6 +41,11 @@ func (sys *System) Metrics() []api.Metric {
 		{Name: "minictl_leader_known", Help: "1 while this host knows the cluster's leader.", Samples: one(known)},
 		{Name: "minictl_endpoints", Help: "Endpoints of this host's containers.", Samples: one(endpoints)},
 		{Name: "minictl_dns_queries_total", Help: "Queries of this host's containers.", Counter: true, Samples: []api.Sample{{Value: queries}}},
-		{Name: "minictl_dns_failures_total", Help: "Queries answered with SERVFAIL, or not at all.", Counter: true, Samples: []api.Sample{{Value: failures}}},
+		{
+			Name:    "minictl_dns_failures_total",
+			Help:    "Queries answered with SERVFAIL, or not at all.",
+			Counter: true,
+			Samples: []api.Sample{{Value: failures}},
+		},
 	}
 }
