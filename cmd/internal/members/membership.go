@@ -174,7 +174,8 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 	slices.Sort(names)
 	list := strings.Join(names, " ")
 	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, "+
-		"whose global networks (%s) would be lost: run `minictl network rm %s` first, or leave with --force, which removes them and stops the containers on them", list, list)
+		"whose global networks (%s) would be lost: run `minictl network rm %s` first, "+
+		"or leave with --force, which removes them and stops the containers on them", list, list)
 }
 
 // ClusterToken returns the join token, and the command that uses it.

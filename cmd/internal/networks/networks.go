@@ -1,4 +1,4 @@
-// Package networks creates, lists and removes networks, and is the one caller of their drivers.
+// Package networks creates, lists and removes networks, and has their drivers create and remove endpoints.
 //
 // A network's record is in package catalog, and its addresses are in package leases. This package chooses subnets and VXLAN
 // identifiers, and tracks which endpoints are in the kernel, so that no network is removed under one. Which endpoints a

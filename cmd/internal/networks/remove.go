@@ -130,10 +130,9 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 		}
 
 		txn.If = append(txn.If, store.Cond{Key: catalog.KeyNetwork + n.ID, Rev: record.Rev}, services)
-		txn.Then = append(txn.Then, store.Op{
-			Key:    catalog.KeyNetwork + n.ID,
-			Delete: true,
-		}, store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
+		txn.Then = append(txn.Then,
+			store.Op{Key: catalog.KeyNetwork + n.ID, Delete: true},
+			store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
 		_, err = ns.cfg.Cluster.Store().Txn(ctx, txn)
 		failpoint.Reach("network-removed")
 		if errdefs.IsConflict(err) {
