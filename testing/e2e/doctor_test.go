@@ -55,7 +55,9 @@ func TestDoctor(t *testing.T) {
 		{"the same, from a container's side", rule("-R INPUT 1 -p udp --dport 4789 -j DROP"), "bbox2 bbox1", "host1 drops container traffic from host2", "bbox2"},
 		{"a stopped container", func() { h1.MustMinictl("stop", "-t", "0", "bbox1") }, "bbox2 bbox1", "bbox1 is not running", "bbox2"},
 		{"another network", func() {}, "bbox3 bbox1", "share no user-defined network", "bbox3"},
-		{"another resolver", func() { h2.MustMinictl("exec", "bbox2", "sh", "-c", "echo nameserver "+lab.Gateway+" >/etc/resolv.conf") },
+		{"another resolver", func() {
+			h2.MustMinictl("exec", "bbox2", "sh", "-c", "echo nameserver "+lab.Gateway+" >/etc/resolv.conf")
+		},
 			"bbox2 bbox1", "resolv.conf names " + lab.Gateway, "bbox2"},
 		{"others' rules", rule("-P FORWARD DROP"), "", "dropped by the chain FORWARD", ""},
 	} {

@@ -93,7 +93,7 @@ func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4,
 func (ns *Networks) requestPool(
 	ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps,
 ) (netdriver.Subnet, error) {
-	req := remote.PoolWish{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
+	req := remote.PoolRequest{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
 	var routes []hostRoute
 	if s.Prefix.Bits() > 0 {
 		req.Prefix = s.Prefix
@@ -138,7 +138,7 @@ func (ns *Networks) requestPool(
 // that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
 // weave's and Calico's do, and the route is probably its own.
 func (ns *Networks) freePool(
-	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolWish, routes []hostRoute,
+	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute,
 ) (remote.Pool, error) {
 	var held []remote.Pool
 	release := func() {

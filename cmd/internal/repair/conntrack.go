@@ -69,7 +69,7 @@ func (rp *Repairer) owners(addrs []netip.Addr) []string {
 // shareWarnings returns the lines for docker info.
 func (rp *Repairer) shareWarnings() []string {
 	var out []string
-	for _, who := range rp.owners(rp.cfg.Firewall.Spent()) {
+	for _, who := range rp.owners(rp.cfg.Firewall.OverQuota()) {
 		out = append(out, fmt.Sprintf("WARNING: new connections of %s are refused: it has used up its share of this host's connection tracking",
 			who))
 	}
