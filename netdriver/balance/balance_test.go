@@ -156,6 +156,9 @@ func TestAnyStateFollowsAnyOther(t *testing.T) {
 				t.Fatal(err)
 			}
 		case 1:
+			if listing(t, s.Path) == "" {
+				break // an earlier repair removed the unused table
+			}
 			netdrivertest.MustRun(t, s.Path, "nft flush chain inet "+tableName+" output")
 			if n, err := b.Repair(t.Context()); err != nil || n > 1 {
 				t.Fatal(n, err)
