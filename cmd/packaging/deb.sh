@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Makes $OUT/minictl_VERSION_ARCH.deb of what "make install" installs, for $GOARCH when that is set: "make deb" calls it.
-# Needs dpkg-deb and nothing else.
+# Packs the files of "make install" into $OUT/minictl_VERSION_ARCH.deb, for $GOARCH if set. Called by "make deb"; needs
+# only dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# The same sources make the same package.
+# A fixed date makes the package reproducible.
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 here=cmd/packaging
 version=$(sed -n 's/^const Version = "\(.*\)"$/\1/p' cmd/internal/version/version.go)
-arch=${GOARCH:-$(dpkg --print-architecture)} # amd64 and arm64 are Debian's words as well
+arch=${GOARCH:-$(dpkg --print-architecture)} # Go and Debian agree on the names amd64 and arm64
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 chmod 755 "$stage"

@@ -55,7 +55,7 @@ func onKernel(ctx context.Context, kernel string) error {
 		return err
 	}
 
-	m.Args = append(m.Args, "-m", "6G")
+	m.Args = append(m.Args, "-m", "6G", "-smp", "2")
 	return m.Run(ctx, func(line string) { fmt.Println(line) })
 }
 

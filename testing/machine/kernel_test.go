@@ -11,17 +11,17 @@ import (
 	"testing"
 )
 
-// work is a package whose tests run on another kernel, and which of them.
-type work struct{ pkg, tests, but string }
+// selection names a package and the patterns for its -test.run and -test.skip.
+type selection struct{ pkg, tests, skip string }
 
-// TestOldKernel runs minictl, and tests of the packages that speak to the kernel, on one as old as minictl promises to run on,
-// with cgroup v2. Those that would take long here are left to TestSystems.
+// TestOldKernel runs minictl, and the tests of the packages that use the kernel, on the oldest supported kernel with
+// cgroup v2. Tests that are slow in the emulator are left to TestSystems.
 func TestOldKernel(t *testing.T) {
-	on(t, "bin/kernel", []work{
+	runOnKernel(t, "bin/kernel", []selection{
 		{pkg: "netdriver/guard", tests: "."},
 		{pkg: "netdriver/nl", tests: "."},
 		{pkg: "netdriver/sandbox", tests: "."},
-		{pkg: "netdriver/firewall", tests: "TestListing|TestTraffic|TestRepair|TestSCTP"},
+		{pkg: "netdriver/firewall", tests: "TestListing|TestShareListing|TestTraffic|TestRepair|TestSCTP"},
 		{pkg: "netdriver/bridge", tests: "TestConformance/golden"},
 		{pkg: "netdriver/balance", tests: "TestListing|TestConnections|TestSCTP"},
 		{pkg: "netdriver/mesh", tests: "TestTraffic"},
@@ -30,41 +30,47 @@ func TestOldKernel(t *testing.T) {
 	})
 }
 
-// productProgram tries minictl itself.
+// smokeScript exercises the minictl binary.
 //
-//go:embed product.sh
-var productProgram string
+//go:embed smoke.sh
+var smokeScript string
 
-// tools are the programs of this machine's that minictl and the tests run most.
+// tools are the host's programs that minictl and the tests run most often.
 var tools = []string{"busybox", "runc", "nft", "ip", "bridge", "tc"}
 
-// on boots a kernel, which has the programs and files of this machine, and has minictl tried and the tests run there.
-func on(t *testing.T, kernel string, works []work) {
+// runOnKernel boots kernel with the host's files, and runs smokeScript and the selected tests in it.
+func runOnKernel(t *testing.T, kernel string, selected []selection) {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	need(t, root, filepath.Join(kernel, "vmlinuz"), "bin/minictl", "bin/minictl-daemon", "bin/minictl-shim", "bin/images/busybox.tar", "bin/images/httpd.tar")
-	programs := filepath.Join(root, "bin", "machine")
+	own := []string{"bin/minictl", "bin/minictl-daemon", "bin/minictl-shim"}
+	need(t, root, append([]string{filepath.Join(kernel, "vmlinuz"), "bin/images/busybox.tar", "bin/images/httpd.tar"}, own...)...)
+
+	preload := slices.Clone(tools)
+	for _, program := range own {
+		preload = append(preload, filepath.Join(root, program))
+	}
+
+	programs := t.TempDir()
 	compile := exec.Command("go", "test", "-c", "-tags", "no_rdt,sctp", "-ldflags", "-s -w", "-o", programs+"/")
 	compile.Dir = root
 
-	script := fmt.Sprintf("try . minictl sh -c '%s'\n", strings.ReplaceAll(productProgram, "'", `'\''`))
+	script := fmt.Sprintf("try . minictl sh -c '%s'\n", strings.ReplaceAll(smokeScript, "'", `'\''`))
 	wanted := []string{"minictl"}
-	run := append([]string{filepath.Join(root, "bin/minictl"), filepath.Join(root, "bin/minictl-daemon"), filepath.Join(root, "bin/minictl-shim")}, tools...)
-	for _, w := range works {
+	for _, w := range selected {
 		program := filepath.Join(programs, filepath.Base(w.pkg)+".test")
 		compile.Args = append(compile.Args, "./"+w.pkg)
-		script += fmt.Sprintf("try %s %s '%s' -test.v -test.run '%s' -test.skip '%s'\n", w.pkg, w.pkg, program, w.tests, w.but)
+		script += fmt.Sprintf("try %s %s '%s' -test.v -test.run '%s' -test.skip '%s'\n", w.pkg, w.pkg, program, w.tests, w.skip)
 		wanted = append(wanted, w.pkg)
-		run = append(run, program)
+		preload = append(preload, program)
 	}
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("compile the tests: %v\n%s", err, out)
 	}
 
-	m, err := On(filepath.Join(root, kernel), t.TempDir(), root, script, run)
+	m, err := On(filepath.Join(root, kernel), t.TempDir(), root, script, preload)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,12 +88,12 @@ func on(t *testing.T, kernel string, works []work) {
 
 	for _, name := range wanted {
 		if !slices.Contains(passed, name) {
-			t.Errorf("%s has not passed on this kernel", name)
+			t.Errorf("%s did not pass on this kernel", name)
 		}
 	}
 }
 
-// need ends the test where something is missing, and says what makes it. In CI nothing may be.
+// need skips the test if a prerequisite is missing, and names the command that provides it. In CI it fails instead.
 func need(t *testing.T, root string, files ...string) {
 	t.Helper()
 	var missing []string
@@ -95,7 +101,7 @@ func need(t *testing.T, root string, files ...string) {
 		missing = append(missing, "a run without -short")
 	}
 	if os.Geteuid() != 0 {
-		missing = append(missing, "root's rights")
+		missing = append(missing, "root")
 	}
 
 	for _, program := range append([]string{"qemu-system-x86_64"}, tools...) {
@@ -114,7 +120,7 @@ func need(t *testing.T, root string, files ...string) {
 		return
 	}
 
-	text := fmt.Sprintf("this takes %s: run make build images test-deps, as root", strings.Join(missing, ", "))
+	text := fmt.Sprintf("this test needs %s: run make build images test-deps, as root", strings.Join(missing, ", "))
 	if os.Getenv("CI") == "true" {
 		t.Fatal(text)
 	}

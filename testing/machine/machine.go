@@ -1,8 +1,8 @@
-// Package machine boots emulated machines in QEMU, without any help of the processor's: on a kernel older than this
-// machine's, and with cgroups of the other version.
+// Package machine boots guests in QEMU, without hardware virtualization, to test other kernels, cgroup v2 and whole
+// distributions.
 //
-// An emulated processor is many times slower than a real one, on a busy machine without bounds. So nothing here goes by
-// the clock: a machine may take as long as it likes while it goes on saying something.
+// An emulated processor is many times slower than a real one, and arbitrarily slow on a busy host. A guest therefore
+// has no deadline: it may run for as long as it keeps writing to its console.
 package machine
 
 import (
@@ -20,54 +20,63 @@ import (
 	"time"
 )
 
-// silence is how long a machine that works may say nothing.
+// silence is how long a guest may print nothing before it is considered hung.
 const silence = 10 * time.Minute
 
-// Machine is what an emulated one is made of.
+// Machine describes an emulated guest.
 type Machine struct {
 	Kernel string   // the compressed image
-	Initrd string   // the archive of its first files
-	Append string   // more words for the kernel
-	Args   []string // more of QEMU's arguments: disks, cables, shared folders
+	Initrd string   // the initramfs
+	Append string   // extra kernel parameters
+	Args   []string // extra QEMU arguments: disks, network devices, shared directories
 }
 
-// workProgram makes a machine fit for containers.
+// setupScript prepares a guest for running containers.
 //
-//go:embed work.sh
-var workProgram string
+//go:embed setup.sh
+var setupScript string
 
-// On gives a machine on another kernel, a folder with vmlinuz and lib/modules, that has the programs and files of this one and
-// does what script says. dir gets its first files, the programs that it runs most among them. Root is the folder that the script's
-// function try goes by.
+// On returns a guest that boots kernel, a directory with vmlinuz and lib/modules, sees the host's files read-only, and
+// runs script. The initramfs is written to dir, with programs preloaded in it. The script's shell function "try"
+// resolves directories against root.
 func On(kernel, dir, root, script string, programs []string) (Machine, error) {
 	modules := filepath.Join(kernel, "lib/modules")
 	script = fmt.Sprintf("export CI=true HOME=/root PATH='%s' root='%s' modules='%s'\n%s%s\npoweroff -f\n",
-		filepath.Join(root, "bin")+":"+os.Getenv("PATH"), root, modules, workProgram, script)
-	files, err := firstFiles(modules, script, programs)
+		filepath.Join(root, "bin")+":/usr/sbin:/usr/bin:"+os.Getenv("PATH"), root, modules, setupScript, script)
+
+	files, err := initramfs(modules, script, programs)
 	initrd := filepath.Join(dir, "initrd")
 	if err == nil {
 		err = pack(initrd, files)
 	}
-	return Machine{Kernel: filepath.Join(kernel, "vmlinuz"), Initrd: initrd, Append: "modules=" + modules,
-		Args: []string{"-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap"}}, err
+
+	return Machine{
+		Kernel: filepath.Join(kernel, "vmlinuz"),
+		Initrd: initrd,
+		Append: "modules=" + modules,
+		Args:   []string{"-virtfs", "local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap"},
+	}, err
 }
 
-// Run switches the machine on and hands over each line of its console, until it switches itself off.
-func (m Machine) Run(ctx context.Context, heard func(line string)) error {
-	ctx, hang := context.WithCancelCause(ctx)
-	defer hang(nil)
+// Run boots the guest and calls onLine for each line of its console, until the guest powers off or reboots.
+func (m Machine) Run(ctx context.Context, onLine func(line string)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 
-	args := []string{"-M", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "2", "-m", "3G", "-nodefaults", "-display", "none", "-no-reboot",
-		"-serial", "stdio", "-kernel", m.Kernel, "-initrd", m.Initrd,
-		// What the kernel says goes to its own log; its last words before a panic come here all the same.
-		"-append", "console=ttyS0 loglevel=1 panic=-1 mitigations=off net.ifnames=0 " + m.Append}
+	// Five-level paging and wide vector instructions are slow to emulate, so the processor is an old one. There is
+	// only one: on a busy host, a second one mostly spins while it waits for the first.
+	args := []string{"-M", "q35", "-accel", "tcg,thread=multi", "-cpu", "Westmere,+rdrand", "-smp", "1", "-m", "3G",
+		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", m.Kernel, "-initrd", m.Initrd,
+		// Of the kernel's messages, only a panic reaches the console. With randomized addresses, QEMU would translate
+		// a program and its libraries again each time it starts.
+		"-append", "console=ttyS0 loglevel=1 panic=-1 mitigations=off norandmaps init_on_alloc=0 net.ifnames=0 " + m.Append}
 	q := exec.CommandContext(ctx, "qemu-system-x86_64", append(args, m.Args...)...)
 
-	// A test that takes too long ends without a word. And the processors are shared among sessions, not processes: among many
-	// tests of one the machine would hardly get on.
+	// A test that times out runs no cleanup, hence Pdeathsig. The scheduler divides processor time among sessions, so
+	// without Setsid the tests running in parallel would starve the guest.
 	q.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
-	var complaints bytes.Buffer
-	q.Stderr = &complaints
+	var stderr bytes.Buffer
+	q.Stderr = &stderr
 	console, err := q.StdoutPipe()
 	if err != nil {
 		return err
@@ -77,7 +86,7 @@ func (m Machine) Run(ctx context.Context, heard func(line string)) error {
 		return fmt.Errorf("start the emulator: %w", err)
 	}
 
-	quiet := time.AfterFunc(silence, func() { hang(fmt.Errorf("the machine has said nothing for %v", silence)) })
+	quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the guest printed nothing for %v", silence)) })
 	defer quiet.Stop()
 
 	lines := bufio.NewReader(console)
@@ -85,15 +94,15 @@ func (m Machine) Run(ctx context.Context, heard func(line string)) error {
 		line, err := lines.ReadString('\n')
 		quiet.Reset(silence)
 		if line = strings.TrimRight(line, "\r\n"); line != "" {
-			heard(line)
+			onLine(line)
 		}
 		if err != nil {
-			break // the emulator has ended, or is ended
+			break // the emulator exited or was killed
 		}
 	}
 
 	if err := q.Wait(); err != nil {
-		return fmt.Errorf("emulator: %w: %s", errors.Join(context.Cause(ctx), err), bytes.TrimSpace(complaints.Bytes()))
+		return fmt.Errorf("emulator: %w: %s", errors.Join(context.Cause(ctx), err), bytes.TrimSpace(stderr.Bytes()))
 	}
 	return nil
 }

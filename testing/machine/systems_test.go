@@ -3,84 +3,138 @@
 package machine
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"github.com/minictl/minictl/testing/lab"
 )
 
-var systems = flag.String("systems", "bullseye bookworm trixie", "Debian's releases that TestSystems takes")
+var (
+	systems  = flag.String("systems", "bullseye bookworm trixie", "Debian releases to test")
+	packages = flag.String("packages", "", "packages to test on each release's kernel, instead of the default selection")
+)
 
-// speakers are the packages that speak to the kernel.
-var speakers = []string{
-	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/firewall", "netdriver/guard", "netdriver/ipvlan",
-	"netdriver/macvlan", "netdriver/nl", "netdriver/overlay", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox",
-	"netdriver/wire", "runtime/cgroup", "runtime/ctrd", "runtime/ctrd/imagestore",
+// onEveryKernel are the packages that use nftables and conntrack, where kernels differ most.
+var onEveryKernel = []string{"netdriver/firewall", "netdriver/balance", "netdriver/mesh", "netdriver/probe"}
+
+// onOneKernel are the other packages that use the kernel. To save time, they are divided among the releases.
+var onOneKernel = []string{
+	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/guard", "netdriver/macvlan", "netdriver/ipvlan",
+	"netdriver/overlay", "netdriver/nl", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox", "runtime/cgroup",
+	"netdriver/wire", "runtime/ctrd", "runtime/ctrd/imagestore",
 }
 
-// again are the parts of the drivers' conformance that do over and over, by hundreds of programs, what the others do once: that takes
-// hours in an emulator, and says nothing more of a kernel.
-const again = "Conformance/(repeat|random|restart)$|Conformance/.*/(repeat|random|restart)$"
+// repetitive matches the conformance tests that repeat the others' operations hundreds of times. They take hours in the
+// emulator and use no further kernel feature.
+const repetitive = "Conformance/(repeat|random|restart)$|Conformance/.*/(repeat|random|restart)$"
 
-// TestSystems takes whole systems through their life with minictl, two hosts of each, and has the packages' own tests run on
-// their kernels, each package's on one of them. What it tells in the end is what README.md says of systems.
+func TestMain(m *testing.M) { lab.Main(m) }
+
+// TestSystems runs the scripts in walk/ on two hosts of each Debian release, and the packages' own tests on each
+// release's kernel. The table that it prints is the source of the one in docs/install.md.
 func TestSystems(t *testing.T) {
-	suites := strings.Fields(*systems)
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "system\tkernel\tsteps\tfailed\treboot\tpower-off\ttime")
+	defer table.Flush()
+	fmt.Fprintln(table, "system\tkernel\tsteps\tfailed\thost1 down in\thost2 down in")
+
+	t.Run("native/start", nativeStartTime)
+
+	suites := strings.Fields(*systems)
 	for i, suite := range suites {
-		for _, w := range []*walk{{story: "life", system: suite}, {story: "beside", system: suite + "-beside", last: "ipv6.disable=1"}} {
-			begin := time.Now()
-			t.Run(suite+"/"+w.story, w.run)
-			fmt.Fprintf(table, "Debian %s\t%s\t%d\t%d\t%v\t%v\t%v\n",
-				w.system, w.kernel, w.ok+w.failed, w.failed, w.down[0], w.down[1], time.Since(begin).Round(time.Second))
+		for _, w := range []*walk{
+			{story: "life", system: suite},
+			{story: "beside", system: suite + "-beside", rebootParams: "ipv6.disable=1"},
+		} {
+			t.Run(suite+"/"+w.story, func(t *testing.T) {
+				w.run(t)
+				fmt.Fprintf(table, "%s\t%s\t%d\t%d\t%v\t%v\n", w.system, w.kernel, w.ok+w.failed, w.failed, w.shutdown[0], w.shutdown[1])
+			})
 		}
 
-		var works []work
-		for k := i; k < len(speakers); k += len(suites) {
-			works = append(works, work{speakers[k], ".", again})
-		}
-		t.Run(suite+"/packages", func(t *testing.T) { on(t, filepath.Join("bin/systems", suite), works) })
+		t.Run(suite+"/packages", func(t *testing.T) {
+			var selected []selection
+			for _, pkg := range packagesFor(i, len(suites)) {
+				selected = append(selected, selection{pkg: pkg, tests: ".", skip: repetitive})
+			}
+			runOnKernel(t, filepath.Join("bin/systems", suite), selected)
+		})
 	}
-	table.Flush()
 }
 
-// walk is a part of the life of two hosts, and what they have told of it.
-type walk struct {
-	story  string // which part: its scripts' name
-	system string // below bin/systems
-	last   string // more words for host 2's kernel when it boots again
+// packagesFor returns the packages to test on release i of n.
+func packagesFor(i, n int) []string {
+	if *packages != "" {
+		return strings.Fields(*packages)
+	}
 
-	sync.Mutex
-	t          *testing.T
+	list := slices.Clone(onEveryKernel)
+	for ; i < len(onOneKernel); i += n {
+		list = append(list, onOneKernel[i])
+	}
+	return list
+}
+
+// nativeStartTime measures a container's start outside the emulator, for comparison with the guests' figures.
+func nativeStartTime(t *testing.T) {
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	h := lab.New(t).Host("host1")
+	h.Daemon()
+	h.MustMinictl("load", "-i", filepath.Join(root, "bin/images/busybox.tar"))
+	t.Log(h.MustRun("bash", filepath.Join(root, "testing/machine/walk/starttime.sh"), filepath.Join(root, "bin/minictl")))
+}
+
+// walk is a scenario in which two connected hosts boot twice, and its results.
+type walk struct {
+	story        string // the scripts are walk/<story>1.sh and walk/<story>2.sh, one for each boot
+	system       string // the image's directory below bin/systems
+	rebootParams string // extra kernel parameters for host 2's second boot
+
+	t      *testing.T
+	shared string    // the directory that both hosts mount
+	cable  [2]string // UDP addresses on loopback: unlike TCP, they tolerate a peer that is switched off
+
+	mu         sync.Mutex
 	kernel     string
 	ok, failed int
-	down       [2]time.Duration // how long each took to go down with its containers
+	shutdown   [2]time.Duration // how long each host took to go down after its first boot
 }
 
 func (w *walk) run(t *testing.T) {
-	w.t = t
-	shared := t.TempDir()
-	give := exec.Command("sh", "-c", `cp walk/*.sh ../../README.md ../../bin/images/*.tar "$0" && cp ../../bin/minictl_*_amd64.deb "$0/minictl.deb"`, shared)
-	if out, err := give.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	w.t, w.shared, w.cable = t, t.TempDir(), [2]string{freeAddr(t), freeAddr(t)}
+
+	const populate = `cp walk/*.sh ../../README.md ../../bin/images/*.tar "$0"
+		cp ../../bin/minictl_*_amd64.deb "$0/minictl.deb"
+		for host in 1 2; do cp --sparse=always "../../bin/systems/$1/disk" "$0/disk$host"; done`
+	if out, err := exec.Command("sh", "-ec", populate, w.shared, w.system).CombinedOutput(); err != nil {
+		t.Fatalf("populate the shared directory: %v: %s", err, out)
 	}
 
-	// The cable is a pair of sockets on loopback, which bear it when one end is away.
-	ends := [2]string{free(t), free(t)}
-	for boot := 1; boot <= 2; boot++ {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+
+	for boot := 1; boot <= 2 && ctx.Err() == nil; boot++ {
 		var hosts sync.WaitGroup
 		for host := 1; host <= 2; host++ {
 			hosts.Go(func() {
-				if err := w.boot(host, boot, shared, ends[host-1], ends[2-host]); err != nil {
+				if err := w.boot(ctx, host, boot); err != nil {
 					t.Errorf("host%d, boot %d: %v", host, boot, err)
+					cancel() // the other host would wait for this one
 				}
 			})
 		}
@@ -88,58 +142,67 @@ func (w *walk) run(t *testing.T) {
 	}
 }
 
-// boot runs a host until it goes down. It finds what to do in the folder, which has its disk as well.
-func (w *walk) boot(host, boot int, shared, here, there string) error {
-	system := filepath.Join("../../bin/systems", w.system)
-	disk := filepath.Join(shared, fmt.Sprintf("disk%d", host))
-	if boot == 1 {
-		if out, err := exec.Command("cp", "--sparse=always", filepath.Join(system, "disk"), disk).CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, out)
-		}
-	}
-
-	more := ""
-	if host == 2 && boot == 2 {
-		more = w.last
-	}
-
-	m := Machine{Kernel: filepath.Join(system, "vmlinuz"), Initrd: filepath.Join(system, "initrd"),
-		Append: fmt.Sprintf("root=/dev/vda rw systemd.show_status=false systemd.mask=serial-getty@ttyS0.service story=%s host=%d turn=%d %s", w.story, host, boot, more),
-		Args: []string{"-drive", "if=virtio,format=raw,cache=unsafe,file=" + disk,
-			"-virtfs", "local,path=" + shared + ",mount_tag=x,security_model=none",
-			"-netdev", "socket,id=cable,udp=" + there + ",localaddr=" + here,
-			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,mac=52:54:00:00:00:%02x", host)}}
-
+// boot runs a host until it goes down. It is an error to go down before the end of the script.
+func (w *walk) boot(ctx context.Context, host, boot int) error {
 	var down time.Time
-	err := m.Run(w.t.Context(), func(line string) {
-		w.heard(host, line)
+	err := w.machine(host, boot).Run(ctx, func(line string) {
+		w.record(host, line)
 		if strings.HasPrefix(line, "going down") {
 			down = time.Now()
 		}
 	})
-	if !down.IsZero() {
-		w.down[host-1] = time.Since(down).Round(time.Second)
+	if err != nil {
+		return err
 	}
-	return err
+	if down.IsZero() {
+		return errors.New("went down before the end of its script")
+	}
+
+	if boot == 1 {
+		w.shutdown[host-1] = time.Since(down).Round(time.Second)
+	}
+	return nil
 }
 
-func (w *walk) heard(host int, line string) {
-	w.Lock()
-	defer w.Unlock()
+func (w *walk) machine(host, boot int) Machine {
+	params := fmt.Sprintf("story=%s host=%d turn=%d", w.story, host, boot)
+	if host == 2 && boot == 2 {
+		params += " " + w.rebootParams
+	}
+
+	system := filepath.Join("../../bin/systems", w.system)
+	return Machine{
+		Kernel: filepath.Join(system, "vmlinuz"),
+		Initrd: filepath.Join(system, "initrd"),
+		Append: "root=/dev/vda rw systemd.show_status=false systemd.mask=serial-getty@ttyS0.service " + params,
+		Args: []string{
+			"-drive", fmt.Sprintf("if=virtio,format=raw,cache=unsafe,file=%s/disk%d", w.shared, host),
+			"-virtfs", "local,path=" + w.shared + ",mount_tag=x,security_model=none",
+			"-netdev", "socket,id=cable,udp=" + w.cable[2-host] + ",localaddr=" + w.cable[host-1],
+			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,mac=52:54:00:00:00:%02x", host),
+		},
+	}
+}
+
+// record prints a line of a host's console and counts the result in it, if any.
+func (w *walk) record(host int, line string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
 	fmt.Fprintf(os.Stdout, "%s host%d: %s\n", w.system, host, line)
 	switch {
 	case strings.HasPrefix(line, "ok "):
 		w.ok++
-	case strings.HasPrefix(line, "FAILED "), strings.Contains(line, "Waiting for process: "): // a process that nobody has ended
+	case strings.Contains(line, "FAILED "), strings.Contains(line, "Waiting for process: "): // systemd found a leftover process
 		w.failed++
 		w.t.Fail()
-	case strings.HasPrefix(line, "booted "):
-		w.kernel = strings.TrimPrefix(line, "booted ")
+	case strings.Contains(line, "booted "):
+		_, w.kernel, _ = strings.Cut(line, "booted ")
 	}
 }
 
-// free is an address on loopback for one end of a cable.
-func free(t *testing.T) string {
+// freeAddr returns an unused UDP address on loopback.
+func freeAddr(t *testing.T) string {
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

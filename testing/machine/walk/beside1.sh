@@ -1,24 +1,22 @@
-# Beside other programs that see to a host's network: on host 1 NetworkManager and firewalld, on host 2 systemd-networkd, which is
-# told to take every link, and ufw. Both firewalls are as their installation leaves them.
+# First boot, beside other programs that manage the network. Host 1 runs NetworkManager and firewalld. Host 2 runs ufw
+# and systemd-networkd, configured to match every link. Both firewalls have their default rules, and are opened only by
+# the commands that minictl prints.
 name_host
 if [ "$host" = 1 ]; then
   systemctl -q enable --now NetworkManager firewalld
   step 'NetworkManager' nmcli connection add type ethernet ifname eth0 ip4 10.9.9.1/24 gw4 10.9.9.2
-  open() { firewall-cmd -q --permanent --add-port=7946/tcp --add-port=7946/udp && firewall-cmd -q --reload; }
   managed() { nmcli -t -f DEVICE,STATE device | grep -v -e '^lo:' -e ':unmanaged$'; }
-  kind=macvlan
 else
-  printf '[Match]\nName=!lo\n[Network]\nAddress=10.9.9.2/24\nGateway=10.9.9.1\n' >/etc/systemd/network/all.network
+  # Docker does not protect its bridge: networkd would remove docker0's address and cut docker's containers off.
+  printf '[Match]\nName=!lo docker0\n[Network]\nAddress=10.9.9.2/24\nGateway=10.9.9.1\n' >/etc/systemd/network/all.network
   systemctl -q enable --now systemd-networkd
   step 'ufw' ufw --force enable
-  open() { ufw allow 7946; }
   managed() { networkctl list --no-legend | grep -v -e ' lo ' -e ' unmanaged'; }
-  kind=ipvlan
 fi
 step 'network' soon has_address
 meet there
 step 'install the package' dpkg -i minictl.deb
-step 'load images' load
+step 'load images' minictl load -q -i httpd.tar
 
 join() { minictl cluster join --token "$(cat token)" 10.9.9.1; }
 refused() { join 2>&1 | grep 'is port 7946 (tcp and udp) open'; }
@@ -31,32 +29,38 @@ else
   step 'a join says that the port is shut' refused
 fi
 meet shut
-step 'open the port' open
+step 'type what doctor --host prints' apply doctor_cures --host "10.9.9.$other"
 meet open
 [ "$host" = 1 ] || step 'cluster join' join
 meet joined
 [ "$host" = 2 ] || step 'network create' minictl network create -d overlay net1
 meet network
-step 'run on an overlay' minictl run -d --restart always --name "web$host" --network net1 -p 8080:80 httpd
-step 'run on a bridge' minictl run -d --restart always --name local -p 8081:80 httpd
+step 'run on an overlay' minictl run -d --restart always --stop-timeout 0 --name "web$host" --network net1 -p 8080:80 httpd
+step 'run on a bridge' minictl run -d --restart always --stop-timeout 0 --name local -p 8081:80 httpd
 
-step 'info names what is in the way' soon named
-step 'what it says helps' soon cure
-cat "cure.$turn.$host"
+meet running
+
+# ufw drops forwarded packets. Whether firewalld does depends on its version.
+[ "$host" = 1 ] || step 'info names what is in the way' soon info_cures
+no_advice() { ! info_cures; }
+step 'type what doctor prints, until it finds nothing' soon cured
+step 'info names nothing' soon no_advice
 meet cured
 reach
 
-lan() {
-  minictl network create -d $kind -o parent=eth0.10 --subnet 192.168.10.0/24 --gateway 192.168.10.1 lan &&
-    minictl run -d --name lan --ip "192.168.10.1$host" --network lan busybox sleep 1h
+# on_vlan ID DRIVER [OPTION...] runs the container vlanID on a network whose parent is that 802.1Q VLAN.
+on_vlan() {
+  minictl network create -d "${@:2}" -o "parent=eth0.$1" --subnet "192.168.$1.0/24" "vlan$1" &&
+    minictl run -d --name "vlan$1" --ip "192.168.$1.1$host" --stop-timeout 0 --network "vlan$1" httpd sleep 1h
 }
-step "$kind on a VLAN" lan
-meet lan
-step 'the other host in the VLAN' minictl exec lan ping -c 2 -w 20 "192.168.10.1$other"
+if [ "$host" = 1 ]; then driver=macvlan; else driver=ipvlan; fi
+step "$driver on a VLAN" on_vlan 10 $driver
+meet vlan
+step 'the other host in the VLAN' minictl exec vlan10 ping -c 2 -w 20 "192.168.10.1$other"
+
 only_eth0() { managed && [ "$(managed | grep -c .)" = 1 ]; }
 step 'the network manager has its own links alone' only_eth0
 meet down
 
 systemctl -q enable docker
-echo "going down: reboot"
-systemctl reboot
+go_down reboot

@@ -1,30 +1,62 @@
-# Installed, in a cluster, on its way down with containers of all kinds.
+# First boot: install the package, follow the README, and go down with containers running.
 name_host
 printf '[Match]\nName=eth0\n[Network]\nAddress=10.9.9.%s/24\n' "$host" >/etc/systemd/network/eth0.network
 systemctl -q enable --now systemd-networkd
 step 'network' soon has_address
 
+not_loaded() { ! grep -E '^(nf_tables|overlay|bridge|veth|vxlan) ' /proc/modules; }
+step 'the modules are not loaded yet' not_loaded
 step 'install the package' dpkg -i minictl.deb
 step 'the daemon runs' systemctl is-active minictl
 step 'load images' load
 
-# What README.md begins with, as it stands there but for the token. A host waits at the other's lines.
+# Host 2 stays idle during the measurement.
+meet loaded
+if [ "$host" = 1 ]; then
+  step "a container's start beside runc's" bash starttime.sh minictl
+  cat said.1
+fi
+meet measured
+
+# The README's images, each serving its own name. Both hosts load the same archive.
+build_shops() {
+  local tag
+  minictl create --name shop httpd || return
+  for tag in shop:1 shop:2; do
+    echo $tag >/root/index.html
+    minictl cp /root/index.html shop:/var/www/ && minictl commit shop $tag || return
+  done
+  minictl rm shop && minictl save shop:1 shop:2 >shop.tar
+}
+[ "$host" = 2 ] || step 'commit and save shop:1 and shop:2' build_shops
+meet shops
+[ "$host" = 1 ] || step 'load them' minictl load -q -i shop.tar
+
+# The README's first screen as typed, except for the token. Each host waits while the other runs its line.
 line=0
 while read -r at typed; do
   line=$((line + 1))
   case $typed in 'minictl cluster join'*) typed=$(grep -o 'minictl cluster join.*' said.1) ;; esac
   [ "$at" != "host$host#" ] || step "${typed%%MCTL*}" sh -c "$typed"
   meet "line$line"
+
+  if [[ $typed =~ shop:[12] ]]; then
+    step "the other host's port 80 serves $BASH_REMATCH" serves "$BASH_REMATCH"
+    meet "served$line"
+  fi
 done < <(grep '^    host[12]# ' README.md)
+step 'the service by name' prints shop:2 minictl exec "bbox$host" wget -qO- http://web/
+step 'doctor finds nothing' soon minictl doctor
 
 page() { minictl exec "bbox$host" wget -qO- "http://10.9.9.$other:8080/" | grep 'It works'; }
 as_asked() { [ "$(minictl exec "bbox$host" cat /proc/1/oom_score_adj)" = 0 ]; }
-step 'run -p, --restart always' minictl run -d --restart always --name web -p 8080:80 --network ov_net1 httpd
+step 'run -p, --restart always' minictl run -d --restart always --stop-timeout 0 --name site -p 8080:80 --network ov_net1 httpd
 meet web
 step "the other host's page" soon page
 step 'oom_score_adj is 0' as_asked
 
-# On its way down: one that says by its own signal whether the network is there, one that stays stopped, and ten that hear nothing.
+# For the shutdown: one container that checks the network on its stop signal, one that must stay stopped, and ten that
+# ignore SIGTERM.
 last_words='trap "ping -c 1 -w 5 10.9.9.'$other' >/seen/ping; exit 5" USR1; while :; do sleep 1; done'
 step 'run --stop-signal' minictl run -d --name last --stop-signal USR1 -v seen:/seen busybox sh -c "$last_words"
 stopped() { minictl run -d --restart unless-stopped --name off busybox sleep 1h && minictl stop -t 0 off; }
@@ -33,12 +65,6 @@ ten() { for i in $(seq 10); do minictl run -d --name "s$i" busybox sleep 1h || r
 step 'ten busybox sleep' ten
 meet down
 
-dmesg -n info # systemd tells what it has to wait for
+dmesg -n info # makes systemd print the processes that it waits for
 date +%s >"down.$host"
-if [ "$host" = 1 ]; then
-  echo "going down: reboot"
-  systemctl reboot
-else
-  echo "going down: power-off"
-  systemctl poweroff
-fi
+if [ "$host" = 1 ]; then go_down reboot; else go_down poweroff; fi

@@ -1,10 +1,11 @@
-# Back again, upgraded, removed: host 1 beside a daemon that was started by hand, host 2 as a witness.
-restarted() { [ "$(running)" = web ]; }
+# Second boot: check what came back, then upgrade, remove and purge. At removal, host 1 runs a daemon that was started
+# by hand, and host 2 is a witness.
+restarted() { [ "$(running)" = site ]; }
 step 'restart policies hold' soon restarted
-heard() { minictl inspect -f '{{.State.ExitCode}}' last | grep -x 5 && minictl run --rm -v seen:/seen busybox grep ' 0% packet loss' /seen/ping; }
-step 'its STOPSIGNAL came while there was a network' heard
+signalled() { minictl inspect -f '{{.State.ExitCode}}' last | grep -x 5 && minictl run --rm -v seen:/seen busybox grep ' 0% packet loss' /seen/ping; }
+step 'its STOPSIGNAL came while there was a network' signalled
 
-# Ten that hear nothing are killed after ten seconds each: one after the other they would take a hundred.
+# Each of the ten is killed ten seconds after SIGTERM. Stopped one after the other, they would take a hundred.
 side_by_side() {
   local ends
   minictl inspect -f '{{.State.ExitCode}}' s{1..10} | sort | uniq -c | grep -x ' *10 137' || return
@@ -14,22 +15,33 @@ side_by_side() {
 }
 step 'ten containers ended side by side' side_by_side
 echo "they had ended after ${took}s"
+step 'the service has its replicas again' soon prints 3/3 minictl service ls
+step 'the service answers' soon serves shop:2
 meet back
 
 step 'start' minictl start "bbox$host"
 meet again
 step 'ping by name' soon minictl exec "bbox$host" ping -c 2 "bbox$other"
-started() { minictl inspect -f '{{.State.StartedAt}}' "bbox$host" web; }
+started() { minictl inspect -f '{{.State.StartedAt}}' "bbox$host" site; }
 since=$(started)
 went_on() { [ "$(started)" = "$since" ]; }
 meet since
 step 'upgrade' dpkg -i minictl.deb
 step 'containers ran on' went_on
 step 'ping by name after the upgrade' soon minictl exec "bbox$host" ping -c 2 "bbox$other"
+step 'the service answers after the upgrade' soon serves shop:2
 meet upgraded
 
+# Host 1 still has the service's tasks when its package is removed.
+no_tasks() { ! minictl ps --format '{{.Names}}' | grep '^web\.'; }
+if [ "$host" = 2 ]; then
+  step 'drain' minictl node update --availability drain host2
+  step 'the tasks have left' soon no_tasks
+fi
+meet drained
+
 nested='mkdir /sys/fs/cgroup/a /sys/fs/cgroup/a/b && echo $$ >/sys/fs/cgroup/a/b/cgroup.procs && echo ready && exec sleep 1h'
-nest() { minictl run -d --privileged --name nest busybox sh -c "$nested" && soon minictl logs nest | grep ready; }
+nest() { minictl run -d --privileged --name nest busybox sh -c "$nested" && soon prints ready minictl logs nest; }
 if [ "$host" = 1 ]; then
   step 'a container with cgroups of its own' nest
   step 'stop the unit' systemctl stop minictl
@@ -52,14 +64,14 @@ meet remove
 cp /usr/bin/minictl /root/kept
 step 'remove' dpkg -r minictl
 step 'no trace in the kernel' traces
-if [ "$host" = 1 ]; then # a folder in use is not emptied
+if [ "$host" = 1 ]; then # purge must keep a directory that is in use
   in_use() { /root/kept images | grep busybox; }
   /root/kept daemon >/root/daemon.log 2>&1 &
   step 'a daemon without its package' soon in_use
   step 'purge beside it' dpkg -P minictl
   step 'its images are there' in_use
   kill $!
-  wait
+  wait $!
   step 'daemon --cleanup --purge --force' /root/kept daemon --cleanup --purge --force
   step 'no trace in the kernel' traces
 else
@@ -67,4 +79,4 @@ else
 fi
 step 'no trace on the disk' files
 meet end
-systemctl poweroff
+go_down poweroff

@@ -1,6 +1,6 @@
 #!/bin/bash
-# A Debian's life with minictl, as one of two hosts joined by a cable. story=, life or beside, host= and turn=, each 1 or 2,
-# stand on the kernel's command line; this folder is shared with the other host.
+# The entry point of each of two connected guests. The kernel's command line has story= (life or beside), host= (1 or 2)
+# and turn= (the boot, 1 or 2). The working directory is shared with the other host.
 eval "$(grep -o '\(story\|host\|turn\)=[a-z0-9]*' /proc/cmdline)"
 other=$((3 - host))
 export HOME=/root
@@ -8,3 +8,4 @@ export HOME=/root
 echo "booted $(uname -r), $(systemctl --version | sed -n 1p)"
 . ./steps.sh
 . "./$story$turn.sh"
+[ -n "$finished" ] || poweroff -f # the script broke off

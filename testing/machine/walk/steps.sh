@@ -1,28 +1,39 @@
-# step WHAT COMMAND... tells how it ended, and all that it said if it failed. What it said is in the file said.HOST, too.
+# step NAME COMMAND... prints whether the command succeeded, and its output if not. The output stays in said.HOST.
 step() {
-  local what=$1 code
+  local what=$1 begin=$SECONDS code
   shift
   "$@" >"said.$host" 2>&1 </dev/null
   code=$?
-  if [ $code = 0 ]; then echo "ok $what"; else printf 'FAILED %s: %s: %s\n' "$what" "$*" "$code" && cat "said.$host"; fi
+  if [ $code = 0 ]; then
+    echo "ok $what ($((SECONDS - begin))s)"
+  else
+    echo "FAILED $what: $*: exit status $code"
+    tail -n 300 "said.$host"
+    journalctl -q -b -n 15 -o cat -u minictl
+  fi
 }
 
-# meet WHERE waits until the other host is there, too.
+# meet NAME is a barrier: it waits until the other host has reached it, too.
 meet() {
   touch "met.$1.$host"
-  until [ -e "met.$1.$other" ]; do sleep 1; done
+  until [ -e "met.$1.$other" ]; do read -rt 1 -u 5; done
 }
+exec 5<> <(:) # never readable: a read that times out is far cheaper to emulate than starting sleep
 
-# soon COMMAND... waits for what a host does by itself.
+# soon COMMAND... retries until the command succeeds, for three minutes and at least five times.
 soon() {
-  local i
-  for i in $(seq 100); do "$@" && return; sleep 1; done
+  local try end=$((SECONDS + 180))
+  for ((try = 0; try < 5 || SECONDS < end; try++)); do
+    "$@" && return
+    sleep 2
+  done
   return 1
 }
 
-running() { minictl ps --format '{{.Names}}' | sort | xargs; }
+# running lists the running containers other than the service's tasks.
+running() { minictl ps --format '{{.Names}}' | grep -v '^web\.' | sort | xargs; }
 
-# traces lists what the kernel holds of minictl, and fails if there is any.
+# traces lists minictl's leftovers in the kernel, and fails if there are any.
 traces() {
   ! { ip -o link | grep -v -e ': lo:' -e ': eth0:'
     nft list tables
@@ -33,10 +44,10 @@ traces() {
   } | grep .
 }
 
-# files lists what the disk holds of minictl, and fails if there is any.
+# files lists minictl's leftovers on the disk, and fails if there are any.
 files() { ! find / -xdev -name '*minictl*' -not -path '/proc/*' -not -path '/var/log/*' | grep .; }
 
-# name_host gives the host its name, and the other's.
+# name_host sets the host name.
 name_host() {
   hostname "host$host"
   hostname >/etc/hostname
@@ -45,18 +56,50 @@ name_host() {
 has_address() { ip -o -4 addr show eth0 | grep -q 10.9.9; }
 load() { minictl load -q -i busybox.tar && minictl load -q -i httpd.tar; }
 
-# named is what info says to type, and cure types it until there is nothing.
-named() { minictl info 2>&1 | sed -n 's/.*; type: //p' | grep .; }
-cure() {
-  local help
-  help=$(named) || return 0
-  echo "$help" >>"cure.$turn.$host"
-  sh -ec "$help"
-  return 1
+# go_down reboot|poweroff ends a script.
+go_down() {
+  finished=yes
+  echo "going down: $1"
+  systemctl "$1"
 }
 
-# reach tries each way that a container's packets take between the hosts.
-inwards() { minictl run --rm --network host busybox wget -qO- "http://10.9.9.$other:$1/"; }
+# prints PATTERN COMMAND... succeeds if the command's output matches, whatever its exit status.
+prints() {
+  local out
+  out=$("${@:2}" 2>&1)
+  echo "$out"
+  [[ $out =~ $1 ]]
+}
+
+# http_get HOST PORT fetches a page from the host's own network namespace.
+http_get() { timeout 20 bash -c 'exec 3<>"/dev/tcp/$0/$1" && printf "GET / HTTP/1.0\r\n\r\n" >&3 && cat <&3' "$@"; }
+
+# serves TEXT checks the other host's port 80, often enough to reach several replicas.
+serves() {
+  for _ in 1 2 3 4 5 6; do prints "$1" http_get "10.9.9.$other" 80 || return; done
+}
+
+# doctor_cures [ARG...] and info_cures print the commands that doctor and info recommend for this host, or fail.
+doctor_cures() {
+  minictl doctor "$@" | tee /root/report >&2
+  sed -n '/^Type\( here.*\)\?:$/{n;n;s/^ *//p}' /root/report | grep .
+}
+info_cures() { minictl info 2>&1 | sed -n 's/.*; type: //p' | grep .; }
+
+# apply COMMAND... runs the cures that the command prints. It fails if there are none.
+apply() {
+  local cures
+  cures=$("$@") || return
+  sed 's/^/typed: /' <<<"$cures" >&4
+  sh -ec "$cures"
+}
+exec 4>&1 # the console, also inside a step
+
+# cured succeeds if doctor finds nothing. Otherwise it applies this host's cures for the next try.
+cured() { ! apply doctor_cures && grep -x 'Nothing is wrong.' /root/report; }
+
+# reach checks each path that containers' packets take between the hosts.
+inwards() { prints 'It works' http_get "10.9.9.$other" "$1"; }
 reach() {
   step "an overlay's port" soon inwards 8080
   step "a bridge's port" soon inwards 8081

@@ -1,4 +1,4 @@
-# What a user does first: a container with a network and a port, found by its name.
+# A user's first steps: run a container with a network and a published port, and reach it by name.
 set -e
 minictl-daemon daemon >/run/daemon.log 2>&1 &
 daemon=$!

@@ -14,33 +14,33 @@ import (
 	"strings"
 )
 
-// initProgram is the first that a machine runs.
+// initScript is the guest's first process.
 //
 //go:embed init.sh
-var initProgram []byte
+var initScript []byte
 
-// needed are the files below a kernel's modules by which a machine reaches the files of this one, and that containers need.
+// needed matches the kernel modules that the guest needs to mount the host's files and to run containers.
 var needed = regexp.MustCompile(`/(modules\.\w+|kernel/(net|lib|crypto|fs/(9p|fscache|netfs|overlayfs)|drivers/virtio)/.*|kernel/drivers/net/[^/]*)$`)
 
-// library is a path in what ldd prints: "libc.so.6 => /lib/libc.so.6 (0x7f...)".
+// library matches a path in ldd's output: "libc.so.6 => /lib/libc.so.6 (0x7f...)".
 var library = regexp.MustCompile(`\s/\S+`)
 
-// file is one that the kernel has before it knows of any disk.
+// file is an entry of an initramfs.
 type file struct {
-	path string // without a slash at its beginning
+	path string // without a leading slash
 	mode fs.FileMode
 	body []byte
 }
 
-// firstFiles are those of a machine that takes its root from this one, and then does what script says. What it needs most, modules
-// and the programs with their libraries, is in its memory from the beginning, below "upper": old kernels fetch files from this
-// machine in pieces of four kilobytes.
-func firstFiles(modules, script string, programs []string) ([]file, error) {
+// initramfs returns the initial files of a guest that mounts the host's root and then runs script. The modules, the
+// programs and their libraries are preloaded below "upper", because old kernels read the host's files only four
+// kilobytes at a time.
+func initramfs(modules, script string, programs []string) ([]file, error) {
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {
 		return nil, err
 	}
-	files := []file{{"init", 0o755, initProgram}, {"script", 0o644, []byte(script)}, {"bin/busybox", 0o755, busybox}}
+	files := []file{{"init", 0o755, initScript}, {"script", 0o644, []byte(script)}, {"bin/busybox", 0o755, busybox}}
 
 	paths, err := withLibraries(programs)
 	if err != nil {
@@ -67,7 +67,7 @@ func firstFiles(modules, script string, programs []string) ([]file, error) {
 	return files, nil
 }
 
-// withLibraries are the files that the programs consist of, by paths without links.
+// withLibraries returns the paths of the programs and their shared libraries, with symbolic links resolved.
 func withLibraries(programs []string) ([]string, error) {
 	found := make(map[string]bool)
 	for _, name := range programs {
@@ -75,7 +75,7 @@ func withLibraries(programs []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		libraries, _ := exec.Command("ldd", program).Output() // fails for static ones
+		libraries, _ := exec.Command("ldd", program).Output() // fails for static programs
 		for _, p := range append(library.FindAllString(string(libraries), -1), program) {
 			if p, err = filepath.EvalSymlinks(strings.TrimSpace(p)); err != nil {
 				return nil, err
@@ -86,8 +86,8 @@ func withLibraries(programs []string) ([]string, error) {
 	return slices.Sorted(maps.Keys(found)), nil
 }
 
-// pack writes files as the kernel unpacks them (its documentation: driver-api/early-userspace/buffer-format): each has a head
-// of thirteen numbers in eight hexadecimal digits, a name and its content, both filled up to four bytes.
+// pack writes files as a cpio archive (see driver-api/early-userspace/buffer-format in the kernel's documentation). An
+// entry is a header of thirteen 8-digit hexadecimal numbers, then the name and the content, each padded to four bytes.
 func pack(to string, files []file) error {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -95,18 +95,21 @@ func pack(to string, files []file) error {
 	}
 	defer out.Close()
 
-	fill := func(n int) []byte { return make([]byte, -n&3) }
-	for i, f := range append(withFolders(files), file{path: "TRAILER!!!"}) {
+	pad := func(n int) []byte { return make([]byte, -n&3) }
+	for i, f := range append(withDirs(files), file{path: "TRAILER!!!"}) {
 		kind := uint32(0o100000)
 		if f.mode.IsDir() {
 			kind = 0o040000
 		}
+
 		head := []byte("070701")
-		for _, n := range []uint32{uint32(i + 1), kind | uint32(f.mode.Perm()), 0, 0, 1, 0, uint32(len(f.body)), 0, 0, 0, 0, uint32(len(f.path) + 1), 0} {
+		fields := []uint32{uint32(i + 1), kind | uint32(f.mode.Perm()), 0, 0, 1, 0, uint32(len(f.body)), 0, 0, 0, 0, uint32(len(f.path) + 1), 0}
+		for _, n := range fields {
 			head = fmt.Appendf(head, "%08X", n)
 		}
 		head = append(head, f.path+"\x00"...)
-		for _, part := range [][]byte{head, fill(len(head)), f.body, fill(len(f.body))} {
+
+		for _, part := range [][]byte{head, pad(len(head)), f.body, pad(len(f.body))} {
 			if _, err := out.Write(part); err != nil {
 				return err
 			}
@@ -115,8 +118,8 @@ func pack(to string, files []file) error {
 	return out.Close()
 }
 
-// withFolders puts the folders that files need before them.
-func withFolders(files []file) []file {
+// withDirs returns files with each parent directory inserted before its first use.
+func withDirs(files []file) []file {
 	var out []file
 	seen := map[string]bool{".": true}
 	var add func(dir string)
