@@ -70,10 +70,18 @@ func runOnKernel(t *testing.T, kernel string, selected []selection) {
 		t.Fatalf("compile the tests: %v\n%s", err, out)
 	}
 
+	var drive []string
+	disk := filepath.Join(root, kernel, "disk")
+	if _, err := os.Stat(disk); err == nil { // the kernel belongs to a whole system
+		drive = []string{"-drive", "if=virtio,format=raw,readonly=on,file=" + disk}
+		script = "use_newer_nft\n/run/modprobe br_netfilter\n" + script
+	}
+
 	m, err := On(filepath.Join(root, kernel), t.TempDir(), root, script, preload)
 	if err != nil {
 		t.Fatal(err)
 	}
+	m.Args = append(m.Args, drive...)
 
 	var passed []string
 	err = m.Run(t.Context(), func(line string) {

@@ -23,6 +23,12 @@ import (
 // silence is how long a guest may print nothing before it is considered hung.
 const silence = 10 * time.Minute
 
+// kernelParams are every guest's kernel parameters.
+const kernelParams = "console=ttyS0 loglevel=1 panic=-1 net.ifnames=0 " + // only a panic reaches the console
+	"mitigations=off init_on_alloc=0 cryptomgr.notests " + // slow to emulate
+	"norandmaps " + // QEMU would translate a program again for each new address
+	"tsc=reliable no_timer_check " // on a busy host the kernel would distrust its timers and fall back to a slow clock
+
 // Machine describes an emulated guest.
 type Machine struct {
 	Kernel string   // the compressed image
@@ -40,7 +46,12 @@ var setupScript string
 // runs script. The initramfs is written to dir, with programs preloaded in it. The script's shell function "try"
 // resolves directories against root.
 func On(kernel, dir, root, script string, programs []string) (Machine, error) {
-	modules := filepath.Join(kernel, "lib/modules")
+	// A preloaded directory would hide a symbolic link of the same name, and the other modules behind it.
+	modules, err := filepath.EvalSymlinks(filepath.Join(kernel, "lib/modules"))
+	if err != nil {
+		return Machine{}, err
+	}
+
 	script = fmt.Sprintf("export CI=true HOME=/root PATH='%s' root='%s' modules='%s'\n%s%s\npoweroff -f\n",
 		filepath.Join(root, "bin")+":/usr/sbin:/usr/bin:"+os.Getenv("PATH"), root, modules, setupScript, script)
 
@@ -67,9 +78,7 @@ func (m Machine) Run(ctx context.Context, onLine func(line string)) error {
 	// only one: on a busy host, a second one mostly spins while it waits for the first.
 	args := []string{"-M", "q35", "-accel", "tcg,thread=multi", "-cpu", "Westmere,+rdrand", "-smp", "1", "-m", "3G",
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", m.Kernel, "-initrd", m.Initrd,
-		// Of the kernel's messages, only a panic reaches the console. With randomized addresses, QEMU would translate
-		// a program and its libraries again each time it starts.
-		"-append", "console=ttyS0 loglevel=1 panic=-1 mitigations=off norandmaps init_on_alloc=0 net.ifnames=0 " + m.Append}
+		"-append", kernelParams + m.Append}
 	q := exec.CommandContext(ctx, "qemu-system-x86_64", append(args, m.Args...)...)
 
 	// A test that times out runs no cleanup, hence Pdeathsig. The scheduler divides processor time among sessions, so

@@ -19,6 +19,23 @@ mount --bind "$modules" /lib/modules
 ln -s /bin/busybox /run/modprobe
 echo /run/modprobe >/proc/sys/kernel/modprobe
 
+# use_newer_nft takes nft from the release's disk if that is newer than the host's. Debian 13's kernel refuses rules
+# that Debian 12's nft generates.
+use_newer_nft() {
+  for module in virtio_blk crc32c_generic ext4; do /run/modprobe $module; done
+  mkdir /run/release /run/bin
+  mount -t ext4 -o ro /dev/vda /run/release
+
+  lib=/run/release/lib/x86_64-linux-gnu
+  nft="$lib/ld-linux-x86-64.so.2 --library-path $lib:/run/release/usr/lib/x86_64-linux-gnu /run/release/usr/sbin/nft"
+  if ! { $nft --version; nft --version; } | /usr/bin/sort -CV; then
+    printf '#!/bin/busybox sh\nexec %s "$@"\n' "$nft" >/run/bin/nft
+    chmod +x /run/bin/nft
+    PATH=/run/bin:$PATH
+  fi
+  nft --version
+}
+
 # try DIR NAME COMMAND... runs the command in DIR, as "go test" would, and prints whether it passed.
 try() {
   cd "$root/$1"
