@@ -5,6 +5,7 @@ package netdrivertest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -99,7 +100,8 @@ func Dir(t testing.TB) string {
 		}
 		slices.Reverse(mounts) // the last mounted first
 		for _, m := range mounts {
-			if err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH); err != nil {
+			// Below a shared mount, as under systemd, a mount is listed twice, and the first unmount removes both.
+			if err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 				t.Errorf("unmount %s: %v", m.Mountpoint, err)
 			}
 		}

@@ -273,13 +273,16 @@ func TestHalfMade(t *testing.T) {
 	ns := a.driver.file(w.ID)
 	for _, breakage := range []string{
 		"ip link del br0", "ip link del vxlan0", "ip link set vxlan0 nomaster", "ip link set br0 down", "ip addr flush dev br0",
-		"ip addr add 10.9.9.9/24 dev br0", "ip link set br0 mtu 1000", "ip link set vxlan0 down name vx-100-4c21b",
+		"ip addr add 10.9.9.9/24 dev br0", "ip link set br0 mtu 1000",
+		"ip link set vxlan0 down; ip link set vxlan0 name vx-100-4c21b", // old kernels rename only links that are down
 		"ip link set vxlan0 type vxlan ageing 1", "bridge link set dev vxlan0 learning off",
 	} {
 		one := a.join(t, w, 2, "one")
 		a.peers(t, w, b, 3)
 		want := netdrivertest.Listing(t, ns)
-		netdrivertest.MustRun(t, ns, breakage)
+		for command := range strings.SplitSeq(breakage, "; ") {
+			netdrivertest.MustRun(t, ns, command)
+		}
 		a.restart(t)
 		a.peers(t, w, b, 3)
 		a.Do(t, func() error {
