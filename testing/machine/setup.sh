@@ -1,11 +1,11 @@
 # The part of a distribution's boot that containers and their tests need. Containers' layers must be on tmpfs, because
 # the root is an overlay itself.
-for d in run var/lib dev/shm; do
+for d in run var/lib dev/shm scratch; do
   mkdir -p /$d
   mount -t tmpfs tmpfs /$d
 done
-mkdir -p /run/tmp /dev/pts /lib/modules
-export TMPDIR=/run/tmp
+mkdir -p /dev/pts /lib/modules
+export TMPDIR=/scratch
 mount -t devpts -o ptmxmode=666 devpts /dev/pts
 ln -s /proc/self/fd /dev/fd # runc re-executes itself through it
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
