@@ -19,8 +19,8 @@ mount --bind "$modules" /lib/modules
 ln -s /bin/busybox /run/modprobe
 echo /run/modprobe >/proc/sys/kernel/modprobe
 
-# use_newer_nft takes nft from the release's disk if that is newer than the host's. Debian 13's kernel refuses rules
-# that Debian 12's nft generates.
+# use_newer_nft takes nft from the release's disk if that is newer than the host's, so that the tests which compare rule
+# listings also see the newer syntax.
 use_newer_nft() {
   for module in virtio_blk crc32c_generic ext4; do /run/modprobe $module; done
   mkdir /run/release /run/bin
@@ -37,10 +37,12 @@ use_newer_nft() {
 }
 
 # try DIR NAME COMMAND... runs the command in DIR, as "go test" would, and prints whether it passed.
-try() {
+try() (
   cd "$root/$1"
   what=$2
   shift 2
+  # CNI plugins write rules with the host's iptables, whose extensions only the host's nft can load.
+  [ "$what" != netdriver/cni ] || PATH=${PATH#/run/bin:}
   "$@" 2>&1 && echo "passed $what" || echo "failed $what"
-}
+)
 echo "Linux $(uname -r), cgroup v2"
