@@ -128,7 +128,7 @@ func TestAddressChanges(t *testing.T) {
 	for name, move := range map[string]struct {
 		h *host
 		c *cards
-	}{"the learner": {b, cardsB}, "who decides": {a, cardsA}} {
+	}{"the learner": {b, cardsB}, "the leader": {a, cardsA}} {
 		eventually(t, name+" notes its interface", noted(move.h))
 		applied := a.appliedCount("n") + b.appliedCount("n")
 		move.h.addr = freePort(t)
@@ -228,7 +228,7 @@ func TestAllAddressesChange(t *testing.T) {
 
 	for _, h := range hosts {
 		// Raft calls those that it has not reached for a while every ten seconds, and no sooner.
-		within(t, 5*time.Minute, h.cfg.Name+" sees all, and is heard by who decides", func() bool {
+		within(t, 5*time.Minute, h.cfg.Name+" sees all, and is heard by the leader", func() bool {
 			_, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "heard", Value: []byte(h.cfg.Name)}}})
 			return h.alive() == "a b c" && err == nil
 		})

@@ -400,7 +400,7 @@ func TestWithLeader(t *testing.T) {
 	})
 
 	if b.Standing().HasLeader {
-		t.Error("nobody decides")
+		t.Error("no leader")
 	}
 
 	a.open(t)

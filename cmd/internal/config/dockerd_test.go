@@ -24,7 +24,7 @@ func TestForeignFiles(t *testing.T) {
 		{"a graphics host's", `{"runtimes": {"nvidia": {"path": "nvidia-container-runtime", "runtimeArgs": []}}}`,
 			`runtimes nvidia={"path":"nvidia-container-runtime","runtimeArgs":[]} has no effect: containers run with runc or crun; one that asks for another runtime is refused`},
 		{"a builder's", `{"builder": {"gc": {"enabled": true, "defaultKeepStorage": "20GB"}}, "experimental": true}`, "builder gc={"},
-		{"empty wishes", `{"authorization-plugins": [], "bridge": "", "userns-remap": "", "selinux-enabled": false, "runtimes": {}, "cpu-rt-period": 0, "swarm-default-advertise-addr": ""}`, ""},
+		{"empty values", `{"authorization-plugins": [], "bridge": "", "userns-remap": "", "selinux-enabled": false, "runtimes": {}, "cpu-rt-period": 0, "swarm-default-advertise-addr": ""}`, ""},
 		{"a registry with its scheme", `{"insecure-registries": ["http://reg.example.com:5000", "HTTPS://r2/", "10.0.0.0/8"]}`,
 			"insecure registry http://reg.example.com:5000 should not contain 'http://': reg.example.com:5000 is meant"},
 		{"a key twice", "{\"mtu\": 1400,\n\"mtu\": 1300}", `line 2: "mtu" is set in line 1 already: the last value wins`},

@@ -83,7 +83,7 @@ func TestInterfaceNames(t *testing.T) {
 		want  string
 	}{
 		{"in order", plans("bridge a", "bridge b"), nil, "eth0 eth1"},
-		{"around a wish", named, nil, "eth1 eth0 eth2"},
+		{"around a requested name", named, nil, "eth1 eth0 eth2"},
 		{"around what is and what goes", plans("bridge a", "bridge b", "bridge c"), have, "eth1 eth3 eth2"},
 		{"twice", twice, nil, "wan0 of network b is in use on network a"},
 	} {

@@ -15,7 +15,7 @@ func TestPickOCI(t *testing.T) {
 	for _, c := range []struct {
 		asked string
 		have  []ctrd.OCIRuntime
-		want  string // of the wish; "!" is a refusal
+		want  string // "!" is a refusal
 	}{
 		{"", both, "runc"}, {"crun", both, "crun"}, {runcByType, both, runcByType},
 		{"", both[1:], "crun"}, {"runc", both[1:], "!"}, {runcByType, both[1:], "!"}, {"crun", both[:1], "!"},

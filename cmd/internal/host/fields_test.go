@@ -21,8 +21,8 @@ import (
 // are runtime/oci's.
 func TestEveryField(t *testing.T) {
 	const (
-		fact = "it says what is, and is no wish, to docker neither"
-		told = "it is kept and shown, and changes nothing, as with docker"
+		output = "output only, as in docker"
+		told   = "it is kept and shown, and changes nothing, as with docker"
 	)
 
 	w := fields.New(t, map[string]string{
@@ -49,15 +49,15 @@ func TestEveryField(t *testing.T) {
 		"EndpointSettings.MacAddress":          "e2e:--mac-address",
 		"EndpointSettings.DriverOpts":          "endpoints:optionIfname",
 		"EndpointSettings.GwPriority":          "endpoints:GwPriority",
-		"EndpointSettings.NetworkID":           fact,
-		"EndpointSettings.EndpointID":          fact,
-		"EndpointSettings.Gateway":             fact,
-		"EndpointSettings.IPAddress":           fact,
-		"EndpointSettings.IPPrefixLen":         fact,
-		"EndpointSettings.IPv6Gateway":         fact,
-		"EndpointSettings.GlobalIPv6Address":   fact,
-		"EndpointSettings.GlobalIPv6PrefixLen": fact,
-		"EndpointSettings.DNSNames":            fact,
+		"EndpointSettings.NetworkID":           output,
+		"EndpointSettings.EndpointID":          output,
+		"EndpointSettings.Gateway":             output,
+		"EndpointSettings.IPAddress":           output,
+		"EndpointSettings.IPPrefixLen":         output,
+		"EndpointSettings.IPv6Gateway":         output,
+		"EndpointSettings.GlobalIPv6Address":   output,
+		"EndpointSettings.GlobalIPv6PrefixLen": output,
+		"EndpointSettings.DNSNames":            output,
 		"EndpointIPAMConfig.IPv4Address":       "e2e:TestStaticAddress",
 		"EndpointIPAMConfig.IPv6Address":       "e2e:--ip6",
 

@@ -74,7 +74,7 @@ func TestUnheard(t *testing.T) {
 	}
 }
 
-// TestKeepOwnNetworks: what an old leader made alone becomes the cluster's if it clashes with nothing, and is otherwise
+// TestKeepOwnNetworks: what an old leader made alone becomes the cluster's if it conflicts with nothing, and is otherwise
 // left alone.
 func TestKeepOwnNetworks(t *testing.T) {
 	ctx := t.Context()

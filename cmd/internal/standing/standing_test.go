@@ -29,7 +29,7 @@ func hostsOf(words string) []cluster.Member {
 	return out
 }
 
-// TestSummary says in words who decides, what a death means, who lags, and what to type.
+// TestSummary says in words who votes, what a death means, who lags, and what to type.
 func TestSummary(t *testing.T) {
 	now := time.Now()
 	const away = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve"

@@ -36,7 +36,7 @@ func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, s
 	if away := Names(slices.Concat(r.Missing, r.Others)); len(away) > 0 {
 		slices.Sort(away)
 		out = append(out, fmt.Sprintf("Until minictl node rm, the addresses and reserves of %s stay %s. "+
-			"Whoever returns is kept out until it has joined again, which it does by itself, its containers running.",
+			"A host that returns rejoins automatically, and its containers keep running.",
 			strings.Join(away, ", "), plural(away, "its own", "theirs")))
 	}
 	return out

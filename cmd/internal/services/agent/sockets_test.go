@@ -54,7 +54,7 @@ func FuzzReadSockets(f *testing.F) {
 func TestListens(t *testing.T) {
 	t.Parallel()
 	tcp, udp := port{network.TCP, 80}, port{network.UDP, 53}
-	wish := func(all ...port) (out []swarm.PortConfig) {
+	published := func(all ...port) (out []swarm.PortConfig) {
 		for _, p := range all {
 			out = append(out, swarm.PortConfig{Protocol: p.proto, TargetPort: p.number})
 		}
@@ -68,13 +68,13 @@ func TestListens(t *testing.T) {
 	}{
 		{nil, nil, false},
 		{map[port]bool{udp: true}, nil, true},
-		{map[port]bool{udp: true}, wish(tcp), false},
-		{map[port]bool{tcp: true}, wish(tcp), true},
-		{map[port]bool{tcp: true}, wish(tcp, udp), false},
-		{map[port]bool{tcp: true, udp: true}, wish(tcp, udp), true},
+		{map[port]bool{udp: true}, published(tcp), false},
+		{map[port]bool{tcp: true}, published(tcp), true},
+		{map[port]bool{tcp: true}, published(tcp, udp), false},
+		{map[port]bool{tcp: true, udp: true}, published(tcp, udp), true},
 	} {
 		if got := listens(c.open, c.wanted); got != c.want {
-			t.Errorf("open %v, wished %v: %v", c.open, c.wanted, got)
+			t.Errorf("open %v, published %v: %v", c.open, c.wanted, got)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func TestReady(t *testing.T) {
 		{nil, nil, limit, true},
 	} {
 		if got := ready(c.open, c.wanted, c.ran, limit); got != c.want {
-			t.Errorf("open %v, wished %v, after %v: %v", c.open, c.wanted, c.ran, got)
+			t.Errorf("open %v, published %v, after %v: %v", c.open, c.wanted, c.ran, got)
 		}
 	}
 }
