@@ -125,7 +125,7 @@ func TestDaemonConfiguration(t *testing.T) {
 	configure("\ufeff" + `{` + hosts + `, "web": "off", "debug": true, "labels": ["rack=7"], "log-driver": "local", "log-opts": {"max-file": "3"}, "live-restore": false,
 		"default-ulimits": {"nofile": {"Name": "nofile", "Soft": 777, "Hard": 888}}, "default-shm-size": "7m", "init": true, "registry-mirrors": ["https://m.example"]}`)
 	reload()
-	wantMatch(t, "daemon's log", p.Output(), `live-restore false has no effect: containers go on`)
+	wantMatch(t, "daemon's log", p.Output(), `live-restore false has no effect: containers keep running`)
 	if got := h.MustDocker("info", "-f", "{{.RegistryConfig.Mirrors}}"); got != "[https://m.example]\n" {
 		t.Errorf("mirrors after reload: %q", got)
 	}
