@@ -84,7 +84,7 @@ func (c *Cluster) openBackend(ctx context.Context, id NodeID, bootstrap bool) (b
 	}
 
 	b, err := raft.Open(ctx, raft.Config{
-		Dir: c.dir.Raft(), NodeID: string(id), Log: c.log.With("component", "raft"),
+		Dir: c.dir.Raft(), NodeID: string(id), Log: c.cfg.Log,
 		Stream: s, Bootstrap: bootstrap, Forward: forwarder{c},
 	})
 	if err != nil {

@@ -93,7 +93,7 @@ func (c *Cluster) openExternal(id NodeID) (backend, error) {
 		return nil, fmt.Errorf("cluster store %s: %w", c.cfg.External.Name, err)
 	}
 	return &externalBackend{remote: r, Store: journal.Open(journal.Config{
-		Remote: r, Name: c.cfg.External.Name, By: string(id), File: c.dir.ExternalReplica(), Log: c.log.With("component", "store"),
+		Remote: r, Name: c.cfg.External.Name, By: string(id), File: c.dir.ExternalReplica(), Log: c.cfg.Log.With("component", "store"),
 	})}, nil
 }
 
@@ -161,7 +161,7 @@ func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	b, err := raft.Open(ctx, raft.Config{
 		Dir:       c.dir.Raft(),
 		NodeID:    string(c.st.Self.ID),
-		Log:       c.log.With("component", "raft"),
+		Log:       c.cfg.Log,
 		Bootstrap: true,
 	})
 	if err != nil {

@@ -90,7 +90,7 @@ func (c *Cluster) startSession(cred *identity.Credentials) (err error) {
 	s.gossip, err = gossip.Start(gossip.Config{
 		ID: string(self.ID), Addr: self.Addr, Keys: keys,
 		Meta:    gossip.Meta{Cluster: fence.Cluster, Epoch: fence.Epoch, Name: self.Name, Version: self.Version},
-		Network: network{s.tr}, Layer: layer{c.presence, c}, Log: c.log.With("component", "gossip"),
+		Network: network{s.tr}, Layer: layer{c.presence, c}, Log: c.cfg.Log.With("component", "gossip"),
 	})
 	if err != nil {
 		c.closeSession(s)

@@ -165,7 +165,7 @@ func (c *Cluster) recoverReplica(ctx context.Context) error {
 	c.mu.Lock()
 	self := c.st.Self.ID
 	c.mu.Unlock()
-	if err := raft.Recover(ctx, raft.Config{Dir: c.dir.Raft(), NodeID: string(self), Log: c.log.With("component", "raft")}); err != nil {
+	if err := raft.Recover(ctx, raft.Config{Dir: c.dir.Raft(), NodeID: string(self), Log: c.cfg.Log}); err != nil {
 		return err
 	}
 	return c.changeState(func(st *statedir.State) { st.Recovering = false })

@@ -36,7 +36,7 @@ func Recover(ctx context.Context, c Config) error {
 	}
 	defer logs.Close()
 
-	conf := raftConfig(c.NodeID, c.Log)
+	conf := raftConfig(c.NodeID, c.Log.With("component", "raft"))
 	snaps, err := hraft.NewFileSnapshotStoreWithLogger(c.Dir, keepSnapshots, conf.Logger)
 	if err != nil {
 		return fmt.Errorf("recover store: %w", err)
