@@ -129,7 +129,7 @@ test: test-deps build images bin/minictl-failpoint bin/cli-plugins/docker-compos
 	for a in amd64 arm64; do GOARCH=$$a $(GO) vet -tags $(TAGS) ./... || exit 1; done
 	@rm -f bin/unsteady.txt
 	CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-test-fails --packages './testing/e2e ./...' \
-	  --rerun-fails=1 --rerun-fails-run-root-test --rerun-fails-max-failures=4 --rerun-fails-report=bin/unsteady.txt -- -tags $(TAGS) -timeout 30m -parallel 5
+	  --rerun-fails=1 --rerun-fails-run-root-test --rerun-fails-max-failures=4 --rerun-fails-report=bin/unsteady.txt -- -tags $(TAGS) -vet=off -timeout 45m -parallel 5
 	@! test -s bin/unsteady.txt || { echo "failed among others, passed alone:"; cat bin/unsteady.txt; }
 
 bin/cli-plugins/docker-compose: FORCE
