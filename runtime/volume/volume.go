@@ -38,6 +38,10 @@ type Volume struct {
 	Created time.Time         `json:"created"`
 	Labels  map[string]string `json:"labels,omitempty"`
 	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
+	// ID is set if Created does not identify the data; see Identity.
+	ID string `json:"id,omitempty"`
+	// MovedTo names the host that took the volume over.
+	MovedTo string `json:"movedTo,omitempty"`
 	// For is the container that the volume was created for. If that container's creation is interrupted, the volume is
 	// removed.
 	For string `json:"for,omitempty"`

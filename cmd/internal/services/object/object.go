@@ -102,6 +102,9 @@ type Status struct {
 	Container string `json:"container,omitempty"` // ID
 	PID       int    `json:"pid,omitempty"`
 	ExitCode  int    `json:"exitCode,omitempty"`
+	// Down is set while a task in the state running does not serve, and says why. It is being stopped, or its
+	// container has ended and there was no leader to tell.
+	Down string `json:"down,omitempty"`
 
 	Ports    []swarm.PortConfig `json:"ports,omitempty"`    // of host mode
 	Networks []Attached         `json:"networks,omitempty"` // where the container is reached

@@ -1,0 +1,23 @@
+package object
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// KeyStorage, followed by a node ID, holds that node's Storage.
+const KeyStorage = "task-storage/"
+
+// Storage is a host's report of its named volumes.
+type Storage struct {
+	Copies []volume.Copy `json:"copies"`
+
+	Node string `json:"-"` // of the key
+}
+
+// Storages returns the latest report of each host, including hosts that are down.
+func Storages(ctx context.Context, s store.Store, fresh bool) ([]*Storage, error) {
+	return list(ctx, s, KeyStorage, fresh, func(v *Storage, p store.Pair) { v.Node = p.Key[len(KeyStorage):] })
+}

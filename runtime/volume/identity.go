@@ -1,0 +1,40 @@
+package volume
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Copy is what other hosts know of a volume. Several hosts can have a volume of one name, with unrelated contents.
+type Copy struct {
+	Name string `json:"name"`
+	ID   string `json:"id"` // see Volume.Identity
+	// Portable is set if the contents are not on the host's disks.
+	Portable bool `json:"portable,omitempty"`
+	// MovedTo names the host that took the volume over. What is left here is out of date.
+	MovedTo string `json:"movedTo,omitempty"`
+}
+
+// Identity tells this volume's data from other data of the same name. It stays the same when the volume moves.
+func (v *Volume) Identity() string { return cmp.Or(v.ID, strconv.FormatInt(v.Created.UnixNano(), 36)) }
+
+// Copy returns what other hosts need to know of the volume.
+func (v *Volume) Copy() Copy {
+	return Copy{Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), MovedTo: v.MovedTo}
+}
+
+// Portable reports whether a volume with these options is the same on any host, because it is on a server or starts
+// empty in memory. A directory or a disk given as the device is not.
+func Portable(options map[string]string) bool {
+	return options["type"] == "tmpfs" || options["type"] == "ramfs" || Shared(options)
+}
+
+// Shared reports whether a volume with these options is on a server, where several hosts can write to it at once.
+func Shared(options map[string]string) bool {
+	device := options["device"]
+	return slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "ceph"}, options["type"]) ||
+		slices.ContainsFunc(strings.Split(options["o"], ","), isServer) ||
+		!strings.HasPrefix(device, "/") && strings.Contains(device, ":") // a disk's path may have colons too
+}
