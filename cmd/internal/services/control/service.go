@@ -37,7 +37,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	if err := c.add(ctx, s, conds); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
-	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: warnings(&spec)}, nil
+	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: c.warnings(ctx, nil, &spec, true)}, nil
 }
 
 // add stores a new service unless it conflicts with another.
@@ -128,11 +128,7 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	r := swarm.ServiceUpdateResponse{}
-	if replaces {
-		r.Warnings = warnings(&next.Spec)
-	}
-	return r, nil
+	return swarm.ServiceUpdateResponse{Warnings: c.warnings(ctx, &was.Spec, &next.Spec, replaces)}, nil
 }
 
 // change is a requested update or rollback.
@@ -147,7 +143,7 @@ type change struct {
 func (c change) apply(was *object.Service, now time.Time) (next *object.Service, replaces bool) {
 	s := *was
 	s.Spec, s.Auth = c.spec, c.auth
-	s.Previous, s.PreviousAuth = &was.Spec, was.Auth
+	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.Version, s.Updated = was.Version+1, now
 	if was.Job != nil {
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}

@@ -1,15 +1,24 @@
 package control
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// warnings returns advice if updating with docker's defaults would drop requests. It skips services with writable
+// warnings returns advice on a new or updated service. was is nil for a new one.
+func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, replaces bool) []string {
+	if !replaces {
+		return nil
+	}
+	return downtime(now)
+}
+
+// downtime returns advice if updating with docker's defaults would drop requests. It skips services with writable
 // mounts, where two concurrent tasks could corrupt data.
-func warnings(s *swarm.ServiceSpec) []string {
+func downtime(s *swarm.ServiceSpec) []string {
 	r := s.Mode.Replicated
 	startFirst := s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst
 	if r == nil || *r.Replicas != 1 || startFirst || !loadBalanced(s) || writes(s) {

@@ -35,6 +35,8 @@ type Service struct {
 
 	// Endpoint holds the assigned virtual IPs and published ports.
 	Endpoint swarm.Endpoint `json:"endpoint"`
+	// PreviousEndpoint is the endpoint that went with Previous.
+	PreviousEndpoint *swarm.Endpoint `json:"previousEndpoint,omitempty"`
 
 	Update *swarm.UpdateStatus `json:"update,omitempty"`
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
