@@ -38,6 +38,7 @@ func main() {
 	only := flag.String("only", "", "measure these `parts` only, separated by commas (services: all that begin so): "+strings.Join(names, ", "))
 	flag.IntVar(&b.n, "n", 20, "repeat each `run --rm` so often")
 	flag.IntVar(&b.changes, "updates", updateTimes, "update a service so often while its lost requests are counted")
+	flag.IntVar(&b.cuts, "cuts", trioSize, "cut the power of a service's host so often")
 	flag.Float64Var(&b.rate, "rate", visitsRate, "have services asked by so many requests a second while they change")
 	flag.BoolVar(&b.docker, "docker", true, "measure Docker Engine beside it, when make bench-deps has brought it here")
 	kernel := flag.String("kernel", "", "measure in an emulated machine with the kernel in this `folder`, such as bin/kernel")
@@ -79,6 +80,7 @@ type bench struct {
 	n int
 
 	changes int     // service updates under load
+	cuts    int     // power cuts
 	rate    float64 // requests per second
 
 	only  []string
@@ -137,8 +139,8 @@ func (b *bench) parts() []part {
 }
 
 func (b *bench) choose(only string) error {
-	if b.n < 1 {
-		return errors.New("-n: want at least 1")
+	if b.n < 1 || b.cuts < 1 {
+		return errors.New("-n, -cuts: want at least 1")
 	}
 	if only == "" {
 		return nil

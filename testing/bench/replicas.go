@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -194,7 +195,8 @@ func (b *bench) powerCut(t *trio) error {
 	}
 
 	var took sample
-	for i, dead := range t.hosts {
+	for i := range b.cuts {
+		dead := t.hosts[i%trioSize]
 		rest := []*lab.Host{t.hosts[(i+1)%trioSize], t.hosts[(i+2)%trioSize]}
 		if err := t.answer(fewReplicas, t.hosts); err != nil {
 			return err
@@ -221,8 +223,8 @@ func (b *bench) powerCut(t *trio) error {
 		what:   "a host's power cut: until 3 replicas answer by the other hosts' ports",
 		values: took,
 		format: "%.1f s",
-		target: targetWholeS,
 	})
+	b.table.add(figure{what: "… the worst of them", values: sample{slices.Max(took)}, format: "%.1f s", target: targetWholeS})
 	return t.remove("web")
 }
 
