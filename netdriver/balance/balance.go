@@ -109,7 +109,7 @@ func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	return nil
 }
 
-// write updates the table to w and deletes connectionless flows to removed backends.
+// write updates the table to w and deletes connectionless flows that it no longer allows.
 func (s *sandbox) write(w Spec) (err error) {
 	fresh := s.known && s.have == nil
 	if s.kernel == nil {
@@ -140,15 +140,7 @@ func (s *sandbox) write(w Spec) (err error) {
 		}
 	}
 
-	gone := lost(before, w)
-	if len(gone) == 0 {
-		return nil
-	}
-
-	if none, err := s.idle(); err != nil || none {
-		return err // a conntrack dump takes milliseconds even if it is empty
-	}
-	return nl.Enter(s.path, func() error { return deleteFlows(gone) })
+	return s.deleteStale(unsettled(before, w))
 }
 
 // watchFlows opens the conntrack counter and makes TCP tracking liberal, so that out-of-window packets are still
@@ -183,29 +175,23 @@ func (s *sandbox) forget() {
 	s.kernel, s.flows, s.known, s.have = nil, nil, false, nil
 }
 
-// route is a service address with one of its backends.
-type route struct{ address, backend netip.Addr }
-
-// lost returns the routes that are in before but not in now.
-func lost(before, now Spec) map[route]bool {
-	out := map[route]bool{}
-	for a, backends := range before {
-		for _, b := range backends {
-			if !slices.Contains(now[a], b) {
-				out[route{a, b}] = true
-			}
-		}
+// deleteStale deletes the connectionless flows to the addresses of w that lead to none of their backends, so that their
+// next packet picks one. TCP and SCTP connections are left to finish.
+func (s *sandbox) deleteStale(w Spec) error {
+	if len(w) == 0 {
+		return nil
 	}
-	return out
-}
+	if none, err := s.idle(); err != nil || none {
+		return err // a conntrack dump takes milliseconds even if it is empty
+	}
 
-// deleteFlows deletes the connectionless flows on these routes in the calling thread's namespace, so that their next
-// packet picks another backend. TCP and SCTP connections are left to finish.
-func deleteFlows(gone map[route]bool) error {
-	_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
-		return f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_SCTP && gone[route{f.Orig.Dst.Addr(), f.Reply.Src.Addr()}]
+	return nl.Enter(s.path, func() error {
+		_, err := nl.DeleteFlows(context.Background(), func(f nl.Flow) bool {
+			backends, ours := w[f.Orig.Dst.Addr()]
+			return ours && f.Proto != unix.IPPROTO_TCP && f.Proto != unix.IPPROTO_SCTP && !slices.Contains(backends, f.Reply.Src.Addr())
+		})
+		return err
 	})
-	return err
 }
 
 // Forget releases the state of a sandbox that is about to be removed.
@@ -266,7 +252,10 @@ func (s *sandbox) repair() (changed bool, err error) {
 	if changed, err = s.kernel.differs(s.have); err != nil || !changed {
 		return false, err
 	}
-	return true, s.kernel.replace(s.have, s.path)
+	if err := s.kernel.replace(s.have, s.path); err != nil {
+		return true, err
+	}
+	return true, s.deleteStale(s.have)
 }
 
 // retire removes the table once the sandbox has no connections, since the kernel would stop translating them.

@@ -33,6 +33,19 @@ func plan(have, want Spec) (steps []change) {
 	return steps
 }
 
+// unsettled returns the addresses that may have stale flows, with their backends in want: those that lose a backend, and
+// those that gain their first. A flow that began without a backend stays untranslated for as long as it has packets.
+func unsettled(have, want Spec) Spec {
+	out := Spec{}
+	for _, c := range plan(have, want) {
+		lost := func(b netip.Addr) bool { return !slices.Contains(c.backends, b) }
+		if c.fresh || slices.ContainsFunc(have[c.address], lost) {
+			out[c.address] = c.backends
+		}
+	}
+	return out
+}
+
 // rotated returns the backends in the order in which a sandbox uses them. Each sandbox starts at its own offset, or the
 // first backend would serve all clients that connect only once.
 func rotated(backends []netip.Addr, sandbox string) []netip.Addr {

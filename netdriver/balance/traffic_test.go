@@ -180,6 +180,53 @@ func TestConnections(t *testing.T) {
 	}
 }
 
+// A sender that keeps its socket, as statsd and syslog clients do, reaches the service again after any interruption.
+func TestSteadySender(t *testing.T) {
+	for name, interrupt := range map[string]func(l *lab, client string){
+		"no backend": func(l *lab, client string) { set(l.t, l.b, client, nil) },
+		"no daemon": func(l *lab, client string) {
+			l.lead(l.hosts[0], l.replicas[0])
+			l.b.Forget(client)
+			if err := l.b.Adopt(l.t.Context(), client); err != nil {
+				l.t.Fatal(err)
+			}
+		},
+		"no rules": func(l *lab, client string) {
+			netdrivertest.MustRun(l.t, client, "nft flush table inet minictl_services")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			client := l.hosts[0]
+			// The kernel tracks flows only while some rule needs it, such as another service's.
+			netdrivertest.MustRun(t, client.Path, "nft add table inet other ; add chain inet other c ; add rule inet other c ct state new")
+			l.lead(client, l.replicas[1])
+
+			interrupt(l, client.Path)
+			var senders []net.Conn
+			for _, vip := range []netip.Addr{l.v4, l.v6} {
+				c := l.dial(client, "udp", vip)
+				senders = append(senders, c)
+				if name == "no daemon" {
+					ask(t, c)
+				} else if _, err := c.Write([]byte("lost")); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			l.lead(client, l.replicas[1])
+			if _, err := l.b.Repair(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range senders {
+				if got := ask(t, c); got != "r2" {
+					t.Errorf("%s leads to %s, want r2", c.RemoteAddr(), got)
+				}
+			}
+		})
+	}
+}
+
 // A replica may ask its own service, and be the one that answers.
 func TestOwnService(t *testing.T) {
 	l := newLab(t)

@@ -14,6 +14,17 @@ func flushUDP(ctx context.Context, changed []Port) error {
 	return err
 }
 
+// restore writes a table that was missing or wrong, and deletes the flows that began meanwhile. Callers hold mu.
+func (f *Firewall) restore(ctx context.Context) error {
+	if err := f.write(ctx, f.spec); err != nil {
+		return err
+	}
+	if err := flushUntranslated(ctx, f.spec); err != nil {
+		f.log.WarnContext(ctx, "flows that began while the packet rules were missing stay untranslated until they expire", "err", err)
+	}
+	return nil
+}
+
 // flushUntranslated deletes the conntrack entries created while the rules were missing, because a flow keeps the
 // translation of its first packet. TCP entries stay, since those connections end on their own.
 func flushUntranslated(ctx context.Context, sp spec) error {
@@ -23,10 +34,12 @@ func flushUntranslated(ctx context.Context, sp spec) error {
 		inside = append(inside, masqueraded(f, sp.sortedBridges())...)
 	}
 
+	staleMesh := staleMeshFlows(nil, sp.mesh.Ports)
+
 	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
 		private := f.Proto != protocols["tcp"] && f.Reply.Dst == f.Orig.Src &&
 			slices.ContainsFunc(inside, func(p netip.Prefix) bool { return p.Contains(f.Orig.Src.Addr()) })
-		return private || staleUDP(f, ports)
+		return private || staleUDP(f, ports) || staleMesh != nil && staleMesh(f)
 	})
 	return err
 }

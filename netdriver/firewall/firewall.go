@@ -67,7 +67,7 @@ func (f *Firewall) Sync(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	if err := f.write(ctx, f.spec); err != nil {
+	if err := f.restore(ctx); err != nil {
 		return fmt.Errorf("write firewall table: %w", err)
 	}
 	f.held = false

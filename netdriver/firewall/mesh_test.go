@@ -54,6 +54,36 @@ func TestMesh(t *testing.T) {
 	}
 }
 
+// A UDP flow that began while the rules were missing reaches the service once they are back.
+func TestSteadySender(t *testing.T) {
+	for name, restore := range map[string]func(l *lab) error{
+		"repair":  func(l *lab) error { _, err := l.fw.Repair(t.Context()); return err },
+		"restart": func(l *lab) error { l.fw.Hold(); return l.fw.Sync(t.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t)
+			l.serve("c1", "udp", ":5353")
+			l.serve("host", "udp", ":53")
+			l.ok(l.fw.SetMesh(t.Context(), meshSpec()))
+
+			// Another firewall takes over, and keeps connection tracking on.
+			l.run("nft flush ruleset ; add table ip other ; add chain ip other c { type nat hook prerouting priority 0 ; } ; " +
+				"add rule ip other c tcp dport 1 redirect")
+			var c net.Conn
+			enter(t, l.path("client"), func() (err error) {
+				c, err = net.Dial("udp", "192.0.2.1:53")
+				return err
+			})
+			defer c.Close()
+			who := func() string { return strings.Fields(outcome(exchange(c, "udp")))[0] }
+			l.expect(t, "host", who)
+
+			l.ok(restore(l))
+			l.expect(t, "c1", who)
+		})
+	}
+}
+
 // Only flows to a removed target are stale.
 func TestStaleSpread(t *testing.T) {
 	now := meshSpec().Ports

@@ -35,11 +35,8 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 		return "", nil
 	}
 
-	if err := f.write(ctx, f.spec); err != nil {
+	if err := f.restore(ctx); err != nil {
 		return diff, fmt.Errorf("repair firewall table: %w", err)
-	}
-	if err := flushUntranslated(ctx, f.spec); err != nil {
-		f.log.WarnContext(ctx, "flows that began while the packet rules were missing stay untranslated until they expire", "err", err)
 	}
 
 	// If this kernel lists our rules in an unexpected form, remember that instead of rewriting them forever.
