@@ -40,7 +40,10 @@ groups:
           summary: "Host {{ $labels.host }} has stale container names and addresses"
           description: "It is up but does not acknowledge changes. Run minictl doctor."
       - alert: MinictlServiceLacksReplicas
-        expr: max by (service) (minictl_service_replicas_wanted - minictl_service_replicas_running) > 0
+        # A host that is cut off sees only its own replicas, so it is asked only if no host has a leader.
+        expr: >-
+          (max by (service) (minictl_service_replicas_wanted - minictl_service_replicas_running and on (instance) minictl_leader_known == 1)
+          or min by (service) (minictl_service_replicas_wanted - minictl_service_replicas_running)) > 0
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -83,6 +83,9 @@ type Finding struct {
 	Since    time.Time `json:"Since,omitzero"`
 	Hosts    []string  `json:"Hosts,omitempty"` // names
 
+	Task string   `json:"Task,omitempty"` // ID of the task behind a service's problem
+	Log  []string `json:"Log,omitempty"`  // that task's last output
+
 	// The remaining fields are set by minictl doctor.
 	Kind   string `json:"Kind,omitempty"`   // machine-readable category, listed in docs/doctor.md
 	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
@@ -100,6 +103,7 @@ type ClusterNodeStatus struct {
 	Status       string `json:"Status"` // Ready, Down
 	Leader       bool   `json:"Leader,omitempty"`
 	Endpoints    int    `json:"Endpoints"`
+	Availability string `json:"Availability,omitempty"` // drain or pause; empty if active
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`

@@ -2,14 +2,19 @@ package daemon
 
 import (
 	"context"
+	"maps"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/overview"
 	"github.com/minictl/minictl/cmd/internal/page"
+	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 	"github.com/minictl/minictl/netdriver/guard"
 )
 
@@ -26,7 +31,7 @@ func tellOthers(root string, ready *atomic.Pointer[parts]) *overview.Teller {
 // newOverview asks all members, this host among them.
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
-		Cluster: viewOf(d.host), Services: d.services, Found: d.survey.Findings, Changed: d.seen,
+		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
 		Ask: func(ctx context.Context, node string) (overview.Report, error) {
 			r, err := d.cluster.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {
@@ -35,6 +40,29 @@ func (d *daemon) newOverview() *overview.Overview {
 			return overview.Read(r)
 		},
 	})
+}
+
+// reporter returns the back end that says which tasks serve.
+func (d *daemon) reporter() control.Reporter {
+	return control.Reporter{Control: d.services, Observe: d.observe}
+}
+
+// observe collects what this host knows of tasks without asking the leader.
+func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.Facts, error) {
+	nodes, err := d.host.Members.NodeList(ctx, nil)
+	if err != nil {
+		return tally.Facts{}, err
+	}
+
+	standing := d.cluster.Standing()
+	f := tally.Facts{
+		Now: time.Now(), Self: string(d.cluster.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !standing.HasLeader,
+		Routed: d.host.Serving.Routed(maps.Keys(networks)), Networks: networks,
+	}
+	for _, n := range withoutDaemon(nodes, standing.Shown) {
+		f.Nodes[n.ID] = n
+	}
+	return f, nil
 }
 
 // page shows the overview.

@@ -36,7 +36,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		defer web.Close()
 	}
 
-	counts := metrics.NewCounts()
+	counts := metrics.NewCounts(d.reporter())
 	figures, err := d.serveMetrics(o, counts)
 	if err != nil {
 		return errors.Join(err, closeAll(listeners))
@@ -103,7 +103,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	backends := apiOf(d.host, d.survey, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
-	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.services, d.services, d.services, taskLogs(d.cluster)
+	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	return api.New(backends)
 }
 

@@ -37,8 +37,9 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 		v.Reserves = ms.cfg.Leases.Left(ctx)
 	}
 
+	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store()) // the status is needed most when the store fails
 	for _, m := range v.Members {
-		s.Nodes = append(s.Nodes, nodeStatus(m, v.Lags))
+		s.Nodes = append(s.Nodes, nodeStatus(m, specs[m.ID], v.Lags))
 	}
 
 	s.Summary = v.Summary()
@@ -50,7 +51,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	return s, nil
 }
 
-func nodeStatus(m cluster.Member, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
+func nodeStatus(m cluster.Member, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
 	n := api.ClusterNodeStatus{
 		ID: string(m.ID), Name: m.Name, Role: "learner", Status: "Down", Leader: m.Leader, Endpoints: m.Endpoints, Version: m.Version,
 	}
@@ -73,6 +74,9 @@ func nodeStatus(m cluster.Member, lags map[cluster.NodeID]uint64) api.ClusterNod
 	}
 	if m.Alive {
 		n.Status = "Ready"
+	}
+	if spec.Availability != string(swarm.NodeAvailabilityActive) {
+		n.Availability = spec.Availability
 	}
 
 	if behind, known := lags[m.ID]; known {

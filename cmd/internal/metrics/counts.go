@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Counts holds the counters that are derived from the daemon's events. They start at zero with the daemon.
@@ -15,18 +16,28 @@ type Counts struct {
 	exits    *prometheus.CounterVec
 	restarts prometheus.Counter
 	pulls    prometheus.Counter
+
+	tasks  Tasks
+	exited map[string]bool // IDs of the tasks' containers that have exited and still exist
+}
+
+// Tasks knows why tasks were created.
+type Tasks interface {
+	IsRestart(ctx context.Context, taskID string) bool
 }
 
 // NewCounts returns counters at zero.
-func NewCounts() *Counts {
+func NewCounts(tasks Tasks) *Counts {
 	c := &Counts{
+		tasks:  tasks,
+		exited: map[string]bool{},
 		exits: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "minictl_container_exits_total",
 			Help: "Container exits on this host, by outcome.",
 		}, []string{"how"}),
 		restarts: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "minictl_container_restarts_total",
-			Help: "Container restarts on this host caused by a restart policy.",
+			Help: "Container restarts on this host caused by a restart policy, including those of services.",
 		}),
 		pulls: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "minictl_image_pulls_total",
@@ -85,9 +96,24 @@ func (c *Counts) count(ctx context.Context, from Source, m events.Message) {
 			how = "out_of_memory"
 		}
 		c.exits.WithLabelValues(how).Inc()
-	case m.Action == events.ActionStart:
-		if r, err := from.ContainerInspect(ctx, m.Actor.ID, false); err == nil && r.RestartCount > 0 { // a manual start resets the count
-			c.restarts.Inc()
+
+		if m.Actor.Attributes[object.LabelTaskID] != "" {
+			c.exited[m.Actor.ID] = true
 		}
+	case m.Action == events.ActionDestroy:
+		delete(c.exited, m.Actor.ID)
+	case m.Action == events.ActionStart && c.isRestart(ctx, from, m.Actor):
+		c.restarts.Inc()
 	}
+}
+
+// isRestart reports whether a restart policy has started a container. A service's policy creates a new container, unless
+// there is no leader.
+func (c *Counts) isRestart(ctx context.Context, from Source, started events.Actor) bool {
+	if task := started.Attributes[object.LabelTaskID]; task != "" {
+		return c.exited[started.ID] || c.tasks.IsRestart(ctx, task)
+	}
+
+	r, err := from.ContainerInspect(ctx, started.ID, false)
+	return err == nil && r.RestartCount > 0 // a manual start resets the count
 }

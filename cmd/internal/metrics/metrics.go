@@ -62,7 +62,7 @@ var (
 
 	findings = desc("findings", "Problems listed by cluster status, by severity.", "severity")
 	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
-	running  = desc("service_replicas_running", "Running or completed replicas of a service.", "service")
+	running  = desc("service_replicas_running", "Replicas of a service that serve, or of a job that have completed.", "service")
 
 	containers = desc("containers", "Containers on this host, by state.", "state")
 	health     = desc("containers_health", "Running containers on this host with a health check, by status.", "health")
@@ -141,7 +141,7 @@ func collectView(v overview.View, gauge gaugeFunc) {
 
 	for _, s := range v.Services {
 		gauge(wanted, float64(s.Wanted), s.Name)
-		gauge(running, float64(s.Running+s.Completed), s.Name)
+		gauge(running, float64(s.Serving+s.Completed), s.Name)
 	}
 
 	if t := v.Status.LastContact; !t.IsZero() {

@@ -18,6 +18,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/overview"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 	"github.com/minictl/minictl/dnsd"
 )
 
@@ -44,6 +46,8 @@ func (daemon) ContainerInspect(_ context.Context, ref string, _ bool) (container
 	return r, nil
 }
 
+func (daemon) IsRestart(_ context.Context, task string) bool { return task == "after a crash" }
+
 // scrape returns the metrics of a cluster of two hosts.
 func scrape(t *testing.T) string {
 	t.Helper()
@@ -57,8 +61,18 @@ func scrape(t *testing.T) string {
 	happened(events.ContainerEventType, events.ActionStart, "a", "")
 	happened(events.ContainerEventType, events.ActionStart, "again", "")
 	happened(events.ImageEventType, events.ActionPull, "busybox", "")
+
+	replica := func(action events.Action, task string) {
+		labels := map[string]string{object.LabelTaskID: task, "exitCode": "0"}
+		d.events <- events.Message{Type: events.ContainerEventType, Action: action, Actor: events.Actor{ID: task, Attributes: labels}}
+	}
+	replica(events.ActionStart, "after a crash")
+	replica(events.ActionStart, "first")
+	replica(events.ActionDie, "first")
+	replica(events.ActionStart, "first") // without a leader
 	close(d.events)
-	counts := NewCounts()
+
+	counts := NewCounts(d)
 	if err := counts.Run(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +88,7 @@ func scrape(t *testing.T) string {
 			}},
 			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
 		},
-		Services: []overview.Service{{Name: "web", Wanted: 3, Running: 2}},
+		Services: []overview.Service{{Name: "web", Count: tally.Count{Wanted: 3, Serving: 2}}},
 		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
 	}
 
@@ -110,8 +124,8 @@ func TestFigures(t *testing.T) {
 		`minictl_containers{state="running"} 2`, `minictl_containers{state="dead"} 0`, `minictl_containers_health{health="unhealthy"} 1`,
 		`minictl_disk_free_bytes 1`, `minictl_disk_size_bytes 4`,
 		`minictl_dns_answers_total{from="containers"} 5`, `minictl_dns_answers_total{from="upstream"} 3`, `minictl_dns_errors_total{reason="upstream_silent"} 2`,
-		`minictl_container_exits_total{how="ok"} 1`, `minictl_container_exits_total{how="error"} 1`, `minictl_container_exits_total{how="out_of_memory"} 1`,
-		`minictl_container_restarts_total 1`, `minictl_image_pulls_total 1`,
+		`minictl_container_exits_total{how="ok"} 2`, `minictl_container_exits_total{how="error"} 1`, `minictl_container_exits_total{how="out_of_memory"} 1`,
+		`minictl_container_restarts_total 3`, `minictl_image_pulls_total 1`,
 		`minictl_firewall_drops_total{reason="non_member"} 5`, `minictl_records_age_seconds{host="host2"} 1.5`,
 	} {
 		if !strings.Contains(got, "\n"+want+"\n") {

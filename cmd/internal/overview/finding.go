@@ -24,18 +24,15 @@ const (
 	witnessDown
 	unhealthy
 	restarting
-	lacking // a service lacks replicas
+	lacking  // a service lacks replicas
+	crashing // a service's replica keeps failing
+	stalled  // a service's update does not advance
 	fullDisk
 	fullMemory
 	warned        // a warning from a host's info
 	mixedVersions // hosts run different versions
 	duplicateName // containers on one network share a name
 )
-
-// String returns the kind's part of the keys in Overview.since.
-func (k kind) String() string {
-	return [...]string{"undecided", "host", "witness", "unhealthy", "restarting", "short", "disk", "memory", "warned", "versions", "twins"}[k]
-}
 
 // fault is a finding made by this package, as opposed to one from Config.Found.
 type fault struct {
@@ -90,8 +87,8 @@ func findFaults(v View) []fault {
 	}
 
 	for _, s := range v.Services {
-		if !s.Whole {
-			add(lacking, s.ID, api.Finding{Severity: api.SeverityError, Cause: s.shortfall(), Cure: "minictl service ps --no-trunc " + s.Name})
+		if f := s.fault(); f.Severity != "" {
+			out = append(out, f)
 		}
 	}
 
@@ -264,6 +261,8 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(unhealthy, count(n[unhealthy], "container", "containers")+" unhealthy")
 	say(restarting, count(n[restarting], "container", "containers")+" restarting")
 	say(lacking, count(n[lacking], "service lacks", "services lack")+" replicas")
+	say(crashing, count(n[crashing], "service keeps", "services keep")+" failing")
+	say(stalled, count(n[stalled], "update", "updates")+" stalled")
 	say(fullDisk, count(n[fullDisk], "disk", "disks")+" nearly full")
 	say(fullMemory, count(n[fullMemory], "host", "hosts")+" short of memory")
 

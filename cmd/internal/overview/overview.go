@@ -7,6 +7,7 @@ package overview
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,9 +16,9 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // Report is a host's description of itself.
@@ -134,10 +135,9 @@ type Cluster interface {
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 }
 
-// Services lists services and their tasks.
+// Services counts the services' replicas.
 type Services interface {
-	ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error)
-	TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error)
+	Tally(ctx context.Context) ([]tally.Service, error)
 }
 
 // Config is what an Overview needs.
@@ -146,6 +146,8 @@ type Config struct {
 	Services Services
 	// Ask fetches the Report of a member, which may be this host.
 	Ask func(ctx context.Context, node string) (Report, error)
+	// Tail fetches the last n lines of a task's output from its host.
+	Tail func(ctx context.Context, task string, n int) string
 	// Changed receives a value when a host joins, leaves or dies.
 	Changed <-chan struct{}
 	// Found returns findings from other sources. It may be nil.
@@ -194,7 +196,7 @@ func (o *Overview) Look(ctx context.Context) View { return o.look(context.Withou
 // Judge implements api.OverviewBackend.
 func (o *Overview) Judge(ctx context.Context) (string, []api.Finding) {
 	v := o.Look(ctx)
-	return v.Verdict, v.Findings
+	return v.Verdict, o.withLogs(ctx, v.Findings)
 }
 
 // Everywhere implements api.OverviewBackend.
@@ -252,7 +254,7 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
 	failed(err)
 	v.Hosts = o.ask(ctx, v.Status.Nodes)
-	v.Services, err = readServices(ctx, o.cfg.Services, v.Status.Nodes)
+	v.Services, err = readServices(ctx, o.cfg.Services)
 	failed(err)
 	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
 	failed(err)
@@ -319,7 +321,7 @@ func (o *Overview) date(faults []fault, now time.Time) {
 	before := o.since
 	o.since = map[string]time.Time{}
 	for i, f := range faults {
-		key := f.kind.String() + " " + f.subject
+		key := fmt.Sprint(f.kind, " ", f.subject)
 		at, known := before[key]
 		switch {
 		case !known && first: // its start is unknown

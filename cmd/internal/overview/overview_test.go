@@ -14,13 +14,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // cluster answers as its fields say.
 type cluster struct {
 	status   api.ClusterStatus
-	services []swarm.Service
-	tasks    []swarm.Task
+	services []tally.Service
 	report   map[string]Report
 	found    []api.Finding
 	broken   error
@@ -32,10 +33,7 @@ func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) {
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return nil, nil
 }
-func (c *cluster) ServiceList(context.Context, api.Filters, bool) ([]swarm.Service, error) {
-	return c.services, nil
-}
-func (c *cluster) TaskList(context.Context, api.Filters) ([]swarm.Task, error) { return c.tasks, nil }
+func (c *cluster) Tally(context.Context) ([]tally.Service, error) { return c.services, nil }
 
 func (c *cluster) overview() *Overview {
 	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string) (Report, error) {
@@ -162,49 +160,46 @@ func TestSince(t *testing.T) {
 	})
 }
 
-// TestServices checks the listed replicas and the reasons given for those that do not run.
+// TestServices checks what is said of a service in each state.
 func TestServices(t *testing.T) {
-	service := func(id string, running, wanted uint64) swarm.Service {
-		s := swarm.Service{ID: id, ServiceStatus: &swarm.ServiceStatus{RunningTasks: running, DesiredTasks: wanted}}
-		s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = id, &swarm.ContainerSpec{Image: "shop:1@sha256:0"}
-		s.Endpoint.Ports = []swarm.PortConfig{{Protocol: "tcp", TargetPort: 80, PublishedPort: 8080}, {Protocol: "udp", TargetPort: 53, PublishedPort: 53}}
-		return s
+	var (
+		starting = tally.Replica{State: tally.Starting, Why: "not ready"}
+		failing  = tally.Replica{State: tally.Failing, Why: "exit 3", Task: "t1"}
+		looping  = tally.Replica{State: tally.Serving, Host: "a", Why: "out of memory", Looping: true}
+		outdated = tally.Replica{State: tally.Serving, Why: "no such image"}
+	)
+	of := func(serving uint64, replicas ...tally.Replica) tally.Count {
+		return tally.Count{Serving: serving, Wanted: uint64(len(replicas)), Replicas: replicas}
 	}
-	c := &cluster{status: hosts("a", "b"), services: []swarm.Service{service("web", 1, 4), service("agent", 1, 1)}}
-	c.services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused"}
 
-	for _, v := range []struct {
-		service              string
-		slot                 int
-		node, state, desired swarm.TaskState
-		err                  string
+	for _, tt := range []struct {
+		count  tally.Count
+		update swarm.UpdateState
+		want   string
 	}{
-		{"web", 1, "a", "failed", "shutdown", "long ago"}, {"web", 1, "a", "running", "running", ""},
-		{"web", 2, "a", "failed", "shutdown", "exit 3"}, {"web", 2, "b", "ready", "ready", ""},
-		{"web", 3, "", "pending", "running", "no suitable node"}, {"web", 4, "b", "rejected", "shutdown", "no such image"},
-		{"agent", 0, "b", "running", "running", ""}, {"agent", 0, "a", "shutdown", "shutdown", "drained"},
+		{of(1, looping, starting, failing), "completed", "1 service lacks replicas|Service web has 1 of 3 replicas: exit 3.|t1 says|[2J no"},
+		{of(1, looping), "completed", "1 service keeps failing|Service web keeps failing on a: out of memory."},
+		{of(1, outdated), "paused", "1 update stalled|Service web has paused its update: no such image."},
+		{of(1, outdated), "updating", "1 update stalled|Service web cannot finish its update: no such image."},
+		{of(1, outdated), "rollback_completed", "All is well: no containers running"},
+		{of(0), "completed", "1 service lacks replicas|Service web runs nowhere: no active host meets its constraints."},
 	} {
-		task := swarm.Task{ServiceID: v.service, Slot: v.slot, NodeID: string(v.node), DesiredState: v.desired, Status: swarm.TaskStatus{State: v.state, Err: v.err}}
-		task.CreatedAt = time.Unix(int64(len(c.tasks)), 0)
-		c.tasks = append(c.tasks, task)
-	}
+		s := &object.Service{Update: &swarm.UpdateStatus{State: tt.update, Message: "a message"}}
+		s.Spec.Name, s.Spec.Mode.Global = "web", &swarm.GlobalService{}
+		o := (&cluster{status: hosts("a"), services: []tally.Service{{Service: s, Count: tt.count}}}).overview()
+		o.cfg.Tail = func(_ context.Context, task string, _ int) string { return task + " says\n\x1b[2J no\n" }
 
-	v := c.overview().Look(t.Context())
-	var got []string
-	for _, s := range v.Services {
-		got = append(got, fmt.Sprintf("%s %s %s %s%s %s", s.Name, s.Image, s.Ports, s.Update, s.Places(), s.Replicas))
-	}
+		got, findings := o.Judge(t.Context())
+		for _, f := range findings {
+			got = strings.Join(append([]string{got, f.Cause}, f.Log...), "|")
+		}
+		if got != tt.want {
+			t.Errorf("%s\nwant %s", got, tt.want)
+		}
 
-	want := []string{
-		"agent shop:1 [8080→80 53→53/udp] [b] [{agent.b b running }]",
-		"web shop:1 [8080→80 53→53/udp] update paused[a] [{web.1 a running } {web.2 b ready exit 3} {web.3  pending no suitable node} {web.4 b rejected no such image}]",
-	}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%q\nwant %q", got, want)
-	}
-
-	if f := v.Findings[0]; f.Cause != "Service web has 1 of 4 replicas: exit 3." || v.Verdict != "1 service lacks replicas" {
-		t.Errorf("%q %+v", v.Verdict, f)
+		if view := fmt.Sprint(o.Look(t.Context())); strings.Contains(view, "says") {
+			t.Errorf("the page can see a replica's output: %s", view)
+		}
 	}
 }
 

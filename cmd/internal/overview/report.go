@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -180,9 +181,15 @@ func parseTime(s string) time.Time {
 	return t
 }
 
+// oneLine reduces a container's output to one line without control characters, which a terminal would obey.
+func oneLine(s string) string {
+	words := strings.FieldsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
+	return strings.ToValidUTF8(strings.Join(words, " "), "?")
+}
+
 // clip reduces s to one short line.
 func clip(s string) string {
-	s = strings.ToValidUTF8(strings.Join(strings.Fields(s), " "), "?")
+	s = oneLine(s)
 	if r := []rune(s); len(r) > maxWhy {
 		return string(r[:maxWhy]) + "…"
 	}

@@ -1,41 +1,42 @@
 package overview
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
+
+// lastLines is how many lines of a replica's output a finding quotes.
+const lastLines = 5
 
 // Service is one service with its replicas.
 type Service struct {
 	ID, Name, Image string
 	Ports           []string
+	Global          bool
 	Update          string // message of an unfinished update
-	Running, Wanted uint64
-	Completed       uint64 // of a job
-	Whole           bool
-	Replicas        []Replica
+	Paused          bool   // that update waits for the user
+	tally.Count
 }
 
-// Replica is a task that is meant to run, or that has failed and has no successor.
-type Replica struct{ Name, Host, State, Why string }
-
-// Places returns the hosts that run replicas, each with a count if it runs several.
+// Places returns the hosts on which replicas serve, each with a count if it has several.
 func (s Service) Places() []string {
 	n := map[string]int{}
 	for _, r := range s.Replicas {
-		if r.State == string(swarm.TaskStateRunning) {
+		if r.State == tally.Serving {
 			n[r.Host]++
 		}
 	}
+
 	var out []string
 	for _, host := range slices.Sorted(maps.Keys(n)) {
 		if n[host] > 1 {
@@ -46,48 +47,105 @@ func (s Service) Places() []string {
 	return out
 }
 
-// shortfall describes how many replicas run, and why one is missing.
-func (s Service) shortfall() string {
-	why := ""
-	for _, r := range s.Replicas {
-		if why == "" {
-			why = r.Why
-		}
+// Troubled returns the replicas that need attention.
+func (s Service) Troubled() []tally.Replica {
+	return slices.DeleteFunc(slices.Clone(s.Replicas), func(r tally.Replica) bool {
+		return r.Why == "" || !r.Missing() && !r.Looping && s.Update == ""
+	})
+}
+
+// Severity returns how bad the service's state is, or "" if all is well.
+func (s Service) Severity() string { return s.fault().Severity }
+
+// fault returns the worst that is wrong with the service. It has no severity if all is well.
+func (s Service) fault() fault {
+	r := s.culprit()
+	report := func(k kind, severity, what string) fault {
+		return fault{kind: k, subject: s.ID, Finding: api.Finding{
+			Severity: severity, Cause: "Service " + s.Name + " " + what + because(oneLine(r.Why)),
+			Cure: "minictl service ps --no-trunc " + s.Name, Task: r.Task,
+		}}
 	}
 
-	wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
-	return fmt.Sprintf("Service %s has %d of %s%s", s.Name, s.Running+s.Completed, wanted, because(clip(why)))
+	switch {
+	case !s.Whole():
+		wanted := count(int(s.Wanted), "replica", "replicas") //nolint:gosec // a few thousand at most
+		return report(lacking, api.SeverityError, fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted))
+	case r.Looping:
+		return report(crashing, api.SeverityError, "keeps failing on "+r.Host)
+	case s.Paused:
+		return report(stalled, api.SeverityWarning, "has paused its update")
+	case r.Why != "":
+		return report(stalled, api.SeverityWarning, "cannot finish its update")
+	case s.Global && s.Wanted == 0:
+		f := report(lacking, api.SeverityWarning, "runs nowhere: no active host meets its constraints")
+		f.Cure = "minictl service inspect --pretty " + s.Name
+		return f
+	}
+	return fault{}
+}
+
+// culprit returns the replica that best explains the service's state, if any.
+func (s Service) culprit() tally.Replica {
+	troubled := s.Troubled()
+	if len(troubled) == 0 {
+		return tally.Replica{}
+	}
+
+	weight := func(r tally.Replica) int {
+		switch {
+		case r.Missing() && r.State != tally.Starting:
+			return 3
+		case r.Missing():
+			return 2
+		case r.Looping:
+			return 1
+		}
+		return 0
+	}
+	return slices.MaxFunc(troubled, func(a, b tally.Replica) int { return weight(a) - weight(b) })
+}
+
+// withLogs returns the findings with the last output of the tasks that they name. Output may hold secrets, so it is no part
+// of a View, which the page shows without a login.
+func (o *Overview) withLogs(ctx context.Context, findings []api.Finding) []api.Finding {
+	ctx, cancel := context.WithTimeout(ctx, 2*askTimeout)
+	defer cancel()
+
+	findings = slices.Clone(findings)
+	var wg sync.WaitGroup
+	for i, f := range findings {
+		if f.Task == "" {
+			continue
+		}
+		wg.Go(func() {
+			for line := range strings.Lines(o.cfg.Tail(ctx, f.Task, lastLines)) {
+				findings[i].Log = append(findings[i].Log, clip(line))
+			}
+		})
+	}
+
+	wg.Wait()
+	return findings
 }
 
 // readServices returns all services, sorted by name.
-func readServices(ctx context.Context, b Services, nodes []api.ClusterNodeStatus) ([]Service, error) {
-	services, err := b.ServiceList(ctx, nil, true)
-	if err != nil || len(services) == 0 {
-		return nil, err
-	}
-	tasks, err := b.TaskList(ctx, nil)
+func readServices(ctx context.Context, b Services) ([]Service, error) {
+	services, err := b.Tally(ctx)
 	if err != nil {
 		return nil, err
-	}
-	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
-
-	hosts := map[string]string{}
-	for _, n := range nodes {
-		hosts[n.ID] = n.Name
 	}
 
 	var out []Service
 	for _, s := range services {
-		row := describeService(s)
-		row.Replicas = replicas(s, tasks, hosts)
-		out = append(out, row)
+		out = append(out, describeService(s))
 	}
 	slices.SortFunc(out, func(a, b Service) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil
 }
 
-func describeService(s swarm.Service) Service {
-	row := Service{ID: s.ID, Name: s.Spec.Name}
+func describeService(s tally.Service) Service {
+	row := Service{ID: s.ID, Name: s.Spec.Name, Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image, _, _ = strings.Cut(c.Image, "@")
 	}
@@ -97,86 +155,8 @@ func describeService(s swarm.Service) Service {
 		row.Ports = append(row.Ports, port(summary))
 	}
 
-	if u := s.UpdateStatus; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
-		row.Update = u.Message
+	if u := s.Update; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
+		row.Update, row.Paused = u.Message, u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
 	}
-	if st := s.ServiceStatus; st != nil {
-		row.Running, row.Wanted, row.Completed = st.RunningTasks, st.DesiredTasks, st.CompletedTasks
-	}
-
-	row.Whole = row.Running+row.Completed >= row.Wanted
 	return row
-}
-
-// replicas returns the replicas of a service. tasks must be sorted newest first.
-func replicas(s swarm.Service, tasks []swarm.Task, hosts map[string]string) []Replica {
-	var slots []string
-	of := map[string][]swarm.Task{}
-	for _, t := range tasks {
-		if t.ServiceID != s.ID || t.DesiredState == swarm.TaskStateRemove {
-			continue
-		}
-		slot := fmt.Sprintf("%s.%d", s.Spec.Name, t.Slot)
-		if t.Slot == 0 { // a global service
-			slot = s.Spec.Name + "." + cmp.Or(hosts[t.NodeID], short(t.NodeID))
-		}
-		if of[slot] == nil {
-			slots = append(slots, slot)
-		}
-		of[slot] = append(of[slot], t)
-	}
-	slices.SortFunc(slots, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b)) })
-
-	var rows []Replica
-	for _, slot := range slots {
-		rows = append(rows, inSlot(slot, of[slot], hosts)...)
-	}
-	return rows
-}
-
-// inSlot returns the tasks of one slot that should run, and the newest if it failed. A task that is not running and has
-// no error of its own shows that of its predecessor.
-func inSlot(slot string, tasks []swarm.Task, hosts map[string]string) []Replica {
-	why := ""
-	for _, t := range tasks {
-		if why == "" && broken(t) {
-			why = t.Status.Err
-		}
-	}
-
-	var rows []Replica
-	for i, t := range tasks {
-		if !toRun(t) && (i > 0 || !broken(t)) {
-			continue
-		}
-		row := Replica{Name: slot, Host: cmp.Or(hosts[t.NodeID], short(t.NodeID)), State: string(t.Status.State)}
-		if t.Status.State != swarm.TaskStateRunning {
-			row.Why = cmp.Or(t.Status.Err, why)
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
-// broken reports whether a task failed or was rejected.
-func broken(t swarm.Task) bool {
-	return t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
-}
-
-// toRun reports whether a task should run and has not ended.
-func toRun(t swarm.Task) bool {
-	switch t.Status.State {
-	case swarm.TaskStateComplete, swarm.TaskStateShutdown, swarm.TaskStateFailed,
-		swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned:
-		return false
-	}
-	return t.DesiredState != swarm.TaskStateShutdown
-}
-
-// short is docker's short form of an ID.
-func short(id string) string {
-	if len(id) > 12 {
-		return id[:12]
-	}
-	return id
 }

@@ -115,6 +115,7 @@ func show(cfg Config, v overview.View) content {
 		}
 		for _, x := range h.Containers() {
 			r := row{Container: x, Host: h.Name, HostDown: !h.Up(), Bad: !h.Up() || x.Bad(v.At)}
+			r.Image, _, _ = strings.Cut(x.Image, "@")
 			if h.Up() {
 				r.Age = ago(v.At, x.Since)
 			}

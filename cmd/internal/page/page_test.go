@@ -42,7 +42,7 @@ func TestPage(t *testing.T) {
 		"Host host3 is down; it was running 2 containers. (for 12 min)",
 		"Container search is unhealthy: curl: (7) Failed to connect to localhost port 9200. (for 20 min) on host2: minictl logs search",
 		"Hosts", "host1 (this host) up voter, leader 3 39 % 39 % of 100GiB", "host3 down seen 12 min ago",
-		"Services 1", "shop 2 of 3 shop.3 pending : no suitable node",
+		"Services 1", "shop 2 of 3 shop.3 waiting : no suitable node",
 		"Containers 9", "cache host3 is down host3 valkey:9", "proxy running 26 h host1 traefik:3.5 80→80 443→443",
 		"Networks", "back 10.0.2.0/24", "search 10.0.2.5", "metrics 10.0.3.0/24", "Built-in networks", "bridge",
 	} {

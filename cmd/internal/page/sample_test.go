@@ -14,14 +14,15 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/overview"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // cluster is a fake source for an Overview.
 type cluster struct {
 	status   api.ClusterStatus
 	networks []network.Summary
-	services []swarm.Service
-	tasks    []swarm.Task
+	services []tally.Service
 	facts    map[string]overview.Report
 	found    []api.Finding
 }
@@ -30,10 +31,7 @@ func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) { re
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return c.networks, nil
 }
-func (c *cluster) ServiceList(context.Context, api.Filters, bool) ([]swarm.Service, error) {
-	return c.services, nil
-}
-func (c *cluster) TaskList(context.Context, api.Filters) ([]swarm.Task, error) { return c.tasks, nil }
+func (c *cluster) Tally(context.Context) ([]tally.Service, error) { return c.services, nil }
 
 func (c *cluster) overview() *overview.Overview {
 	return overview.New(overview.Config{
@@ -61,23 +59,19 @@ func (c *cluster) network(name, subnet string) {
 
 // service adds a service with replicas on the given nodes.
 func (c *cluster) service(name, image string, port uint32, replicas ...[2]string) {
-	s := swarm.Service{ID: "id-" + name, ServiceStatus: &swarm.ServiceStatus{DesiredTasks: uint64(len(replicas))}}
+	s := tally.Service{Service: &object.Service{ID: "id-" + name}, Count: tally.Count{Wanted: uint64(len(replicas))}}
 	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image}
 	if port != 0 {
 		s.Endpoint.Ports = []swarm.PortConfig{{Protocol: "tcp", TargetPort: 80, PublishedPort: port}}
 	}
 
 	for i, r := range replicas {
-		t := swarm.Task{ServiceID: s.ID, Slot: i + 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
-		if r[0] != "" {
-			t.NodeID = "id-" + r[0]
+		replica := tally.Replica{Name: fmt.Sprintf("%s.%d", name, i+1), Host: r[0], State: tally.Waiting, Why: r[1]}
+		if replica.Why == "" {
+			replica.State = tally.Serving
+			s.Serving++
 		}
-		if r[1] == "" {
-			s.ServiceStatus.RunningTasks++
-		} else {
-			t.Status.State, t.Status.Err = swarm.TaskStatePending, r[1]
-		}
-		c.tasks = append(c.tasks, t)
+		s.Replicas = append(s.Replicas, replica)
 	}
 	c.services = append(c.services, s)
 }
@@ -155,7 +149,7 @@ func shop(now time.Time) *cluster {
 func host3Dies(c *cluster) {
 	c.status.Nodes[2].Status = "Down"
 	c.status.Summary = append(c.status.Summary, "Only 2 of them are up: none of these may die now.")
-	c.services, c.tasks = nil, nil
+	c.services = nil
 	c.service("shop", "shop:2.4", 8080, [2]string{"host1", ""}, [2]string{"host2", ""}, [2]string{"", "no suitable node (1 node is down; max replicas per node limit exceed on 2 nodes)"})
 }
 

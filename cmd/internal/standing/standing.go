@@ -171,28 +171,24 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 			voters[0].Name, fmt.Sprintf(afterDeath, "it is"))}
 	}
 
-	var out []string
-	switch tolerated := len(voters) - majority; tolerated {
-	case 0: // two, until a third one votes
-		out = append(out, fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is")))
-	case 1:
-		out = append(out, fmt.Sprintf("Any one of them may die; with more gone, %s.", fmt.Sprintf(afterDeath, "they are")))
-	default:
-		out = append(out, fmt.Sprintf("Any %d of them may die; with more gone, %s.", tolerated, fmt.Sprintf(afterDeath, "they are")))
+	then := fmt.Sprintf(afterDeath, "they are")
+	next := "If this host dies now, the others go on as they are."
+	if mine {
+		next = "If this host dies now, the others choose a leader within seconds."
 	}
 
-	switch {
-	case up < majority: // a daemon that has just started
-		out = append(out, fmt.Sprintf("Of these, %s heard here until now.", heardNames(voters)))
-	case len(voters) == majority: // all that there is to say has been said
-	case up == majority:
-		out = append(out, fmt.Sprintf("Only %d of them are up: none of these may die now.", up))
-	case mine:
-		out = append(out, "If this host dies now, the others choose a leader within seconds.")
+	switch spare := up - majority; {
+	case spare < 0: // a daemon that has just started
+		return []string{fmt.Sprintf("Of these, %s heard here until now.", heardNames(voters))}
+	case len(voters) == majority: // two, until a third one votes
+		return []string{fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is"))}
+	case spare == 0:
+		return []string{fmt.Sprintf("Only %d of them are up: none of these may die now. With more gone, %s.", up, then)}
+	case spare == 1:
+		return []string{fmt.Sprintf("Any one of them may die; with more gone, %s.", then), next}
 	default:
-		out = append(out, "If this host dies now, the others go on as they are.")
+		return []string{fmt.Sprintf("Any %d of them may die; with more gone, %s.", spare, then), next}
 	}
-	return out
 }
 
 // heardNames names the members of a list that are up: "only a is", "only a, b are", "none is".

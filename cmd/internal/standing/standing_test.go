@@ -86,6 +86,7 @@ func TestSummary(t *testing.T) {
 		{"A +w", "a", cluster.Standing{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "third machine"},
 		{"A +w", "w", cluster.Standing{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "dies"},
 		{"A B- C d", "d", cluster.Standing{HasLeader: true}, nil, []string{"Only 2 of them are up: none of these may die now."}, "go on as they are"},
+		{"A B- C", "a", cluster.Standing{HasLeader: true}, nil, []string{"none of these may die now"}, "Any one"},
 		{"A B C d", "d", cluster.Standing{HasLeader: true}, nil, []string{"If this host dies now, the others go on as they are."}, "choose"},
 		{"A- B- C", "c", cluster.Standing{Since: now.Add(-time.Minute)}, nil,
 			[]string{"a (10.0.0.1), b (10.0.0.2), which vote in this cluster, have not been heard for 1m0s", "When they are back", "If they are gone for good"}, ""},

@@ -25,6 +25,9 @@ func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 			since = " For " + units.HumanDuration(max(0, now.Sub(f.Since))) + "."
 		}
 		c.Say(c.Paint(colors[f.Severity], "-") + " " + f.Cause + since)
+		for _, line := range f.Log {
+			fmt.Fprintf(c.Out, "    %s\n", c.Paint(console.Dim, "| "+line))
+		}
 		if f.Cure != "" && f.On != "" {
 			fmt.Fprintf(c.Out, "    %s# %s\n", f.On, f.Cure)
 		} else if f.Cure != "" {

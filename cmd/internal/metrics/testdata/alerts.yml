@@ -11,6 +11,8 @@ tests:
       - {series: 'minictl_leader_known{instance="h2"}', values: '0x30'}
       - {series: 'minictl_service_replicas_wanted{service="web",instance="h1"}', values: '3x30'}
       - {series: 'minictl_service_replicas_running{service="web",instance="h1"}', values: '3x5 2x25'}
+      - {series: 'minictl_service_replicas_wanted{service="web",instance="h2"}', values: '3x30'}
+      - {series: 'minictl_service_replicas_running{service="web",instance="h2"}', values: '0x30'} # h2 is cut off
       - {series: 'minictl_containers_health{health="unhealthy",instance="h1"}', values: '0x5 1x25'}
       - {series: 'minictl_container_restarts_total{instance="h1"}', values: '0+1x30'}
       - {series: 'minictl_disk_free_bytes{instance="h1"}', values: '1000000000x30'}

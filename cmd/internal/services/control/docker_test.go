@@ -87,7 +87,7 @@ func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) 
 	done := make(chan error, 1)
 	go func() {
 		done <- api.Serve(ctx, log, l, api.New(api.Config{
-			Log: log, Network: nets{}, System: host{}, Cluster: members{}, Registry: images{}, Service: c, Secret: c, Configs: c, Logs: taskLogs{},
+			Log: log, Network: nets{}, System: host{}, Cluster: members{}, Registry: images{}, Service: reporter(c), Secret: c, Configs: c, Logs: taskLogs{},
 		}))
 	}()
 	t.Cleanup(func() {

@@ -138,7 +138,7 @@ func TestCreateRefusals(t *testing.T) {
 		}
 	}
 
-	if list, err := c.ServiceList(t.Context(), nil, false); err != nil || len(list) != 1 {
+	if list, err := reporter(c).ServiceList(t.Context(), nil, false); err != nil || len(list) != 1 {
 		t.Errorf("a refused service was made: %v, %v", list, err)
 	}
 	if held, _, err := c.Store.Range(t.Context(), "address/", true); err != nil || len(held) > 0 {

@@ -9,38 +9,39 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // ServiceList lists the services that match f, with their task counts if status is set.
-func (c *Control) ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error) {
+func (c Reporter) ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error) {
 	if err := f.Only("name", "id", "label", "mode", "runtime"); err != nil {
 		return nil, err
 	}
-	all, err := serviceKind.all(ctx, c, false)
+
+	services, err := serviceKind.all(ctx, c.Control, false)
 	if err != nil {
 		return nil, err
 	}
-	var tasks []*object.Task
-	if status {
-		if tasks, err = taskKind.all(ctx, c, false); err != nil {
-			return nil, err
-		}
+
+	services = slices.DeleteFunc(services, func(s *object.Service) bool {
+		return !f.Begins("name", s.Spec.Name) || !f.Begins("id", s.ID) || !labelled(f, s.Spec.Labels) || !f.Is("mode", mode(&s.Spec)) ||
+			!f.Is("runtime", string(swarm.RuntimeContainer))
+	})
+	slices.SortFunc(services, func(a, b *object.Service) int { return strings.Compare(a.ID, b.ID) })
+
+	out := make([]swarm.Service, len(services))
+	for i, s := range services {
+		out[i] = serviceView(s)
+	}
+	if !status {
+		return out, nil
 	}
 
-	out := []swarm.Service{}
-	for _, s := range all {
-		if !f.Begins("name", s.Spec.Name) || !f.Begins("id", s.ID) || !labelled(f, s.Spec.Labels) || !f.Is("mode", mode(&s.Spec)) ||
-			!f.Is("runtime", string(swarm.RuntimeContainer)) {
-			continue
-		}
-		v := serviceView(s)
-		if status {
-			v.ServiceStatus = serviceStatus(s, tasks)
-		}
-		out = append(out, v)
+	counts, err := c.count(ctx, services)
+	for i, s := range counts {
+		out[i].ServiceStatus = serviceStatus(s)
 	}
-	slices.SortFunc(out, func(a, b swarm.Service) int { return strings.Compare(a.ID, b.ID) })
-	return out, nil
+	return out, err
 }
 
 // labelled reports whether have matches every label filter. An empty value matches on the key alone.
@@ -75,31 +76,11 @@ func serviceView(s *object.Service) swarm.Service {
 	}
 }
 
-// serviceStatus counts tasks as docker does: a running task counts regardless of its desired state.
-func serviceStatus(s *object.Service, tasks []*object.Task) *swarm.ServiceStatus {
-	st := &swarm.ServiceStatus{}
-	switch m := s.Spec.Mode; {
-	case m.Replicated != nil:
-		st.DesiredTasks = *m.Replicated.Replicas
-	case m.ReplicatedJob != nil:
-		st.DesiredTasks = *m.ReplicatedJob.MaxConcurrent
-	}
-
-	global := s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil
-	for _, t := range tasks {
-		if t.Service != s.ID || s.Job != nil && (t.Iteration == nil || *t.Iteration != s.Job.JobIteration) {
-			continue
-		}
-		state := t.State()
-		if state == swarm.TaskStateRunning {
-			st.RunningTasks++
-		}
-		if s.Job != nil && state == swarm.TaskStateComplete {
-			st.CompletedTasks++
-		}
-		if global && (t.Desired == swarm.TaskStateRunning || t.Desired == swarm.TaskStateComplete && state != swarm.TaskStateComplete) {
-			st.DesiredTasks++
-		}
+// serviceStatus converts a count to its API form, in which a job's desired tasks are those that may run at once.
+func serviceStatus(s tally.Service) *swarm.ServiceStatus {
+	st := &swarm.ServiceStatus{RunningTasks: s.Serving, CompletedTasks: s.Completed, DesiredTasks: s.Wanted - s.Completed}
+	if job := s.Spec.Mode.ReplicatedJob; job != nil {
+		st.DesiredTasks = *job.MaxConcurrent
 	}
 	return st
 }

@@ -199,7 +199,7 @@ func TestLists(t *testing.T) {
 	current := object.Task{ID: "t1", Service: "aa1", Name: "web-aa1", Slot: 1, Node: "node1", Version: 1, Desired: "running", Labels: map[string]string{"id": "aa1"}}
 	put(t, c, object.KeyTask+"t1", current)
 	put(t, c, object.KeyStatus+"t1", object.Status{Node: "node1", State: "running"})
-	current.ID, current.Version, current.Desired = "t2", 0, "shutdown" // on a host that is away: its container may run on
+	current.ID, current.Version, current.Desired = "t2", 0, "shutdown" // being stopped
 	put(t, c, object.KeyTask+"t2", current)
 	put(t, c, object.KeyStatus+"t2", object.Status{Node: "node1", State: "running"})
 	put(t, c, object.KeyTask+"t3", object.Task{ID: "t3", Service: "gone", Name: "old", Slot: 2, Desired: "running", Waiting: "no suitable node (1 node not available for new tasks)"})
@@ -212,11 +212,11 @@ func TestLists(t *testing.T) {
 		{nil, "aa1 aa2 bb"}, {one("id", "aa"), "aa1 aa2"}, {one("name", "web-b"), "bb"}, {one("label", "id=bb"), "bb"}, {one("label", "id"), "aa1 aa2 bb"},
 		{one("mode", "global"), ""}, {one("mode", "replicated"), "aa1 aa2 bb"}, {one("runtime", "plugin"), ""},
 	} {
-		list, err := c.ServiceList(ctx, tt.f, true)
+		list, err := reporter(c).ServiceList(ctx, tt.f, true)
 		var ids []string
 		for _, s := range list {
 			ids = append(ids, s.ID)
-			if want := map[string]uint64{"aa1": 2}[s.ID]; *s.ServiceStatus != (swarm.ServiceStatus{RunningTasks: want, DesiredTasks: 1}) {
+			if want := map[string]uint64{"aa1": 1}[s.ID]; *s.ServiceStatus != (swarm.ServiceStatus{RunningTasks: want, DesiredTasks: 1}) {
 				t.Errorf("%s: %+v", s.ID, s.ServiceStatus)
 			}
 		}
@@ -232,7 +232,7 @@ func TestLists(t *testing.T) {
 		{nil, "t1 t2 t3"}, {one("service", "web-aa1"), "t1 t2"}, {one("service", "bb"), ""}, {one("node", "host1"), "t1 t2"}, {one("desired-state", "running"), "t1 t3"},
 		{one("label", "id=aa1"), "t1 t2"}, {one("_up-to-date", "true"), "t1"}, {one("name", "web-aa1.1"), "t1 t2"}, {one("id", "t3"), "t3"},
 	} {
-		list, err := c.TaskList(ctx, tt.f)
+		list, err := reporter(c).TaskList(ctx, tt.f)
 		var ids []string
 		for _, s := range list {
 			ids = append(ids, s.ID)
@@ -245,12 +245,12 @@ func TestLists(t *testing.T) {
 	for text, f := range map[string]api.Filters{
 		"service nope not found": one("service", "nope"), "node nope not found": one("node", "nope"), "Invalid desired-state filter: 'x'": one("desired-state", "x"),
 	} {
-		if _, err := c.TaskList(ctx, f); err == nil || err.Error() != text {
+		if _, err := reporter(c).TaskList(ctx, f); err == nil || err.Error() != text {
 			t.Errorf("%v, want %s", err, text)
 		}
 	}
 
-	if v, err := c.TaskInspect(ctx, "t3"); err != nil || v.Status.State != "pending" || v.Status.Message != "pending task scheduling" || !strings.HasPrefix(v.Status.Err, "no suitable node") {
+	if v, err := reporter(c).TaskInspect(ctx, "t3"); err != nil || v.Status.State != "pending" || v.Status.Message != "pending task scheduling" || !strings.HasPrefix(v.Status.Err, "no suitable node") {
 		t.Errorf("%+v, %v", v.Status, err)
 	}
 }
@@ -269,7 +269,7 @@ func TestClosedPorts(t *testing.T) {
 
 	put(t, c, object.KeyPorts+"node1", []object.ClosedPort{{Service: "web", Port: "80/tcp", Why: "nginx has it"}, {Service: "db", Port: "5432/tcp", Why: "so has it"}})
 	put(t, c, object.KeyPorts+"node2", []object.ClosedPort{{Service: "web", Port: "80/tcp", Why: "it is taken"}})
-	list, err := c.TaskList(t.Context(), nil)
+	list, err := reporter(c).TaskList(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func TestRemove(t *testing.T) {
 	}
 
 	for id, want := range map[string]swarm.TaskState{"t1": "remove", "t2": "running"} {
-		if v, err := c.TaskInspect(t.Context(), id); err != nil || v.DesiredState != want {
+		if v, err := reporter(c).TaskInspect(t.Context(), id); err != nil || v.DesiredState != want {
 			t.Errorf("%s: %s, %v", id, v.DesiredState, err)
 		}
 	}

@@ -12,18 +12,19 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // upToDate is the filter by which docker's client waits for an update.
 const upToDate = "_up-to-date"
 
 // TaskList lists the tasks that match f. The service and node filters accept an ID, a name or an ID prefix.
-func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error) {
+func (c Reporter) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error) {
 	if err := f.Only("name", "id", "label", "service", "node", "desired-state", upToDate, "runtime"); err != nil {
 		return nil, err
 	}
 
-	services, err := serviceKind.all(ctx, c, false)
+	services, err := serviceKind.all(ctx, c.Control, false)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +34,7 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 		return nil, err
 	}
 
-	tasks, err := taskKind.all(ctx, c, false)
+	tasks, err := taskKind.all(ctx, c.Control, false)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +46,7 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 
 	out := []swarm.Task{}
 	for _, t := range tasks {
-		if filter.fits(t) {
+		if t := details.observed(t); filter.fits(t) {
 			out = append(out, details.view(t))
 		}
 	}
@@ -54,8 +55,8 @@ func (c *Control) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 }
 
 // TaskInspect returns a task by ID, container name or ID prefix.
-func (c *Control) TaskInspect(ctx context.Context, ref string) (swarm.Task, error) {
-	tasks, err := taskKind.all(ctx, c, false)
+func (c Reporter) TaskInspect(ctx context.Context, ref string) (swarm.Task, error) {
+	tasks, err := taskKind.all(ctx, c.Control, false)
 	if err != nil {
 		return swarm.Task{}, err
 	}
@@ -64,7 +65,7 @@ func (c *Control) TaskInspect(ctx context.Context, ref string) (swarm.Task, erro
 		return swarm.Task{}, err
 	}
 	details, err := c.details(ctx, tasks)
-	return details.view(t), err
+	return details.view(details.observed(t)), err
 }
 
 // taskFilter is a filter set with its service and node references resolved.
@@ -144,13 +145,37 @@ const (
 type taskDetails struct {
 	networks map[string]swarm.Network // by ID
 	closed   map[string]string        // see closedPorts
+	facts    tally.Facts
 }
 
-func (c *Control) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {
-	if s.networks, err = c.networksByID(ctx); err == nil {
-		s.closed, err = c.closedPorts(ctx, tasks)
+func (c Reporter) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {
+	if s.networks, err = c.networksByID(ctx); err != nil {
+		return s, err
 	}
+	if s.closed, err = c.closedPorts(ctx, tasks); err != nil {
+		return s, err
+	}
+
+	s.facts, err = c.facts(ctx)
 	return s, err
+}
+
+// observed returns a task as clients must see it. Proxies such as Traefik send requests to every task that is running and
+// desired to be. So one that is out of service shows as desired shutdown, like a dead host's in Swarm, although the leader
+// keeps it in case it returns.
+func (s taskDetails) observed(stored *object.Task) *object.Task {
+	t := *stored
+	if s.facts.Serves(stored) {
+		t.Status.State = swarm.TaskStateRunning
+	}
+
+	if why := s.facts.Outage(stored); why != "" {
+		t.Status.Err = why
+		if t.Wanted() {
+			t.Desired = swarm.TaskStateShutdown
+		}
+	}
+	return &t
 }
 
 // view converts a task to its API form.

@@ -1,0 +1,71 @@
+package control
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
+)
+
+// Reporter adds to Control the calls that report what runs, for which the store alone is not enough.
+type Reporter struct {
+	*Control
+	// Observe returns what this host sees of the members, and of the containers on the given networks.
+	Observe func(ctx context.Context, networks map[string]bool) (tally.Facts, error)
+}
+
+// Tally returns all services with the state of their replicas.
+func (c Reporter) Tally(ctx context.Context) ([]tally.Service, error) {
+	services, err := serviceKind.all(ctx, c.Control, false)
+	if err != nil {
+		return nil, err
+	}
+	return c.count(ctx, services)
+}
+
+func (c Reporter) count(ctx context.Context, services []*object.Service) ([]tally.Service, error) {
+	if len(services) == 0 {
+		return nil, nil
+	}
+
+	tasks, err := taskKind.all(ctx, c.Control, false)
+	if err != nil {
+		return nil, err
+	}
+
+	facts, err := c.facts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return facts.Services(services, tasks), nil
+}
+
+// facts observes the cluster. Call it after reading the tasks: a task is routed to before it is reported as running, so
+// older facts could deny one that serves.
+func (c Reporter) facts(ctx context.Context) (tally.Facts, error) {
+	global := map[string]bool{}
+	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
+		for _, n := range all {
+			if n.Global {
+				global[n.ID] = true
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return tally.Facts{}, err
+	}
+	return c.Observe(ctx, global)
+}
+
+// IsRestart reports whether a task replaces one that exited by itself.
+func (c Reporter) IsRestart(ctx context.Context, taskID string) bool {
+	var t, before object.Task
+	if _, err := store.GetJSON(ctx, c.Store, object.KeyTask+taskID, false, &t); err != nil || t.Replaces == "" {
+		return false
+	}
+
+	_, err := store.GetJSON(ctx, c.Store, object.KeyStatus+t.Replaces, false, &before.Status)
+	return err == nil && tally.Exited(&before)
+}
