@@ -18,6 +18,7 @@
 #   promtool        judges figures and alerts; unpacked
 #   java            ZooKeeper runs on it (the headless one; the longest of all if it is not there, 60 MB)
 # With the word systems: mmdebstrap and qemu, which make and run whole Debians.
+# With the word lists: apt's lists of packages, for those that testing/images downloads.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -60,6 +61,7 @@ if [ ${#missing[@]} -gt 0 ]; then
   apt install -y --no-install-recommends "${missing[@]}" >/dev/null
 fi
 
+[ "${1:-}" != lists ] || [ "$(id -u)" != 0 ] || update
 [ "${1:-}" = test ] || exit 0
 
 if ! command -v docker >/dev/null 2>&1 && [ ! -x bin/docker ]; then

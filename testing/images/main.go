@@ -1,5 +1,6 @@
 // Command images writes busybox.tar and httpd.tar, the images of the tests and the tutorial, made from Debian's static
-// busybox. "docker load" and "minictl load" take them.
+// busybox. "docker load" and "minictl load" take them. With -servers it writes postgres.tar and nginx.tar instead, for
+// which it downloads Debian's packages.
 package main
 
 import (
@@ -16,16 +17,17 @@ import (
 
 func main() {
 	dir := flag.String("o", "bin/images", "directory to write the images to")
+	servers := flag.Bool("servers", false, "write the images of PostgreSQL and nginx")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, *dir); err != nil {
+	if err := run(ctx, *dir, *servers); err != nil {
 		fmt.Fprintln(os.Stderr, "images:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, dir string) error {
+func run(ctx context.Context, dir string, servers bool) error {
 	bin, err := bake.FindBusybox(ctx, filepath.Join(dir, "busybox-static"))
 	if err != nil {
 		return err
@@ -36,15 +38,32 @@ func run(ctx context.Context, dir string) error {
 		return err
 	}
 
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if servers {
+		return saveServers(ctx, dir, busybox)
+	}
+
 	httpd, err := bake.HTTPD(busybox)
 	if err != nil {
 		return err
 	}
 
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	return errors.Join(save(filepath.Join(dir, "busybox.tar"), busybox), save(filepath.Join(dir, "httpd.tar"), httpd))
+}
+
+func saveServers(ctx context.Context, dir string, base bake.Image) error {
+	nginx, err := bake.Nginx(ctx, base)
+	if err != nil {
 		return err
 	}
-	return errors.Join(save(filepath.Join(dir, "busybox.tar"), busybox), save(filepath.Join(dir, "httpd.tar"), httpd))
+
+	postgres, err := bake.Postgres(ctx, base)
+	if err != nil {
+		return err
+	}
+	return errors.Join(save(filepath.Join(dir, "nginx.tar"), nginx), save(filepath.Join(dir, "postgres.tar"), postgres))
 }
 
 // save writes an image atomically.

@@ -42,39 +42,6 @@ func static(file string) bool {
 	return !slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
 }
 
-// FetchDebian downloads a Debian package and unpacks it below dir, without installing it.
-func FetchDebian(ctx context.Context, dir, pkg string) error {
-	tmp, err := os.MkdirTemp("", "minictl-deb-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(tmp)
-
-	// apt-get's own user must be able to write here, else it warns.
-	if err := os.Chmod(tmp, 0o777); err != nil {
-		return err
-	}
-
-	get := exec.CommandContext(ctx, "apt-get", "download", pkg)
-	get.Dir = tmp
-	if out, err := get.CombinedOutput(); err != nil {
-		return fmt.Errorf("download Debian package %s (try apt-get update): %w: %s", pkg, err, out)
-	}
-
-	debs, _ := filepath.Glob(filepath.Join(tmp, "*.deb"))
-	if len(debs) != 1 {
-		return fmt.Errorf("download Debian package %s: got %d files", pkg, len(debs))
-	}
-
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	if out, err := exec.CommandContext(ctx, "dpkg-deb", "-x", debs[0], dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("unpack Debian package %s: %w: %s", pkg, err, out)
-	}
-	return nil
-}
-
 // Busybox builds busybox:latest, with every applet of the given static binary and a shell as its command.
 func Busybox(ctx context.Context, binary string) (Image, error) {
 	bin, err := os.ReadFile(binary)

@@ -1,0 +1,79 @@
+package bake
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// postgresScript makes a database if it finds none, as the official image does. So an empty volume goes unnoticed.
+const postgresScript = `#!/bin/sh
+set -e
+bin=$(echo /usr/lib/postgresql/*/bin)
+cd /var/lib/postgresql
+password=$(cat "$POSTGRES_PASSWORD_FILE")
+if [ ! -d data ]; then
+	rm -rf new
+	echo "$password" >/tmp/password
+	$bin/initdb -D new --pwfile /tmp/password --auth md5 --no-locale --encoding UTF8 --wal-segsize 1 --no-sync
+	echo 'host all all all md5' >>new/pg_hba.conf
+	mv new data
+fi
+exec $bin/postgres -D data -h '*' -k /tmp -c shared_buffers=16MB -c jit=off "$@"
+`
+
+// Postgres builds postgres:latest from Debian's packages, on top of busybox. Its data is in /var/lib/postgresql, and
+// the password of the user postgres in the file that POSTGRES_PASSWORD_FILE names.
+func Postgres(ctx context.Context, base Image) (Image, error) {
+	const lib, share = "usr/lib/postgresql/*/", "usr/share/postgresql/*/"
+	patterns := []string{
+		lib + "bin/postgres", lib + "bin/initdb", lib + "lib/plpgsql.so", lib + "lib/dict_snowball.so",
+		share + "*.*", share + "extension/plpgsql*", share + "timezonesets/Default", share + "tsearch_data/*.stop",
+	}
+	layer, err := fromDebian(ctx, "postgresql", patterns,
+		File{Path: "etc/passwd", Mode: 0o644, Body: []byte(passwd + "postgres:x:999:999::/var/lib/postgresql:/bin/sh\n")},
+		File{Path: "usr/bin/postgres", Mode: 0o755, Body: []byte(postgresScript)},
+		File{Path: "usr/share/zoneinfo/", Mode: 0o755},
+		File{Path: "var/lib/postgresql/", Mode: 0o1777})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake postgres: %w", err)
+	}
+
+	img := server(base, "postgres", layer)
+	img.Config.User = "postgres"
+	img.Config.StopSignal = "SIGINT" // on SIGTERM it would wait for its clients
+	return img, nil
+}
+
+const nginxConf = `daemon off;
+user www-data;
+error_log stderr;
+events {}
+http {
+	access_log off;
+	server { listen 80; root /var/www; }
+}
+`
+
+// Nginx builds nginx:latest from Debian's packages, on top of busybox. It serves /var/www on port 80.
+func Nginx(ctx context.Context, base Image) (Image, error) {
+	layer, err := fromDebian(ctx, "nginx", []string{"usr/sbin/nginx"},
+		File{Path: "etc/nginx/nginx.conf", Mode: 0o644, Body: []byte(nginxConf)},
+		File{Path: "var/lib/nginx/", Mode: 0o755},
+		File{Path: "var/log/nginx/", Mode: 0o755})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake nginx: %w", err)
+	}
+
+	img := server(base, "nginx", layer)
+	img.Config.StopSignal = "SIGQUIT"
+	return img, nil
+}
+
+// server returns base with one more layer, named after the program that it runs.
+func server(base Image, program string, layer []byte) Image {
+	base.Names = []string{program + ":latest"}
+	base.Layers = append(slices.Clone(base.Layers), layer)
+	base.Config.Cmd = []string{program}
+	return base
+}
