@@ -25,7 +25,7 @@ CARRIED := $(OUT)/carried.json
 BUILD   := GOARCH=$(GOARCH) $(GO) build -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := all
-.PHONY: all build toolchain shim daemon man completion install uninstall deb deps images demo test unit chaos race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
+.PHONY: all build toolchain shim daemon man completion install uninstall deb deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
 
 all: build man completion unit ## build, vet, and the tests that need no root
 
@@ -119,13 +119,19 @@ test-deps:
 images: deps ## build the busybox and httpd images into bin/images
 	$(GO) run ./testing/images -o bin/images
 
+server-images: bin/images/servers/postgres.tar ## Debian's PostgreSQL and nginx as images, in bin/images/servers; nothing is installed
+
+bin/images/servers/postgres.tar: $(wildcard testing/images/*.go testing/images/bake/*.go) | deps
+	@testing/deps.sh lists
+	$(GO) run ./testing/images -servers -o $(@D)
+
 demo: deps build images ## two hosts, one overlay network, ping bbox1 across them
 	$(GO) build -o bin/demo ./testing/demo
 	bin/demo
 
 # A test that needs root fails without it when CI is set. The longest package begins first. Five labs at a time make hosts
 # of two cores starve: a test that failed among them has one more try by itself, and is named at the end all the same.
-test: test-deps build images bin/minictl-failpoint bin/cli-plugins/docker-compose ## everything, root tests included
+test: test-deps build images server-images bin/minictl-failpoint bin/cli-plugins/docker-compose ## everything, root tests included
 	for a in amd64 arm64; do GOARCH=$$a $(GO) vet -tags $(TAGS) ./... || exit 1; done
 	@rm -f bin/unsteady.txt
 	CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-test-fails --packages './testing/e2e ./...' \
@@ -158,7 +164,7 @@ unit: ## what needs no root
 	$(GO) test -tags $(TAGS) -short $$($(GO) list -tags $(TAGS) ./... | grep -v /testing/e2e)
 
 # The older commit is built in a folder of its own, which is gone afterwards.
-test-upgrade: deps build images ## a cluster of an older commit, upgraded host by host: make test-upgrade FROM=<commit>
+test-upgrade: deps build images server-images ## a cluster of an older commit, upgraded host by host: make test-upgrade FROM=<commit>
 	@[ -n "$(FROM)" ] || { echo "which release does it begin with? make test-upgrade FROM=<commit>" >&2; exit 1; }
 	old=$$(mktemp -d) && trap 'git worktree remove --force $$old/src; rm -rf $$old' EXIT && \
 	  git worktree add --detach $$old/src $(FROM) && $(MAKE) -C $$old/src build && \
@@ -170,7 +176,11 @@ test-systems: build images deb ## whole Debians, 11 to 13, in an emulator, from 
 	for s in $(SYSTEMS); do testing/machine/image.sh $$s && testing/machine/image.sh $$s beside || exit 1; done
 	CI=true $(GO) test -tags $(TAGS),systems -count=1 -timeout 0 -v -run 'TestSystems$$' ./testing/machine -systems '$(SYSTEMS)'
 
-chaos: deps build images ## random operations and faults on real daemons: make chaos FOR=1h SEED=7
+proof: deps build server-images ## a database under random operations and faults, FOR each seed: make proof FOR=10m SEED=1,2,3
+	$(GO) build -tags $(TAGS) -o bin/proof ./testing/proof
+	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/proof-logs
+
+chaos: deps build images proof ## the proof, then random operations and faults on networks and hosts: make chaos FOR=1h SEED=7
 	$(GO) build -tags $(TAGS) -o bin/chaos ./testing/chaos
 	GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -run TestSimulation -v ./cluster
 	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/chaos-logs
@@ -186,7 +196,7 @@ fuzz: ## every fuzz target for ten seconds
 	  for t in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$f); do \
 	    echo "$$f $$t"; $(GO) test -tags $(TAGS) -run '^$$' -fuzz "^$$t$$" -fuzztime 10s ./$$(dirname $$f); done; done
 
-bench: deps build images bench-deps ## the figures, beside Debian's Docker Engine, as a table
+bench: deps build images server-images bench-deps ## the figures, beside Debian's Docker Engine, as a table
 	$(GO) build -o bin/bench ./testing/bench
 	bin/bench
 

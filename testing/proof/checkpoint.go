@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/testing/proof/history"
+)
+
+// settle waits until the cluster is as the operator wants it, records a checkpoint, and judges the history.
+func (w *world) settle(ctx context.Context) {
+	began := time.Now()
+	var c history.Checkpoint
+	err := w.await(ctx, func() (err error) {
+		c = w.look(ctx)
+		if err = c.Check(); err == nil && w.goal(db).Replicas > 0 {
+			c.Rows, err = w.seen.rows(ctx, w.data)
+		}
+		return err
+	})
+
+	w.seen.record(func(h *history.History, _ time.Duration) { h.Checkpoints = append(h.Checkpoints, c) })
+	w.judge()
+	w.must(err)
+	w.logf("  settled after %.1f s", time.Since(began).Seconds())
+}
+
+func (w *world) judge() { w.must(w.seen.soFar().Check(w.lag)) }
+
+func (w *world) up() []*host {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.up() })
+}
+
+// goal returns what the operator may expect of a service now.
+func (w *world) goal(service string) history.Goal {
+	g := history.Goal{Service: service, Replicas: w.replicas[service], Version: w.versions[service]}
+	for _, h := range w.up() {
+		if h != w.drained && (service == web || h == w.data) {
+			g.Hosts = append(g.Hosts, h.Name())
+		}
+	}
+
+	if len(g.Hosts) == 0 && g.Replicas > 0 {
+		g.Replicas, g.Waits = 0, true
+	}
+	return g
+}
+
+// look returns the state of the cluster, without the rows.
+func (w *world) look(ctx context.Context) history.Checkpoint {
+	up := w.up()
+	c := history.Checkpoint{Goals: []history.Goal{w.goal(db), w.goal(backup)}, Reasons: map[string]string{}, Gone: w.gone(ctx)}
+	if len(up) > hostCount/2 { // without a quorum, nobody replaces the other hosts' replicas
+		c.Goals = append(c.Goals, w.goal(web))
+	}
+
+	for _, h := range up {
+		c.Hosts, c.Reports = append(c.Hosts, h.Name()), append(c.Reports, h.reports(ctx)...)
+	}
+	c.Replicas, c.At = scan(w.hosts), w.seen.now()
+
+	for _, g := range c.Goals {
+		if g.Waits {
+			c.Reasons[g.Service] = up[0].reason(ctx, g.Service)
+		}
+		if g.Replicas > 0 {
+			c.Answers = append(c.Answers, w.answers(ctx, g.Service)...)
+		}
+	}
+	return c
+}
+
+// answers asks a service through each host, until one fails.
+func (w *world) answers(ctx context.Context, service string) (out []history.Answer) {
+	for _, h := range w.up() {
+		a, ok := w.seen.request(ctx, service, h)
+		if !ok {
+			break
+		}
+		out = append(out, a)
+	}
+	return out
+}
+
+// gone returns what the operator has made and cannot find.
+func (w *world) gone(ctx context.Context) (out []string) {
+	lacks := func(h *host, path string) bool {
+		_, err := get(ctx, h.HTTP().Transport, "http://minictl"+path)
+		return h.up() && err != nil
+	}
+
+	if lacks(w.data, "/secrets/password") {
+		out = append(out, "the secret")
+	}
+	for h, file := range w.leftovers {
+		if _, err := os.Stat(h.volumeFile(volume, file)); err != nil || lacks(h, "/volumes/"+volume) {
+			out = append(out, fmt.Sprintf("volume %s on %s, or its file %s", volume, h.Name(), file))
+		}
+	}
+	for name, h := range w.souvenirs {
+		if lacks(h, "/containers/"+name+"/json") {
+			out = append(out, fmt.Sprintf("container %s on %s", name, h.Name()))
+		}
+	}
+	return out
+}

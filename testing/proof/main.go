@@ -1,0 +1,86 @@
+// Command proof tests that services can be trusted with a database, in the manner of Jepsen.
+//
+// PostgreSQL and nginx run as a stack on three hosts. Clients insert numbered rows through every host while a seeded
+// schedule runs an operator's commands and injects faults. After each step the faults end, and the cluster must reach
+// the state that was asked for. Package history judges all that was observed.
+//
+// Each seed has a lab of its own, so several of these programs can run side by side.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+type options struct {
+	span, patience time.Duration
+	lag, backups   int
+	only           []string
+	images, keep   string
+}
+
+func main() {
+	lab.Reexec()
+	var o options
+	seeds := flag.String("seeds", fmt.Sprint(rand.N(1_000_000)), "run these, separated by commas, one after another")
+	flag.DurationVar(&o.span, "for", 10*time.Minute, "begin new steps of each seed for this long")
+	flag.DurationVar(&o.patience, "patience", 2*time.Minute, "what a healed cluster may take to reach its goals")
+	flag.IntVar(&o.lag, "lag", 15, "how many status reports in a row, a second apart, may be out of date")
+	flag.IntVar(&o.backups, "backups", 1, "replicas of the service that shares the database's volume: 0 or 1")
+	flag.StringVar(&o.images, "images", "bin/images/servers", "where make server-images puts them")
+	flag.StringVar(&o.keep, "keep", "", "a directory for the history and the hosts' logs of seeds that fail")
+	flag.Func("only", "use only these operations, or faults, or both: "+strings.Join(allNames(), ","), func(s string) error {
+		o.only = strings.Split(s, ",")
+		return checkNames(o.only)
+	})
+	flag.Parse()
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	if err := o.run(ctx, os.Stdout, strings.Split(*seeds, ",")); err != nil {
+		fmt.Fprintln(os.Stderr, "proof:", err)
+		os.Exit(1)
+	}
+}
+
+func (o options) run(ctx context.Context, out io.Writer, seeds []string) (failed error) {
+	for _, text := range seeds {
+		seed, err := strconv.ParseUint(text, 10, 64)
+		if err != nil || ctx.Err() != nil {
+			return errors.Join(failed, err, ctx.Err())
+		}
+
+		fmt.Fprintf(out, "seed %d\n", seed)
+		p := lab.Program{Log: func(s string) {
+			if o.keep == "" || !strings.Contains(s, "\n") { // dumps are omitted when the logs are kept
+				fmt.Fprintln(out, s)
+			}
+		}}
+		err = p.Run(func() error {
+			w := newWorld(ctx, &p, o, text)
+			for s := newSchedule(seed, o.only); w.seen.now() < o.span; {
+				w.play(ctx, s.next())
+			}
+			fmt.Fprintf(out, "seed %d passed: %s\n", seed, w.summary())
+			return nil
+		})
+		if err != nil {
+			fmt.Fprintf(out, "seed %d FAILED: %v\n", seed, err)
+			failed = errors.Join(failed, fmt.Errorf("seed %d failed", seed))
+		}
+	}
+	return failed
+}

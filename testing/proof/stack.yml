@@ -1,0 +1,53 @@
+# PROOF_SERVICE, and VERSION from the images, mark the processes for the census. Each server has a shell above it,
+# because servers overwrite their own environment.
+version: "3.8"
+
+x-deploy: &deploy
+  restart_policy: {condition: on-failure, delay: 1s} # the servers exit with 0 when their host shuts down
+  update_config: {monitor: 2s, failure_action: continue} # a power cut would pause an update
+  rollback_config: {monitor: 2s, failure_action: continue}
+
+services:
+  db:
+    image: ${DB_IMAGE}
+    command: # it is slow to stop, so that a successor that does not wait is seen
+      - sh
+      - -c
+      - trap 'sleep 2; kill -INT $$!; wait; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
+    environment: {PROOF_SERVICE: shop_db, POSTGRES_PASSWORD_FILE: /run/secrets/password}
+    secrets: [password]
+    volumes: ["pgdata:/var/lib/postgresql"]
+    ports: ["5432:5432"]
+    stop_grace_period: 90s
+    deploy: *deploy
+
+  backup: # a second user of the volume
+    image: postgres
+    command: [httpd, -f, -p, "8081", -h, /var/lib/postgresql]
+    environment: {PROOF_SERVICE: shop_backup}
+    volumes: ["pgdata:/var/lib/postgresql:ro"]
+    ports: ["8081:8081"]
+    stop_signal: KILL
+    deploy:
+      <<: *deploy
+      replicas: ${BACKUP_REPLICAS}
+
+  web:
+    image: ${WEB_IMAGE}
+    command:
+      - sh
+      - -c
+      - trap 'kill $$!; wait; exit 0' TERM; printf $$VERSION >/var/www/version; nginx & wait $$!
+    environment: {PROOF_SERVICE: shop_web}
+    ports: ["80:80"]
+    stop_signal: TERM
+    deploy:
+      <<: *deploy
+      replicas: ${WEB_REPLICAS}
+      update_config: {monitor: 2s, failure_action: continue, order: start-first, parallelism: 2}
+
+volumes:
+  pgdata: {name: pgdata}
+
+secrets:
+  password: {external: true}

@@ -1,0 +1,220 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/postgres"
+	"github.com/minictl/minictl/testing/registry"
+)
+
+// The names in stack.yml.
+const (
+	stack  = "shop"
+	db     = "shop_db"
+	backup = "shop_backup"
+	web    = "shop_web"
+	volume = "pgdata"
+)
+
+// world is one cluster, and what its operator has asked of it. Like a lab, it ends the test at the first failure.
+type world struct {
+	options
+	tb      lab.TB
+	lab     *lab.Lab
+	hosts   []*host
+	outside *host // runs the clients and the registry, and builds web's images
+	seen    *observer
+
+	registry        *registry.Registry
+	registryProcess *lab.Process
+
+	steps, builds int
+	replicas      map[string]int // by service
+	versions      map[string]int
+	data          *host // has the volume
+	drained       *host
+	leftovers     map[*host]string // a file in each other volume of that name
+	souvenirs     map[string]*host // the operator's own containers
+}
+
+// newWorld starts a cluster and deploys the stack. The name is that of the directory for its logs.
+func newWorld(ctx context.Context, tb lab.TB, o options, name string) *world {
+	w := &world{
+		options: o, tb: tb, lab: lab.New(tb),
+		replicas: map[string]int{db: 1, backup: o.backups, web: 3}, versions: map[string]int{},
+		leftovers: map[*host]string{}, souvenirs: map[string]*host{},
+	}
+	w.startHosts(ctx)
+	w.observe(ctx)
+	tb.Cleanup(func() { w.explain(name) })
+
+	first := w.hosts[0]
+	w.must(first.pipe(ctx, postgres.Password, "secret", "create", "password", "-"))
+	w.deploy(ctx, step{})
+	w.insist(ctx, w.locateData)
+	w.settle(ctx)
+	return w
+}
+
+func (w *world) startHosts(ctx context.Context) {
+	binary, err := lab.Binary()
+	w.must(err)
+	images, err := filepath.Abs(w.images)
+	w.must(err)
+
+	outside := w.lab.Client("outside")
+	w.registry, err = registry.Prepare(ctx, outside.Dir(), registry.Options{Listen: outside.Addr().String() + ":5000", Dial: outside.Dial})
+	w.must(err)
+
+	start := func(machine *lab.Host, image string) *host {
+		h := &host{Host: machine, binary: binary}
+		h.Daemon("--debug", "--metrics-addr", metricsAddr, "--insecure-registry", w.registry.Addr)
+		w.must(h.minictl(ctx, "load", "-i", filepath.Join(images, image+".tar")))
+		w.must(h.minictl(ctx, "create", "--name", template, image))
+		return h
+	}
+	w.outside = start(outside, "nginx")
+	for i := range hostCount {
+		w.hosts = append(w.hosts, start(w.lab.Host(fmt.Sprint("host", i+1)), "postgres"))
+	}
+
+	first := w.hosts[0]
+	w.must(first.minictl(ctx, "cluster", "init", "--advertise-addr", "eth0"))
+	token := strings.TrimSpace(first.MustMinictl("cluster", "token", "-q"))
+	for _, h := range w.others(first) {
+		w.must(h.minictl(ctx, "cluster", "join", "--token", token, first.Addr().String()))
+	}
+	w.startRegistry()
+}
+
+func (w *world) startRegistry() {
+	w.registryProcess = w.outside.Start(w.registry.Args()...)
+	w.lab.Eventually(w.patience, func() error { return w.registry.Await(nil) })
+}
+
+// observe runs the observer until the test ends.
+func (w *world) observe(ctx context.Context) {
+	var err error
+	w.seen, err = newObserver(ctx, w.outside, w.hosts)
+	w.must(err)
+
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { w.seen.run(ctx) })
+	w.tb.Cleanup(func() { cancel(); running.Wait() })
+}
+
+// locateData notes where the database was first placed. Only a move may change that.
+func (w *world) locateData() error {
+	for _, h := range w.hosts {
+		if _, err := os.Stat(h.volumeFile(volume, controlFile)); err == nil {
+			w.data = h
+			return nil
+		}
+	}
+	return fmt.Errorf("no host has a database in %s", volume)
+}
+
+func (w *world) play(ctx context.Context, s step) {
+	w.steps++
+	w.logf("step %d: %v; the data is on %s", w.steps, s, w.data.Name())
+	operations()[s.operation](w, ctx, s)
+	w.settle(ctx)
+}
+
+func (w *world) others(h *host) []*host {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(o *host) bool { return o == h })
+}
+
+// other returns the step's choice among the hosts without the data.
+func (w *world) other(s step) *host { return w.others(w.data)[s.choice%(hostCount-1)] }
+
+func (w *world) must(err error) {
+	if err != nil {
+		w.tb.Fatalf("%v", err)
+	}
+}
+
+// insist repeats try until it succeeds, and fails the test if it does not in time.
+func (w *world) insist(ctx context.Context, try func() error) { w.must(w.await(ctx, try)) }
+
+// await repeats try until it succeeds, or returns its last error. A violation meanwhile fails the test.
+func (w *world) await(ctx context.Context, try func() error) error {
+	began, quiet := time.Now(), 15*time.Second
+	for {
+		waited := time.Since(began) // before the attempt, so that one follows a stall of the machine
+		err := try()
+		w.must(ctx.Err())
+		if err == nil || waited > w.patience {
+			return err
+		}
+
+		if waited > quiet {
+			w.logf("  not yet: %v", err)
+			w.judge()
+			quiet *= 2
+		}
+		pause(ctx, 500*time.Millisecond)
+	}
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// logf logs one line, with the time of the daemons' logs and that of the history.
+func (w *world) logf(format string, a ...any) {
+	text := strings.ReplaceAll(fmt.Sprintf(format, a...), "\n", "; ")
+	w.tb.Logf("%s %6.1f %s", time.Now().Format(time.TimeOnly), w.seen.now().Seconds(), text)
+}
+
+func (w *world) summary() string {
+	h := w.seen.soFar()
+	return fmt.Sprintf("%d steps in %v, %d rows, %d answers, %d status reports",
+		w.steps, w.seen.now().Round(time.Second), len(h.Checkpoints[len(h.Checkpoints)-1].Rows), len(h.Answers), len(h.Reports))
+}
+
+// explain logs the tasks of a failed run, and keeps its history and logs.
+func (w *world) explain(name string) {
+	if !w.tb.Failed() {
+		return
+	}
+
+	if up := w.up(); len(up) > 0 {
+		tasks, _, _ := up[0].Minictl("stack", "ps", "--no-trunc", "--format", taskFormat, stack)
+		for line := range strings.Lines(tasks) {
+			w.logf("  %s", strings.TrimSpace(line))
+		}
+	}
+	if w.keep == "" {
+		return
+	}
+
+	dir := filepath.Join(w.keep, name)
+	w.must(os.MkdirAll(dir, 0o755))
+	keep := func(file string, content []byte, err error) {
+		w.must(err)
+		w.must(os.WriteFile(filepath.Join(dir, file), content, 0o644))
+	}
+
+	seen, err := json.Marshal(w.seen.soFar())
+	keep("history.json", seen, err)
+	for _, h := range w.hosts {
+		log, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
+		keep(h.Name()+".log", log, err)
+	}
+}
+
+const taskFormat = "{{.ID}} {{.Name}} {{.Node}} {{.DesiredState}} {{.CurrentState}} {{.Error}}"
