@@ -129,6 +129,7 @@ func (b *bench) parts() []part {
 		{"services-power", func() error { return b.onTrio(b.powerCut) }},
 		{"services-create", b.replicas},
 		{"services-updates", b.updates},
+		{"services-database", func() error { return b.onTrio(b.database) }},
 		{"services-idle", func() error { return b.onTrio(b.idleServices) }},
 		{"ports", b.publish},
 		{"attach", b.attach},

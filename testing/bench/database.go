@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/postgres"
+)
+
+const (
+	targetOutageS   = 3.0
+	idleClients     = 10
+	databaseUpdates = 10
+)
+
+// database measures for how long an update keeps new clients from a single PostgreSQL that has idle ones.
+func (b *bench) database(t *trio) error {
+	ctx := context.Background()
+	if err := t.startDatabase(ctx); err != nil {
+		return err
+	}
+
+	var whole, added sample
+	for i := range databaseUpdates {
+		outage, err := t.outage(ctx, t.hosts[i%trioSize])
+		if err != nil {
+			return err
+		}
+
+		own, err := ownTime(t.host.MustRun("sh", "-c", `"$0" service logs --raw db 2>&1`, t.bin))
+		if err != nil {
+			return err
+		}
+		whole, added = append(whole, outage.Seconds()), append(added, (outage-own).Seconds())
+	}
+
+	b.table.add(figure{what: fmt.Sprintf("outage of a PostgreSQL with %d idle clients in an update", idleClients), values: whole, format: "%.2f s"})
+	b.table.add(figure{what: "… less its own stop and start", values: added, format: "%.2f s", target: targetOutageS})
+	return t.remove("db")
+}
+
+func (t *trio) startDatabase(ctx context.Context) error {
+	if _, err := t.run("load", "-q", "-i", "bin/images/servers/postgres.tar"); err != nil {
+		return err
+	}
+	if _, errOut, code := t.host.RunInput(ctx, postgres.Password, t.bin, "secret", "create", "password", "-"); code != 0 {
+		return errors.New(errOut)
+	}
+
+	create := []string{"service", "create", "--quiet", "--name", "db", "--network", shop, "--update-monitor", "1s"}
+	_, err := t.run(slices.Concat(create, postgres.ServiceFlags(), []string{"postgres"})...)
+	return err
+}
+
+// outage updates the database. It returns the time from the last connection to the old server to the first to the new.
+func (t *trio) outage(ctx context.Context, via *lab.Host) (time.Duration, error) {
+	pool, err := postgres.Pool(ctx, t.visitor, via, idleClients)
+	if err != nil {
+		return 0, err
+	}
+	defer pool.Close()
+
+	var old time.Time
+	err = t.until(func() (err error) {
+		if n := pool.Stat().IdleConns(); n < idleClients {
+			return fmt.Errorf("%d clients of %d are connected", n, idleClients)
+		}
+		old, err = serverStart(ctx, pool.Config().ConnConfig)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	last := time.Now()
+	updated := make(chan error, 1)
+	go func() {
+		_, err := t.run("service", "update", "--quiet", "--force", "db")
+		updated <- err
+	}()
+
+	err = t.until(func() error {
+		started, err := serverStart(ctx, pool.Config().ConnConfig)
+		if err == nil && started.Equal(old) {
+			last, err = time.Now(), errors.New("the old server still answers")
+		}
+		return err
+	})
+	outage := time.Since(last)
+	return outage, errors.Join(err, <-updated)
+}
+
+// serverStart asks a server over a new connection when it started.
+func serverStart(ctx context.Context, c *pgx.ConnConfig) (at time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // TCP would repeat a lost first packet only after a second
+	defer cancel()
+
+	conn, err := pgx.ConnectConfig(ctx, c)
+	if err != nil {
+		return at, err
+	}
+	defer conn.Close(ctx)
+
+	err = conn.QueryRow(ctx, "select pg_postmaster_start_time()").Scan(&at)
+	return at, err
+}
+
+// ownTime returns how long the latest stop and start took by PostgreSQL's log.
+func ownTime(log string) (time.Duration, error) {
+	var at [4]time.Time
+	for i, event := range []string{"received fast shutdown", "database system is shut down", "starting PostgreSQL", "database system is ready"} {
+		for _, m := range regexp.MustCompile(`(?m)^(\S+ \S+) .*LOG: +`+event).FindAllStringSubmatch(log, -1) {
+			if t, err := time.Parse(time.DateTime, m[1]); err == nil && t.After(at[i]) {
+				at[i] = t
+			}
+		}
+	}
+
+	if at[0].IsZero() || !slices.IsSortedFunc(at[:], time.Time.Compare) {
+		return 0, fmt.Errorf("PostgreSQL's log does not end with a stop and a start:\n%s", log)
+	}
+	return at[1].Sub(at[0]) + at[3].Sub(at[2]), nil
+}
