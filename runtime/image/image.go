@@ -150,3 +150,12 @@ func ShortID(id string) string {
 	}
 	return hex[:min(12, len(hex))]
 }
+
+// Quiet is a Progress that discards everything.
+type Quiet struct{}
+
+// Status implements Progress.
+func (Quiet) Status(string, string, int64, int64) {}
+
+// Stream implements Progress.
+func (Quiet) Stream(string) {}

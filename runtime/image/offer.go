@@ -15,11 +15,26 @@ type Offer struct {
 	Root ocispec.Descriptor `json:"root"`
 	// Tagged is when that host tagged the image; zero if it was requested by digest.
 	Tagged time.Time `json:"tagged,omitzero"`
+	// Stored is when that host first got the image, under any name.
+	Stored time.Time `json:"stored,omitzero"`
+	// Local means that the tag was built, loaded or set in the cluster, and neither pulled from a registry nor pushed.
+	Local bool `json:"local,omitempty"`
+	// Platforms are those that Root has an image for.
+	Platforms []ocispec.Platform `json:"platforms,omitempty"`
 }
 
 // Source is another host that offers an image. Open reads one of its blobs from offset on.
 type Source struct {
-	Name string
-	Root ocispec.Descriptor
-	Open func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
+	Name  string
+	Root  ocispec.Descriptor
+	Local bool // as in Offer
+	Open  func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
+}
+
+// Resolution is the image that a reference stands for in a cluster.
+type Resolution struct {
+	Ref       string             // with a digest, unless the image was not found
+	Platforms []ocispec.Platform // empty if unknown
+	Local     bool               // as in Offer
+	Warning   string             // why this may not be the image that the user meant
 }

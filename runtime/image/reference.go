@@ -78,6 +78,30 @@ func Repository(name string) string {
 	return reference.FamiliarName(n)
 }
 
+// TagOf returns the short name:tag of a reference, without its digest. It returns "" for name@digest.
+func TagOf(ref string) string {
+	n, err := reference.ParseNormalizedNamed(ref)
+	if err != nil {
+		return ""
+	}
+	if t, ok := reference.TagNameOnly(n).(reference.Tagged); ok {
+		return reference.FamiliarName(n) + ":" + t.Tag()
+	}
+	return ""
+}
+
+// IsID reports whether ref is sha256: with an image's ID or its beginning.
+func IsID(ref string) bool {
+	hex, ok := strings.CutPrefix(ref, "sha256:")
+	return ok && isHex(hex)
+}
+
+// DigestOf returns the digest that a reference is pinned to, or "".
+func DigestOf(ref string) digest.Digest {
+	_, d, _ := strings.Cut(ref, "@")
+	return digest.Digest(d)
+}
+
 // NotFound returns docker's error for a missing image.
 func NotFound(ref string) error {
 	text := ref

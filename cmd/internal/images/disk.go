@@ -7,7 +7,9 @@ import (
 	"github.com/moby/moby/api/types/events"
 	mobyimage "github.com/moby/moby/api/types/image"
 
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/filters"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // LayersSize returns the disk usage of all images, in bytes.
@@ -46,6 +48,12 @@ func (i *Images) ImageShares(ctx context.Context) (map[string]int64, error) {
 // ImageRemove untags an image, and deletes it when its last name is gone.
 func (i *Images) ImageRemove(ctx context.Context, ref string, force, _ bool) ([]mobyimage.DeleteResponse, error) {
 	img, _ := i.cfg.Store.Image(ctx, ref) // for the events; RemoveImage reports a missing image
+	if !force {
+		if err := i.keepLastCopy(ctx, img, ref); err != nil {
+			return nil, err
+		}
+	}
+
 	removed, err := i.cfg.Store.RemoveImage(ctx, ref, force, i.cfg.Users)
 	if err != nil {
 		return nil, err
@@ -64,7 +72,37 @@ func (i *Images) ImageRemove(ctx context.Context, ref string, force, _ bool) ([]
 	return out, nil
 }
 
-// ImagesPrune removes unused images: the untagged ones, or all of them with dangling=false.
+// keepLastCopy returns an error if removing ref would delete an image that a service needs and no other host has.
+func (i *Images) keepLastCopy(ctx context.Context, img image.Image, ref string) error {
+	if plan, _ := image.PlanRemoval([]image.Image{img}, ref, false, i.cfg.Users); !plan.Delete {
+		return nil
+	}
+	needed, err := i.cfg.Needed(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, name := range namesOf(img, needed) {
+		if len(i.Holders(ctx, name)) < 2 {
+			return apierror.Conflict("conflict: unable to delete %s (must be forced) - service %s needs the image, and no other host has it",
+				image.ShortID(img.ID), needed[name])
+		}
+	}
+	return nil
+}
+
+// namesOf returns those of the needed references that mean img.
+func namesOf(img image.Image, needed map[string]string) []string {
+	var names []string
+	for ref := range needed {
+		if _, _, err := image.Find([]image.Image{img}, ref); err == nil || image.DigestOf(ref) == img.Target.Digest {
+			names = append(names, ref)
+		}
+	}
+	return names
+}
+
+// ImagesPrune removes images that no container or service uses: the untagged ones, or all of them with dangling=false.
 func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.PruneReport, error) {
 	report := mobyimage.PruneReport{ImagesDeleted: []mobyimage.DeleteResponse{}}
 	p, err := filters.NewPrune(f, "dangling")
@@ -87,8 +125,14 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 		return report, err
 	}
 
+	needed, err := i.cfg.Needed(ctx)
+	if err != nil {
+		return report, err
+	}
+
 	for _, img := range all {
-		if len(img.RepoTags) > 0 && unnamed || !p.Takes(img.Labels, img.Created) || len(i.cfg.Users(img.ID)) > 0 {
+		used := len(i.cfg.Users(img.ID)) > 0 || len(namesOf(img, needed)) > 0
+		if used || len(img.RepoTags) > 0 && unnamed || !p.Takes(img.Labels, img.Created) {
 			continue
 		}
 		// Force removes all of the image's names. No container uses it.

@@ -80,6 +80,8 @@ type Config struct {
 
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User
+	// Needed returns the references that services run or would roll back to, each with the name of one such service.
+	Needed func(ctx context.Context) (map[string]string, error)
 	// Hosts resolves what a build's --add-host entries mean on this host, such as host-gateway.
 	Hosts func(entries []string) ([]string, error)
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/cluster"
@@ -122,26 +121,13 @@ func latest(all []offer) (offer, bool) {
 	return slices.MaxFunc(all, func(a, b offer) int { return a.Tagged.Compare(b.Tagged) }), true
 }
 
-// ResolveDigest pins ref as name:tag@digest, so that all hosts of a service run the same image. If hosts disagree, the
-// most recently tagged image wins. It returns errdefs.ErrNotFound if no live host has the image.
-func (i *Images) ResolveDigest(ctx context.Context, ref string) (string, error) {
-	named, err := reference.ParseNormalizedNamed(ref)
-	if err != nil {
-		return "", apierror.Invalid("%v", err)
+// Holders returns the IDs of the live hosts that have an image.
+func (i *Images) Holders(ctx context.Context, ref string) []string {
+	var ids []string
+	for _, o := range i.offers(ctx, ref) {
+		ids = append(ids, string(o.node.ID))
 	}
-	if _, done := named.(reference.Digested); done {
-		return ref, nil
-	}
-
-	o, ok := latest(i.offers(ctx, ref))
-	if !ok {
-		return "", image.NotFound(ref)
-	}
-	pinned, err := reference.WithDigest(reference.TagNameOnly(named), o.Root.Digest)
-	if err != nil {
-		return "", apierror.Invalid("%v", err)
-	}
-	return reference.FamiliarString(pinned), nil
+	return ids
 }
 
 // PullFromMembers fetches the missing layers of an image from a member, and reports whether it succeeded. The error is
@@ -169,7 +155,7 @@ func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress
 
 func (i *Images) source(o offer) image.Source {
 	return image.Source{
-		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root,
+		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local,
 		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
 			return i.cfg.Members.Stream(ctx, o.node.ID, StreamBlob, blobRequest{blob, offset})
 		},

@@ -33,9 +33,6 @@ func (r *taker) PullFrom(_ context.Context, _ string, from image.Source, _ image
 	}
 	return nil
 }
-func (*taker) Distribution(context.Context, string, *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
-	return ocispec.Descriptor{}, nil, errdefs.ErrPermissionDenied
-}
 func (*taker) Image(context.Context, string) (image.Image, error) {
 	return image.Image{}, errdefs.ErrNotFound
 }
@@ -77,22 +74,6 @@ func TestTagOfSeveralImages(t *testing.T) {
 	rt := &taker{gives: map[string]bool{"c": true}}
 	images := New(Config{Log: slog.New(slog.DiscardHandler), Store: rt, Registries: rt, Exchange: rt, Members: asked})
 
-	if got, err := images.ResolveDigest(t.Context(), "shop:1"); err != nil || got != "shop:1@"+newer.String() {
-		t.Errorf("%q, %v", got, err)
-	}
-	if got, err := images.DistributionInspect(t.Context(), "shop:1", ""); err != nil || got.Descriptor.Digest != newer {
-		t.Errorf("of no registry: %+v, %v", got, err)
-	}
-	if _, err := images.DistributionInspect(t.Context(), "shop:2", ""); !errdefs.IsPermissionDenied(err) {
-		t.Errorf("of nobody: %v, want the registry's word", err)
-	}
-
-	if got, err := images.ResolveDigest(t.Context(), "shop@"+older.String()); err != nil || got != "shop@"+older.String() {
-		t.Errorf("resolved already: %q, %v", got, err)
-	}
-	if _, err := images.ResolveDigest(t.Context(), "shop:2"); !errdefs.IsNotFound(err) {
-		t.Errorf("nobody has it: %v", err)
-	}
 	if found, err := images.PullFromMembers(t.Context(), "shop:1", nil); err != nil || !found || strings.Contains(strings.Join(rt.taken, " "), "a ") {
 		t.Errorf("%v, %v, tried %q", found, err, rt.taken)
 	}

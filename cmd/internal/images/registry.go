@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -84,24 +83,4 @@ func (i *Images) RegistryLogin(ctx context.Context, a registry.AuthConfig) (regi
 		return registry.AuthResponse{}, err
 	}
 	return registry.AuthResponse{Status: "Login Succeeded", IdentityToken: token}, nil
-}
-
-// DistributionInspect resolves ref at its registry, or failing that among the members. Clients call it before they
-// create a service, and on failure warn that hosts may run different images.
-func (i *Images) DistributionInspect(ctx context.Context, ref, registryAuth string) (registry.DistributionInspect, error) {
-	auth, err := image.ParseAuth(registryAuth)
-	if err != nil {
-		return registry.DistributionInspect{}, err
-	}
-	if named, err := reference.ParseNormalizedNamed(ref); err != nil || named == nil {
-		return registry.DistributionInspect{}, apierror.Invalid("unknown image reference format: %s", ref)
-	}
-
-	d, platforms, err := i.cfg.Registries.Distribution(ctx, ref, auth)
-	if err != nil {
-		if o, ok := latest(i.offers(ctx, ref)); ok {
-			return registry.DistributionInspect{Descriptor: o.Root}, nil
-		}
-	}
-	return registry.DistributionInspect{Descriptor: d, Platforms: platforms}, err
 }

@@ -40,16 +40,33 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 			continue
 		}
 		root := s.rootOf(ctx, rec)
-		switch {
-		case !byDigest:
-			return image.Offer{Root: root, Tagged: rec.UpdatedAt}, nil
-		case root.Digest == digested.Digest():
-			return image.Offer{Root: root}, nil
-		case rec.Target.Digest == digested.Digest():
-			return image.Offer{Root: bare(rec.Target)}, nil
+		if byDigest && root.Digest != digested.Digest() {
+			if root = bare(rec.Target); root.Digest != digested.Digest() {
+				continue
+			}
 		}
+
+		o, err := s.offerOf(ctx, root)
+		if !byDigest {
+			o.Tagged, o.Local = rec.UpdatedAt, rec.Labels[labelRepoDigest] == ""
+		}
+		return o, err
 	}
 	return image.Offer{}, image.NotFound(ref)
+}
+
+// offerOf describes a stored manifest or index.
+func (s *Store) offerOf(ctx context.Context, root ocispec.Descriptor) (image.Offer, error) {
+	info, err := s.client.ContentStore().Info(ctx, root.Digest)
+	if err != nil {
+		return image.Offer{}, fmt.Errorf("read manifest %s: %w", root.Digest, err)
+	}
+
+	stored := func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
+		return s.Blob(ctx, d.Digest, 0)
+	}
+	platforms, err := platformsOf(ctx, remotes.FetcherFunc(stored), root)
+	return image.Offer{Root: root, Stored: info.CreatedAt, Platforms: platforms}, err
 }
 
 // rootOf returns the index that the image was pulled through if it is stored, or else the manifest.
@@ -106,6 +123,7 @@ func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p i
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}
+		pl.local = from.Local
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) { return from.Open(ctx, d.Digest, offset) }}, nil
 		})

@@ -64,6 +64,7 @@ type pull struct {
 	match   platforms.MatchComparer
 	want    ocispec.Platform
 	fetcher remotes.Fetcher
+	local   bool // the tag is a member's own, which no registry knows
 	fetched bool // whether there may be layers worth keeping
 }
 
@@ -97,8 +98,11 @@ func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 		return err
 	}
 
-	known := reference.TrimNamed(p.name).String() + "@" + root.Digest.String()
-	if _, err := p.store.setName(ctx, p.name.String(), target, map[string]string{labelRepoDigest: known}); err != nil {
+	labels := map[string]string{}
+	if !p.local {
+		labels[labelRepoDigest] = reference.TrimNamed(p.name).String() + "@" + root.Digest.String()
+	}
+	if _, err := p.store.setName(ctx, p.name.String(), target, labels); err != nil {
 		return err
 	}
 

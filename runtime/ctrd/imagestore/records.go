@@ -61,6 +61,9 @@ func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, 
 			}
 			byTarget[rec.Target.Digest] = img
 		}
+		if s.foreignDigest(ctx, rec) {
+			delete(rec.Labels, labelRepoDigest)
+		}
 		out = append(out, record{rec, img.ID})
 		if sum, known := byID[img.ID]; known {
 			img = sum
@@ -68,6 +71,23 @@ func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, 
 		byID[img.ID] = named(img, rec)
 	}
 	return out, byID, nil
+}
+
+// foreignDigest reports whether a record's registry digest is known to be another image's. Earlier releases kept it when
+// a tag moved.
+func (s *Store) foreignDigest(ctx context.Context, rec images.Image) bool {
+	_, d, _ := strings.Cut(rec.Labels[labelRepoDigest], "@")
+	if d == "" || d == rec.Target.Digest.String() {
+		return false
+	}
+
+	var index ocispec.Index
+	if err := readJSON(ctx, s.client.ContentStore(), ocispec.Descriptor{Digest: digest.Digest(d)}, &index); err != nil {
+		return false
+	}
+	return !slices.ContainsFunc(index.Manifests, func(m ocispec.Descriptor) bool {
+		return m.Digest == rec.Target.Digest || images.IsIndexType(m.MediaType)
+	})
 }
 
 // named adds a record's names to the image it belongs to.
@@ -233,7 +253,8 @@ func (s *Store) setName(
 	is := s.client.ImageService()
 	if old.Name != "" && old.Target.Digest != target.Digest {
 		displaced = old.id
-		if err := s.keepDangling(ctx, recs, old); err != nil {
+		// It keeps its registry digest, to which a service may be pinned.
+		if err := s.keepDangling(ctx, recs, old, old.Labels); err != nil {
 			return "", err
 		}
 	}
@@ -241,7 +262,7 @@ func (s *Store) setName(
 	rec := images.Image{Name: name, Target: target, Labels: labels}
 	if _, err = is.Create(ctx, rec); errdefs.IsAlreadyExists(err) {
 		fields := []string{"target"}
-		if labels != nil {
+		if labels != nil || displaced != "" { // the labels describe the target
 			fields = append(fields, "labels")
 		}
 		_, err = is.Update(ctx, rec, fields...)
@@ -253,11 +274,11 @@ func (s *Store) setName(
 }
 
 // keepDangling names an image by its ID when the given name is the last one it has.
-func (s *Store) keepDangling(ctx context.Context, recs []record, last record) error {
+func (s *Store) keepDangling(ctx context.Context, recs []record, last record, labels map[string]string) error {
 	if slices.ContainsFunc(recs, func(o record) bool { return o.id == last.id && o.Name != last.Name }) {
 		return nil
 	}
-	rec := images.Image{Name: danglingPrefix + last.id, Target: last.Target}
+	rec := images.Image{Name: danglingPrefix + last.id, Target: last.Target, Labels: labels}
 	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("keep image %s: %w", last.id, err)
 	}
@@ -298,7 +319,7 @@ func (s *Store) RemoveImage(ctx context.Context, ref string, force bool, inUse f
 
 	stays := func(rec record) bool { return !slices.Contains(plan.Untag, image.Familiar(rec.Name)) }
 	if !plan.Delete && !slices.ContainsFunc(mine, stays) {
-		if err := s.keepDangling(ctx, mine[:1], mine[0]); err != nil {
+		if err := s.keepDangling(ctx, mine[:1], mine[0], nil); err != nil {
 			return nil, err
 		}
 	}

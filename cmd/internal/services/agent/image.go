@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // fetch pulls a task's image if it is missing, from a cluster member or else from its registry.
@@ -27,7 +27,7 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 		return err
 	}
 
-	found, missed := a.cfg.Images.PullFromMembers(ctx, ref, quiet{})
+	found, missed := a.cfg.Images.PullFromMembers(ctx, ref, image.Quiet{})
 	if found {
 		return nil
 	}
@@ -37,17 +37,15 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 		auth = s.Auth
 	}
 
-	if err := a.cfg.Images.ImagePull(ctx, ref, "", auth, quiet{}); err != nil {
+	name, err := image.Normalize(ref) // without a tag, all tags would be pulled
+	if err != nil {
+		return err
+	}
+	if err := a.cfg.Images.ImagePull(ctx, image.Familiar(name), "", auth, image.Quiet{}); err != nil {
 		return errors.Join(err, missed)
 	}
 	return nil
 }
-
-// quiet discards pull progress.
-type quiet struct{}
-
-func (quiet) Status(string, string, int64, int64) {}
-func (quiet) Stream(string)                       {}
 
 // service returns a service, or nil if it does not exist.
 func (a *Agent) service(ctx context.Context, id string) (*object.Service, error) {
@@ -85,5 +83,3 @@ func (a *Agent) endpoints(id string) ([]object.Attached, []swarm.PortConfig) {
 	}
 	return attached(c.NetworkSettings), published(c.NetworkSettings.Ports)
 }
-
-var _ api.Progress = quiet{}

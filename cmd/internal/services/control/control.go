@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // Cluster provides the cluster's nodes, networks and leadership.
@@ -55,8 +56,8 @@ type Sealer interface {
 
 // Images resolves image references within the cluster.
 type Images interface {
-	// ResolveDigest pins ref to its current digest. It fails if no host has the image.
-	ResolveDigest(ctx context.Context, ref string) (string, error)
+	// Resolve pins ref to a digest. current is the reference that the service has now, if any.
+	Resolve(ctx context.Context, ref, current, registryAuth string) image.Resolution
 }
 
 // Config holds the dependencies of a Control. All are required.

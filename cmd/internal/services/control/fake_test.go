@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -73,23 +72,12 @@ func aNetwork(id, name string, global bool) Network {
 	return n
 }
 
-// digests knows one name, which means another image each time.
-type digests struct{ asked int }
-
-func (i *digests) ResolveDigest(_ context.Context, ref string) (string, error) {
-	if ref != "built:1" {
-		return "", errdefs.ErrNotFound
-	}
-	i.asked++
-	return fmt.Sprintf("built:1@sha256:%064d", i.asked), nil
-}
-
 func newControl(t *testing.T) *Control {
 	t.Helper()
 	s := memstore.New()
 	return New(Config{
 		Store: s, Cluster: &hosts{[]Network{aNetwork("net1", "shop", true), aNetwork("net2", "back", true), aNetwork("br1", "bridge", false), aNetwork("own1", "host", false)}},
-		Addresses: addresses{s}, Sealer: seal{}, Images: &digests{}, Log: slog.New(slog.DiscardHandler),
+		Addresses: addresses{s}, Sealer: seal{}, Images: tags{}, Log: slog.New(slog.DiscardHandler),
 	})
 }
 

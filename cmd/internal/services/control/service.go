@@ -27,9 +27,9 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		return swarm.ServiceCreateResponse{}, err
 	}
 
-	c.pin(ctx, &spec, nil)
+	pinned := c.pin(ctx, &spec, nil, o.RegistryAuth)
 	now := time.Now().UTC()
-	s := &object.Service{ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth}
+	s := &object.Service{ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth, Resolved: pinned.resolved}
 	if isJob(&spec) {
 		s.Job = &swarm.JobStatus{LastExecution: now}
 	}
@@ -37,7 +37,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	if err := c.add(ctx, s, conds); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
-	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: c.warnings(ctx, nil, &spec, true)}, nil
+	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: append(pinned.warnings, c.warnings(ctx, nil, &spec, true)...)}, nil
 }
 
 // add stores a new service unless it conflicts with another.
@@ -84,7 +84,11 @@ func (c *Control) ServiceUpdate(
 	if err := check(&spec); err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
-	c.pin(ctx, &spec, &was.Spec)
+
+	var pinned pinning
+	if o.Rollback != "previous" {
+		pinned = c.pin(ctx, &spec, was, auth)
+	}
 
 	next := &object.Service{}
 	replaces := false
@@ -100,12 +104,12 @@ func (c *Control) ServiceUpdate(
 		was = others[i]
 		others = slices.Delete(others, i, i+1)
 
-		requested := change{spec: spec, auth: auth}
+		requested := change{spec: spec, auth: auth, resolved: pinned.resolved}
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			requested = change{spec: *was.Previous, auth: was.PreviousAuth, rollback: true}
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, rollback: true}
 			if conds, err = c.networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
 			}
@@ -128,13 +132,14 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	return swarm.ServiceUpdateResponse{Warnings: c.warnings(ctx, &was.Spec, &next.Spec, replaces)}, nil
+	return swarm.ServiceUpdateResponse{Warnings: append(pinned.warnings, c.warnings(ctx, &was.Spec, &next.Spec, replaces)...)}, nil
 }
 
 // change is a requested update or rollback.
 type change struct {
 	spec     swarm.ServiceSpec
 	auth     string
+	resolved string
 	rollback bool // spec is the previous spec
 }
 
@@ -142,7 +147,7 @@ type change struct {
 // write, so that a waiting client does not mistake the previous update's completion for this one's.
 func (c change) apply(was *object.Service, now time.Time) (next *object.Service, replaces bool) {
 	s := *was
-	s.Spec, s.Auth = c.spec, c.auth
+	s.Spec, s.Auth, s.Resolved = c.spec, c.auth, c.resolved
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.Version, s.Updated = was.Version+1, now
 	if was.Job != nil {
@@ -289,19 +294,6 @@ func (c *Control) prepare(ctx context.Context, spec *swarm.ServiceSpec) ([]store
 		return nil, err
 	}
 	return conds, normalise(spec)
-}
-
-// pin resolves the image's tag to a digest, so that all tasks run the same image even if the tag moves. Clients do this
-// themselves for registry images. A name that no host has is left for the hosts to pull. An unchanged name is not
-// pinned either, or a label change would replace all tasks.
-func (c *Control) pin(ctx context.Context, spec, was *swarm.ServiceSpec) {
-	s := spec.TaskTemplate.ContainerSpec
-	if was != nil && was.TaskTemplate.ContainerSpec != nil && was.TaskTemplate.ContainerSpec.Image == s.Image {
-		return
-	}
-	if pinned, err := c.Images.ResolveDigest(ctx, s.Image); err == nil {
-		s.Image = pinned
-	}
 }
 
 // networks replaces network names with IDs, and returns the conditions that those networks still exist.

@@ -1,0 +1,120 @@
+package images
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// upstream is a registry with one image, or with none, in which case it refuses.
+type upstream struct {
+	Registries
+	has   digest.Digest
+	hangs bool
+}
+
+func (u upstream) Distribution(ctx context.Context, _ string, _ *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
+	if u.hangs {
+		<-ctx.Done()
+	}
+	if u.has == "" {
+		return ocispec.Descriptor{}, nil, errors.New("rate limit")
+	}
+	return ocispec.Descriptor{Digest: u.has}, nil, nil
+}
+
+// holding returns a cluster with a host for each offer.
+func holding(offers []image.Offer) *members {
+	m := &members{stream: func(node cluster.NodeID, _ string, request any) (io.ReadCloser, error) {
+		o := offers[node[0]-'a']
+		if d := image.DigestOf(request.(string)); d != o.Root.Digest && (d != "" || o.Tagged.IsZero()) {
+			return nil, errdefs.ErrNotFound
+		}
+		b, err := json.Marshal(o)
+		return io.NopCloser(bytes.NewReader(b)), err
+	}}
+	for i := range offers {
+		id := string(rune('a' + i))
+		m.list = append(m.list, cluster.Member{Node: cluster.Node{ID: cluster.NodeID(id), Name: id}, Alive: true})
+	}
+	return m
+}
+
+// A service gets the same image and the same warning, whether its client resolves the tag first or not.
+func TestResolve(t *testing.T) {
+	type hosts = []image.Offer
+	v1, v2 := digest.FromString("1"), digest.FromString("2")
+	copied := func(d digest.Digest, at int64) image.Offer {
+		return image.Offer{Root: ocispec.Descriptor{Digest: d}, Stored: time.Unix(at, 0)}
+	}
+	pulled := func(d digest.Digest, at int64) image.Offer { o := copied(d, at); o.Tagged = o.Stored; return o }
+	built := func(d digest.Digest, at int64) image.Offer { o := pulled(d, at); o.Local = true; return o }
+
+	for name, c := range map[string]struct {
+		tag        string
+		registry   upstream
+		hosts      hosts
+		down       bool // the last host
+		runs, want digest.Digest
+		warning    string
+	}{
+		"moved in the registry":  {registry: upstream{has: v2}, hosts: hosts{pulled(v1, 1)}, runs: v1, want: v2},
+		"built, and not pushed":  {registry: upstream{has: v1}, hosts: hosts{built(v2, 1)}, want: v1, warning: "push it"},
+		"error, old pull":        {hosts: hosts{pulled(v1, 3), copied(v2, 2)}, runs: v2, want: v2, warning: "keeps"},
+		"error, old build":       {hosts: hosts{built(v1, 1), copied(v2, 2)}, runs: v2, want: v2, warning: "keeps"},
+		"error, no tag":          {hosts: hosts{copied(v2, 2)}, runs: v2, want: v2, warning: "rate limit"},
+		"error, new service":     {hosts: hosts{pulled(v1, 1)}, want: v1, warning: "out of date"},
+		"error, named registry":  {tag: "reg.example/app:1", hosts: hosts{built(v1, 1)}, want: v1, warning: "rate limit"},
+		"no answer":              {registry: upstream{hangs: true}, hosts: hosts{pulled(v1, 1)}, want: v1, warning: "did not answer"},
+		"nowhere":                {warning: "No host has it"},
+		"unchanged build":        {hosts: hosts{built(v1, 1)}, runs: v1, want: v1},
+		"rebuilt":                {hosts: hosts{built(v1, 1), built(v2, 2), copied(v1, 3)}, runs: v1, want: v2},
+		"rebuilt after its loss": {hosts: hosts{built(v2, 2)}, runs: v1, want: v2},
+		"its builder is down":    {hosts: hosts{built(v1, 1), built(v2, 2)}, down: true, runs: v2, want: v2, warning: "keeps"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tag, current, m := cmp.Or(c.tag, "app:1"), "", holding(c.hosts)
+				if c.runs != "" {
+					current = tag + "@" + c.runs.String()
+				}
+				if c.down {
+					m.list[len(m.list)-1].Alive = false
+				}
+				i := New(Config{
+					Log: slog.New(slog.DiscardHandler), Registries: c.registry, Members: m,
+					Needed: func(context.Context) (map[string]string, error) { return map[string]string{current: "web"}, nil },
+				})
+
+				sent := []string{tag}
+				if found, err := i.DistributionInspect(t.Context(), tag, ""); err == nil {
+					sent = append(sent, tag+"@"+found.Descriptor.Digest.String())
+				} else if c.warning == "" {
+					t.Errorf("the client would warn: %v", err)
+				}
+
+				for _, ref := range sent {
+					got := i.Resolve(t.Context(), ref, current, "")
+					if image.DigestOf(got.Ref) != c.want || !strings.Contains(got.Warning, c.warning) || c.warning == "" && got.Warning != "" {
+						t.Errorf("%s: %+v, want %s and the warning %q", ref, got, c.want, c.warning)
+					}
+				}
+			})
+		})
+	}
+}

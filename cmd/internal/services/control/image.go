@@ -1,0 +1,120 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// pinning is the outcome of pin.
+type pinning struct {
+	resolved string // see object.Service.Resolved
+	warnings []string
+}
+
+// pin gives the spec's image a digest, so that all tasks run the same image even if its tag moves. was is nil for a new
+// service.
+func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string) pinning {
+	task := &spec.TaskTemplate
+	r, follows := c.chooseImage(ctx, spec, was, auth)
+	task.ContainerSpec.Image = r.Ref
+
+	if r.Ref == imageOf(was) {
+		// Stack files carry no platforms. An unchanged one must not count as an update.
+		if p := was.Spec.TaskTemplate.Placement; p != nil && len(placementOf(task).Platforms) == 0 {
+			restrict(task, p.Platforms)
+		}
+	} else {
+		restrict(task, platformsOf(r.Platforms))
+	}
+
+	var out pinning
+	if follows {
+		out.resolved = r.Ref
+	}
+	if r.Warning != "" {
+		out.warnings = []string{r.Warning}
+		// docker's stack deploy does not print the warnings for a new service.
+		c.Log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
+	}
+	return out
+}
+
+// chooseImage returns the image that a spec asks for, and whether a forced update may move it with its tag. A digest that
+// the client sent never moves, because a user may have typed it. The exception is that of an image without a registry,
+// which clients get from this daemon.
+func (c *Control) chooseImage(
+	ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string,
+) (r image.Resolution, follows bool) {
+	ref, current := spec.TaskTemplate.ContainerSpec.Image, imageOf(was)
+	tag, bare := image.TagOf(ref), image.DigestOf(ref) == ""
+	if tag != image.TagOf(current) || image.DigestOf(ref) != image.DigestOf(current) || tag == "" {
+		r = c.Images.Resolve(ctx, ref, current, auth)
+		return r, bare || r.Local
+	}
+
+	r, follows = image.Resolution{Ref: current}, bare || was.Resolved == current
+	switch forced := spec.TaskTemplate.ForceUpdate != was.Spec.TaskTemplate.ForceUpdate; {
+	case forced && follows:
+		r = c.Images.Resolve(ctx, tag, current, auth)
+	case forced:
+		if now := c.Images.Resolve(ctx, tag, current, auth); image.DigestOf(now.Ref) != image.DigestOf(current) {
+			r.Warning = fmt.Sprintf("service %s keeps its image, although %s now names another. To deploy that: "+
+				"minictl service update --image %[2]s %[1]s", spec.Name, tag)
+		}
+	case bare && !image.IsID(ref):
+		r.Warning = fmt.Sprintf("service %s has no digest for %s, so each host runs the image that it has. To deploy the current one: "+
+			"minictl service update --force %[1]s", spec.Name, tag)
+	}
+	return r, follows
+}
+
+func imageOf(s *object.Service) string {
+	if s == nil || s.Spec.TaskTemplate.ContainerSpec == nil {
+		return ""
+	}
+	return s.Spec.TaskTemplate.ContainerSpec.Image
+}
+
+func placementOf(task *swarm.TaskSpec) swarm.Placement {
+	if task.Placement == nil {
+		return swarm.Placement{}
+	}
+	return *task.Placement
+}
+
+// restrict keeps a task off the platforms that its image lacks. If none of its own remain, it gets the image's.
+func restrict(task *swarm.TaskSpec, supported []swarm.Platform) {
+	if len(supported) == 0 {
+		return
+	}
+
+	p := placementOf(task)
+	p.Platforms = slices.DeleteFunc(slices.Clone(p.Platforms), func(has swarm.Platform) bool { return !schedule.Supports(supported, has) })
+	if len(p.Platforms) == 0 {
+		p.Platforms = supported
+	}
+	task.Placement = &p
+}
+
+// platformsOf converts an image's platforms to a placement's.
+func platformsOf(all []ocispec.Platform) []swarm.Platform {
+	var out []swarm.Platform
+	for _, p := range all {
+		next := swarm.Platform{OS: p.OS, Architecture: p.Architecture}
+		if p.Architecture == "arm" || p.Architecture == "386" { // 64-bit hosts run these too
+			next.Architecture = ""
+		}
+		if !slices.Contains(out, next) {
+			out = append(out, next)
+		}
+	}
+	return out
+}
