@@ -76,7 +76,7 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 			if _, err := s.c.Client(); err != nil {
 				return err
 			}
-			s.auth = cmd.Flags().Changed("with-registry-auth")
+			s.cmd = cmd
 			if detach, err := cmd.Flags().GetBool("detach"); path == "service update" && err == nil && !detach {
 				return s.watch(cmd.Context(), args[0], func() error { return exit(run(cmd, args)) })
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/cli/cli/config/configfile"
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
@@ -15,8 +16,8 @@ import (
 // other commands. The embedded interface is nil: the adapted commands call only the methods below.
 type dockerCLI struct {
 	command.Cli
-	c    *console.Console
-	auth bool // the command needs registry credentials
+	c   *console.Console
+	cmd *cobra.Command // the one that runs; nil during completion
 }
 
 // Client returns the daemon's client. On error it returns a client whose requests fail, which only completion can
@@ -24,7 +25,7 @@ type dockerCLI struct {
 func (s *dockerCLI) Client() client.APIClient {
 	cl, err := s.c.Client()
 	if err == nil {
-		return cl
+		return serviceClient{cl, s.cmd, s.c.Err}
 	}
 	broken, err := client.New(client.WithHTTPClient(&http.Client{Transport: failing{err}}))
 	if err != nil {
@@ -50,7 +51,7 @@ func (s *dockerCLI) Err() *streams.Out { return s.c.Err }
 
 // ConfigFile returns docker's configuration. It checks for missing credential helpers only if credentials are needed.
 func (s *dockerCLI) ConfigFile() *configfile.ConfigFile {
-	if s.auth {
+	if s.cmd != nil && s.cmd.Flags().Changed("with-registry-auth") {
 		return s.c.Usable()
 	}
 	return s.c.Config()

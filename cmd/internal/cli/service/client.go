@@ -1,0 +1,46 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+)
+
+// serviceClient makes up for what docker's commands leave out when they create and update services.
+type serviceClient struct {
+	client.APIClient
+	cmd    *cobra.Command // the one that runs
+	stderr io.Writer
+}
+
+// ServiceCreate prints the warnings itself, because stack deploy drops them.
+func (c serviceClient) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+	r, err := c.APIClient.ServiceCreate(ctx, o)
+	for _, w := range withoutGuess(r.Warnings) {
+		fmt.Fprintln(c.stderr, w)
+	}
+	r.Warnings = nil
+	return r, err
+}
+
+// ServiceUpdate resolves --image, which version 29 of docker's command forgets.
+func (c serviceClient) ServiceUpdate(ctx context.Context, id string, o client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
+	if skip, err := c.cmd.Flags().GetBool("no-resolve-image"); err == nil && c.cmd.Flags().Changed("image") {
+		o.QueryRegistry = !skip
+	}
+
+	r, err := c.APIClient.ServiceUpdate(ctx, id, o)
+	r.Warnings = withoutGuess(r.Warnings)
+	return r, err
+}
+
+// withoutGuess drops the client library's warning that hosts will resolve a tag on their own. The daemon resolves it, and
+// warns if it cannot.
+func withoutGuess(warnings []string) []string {
+	return slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "could not be accessed on a registry") })
+}
