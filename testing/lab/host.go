@@ -113,7 +113,7 @@ func (h *Host) boot() error {
 	return err
 }
 
-// halt cuts the host's power: all its processes die, /run is lost, the disk stays.
+// halt cuts the host's power: it falls silent, all its processes die, /run is lost, the disk stays.
 func (h *Host) halt() error {
 	h.mu.Lock()
 	init, procs := h.init, h.procs
@@ -129,9 +129,18 @@ func (h *Host) halt() error {
 	return err
 }
 
-// Halt cuts the host's power: all its processes die at once, its disk stays. Close does the same for every host.
+// Halt cuts the host's power: all its processes die at once, its disk stays.
 func (h *Host) Halt() {
 	h.lab.tb.Helper()
+
+	// Sockets keep the network namespace alive for minutes. It would go on answering, like a host that lacks only its daemon.
+	h.mu.Lock()
+	on := h.init != nil
+	h.mu.Unlock()
+	if on {
+		h.lab.Unplug(h)
+	}
+
 	if err := h.halt(); err != nil {
 		h.lab.tb.Fatalf("lab: halt %s: %v", h.name, err)
 	}

@@ -386,6 +386,21 @@ func TestPowerCutKeepsTheDiskAlone(t *testing.T) {
 	}
 }
 
+func TestPowerCutSilencesTheKernel(t *testing.T) {
+	l := New(t)
+	h, laptop := l.Host("host1"), l.Client("laptop")
+	lingering, err := h.Dial(t.Context(), "udp", laptop.Addr().String()+":9")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lingering.Close()
+
+	h.Halt()
+	if reached(laptop, h.Addr()) {
+		t.Error("a host without power answers")
+	}
+}
+
 func TestTerminal(t *testing.T) {
 	h := New(t).Host("host1")
 	tty := h.TTY("sh", "-c", "stty size; read x; stty size; echo got $x; tty; exit 5")
