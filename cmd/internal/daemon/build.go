@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/images"
 	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/services/spare"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/cmd/internal/volumes"
 	"github.com/minictl/minictl/dnsd"
@@ -233,6 +234,7 @@ func (d *daemon) buildImages(local *imagestore.Store) {
 		Builder:    buildkit.New(d.cfg.BuildKit, local),
 		Members:    d.cluster,
 		Users:      d.host.Containers.ImageUsers,
+		Needed:     func(ctx context.Context) (map[string]string, error) { return spare.Needed(ctx, d.cluster.Store()) },
 		Hosts:      d.host.Names.BuildHosts,
 	})
 }

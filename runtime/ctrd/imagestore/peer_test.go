@@ -145,3 +145,49 @@ func TestPullFromByIndex(t *testing.T) {
 		t.Errorf("%s, %v, %q", got.ID, err, out)
 	}
 }
+
+// A registry's digest stays with its image when the tag moves on, also in records that an earlier release wrote.
+func TestDigestStaysWithItsImage(t *testing.T) {
+	a, b, ctx := newHost(t).start(t), newHost(t).start(t), t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	reg := registry.Start(t, t.TempDir(), registry.Options{})
+	one := tiny(t, runtime.GOARCH, nil, "one")
+	idx, err := bake.Index(one, tiny(t, "s390x", nil, "one"))
+	must(err)
+	must(reg.Push(ctx, "app", "1", idx))
+	tag, pinned := reg.Addr+"/app:1", reg.Addr+"/app@"+idx.Manifest.Digest.String()
+
+	must(a.Pull(ctx, tag, "", nil, image.Quiet{}))
+	if o, err := a.Offer(ctx, tag); err != nil || o.Local || len(o.Platforms) != 2 || o.Stored.IsZero() {
+		t.Errorf("pulled: %+v, %v", o, err)
+	}
+	_, err = a.Load(ctx, saved(t, tiny(t, runtime.GOARCH, []string{"build:2"}, "two")), "", image.Quiet{})
+	must(err)
+	must(a.Tag(ctx, "build:2", tag))
+
+	records := a.Client().ImageService()
+	rec, err := records.Get(a.WithNamespace(ctx), tag)
+	if err != nil || len(rec.Labels) > 0 {
+		t.Errorf("the moved tag has the labels %v, %v", rec.Labels, err)
+	}
+	rec.Labels = map[string]string{"minictl/repo-digest": pinned}
+	_, err = records.Update(a.WithNamespace(ctx), rec, "labels")
+	must(err)
+
+	if got, err := a.Image(ctx, pinned); err != nil || got.ID != imageID(t, one) {
+		t.Errorf("the digest names %s, %v", got.ID, err)
+	}
+
+	o, err := a.Offer(ctx, tag)
+	must(err)
+	must(b.PullFrom(ctx, tag, image.Source{Root: o.Root, Local: o.Local, Open: a.Blob}, image.Quiet{}))
+	if o, err := b.Offer(ctx, tag); err != nil || !o.Local || o.Root.Digest != rec.Target.Digest {
+		t.Errorf("the tag on another host: %+v, %v", o, err)
+	}
+}
