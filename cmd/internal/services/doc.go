@@ -7,6 +7,7 @@
 //	orchestrate  plans the tasks: replicas, updates, restarts, jobs; pure
 //	leader       runs the planner on the cluster's leader and commits its changes
 //	agent        runs this host's tasks as containers and reports their status
+//	spare        copies each service's image to a second host ahead of need
 //	files        mounts secrets and configs into a task's container
 //	template     expands placeholders such as {{.Task.Slot}}
 //	logs         merges the logs of tasks from all hosts

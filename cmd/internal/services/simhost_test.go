@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	runtimeimage "github.com/minictl/minictl/runtime/image"
 )
 
 // host is a machine without a kernel: its containers, which outlive its daemon, and the daemon, whose cluster and services are the
@@ -357,8 +358,10 @@ func (h *host) PullFromMembers(context.Context, string, api.Progress) (bool, err
 func (h *host) ImagePull(context.Context, string, string, string, api.Progress) error {
 	return errdefs.ErrNotFound
 }
-func (h *host) ClosedPorts() []object.ClosedPort                            { return nil }
-func (h *host) ResolveDigest(_ context.Context, ref string) (string, error) { return ref, nil }
+func (h *host) ClosedPorts() []object.ClosedPort { return nil }
+func (h *host) Resolve(_ context.Context, ref, _, _ string) runtimeimage.Resolution {
+	return runtimeimage.Resolution{Ref: ref}
+}
 func (h *host) VolumeList(context.Context, api.Filters) ([]volume.Volume, error) {
 	return nil, nil
 }

@@ -11,6 +11,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -101,6 +102,34 @@ func TestPlatformsFollowTheImage(t *testing.T) {
 		}
 		if got := fmt.Sprint(inspect(t, c, "web").Spec.TaskTemplate.Placement.Platforms); got != step.want {
 			t.Errorf("%+v: %s", step, got)
+		}
+	}
+}
+
+// slowRegistry calls itself while it resolves.
+type slowRegistry func()
+
+func (meanwhile slowRegistry) Resolve(_ context.Context, ref, _, _ string) image.Resolution {
+	meanwhile()
+	return image.Resolution{Ref: ref}
+}
+
+func TestOnlyANewSpecConflictsWithResolving(t *testing.T) {
+	for newSpecs := range uint64(2) {
+		c, spec := newControl(t), web()
+		if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s, err := serviceKind.one(t.Context(), c, "web")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		s.Version += newSpecs
+		c.Images = slowRegistry(func() { put(t, c, object.KeyService+s.ID, s) })
+		spec.TaskTemplate.ContainerSpec.Image = "shop:2"
+		if _, err := c.ServiceUpdate(t.Context(), "web", uint64(s.Rev), spec, api.ServiceOptions{}); (err != nil) != (newSpecs > 0) {
+			t.Errorf("after %d new specs: %v", newSpecs, err)
 		}
 	}
 }

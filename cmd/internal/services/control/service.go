@@ -85,6 +85,12 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
+	// A registry can take seconds. The leader may record an update's progress meanwhile, which is no conflict.
+	arrived := was
+	current := func(s *object.Service) bool {
+		return uint64(s.Rev) == version || uint64(arrived.Rev) == version && s.Version == arrived.Version
+	}
+
 	var pinned pinning
 	if o.Rollback != "previous" {
 		pinned = c.pin(ctx, &spec, was, auth)
@@ -123,7 +129,7 @@ func (c *Control) ServiceUpdate(
 		if err := sameKind(&was.Spec, &spec); err != nil {
 			return store.Txn{}, err
 		}
-		if uint64(was.Rev) != version {
+		if !current(was) {
 			return store.Txn{}, outOfSequence()
 		}
 		return c.write(ctx, next, was, others, conds)

@@ -44,6 +44,10 @@ type Service struct {
 	// Rebalance requests that the replicas be spread evenly. The API sets it, and the leader clears it when done.
 	Rebalance bool `json:"rebalance,omitempty"`
 
+	// Resolved is the last image reference that the daemon pinned from a tag. While the spec has it, a forced update
+	// resolves the tag again.
+	Resolved string `json:"resolved,omitempty"`
+
 	// Auth is the X-Registry-Auth value for pulling the image. The API never returns it.
 	Auth         string `json:"auth,omitempty"`
 	PreviousAuth string `json:"previousAuth,omitempty"`

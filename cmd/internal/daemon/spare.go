@@ -1,0 +1,21 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/spare"
+)
+
+// keepSpareImages fetches the images of services that this host may have to take over, until ctx ends.
+func (d *daemon) keepSpareImages(ctx context.Context) error {
+	c := spare.Copier{
+		Log:    d.log.With("component", "services"),
+		Store:  d.cluster.Store(),
+		Node:   func() string { return string(d.cluster.Self().ID) },
+		Nodes:  func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
+		Images: d.images,
+	}
+	return c.Run(ctx)
+}
