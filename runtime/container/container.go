@@ -55,6 +55,8 @@ type Status struct {
 	FinishedAt time.Time                `json:"finishedAt,omitzero"`
 	// ManuallyStopped is set if a user stopped or killed the container.
 	ManuallyStopped bool `json:"manuallyStopped,omitempty"`
+	// Interrupted is set if the host was shut down or lost its power while the container ran.
+	Interrupted bool `json:"interrupted,omitempty"`
 	// RemoveVolumes is set if the removal in progress includes the anonymous volumes.
 	RemoveVolumes bool `json:"removeVolumes,omitempty"`
 	// RestartCount is the number of automatic restarts since a user last started the container.

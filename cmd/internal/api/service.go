@@ -21,6 +21,8 @@ func (s *server) serviceRoutes() []route {
 		{"DELETE", "/services/{id}", s.inSwarm(s.serviceRemove)},
 		{"POST", "/services/{id}/update", s.inSwarm(s.serviceUpdate)},
 		{"POST", "/services/{id}/rebalance", s.inSwarm(s.serviceRebalance)},
+		{"POST", "/services/{id}/bind", s.inSwarm(s.serviceBind)},
+		{"GET", "/cluster/bindings", s.inSwarm(s.bindingList)},
 		{"GET", "/services/{id}/logs", s.inSwarm(s.serviceLogs)},
 		{"GET", "/tasks", s.inSwarm(s.taskList)},
 		{"GET", "/tasks/{id}", s.inSwarm(s.taskInspect)},

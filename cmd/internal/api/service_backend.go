@@ -16,6 +16,9 @@ type ServiceBackend interface {
 	// ServiceUpdate replaces a service's spec if version is still current.
 	ServiceUpdate(ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o ServiceOptions) (swarm.ServiceUpdateResponse, error)
 	ServiceRemove(ctx context.Context, ref string) error
+	// ServiceBind chooses the host whose volumes a replica runs on.
+	ServiceBind(ctx context.Context, ref string, req BindRequest) ([]Binding, error)
+	BindingList(ctx context.Context, refs []string) ([]Binding, error)
 	// ServiceRebalance redistributes a service's replicas over the hosts.
 	ServiceRebalance(ctx context.Context, ref string) error
 	TaskList(ctx context.Context, f Filters) ([]swarm.Task, error)

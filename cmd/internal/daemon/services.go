@@ -65,6 +65,9 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.Standing().HasLeader },
+		Alive: func(node string) bool {
+			return slices.ContainsFunc(cl.Members(), func(m cluster.Member) bool { return m.Alive && string(m.ID) == node })
+		},
 	})
 	g.Go(func() error { return a.Run(ctx) })
 }

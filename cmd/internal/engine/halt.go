@@ -37,9 +37,21 @@ func (e *Engine) Halt(ctx context.Context) error {
 
 // stoppedByUser disables a container's restart policy, unless the host is shutting down.
 func (e *Engine) stoppedByUser(c *inventory.Container) {
-	if !e.halting.Load() {
+	if e.halting.Load() {
+		c.Update(func(s *state.Status) { s.Interrupted = true })
+	} else {
 		c.Update(func(s *state.Status) { s.ManuallyStopped = true })
 	}
+}
+
+// ContainerEnd reports whether a container's last run was told to stop, and whether the host went down under it.
+func (e *Engine) ContainerEnd(id string) (stopped, interrupted bool) {
+	c, err := e.cfg.Containers.Find(id)
+	if err != nil {
+		return false, false
+	}
+	st := c.Status()
+	return st.ManuallyStopped, st.Interrupted
 }
 
 // parallelStops bounds how many containers StopAll stops at once.

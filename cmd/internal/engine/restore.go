@@ -64,6 +64,7 @@ func (e *Engine) restoreRunning(ctx context.Context, c *inventory.Container) err
 		c.Op.Lock()
 		defer c.Op.Unlock()
 		left := e.teardown(ctx, c)
+		c.Edit(func(s *state.Status) { s.Interrupted = true })
 		e.finished(ctx, c, ctrd.ExitStatus{Code: 255, At: time.Now()}, left)
 		if c.Spec().HostConfig.AutoRemove {
 			return e.remove(ctx, c)

@@ -234,6 +234,7 @@ func (e *Engine) started(c *inventory.Container, task *ctrd.Task, exit <-chan ct
 	gone := c.SetTask(task)
 	c.Update(func(s *state.Status) {
 		s.State, s.Pid, s.StartedAt, s.ManuallyStopped = mobycontainer.StateRunning, task.Pid(), time.Now().UTC(), false
+		s.Interrupted = false
 		s.ExitCode, s.OOMKilled, s.FinishedAt = 0, false, time.Time{}
 	})
 	e.cfg.Names.UpdateLinks(c)

@@ -4,6 +4,7 @@
 //	object       the stored objects (services, tasks, secrets, configs) and who may write them
 //	control      docker's API for those objects: validates requests and writes them to the store
 //	schedule     chooses a task's host; pure
+//	bind         ties replicas to their local volumes; pure
 //	orchestrate  plans the tasks: replicas, updates, restarts, jobs; pure
 //	leader       runs the planner on the cluster's leader and commits its changes
 //	agent        runs this host's tasks as containers and reports their status

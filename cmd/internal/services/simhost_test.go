@@ -14,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
@@ -25,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/leader"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	runtimeimage "github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // host is a machine without a kernel: its containers, which outlive its daemon, and the daemon, whose cluster and services are the
@@ -39,6 +39,7 @@ type host struct {
 	off        bool // without power
 	containers map[string]*box
 	listeners  []chan events.Message
+	volumes    []volume.Copy
 	made       int
 
 	// While a daemon runs.
@@ -112,6 +113,7 @@ func (h *host) boot() {
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
 		HasLeader: func() bool { return c.Standing().HasLeader },
+		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.Members(), node)) },
 	}).Run)
 
 	run(h.keeper.Run)
@@ -246,6 +248,7 @@ func (h *host) ContainerStart(ctx context.Context, ref string) ([]string, error)
 		return nil, err
 	}
 	h.sim.begins(ref)
+	h.sim.checkWriter(h, ref)
 	h.publish(ctx, []cluster.Record{h.record(ref)}, nil)
 	return nil, nil
 }
@@ -297,7 +300,7 @@ func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summ
 	defer h.mu.Unlock()
 	var out []container.Summary
 	for _, c := range h.containers {
-		out = append(out, container.Summary{ID: c.ID, Labels: c.Config.Labels, State: c.State.Status})
+		out = append(out, container.Summary{ID: c.ID, Names: []string{"/" + c.ID}, Labels: c.Config.Labels, State: c.State.Status})
 	}
 	return out, nil
 }
@@ -362,8 +365,15 @@ func (h *host) ClosedPorts() []object.ClosedPort { return nil }
 func (h *host) Resolve(_ context.Context, ref, _, _ string) runtimeimage.Resolution {
 	return runtimeimage.Resolution{Ref: ref}
 }
-func (h *host) VolumeList(context.Context, api.Filters) ([]volume.Volume, error) {
-	return nil, nil
+func (h *host) ContainerEnd(ref string) (stopped, interrupted bool) {
+	c, err := h.ContainerInspect(context.Background(), ref, false)
+	return false, err == nil && c.State.ExitCode == 137
+}
+
+func (h *host) Copies() []volume.Copy {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.volumes)
 }
 
 // What services have to know of the cluster.
@@ -406,6 +416,10 @@ func (h *host) ServiceNetworks(ctx context.Context, look func([]control.Network)
 	n := control.Network{Network: swarm.Network{ID: shop}, Global: true, There: store.Cond{Key: keyShop, Rev: p.Rev}}
 	n.Spec.Name = shop
 	return look([]control.Network{n})
+}
+
+func (h *host) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error) {
+	return h.nodes(ctx)
 }
 
 func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {

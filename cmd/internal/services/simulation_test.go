@@ -38,7 +38,7 @@ const (
 //
 // On each side of a cut that decides, as on all hosts when all is healed, there are soon as many replicas as wanted, and no slot
 // twice. No host that could be told leads a request to a replica that was told to stop. In the end only hosts whose tasks use a secret have
-// it, and only services that are there have addresses.
+// it, and only services that are there have addresses. A database only ever starts on its data, and alone.
 //
 // MINICTL_SIM_SEED takes another seed than 1, and MINICTL_SIM_ROUNDS makes it longer. The plan is the same again; how goroutines
 // interleave is not.
@@ -90,6 +90,7 @@ func simulate(t *testing.T, dir string, seed uint64, hosts, rounds int) {
 		s.hosts[i].boot()
 	}
 	s.begin()
+	s.beginDatabase()
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -272,6 +273,7 @@ func (s *simulation) use() {
 		}
 
 		what, want, err := s.change(ctx, h, name, replicas, choice)
+		s.changeDatabase(ctx, h, choice)
 		cancel()
 		if err != nil {
 			what, want = "refusals", -1
@@ -454,7 +456,7 @@ func (s *simulation) replicas(view *host, on []*host) error {
 		delete(slots, v.ID)
 		slices.Sort(have)
 		want := *v.Spec.Mode.Replicated.Replicas
-		if !slices.ContainsFunc(on, takes) {
+		if !slices.ContainsFunc(on, func(h *host) bool { return takes(h) && (v.Spec.Name != database || h == s.dataHost()) }) {
 			want = 0
 		}
 		if len(have) != int(want) || len(slices.Compact(slices.Clone(have))) != len(have) {
@@ -513,7 +515,9 @@ func (s *simulation) settled() error {
 	for _, v := range services {
 		have[v.Spec.Name] = int(*v.Spec.Mode.Replicated.Replicas)
 		addresses[fmt.Sprintf(leased, v.ID)] = v.Endpoint.VirtualIPs[0].Addr.Addr()
-		if u := v.Update; u != nil && u.State == swarm.UpdateStateUpdating {
+		errs = append(errs, s.runsItsImage(v))
+		stranded := v.Spec.Name == database && len(s.dataHost().running()) == 0 // by a drain, or replicas has complained
+		if u := v.Update; u != nil && u.State == swarm.UpdateStateUpdating && !stranded {
 			errs = append(errs, fmt.Errorf("%s is being updated", v.Spec.Name))
 		}
 	}

@@ -82,7 +82,7 @@ func (sv *Serving) Serve(ctx context.Context, containerID string, t *object.Task
 }
 
 // Withdraw undoes Serve. It returns when no live host sends new connections to the container; open ones go on.
-// It does nothing for a container that has exited.
+// It does nothing for a container that has exited. ctx ends only the wait for other hosts.
 func (sv *Serving) Withdraw(ctx context.Context, containerID string) (missing []string, err error) {
 	c, err := sv.cfg.Containers.Find(containerID)
 	if err != nil {
@@ -102,7 +102,7 @@ func (sv *Serving) Withdraw(ctx context.Context, containerID string) (missing []
 	missing, err = sv.announce(ctx, c, st.Serves.NetworkIDs())
 	c.Draining.Store(nil)
 	if st.Serves.OpensPorts() { // now that other hosts forward nothing here
-		err = errors.Join(err, sv.cfg.Ingress.Forward(ctx))
+		err = errors.Join(err, sv.cfg.Ingress.Forward(context.WithoutCancel(ctx)))
 	}
 	return missing, err
 }
@@ -147,7 +147,7 @@ func (sv *Serving) announce(ctx context.Context, c *inventory.Container, network
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
 
-	if err := sv.UpdateNetworks(ctx, networks); err != nil {
+	if err := sv.UpdateNetworks(context.WithoutCancel(ctx), networks); err != nil {
 		return nil, err
 	}
 

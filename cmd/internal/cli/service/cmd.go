@@ -33,7 +33,7 @@ func Commands(c *console.Console) []*cobra.Command {
 	for _, cmd := range docker.Commands() {
 		switch cmd.Name() {
 		case "service":
-			cmd.AddCommand(rebalance(c))
+			cmd.AddCommand(rebalance(c), bind(c), volumes(c))
 		case "stack", "secret", "config":
 		case "node":
 			keep(cmd, "ps", "promote", "demote")

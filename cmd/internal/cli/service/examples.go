@@ -9,6 +9,8 @@ var examples = map[string]string{
 	"service logs":      "  minictl service logs -f --tail 20 web",
 	"service ls":        "  minictl service ls\n  minictl service ls --filter label=tier=front -q",
 	"service ps":        "  minictl service ps web\n  minictl service ps --no-trunc --filter desired-state=running web",
+	"service bind":      "  minictl service bind db host2\n  minictl service bind --empty etcd.3 host4",
+	"service volumes":   "  minictl service volumes db",
 	"service rebalance": "  minictl service rebalance web",
 	"service rm":        "  minictl service rm web",
 	"service rollback":  "  minictl service rollback web",

@@ -5,11 +5,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,6 +36,8 @@ type Containers interface {
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	ContainerStart(ctx context.Context, ref string) ([]string, error)
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
+	// ContainerEnd reports whether an exited container was told to stop, and whether its host went down under it.
+	ContainerEnd(id string) (stopped, interrupted bool)
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 }
@@ -67,6 +71,8 @@ type Config struct {
 	Files files.Tasks
 	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	HasLeader func() bool
+	// Alive reports whether this host hears a node.
+	Alive func(node string) bool
 }
 
 // Agent runs the tasks of one host.
@@ -75,7 +81,10 @@ type Agent struct {
 	log      *slog.Logger
 	reporter *reporter
 
+	starting sync.Map // the replicas with volumes that are being started; see awaitTurn
+
 	mu      sync.Mutex
+	view    *object.View       // only Run writes it
 	runners map[string]*runner // by task
 	wg      sync.WaitGroup
 }
@@ -84,6 +93,7 @@ type Agent struct {
 func New(cfg Config) *Agent {
 	return &Agent{
 		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, reporter: newReporter(cfg.Store, cfg.Log),
+		view: object.NewView(),
 	}
 }
 
@@ -109,31 +119,27 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 
 	a.wg.Go(func() { a.reporter.run(ctx) })
-	a.wg.Go(func() { a.reportVolumes(ctx) })
+	a.wg.Go(func() { a.followVolumes(ctx) })
 	a.wg.Go(func() { a.followPorts(ctx) })
 
 	compare := time.NewTicker(compareEvery)
 	defer compare.Stop()
 
-	view, first := object.NewView(), true
+	first := true
 	for {
 		select {
 		case batch, open := <-tasks:
 			if !open {
 				return nil
 			}
-			changed, err := view.Apply(batch)
-			if err != nil {
-				a.log.Error("read tasks", "err", err)
-			}
-			a.assign(ctx, view, changed, found)
+			a.assign(ctx, batch, found)
 			if first {
 				first = false
 				leftover := maps.Clone(found) // assign keeps reading found
 				a.wg.Go(func() { a.sweep(ctx, leftover) })
 			}
 		case <-compare.C:
-			a.reporter.compare(view.Tasks)
+			a.reporter.compare(a.view.Tasks)
 		case m, open := <-containerEvents:
 			if !open {
 				return nil
@@ -145,27 +151,36 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// containers returns the IDs of this host's task containers, by task ID.
-func (a *Agent) containers(ctx context.Context) (map[string]string, error) {
+// containers returns this host's task containers, by task ID. The labels alone prove nothing: a user's container inherits
+// them from an image that was committed from a replica.
+func (a *Agent) containers(ctx context.Context) (map[string]container.Summary, error) {
 	list, err := a.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {object.LabelTaskID: true}}})
 	if err != nil {
 		return nil, fmt.Errorf("find tasks' containers: %w", err)
 	}
-	found := map[string]string{}
+	found := map[string]container.Summary{}
 	for _, c := range list {
-		found[c.Labels[object.LabelTaskID]] = c.ID
+		task, name := c.Labels[object.LabelTaskID], c.Labels[object.LabelTaskName]
+		if strings.HasSuffix(name, "."+task) && slices.Contains(c.Names, "/"+name) {
+			found[task] = c
+		}
 	}
 	return found, nil
 }
 
 // assign passes changed tasks to their runners, and starts runners for this host's new tasks.
-func (a *Agent) assign(ctx context.Context, view *object.View, changed []string, found map[string]string) {
+func (a *Agent) assign(ctx context.Context, batch []store.Event, found map[string]container.Summary) {
 	self := a.cfg.Node()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
+	changed, err := a.view.Apply(batch)
+	if err != nil {
+		a.log.Error("read tasks", "err", err)
+	}
+
 	for _, id := range changed {
-		t, r := view.Tasks[id], a.runners[id]
+		t, r := a.view.Tasks[id], a.runners[id]
 		mine := t != nil && t.Node == self
 		switch {
 		case r != nil && mine:
@@ -173,7 +188,7 @@ func (a *Agent) assign(ctx context.Context, view *object.View, changed []string,
 		case r != nil: // the task was deleted, or this host has a new node ID
 			r.set(nil)
 		case mine:
-			r = newRunner(a, t, found[id])
+			r = newRunner(a, t, cmp.Or(found[id].ID, t.Status.Container)) // the latter if a user has renamed it
 			a.runners[id] = r
 			a.wg.Go(func() { a.run(ctx, r) })
 		}
@@ -217,7 +232,7 @@ func (a *Agent) readFresh(ctx context.Context, prefix string) ([]store.Pair, err
 
 // sweep removes the containers and files of tasks that were deleted while the daemon was down. It reads from the
 // leader, because the local replica may merely be behind.
-func (a *Agent) sweep(ctx context.Context, found map[string]string) {
+func (a *Agent) sweep(ctx context.Context, found map[string]container.Summary) {
 	withFiles := a.cfg.Files.List()
 	pairs, err := a.readFresh(ctx, object.KeyTask)
 	if err != nil {
@@ -229,15 +244,13 @@ func (a *Agent) sweep(ctx context.Context, found map[string]string) {
 		known[p.Key[len(object.KeyTask):]] = true
 	}
 
-	maps.DeleteFunc(found, func(task, _ string) bool { return known[task] })
+	maps.DeleteFunc(found, func(task string, _ container.Summary) bool { return known[task] })
 	for _, task := range slices.Sorted(maps.Keys(found)) {
-		a.log.Info("remove the container of a deleted task", "task", task, "container", found[task])
-		if err := a.cfg.Containers.ContainerRemove(ctx, found[task], true, true); err != nil {
-			a.log.Error("remove the container of a deleted task", "task", task, "err", err)
-		}
+		a.log.Info("remove the container of a deleted task", "task", task, "container", found[task].ID)
+		a.wg.Go(func() { a.remove(ctx, task, found[task].ID, false) })
 	}
 
-	for _, task := range slices.DeleteFunc(withFiles, func(task string) bool { return known[task] }) {
+	for _, task := range slices.DeleteFunc(withFiles, func(task string) bool { return known[task] || found[task].ID != "" }) {
 		a.removeFiles(task)
 	}
 }

@@ -18,12 +18,12 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // host is an engine without a kernel. It notes what it is asked to do.
@@ -33,6 +33,7 @@ type host struct {
 	deeds      []string
 	listeners  []chan events.Message
 	broken     error // of the next start
+	volumes    []volume.Copy
 	closed     []object.ClosedPort
 }
 
@@ -60,7 +61,7 @@ func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summ
 	defer h.mu.Unlock()
 	var out []container.Summary
 	for _, c := range h.containers {
-		out = append(out, container.Summary{ID: c.ID, Labels: c.Config.Labels})
+		out = append(out, container.Summary{ID: c.ID, Names: []string{"/" + c.ID}, Labels: c.Config.Labels, State: c.State.Status})
 	}
 	return out, nil
 }
@@ -110,10 +111,13 @@ func (h *host) ContainerStop(_ context.Context, ref, _ string, _ *int) error {
 	return nil
 }
 
-func (h *host) ContainerRemove(_ context.Context, ref string, _, _ bool) error {
+func (h *host) ContainerRemove(_ context.Context, ref string, _, volumes bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.did("remove %s", ref)
+	if volumes {
+		h.did("remove its volumes")
+	}
 	delete(h.containers, ref)
 	return nil
 }
@@ -133,8 +137,12 @@ func (h *host) PullFromMembers(context.Context, string, api.Progress) (bool, err
 	return false, nil
 }
 func (h *host) ImagePull(context.Context, string, string, string, api.Progress) error { return nil }
-func (h *host) VolumeList(context.Context, api.Filters) ([]volume.Volume, error) {
-	return []volume.Volume{{Name: "data", Driver: "local"}, {Name: "nfs", Driver: "local", Options: map[string]string{"device": ":/x"}}}, nil
+func (h *host) ContainerEnd(string) (stopped, interrupted bool)                       { return false, false }
+
+func (h *host) Copies() []volume.Copy {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.volumes
 }
 
 func (h *host) ClosedPorts() []object.ClosedPort {
@@ -169,6 +177,7 @@ type rig struct {
 func newRig(t *testing.T) *rig {
 	s := memstore.New()
 	r := &rig{t: t, store: s, host: &host{containers: map[string]*container.InspectResponse{}}}
+	r.volumes = []volume.Copy{{Name: "data", ID: "one"}, {Name: "nfs", Portable: true}}
 	r.led.Store(true)
 	t.Cleanup(func() { r.end(); _ = s.Close() })
 	r.begin()
@@ -181,7 +190,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Ports: r.host,
-		HasLeader: func() bool { return r.led.Load() },
+		HasLeader: func() bool { return r.led.Load() }, Alive: func(string) bool { return true },
 	})
 	done := make(chan struct{})
 	go func() {
@@ -332,7 +341,7 @@ func TestNoLeader(t *testing.T) {
 		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
 		r.led.Store(false)
 		r.exits(it, 1)
-		time.Sleep(defaultDelay + time.Second) //nolint:forbidigo // virtual time
+		time.Sleep(object.DefaultDelay + time.Second) //nolint:forbidigo // virtual time
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 
 		r.led.Store(true)
@@ -369,7 +378,7 @@ func TestJustCutOff(t *testing.T) {
 		r.exits(it, 1)
 		time.Sleep(answerTimeout + time.Second) //nolint:forbidigo // virtual time
 		r.led.Store(false)
-		time.Sleep(defaultDelay) //nolint:forbidigo // virtual time
+		time.Sleep(object.DefaultDelay) //nolint:forbidigo // virtual time
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 	})
 }
@@ -398,12 +407,13 @@ func TestForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.end()
-		r.containers["old"] = &container.InspectResponse{
-			ID: "old", Config: &container.Config{Labels: map[string]string{object.LabelTaskID: "gone"}}, State: &container.State{Status: container.StateRunning},
+		labels := map[string]string{object.LabelTaskID: "gone", object.LabelTaskName: "web.1.gone"}
+		r.containers["web.1.gone"] = &container.InspectResponse{
+			ID: "web.1.gone", Config: &container.Config{Labels: labels}, State: &container.State{Status: container.StateRunning},
 		}
 		r.begin()
 		synctest.Wait()
-		if !slices.Equal(r.deeds, []string{"remove old"}) {
+		if !slices.Equal(r.deeds, []string{"withdraw web.1.gone", "stop web.1.gone", "remove web.1.gone"}) {
 			t.Errorf("did %q", r.deeds)
 		}
 		p, _, _ := store.Get(t.Context(), r.store, object.KeyVolumes+"host1", false)

@@ -69,7 +69,7 @@ func (r *reporter) compare(known map[string]*object.Task) {
 	before := r.lost
 	r.lost = map[string]bool{}
 	for id, st := range r.reported {
-		if t := known[id]; t == nil || object.Rank(t.Status.State) >= object.Rank(st.State) {
+		if t := known[id]; t == nil || !behind(t.Status, st) {
 			continue
 		}
 		r.lost[id] = true
@@ -78,6 +78,10 @@ func (r *reporter) compare(known map[string]*object.Task) {
 			r.wake()
 		}
 	}
+}
+
+func behind(stored, reported object.Status) bool {
+	return object.Rank(stored.State) < object.Rank(reported.State) || stored.State == reported.State && stored.Down != reported.Down
 }
 
 func (r *reporter) run(ctx context.Context) {

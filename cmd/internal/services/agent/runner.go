@@ -1,11 +1,9 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -20,14 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// removeTimeout bounds the removal of a deleted task's container, which continues during shutdown.
-const removeTimeout = time.Minute
-
-// answerTimeout is how long a leader may take to answer before it counts as lost.
-const answerTimeout = 5 * time.Second
-
-// defaultDelay is how long docker waits before it starts a task's successor.
-const defaultDelay = object.DefaultDelay
+// stopRetry is the pause after a container could not be stopped.
+const stopRetry = time.Second
 
 // runner reconciles one task's container with the task.
 type runner struct {
@@ -43,6 +35,8 @@ type runner struct {
 	// Only run uses what follows.
 	container string        // ID
 	reported  object.Status // the last status passed to the reporter
+	retired   bool          // the leader has ended the task
+	filled    bool          // this runner has written the secrets and configs
 	served    bool
 	why       string // why the runner stopped the container
 }
@@ -110,6 +104,7 @@ func (r *runner) run(ctx context.Context) {
 
 // step takes one action. It reports whether to step again without waiting for a change.
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
+	r.retired = !t.Wanted() && !t.Lost
 	now := *t
 	now.Status = r.reported
 	o, err := r.observe(ctx)
@@ -119,12 +114,13 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	}
 
 	action, st := next(&now, o)
-	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o) {
+	if object.Rank(st.State) > object.Rank(swarm.TaskStateRunning) && r.restartLocally(ctx, &now, o, st) {
 		return true
 	}
 
 	r.report(t, o, st)
-	if now.Status = r.reported; now.Ended() {
+	r.reportDown(t, o, down(action, o, r.reported.Down))
+	if now.Status = r.reported; now.Ended() && !o.alive() {
 		r.a.removeFiles(r.id) // the exited container is kept, but no longer needs its secrets
 	}
 
@@ -134,17 +130,14 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	case prepare:
 		err = r.prepare(ctx, t)
 	case start:
-		_, err = r.a.cfg.Containers.ContainerStart(ctx, r.container)
-		if err != nil {
-			err = fmt.Errorf("starting container failed: %w", err)
-		}
+		err = r.start(ctx, t)
 	case serve:
 		return r.serve(ctx, t, o)
 	case stop:
 		err = r.stop(ctx, t, o)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.fail(t, o, action, err)
+		r.fail(ctx, t, o, action, err)
 	}
 	return true
 }
@@ -164,33 +157,17 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 	}
 
 	o := observed{
-		id: c.ID, state: c.State.Status, pid: c.State.Pid, exit: c.State.ExitCode, why: r.why, served: r.served,
+		id: c.ID, state: c.State.Status, pid: c.State.Pid, exit: c.State.ExitCode, oom: c.State.OOMKilled, served: r.served,
 	}
+	o.stopped, o.interrupted = r.a.cfg.Containers.ContainerEnd(c.ID)
 	if h := c.State.Health; h != nil {
 		o.health = h.Status
 	}
 	if o.alive() && o.health == container.Unhealthy {
-		r.why = "dockerexec: unhealthy container"
+		r.why = unhealthy(c.State.Health)
 	}
+	o.why = r.why
 	return o, nil
-}
-
-// prepare pulls the image and creates the container.
-func (r *runner) prepare(ctx context.Context, t *object.Task) error {
-	if err := r.a.fetch(ctx, t); err != nil {
-		return err
-	}
-	filled, err := r.a.cfg.Files.Fill(ctx, t)
-	if err != nil {
-		return err
-	}
-	c, err := r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, request(filled))
-	if err != nil {
-		r.a.removeFiles(t.ID)
-		return err
-	}
-	r.container = c.ID
-	return nil
 }
 
 // serve adds the container to load balancing on all hosts. Unresponsive hosts catch up later.
@@ -198,7 +175,8 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 // Without a health check, serve first waits until the container listens, or has run long enough to assume that it never
 // will. If the container exits meanwhile, serve returns false and the runner waits for the exit event.
 func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
-	if o.health == "" && r.reported.State != swarm.TaskStateRunning && isolated(t) && reachable(t) {
+	adopted := r.reported.State == swarm.TaskStateRunning && r.reported.Down == ""
+	if o.health == "" && !adopted && isolated(t) && reachable(t) {
 		if !awaitServer(ctx, o.pid, ingress(t.Endpoint.Ports), r.a.monitor(ctx, t.Service)) {
 			return false
 		}
@@ -213,24 +191,6 @@ func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again b
 	}
 	r.served = ctx.Err() == nil
 	return true
-}
-
-// stop withdraws the container from load balancing, drains its connections and stops it. It skips the drain if the
-// service was removed or the container is unhealthy.
-func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
-	if missing, err := r.a.cfg.Balancer.Withdraw(ctx, r.container); err != nil || len(missing) > 0 {
-		r.a.log.Warn("stopping a task that some hosts may still route to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
-	}
-	if r.served && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
-		drain(ctx, o.pid, t.Grace())
-	}
-	r.served = false
-
-	err := r.a.cfg.Containers.ContainerStop(ctx, r.container, "", nil)
-	if errdefs.IsNotModified(err) || errdefs.IsNotFound(err) {
-		return nil
-	}
-	return err
 }
 
 // isolated reports whether a task has its own network namespace, so that its sockets can be identified.
@@ -259,96 +219,25 @@ func (r *runner) confirmDeleted(ctx context.Context) bool {
 	})
 }
 
-// remove removes the container of a deleted task.
-func (r *runner) remove(ctx context.Context) {
-	if r.container == "" {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
-	defer cancel()
-	_, _ = r.a.cfg.Balancer.Withdraw(ctx, r.container) // best effort
-	err := r.a.cfg.Containers.ContainerRemove(ctx, r.container, true, true)
-	if err != nil && !errdefs.IsNotFound(err) {
-		r.a.log.Error("remove a task's container", "task", r.id, "container", r.container, "err", err)
-	}
-	r.a.removeFiles(r.id)
-}
-
-// restartLocally restarts an exited container while there is no leader to replace its task. It returns true if the exit
-// must not be reported.
-func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed) bool {
-	if o.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, o.exit) || r.leaderResponds(ctx) {
-		return false
-	}
-
-	wait := time.NewTimer(delay(t.Spec.RestartPolicy))
-	defer wait.Stop()
-
-	select {
-	case <-wait.C:
-	case <-ctx.Done():
-		return true
-	}
-
-	if r.leaderResponds(ctx) {
-		return false
-	}
-
-	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
-	r.served, r.why = false, ""
-	_, err := r.a.cfg.Containers.ContainerStart(ctx, r.container)
-	return err == nil
-}
-
-// leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.
-func (r *runner) leaderResponds(ctx context.Context) bool {
-	if !r.a.cfg.HasLeader() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	_, _, err := r.a.cfg.Store.Range(ctx, object.KeyTask+r.id, true)
-	return err == nil
-}
-
-// restarts reports whether a policy restarts a task after the given exit code.
-func restarts(p *swarm.RestartPolicy, exit int) bool {
-	if p == nil {
-		return true
-	}
-	switch cmp.Or(p.Condition, swarm.RestartPolicyConditionAny) {
-	case swarm.RestartPolicyConditionNone:
-		return false
-	case swarm.RestartPolicyConditionOnFailure:
-		return exit != 0
-	}
-	return true
-}
-
-func delay(p *swarm.RestartPolicy) time.Duration {
-	if p == nil || p.Delay == nil {
-		return defaultDelay
-	}
-	return *p.Delay
-}
-
 // fail reports a failed action. As in docker, a task that cannot be prepared is rejected, and one that cannot start has
 // failed.
-func (r *runner) fail(t *object.Task, o observed, during action, err error) {
+func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during action, err error) {
 	st := failed(r.reported.Message, api.Sentence(err))
 	if during == prepare {
 		st.State = swarm.TaskStateRejected
 	}
 	if during == stop {
 		r.a.log.Error("stop a task", "task", r.id, "service", t.Name, "err", err)
+		pause(ctx, stopRetry)
 		return
 	}
 	r.report(t, o, st)
 }
 
-// report sends a status to the reporter if it advances the task's state.
+// report sends a status to the reporter if it advances the task's state, or names another container.
 func (r *runner) report(t *object.Task, o observed, st object.Status) {
-	if object.Rank(st.State) <= object.Rank(r.reported.State) {
+	prepared := st.State == r.reported.State && r.container != r.reported.Container && st.State != ""
+	if object.Rank(st.State) <= object.Rank(r.reported.State) && !prepared {
 		return
 	}
 	st.Node, st.Time = t.Node, time.Now().UTC()
@@ -361,6 +250,27 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	}
 	r.reported = st
 	r.a.reporter.put(r.id, st)
+}
+
+// reportDown reports why the task does not serve, or with "" that it does again. Its state stays.
+func (r *runner) reportDown(t *object.Task, o observed, why string) {
+	if why == r.reported.Down || r.reported.State != swarm.TaskStateRunning && r.reported.State != swarm.TaskStateStarting {
+		return
+	}
+
+	r.reported.Down, r.reported.PID = why, o.pid
+	if why == "" { // a restarted container may have other addresses
+		r.reported.Networks, r.reported.Ports = r.a.endpoints(r.container)
+	}
+	r.a.reporter.put(t.ID, r.reported)
+}
+
+// remove removes the container of a deleted task. Its anonymous volumes stay if the task vanished while it ran, as when a
+// host is removed or a backup restored: nobody asked for that data to go.
+func (r *runner) remove(ctx context.Context) {
+	if r.container != "" {
+		r.a.remove(ctx, r.id, r.container, r.retired)
+	}
 }
 
 // errNoSpec rejects a task without a container spec, which the API never creates.

@@ -1,7 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
+	"unicode"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
@@ -29,6 +32,10 @@ type observed struct {
 	exit   int
 	why    string // why the runner stopped the container
 	served bool
+
+	oom         bool // the kernel killed a process for lack of memory
+	stopped     bool // it was told to stop
+	interrupted bool // its host went down under it
 }
 
 // alive reports whether there is a process.
@@ -40,11 +47,13 @@ func (o observed) alive() bool {
 // before taking it, if any.
 func next(t *object.Task, o observed) (action, object.Status) {
 	switch {
+	case t.Ended() && o.alive(): // given up while this host was away, or started by hand: it may have a successor
+		return stop, object.Status{}
 	case t.Ended():
 		return idle, object.Status{}
 	case !t.Wanted():
 		return end(o)
-	case o.id == "" && t.Status.Container != "":
+	case o.id == "" && object.Rank(t.Status.State) > object.Rank(swarm.TaskStateReady): // one that never ran is made again
 		return idle, failed("", "the container was removed")
 	case o.id == "":
 		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
@@ -79,16 +88,61 @@ func keep(o observed) (action, object.Status) {
 	return idle, newStatus(swarm.TaskStateRunning, "started")
 }
 
-// exited returns docker's status for an exited container.
+// down returns why a task does not serve when the runner is about to take an action. was is the last answer.
+func down(next action, o observed, was string) string {
+	switch {
+	case next == stop:
+		return cmp.Or(o.why, "it is being stopped")
+	case o.state == container.StatePaused:
+		return "its container is paused"
+	case o.alive() && o.served:
+		return ""
+	}
+	return was
+}
+
+// exited returns docker's status for an exited container. Only a program that ends by itself has completed, and one that
+// its host took down has not failed.
 func exited(o observed) object.Status {
-	if o.exit == 0 && o.why == "" {
+	why := o.why
+	switch {
+	case o.interrupted:
+		return object.Status{State: swarm.TaskStateShutdown, Message: "shutdown", Err: "its host went down"}
+	case why != "":
+	case o.oom && o.exit != 0:
+		why = "out of memory"
+	case o.exit == 0 && o.stopped:
+		return failed("started", "the container was stopped")
+	case o.exit == 0:
 		return newStatus(swarm.TaskStateComplete, "finished")
 	}
+
 	text := fmt.Sprintf("task: non-zero exit (%d)", o.exit)
-	if o.why != "" {
-		text += ": " + o.why
+	if why != "" {
+		text += ": " + why
 	}
 	return failed("started", text)
+}
+
+// maxOutput is how many characters of a health check's output go into a status, which every host stores.
+const maxOutput = 300
+
+// unhealthy returns docker's words for a failed health check, and the end of its last output as one line of plain text.
+func unhealthy(h *container.Health) string {
+	const text = "dockerexec: unhealthy container"
+	if len(h.Log) == 0 {
+		return text
+	}
+
+	words := strings.FieldsFunc(h.Log[len(h.Log)-1].Output, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	output := []rune(strings.Join(words, " "))
+	switch {
+	case len(output) == 0:
+		return text
+	case len(output) > maxOutput:
+		return text + ": …" + string(output[len(output)-maxOutput:])
+	}
+	return text + ": " + string(output)
 }
 
 func newStatus(state swarm.TaskState, message string) object.Status {

@@ -1,84 +1,142 @@
 package agent
 
 import (
+	"bytes"
 	"context"
-	"regexp"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
-	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/filters"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Volumes lists this host's volumes.
+// Volumes lists this host's named volumes.
 type Volumes interface {
-	VolumeList(ctx context.Context, f api.Filters) ([]volume.Volume, error)
+	Copies() []volume.Copy
 }
 
-// reportVolumes keeps this host's named volumes in the store, so that tasks are scheduled where their data is.
-func (a *Agent) reportVolumes(ctx context.Context) {
+// checkVolumes refuses a task whose volumes here are not those that it is bound to. The leader may have gone by an old
+// report, and the engine would make an empty volume for a missing one.
+func (a *Agent) checkVolumes(t *object.Task) error {
+	if len(t.Volumes) == 0 {
+		return nil
+	}
+
+	here := object.Node{Volumes: a.cfg.Volumes.Copies()}
+	for name, id := range t.Volumes {
+		switch c, exists := here.Volume(name); {
+		case !exists:
+			return fmt.Errorf("volume %s is missing on this host", name)
+		case c.MovedTo != "":
+			return fmt.Errorf("volume %s has moved to %s", name, c.MovedTo)
+		case c.ID != id:
+			return fmt.Errorf("volume %s on this host is not the one that the replica wrote to", name)
+		}
+	}
+	return nil
+}
+
+// followVolumes keeps the store's report of this host's volumes true. It compares periodically, because a join, a takeover
+// and a restore replace the store.
+func (a *Agent) followVolumes(ctx context.Context) {
 	volumeEvents, err := a.cfg.Containers.Events(ctx, "", "", filters.Set{"type": {string(events.VolumeEventType): true}})
 	if err != nil {
 		return // ctx is over
 	}
 
-	reported := []string{}
-	again := time.NewTimer(0)
-	defer again.Stop()
+	tick := time.NewTicker(compareEvery)
+	defer tick.Stop()
 
+	var r removals
 	for {
+		here := a.cfg.Volumes.Copies()
+		r.see(here)
+		if err := a.reportVolumes(ctx, here, r.gone); err != nil {
+			a.log.Debug("cannot report volumes; will retry", "err", err)
+		}
+
 		select {
 		case _, open := <-volumeEvents:
 			if !open {
 				return
 			}
-		case <-again.C:
+		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
-
-		all, err := a.cfg.Volumes.VolumeList(ctx, nil)
-		if err != nil {
-			a.log.Warn("list volumes", "err", err)
-			continue
-		}
-
-		here := named(all)
-		if slices.Equal(here, reported) {
-			continue
-		}
-
-		op, err := object.Put(object.KeyVolumes+a.cfg.Node(), here)
-		if err == nil {
-			_, err = a.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{op}})
-		}
-		if err != nil {
-			again.Reset(reportRetry)
-			continue
-		}
-		reported = here
 	}
 }
 
-// anonymous matches generated volume names.
-var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
+// removals remembers the volumes that went while the daemon ran. A user asked for that, unlike for a volume that is
+// missing when the daemon starts.
+type removals struct{ last, gone []volume.Copy }
 
-// named returns the sorted names of the non-anonymous volumes that store their data on this host.
-func named(all []volume.Volume) []string {
-	out := []string{}
-	for _, v := range all {
-		if v.Driver == volumeLocal && v.Options["device"] == "" && !anonymous.MatchString(v.Name) {
-			out = append(out, v.Name)
-		}
+// maxRemovals bounds the memory of a host that makes and removes volumes all day.
+const maxRemovals = 1000
+
+func (r *removals) see(here []volume.Copy) {
+	present := map[[2]string]bool{}
+	for _, c := range here {
+		present[[2]string{c.Name, c.ID}] = true
 	}
-	slices.Sort(out)
-	return out
+
+	// The source of a move does not count: its data lives on.
+	r.gone = slices.DeleteFunc(append(r.gone, r.last...), func(c volume.Copy) bool { return c.MovedTo != "" || present[[2]string{c.Name, c.ID}] })
+	r.last, r.gone = here, r.gone[max(0, len(r.gone)-maxRemovals):]
 }
 
-// volumeLocal is the name of the local volume driver.
-const volumeLocal = "local"
+// reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed.
+func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Copy) error {
+	self := a.cfg.Node()
+	txn, err := a.unbind(ctx, self, removed)
+	if err != nil {
+		return err
+	}
+
+	report, err := object.Put(object.KeyStorage+self, object.Storage{Copies: here})
+	if err != nil {
+		return err
+	}
+	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, false)
+	if err != nil || bytes.Equal(known.Value, report.Value) && len(txn.Then) == 0 {
+		return err
+	}
+
+	names, err := object.Put(object.KeyVolumes+self, localNames(here))
+	if err != nil {
+		return err
+	}
+	txn.Then = append(txn.Then, report, names)
+	_, err = a.cfg.Store.Txn(ctx, txn)
+	return err
+}
+
+func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Copy) (txn store.Txn, err error) {
+	if len(removed) == 0 {
+		return txn, nil
+	}
+
+	bindings, err := object.Bindings(ctx, a.cfg.Store, false)
+	for _, b := range bindings {
+		if b.Node == self && slices.Contains(removed, volume.Copy{Name: b.Volume, ID: b.ID}) {
+			txn.If = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev})
+			txn.Then = append(txn.Then, store.Op{Key: b.Key(), Delete: true})
+		}
+	}
+	return txn, err
+}
+
+func localNames(all []volume.Copy) []string {
+	names := []string{}
+	for _, c := range all {
+		if !c.Portable && c.MovedTo == "" {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -22,6 +23,7 @@ type Cluster interface {
 	// ServiceNetworks calls look with all local and cluster networks. If look misses one, it is called again with fresh
 	// data.
 	ServiceNetworks(ctx context.Context, look func(all []Network) error) error
+	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	// WithLeader returns a context that is cancelled once the cluster is known to have no leader.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -27,6 +28,11 @@ func (h *hosts) NodeInspect(_ context.Context, ref string) (swarm.Node, error) {
 		return swarm.Node{}, notFound("node", ref)
 	}
 	return swarm.Node{ID: "node1", Description: swarm.NodeDescription{Hostname: "host1"}}, nil
+}
+
+func (h *hosts) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error) {
+	n, err := h.NodeInspect(ctx, "host1")
+	return []swarm.Node{n}, err
 }
 
 func (h *hosts) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {

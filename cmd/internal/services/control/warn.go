@@ -6,14 +6,36 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/bind"
 )
 
-// warnings returns advice on a new or updated service. was is nil for a new one.
-func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, replaces bool) []string {
-	if !replaces {
-		return nil
+// warnings returns advice on a service that was just written. was is nil for a new one.
+func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, replaces bool) (out []string) {
+	if replaces {
+		out = downtime(now)
 	}
-	return downtime(now)
+	if len(now.TaskTemplate.ContainerSpec.Mounts) == 0 {
+		return out
+	}
+
+	state, err := c.bindState(ctx, false)
+	if err != nil {
+		return out // the write has succeeded all the same
+	}
+	s, err := serviceKind.among(state.Services, now.Name)
+	if err != nil {
+		return out
+	}
+
+	table := bind.New(state)
+	if replaces {
+		out = append(out, table.Advice(s)...)
+	}
+	if was != nil && bind.Single(was) && !bind.Single(now) {
+		out = append(out, table.ScalingAdvice(s)...)
+	}
+	return out
 }
 
 // downtime returns advice if updating with docker's defaults would drop requests. It skips services with writable

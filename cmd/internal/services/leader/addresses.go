@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -63,7 +65,7 @@ func (l *Leader) attachments(ctx context.Context) (map[attachment]bool, error) {
 
 	used := map[attachment]bool{}
 	for _, s := range services {
-		for _, a := range s.Endpoint.VirtualIPs {
+		for _, a := range addresses(s) {
 			used[attachment{a.NetworkID, s.ID}] = true
 		}
 	}
@@ -73,4 +75,12 @@ func (l *Leader) attachments(ctx context.Context) (map[attachment]bool, error) {
 		}
 	}
 	return used, nil
+}
+
+// addresses returns a service's virtual IPs, and those that a failing update would roll back to.
+func addresses(s *object.Service) []swarm.EndpointVirtualIP {
+	if s.PreviousEndpoint == nil || s.Update == nil || s.Update.State != swarm.UpdateStateUpdating {
+		return s.Endpoint.VirtualIPs
+	}
+	return slices.Concat(s.Endpoint.VirtualIPs, s.PreviousEndpoint.VirtualIPs)
 }

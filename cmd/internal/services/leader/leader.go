@@ -185,20 +185,9 @@ func (l *Leader) beginTerm(ctx context.Context) error {
 		return err
 	}
 
-	// The watches may be behind.
-	fresh := object.NewView()
-	for _, prefix := range []string{object.PrefixServices, object.PrefixTasks} {
-		pairs, at, err := l.cfg.Store.Range(ctx, prefix, true)
-		if err != nil {
-			return err
-		}
-		batch := make([]store.Event, len(pairs))
-		for i, p := range pairs {
-			batch[i] = store.Event{Pair: p, Rev: at}
-		}
-		if _, err := fresh.Apply(batch); err != nil {
-			return err
-		}
+	fresh, err := object.ReadView(ctx, l.cfg.Store, true) // the watches may be behind
+	if err != nil {
+		return err
 	}
 
 	l.view, l.term, l.seen, l.written = fresh, rev, map[string]observation{}, map[string]store.Revision{}
@@ -212,15 +201,16 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 		return 0, nil
 	}
 
-	nodes, err := l.nodes(ctx)
+	hosts, err := l.cfg.Nodes(ctx)
 	if err != nil {
 		return 0, err
 	}
 
-	now := time.Now()
+	nodes, now := l.view.Nodes(hosts), time.Now()
 	l.observe(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
 		Services: slices.Collect(maps.Values(l.view.Services)), Tasks: slices.Collect(maps.Values(l.view.Tasks)), Nodes: nodes,
+		Bindings: slices.Collect(maps.Values(l.view.Bindings)), Holds: slices.Collect(maps.Values(l.view.Holds)),
 		Now: now.UTC(), Since: func(t *object.Task) time.Duration { return now.Sub(l.seen[t.ID].at) }, NewID: object.NewID,
 	})
 	all, err := l.transactions(changes, nodes)
@@ -241,19 +231,6 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	return changes.Again, nil
-}
-
-// nodes returns the hosts with their volumes.
-func (l *Leader) nodes(ctx context.Context) ([]object.Node, error) {
-	all, err := l.cfg.Nodes(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]object.Node, len(all))
-	for i, n := range all {
-		out[i] = object.Node{Node: n, Volumes: l.view.Volumes[n.ID]}
-	}
-	return out, nil
 }
 
 // observe records when each task's state last changed. It uses the local clock, since other hosts' may be wrong.
@@ -288,6 +265,15 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 		}
 	}
 
+	for _, binding := range c.Bind {
+		if err := b.put(binding.Key(), binding.Rev, binding); err != nil {
+			return nil, err
+		}
+	}
+	for _, binding := range c.Unbind {
+		b.drop(binding.Key(), store.Cond{Key: binding.Key(), Rev: binding.Rev})
+	}
+
 	for _, task := range c.Tasks {
 		if err := b.put(object.KeyTask+task.ID, task.Rev, task); err != nil {
 			return nil, err
@@ -309,6 +295,12 @@ func (l *Leader) transactions(c orchestrate.Changes, nodes []object.Node) ([]sto
 	for id := range l.view.Volumes {
 		if gone(id) {
 			b.drop(object.KeyVolumes + id)
+		}
+	}
+
+	for id := range l.view.Storages {
+		if gone(id) {
+			b.drop(object.KeyStorage + id)
 		}
 	}
 
@@ -365,9 +357,9 @@ func (b *batch) put(key string, rev store.Revision, v any) error {
 	return nil
 }
 
-func (b *batch) drop(key string) {
-	t := b.txnFor(len(key))
-	t.Then = append(t.Then, store.Op{Key: key, Delete: true})
+func (b *batch) drop(key string, only ...store.Cond) {
+	t := b.txnFor(len(key) * (1 + len(only)))
+	t.If, t.Then = append(t.If, only...), append(t.Then, store.Op{Key: key, Delete: true})
 }
 
 // applyOwn applies a committed transaction to the view, without waiting for the watch.

@@ -9,6 +9,8 @@
 //     same write, because a client that removes a stack removes its networks next. A task that has ended is replaced,
 //     never restarted.
 //   - Only a task's host writes its Status. The State only advances; see Rank.
+//   - Only a host writes its Storage. The leader writes a Binding, except when a user moves, chooses or removes a volume.
+//     Those writes are all conditional on its revision.
 //
 // Specs are stored in docker's API types, so that a client gets back what it sent, including unused fields.
 package object
@@ -64,7 +66,7 @@ type Task struct {
 
 	// Slot is the replica number, from 1. It is 0 for a global service.
 	Slot int `json:"slot,omitempty"`
-	// Node is the assigned host. While it is empty, Waiting holds the reason.
+	// Node is the assigned host. Waiting says why there is none, or why the task does not start there.
 	Node    string `json:"node,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 	// For is the only eligible host of a global service's pending task; see Host.
@@ -88,6 +90,14 @@ type Task struct {
 	Why  string `json:"why,omitempty"`
 	Lost bool   `json:"lost,omitempty"`
 
+	// Displaced is set if the task was stopped to get it off a volume. It is replaced whatever its restart policy says.
+	Displaced bool `json:"displaced,omitempty"`
+
+	// Volumes holds the identities of the task's bound volumes, by name. Its host starts it on no others.
+	Volumes map[string]string `json:"volumes,omitempty"`
+	// Failures counts by node how the slot's tasks have failed since one last ran well.
+	Failures map[string]int `json:"failures,omitempty"`
+
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`
 
@@ -108,7 +118,7 @@ type Status struct {
 	Container string `json:"container,omitempty"` // ID
 	PID       int    `json:"pid,omitempty"`
 	ExitCode  int    `json:"exitCode,omitempty"`
-	// Down is set while a task in the state running does not serve, and says why. It is being stopped, or its
+	// Down is set while a task in the state running does not serve, and says why. It is being stopped or is paused, or its
 	// container has ended and there was no leader to tell.
 	Down string `json:"down,omitempty"`
 
@@ -143,11 +153,4 @@ type Config struct {
 	Spec    swarm.ConfigSpec `json:"spec"`
 
 	Rev store.Revision `json:"-"`
-}
-
-// Node is a host as the scheduler sees it.
-type Node struct {
-	swarm.Node
-	// Volumes are the named volumes stored on the host.
-	Volumes []string
 }

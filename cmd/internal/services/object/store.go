@@ -18,7 +18,7 @@ const (
 	KeyStatus  = "task-status/"
 	KeySecret  = "secret/"
 	KeyConfig  = "config/"
-	// KeyVolumes, followed by a node ID, holds the names of that node's volumes.
+	// KeyVolumes, followed by a node ID, holds the names of that node's volumes. Older releases know no other report.
 	KeyVolumes = "task-volumes/"
 	// KeyConfigData, followed by a config ID, holds the raw data. Encoded as JSON, the largest config would not fit in
 	// a transaction.

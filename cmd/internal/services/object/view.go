@@ -1,6 +1,7 @@
 package object
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -21,6 +22,9 @@ const (
 type View struct {
 	Services map[string]*Service
 	Tasks    map[string]*Task
+	Bindings map[string]*Binding // by key
+	Holds    map[string]*Hold    // by key
+	Storages map[string]*Storage // by node
 	Volumes  map[string][]string // names, by node
 	Ports    map[string]bool     // nodes that have closed ports
 
@@ -32,10 +36,32 @@ func NewView() *View {
 	return &View{
 		Services: map[string]*Service{},
 		Tasks:    map[string]*Task{},
+		Bindings: map[string]*Binding{},
+		Holds:    map[string]*Hold{},
+		Storages: map[string]*Storage{},
 		Volumes:  map[string][]string{},
 		Ports:    map[string]bool{},
 		statuses: map[string]Status{},
 	}
+}
+
+// ReadView returns a view of the local replica, or of the leader's if fresh is set.
+func ReadView(ctx context.Context, s store.Store, fresh bool) (*View, error) {
+	v := NewView()
+	for _, prefix := range []string{PrefixServices, PrefixTasks} {
+		pairs, at, err := s.Range(ctx, prefix, fresh)
+		if err != nil {
+			return nil, err
+		}
+		batch := make([]store.Event, len(pairs))
+		for i, p := range pairs {
+			batch[i] = store.Event{Pair: p, Rev: at}
+		}
+		if _, err := v.Apply(batch); err != nil {
+			return nil, err
+		}
+	}
+	return v, nil
 }
 
 // Apply applies store events, and returns the IDs of the affected tasks.
@@ -54,6 +80,13 @@ func (v *View) Apply(batch []store.Event) (tasks []string, err error) {
 			id := key[len(KeyStatus):]
 			tasks = append(tasks, id)
 			err = v.applyStatus(id, ev)
+		case strings.HasPrefix(key, KeyBinding):
+			err = applyTo(v.Bindings, key, ev, func(b *Binding) { b.Rev = ev.Pair.Rev })
+		case strings.HasPrefix(key, KeyHold):
+			err = applyTo(v.Holds, key, ev, func(*Hold) {})
+		case strings.HasPrefix(key, KeyStorage):
+			node := key[len(KeyStorage):]
+			err = applyTo(v.Storages, node, ev, func(s *Storage) { s.Node = node })
 		case strings.HasPrefix(key, KeyVolumes):
 			err = v.applyVolumes(key[len(KeyVolumes):], ev)
 		case strings.HasPrefix(key, KeyPorts):

@@ -13,11 +13,13 @@
 // The tasks of a host that is down may still be running. They keep their desired state, but do not count and are
 // replaced at once. If the host returns, a slot briefly has two heads, and the newer one is stopped.
 //
+// Replicas with data are the exception: package bind says where they may run, and writer.go when.
+//
 // # Why not swarmkit
 //
 // github.com/moby/swarmkit/v2 offers all of this as a library. Its orchestrators, scheduler, API and memory store add
 // 22 MB to an empty program, and 51 modules, half of which minictl uses anyway. It stores its own protobuf types, whose
 // conversion from the API types is internal to moby. It keeps timers and counters in memory, which a new leader lacks.
-// It has no notion of acknowledged load balancing, local volumes or duplicate tasks. This package and schedule are
-// about 2,100 lines, and their tests simulate years of a cluster's life in seconds.
+// It has no notion of acknowledged load balancing, local volumes or duplicate tasks. The tests of this package
+// simulate years of a cluster's life in seconds.
 package orchestrate

@@ -119,7 +119,6 @@ func TestDrainData(t *testing.T) {
 		s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}
 	})
 	w.run(10 * time.Second)
-	w.node(1).Volumes = []string{"data"}
 	w.node(1).Spec.Availability = swarm.NodeAvailabilityDrain
 	w.run(10 * time.Second)
 	wantLive(t, w, "db", "1:?:v1:pending")

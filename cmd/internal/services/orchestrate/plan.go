@@ -2,12 +2,14 @@ package orchestrate
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -16,6 +18,8 @@ import (
 type State struct {
 	Services []*object.Service
 	Tasks    []*object.Task
+	Bindings []*object.Binding
+	Holds    []*object.Hold
 	// Nodes lists all members, including those that are down. Tasks on other nodes are lost. If it is empty, Plan does
 	// nothing. A host that is up without its daemon has the state unknown.
 	Nodes []object.Node
@@ -32,12 +36,17 @@ type Changes struct {
 	Services []*object.Service
 	Tasks    []*object.Task
 	Delete   []string // task IDs
+	// Bind must be stored no later than Tasks.
+	Bind, Unbind []*object.Binding
 	// Again is the delay after which to plan again even without a change, or 0.
 	Again time.Duration
 }
 
 // daemonGrace is how long a host keeps its tasks while its daemon is down. A restart or upgrade takes less.
 const daemonGrace = time.Minute
+
+// answerTimeout is how long a host that is up may take to acknowledge an order. One with a full disk never sees it.
+const answerTimeout = 15 * time.Second
 
 // orphanAfter is how long a node may be down before its tasks are orphaned, as in docker.
 const orphanAfter = 24 * time.Hour
@@ -69,9 +78,12 @@ type plan struct {
 
 	compared    map[versions]differences
 	hosts       *schedule.Scheduler
-	leaving     map[string]string // reasons by ID, for tasks that must leave their node
-	rebalancing *object.Service   // the one service being rebalanced
-	changed     bool              // by this pass
+	data        *bind.Table
+	stalled     map[string]bool           // nodes with an unanswered task
+	unended     map[string][]*object.Task // the assigned ones, by service name
+	leaving     map[string]string         // reasons by ID, for tasks that must leave their node
+	rebalancing *object.Service           // the one service being rebalanced
+	changed     bool                      // by this pass
 	again       time.Duration
 }
 
@@ -97,6 +109,7 @@ func newPlan(s State) *plan {
 	for _, n := range s.Nodes {
 		p.nodes[n.ID] = n
 	}
+	p.data = bind.New(bind.State{Services: p.services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
 	return p
 }
 
@@ -106,6 +119,8 @@ func (p *plan) pass() bool {
 	tasks := p.sorted()
 	p.hosts = schedule.New(p.Nodes, tasks)
 	p.markLost(tasks)
+	p.survey(tasks)
+	p.data.Reconcile(tasks)
 	p.findLeaving(tasks)
 	p.pickRebalance()
 
@@ -144,6 +159,7 @@ func (p *plan) sorted() []*object.Task {
 // changes returns the differences from the initial State.
 func (p *plan) changes() Changes {
 	c := Changes{Again: p.again}
+	c.Bind, c.Unbind = p.data.Changes()
 	for _, before := range p.State.Services {
 		i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.ID == before.ID })
 		if !reflect.DeepEqual(before, p.services[i]) {
@@ -166,14 +182,22 @@ func (p *plan) changes() Changes {
 
 // same compares the fields that Plan may change in an existing task.
 func same(a, b *object.Task) bool {
-	return a.Node == b.Node && a.Waiting == b.Waiting && a.For == b.For && a.Desired == b.Desired && a.Why == b.Why && a.Lost == b.Lost
+	return a.Node == b.Node && a.Waiting == b.Waiting && a.For == b.For && a.Desired == b.Desired && a.Why == b.Why && a.Lost == b.Lost &&
+		maps.Equal(a.Volumes, b.Volumes)
 }
 
 // The changes that a plan makes to tasks.
 
 func (p *plan) desire(t *object.Task, d swarm.TaskState) {
 	if t.Desired != d {
-		t.Desired = d
+		t.Desired, t.Waiting = d, ""
+		p.changed = true
+	}
+}
+
+func (p *plan) wait(t *object.Task, why string) {
+	if t.Waiting != why {
+		t.Waiting = why
 		p.changed = true
 	}
 }
@@ -209,10 +233,10 @@ func (p *plan) replanAfter(d time.Duration) {
 	}
 }
 
-// since returns how long the task has been in its state; 0 if this plan created it.
+// since returns how long the task has been in its state; 0 if this plan created or assigned it.
 func (p *plan) since(t *object.Task) time.Duration {
-	if t := p.given[t.ID]; t != nil {
-		return p.Since(t)
+	if given := p.given[t.ID]; given != nil && given.Node == t.Node {
+		return p.Since(given)
 	}
 	return 0
 }
@@ -222,7 +246,7 @@ func (p *plan) age(t *object.Task) time.Duration { return max(p.Now.Sub(t.Create
 
 // Predicates on tasks.
 
-// unreachable reports whether the task's host is down, or has been without its daemon for daemonGrace.
+// unreachable reports whether the task's host is down, has been without its daemon for daemonGrace, or ignores the task.
 func (p *plan) unreachable(t *object.Task) bool {
 	if t.Node == "" {
 		return false
@@ -235,7 +259,33 @@ func (p *plan) unreachable(t *object.Task) bool {
 		p.replanAfter(wait)
 		return wait <= 0
 	}
-	return false
+	return p.unanswered(t)
+}
+
+// unanswered reports whether the task's host is up, but has not acknowledged it for answerTimeout.
+func (p *plan) unanswered(t *object.Task) bool {
+	if t.State() != swarm.TaskStateAssigned || p.nodes[t.Node].Status.State != swarm.NodeStateReady {
+		return false
+	}
+
+	wait := answerTimeout - p.since(t)
+	p.replanAfter(wait)
+	return wait <= 0
+}
+
+// survey finds the tasks that hosts have not ended, and the hosts that ignore one.
+func (p *plan) survey(tasks []*object.Task) {
+	p.unended, p.stalled = map[string][]*object.Task{}, map[string]bool{}
+	for _, t := range tasks {
+		if t.Node == "" || t.Ended() {
+			continue
+		}
+		p.unended[t.Name] = append(p.unended[t.Name], t)
+		if p.unanswered(t) {
+			p.stalled[t.Node] = true
+			p.hosts.Stall(t.Node)
+		}
+	}
 }
 
 // live reports whether the task is meant to run and is not known to have ended.
@@ -258,7 +308,7 @@ func (p *plan) markLost(tasks []*object.Task) {
 		if t.Node == "" || t.Ended() {
 			continue
 		}
-		if _, member := p.nodes[t.Node]; member && !(p.unreachable(t) && p.since(t) >= orphanAfter) {
+		if _, member := p.nodes[t.Node]; member && !p.abandoned(t) {
 			continue
 		}
 		t.Lost = true
@@ -267,6 +317,15 @@ func (p *plan) markLost(tasks []*object.Task) {
 			t.Desired = swarm.TaskStateShutdown
 		}
 	}
+}
+
+// abandoned reports whether to give up on an unreachable task. Time does not prove that a writer has ended.
+func (p *plan) abandoned(t *object.Task) bool {
+	if !p.unreachable(t) || p.since(t) < orphanAfter {
+		return false
+	}
+	n := p.nodes[t.Node]
+	return len(bind.Writable(t.Spec)) == 0 || n.Status.State == swarm.NodeStateDown && len(bind.Remote(t, n)) == 0
 }
 
 // findLeaving finds the tasks whose node is drained or no longer satisfies them.

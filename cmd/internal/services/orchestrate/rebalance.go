@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // rebalance moves one replica to a less loaded node, start-first. It clears the request once no move helps or one has
@@ -16,7 +15,7 @@ func (p *plan) rebalance(s *object.Service, slots []*slot) {
 
 	if s.Spec.Mode.Global == nil && !slices.ContainsFunc(slots, failedMove) {
 		for _, sl := range slots {
-			if serves(sl) && p.moveHelps(sl.head) {
+			if serves(sl) && !p.data.Bound(s, sl.head) && p.moveHelps(s, sl.head) {
 				p.addSuccessor(s, sl, true)
 				return
 			}
@@ -42,15 +41,13 @@ func failedMove(sl *slot) bool {
 
 // moveHelps reports whether moving the task would even out the task counts of its service, or else the totals. Each
 // move is a strict improvement, so rebalancing terminates.
-func (p *plan) moveHelps(t *object.Task) bool {
-	if schedule.KeepsData(t) {
-		return false
-	}
+func (p *plan) moveHelps(s *object.Service, t *object.Task) bool {
 	same, all := p.hosts.Count(t.Node, t.Service)
 
 	p.hosts.Release(t)
 	moved := *t
-	moved.Node, _ = p.hosts.Place(&moved)
+	moved.Failures = nil
+	moved.Node, _ = p.pick(s, &moved)
 	p.hosts.Release(&moved)
 	there, allThere := p.hosts.Count(moved.Node, t.Service)
 	p.hosts.Take(t)

@@ -34,7 +34,7 @@ func maxAttempts(spec swarm.TaskSpec) int {
 // finished reports whether the restart policy gives the slot's last task no successor.
 func finished(sl *slot) bool {
 	last := sl.newest()
-	if last == nil {
+	if last == nil || last.Displaced {
 		return false
 	}
 
@@ -104,10 +104,7 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 	}
 
 	for _, t := range sl.tasks {
-		if left <= limit {
-			return
-		}
-		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) {
+		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (left > limit || p.leftBehind(t)) {
 			p.forget(t)
 			left--
 		}

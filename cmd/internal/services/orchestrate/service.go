@@ -15,6 +15,10 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	before := p.changed
 	p.changed = false
 
+	for _, t := range tasks {
+		p.checkVolumes(s, t)
+	}
+
 	var slots []*slot
 	switch mode := s.Spec.Mode; {
 	case mode.ReplicatedJob != nil:
@@ -65,9 +69,14 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	}
 
 	slots := slotsOf(tasks)
+	if len(slots) == want {
+		return slots
+	}
+
+	withData := p.data.Slots(s)
 	if len(slots) > want {
 		var over []*slot
-		slots, over = p.scaleDown(slots, want)
+		slots, over = p.scaleDown(slots, want, withData)
 		for _, sl := range over {
 			for _, t := range sl.tasks {
 				p.remove(t)
@@ -79,10 +88,16 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	for _, sl := range slots {
 		taken[sl.number] = true
 	}
-	for number := 1; len(slots) < want; number++ {
-		if !taken[number] {
-			slots = append(slots, &slot{number: number})
+	add := func(number int) {
+		if !taken[number] && len(slots) < want {
+			slots, taken[number] = append(slots, &slot{number: number}), true
 		}
+	}
+	for _, number := range withData {
+		add(number)
+	}
+	for number := 1; len(slots) < want; number++ {
+		add(number)
 	}
 	return slots
 }
@@ -106,8 +121,9 @@ func slotsOf(tasks []*object.Task) []*slot {
 }
 
 // scaleDown chooses the slots to keep. It drops unassigned slots first, then those that are not running. Among equals
-// it follows docker: slots on the fullest nodes, then the highest numbers.
-func (p *plan) scaleDown(slots []*slot, want int) (stay, over []*slot) {
+// it follows docker: slots on the fullest nodes, then the highest numbers. Slots with data come before all that, in
+// the order given.
+func (p *plan) scaleDown(slots []*slot, want int, withData []int) (stay, over []*slot) {
 	type place struct {
 		*slot
 		task  *object.Task // represents the slot
@@ -128,6 +144,9 @@ func (p *plan) scaleDown(slots []*slot, want int) (stay, over []*slot) {
 		}
 		if running(pl.task) && pl.task.Wanted() && !p.unreachable(pl.task) {
 			pl.worth = 2
+		}
+		if i := slices.Index(withData, sl.number); i >= 0 {
+			pl.worth = 2 + len(withData) - i
 		}
 		places = append(places, pl)
 	}

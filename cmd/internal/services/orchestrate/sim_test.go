@@ -29,12 +29,18 @@ type sim struct {
 	services map[string]*object.Service
 	tasks    map[string]*object.Task
 	nodes    []object.Node
+	bindings map[string]*object.Binding
+	holds    []*object.Hold
 	ids      int
 	writes   int       // of tasks and services by the leader
 	again    time.Time // when it wants to look again; zero: when something has changed
 
 	seen  map[string]sight  // what this leader remembers
 	hosts map[string]status // what each task's container really is, known to the leader or not
+
+	volumes int               // made so far
+	data    map[string]string // the volume that each replica has run on
+	full    string            // a node that is up, but sees no change to the store
 
 	breaks func(*object.Task) bool // whether a task ends at this step instead of going on
 	exits  func(*object.Task) bool // whether a running one ends with exit code 0
@@ -54,10 +60,11 @@ func newSim(t testingT, nodes int) *sim {
 	w := &sim{
 		testingT: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), services: map[string]*object.Service{},
 		tasks: map[string]*object.Task{}, seen: map[string]sight{}, hosts: map[string]status{},
+		bindings: map[string]*object.Binding{}, data: map[string]string{},
 		breaks: never, exits: never, lasts: never, check: func() {},
 	}
 	for i := range nodes {
-		n := object.Node{}
+		n := object.Node{Identifies: true}
 		n.ID = fmt.Sprintf("n%d", i+1)
 		n.Description.Hostname = "host" + n.ID[1:]
 		n.Status.State, n.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
@@ -124,7 +131,7 @@ func (w *sim) state() State {
 	}
 	return State{
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
-		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now,
+		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
 		Since: func(t *object.Task) time.Duration { return w.now.Sub(w.seen[t.ID].since) },
 		NewID: func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },
 	}
@@ -137,7 +144,7 @@ func (w *sim) plan() {
 	w.Helper()
 	c := Plan(w.state())
 	w.apply(c)
-	if again := Plan(w.state()); len(again.Tasks)+len(again.Services)+len(again.Delete) > 0 {
+	if again := Plan(w.state()); len(again.Tasks)+len(again.Services)+len(again.Delete)+len(again.Bind)+len(again.Unbind) > 0 {
 		w.Fatalf("a plan for its own result wants more:\nfirst  %s\nsecond %s\n%s", describe(c), describe(again), w)
 	}
 	w.again = time.Time{}
@@ -148,10 +155,10 @@ func (w *sim) plan() {
 
 func (w *sim) apply(c Changes) {
 	for _, s := range c.Services {
-		if reflect.DeepEqual(s, w.services[s.ID]) {
+		if reflect.DeepEqual(s, w.services[s.Spec.Name]) {
 			w.Errorf("writes service %s as it is", s.ID)
 		}
-		w.services[s.ID] = s
+		w.services[s.Spec.Name] = s
 	}
 
 	for _, t := range c.Tasks {
@@ -175,7 +182,14 @@ func (w *sim) apply(c Changes) {
 		}
 		delete(w.tasks, id)
 	}
-	w.writes += len(c.Tasks) + len(c.Services) + len(c.Delete)
+
+	for _, b := range c.Bind {
+		w.bindings[b.Key()] = b
+	}
+	for _, b := range c.Unbind {
+		delete(w.bindings, b.Key())
+	}
+	w.writes += len(c.Bind) + len(c.Unbind) + len(c.Tasks) + len(c.Services) + len(c.Delete)
 }
 
 // step advances time by a second. Each host advances its tasks by one state and reports them.
@@ -184,7 +198,7 @@ func (w *sim) step() {
 	w.now = w.now.Add(time.Second)
 	changed := false
 	for _, t := range w.sorted() {
-		if t.Node == "" || !w.up(t.Node) {
+		if t.Node == "" || !w.up(t.Node) || t.Node == w.full {
 			continue
 		}
 
@@ -196,13 +210,22 @@ func (w *sim) step() {
 		next := w.next(t, st.State)
 		if next != st.State {
 			st.State, st.Time = next, w.now
-			if next == swarm.TaskStateRunning {
+			switch next {
+			case swarm.TaskStateReady:
+				st.Container = t.ID
+				w.prepare(t)
+			case swarm.TaskStateStarting:
+				w.starts(t)
+			case swarm.TaskStateRunning:
 				st.Started = w.now
 			}
 		}
+		if !t.Wanted() {
+			st.Down = "it is being stopped"
+		}
 
 		w.hosts[t.ID] = st
-		if st.State != t.State() {
+		if st.State != t.State() || st.Down != t.Status.Down {
 			c := *t
 			c.Status = st
 			w.tasks[t.ID] = &c
@@ -268,7 +291,7 @@ func (w *sim) back(i int, rebooted bool) {
 func (w *sim) running(service string) int {
 	n := 0
 	for _, t := range w.tasks {
-		if t.Service == service && t.Wanted() && running(t) && w.up(t.Node) {
+		if t.Name == service && t.Wanted() && running(t) && w.up(t.Node) {
 			n++
 		}
 	}
@@ -279,7 +302,7 @@ func (w *sim) running(service string) int {
 func (w *sim) live(service string) string {
 	var out []string
 	for _, t := range w.tasks {
-		if t.Service == service && live(t) {
+		if t.Name == service && live(t) {
 			where := cmp.Or(t.Node, "?"+t.For)
 			out = append(out, fmt.Sprintf("%d:%s:%s:%s", t.Slot, where, t.Spec.ContainerSpec.Image, t.State()))
 		}
@@ -291,7 +314,10 @@ func (w *sim) live(service string) string {
 func (w *sim) String() string {
 	var b strings.Builder
 	for _, n := range w.nodes {
-		fmt.Fprintf(&b, "%s %s %s\n", n.ID, n.Status.State, n.Spec.Availability)
+		fmt.Fprintf(&b, "%s %s %s %v\n", n.ID, n.Status.State, n.Spec.Availability, n.Volumes)
+	}
+	for key, bound := range w.bindings {
+		fmt.Fprintln(&b, key, bound.Node, bound.ID)
 	}
 	for _, s := range w.state().Services {
 		fmt.Fprintf(&b, "%s v%d %+v\n", s.ID, s.Version, s.Update)

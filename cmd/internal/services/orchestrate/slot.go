@@ -11,12 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-const (
-	// predecessorTimeout is how long a task waits for the task that it replaces to end.
-	predecessorTimeout = time.Minute
-	// settleTime is how long a host must be back before its task statuses are trusted again.
-	settleTime = 5 * time.Second
-)
+// settleTime is how long a host must be back before its task statuses are trusted again.
+const settleTime = 5 * time.Second
 
 // slot is one replica of a service, or one node of a global service.
 type slot struct {
@@ -90,6 +86,9 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 	rank := func(t *object.Task) int {
 		r := 0
+		if !released(t) && p.soleWriter(s, t) { // it could not start before the other has ended
+			r += 4
+		}
 		if p.outdated(s, t) {
 			r += 2
 		}
@@ -99,7 +98,7 @@ func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 		return r
 	}
 	stays := slices.MinFunc(heads, func(a, b *object.Task) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), object.Older(a, b)) })
-	if len(heads) == 1 || !running(stays) {
+	if len(heads) == 1 || !running(stays) && !p.soleWriter(s, stays) {
 		return stays
 	}
 
@@ -129,7 +128,7 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 		p.end(successor, reason)
 		sl.successor = nil
 	case successor.Node == "":
-		p.place(successor, head, !stopFirst(s) || leaving)
+		p.place(s, successor, head, !stopFirst(s) || leaving)
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			p.end(head, why)
 		}
@@ -142,14 +141,14 @@ func prepared(t *object.Task) bool {
 	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateReady)
 }
 
-// start lets a prepared head run, once its delay has passed and its predecessor has ended.
+// start lets a prepared head run, once its delay has passed, its volumes are known and its predecessors have ended.
 func (p *plan) start(s *object.Service, head *object.Task) {
-	before := p.tasks[head.Replaces]
-	if before != nil && (before.Ended() || p.unreachable(before)) {
-		before = nil
-	}
 	if head.Node == "" {
-		p.place(head, before, before == nil)
+		before := p.tasks[head.Replaces]
+		if before != nil && (before.Ended() || p.unreachable(before)) {
+			before = nil
+		}
+		p.place(s, head, before, false)
 	}
 
 	if head.Desired != swarm.TaskStateReady {
@@ -160,16 +159,24 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 		return
 	}
 
-	if before != nil {
-		if schedule.KeepsData(head) || !prepared(head) { // two at once would corrupt the data
-			return
-		}
-		if wait := predecessorTimeout - p.since(head); wait > 0 {
-			p.replanAfter(wait)
-			return
-		}
+	if head.Node == "" || p.clear(s, head) {
+		p.desire(head, targetState(s))
 	}
-	p.desire(head, targetState(s))
+}
+
+// clear reports whether nothing stands in the way of an assigned task.
+func (p *plan) clear(s *object.Service, t *object.Task) bool {
+	before := p.predecessor(s, t)
+	if !p.soleWriter(s, t) {
+		return before == nil
+	}
+	if before != nil {
+		p.wait(t, p.explainWait(t, before))
+		return false
+	}
+
+	_, known := p.data.Identities(s, t)
+	return known && prepared(t)
 }
 
 // targetState returns the desired state of a service's started tasks.
@@ -185,7 +192,7 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 	last := sl.newest()
 	t := p.create(s, sl)
 	if last == nil || last == sl.unreachable { // if last is still running, choose resolves the duplicate
-		p.place(t, nil, true)
+		p.place(s, t, nil, true)
 		return
 	}
 
@@ -196,7 +203,7 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 	if t.Delay > 0 || !last.Ended() {
 		t.Desired = swarm.TaskStateReady
 	}
-	p.place(t, last, false)
+	p.place(s, t, last, false)
 }
 
 // addSuccessor creates a task to replace the slot's head.
@@ -206,13 +213,13 @@ func (p *plan) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
 	if !startFirst {
 		sl.successor.Desired = swarm.TaskStateReady
 	}
-	p.place(sl.successor, sl.head, startFirst)
+	p.place(s, sl.successor, sl.head, startFirst)
 }
 
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
 func (p *plan) mayRetry(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last.Replaces != sl.head.ID || !failed(last) || p.outdated(s, last) {
+	if last.Replaces != sl.head.ID || !failed(last) || p.outdated(s, last) || p.secondChance(s, last) {
 		return true
 	}
 	wait := restartDelay(last.Spec) - p.since(last)
@@ -232,45 +239,14 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	if last := sl.newest(); last != nil && !t.Created.After(last.Created) { // another leader's clock may have been ahead
 		t.Created = last.Created.Add(1)
 	}
+	if last := sl.newest(); last != nil && !p.outdated(s, last) {
+		t.Failures = schedule.FailuresAfter(last)
+	}
+
 	sl.tasks = append(sl.tasks, t)
 	p.tasks[t.ID] = t
 	p.changed = true
 	return t
-}
-
-// place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
-// may reuse the resources of before, and waits for it to end.
-func (p *plan) place(t, before *object.Task, startFirst bool) {
-	if startFirst && (before == nil || !schedule.KeepsData(t)) {
-		if p.assign(t); t.Node != "" || before == nil {
-			return
-		}
-	}
-
-	p.hosts.Release(before)
-	p.assign(t)
-	p.hosts.Take(before)
-	if t.Node != "" && !before.Ended() {
-		p.desire(t, swarm.TaskStateReady)
-	}
-}
-
-func (p *plan) assign(t *object.Task) {
-	node, waiting := "", ""
-	if t.For == "" {
-		node, waiting = p.hosts.Place(t)
-	} else if waiting = p.hosts.Fits(t, t.For); waiting == "" {
-		node = t.For
-	}
-
-	if node != "" {
-		t.Node, t.Waiting, t.For = node, "", ""
-		p.hosts.Take(t)
-		p.changed = true
-	} else if t.Waiting != waiting {
-		t.Waiting = waiting
-		p.changed = true
-	}
 }
 
 // evict replaces the slot's head if it must leave its node.

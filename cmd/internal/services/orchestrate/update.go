@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // progress is the state of an update, derived from the slots' tasks.
@@ -22,10 +23,7 @@ type progress struct {
 func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration) progress {
 	var pr progress
 	for _, sl := range slots {
-		i := slices.IndexFunc(sl.tasks, func(t *object.Task) bool {
-			stopped := !t.Wanted() && !failed(t) && t.Status.Started.IsZero() // shut down before its outcome was known
-			return t.Version == s.Version && t.Replaces != "" && p.tasks[t.ID] != nil && !stopped
-		})
+		i := p.firstTry(s, sl)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
@@ -54,6 +52,28 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 	return pr
 }
 
+// firstTry returns the index of the task by which an update judges the slot, or -1.
+func (p *plan) firstTry(s *object.Service, sl *slot) int {
+	begun := false
+	return slices.IndexFunc(sl.tasks, func(t *object.Task) bool {
+		if t.Version != s.Version || p.tasks[t.ID] == nil {
+			return false
+		}
+		begun = begun || t.Replaces != ""
+
+		stopped := !t.Wanted() && !failed(t) && t.Status.Started.IsZero() // shut down before its outcome was known
+		lost := !outcomeKnown(t) && p.unreachable(t)
+		return begun && !stopped && !lost && !p.secondChance(s, t)
+	})
+}
+
+// secondChance reports whether a task's failure may be its host's fault rather than the spec's, and another host can tell.
+func (p *plan) secondChance(s *object.Service, t *object.Task) bool {
+	return t.State() == swarm.TaskStateRejected && len(t.Failures) == 0 && s.Spec.Mode.Global == nil && !p.data.Bound(s, t) &&
+		condition(t.Spec) != swarm.RestartPolicyConditionNone &&
+		slices.ContainsFunc(p.Nodes, func(n object.Node) bool { return n.ID != t.Node && schedule.Available(n) && meets(s, n) })
+}
+
 // update replaces outdated tasks a few slots at a time, and completes, pauses or rolls back the update.
 func (p *plan) update(s *object.Service, slots []*slot) {
 	c := updateConfig(s)
@@ -73,6 +93,7 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 		return
 	}
 	if s.Update == nil {
+		s.PreviousEndpoint = nil // its addresses are free by now
 		p.status(s, swarm.UpdateStateUpdating, "update in progress")
 	}
 
@@ -125,13 +146,13 @@ func (p *plan) replace(s *object.Service, sl *slot) {
 		last := sl.newest()
 		t := p.create(s, sl)
 		t.Replaces = last.ID
-		p.place(t, last, false)
+		p.place(s, t, last, false)
 	case sl.head.Node == "":
 		last := sl.head
 		t := p.create(s, sl)
-		t.Replaces = last.ID
+		t.Replaces = cmp.Or(last.Replaces, last.ID)
 		p.forget(last)
-		p.assign(t)
+		p.place(s, t, p.tasks[t.Replaces], false)
 	case p.mayRetry(s, sl):
 		p.addSuccessor(s, sl, !stopFirst(s))
 	}
@@ -156,7 +177,7 @@ func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *obj
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
 		p.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
 	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
-		s.Endpoint = previousEndpoint(s)
+		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
 		s.Spec, s.Previous = *s.Previous, nil
 		s.Auth, s.PreviousAuth = s.PreviousAuth, ""
 		s.Version++
@@ -170,6 +191,10 @@ func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *obj
 // previousEndpoint returns the endpoint for the service's previous spec, keeping automatically assigned ports.
 func previousEndpoint(s *object.Service) swarm.Endpoint {
 	e := s.Endpoint
+	if s.PreviousEndpoint != nil {
+		e.VirtualIPs = s.PreviousEndpoint.VirtualIPs
+	}
+
 	var spec swarm.EndpointSpec
 	if s.Previous.EndpointSpec != nil {
 		spec = *s.Previous.EndpointSpec

@@ -53,7 +53,7 @@ func TestFailedUpdate(t *testing.T) {
 		{"one of four may fail", swarm.UpdateConfig{Parallelism: 4, MaxFailureRatio: 0.25},
 			func(t *object.Task) bool { return isImage("v2")(t) && t.Slot == 2 && t.ID <= "t008" },
 			"completed", "update completed",
-			"1:n1:v2:running 2:n2:v2:running 3:n1:v2:running 4:n2:v2:running"},
+			"1:n1:v2:running 2:n1:v2:running 3:n1:v2:running 4:n2:v2:running"},
 		{"two of four may not", swarm.UpdateConfig{Parallelism: 4, MaxFailureRatio: 0.25},
 			func(t *object.Task) bool { return isImage("v2")(t) && t.Slot <= 2 },
 			"paused", "update paused due to failure or early termination of task #",
@@ -231,7 +231,7 @@ func TestUpdateNobodyCanRun(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v2:running 2:n2:v2:running")
 }
 
-// A task waits a minute for the end of the one before, and for as long as it takes if both would write to one volume.
+// With stop-first a task waits for the end of the one before, for as long as that takes.
 func TestSlowStop(t *testing.T) {
 	for _, data := range []bool{false, true} {
 		w := newSim(t, 1)
@@ -246,10 +246,8 @@ func TestSlowStop(t *testing.T) {
 		w.update("db", image("v2"))
 		w.run(50 * time.Second)
 		wantLive(t, w, "db", "1:n1:v2:ready")
-		w.run(30 * time.Second)
-		if got := w.running("db") == 1; got == data {
-			t.Errorf("runs beside the old one: %v, with data: %v", got, data)
-		}
+		w.run(time.Hour)
+		wantLive(t, w, "db", "1:n1:v2:ready")
 
 		w.lasts = never
 		w.run(10 * time.Second)

@@ -2,31 +2,36 @@ package orchestrate
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"pgregory.net/rapid"
 
+	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Whatever happens to services and hosts: when it is over, each service has as many tasks as it wants, of its last spec, one
-// a slot, and the leader has nothing more to write. Leaders change at any moment.
+// a slot, and the leader has nothing more to write. Leaders change at any moment. At every start, a replica has its own data
+// and no other writer; see sim.starts.
 func TestWalk(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSim(t, rapid.IntRange(1, 5).Draw(t, "nodes"))
 		walkServices(t, w)
 		broken := rapid.IntRange(0, 10).Draw(t, "broken") // of a hundred steps
 		w.breaks = func(*object.Task) bool { return rapid.IntRange(0, 99).Draw(t, "breaks") < broken }
+		slow := rapid.Bool().Draw(t, "slow")
+		w.lasts = func(t *object.Task) bool { return slow && w.alive(t) && w.now.Second()%15 != 0 }
 
 		for range rapid.IntRange(1, 12).Draw(t, "events") {
 			event(t, w)
 			w.run(time.Duration(rapid.IntRange(0, 12).Draw(t, "seconds")) * time.Second)
 		}
 
-		w.breaks = func(*object.Task) bool { return false }
+		w.breaks, w.lasts, w.full = never, never, ""
 		for i := range w.nodes {
 			w.nodes[i].Spec.Availability = swarm.NodeAvailabilityActive
 			if w.nodes[i].Status.State != swarm.NodeStateReady {
@@ -35,6 +40,7 @@ func TestWalk(t *testing.T) {
 		}
 
 		w.run(time.Minute)
+		choose(w)
 		for name, s := range w.services {
 			if paused(s) {
 				w.update(name, image("last"))
@@ -50,6 +56,20 @@ func TestWalk(t *testing.T) {
 			t.Errorf("%d writes at rest\n%s", w.writes, w)
 		}
 	})
+}
+
+// choose is a user who is asked which copy of a volume a replica is to have.
+func choose(w *sim) {
+	for _, t := range w.sorted() {
+		if !strings.Contains(t.Waiting, "the copies may differ") {
+			continue
+		}
+		name := bind.Local(t, object.Node{})[0]
+		i := slices.IndexFunc(w.nodes, func(n object.Node) bool { c, ok := n.Volume(name); return ok && c.MovedTo == "" })
+		if err := w.rebind(t.Name, t.Slot, i+1, false); err != nil {
+			w.Fatalf("%v\n%s", err, w)
+		}
+	}
 }
 
 func walkServices(t *rapid.T, w *sim) {
@@ -72,9 +92,9 @@ func walkServices(t *rapid.T, w *sim) {
 				s.UpdateConfig, s.RollbackConfig = config(), config()
 			}
 
-			if rapid.IntRange(0, 3).Draw(t, "data") == 0 {
-				s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}
-			}
+			rapid.SampledFrom([]func(*swarm.ServiceSpec){
+				mounting(), mounting(), volumes("data"), volumes(s.Name + "-{{.Task.Slot}}"), directory, nfs,
+			}).Draw(t, "data")(s)
 		})
 	}
 }
@@ -83,7 +103,10 @@ func walkServices(t *rapid.T, w *sim) {
 func event(t *rapid.T, w *sim) {
 	name := fmt.Sprint("s", rapid.IntRange(0, len(w.services)-1).Draw(t, "service"))
 	i := rapid.IntRange(1, len(w.nodes)).Draw(t, "node")
-	switch rapid.SampledFrom([]string{"image", "force", "scale", "rollback", "down", "daemon", "back", "reboot", "availability", "leader", "rebalance"}).Draw(t, "event") {
+	switch rapid.SampledFrom([]string{
+		"image", "force", "scale", "rollback", "down", "daemon", "back", "reboot", "availability", "leader", "rebalance",
+		"redeploy", "decoy", "move", "disk",
+	}).Draw(t, "event") {
 	case "image":
 		w.update(name, image(fmt.Sprint("v", rapid.IntRange(1, 3).Draw(t, "image"))))
 	case "force":
@@ -94,6 +117,18 @@ func event(t *rapid.T, w *sim) {
 		}
 	case "rollback":
 		w.rollback(name)
+	case "redeploy":
+		w.redeploy(name)
+	case "decoy":
+		w.volume(w.node(i), "data")
+	case "move":
+		from, to := w.node(i), w.node(i%len(w.nodes)+1)
+		c, there := from.Volume(name + "-1")
+		if other, taken := to.Volume(c.Name); there && c.MovedTo == "" && (!taken || other.MovedTo != "") && w.up(from.ID) && from.ID != w.full {
+			w.move(c.Name, from, to)
+		}
+	case "disk":
+		w.full = w.node(i).ID
 	case "down":
 		w.down(i)
 	case "daemon": // is down, and nothing else of the host
@@ -126,7 +161,7 @@ func whole(t testingT, w *sim) {
 
 		slots := map[string]bool{}
 		for _, task := range w.tasks {
-			if task.Service != name || !live(task) {
+			if task.Name != name || !live(task) {
 				continue
 			}
 			place := fmt.Sprint(task.Slot)

@@ -19,6 +19,7 @@ type refusal int
 const (
 	none refusal = iota
 	unavailable
+	stalled
 	resources
 	plugin
 	constraint
@@ -57,6 +58,8 @@ func (r refusal) text(hosts int) string {
 	switch r {
 	case unavailable:
 		return n + " not available for new tasks"
+	case stalled:
+		return n + " not taking up tasks, as with a full disk"
 	case resources:
 		return "insufficient resources on " + n
 	case plugin:
@@ -83,6 +86,8 @@ func (h *host) refuses(t *object.Task) refusal {
 	switch {
 	case !Available(h.Node):
 		return unavailable
+	case h.stalled:
+		return stalled
 	case !h.hasCapacity(t):
 		return resources
 	case !hasPlugins(h.Node, t.Spec):

@@ -1,5 +1,5 @@
 // Package schedule assigns tasks to hosts as Swarm does. It filters out unsuitable hosts, then prefers the fewest tasks
-// of the same service, then the fewest tasks in total. Unlike in Swarm, a task follows its data; see volume.go.
+// of the same service, then the fewest tasks in total. Package bind adds the limits that volumes set.
 //
 // It is pure and deterministic: ties go to the lowest node ID.
 package schedule
@@ -8,17 +8,10 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
-)
-
-// A host with manyFailures of a service's tasks within failureWindow is ranked last for that service.
-const (
-	manyFailures  = 5
-	failureWindow = 5 * time.Minute
 )
 
 // Scheduler tracks the tasks on each host, including its own placements.
@@ -29,7 +22,8 @@ type Scheduler struct {
 // host is a node with its tasks, ended ones included.
 type host struct {
 	object.Node
-	tasks map[string]*object.Task
+	tasks   map[string]*object.Task
+	stalled bool
 }
 
 // New returns a Scheduler that accounts for the given tasks.
@@ -60,20 +54,30 @@ func (s *Scheduler) Release(t *object.Task) {
 	}
 }
 
+// Stall keeps new tasks off a node that is up, but does not act on those that it has.
+func (s *Scheduler) Stall(node string) {
+	if h := s.host(node); h != nil {
+		h.stalled = true
+	}
+}
+
+// Limits narrow the choice of a node. Both are optional.
+type Limits struct {
+	Allow func(object.Node) bool
+	Rank  func(object.Node) int // the lowest wins, however busy it is
+}
+
 // Place chooses a node for the task and accounts for it there. If none fits, it returns the reason.
-func (s *Scheduler) Place(t *object.Task) (node, waiting string) {
+func (s *Scheduler) Place(t *object.Task, l Limits) (node, waiting string) {
 	fit, refusals := s.fit(t)
-	if dataHosts := s.dataHosts(t); len(dataHosts) > 0 {
-		fit = slices.DeleteFunc(fit, func(h *host) bool { return !slices.Contains(dataHosts, h) })
-		if len(fit) == 0 {
-			return "", unsuitable(explainDataHosts(t, dataHosts))
-		}
+	if l.Allow != nil {
+		fit = slices.DeleteFunc(fit, func(h *host) bool { return !l.Allow(h.Node) })
 	}
 	if len(fit) == 0 {
-		return "", unsuitable(refusals.String())
+		return "", Unsuitable(refusals.String())
 	}
 
-	best := slices.MinFunc(fit, func(a, b *host) int { return slices.Compare(s.load(a, t), s.load(b, t)) })
+	best := slices.MinFunc(fit, func(a, b *host) int { return slices.Compare(s.load(a, t, l), s.load(b, t, l)) })
 	best.tasks[t.ID] = t
 	return best.ID, ""
 }
@@ -118,18 +122,17 @@ func (s *Scheduler) fit(t *object.Task) (fit []*host, r refusals) {
 }
 
 // load returns a host's sort key for the task, most significant element first. The lowest wins.
-func (s *Scheduler) load(h *host, t *object.Task) []int {
-	var load []int
+func (s *Scheduler) load(h *host, t *object.Task, l Limits) []int {
+	load := []int{t.Failures[h.ID] / manyFailures}
+	if l.Rank != nil {
+		load = append(load, l.Rank(h.Node))
+	}
 	if p := t.Spec.Placement; p != nil {
-		load = s.spread(h, t, p.Preferences)
+		load = append(load, s.spread(h, t, p.Preferences)...)
 	}
 
-	failures := h.failures(t)
-	if failures < manyFailures {
-		failures = 0
-	}
 	same, all := h.count(t.Service, t.Replaces)
-	return append(load, failures, same, all)
+	return append(load, same, all)
 }
 
 // spread returns, for each prefix of prefs, the number of the service's tasks on hosts that share those labels with h.
@@ -171,19 +174,8 @@ func (h *host) count(service, replaced string) (same, all int) {
 	return same, all
 }
 
-// failures counts the host's recent failures of t's service version.
-func (h *host) failures(t *object.Task) int {
-	n := 0
-	for _, o := range h.tasks {
-		failed := o.State() == swarm.TaskStateFailed || o.State() == swarm.TaskStateRejected
-		if failed && o.Service == t.Service && o.Version == t.Version && t.Created.Sub(o.Status.Time) < failureWindow {
-			n++
-		}
-	}
-	return n
-}
-
-func unsuitable(why string) string {
+// Unsuitable returns docker's text for a task that no host takes.
+func Unsuitable(why string) string {
 	if why == "" {
 		return "no suitable node"
 	}

@@ -161,7 +161,7 @@ func TestWaiting(t *testing.T) {
 			on("t", "web", "", reserve(0, 1<<31)),
 			"no suitable node (insufficient resources on 2 nodes; 1 node not available for new tasks)"},
 	} {
-		got, waiting := New(c.nodes, c.tasks).Place(c.task)
+		got, waiting := New(c.nodes, c.tasks).Place(c.task, Limits{})
 		if waiting != c.want || (got == "") != (c.want != "") {
 			t.Errorf("%s: node %q, waiting %q, want %q", c.name, got, waiting, c.want)
 		}
@@ -234,14 +234,13 @@ func TestParseConstraints(t *testing.T) {
 
 // Several tasks, one after the other: where do they go?
 func TestChoice(t *testing.T) {
-	failed := func(id, node string, ago time.Duration) *object.Task {
-		return on(id, "web", node, state("failed"), desired("shutdown"), func(t *object.Task) { t.Status.Time = noon.Add(-ago) })
-	}
-
-	var failureWindow, longAgo []*object.Task
-	for i := range 5 {
-		failureWindow = append(failureWindow, failed(fmt.Sprint(i), "a", time.Minute))
-		longAgo = append(longAgo, failed(fmt.Sprint(i), "a", 6*time.Minute))
+	after := func(ran time.Duration, ends ...swarm.TaskState) func(*object.Task) {
+		return func(t *object.Task) {
+			for _, end := range ends {
+				st := object.Status{State: end, Started: noon, Time: noon.Add(ran)}
+				t.Failures = FailuresAfter(&object.Task{Node: "a", Failures: t.Failures, Status: st})
+			}
+		}
 	}
 
 	spread := func(labels ...string) func(*object.Task) {
@@ -267,9 +266,10 @@ func TestChoice(t *testing.T) {
 		{"in turn", []object.Node{node("a"), node("b"), node("c")}, nil, nil, "a b c a b c"},
 		{"fewest of the service", []object.Node{node("a"), node("b")}, []*object.Task{on("1", "web", "a"), on("2", "db", "b"), on("3", "db", "b")}, nil, "b a b"},
 		{"then fewest at all", []object.Node{node("a"), node("b")}, []*object.Task{on("1", "db", "a")}, nil, "b a b"},
-		{"a node that fails often comes last", []object.Node{node("a"), node("b")}, failureWindow, nil, "b b b"},
-		{"four times is not often", []object.Node{node("a"), node("b")}, failureWindow[:4], nil, "a b a"},
-		{"nor is long ago", []object.Node{node("a"), node("b")}, longAgo, nil, "a b a"},
+		{"a node that fails often comes last", []object.Node{node("a"), node("b")}, nil, after(0, "failed", "failed", "failed"), "b b b"},
+		{"twice is not often", []object.Node{node("a"), node("b")}, nil, after(0, "failed", "failed"), "a b a"},
+		{"nor is once an hour", []object.Node{node("a"), node("b")}, nil, after(time.Hour, "failed", "failed", "failed"), "a b a"},
+		{"one rejection is enough", []object.Node{node("a"), node("b")}, nil, after(0, "rejected"), "b b b"},
 		{"spread over zones", zones, nil, spread("node.labels.zone"), "a d b d c d"},
 		{"over zones, and racks within them", zones, nil, spread("node.labels.zone", "node.labels.rack"), "a d c d b d c d"},
 		{"no such label", zones, nil, spread("node.labels.floor"), "a b c d"},
@@ -282,68 +282,11 @@ func TestChoice(t *testing.T) {
 			if c.like != nil {
 				c.like(task)
 			}
-			where, _ := s.Place(task)
+			where, _ := s.Place(task, Limits{})
 			got = append(got, where)
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: %v, want %s", c.name, got, c.want)
-		}
-	}
-}
-
-func TestVolumes(t *testing.T) {
-	has := func(names ...string) func(*object.Node) { return func(n *object.Node) { n.Volumes = names } }
-	mounts := func(ms ...mount.Mount) func(*object.Task) {
-		return func(t *object.Task) { t.Spec.ContainerSpec.Mounts = ms }
-	}
-	data := mount.Mount{Type: mount.TypeVolume, Source: "data"}
-	options := func(driver string, o map[string]string) mount.Mount {
-		m := data
-		m.VolumeOptions = &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: driver, Options: o}}
-		return m
-	}
-	const hint = "; service label io.minictl.volumes=anywhere starts it elsewhere, without that data)"
-
-	for _, c := range []struct {
-		name    string
-		nodes   []object.Node
-		tasks   []*object.Task
-		task    *object.Task
-		node    string
-		waiting string
-	}{
-		{"where it is", []object.Node{node("a"), node("b", has("data"))}, []*object.Task{on("1", "x", "b")}, on("t", "db", "", mounts(data)), "b", ""},
-		{"nowhere yet", []object.Node{node("a"), node("b")}, nil, on("t", "db", "", mounts(data)), "a", ""},
-		{"another replica has it", []object.Node{node("a"), node("b", has("data"))}, []*object.Task{on("1", "db", "b", mounts(data))},
-			on("t", "db", "", mounts(data)), "a", ""},
-		{"another service shares it", []object.Node{node("a"), node("b", has("data"))}, []*object.Task{on("1", "db", "b", mounts(data))},
-			on("t", "backup", "", mounts(data)), "b", ""},
-		{"its host is down", []object.Node{node("a"), node("b", has("data"), down)}, []*object.Task{on("1", "db", "b", mounts(data))},
-			on("t", "db", "", mounts(data)), "", "no suitable node (volume data is on host-b, which is down" + hint},
-		{"its host is drained", []object.Node{node("a"), node("b", has("data"), available("drain"))}, nil,
-			on("t", "db", "", mounts(data)), "", "no suitable node (volume data is on host-b, which is drained" + hint},
-		{"its host is full", []object.Node{node("a"), node("b", has("data"))}, []*object.Task{on("1", "x", "b", reserve(2e9, 0))},
-			on("t", "db", "", mounts(data), reserve(1, 0)), "", "no suitable node (volume data is on host-b: insufficient resources on 1 node" + hint},
-		{"anywhere", []object.Node{node("a"), node("b", has("data"), down)}, nil, on("t", "db", "", mounts(data),
-			func(t *object.Task) { t.Labels = map[string]string{"io.minictl.volumes": "anywhere"} }), "a", ""},
-		{"the local driver by name", []object.Node{node("a"), node("b", has("data"))}, nil, on("t", "db", "", mounts(options("local", nil))), "b", ""},
-		{"NFS", []object.Node{node("a"), node("b", has("data"))}, nil,
-			on("t", "db", "", mounts(options("local", map[string]string{"type": "nfs", "o": "addr=10.0.0.9,rw", "device": ":/export"}))), "a", ""},
-		{"another driver", []object.Node{node("a"), node("b", has("data"))}, nil, on("t", "db", "", mounts(options("rclone", nil))), "a", ""},
-		{"a path, and a volume without name", []object.Node{node("a"), node("b", has("data"))}, nil,
-			on("t", "db", "", mounts(mount.Mount{Type: mount.TypeBind, Source: "data"}, mount.Mount{Type: mount.TypeVolume})), "a", ""},
-		{"one for each slot", []object.Node{node("a", has("data-1")), node("b", has("data-2"))}, nil,
-			on("t", "db", "", mounts(mount.Mount{Type: mount.TypeVolume, Source: "data-{{.Task.Slot}}"}), func(t *object.Task) { t.Slot = 2 }), "b", ""},
-		{"joined from slot and service", []object.Node{node("a", has("db-1")), node("b", has("db-2"))}, nil,
-			on("t", "db", "", mounts(mount.Mount{Type: mount.TypeVolume, Source: `{{join "-" .Service.ID .Task.Slot}}`}), func(t *object.Task) { t.Slot = 2 }), "b", ""},
-		{"one for each node", []object.Node{node("a"), node("b", has("data-b"))}, nil,
-			on("t", "db", "", mounts(mount.Mount{Type: mount.TypeVolume, Source: "data-{{.Task.Slot}}"})), "b", ""},
-		{"where most of them are", []object.Node{node("a", has("data")), node("b", has("logs", "data"))}, nil,
-			on("t", "db", "", mounts(data, mount.Mount{Type: mount.TypeVolume, Source: "logs"})), "b", ""},
-	} {
-		got, waiting := New(c.nodes, c.tasks).Place(c.task)
-		if got != c.node || waiting != c.waiting {
-			t.Errorf("%s: %q %q, want %q %q", c.name, got, waiting, c.node, c.waiting)
 		}
 	}
 }

@@ -1,0 +1,90 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// bind returns the service bind command, a minictl extension.
+func bind(c *console.Console) *cobra.Command {
+	var req api.BindRequest
+	cmd := &cobra.Command{
+		Use:   "bind [OPTIONS] SERVICE[.SLOT] HOST",
+		Short: "Choose the host whose volumes a replica runs on",
+		Long: "Choose the host whose volumes a replica runs on: when several hosts have a volume of its name, or when its data\n" +
+			"is lost. No data is copied or removed; `minictl volume move` takes it along. Single replicas that shared a volume\n" +
+			"stay together.",
+		Args:                  console.Exactly(2),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) (err error) {
+			service, slot, numbered := strings.Cut(args[0], ".")
+			if numbered {
+				if req.Slot, err = strconv.Atoi(slot); err != nil || req.Slot < 1 {
+					return fmt.Errorf("invalid replica %q: want a service, or a service and a slot such as %s.1", args[0], service)
+				}
+			}
+
+			req.Node = args[1]
+			made, err := clusterapi.New(cl).Bind(ctx, service, req)
+			for _, b := range made {
+				which := "volume"
+				if b.VolumeID == "" {
+					which = "a new, empty volume"
+				}
+				fmt.Fprintf(c.Out, "%s is bound to %s %s on %s\n", b.Replica, which, b.Volume, b.Node)
+			}
+			return err
+		}),
+	}
+	cmd.Flags().BoolVar(&req.Empty, "empty", false, "Create the volumes that the host lacks, and start without their data")
+	return cmd
+}
+
+// volumes returns the service volumes command, a minictl extension.
+func volumes(c *console.Console) *cobra.Command {
+	var o console.ListOptions
+	cmd := &cobra.Command{
+		Use:                   "volumes [OPTIONS] [SERVICE...]",
+		Short:                 "List the volumes that replicas are bound to",
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, services []string) error {
+			all, err := clusterapi.New(cl).Bindings(ctx, services)
+			if err != nil {
+				return err
+			}
+			return c.List(o, "", func(out io.Writer, format string) error { return writeBindings(out, format, all) })
+		}),
+	}
+	cmd.Flags().StringVar(&o.Format, "format", "", `Format the output: "table", "json" or a Go template`)
+	return cmd
+}
+
+func writeBindings(out io.Writer, format string, all []api.Binding) error {
+	if format == "" || format == formatter.TableFormatKey {
+		format = "table {{.Replica}}\t{{.Volume}}\t{{.Node}}\t{{.Status}}"
+	}
+
+	header := &bindingRow{}
+	header.Header = formatter.SubHeaderContext{
+		"Service": "SERVICE", "Replica": "REPLICA", "Volume": "VOLUME", "VolumeID": "VOLUME ID", "Node": "NODE", "NodeID": "NODE ID",
+		"Status": "STATUS",
+	}
+	return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, all,
+		func(b api.Binding) *bindingRow { return &bindingRow{Binding: b} })
+}
+
+type bindingRow struct {
+	formatter.HeaderContext `json:"-"`
+	api.Binding
+}

@@ -1,0 +1,156 @@
+package agent
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+func (r *rig) boundTask(id string, desired swarm.TaskState) {
+	r.t.Helper()
+	r.put(object.KeyTask+id, object.Task{
+		ID: id, Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: desired, Volumes: map[string]string{"data": "one"},
+		Spec: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "web:1"}},
+	})
+}
+
+func (r *rig) setVolumes(all ...volume.Copy) {
+	r.mu.Lock()
+	r.volumes = all
+	r.mu.Unlock()
+	r.pass(compareEvery)
+}
+
+func (r *rig) pass(d time.Duration) {
+	pause(r.t.Context(), d)
+	synctest.Wait()
+}
+
+func (r *rig) drop(key string) {
+	r.t.Helper()
+	if _, err := r.store.Txn(r.t.Context(), store.Txn{Then: []store.Op{{Key: key, Delete: true}}}); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func TestRefusesOtherData(t *testing.T) {
+	for why, here := range map[string][]volume.Copy{
+		"is missing":     nil,
+		"is not the one": {{Name: "data", ID: "two"}},
+		"moved to host2": {{Name: "data", ID: "one", MovedTo: "host2"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.boundTask("t", swarm.TaskStateReady)
+			r.setVolumes(here...)
+			r.boundTask("t", swarm.TaskStateRunning)
+			if st := r.is(swarm.TaskStateFailed, "create "+it); !strings.Contains(st.Err, why) {
+				t.Errorf("says %q, want %q", st.Err, why)
+			}
+
+			r.boundTask("next", swarm.TaskStateReady)
+			r.is(swarm.TaskStateFailed) // no container, which would create the volume
+		})
+	}
+}
+
+// The host keeps to one writer even if the leader does not.
+func TestWaitsForAnEarlierWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.boundTask("old", swarm.TaskStateRunning)
+		r.boundTask("t", swarm.TaskStateRunning)
+		r.pass(time.Minute)
+		r.is(swarm.TaskStateStarting, "create web.1.old", "start web.1.old", "serve web.1.old", "create "+it)
+
+		r.exits("web.1.old", 0)
+		r.pass(writerPause)
+		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
+	})
+}
+
+func TestOnlyARemovalUnbinds(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(*rig)
+		bound int
+	}{
+		"removed":                      {func(r *rig) { r.setVolumes() }, 0},
+		"lost while no daemon ran":     {func(r *rig) { r.end(); r.setVolumes(); r.begin(); r.pass(compareEvery) }, 1},
+		"the source of a move is gone": {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "one", MovedTo: "x"}); r.setVolumes() }, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "host1", ID: "one"}
+			r.put(b.Key(), b)
+			c.event(r)
+			if all, err := object.Bindings(t.Context(), r.store, false); err != nil || len(all) != c.bound {
+				t.Errorf("%s: %d bindings, %v", name, len(all), err)
+			}
+		})
+	}
+}
+
+// A join or a takeover gives the host another store.
+func TestReportsVolumesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		synctest.Wait()
+		r.drop(object.KeyStorage + "host1")
+		r.pass(compareEvery)
+		if all, err := object.Storages(t.Context(), r.store, false); err != nil || len(all) != 1 || !slices.Equal(all[0].Copies, r.volumes) {
+			t.Errorf("reported %v, %v", all, err)
+		}
+	})
+}
+
+func TestLeavesUsersContainersAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.task(swarm.TaskStateRunning)
+		r.end()
+		r.containers["mine"] = &container.InspectResponse{ID: "mine", Config: r.containers[it].Config, State: &container.State{Status: "running"}}
+		r.drop(object.KeyTask + "t")
+		r.begin()
+		synctest.Wait()
+		if left := slices.Collect(maps.Keys(r.containers)); !slices.Equal(left, []string{"mine"}) {
+			t.Errorf("left %v", left)
+		}
+	})
+}
+
+func TestTaskVanishes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.task(swarm.TaskStateRunning)
+		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
+		r.drop(object.KeyTask + "t")
+		r.is(swarm.TaskStateRunning, "withdraw "+it, "stop "+it, "remove "+it) // and not its volumes
+	})
+}
+
+func TestPrunedBeforeItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.task(swarm.TaskStateReady)
+		delete(r.containers, it)
+		r.task(swarm.TaskStateRunning)
+		r.is(swarm.TaskStateRunning, "create "+it, "create "+it, "start "+it, "serve "+it)
+	})
+}
+
+func TestUnhealthy(t *testing.T) {
+	h := &container.Health{Log: []*container.HealthcheckResult{{Output: "earlier"}, {Output: "no\x1b response\r\n from :5432\n"}}}
+	if got, want := unhealthy(h), "dockerexec: unhealthy container: no response from :5432"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+const (
+	// answerTimeout is how long a leader may take to answer before it counts as lost.
+	answerTimeout = 5 * time.Second
+	// leaderPause is the interval at which a local restart looks whether it is still needed.
+	leaderPause = 250 * time.Millisecond
+)
+
+// restartLocally restarts a container that has ended as end says, while there is no leader to replace its task. It returns
+// true if the end must not be reported.
+func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed, end object.Status) bool {
+	if o.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, end.State) || r.leaderResponds(ctx) {
+		return false
+	}
+	r.reportDown(t, o, cmp.Or(end.Err, "its container has exited"))
+
+	wait := delay(t.Spec.RestartPolicy)
+	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
+		wait = object.DefaultDelay
+	}
+	for until := time.Now().Add(max(wait, leaderPause)); time.Now().Before(until); {
+		if !pause(ctx, leaderPause) {
+			return true
+		}
+		if r.leaderResponds(ctx) {
+			return false
+		}
+	}
+
+	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
+	if err := r.start(ctx, t); err != nil && ctx.Err() == nil {
+		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
+		pause(ctx, object.DefaultDelay)
+	}
+	return true
+}
+
+// leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.
+func (r *runner) leaderResponds(ctx context.Context) bool {
+	if !r.a.cfg.HasLeader() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	_, _, err := r.a.cfg.Store.Range(ctx, object.KeyTask+r.id, true)
+	return err == nil
+}
+
+// restarts reports whether a policy restarts a task that has ended in the given state.
+func restarts(p *swarm.RestartPolicy, end swarm.TaskState) bool {
+	if p == nil {
+		return true
+	}
+	switch p.Condition {
+	case swarm.RestartPolicyConditionNone:
+		return false
+	case swarm.RestartPolicyConditionOnFailure:
+		return end != swarm.TaskStateComplete
+	}
+	return true
+}
+
+func delay(p *swarm.RestartPolicy) time.Duration {
+	if p == nil || p.Delay == nil {
+		return object.DefaultDelay
+	}
+	return *p.Delay
+}

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// lastCall is all the time that the withdrawal and open connections get while a service is out until its task has stopped.
+// It lets requests in flight finish. A pool's connections would never close.
+const lastCall = time.Second
+
+// stop withdraws the container from load balancing, drains its connections and stops it. It skips the drain if the
+// service was removed or the container is unhealthy.
+func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
+	patience, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.a.wg.Go(func() {
+		for wait := lastCall; pause(patience, wait); wait = drainPause {
+			if r.a.prolongsOutage(t) {
+				cancel()
+			}
+		}
+	})
+
+	if missing, err := r.a.cfg.Balancer.Withdraw(patience, r.container); err != nil || len(missing) > 0 {
+		r.a.log.Warn("stopping a task that some hosts may still route to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
+	}
+	if r.served && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
+		drain(patience, o.pid, t.Grace())
+	}
+	cancel()
+
+	r.served = false
+	return r.a.stopContainer(ctx, r.container)
+}
+
+// prolongsOutage reports whether no replica of t's service serves, while one waits to.
+func (a *Agent) prolongsOutage(t *object.Task) (waits bool) {
+	var serving []string
+	a.mu.Lock()
+	for _, o := range a.view.Tasks {
+		if o.Name != t.Name || o.ID == t.ID || !o.Wanted() || o.Ended() {
+			continue
+		}
+		if o.State() == swarm.TaskStateRunning && o.Status.Down == "" {
+			serving = append(serving, o.Node)
+		} else {
+			waits = true
+		}
+	}
+	a.mu.Unlock()
+
+	return (waits || t.Displaced) && !slices.ContainsFunc(serving, a.cfg.Alive)
+}
+
+// stopContainer gives a container its stop signal and grace period.
+func (a *Agent) stopContainer(ctx context.Context, id string) error {
+	err := a.cfg.Containers.ContainerStop(ctx, id, "", nil)
+	if errdefs.IsNotModified(err) || errdefs.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// remove stops and removes the container of a deleted task. What a daemon's end interrupts, the next one's sweep does.
+func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bool) {
+	c, err := a.cfg.Containers.ContainerInspect(ctx, id, false)
+	if err == nil && (observed{state: c.State.Status}).alive() {
+		_, _ = a.cfg.Balancer.Withdraw(ctx, id) // best effort
+		err = a.stopContainer(ctx, id)
+	}
+	if ctx.Err() != nil {
+		return
+	}
+
+	if err == nil {
+		err = a.cfg.Containers.ContainerRemove(context.WithoutCancel(ctx), id, true, anonymousVolumes)
+	}
+	if err != nil && !errdefs.IsNotFound(err) {
+		a.log.Error("remove a task's container", "task", task, "container", id, "err", err)
+	}
+	a.removeFiles(task)
+}

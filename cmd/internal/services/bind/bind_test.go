@@ -1,0 +1,79 @@
+package bind
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Placement over time is tested in package orchestrate. These are the texts that commands answer with.
+
+func service(name string, replicas uint64, m mount.Mount, constraints ...string) *object.Service {
+	s := &object.Service{ID: name}
+	s.Spec.Name, s.Spec.Mode.Replicated = name, &swarm.ReplicatedService{Replicas: &replicas}
+	s.Spec.TaskTemplate = swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{m}}, Placement: &swarm.Placement{Constraints: constraints},
+	}
+	return s
+}
+
+func vol(name string) mount.Mount { return mount.Mount{Type: mount.TypeVolume, Source: name} }
+func dir(path string) mount.Mount { return mount.Mount{Type: mount.TypeBind, Source: path} }
+
+// beside returns a cluster with s, and with db on host a.
+func beside(s *object.Service) *Table {
+	nfs := volume.Copy{Name: "nfs", Portable: true}
+	nodes := []object.Node{
+		{Volumes: []volume.Copy{nfs, {Name: "data", ID: "1"}, {Name: "twice", ID: "2"}, {Name: "moved", ID: "3"}}},
+		{Volumes: []volume.Copy{nfs, {Name: "twice", ID: "4"}, {Name: "moved", ID: "3", MovedTo: "a"}}},
+	}
+	for i, id := range []string{"a", "b"} {
+		nodes[i].ID, nodes[i].Identifies, nodes[i].Status.State = id, true, swarm.NodeStateReady
+	}
+	return New(State{
+		Services: []*object.Service{service("db", 1, vol("data")), s}, Nodes: nodes,
+		Bindings: []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: "1"}},
+	})
+}
+
+func TestAdvice(t *testing.T) {
+	for _, c := range []struct {
+		s    *object.Service
+		want string
+	}{
+		{service("free", 1, dir("/srv")), "bind mount /srv, and is free to move"},
+		{service("pinned", 1, dir("/srv"), "node.id==a"), ""},
+		{service("reader", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv", ReadOnly: true}), ""},
+		{service("proxy", 1, dir("/var/run/docker.sock")), ""},
+		{service("writer", 1, vol("nfs")), "waits for a host that stops answering"},
+		{service("writers", 2, vol("nfs")), ""},
+		{service("backup", 1, vol("data")), ""},
+		{service("apart", 1, vol("data"), "node.id==b"), "does not share volume data with service db"},
+		{service("asks", 1, vol("twice")), "waits: volume twice is on a and b"},
+		{service("excluded", 1, vol("moved"), "node.id==b"), "constraints exclude that host"},
+	} {
+		if got := strings.Join(beside(c.s).Advice(c.s), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: %q, want %q", c.s.ID, got, c.want)
+		}
+	}
+}
+
+func TestRebindRefuses(t *testing.T) {
+	for want, s := range map[string]*object.Service{
+		"has no local volume":          service("s", 1, vol("nfs")),
+		"has several replicas":         service("s", 2, vol("twice")),
+		"exclude b":                    service("s", 1, vol("twice"), "node.id==a"),
+		"what a move to a left behind": service("s", 1, vol("moved")),
+		"b has no volume data":         service("s", 1, vol("data")),
+	} {
+		table := beside(s)
+		if _, err := table.Rebind(s, 0, table.members["b"], false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}

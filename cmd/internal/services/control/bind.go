@@ -1,0 +1,106 @@
+package control
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// bindState reads what placing replicas with volumes depends on.
+func (c *Control) bindState(ctx context.Context, fresh bool) (bind.State, error) {
+	v, err := object.ReadView(ctx, c.Store, fresh)
+	if err != nil {
+		return bind.State{}, c.Cluster.Explain("read services' volumes", err)
+	}
+	hosts, err := c.Cluster.NodeList(ctx, nil)
+	return bind.State{
+		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts), Now: time.Now().UTC(),
+		Bindings: slices.Collect(maps.Values(v.Bindings)), Holds: slices.Collect(maps.Values(v.Holds)),
+	}, err
+}
+
+// BindingList lists which replicas are bound to which volumes: those of the given services, or all.
+func (c *Control) BindingList(ctx context.Context, refs []string) ([]api.Binding, error) {
+	state, err := c.bindState(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+
+	table, names := bind.New(state), map[string]bool{}
+	for _, ref := range refs {
+		if !slices.ContainsFunc(state.Bindings, func(b *object.Binding) bool { return b.Service == ref }) { // perhaps a removed one
+			s, err := serviceKind.among(state.Services, ref)
+			if err != nil {
+				return nil, err
+			}
+			ref = s.Spec.Name
+		}
+		names[ref] = true
+	}
+	return bindingViews(table, slices.DeleteFunc(table.All(), func(b *object.Binding) bool { return len(refs) > 0 && !names[b.Service] })), nil
+}
+
+// ServiceBind binds a replica to a host's volumes, and returns the new bindings. The leader then moves the replica.
+func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindRequest) (made []api.Binding, err error) {
+	if req.Slot < 0 || req.Slot > maxTasks || req.Node == "" {
+		return nil, invalid("bind service %s: want a node, and a slot from 1 to %d or none", ref, maxTasks)
+	}
+	host, err := c.Cluster.NodeInspect(ctx, req.Node)
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = c.commit(ctx, "bind service "+ref, func(ctx context.Context, _ bool) (store.Txn, error) {
+		state, err := c.bindState(ctx, true)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		s, err := serviceKind.among(state.Services, ref)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		i := slices.IndexFunc(state.Nodes, func(n object.Node) bool { return n.ID == host.ID })
+		if i < 0 {
+			return store.Txn{}, notFound("node", req.Node)
+		}
+
+		table := bind.New(state)
+		bindings, err := table.Rebind(s, req.Slot, state.Nodes[i], req.Empty)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		made = bindingViews(table, bindings)
+		return writeBindings(table.Changes())
+	})
+	return made, err
+}
+
+func writeBindings(put, drop []*object.Binding) (txn store.Txn, err error) {
+	for _, b := range put {
+		op, err := object.Put(b.Key(), b)
+		if err != nil {
+			return txn, err
+		}
+		txn.If, txn.Then = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(txn.Then, op)
+	}
+	for _, b := range drop {
+		txn.If, txn.Then = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(txn.Then, store.Op{Key: b.Key(), Delete: true})
+	}
+	return txn, nil
+}
+
+func bindingViews(table *bind.Table, all []*object.Binding) []api.Binding {
+	out := []api.Binding{}
+	for _, b := range all {
+		out = append(out, api.Binding{
+			Service: b.Service, Replica: b.String(), Volume: b.Volume, VolumeID: b.ID, NodeID: b.Node, Node: b.Host, Status: table.Status(b),
+		})
+	}
+	return out
+}

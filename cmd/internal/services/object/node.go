@@ -1,0 +1,47 @@
+package object
+
+import (
+	"cmp"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Node is a host as the scheduler sees it.
+type Node struct {
+	swarm.Node
+	// Volumes are the host's named volumes.
+	Volumes []volume.Copy
+	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
+	Identifies bool
+}
+
+// Name returns the name that users know the node by.
+func (n Node) Name() string { return cmp.Or(n.Description.Hostname, n.ID) }
+
+// Volume returns the node's volume of that name.
+func (n Node) Volume(name string) (volume.Copy, bool) {
+	for _, c := range n.Volumes {
+		if c.Name == name {
+			return c, true
+		}
+	}
+	return volume.Copy{}, false
+}
+
+// Nodes adds to each host the volumes that it has reported.
+func (v *View) Nodes(hosts []swarm.Node) []Node {
+	out := make([]Node, len(hosts))
+	for i, h := range hosts {
+		out[i].Node = h
+		if s := v.Storages[h.ID]; s != nil {
+			out[i].Volumes, out[i].Identifies = s.Copies, true
+			continue
+		}
+		for _, name := range v.Volumes[h.ID] {
+			out[i].Volumes = append(out[i].Volumes, volume.Copy{Name: name})
+		}
+	}
+	return out
+}

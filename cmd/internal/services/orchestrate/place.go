@@ -1,0 +1,110 @@
+package orchestrate
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+)
+
+// place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
+// may reuse the resources of before, and waits for it to end.
+func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool) {
+	node, waiting := "", ""
+	if startFirst || before == nil {
+		node, waiting = p.pick(s, t)
+	}
+
+	beside := before == nil || before.Ended() || node != "" && (node != before.Node || !onHostNetwork(t))
+	if node == "" && before != nil {
+		p.hosts.Release(before)
+		node, waiting = p.pick(s, t)
+		p.hosts.Take(before)
+	}
+
+	if p.wait(t, waiting); node == "" {
+		return
+	}
+
+	t.Node, t.For = node, ""
+	p.changed = true
+	p.hosts.Take(t)
+	p.data.Bind(s, t)
+	p.unended[t.Name] = append(p.unended[t.Name], t)
+	if !beside || p.soleWriter(s, t) {
+		p.desire(t, swarm.TaskStateReady)
+	}
+}
+
+// onHostNetwork reports whether two such tasks on one host would compete for their ports.
+func onHostNetwork(t *object.Task) bool {
+	return slices.ContainsFunc(t.Spec.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
+}
+
+// pick returns the node for a task, or else why it waits.
+func (p *plan) pick(s *object.Service, t *object.Task) (node, waiting string) {
+	v := p.data.Where(s, t, p.age(t))
+	switch {
+	case v.Wait != "":
+		return "", schedule.Unsuitable(v.Wait)
+	case v.Later > 0:
+		p.replanAfter(v.Later)
+		return "", ""
+	case t.For != "":
+		if waiting = p.hosts.Fits(t, t.For); waiting != "" {
+			return "", waiting
+		}
+		return t.For, ""
+	}
+
+	if v.Rank == nil {
+		v.Rank = p.stay(s, t)
+	}
+	if node, waiting = p.hosts.Place(t, v.Limits); node != "" {
+		return node, ""
+	}
+	if why := v.Explain(func(node string) string { return p.hosts.Fits(t, node) }); why != "" {
+		waiting = schedule.Unsuitable(why)
+	}
+	return "", waiting
+}
+
+// stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, or whatever
+// made the last attempt fail.
+func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
+	before := p.tasks[t.Replaces]
+	if before == nil || s == p.rebalancing || !bind.MountsHostPath(t.Spec) && (len(t.Failures) == 0 || !running(before)) {
+		return nil
+	}
+	return func(n object.Node) int { return first(n.ID == before.Node, true) }
+}
+
+// checkVolumes stops a task that must get off its volumes, and tells the others which ones are theirs.
+func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
+	if !live(t) || t.Node == "" {
+		return
+	}
+	if why := p.data.Displaced(s, t); why != "" {
+		t.Displaced = true
+		p.end(t, why)
+		return
+	}
+	if ids, _ := p.data.Identities(s, t); !maps.Equal(ids, t.Volumes) {
+		t.Volumes = ids
+		p.changed = true
+	}
+}
+
+// leftBehind reports whether a task's container keeps a user from removing the source of a move.
+func (p *plan) leftBehind(t *object.Task) bool {
+	n := p.nodes[t.Node]
+	return slices.ContainsFunc(bind.Local(t, n), func(name string) bool {
+		c, _ := n.Volume(name)
+		return c.MovedTo != ""
+	})
+}

@@ -1,0 +1,100 @@
+package orchestrate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// soleWriter reports whether a task must never run beside an earlier one of its replica. Such a task is always assigned as
+// ready, so that only start lets it run.
+func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
+	return len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t.Spec)) > 0
+}
+
+// released reports whether a task's host may have been told to start it, perhaps by a leader whose writes were lost.
+func released(t *object.Task) bool {
+	return t.Node != "" && (t.Desired != swarm.TaskStateReady || object.Rank(t.State()) > object.Rank(swarm.TaskStateReady))
+}
+
+// predecessor returns a task that must end before t starts, or nil. It goes by the service's name, because the tasks of a
+// removed service can outlast its redeployment.
+func (p *plan) predecessor(s *object.Service, t *object.Task) *object.Task {
+	sole := p.soleWriter(s, t)
+	for _, o := range p.unended[t.Name] {
+		if o == t || o.Ended() || !released(o) {
+			continue
+		}
+		if sole && p.writesBeside(s, t, o) || !sole && p.stopsBefore(s, t, o) {
+			return o
+		}
+	}
+	return nil
+}
+
+func sameSlot(s *object.Service, t, o *object.Task) bool {
+	return t.Slot == o.Slot && (t.Slot > 0 || s.Spec.Mode.ReplicatedJob != nil || t.Node == o.Node)
+}
+
+// writesBeside reports whether o may still write to the data of t, a sole writer. No timeout ends this wait.
+func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
+	n := p.nodes[o.Node]
+	if !sameSlot(s, t, o) && !bind.Single(&s.Spec) {
+		theirs := bind.Local(o, n)
+		return !o.Wanted() && o.Node == t.Node &&
+			slices.ContainsFunc(bind.Local(t, n), func(name string) bool { return slices.Contains(theirs, name) })
+	}
+
+	switch {
+	case o.Node == t.Node:
+		return true
+	case p.stalled[o.Node] && o.Status.State == "": // never prepared, so never released
+		return false
+	case !p.unreachable(o):
+		return true
+	case bind.Anywhere(&s.Spec) || !bind.Single(&s.Spec): // replicas that share data expect other writers
+		return false
+	}
+
+	// Without its daemon a container runs on. A host that seems down may be only cut off, and still reach a file server.
+	return n.Status.State != swarm.NodeStateDown || len(bind.Remote(o, n)) > 0
+}
+
+// stopsBefore reports whether t, which has no data, waits for o to stop. It does not wait for a host that has not even
+// acknowledged the order.
+func (p *plan) stopsBefore(s *object.Service, t, o *object.Task) bool {
+	if o.Service != t.Service || !sameSlot(s, t, o) || o.Wanted() || p.unreachable(o) {
+		return false
+	}
+	if o.Status.Down != "" || !p.nodes[o.Node].Identifies || !prepared(t) { // older releases do not acknowledge
+		return true
+	}
+
+	wait := answerTimeout - p.since(t)
+	p.replanAfter(wait)
+	return wait > 0
+}
+
+// explainWait says why a task waits for its predecessor, unless that is simply being stopped.
+func (p *plan) explainWait(t, before *object.Task) string {
+	n := p.nodes[before.Node]
+	text := fmt.Sprintf("task %s may still write to the same data on %s", before.ID, n.Name())
+	switch {
+	case n.Status.State == swarm.NodeStateDown:
+		return fmt.Sprintf("%s, which is down; once that host is switched off, `minictl node rm %s` lets this task start", text, n.Name())
+	case n.Status.State != swarm.NodeStateReady:
+		return text + ", whose daemon is down; start that daemon"
+	case before.Status.Down != "" || !n.Identifies:
+		return ""
+	}
+
+	if wait := answerTimeout - p.since(t); wait > 0 {
+		p.replanAfter(wait)
+		return ""
+	}
+	return text + ", which does not stop it; is its disk full?"
+}

@@ -1,0 +1,34 @@
+package schedule
+
+import (
+	"maps"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+const (
+	// manyFailures of a replica on one host rank that host behind the others. A rejection counts as that many at once.
+	manyFailures = 3
+	// provenAfter is how long a task must run for the failures before it to be forgotten.
+	provenAfter = 5 * time.Minute
+)
+
+// FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's
+// history is too short to remember every host of a cluster.
+func FailuresAfter(last *object.Task) map[string]int {
+	weight := 1
+	switch st := last.Status; {
+	case st.State == swarm.TaskStateRejected:
+		weight = manyFailures
+	case st.State != swarm.TaskStateFailed, !st.Started.IsZero() && st.Time.Sub(st.Started) >= provenAfter:
+		return nil
+	}
+
+	out := map[string]int{}
+	maps.Copy(out, last.Failures)
+	out[last.Node] += weight
+	return out
+}
