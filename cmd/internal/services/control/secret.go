@@ -148,7 +148,7 @@ func (c *Control) SecretRemove(ctx context.Context, ref string) error {
 	})
 }
 
-// removeUnused removes a secret or config unless a service's current spec uses it.
+// removeUnused removes a secret or config unless a service needs it.
 func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more []store.Op, uses func(*swarm.ContainerSpec) bool) error {
 	_, err := c.commit(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		services, err := serviceKind.all(ctx, c, fresh)
@@ -156,13 +156,12 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 			return store.Txn{}, err
 		}
 
-		var users []string
-		for _, s := range services {
-			if uses(s.Spec.TaskTemplate.ContainerSpec) {
-				users = append(users, s.Spec.Name)
-			}
+		tasks, err := taskKind.all(ctx, c, fresh)
+		if err != nil {
+			return store.Txn{}, err
 		}
 
+		users := usersOf(services, tasks, uses)
 		if len(users) > 0 {
 			services := "services"
 			if len(users) == 1 {
@@ -175,6 +174,30 @@ func (c *Control) removeUnused(ctx context.Context, noun, name, key string, more
 		return store.Txn{Then: append([]store.Op{{Key: key, Delete: true}}, more...)}, nil
 	})
 	return err
+}
+
+// usersOf names the services that may have to start a container with a secret or config, and says why unless it is in their
+// spec. A running replica counts, because its host needs the content again after a reboot.
+func usersOf(services []*object.Service, tasks []*object.Task, uses func(*swarm.ContainerSpec) bool) (users []string) {
+	mounted := map[string]bool{}
+	for _, t := range tasks {
+		if t.Wanted() && !t.Ended() && uses(t.Spec.ContainerSpec) {
+			mounted[t.Service] = true
+		}
+	}
+
+	for _, s := range services {
+		unfinished := s.Update != nil && (s.Update.State == swarm.UpdateStateUpdating || s.Update.State == swarm.UpdateStatePaused)
+		switch {
+		case uses(s.Spec.TaskTemplate.ContainerSpec):
+			users = append(users, s.Spec.Name)
+		case unfinished && s.Previous != nil && uses(s.Previous.TaskTemplate.ContainerSpec):
+			users = append(users, s.Spec.Name+" (its unfinished update may be rolled back)")
+		case mounted[s.ID]:
+			users = append(users, s.Spec.Name+" (a replica still uses it)")
+		}
+	}
+	return users
 }
 
 func checkObject(a swarm.Annotations) error {
