@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -132,7 +133,7 @@ func imageConfig(c *mobycontainer.Config) dockerspec.DockerOCIImageConfig {
 	out := dockerspec.DockerOCIImageConfig{
 		ImageConfig: ocispec.ImageConfig{
 			User: c.User, Env: slices.Clone(c.Env), Entrypoint: slices.Clone(c.Entrypoint), Cmd: slices.Clone(c.Cmd), Volumes: map[string]struct{}{},
-			WorkingDir: c.WorkingDir, Labels: c.Labels, StopSignal: c.StopSignal, ExposedPorts: map[string]struct{}{},
+			WorkingDir: c.WorkingDir, Labels: withoutTaskLabels(c.Labels), StopSignal: c.StopSignal, ExposedPorts: map[string]struct{}{},
 		},
 		DockerOCIImageConfigExt: dockerspec.DockerOCIImageConfigExt{Healthcheck: c.Healthcheck, OnBuild: c.OnBuild, Shell: c.Shell},
 	}
@@ -143,4 +144,12 @@ func imageConfig(c *mobycontainer.Config) dockerspec.DockerOCIImageConfig {
 		out.Volumes[v] = struct{}{}
 	}
 	return out
+}
+
+// withoutTaskLabels returns labels without those that tie a container to a service. They must not pass through an image,
+// or its containers would be taken for replicas.
+func withoutTaskLabels(labels map[string]string) map[string]string {
+	labels = maps.Clone(labels)
+	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, "com.docker.swarm.") })
+	return labels
 }

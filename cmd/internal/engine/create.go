@@ -160,7 +160,9 @@ func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostCo
 		return nil, err
 	}
 
-	container.Merge(c, img.Config.Config)
+	defaults := img.Config.Config
+	defaults.Labels = withoutTaskLabels(defaults.Labels) // docker's commit keeps them
+	container.Merge(c, defaults)
 	container.MergeHealth(c, img.Docker.Healthcheck)
 	if c.Shell == nil {
 		c.Shell = img.Docker.Shell
