@@ -3,6 +3,7 @@ package tally
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -96,11 +97,11 @@ func (f Facts) missing(t *object.Task, older []*object.Task) Replica {
 		}
 		return r
 	case t.Ended() || !t.Wanted():
-		return f.at(t, Stopped, t.Why)
+		return f.at(t, Stopped, cmp.Or(t.Status.Err, t.Why))
 	case f.daemonDown(t):
 		return f.at(t, Waiting, "the daemon on "+f.hostName(t.Node)+" is down")
-	case len(older) > 0 && f.Outage(older[0]) != "" && t.Waiting == "":
-		return f.at(t, Starting, f.Outage(older[0]))
+	case len(older) > 0 && f.Outage(older[0]) != "":
+		return f.afterOutage(t, older[0])
 	case len(older) > 0 && Exited(older[0]) && t.Node != "":
 		return f.exit(older[0], Failing)
 	case t.Waiting != "":
@@ -108,10 +109,24 @@ func (f Facts) missing(t *object.Task, older []*object.Task) Replica {
 	}
 
 	r := f.at(t, Starting, t.Status.Err)
+	if len(older) > 0 { // a reboot may have ended it
+		r.Why = cmp.Or(r.Why, older[0].Status.Err)
+	}
 	if t.State() == swarm.TaskStateStarting {
 		r.Why, r.Task = cmp.Or(r.Why, "its container has started, but is not ready yet"), t.ID
 	}
 	return r
+}
+
+// afterOutage describes a replica whose task t is to replace one that went out of service.
+func (f Facts) afterOutage(t, before *object.Task) Replica {
+	switch {
+	case t.Waiting == "":
+		return f.at(t, Starting, f.Outage(before))
+	case strings.Contains(t.Waiting, " "+f.hostName(before.Node)): // the leader's reason covers it
+		return f.at(t, Waiting, t.Waiting)
+	}
+	return f.at(t, Waiting, f.Outage(before)+"; "+t.Waiting)
 }
 
 // exit describes a replica by a task that has exited.

@@ -102,12 +102,13 @@ func TestReplicated(t *testing.T) {
 		{"1 dead running running", "0/2, down: host dead is down"},
 		{"1 removed running running", "0/2, down: host removed is down"},
 		{"1 dead running running, 1 up running preparing", "0/2, starting: host dead is down"},
-		{"1 dead running running, 1 - running pending full", "0/2, waiting: full"},
+		{"1 dead running running, 1 - running pending full", "0/2, waiting: host dead is down; full"},
 
 		{"1 upgrading running running overlay routed, 2 upgrading shutdown running", "2/2"},
 		{"1 upgrading running running overlay", "0/2, down: its container on upgrading has stopped serving"},
 		{"1 upgrading running assigned", "0/2, waiting: the daemon on upgrading is down"},
 
+		{"1 up shutdown shutdown reboot, 1 up running preparing", "0/2, starting: reboot"},
 		{"1 up shutdown complete", "0/2, stopped: its program exited with code 0"},
 		{"1 up running running, 1 up shutdown rejected image", "1/2, serving: image"},
 		{crashes + "1 up ready ready", "0/2, failing: oom"},
