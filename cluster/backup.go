@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/backup"
+	"github.com/minictl/minictl/cluster/contents"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/trust"
@@ -55,7 +56,7 @@ func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 // a new gossip key. The other members count as missing and may rejoin after Accept.
 //
 // The new epoch does not supersede the backup's. Members that carried on in the meantime therefore lose nothing unless
-// an operator calls Rejoin. Restore fails if this host is clustered or has global networks.
+// an operator calls Rejoin. Restore fails if this host is clustered or has objects of its own.
 func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 	if err := c.begin("restore"); err != nil {
 		return err
@@ -68,7 +69,7 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 	if c.Clustered() {
 		return c.errClustered("restore")
 	}
-	if err := c.checkNoNetworks(ctx); err != nil {
+	if err := contents.CheckEmpty(ctx, c.store); err != nil {
 		return fmt.Errorf("restore cluster: %w", err)
 	}
 

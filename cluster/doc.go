@@ -23,6 +23,7 @@
 //	sealing     encrypts secrets with keys that members share
 //	authz       what a member may write to the store
 //	backup      the backup file
+//	contents    what users would lose with a store
 //
 // Data:
 //

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/contents"
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
@@ -153,7 +154,7 @@ func (c *Cluster) sameJournal(ctx context.Context) error {
 		c.st.Store, c.cfg.External.Name, err, errdefs.ErrFailedPrecondition)
 }
 
-// dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds networks.
+// dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds users' objects.
 func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	if _, err := os.Stat(c.dir.Raft()); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -167,7 +168,7 @@ func (c *Cluster) dropClusterOfOne(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(noNetworks(ctx, b), b.Close()); err != nil {
+	if err := errors.Join(contents.CheckEmpty(ctx, b), b.Close()); err != nil {
 		return fmt.Errorf("use cluster store %s: %w (start the daemon without --cluster-store for that)", c.cfg.External.Name, err)
 	}
 	return os.RemoveAll(c.dir.Raft())

@@ -44,7 +44,7 @@ func (c *Cluster) Init(ctx context.Context, o InitOptions) error {
 	}
 
 	before := c.snapshotState()
-	if err := c.bootstrap(ctx, self); err != nil {
+	if err := c.bootstrap(ctx, self, o.Prepare); err != nil {
 		c.stopSession()
 		c.restoreState(before)
 		return fmt.Errorf("init cluster: %w", err)
@@ -55,7 +55,7 @@ func (c *Cluster) Init(ctx context.Context, o InitOptions) error {
 }
 
 // bootstrap creates the CA, the gossip key and the first node record, and starts listening.
-func (c *Cluster) bootstrap(ctx context.Context, self Node) error {
+func (c *Cluster) bootstrap(ctx context.Context, self Node, prepare func(context.Context) error) error {
 	now := c.now()
 	ca, err := identity.NewAuthority(c.ID(), now)
 	if err != nil {
@@ -85,6 +85,12 @@ func (c *Cluster) bootstrap(ctx context.Context, self Node) error {
 	}
 	if err := c.cfg.Step("init-listening"); err != nil {
 		return err
+	}
+
+	if prepare != nil {
+		if err := prepare(ctx); err != nil {
+			return err
+		}
 	}
 
 	tok, err := identity.NewToken(ca.Cert, now.Add(identity.TokenLifetime))

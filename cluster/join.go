@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -16,12 +15,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/contents"
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
-	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/statedir"
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
 )
 
@@ -49,7 +47,7 @@ const joinAttempts = 5
 const joinPause = 200 * time.Millisecond
 
 // Join makes this host a member of another cluster. On return it has the store and the endpoint records, and the
-// cluster has its node record. Join is refused while this host has global networks, and rolls back on failure.
+// cluster has its node record. Join is refused while this host has objects of its own, and rolls back on failure.
 func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	if err := c.begin("join"); err != nil {
 		return err
@@ -71,7 +69,7 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	if err := tok.CheckExpiry(c.now()); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
-	if err := c.checkNoNetworks(ctx); err != nil {
+	if err := contents.CheckEmpty(ctx, c.store); err != nil {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 
@@ -112,33 +110,9 @@ func (c *Cluster) Join(ctx context.Context, o JoinOptions) error {
 	return nil
 }
 
-// checkNoNetworks fails if this host has global networks, which would be lost with its store.
-func (c *Cluster) checkNoNetworks(ctx context.Context) error { return noNetworks(ctx, c.store) }
-
-func noNetworks(ctx context.Context, s store.Store) error {
-	pairs, _, err := s.Range(ctx, keyspace.NetworkPrefix, false)
-	if err != nil || len(pairs) == 0 {
-		return err
-	}
-
-	var names []string
-	for _, p := range pairs {
-		var v struct{ Name string }
-		if json.Unmarshal(p.Value, &v) != nil || v.Name == "" {
-			v.Name = strings.TrimPrefix(p.Key, keyspace.NetworkPrefix)
-		}
-		names = append(names, v.Name)
-	}
-
-	slices.Sort(names)
-	list := strings.Join(names, " ")
-	return fmt.Errorf("this host has global networks of its own (%s), which would be lost: run `minictl network rm %s` first: %w",
-		list, list, errdefs.ErrFailedPrecondition)
-}
-
-// closeOwn closes the store of a cluster of one. It fails if a network was created since checkNoNetworks.
+// closeOwn closes the store of a cluster of one. It fails if a user has created something in it meanwhile.
 func (c *Cluster) closeOwn(ctx context.Context) error {
-	return errors.Join(c.closeBackend(), noNetworks(ctx, c.replica()))
+	return errors.Join(c.closeBackend(), contents.CheckEmpty(ctx, c.replica()))
 }
 
 func remoteAddr(remote string) string {
@@ -360,7 +334,7 @@ func (c *Cluster) undoJoin(before statedir.State, member NodeID) error {
 	}
 	c.stopSession()
 	c.closeBackend()
-	before.Rejoining = c.Clustered() || noNetworks(c.ctx, c.replica()) == nil // drop the replica, unless it holds this host's own networks
+	before.Rejoining = c.Clustered() || contents.CheckEmpty(c.ctx, c.replica()) == nil // drop the replica, unless users have filled it
 	c.restoreState(before)
 	c.presence.DropRemote()
 	return c.reopen()

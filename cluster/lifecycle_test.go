@@ -114,10 +114,12 @@ func TestJoinRefused(t *testing.T) {
 		t.Errorf("after refusals: b clustered %v, a has %v", b.Clustered(), names(a.Members()))
 	}
 
-	put(t, b, "network/123", `{"Name":"mine"}`)
-	err = b.Join(t.Context(), b.options(good, a))
-	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm mine") {
-		t.Errorf("own networks: %v", err)
+	for _, kind := range []string{"secret", "config", "service", "network"} {
+		put(t, b, kind+"/123", `{"Name":"mine"}`)
+		err = b.Join(t.Context(), b.options(good, a))
+		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl "+kind+" rm mine") {
+			t.Errorf("with a %s of its own: %v", kind, err)
+		}
 	}
 
 	err = a.Join(t.Context(), a.options(other.token(t), other))

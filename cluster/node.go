@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 	"time"
@@ -45,6 +46,9 @@ type InitOptions struct {
 	DataPath     netip.Addr
 	DataPathPort uint16
 	MTU          int
+
+	// Prepare, if set, is called by Init once the addresses are in effect. If it fails, Init is undone and the store is kept.
+	Prepare func(context.Context) error
 }
 
 func (o InitOptions) node(self Node) Node {

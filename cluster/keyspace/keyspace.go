@@ -25,6 +25,8 @@ const (
 const (
 	NetworkPrefix = "network/" // + ID
 	ServicePrefix = "service/"
+	SecretPrefix  = "secret/"
+	ConfigPrefix  = "config/"
 	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
 	Pools         = "address-pools" // fixed by the first host
 

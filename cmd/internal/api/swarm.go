@@ -148,8 +148,20 @@ func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error)
 }
 
 // swarmLeave is clusterLeave with docker's statuses.
+// swarmLeave follows docker, whose last manager needs force even if the swarm is empty.
 func (s *server) swarmLeave(w http.ResponseWriter, c *call) error {
-	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterLeave(ctx, c.flag("force")) }))
+	force := c.flag("force")
+	if !force && s.lastHost(c.Context()) {
+		return errdefs.ErrUnavailable.WithMessage("this host is the last one of its cluster, " +
+			"and leaving erases all services, secrets, configs and overlay networks: use --force to do that")
+	}
+	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterLeave(ctx, force) }))
+}
+
+// lastHost reports whether this host has the only copy of a cluster's state.
+func (s *server) lastHost(ctx context.Context) bool {
+	st, err := s.Cluster.ClusterStatus(ctx)
+	return err == nil && st.State == "cluster" && st.Store == "" && len(st.Nodes) == 1
 }
 
 // swarmUpdate rotates the token; there is no swarm-wide setting to change.

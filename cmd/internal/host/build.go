@@ -216,7 +216,6 @@ func (h *Host) buildCommands() {
 		Trust:      cfg.Cluster,
 		Events:     cfg.Events,
 		Quorum:     h.Quorum,
-		Catalog:    h.Catalog,
 		Leases:     h.Leases,
 		Containers: h.Containers,
 		Networks:   h.Networks,

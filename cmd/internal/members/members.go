@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/background"
-	"github.com/minictl/minictl/cmd/internal/catalog"
 	"github.com/minictl/minictl/cmd/internal/datapath"
 	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/ingress"
@@ -83,7 +82,6 @@ type Config struct {
 
 	Events     *feed.Feed
 	Quorum     *quorum.Quorum
-	Catalog    *catalog.Catalog
 	Leases     *leases.Leases
 	Containers *inventory.Inventory
 	Networks   *networks.Networks

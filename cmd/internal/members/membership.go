@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/advertise"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
-	"github.com/minictl/minictl/cmd/internal/catalog"
 	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/cmd/internal/undo"
@@ -38,14 +37,14 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, err
 	}
 
+	o.Prepare = ms.cfg.DataPath.Apply // within Init, since to leave again would delete this host's services and networks
 	if err := ms.cfg.Membership.Init(ctx, o); err != nil {
 		forget()
-		return r, err
+		ctx, cancel := undo.Detach(ctx)
+		defer cancel()
+		return r, errors.Join(err, ms.cfg.DataPath.Apply(ctx))
 	}
-	if err := ms.enterCluster(ctx); err != nil {
-		forget()
-		return r, err
-	}
+	ms.cfg.Publisher.RepublishAll()
 
 	token, err := ms.ClusterToken(ctx, false)
 	if err != nil {
@@ -102,7 +101,7 @@ func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
 	return api.ClusterJoinResponse{NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes}
 }
 
-// enterCluster sets up the data path of a cluster that this host has just entered. If that fails, the host leaves again.
+// enterCluster sets up the data path of a cluster that this host has just joined. If that fails, the host leaves again.
 func (ms *Members) enterCluster(ctx context.Context) error {
 	err := ms.cfg.DataPath.Apply(ctx)
 	if err == nil {
@@ -122,6 +121,9 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 
 	if !force {
 		if err := ms.checkLastHost(ctx); err != nil {
+			return err
+		}
+		if err := ms.checkNoData(ctx, ms.cfg.Cluster.Self()); err != nil {
 			return err
 		}
 	}
@@ -151,31 +153,6 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 	return ms.cfg.DataPath.Apply(ctx)
-}
-
-// checkLastHost refuses to let the last host leave while global networks exist, as docker's last manager does.
-// With an external store they are not lost.
-func (ms *Members) checkLastHost(ctx context.Context) error {
-	if len(ms.cfg.Cluster.Members()) > 1 || ms.cfg.Cluster.ExternalStore() != "" {
-		return nil
-	}
-
-	networks, _, err := ms.cfg.Catalog.Global(ctx, false)
-	networks = slices.DeleteFunc(networks, func(n *catalog.Network) bool { return n.Ingress }) // created again on demand
-	if err != nil || len(networks) == 0 {
-		return err
-	}
-
-	var names []string
-	for _, n := range networks {
-		names = append(names, n.Name)
-	}
-
-	slices.Sort(names)
-	list := strings.Join(names, " ")
-	return apierror.New(errdefs.ErrFailedPrecondition, "this host is the last one of its cluster, "+
-		"whose global networks (%s) would be lost: run `minictl network rm %s` first, "+
-		"or leave with --force, which removes them and stops the containers on them", list, list)
 }
 
 // ClusterToken returns the join token, and the command that uses it.

@@ -34,7 +34,12 @@ type lone struct {
 
 func (c *lone) Clustered() bool { return c.in }
 
-func (c *lone) Init(context.Context, cluster.InitOptions) error { c.in = true; return nil }
+func (c *lone) Init(ctx context.Context, o cluster.InitOptions) error {
+	c.in = true
+	err := o.Prepare(ctx)
+	c.in = err == nil
+	return err
+}
 
 func (c *lone) Join(context.Context, cluster.JoinOptions) error { c.in = true; return nil }
 

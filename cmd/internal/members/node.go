@@ -186,6 +186,13 @@ func (ms *Members) NodeRemove(ctx context.Context, ref string, force bool) error
 	if err != nil {
 		return err
 	}
+
+	if !force && !m.Alive {
+		if err := ms.checkNoData(ctx, m.Node); err != nil {
+			return err
+		}
+	}
+
 	err = ms.cfg.Membership.Remove(ctx, cmp.Or(m.Name, string(m.ID)), force)
 	if errdefs.IsUnavailable(err) {
 		return ms.cfg.Quorum.Explain("remove node "+m.Name, err)

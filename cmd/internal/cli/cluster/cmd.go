@@ -236,7 +236,7 @@ func newLeaveCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 	cmd.Flags().BoolVarP(&force, "force", "f", false,
-		"Leave even if the other hosts are unreachable, and stop containers on overlay networks")
+		"Leave even if the other hosts are unreachable, containers must stop, or services lose their data or their last host")
 	return cmd
 }
 

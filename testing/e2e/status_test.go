@@ -1,0 +1,82 @@
+package e2e
+
+import (
+	"net"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// shows waits until a command's output matches pattern.
+func shows(t *testing.T, l *lab.Lab, h *lab.Host, pattern string, args ...string) {
+	t.Helper()
+	l.Eventually(time.Minute, func() error {
+		if out, errOut, _ := h.Minictl(args...); !regexp.MustCompile(pattern).MatchString(out) {
+			return errf("%s: %v: want %s:\n%s%s", h.Name(), args, pattern, out, errOut)
+		}
+		return nil
+	})
+}
+
+// The status follows what clients get, through a crash loop, a stopped daemon and a pulled cable.
+func TestServiceStatus(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	count := []string{"service", "ls", "--format", "{{.Name}} {{.Replicas}}"}
+	h1.MustMinictl("network", "create", "-d", "overlay", "n")
+	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "db", "--network", "n", "--restart-delay", "1h",
+		"--constraint", "node.hostname==host2", "busybox", "httpd", "-f")
+
+	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "bad", "--mode", "global", "--restart-delay", "1h",
+		"busybox", "sh", "-c", "echo no such table; exit 3")
+	shows(t, l, h2, `(?s)Service bad has 0 of 2 replicas: task: non-zero exit \(3\).*\| no such table`, "cluster", "status")
+	shows(t, l, h1, `^bad 0/2\ndb 1/1\n$`, count...)
+	h1.MustMinictl("service", "rm", "bad")
+
+	h2.StopDaemon()
+	shows(t, l, h1, `host2 +Down`, "node", "ls")
+	wantMatch(t, "without the daemon", h1.MustMinictl(count...), `db 1/1`)
+	h2.Daemon()
+	shows(t, l, h1, `host2 +Ready`, "node", "ls")
+
+	l.Unplug(h2)
+	shows(t, l, h1, `Service db has 0 of 1 replica: host host2 is down`, "cluster", "status")
+	wantMatch(t, "with the host gone", h1.MustMinictl(count...), `db 0/1`)
+	wantMatch(t, "on the host itself", h2.MustMinictl(count...), `db 1/1`)
+
+	h2.MustMinictl("kill", lines(h2.MustMinictl("ps", "-q", "--filter", "name=db.1"))[0])
+	shows(t, l, h2, `db 0/1`, count...) // although it can tell no leader
+}
+
+// A host's services outlive a failed init and a careless leave.
+func TestOwnServicesAreKept(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("network", "create", "-d", "overlay", "n")
+	h.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "web", "--network", "n", "busybox", "httpd", "-f")
+	shows(t, l, h, `1/1`, "service", "ls")
+	replica := lines(h.MustMinictl("ps", "-q"))[0]
+
+	var vxlanPort net.PacketConn
+	if err := h.Do(func() (err error) { vxlanPort, err = net.ListenPacket("udp4", ":4789"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	defer vxlanPort.Close()
+
+	fails(t, h, 1, `data path`, "cluster", "init")
+	h.MustMinictl("cluster", "init", "--data-path-port", "4790")
+	fails(t, h, 1, `minictl service rm web`, "cluster", "leave")
+	_, refusal, _ := h.Docker("swarm", "leave")
+	wantMatch(t, "swarm leave", refusal, `leaving erases all services`)
+	wantMatch(t, "the service", h.MustMinictl("service", "ls"), `1/1`)
+
+	// Neither a replica's image nor that image's containers belong to the service.
+	h.MustMinictl("commit", replica, "copy")
+	h.MustMinictl("commit", "--change", "LABEL com.docker.swarm.task.id=1", replica, "labelled")
+	h.MustMinictl("create", "--name", "mine", "labelled")
+	wantMatch(t, "labels", h.MustMinictl("inspect", "-f", "{{json .Config.Labels}}", "copy", "mine"), `^((null|\{\})\n){2}$`)
+}
