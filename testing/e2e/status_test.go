@@ -30,8 +30,12 @@ func TestServiceStatus(t *testing.T) {
 	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "db", "--network", "n", "--restart-delay", "1h",
 		"--constraint", "node.hostname==host2", "busybox", "httpd", "-f")
 
-	h1.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "bad", "--mode", "global", "--restart-delay", "1h",
+	create := h1.MinictlTTY("service", "create", "--no-resolve-image", "--name", "bad", "--mode", "global", "--restart-delay", "1h",
 		"busybox", "sh", "-c", "echo no such table; exit 3")
+	create.Expect("non-zero exit (3)", time.Minute)
+	create.Type("\x03")
+	create.Expect("no such table", time.Minute)
+
 	shows(t, l, h2, `(?s)Service bad has 0 of 2 replicas: task: non-zero exit \(3\).*\| no such table`, "cluster", "status")
 	shows(t, l, h1, `^bad 0/2\ndb 1/1\n$`, count...)
 	h1.MustMinictl("service", "rm", "bad")
@@ -51,15 +55,13 @@ func TestServiceStatus(t *testing.T) {
 	shows(t, l, h2, `db 0/1`, count...) // although it can tell no leader
 }
 
-// A host's services outlive a failed init and a careless leave.
-func TestOwnServicesAreKept(t *testing.T) {
+// A host's networks outlive a failed init, and its services a careless leave.
+func TestNothingLostUnasked(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
 	h.MustMinictl("network", "create", "-d", "overlay", "n")
-	h.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "web", "--network", "n", "busybox", "httpd", "-f")
-	shows(t, l, h, `1/1`, "service", "ls")
-	replica := lines(h.MustMinictl("ps", "-q"))[0]
+	h.MustMinictl("run", "-d", "--network", "n", "busybox", "sleep", "600")
 
 	var vxlanPort net.PacketConn
 	if err := h.Do(func() (err error) { vxlanPort, err = net.ListenPacket("udp4", ":4789"); return err }); err != nil {
@@ -69,6 +71,10 @@ func TestOwnServicesAreKept(t *testing.T) {
 
 	fails(t, h, 1, `data path`, "cluster", "init")
 	h.MustMinictl("cluster", "init", "--data-path-port", "4790")
+	h.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "web", "--network", "n", "busybox", "httpd", "-f")
+	shows(t, l, h, `1/1`, "service", "ls")
+	replica := lines(h.MustMinictl("ps", "-q", "--filter", "name=web.1"))[0]
+
 	fails(t, h, 1, `minictl service rm web`, "cluster", "leave")
 	_, refusal, _ := h.Docker("swarm", "leave")
 	wantMatch(t, "swarm leave", refusal, `leaving erases all services`)

@@ -102,3 +102,31 @@ func TestServiceUpdateFails(t *testing.T) {
 		t.Errorf("tail %q", tail)
 	}
 }
+
+// A command that waits says once for each reason why replicas fail or have no host, and does not wait for its own end.
+func TestServiceCreateSaysWhy(t *testing.T) {
+	d := clitest.Start(t)
+	var reported atomic.Bool
+	d.Handle("POST /services/create", clitest.JSON(201, `{"ID":"s1"}`))
+	d.Handle("GET /services/s1", func(w http.ResponseWriter, r *http.Request) {
+		if reported.Load() {
+			clitest.Fail(404, "removed")(w, r)
+			return
+		}
+		clitest.JSON(200, `{"ID":"s1","Spec":{"Mode":{"Replicated":{"Replicas":2}}}}`)(w, r)
+	})
+
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /nodes/n1", clitest.JSON(200, `{"ID":"n1","Description":{"Hostname":"host1"}}`))
+	d.Handle("GET /tasks", clitest.JSON(200, `[
+		{"ID":"t1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
+		{"ID":"t2","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
+		{"ID":"t3","Status":{"State":"pending","Err":"no suitable node"}}]`))
+	d.Handle("GET /tasks/t1/logs", func(http.ResponseWriter, *http.Request) { reported.Store(true) })
+
+	r := clitest.Run(t, d, "service", "create", "--no-resolve-image", "--name", "web", "shop:1")
+	want := "A replica of web failed on host1: out of memory\nA replica of web waits: no suitable node\nminictl: "
+	if !strings.HasPrefix(r.Err, want) {
+		t.Errorf("got %q, want %q", r.Err, want)
+	}
+}

@@ -77,8 +77,10 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 				return err
 			}
 			s.cmd = cmd
-			if detach, err := cmd.Flags().GetBool("detach"); path == "service update" && err == nil && !detach {
-				return s.watch(cmd.Context(), args[0], func() error { return exit(run(cmd, args)) })
+			if detach, err := cmd.Flags().GetBool("detach"); err == nil && !detach {
+				quiet, _ := cmd.Flags().GetBool("quiet")
+				s.watcher = newWatcher(s.Client(), s.c.Err, s.c.Out.IsTerminal() && !quiet)
+				defer s.watcher.finish(cmd.Context())
 			}
 			return exit(run(cmd, args))
 		}

@@ -16,13 +16,18 @@ import (
 // other commands. The embedded interface is nil: the adapted commands call only the methods below.
 type dockerCLI struct {
 	command.Cli
-	c   *console.Console
-	cmd *cobra.Command // the one that runs; nil during completion
+	c       *console.Console
+	cmd     *cobra.Command // the one that runs; nil during completion
+	watcher *watcher       // set if that command waits for services
 }
 
 // Client returns the daemon's client. On error it returns a client whose requests fail, which only completion can
 // reach.
 func (s *dockerCLI) Client() client.APIClient {
+	if s.watcher != nil {
+		return s.watcher
+	}
+
 	cl, err := s.c.Client()
 	if err == nil {
 		return serviceClient{cl, s.cmd, s.c.Err}

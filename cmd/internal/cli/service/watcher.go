@@ -1,0 +1,198 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+)
+
+const (
+	lastLines     = "20"            // of a failed replica's log
+	lookEvery     = time.Second     // while the command waits
+	reportTimeout = 3 * time.Second // for one report, whose logs may be on a host that has just died
+)
+
+// watcher is the client of a command that waits for services to converge. It says why replicas fail or wait: docker's
+// progress display follows a failed task's successor, and so never shows the reason.
+//
+// It watches every service that the command creates or updates, since a stack's first service may wait for its last.
+type watcher struct {
+	client.APIClient
+	out io.Writer
+	// terminal is set if the progress display moves the cursor, and would overwrite a report. The reasons then appear in its
+	// rows, and the reports follow at the end.
+	terminal bool
+
+	mu       sync.Mutex
+	services map[string]string // names, by ID
+	earlier  map[string]bool   // IDs of the tasks that had failed before the command
+	pending  map[string]string // why tasks had no host at the last look, by ID
+	told     map[reason]bool
+	looked   time.Time
+}
+
+// reason is reported once, however many replicas share it and however often they are retried.
+type reason struct{ service, text string }
+
+func newWatcher(cl client.APIClient, out io.Writer, terminal bool) *watcher {
+	return &watcher{
+		APIClient: cl, out: out, terminal: terminal,
+		services: map[string]string{}, earlier: map[string]bool{}, pending: map[string]string{}, told: map[reason]bool{},
+	}
+}
+
+// ServiceCreate creates a service and watches it.
+func (w *watcher) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+	r, err := w.APIClient.ServiceCreate(ctx, o)
+	if err == nil {
+		w.watch(r.ID, o.Spec.Name, nil)
+	}
+	return r, err
+}
+
+// ServiceUpdate updates a service and watches it.
+func (w *watcher) ServiceUpdate(ctx context.Context, id string, o client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
+	before := w.tasksOf(ctx, id)
+	r, err := w.APIClient.ServiceUpdate(ctx, id, o)
+	if err == nil {
+		w.watch(id, o.Spec.Name, before)
+	}
+	return r, err
+}
+
+func (w *watcher) watch(id, name string, before []swarm.Task) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.services[id] = cmp.Or(name, id)
+	for _, t := range before {
+		w.earlier[t.ID] = failure(t) != ""
+	}
+}
+
+// TaskList answers the progress display, which polls it for as long as the command waits.
+func (w *watcher) TaskList(ctx context.Context, o client.TaskListOptions) (client.TaskListResult, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if !w.terminal && time.Since(w.looked) >= lookEvery {
+		w.look(ctx, false)
+	}
+
+	r, err := w.APIClient.TaskList(ctx, o)
+	if w.terminal {
+		inheritFailures(r.Items)
+	}
+	return r, err
+}
+
+// finish reports what is left, also if the user has interrupted the command.
+func (w *watcher) finish(ctx context.Context) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.look(context.WithoutCancel(ctx), true)
+}
+
+// look reports the new reasons. Before the last look, a wait counts only if it is seen twice. w.mu must be held.
+func (w *watcher) look(ctx context.Context, last bool) {
+	for _, id := range slices.Sorted(maps.Keys(w.services)) {
+		name := w.services[id]
+		for _, t := range w.tasksOf(ctx, id) {
+			switch why := t.Status.Err; {
+			case failure(t) != "":
+				if !w.earlier[t.ID] && w.isNew(reason{id, why}) {
+					w.reportFailure(ctx, name, t)
+				}
+			case t.Status.State == swarm.TaskStatePending && why != "":
+				if (last || w.pending[t.ID] == why) && w.isNew(reason{id, why}) {
+					fmt.Fprintf(w.out, "A replica of %s waits: %s\n", name, why)
+				}
+				w.pending[t.ID] = why
+			}
+		}
+	}
+	w.looked = time.Now()
+}
+
+func (w *watcher) isNew(r reason) bool {
+	told := w.told[r]
+	w.told[r] = true
+	return !told
+}
+
+// tasksOf returns a service's tasks, newest first. It ignores errors, which the command itself reports.
+func (w *watcher) tasksOf(ctx context.Context, service string) []swarm.Task {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+
+	r, _ := w.APIClient.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", service)})
+	slices.SortFunc(r.Items, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	return r.Items
+}
+
+// reportFailure prints a task's host, its reason and its last log lines.
+func (w *watcher) reportFailure(ctx context.Context, service string, t swarm.Task) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+
+	host := t.NodeID
+	if r, err := w.NodeInspect(ctx, t.NodeID, client.NodeInspectOptions{}); err == nil {
+		host = r.Node.Description.Hostname
+	}
+	fmt.Fprintf(w.out, "A replica of %s failed on %s: %s\n", service, host, failure(t))
+
+	lines, err := w.TaskLogs(ctx, t.ID, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
+	if err != nil {
+		return // the task may never have started
+	}
+	defer lines.Close()
+
+	if t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
+		_, _ = io.Copy(w.out, lines)
+		return
+	}
+	_, _ = stdcopy.StdCopy(w.out, w.out, lines)
+}
+
+// failure returns why a task has failed, or "". Only a job's tasks are meant to complete.
+func failure(t swarm.Task) string {
+	switch state := t.Status.State; {
+	case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
+		return cmp.Or(t.Status.Err, string(state))
+	case state == swarm.TaskStateComplete && t.JobIteration == nil:
+		return "its program exited with code 0"
+	}
+	return ""
+}
+
+// inheritFailures gives each task that waits for its restart the error of its predecessor.
+func inheritFailures(tasks []swarm.Task) {
+	type replica struct {
+		slot int
+		node string // of a global service
+	}
+
+	slices.SortFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	before := map[replica]string{}
+	for i, t := range tasks {
+		r := replica{slot: t.Slot}
+		if t.Slot == 0 {
+			r.node = t.NodeID
+		}
+
+		if t.DesiredState == swarm.TaskStateReady {
+			tasks[i].Status.Err = cmp.Or(before[r], t.Status.Err)
+		}
+		before[r] = failure(t)
+	}
+}
