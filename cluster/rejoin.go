@@ -357,9 +357,9 @@ func (c *Cluster) Before(ctx context.Context) ([]BeforePair, error) {
 	return c.ledger.Unmerged(ctx, keyspace.NetworkPrefix)
 }
 
-// ServicesBefore is like Before for services. It includes services that the abandoned partition changed.
+// ServicesBefore is like Before for services, after their secrets, configs and bindings. It includes changed ones.
 func (c *Cluster) ServicesBefore(ctx context.Context) ([]BeforePair, error) {
-	return c.ledger.Unmerged(ctx, keyspace.ServicePrefix)
+	return c.ledger.Unmerged(ctx, keyspace.ServicePrefixes()...)
 }
 
 // ForgetBefore marks results of Before or ServicesBefore as handled, for the whole cluster.

@@ -23,10 +23,7 @@ const (
 
 // Keys that the daemon writes and the cluster packages must recognize.
 const (
-	NetworkPrefix = "network/" // + ID
-	ServicePrefix = "service/"
-	SecretPrefix  = "secret/"
-	ConfigPrefix  = "config/"
+	NetworkPrefix = "network/"      // + ID
 	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
 	Pools         = "address-pools" // fixed by the first host
 
@@ -34,3 +31,17 @@ const (
 	// address is freed when that node leaves.
 	AddressPrefix = "address/"
 )
+
+// Keys of services and of what they need.
+const (
+	ServicePrefix    = "service/"
+	SecretPrefix     = "secret/"
+	ConfigPrefix     = "config/"
+	ConfigDataPrefix = "config-data/"
+	BindingPrefix    = "task-binding/"
+)
+
+// ServicePrefixes returns the prefixes of services and of what they need, which comes first.
+func ServicePrefixes() []string {
+	return []string{SecretPrefix, ConfigPrefix, ConfigDataPrefix, BindingPrefix, ServicePrefix}
+}

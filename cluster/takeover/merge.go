@@ -15,11 +15,11 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// StashEpoch stashes the networks, nodes and services of the current epoch. Addresses are left out, because each host
-// reclaims its own.
+// StashEpoch stashes the networks, nodes and services of the current epoch, with what the services need. Addresses are
+// left out, because each host reclaims its own.
 func (l *Ledger) StashEpoch(ctx context.Context) error {
 	var all []store.Pair
-	for _, prefix := range []string{keyspace.NetworkPrefix, keyspace.AllNodePrefixes, keyspace.ServicePrefix} {
+	for _, prefix := range append(keyspace.ServicePrefixes(), keyspace.NetworkPrefix, keyspace.AllNodePrefixes) {
 		pairs, _, err := l.host.Replica().Range(ctx, prefix, false)
 		if err != nil {
 			return err
@@ -29,10 +29,14 @@ func (l *Ledger) StashEpoch(ctx context.Context) error {
 	return l.stash.Replace(l.host.State().Epoch, all)
 }
 
-// Unmerged returns the leftovers below prefix that the current partition has never seen, and drops the others below
-// prefix from the stash.
-func (l *Ledger) Unmerged(ctx context.Context, prefix string) ([]Leftover, error) {
-	list, err := l.leftovers(func(p Leftover) bool { return strings.HasPrefix(p.Key, prefix) })
+// Unmerged returns the leftovers below prefixes that the current partition has never seen, in the order of prefixes. It
+// drops the others below them from the stash.
+func (l *Ledger) Unmerged(ctx context.Context, prefixes ...string) ([]Leftover, error) {
+	rank := func(p Leftover) int {
+		return slices.IndexFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(p.Key, prefix) })
+	}
+
+	list, err := l.leftovers(func(p Leftover) bool { return rank(p) >= 0 })
 	epoch := l.host.State().Epoch
 	if err != nil || len(list) == 0 {
 		return nil, err
@@ -51,6 +55,7 @@ func (l *Ledger) Unmerged(ctx context.Context, prefix string) ([]Leftover, error
 
 	known := slices.DeleteFunc(slices.Clone(list), func(p Leftover) bool { return !t.hasSeen(p) })
 	list = slices.DeleteFunc(list, t.hasSeen)
+	slices.SortStableFunc(list, func(a, b Leftover) int { return rank(a) - rank(b) })
 	for i := range list {
 		list[i].listedIn = epoch
 	}

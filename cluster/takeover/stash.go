@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Leftover is a network, node or service from a partition that this host has abandoned.
+// Leftover is a stored object from a partition that this host has abandoned.
 type Leftover struct {
 	store.Pair
 

@@ -37,7 +37,7 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, err
 	}
 
-	o.Prepare = ms.cfg.DataPath.Apply // within Init, since to leave again would delete this host's services and networks
+	o.Prepare = ms.cfg.DataPath.Apply // within Init, since to leave again would delete this host's overlay networks
 	if err := ms.cfg.Membership.Init(ctx, o); err != nil {
 		forget()
 		ctx, cancel := undo.Detach(ctx)

@@ -1,6 +1,7 @@
 package services_test
 
 import (
+	"errors"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/testing/memnet"
 )
 
@@ -73,6 +76,10 @@ func TestSideGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		createDatabase(t, loser, "kept")
+		createDatabase(t, loser, "rival")
+		createDatabase(t, winner, "rival")
+
 		s.partition = 0
 		s.cut(nil)
 		if err := s.eventually(s.healed); err != nil {
@@ -92,8 +99,58 @@ func TestSideGivenUp(t *testing.T) {
 			}
 		}
 
+		checkDatabase(t, winner, "kept", loser)
+		checkDatabase(t, loser, "rival", winner)
+		for _, what := range []string{"secret rival:", "config rival:", "minictl service bind rival.1"} {
+			if !strings.Contains(lost, what) || strings.Contains(lost, "kept") {
+				t.Errorf("want %q and nothing that was kept among the losses:\n%s", what, lost)
+			}
+		}
+
 		if more := winner.keeper.Lost(); len(more) > 0 {
 			t.Errorf("the other side has lost %q", more)
 		}
 	})
+}
+
+// createDatabase creates a service without replicas, and its secret, config and binding. Each holds the ID of h.
+func createDatabase(t *testing.T, h *host, name string) {
+	t.Helper()
+	ctx, named, self := t.Context(), swarm.Annotations{Name: name}, string(h.cluster.Self().ID)
+	secret, errSecret := h.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: named, Data: []byte(self)})
+	_, errConfig := h.control.ConfigCreate(ctx, swarm.ConfigSpec{Annotations: named, Data: []byte(self)})
+
+	file := &swarm.SecretReference{SecretID: secret, SecretName: name, File: &swarm.SecretReferenceFileTarget{Name: name, UID: "0", GID: "0"}}
+	spec := swarm.ServiceSpec{Annotations: named, Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64)}}}
+	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "web:1", Secrets: []*swarm.SecretReference{file}}
+	spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: shop}}
+	_, errService := h.control.ServiceCreate(ctx, spec, api.ServiceOptions{})
+
+	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data", Node: self, ID: self}
+	if err := errors.Join(errSecret, errConfig, errService, store.PutJSON(ctx, h.cluster.Store(), nil, map[string]any{b.Key(): b})); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// checkDatabase checks that h has all that createDatabase created on origin.
+func checkDatabase(t *testing.T, h *host, name string, origin *host) {
+	t.Helper()
+	ctx, want := t.Context(), string(origin.cluster.Self().ID)
+	if _, err := h.control.ServiceInspect(ctx, name, false); err != nil {
+		t.Error(err)
+	}
+	if c, err := h.control.ConfigInspect(ctx, name); err != nil || string(c.Spec.Data) != want {
+		t.Errorf("config %s: %q, %v", name, c.Spec.Data, err)
+	}
+
+	secret, _ := h.control.SecretInspect(ctx, name)
+	secret.Spec.Data = []byte(want)
+	if err := h.control.SecretUpdate(ctx, name, secret.Version.Index, secret.Spec); err != nil { // refused if the data differs
+		t.Errorf("secret %s: %v", name, err)
+	}
+
+	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data"}
+	if _, err := store.GetJSON(ctx, h.cluster.Store(), b.Key(), true, b); err != nil || b.ID != want {
+		t.Errorf("binding: %+v, %v", *b, err)
+	}
 }

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,8 +27,8 @@ type Partitions interface {
 	ForgetBefore(ctx context.Context, seen []cluster.BeforePair) error
 }
 
-// Keeper carries services from an abandoned partition over into the cluster, unless they conflict, and records those
-// that are lost.
+// Keeper carries services, secrets, configs and bindings from an abandoned partition over into the cluster, unless they
+// conflict, and records those that are lost.
 type Keeper struct {
 	control    *Control
 	partitions Partitions
@@ -41,7 +40,7 @@ type Keeper struct {
 // NewKeeper returns a Keeper. Call Run to start it.
 func NewKeeper(c *Control, s Partitions) *Keeper { return &Keeper{control: c, partitions: s} }
 
-// Lost returns a message for each service or change that was lost with the last abandoned partition.
+// Lost returns a message for each object or change that was lost with the last abandoned partition.
 func (k *Keeper) Lost() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,9 +71,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.forget()
 		}
 
-		for _, p := range pairs {
-			k.keep(ctx, p, time.Since(since) < networkWait)
-		}
+		k.keep(ctx, pairs, time.Since(since) < networkWait)
 	}
 }
 
@@ -84,21 +81,30 @@ func (k *Keeper) forget() {
 	k.lost = nil
 }
 
-// keep carries one service over and then forgets it, so that it does not come back after a user removes it.
-func (k *Keeper) keep(ctx context.Context, p cluster.BeforePair, awaitNetworks bool) {
-	was := &object.Service{}
-	err := json.Unmarshal(p.Value, was)
-	if err == nil {
-		err = k.control.keep(ctx, was)
-	}
-	if errdefs.IsUnavailable(err) || awaitNetworks && errors.Is(err, errNetworks) {
-		return // no leader, or its networks are not there yet: retry
-	}
-	if k.partitions.ForgetBefore(ctx, []cluster.BeforePair{p}) != nil || err == nil {
-		return
+// keep carries each object over and then forgets it, so that it does not come back after a user removes it. Without a leader
+// it stops until the next round, because a service must not come before what it needs.
+func (k *Keeper) keep(ctx context.Context, pairs []cluster.BeforePair, awaitNetworks bool) {
+	values := map[string][]byte{}
+	for _, p := range pairs {
+		values[p.Key] = p.Value
 	}
 
-	text := fmt.Sprintf("Lost with this host's abandoned partition: service %s: %v.", was.Spec.Name, err)
+	for _, p := range pairs {
+		what, err := k.control.salvage(ctx, p.Key, values)
+		if awaitNetworks && errors.Is(err, errNetworks) {
+			continue
+		}
+		if errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || k.partitions.ForgetBefore(ctx, []cluster.BeforePair{p}) != nil {
+			return
+		}
+		if err != nil {
+			k.lose(what, err)
+		}
+	}
+}
+
+func (k *Keeper) lose(what string, why error) {
+	text := fmt.Sprintf("Lost with this host's abandoned partition: %s: %v.", what, why)
 	k.control.Log.Warn(text)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -123,7 +129,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 	}
 
 	s := *was
-	s.Rev, s.Update = 0, nil
+	s.Rev, s.Update, s.PreviousEndpoint = 0, nil, nil
 	conds, err := c.networks(ctx, &s.Spec)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNetworks, err)

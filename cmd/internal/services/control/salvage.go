@@ -1,0 +1,101 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// salvage adds an object from an abandoned partition to the cluster, or returns why it cannot. what names the object. values
+// holds all that is left of the partition, by key.
+func (c *Control) salvage(ctx context.Context, key string, values map[string][]byte) (what string, err error) {
+	switch prefix, id, _ := strings.Cut(key, "/"); prefix + "/" {
+	case object.KeySecret:
+		return decoded(key, values[key], func(s *object.Secret) (string, error) { return "secret " + s.Spec.Name, c.keepSecret(ctx, s) })
+	case object.KeyConfig:
+		return decoded(key, values[key], func(s *object.Config) (string, error) {
+			s.Spec.Data = values[object.KeyConfigData+id]
+			return "config " + s.Spec.Name, c.keepConfig(ctx, s)
+		})
+	case object.KeyBinding:
+		return decoded(key, values[key], func(b *object.Binding) (string, error) { return "the binding of " + b.String(), c.keepBinding(ctx, b) })
+	case object.KeyService:
+		return decoded(key, values[key], func(s *object.Service) (string, error) { return "service " + s.Spec.Name, c.keep(ctx, s) })
+	}
+	return key, nil // a config's data went with the config
+}
+
+// decoded calls keep with the object that value encodes.
+func decoded[T any](key string, value []byte, keep func(*T) (string, error)) (what string, err error) {
+	v := new(T)
+	if err := json.Unmarshal(value, v); err != nil {
+		return key, err
+	}
+	return keep(v)
+}
+
+// keepSecret seals the secret anew, because only the abandoned partition's hosts may have its key. If no live host has that
+// key, the secret is kept as it is, for when one returns.
+func (c *Control) keepSecret(ctx context.Context, s *object.Secret) error {
+	if data, err := c.Sealer.Open(s.Sealed); err == nil {
+		if s.Sealed, err = c.Sealer.Seal(data); err != nil {
+			return err
+		}
+	}
+
+	op, err := object.Put(object.KeySecret+s.ID, s)
+	if err != nil {
+		return err
+	}
+	return secretKind.keep(ctx, c, s.Spec.Name, op)
+}
+
+func (c *Control) keepConfig(ctx context.Context, s *object.Config) error {
+	if len(s.Spec.Data) == 0 { // the cluster has seen it, and only its labels are new
+		return nil
+	}
+
+	ops, err := object.PutConfig(s)
+	if err != nil {
+		return err
+	}
+	return configKind.keep(ctx, c, s.Spec.Name, ops...)
+}
+
+// keep writes an object, whose key is the first of ops, unless the cluster has it. Its name must be free.
+func (k kind[T]) keep(ctx context.Context, c *Control, name string, ops ...store.Op) error {
+	_, err := c.commit(ctx, "keep "+k.noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		if _, exists, err := store.Get(ctx, c.Store, ops[0].Key, fresh); err != nil || exists {
+			return store.Txn{}, err
+		}
+		return store.Txn{Then: ops}, k.nameFree(ctx, c, name, fresh)
+	})
+	return err
+}
+
+// keepBinding ties a replica to the data that it wrote in the abandoned partition, unless it has other data in the cluster.
+func (c *Control) keepBinding(ctx context.Context, was *object.Binding) error {
+	if was.ID == "" {
+		return nil // it never started
+	}
+
+	_, err := c.commit(ctx, "keep the binding of "+was.String(), func(ctx context.Context, _ bool) (store.Txn, error) {
+		var now object.Binding
+		unchanged, err := store.GetJSON(ctx, c.Store, was.Key(), true, &now)
+		switch {
+		case err != nil || now.ID == was.ID:
+			return store.Txn{}, err
+		case now.ID != "":
+			return store.Txn{}, fmt.Errorf("it uses volume %s on %s now, and the copy on %s remains: `minictl service bind %s %s` returns to that",
+				was.Volume, now.Host, was.Host, was, was.Host)
+		}
+
+		op, err := object.Put(was.Key(), was)
+		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}, err
+	})
+	return err
+}
