@@ -81,7 +81,7 @@ type Agent struct {
 	log      *slog.Logger
 	reporter *reporter
 
-	starting sync.Map // the replicas with volumes that are being started; see awaitTurn
+	starting sync.Map // the sole writers that are being started; see awaitTurn
 
 	mu      sync.Mutex
 	view    *object.View       // only Run writes it
@@ -190,6 +190,7 @@ func (a *Agent) assign(ctx context.Context, batch []store.Event, found map[strin
 		case mine:
 			r = newRunner(a, t, cmp.Or(found[id].ID, t.Status.Container)) // the latter if a user has renamed it
 			a.runners[id] = r
+			a.reporter.adopt(id, t.Status)
 			a.wg.Go(func() { a.run(ctx, r) })
 		}
 	}

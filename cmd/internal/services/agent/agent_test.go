@@ -480,6 +480,9 @@ func TestToldBeforeATakeover(t *testing.T) {
 		before := r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
 		r.task(swarm.TaskStateShutdown)
 		r.is(swarm.TaskStateShutdown, "withdraw "+it, "stop "+it)
+		r.end()
+		r.begin() // even by the next daemon
+		synctest.Wait()
 		r.put(object.KeyStatus+"t", before)
 		time.Sleep(2 * compareEvery) //nolint:forbidigo // virtual time
 		r.is(swarm.TaskStateShutdown)

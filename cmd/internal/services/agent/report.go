@@ -47,6 +47,13 @@ func (r *reporter) put(task string, st object.Status) {
 	r.wake()
 }
 
+// adopt takes note of a status that an earlier daemon has written, so that compare can send it again.
+func (r *reporter) adopt(task string, st object.Status) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reported[task] = st
+}
+
 func (r *reporter) wake() {
 	select {
 	case r.wakeup <- struct{}{}:

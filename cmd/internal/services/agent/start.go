@@ -44,7 +44,7 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 		r.filled = true
 	}
 
-	if len(t.Volumes) > 0 {
+	if t.SoleWriter || len(t.Volumes) > 0 { // tasks from older releases have no mark
 		done, err := r.a.awaitTurn(ctx, t)
 		if err != nil {
 			return err

@@ -44,7 +44,7 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 		case len(all) == 0:
 		case !slices.ContainsFunc(all, site.local): // created beforehand, on the hosts that can reach its server
 			v.narrow(all)
-		case Single(&s.Spec) || varies(m, t, func(o *object.Task) { o.Slot++ }):
+		case Single(&s.Spec) || varies(m, t, nextSlot):
 			if sites, distinct := tb.candidates(t, all); len(sites) > 0 {
 				v.narrow(sites)
 				ask = ask || distinct
@@ -55,7 +55,8 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 	}
 
 	for _, m := range perHost { // copies that nobody uses are taken before new ones are made
-		if unused := filter(tb.sites(m, t), func(at site) bool { return meets(t.Spec, at.Node) && tb.unused(at) }); v.sites == nil {
+		unused := filter(tb.sites(m, t), func(at site) bool { return meets(t.Spec, at.Node) && tb.unused(at) })
+		if v.sites == nil && tb.amongNext(v.replica, len(unused)) {
 			v.sites = unused
 		}
 	}
@@ -94,14 +95,30 @@ func (s site) local() bool {
 	return !c.Portable
 }
 
-// usedBy reports whether a copy is bound to a service that matches. match gets nil for a service that was removed.
-func (tb *Table) usedBy(at site, match func(*object.Service) bool) bool {
-	return slices.ContainsFunc(tb.users[place{at.ID, at.volume}], func(b *object.Binding) bool { return match(tb.services[b.Service]) })
+// unused reports whether no service, as it is now, would run on a copy.
+func (tb *Table) unused(at site) bool {
+	return !slices.ContainsFunc(tb.users[place{at.ID, at.volume}], tb.mounted)
 }
 
-// unused reports whether no existing service is bound to a copy.
-func (tb *Table) unused(at site) bool {
-	return !tb.usedBy(at, func(s *object.Service) bool { return s != nil })
+// mounted reports whether a binding's service exists in the same mode, and mounts that volume.
+func (tb *Table) mounted(b *object.Binding) bool {
+	s := tb.services[b.Service]
+	if s == nil {
+		return false
+	}
+	t := Example(s, b.Slot)
+	t.For = b.Global
+	return slices.Contains(tb.of(s, t), b)
+}
+
+// amongNext reports whether a replica is one of the next n of its service that have yet to be bound.
+func (tb *Table) amongNext(r object.Replica, n int) bool {
+	for r.Slot--; r.Slot > 0 && n > 0; r.Slot-- {
+		if len(tb.bindings[r]) == 0 {
+			n--
+		}
+	}
+	return n > 0
 }
 
 // candidates returns the copies that may be the data of a replica that has only one, and whether it matters which it gets.
@@ -121,8 +138,7 @@ func (tb *Table) candidates(t *object.Task, all []site) (sites []site, distinct 
 // singlesOn returns the services whose only replica is bound to a copy. Slots that were scaled away do not count.
 func (tb *Table) singlesOn(at place) (out []*object.Service) {
 	for _, b := range tb.users[at] {
-		if s := tb.services[b.Service]; s != nil && Single(&s.Spec) && b.Slot == tb.onlySlot(s) &&
-			slices.Contains(tb.of(s, Example(s, b.Slot)), b) {
+		if s := tb.services[b.Service]; tb.mounted(b) && Single(&s.Spec) && b.Slot == tb.onlySlot(s) {
 			out = append(out, s)
 		}
 	}

@@ -53,8 +53,11 @@ func ReplicaOf(s *object.Service, t *object.Task) object.Replica {
 	return r
 }
 
-// Example returns a task as s would have it in a slot.
+// Example returns a task as s would have it for the replica in a slot.
 func Example(s *object.Service, slot int) *object.Task {
+	if s.Spec.Mode.ReplicatedJob != nil {
+		slot = max(0, slot-1) // the slots of a job's tasks count from 0
+	}
 	return &object.Task{Service: s.ID, Name: s.Spec.Name, Labels: s.Spec.Labels, Spec: s.Spec.TaskTemplate, Slot: slot}
 }
 
@@ -70,6 +73,13 @@ func Writable(spec swarm.TaskSpec) []mount.Mount {
 		return m.Type == mount.TypeBind && !plumbing(m.Source)
 	})
 }
+
+// PerSlot reports whether each replica writes to a place of its own.
+func PerSlot(t *object.Task) bool {
+	return slices.ContainsFunc(Writable(t.Spec), func(m mount.Mount) bool { return varies(m, t, nextSlot) })
+}
+
+func nextSlot(t *object.Task) { t.Slot++ }
 
 // plumbing reports whether a host path holds no data. Few people bother to mount these read-only.
 func plumbing(source string) bool {
@@ -162,6 +172,10 @@ func expand(m mount.Mount, t *object.Task, n object.Node) string {
 	}
 	there := *t
 	there.Node = n.ID
+	if name := strings.ReplaceAll(m.Source, "{{.Task.Slot}}", there.Place()); !strings.Contains(name, "{{") {
+		return name // the usual case, and every plan asks for every task
+	}
+
 	p := n.Description.Platform
 	name, err := template.New(&there, n.Description.Hostname, template.Platform{Architecture: machine(p.Architecture), OS: p.OS}).
 		Expand(m.Source)

@@ -6,10 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Verdict says where a task's volumes let it run. The zero value lets it run anywhere.
@@ -84,24 +86,35 @@ func (tb *Table) Status(b *object.Binding) string {
 		return "service removed"
 	case b.ID == "" && tb.node(b).Identifies:
 		return "not created yet"
-	case s.Spec.Mode.Replicated == nil:
-	case !slices.Contains(tb.of(s, Example(s, b.Slot)), b):
+	case !tb.mounted(b):
 		return "not mounted"
+	case s.Spec.Mode.Replicated == nil:
 	case uint64(slices.Index(tb.Slots(s), b.Slot)) >= *s.Spec.Mode.Replicated.Replicas:
 		return "scaled down"
 	}
 	return "bound"
 }
 
-// barred returns why the task must not use the volumes that n has, or "".
+// barred returns why the task must not use the volumes that n has or would create, or "".
 func (tb *Table) barred(t *object.Task, n object.Node) string {
-	for _, name := range Local(t, n) {
-		if c, _ := n.Volume(name); c.MovedTo != "" {
+	for _, m := range named(t) {
+		name := expand(m, t, n)
+		switch c, exists := n.Volume(name); {
+		case c.MovedTo != "":
 			return fmt.Sprintf("volume %s on %s is what a move to %s left behind; `minictl volume rm %[1]s` there removes it",
 				name, n.Name(), c.MovedTo)
+		case !local(m, t, n) || !tb.meantRemote(m, t, name, exists):
+		case !slices.ContainsFunc(tb.users[place{n.ID, name}], func(b *object.Binding) bool { return b.Service == t.Name }):
+			return fmt.Sprintf("volume %s is remote, but on %s it would be a local one; `minictl volume create` it there with its options",
+				name, n.Name())
 		}
 	}
 	return tb.held(t, n)
+}
+
+// meantRemote reports whether a mount means a volume on a server. Other hosts' volumes tell only if there is none here.
+func (tb *Table) meantRemote(m mount.Mount, t *object.Task, name string, exists bool) bool {
+	return volume.Shared(options(m)) || slices.Contains(t.Remote, name) || !exists && tb.portable[name]
 }
 
 // allBarred returns a reason if barred rules out every host that the task could have had.

@@ -37,6 +37,12 @@ func (tb *Table) Rebind(s *object.Service, slot int, n object.Node, empty bool) 
 	}
 
 	for _, b := range old {
+		for _, o := range slices.Clone(tb.users[place{b.Node, b.Volume}]) {
+			if Single(&s.Spec) && !tb.mounted(o) && o.Global == "" && b.Node != n.ID { // or it would come back to the abandoned copy
+				tb.drop(o)
+			}
+		}
+
 		for _, o := range tb.singlesOn(place{b.Node, b.Volume}) {
 			theirs := tb.find(object.Replica{Service: o.Spec.Name, Slot: tb.onlySlot(o)}, b.Volume)
 			if !Single(&s.Spec) || !meets(o.Spec.TaskTemplate, n) || theirs == nil || theirs.Node == n.ID && tb.Problem(theirs) == "" {
@@ -67,10 +73,6 @@ func (tb *Table) replica(s *object.Service, slot int, n object.Node) (*object.Ta
 		return nil, apierror.Invalid("service %s has several replicas: name one, such as %[1]s.1", name)
 	case slot == 0:
 		slot = tb.onlySlot(s)
-	}
-
-	if mode.ReplicatedJob != nil {
-		slot-- // the slots of a job's tasks count from 0
 	}
 	return Example(s, slot), nil
 }

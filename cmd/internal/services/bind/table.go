@@ -35,6 +35,13 @@ type Table struct {
 	members  map[string]object.Node
 	bindings map[object.Replica][]*object.Binding
 	users    map[place][]*object.Binding
+	portable map[string]bool   // names of volumes that are so on some host
+	slots    map[slotsOf][]int // results of Slots, until a binding changes
+}
+
+type slotsOf struct {
+	service string
+	version uint64
 }
 
 // place is where a copy of a volume is.
@@ -45,12 +52,18 @@ func New(s State) *Table {
 	tb := &Table{
 		given: s, services: map[string]*object.Service{}, members: map[string]object.Node{},
 		bindings: map[object.Replica][]*object.Binding{}, users: map[place][]*object.Binding{},
+		portable: map[string]bool{}, slots: map[slotsOf][]int{},
 	}
 	for _, v := range s.Services {
 		tb.services[v.Spec.Name] = v
 	}
 	for _, n := range s.Nodes {
 		tb.members[n.ID] = n
+		for _, c := range n.Volumes {
+			if c.Portable {
+				tb.portable[c.Name] = true
+			}
+		}
 	}
 	for _, b := range slices.SortedFunc(slices.Values(s.Bindings), byKey) {
 		tb.add(new(*b))
@@ -102,12 +115,14 @@ func (tb *Table) find(r object.Replica, volume string) *object.Binding {
 }
 
 func (tb *Table) add(b *object.Binding) {
+	clear(tb.slots)
 	at := place{b.Node, b.Volume}
 	tb.bindings[b.Replica], tb.users[at] = append(tb.bindings[b.Replica], b), append(tb.users[at], b)
 	slices.SortFunc(tb.bindings[b.Replica], byKey)
 }
 
 func (tb *Table) drop(b *object.Binding) {
+	clear(tb.slots)
 	at, is := place{b.Node, b.Volume}, func(o *object.Binding) bool { return o == b }
 	tb.bindings[b.Replica], tb.users[at] = slices.DeleteFunc(tb.bindings[b.Replica], is), slices.DeleteFunc(tb.users[at], is)
 }
@@ -137,6 +152,11 @@ func (tb *Table) Bound(s *object.Service, t *object.Task) bool { return len(tb.o
 // Slots returns the slots of a replicated service that have data, the longest bound first. Scaling keeps to this order,
 // so that a single replica that was scaled up and down again has its own data.
 func (tb *Table) Slots(s *object.Service) []int {
+	key := slotsOf{s.ID, s.Version}
+	if slots, known := tb.slots[key]; known {
+		return slots
+	}
+
 	since := map[int]time.Time{}
 	for r := range tb.bindings {
 		if r.Service != s.Spec.Name || r.Slot == 0 {
@@ -148,7 +168,8 @@ func (tb *Table) Slots(s *object.Service) []int {
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Keys(since), func(a, b int) int { return cmp.Or(since[a].Compare(since[b]), cmp.Compare(a, b)) })
+	tb.slots[key] = slices.SortedFunc(maps.Keys(since), func(a, b int) int { return cmp.Or(since[a].Compare(since[b]), cmp.Compare(a, b)) })
+	return tb.slots[key]
 }
 
 // Bind binds the volumes of an assigned task to its node, unless they are bound.

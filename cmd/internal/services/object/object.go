@@ -95,6 +95,11 @@ type Task struct {
 
 	// Volumes holds the identities of the task's bound volumes, by name. Its host starts it on no others.
 	Volumes map[string]string `json:"volumes,omitempty"`
+	// Remote names the volumes that the slot's tasks have had on a server. A host that lacks one would make a local one.
+	Remote []string `json:"remote,omitempty"`
+	// SoleWriter is set if the task must not run beside another of its replica, and Gated until it has been told to start.
+	SoleWriter bool `json:"soleWriter,omitempty"`
+	Gated      bool `json:"gated,omitempty"`
 	// Failures counts by node how the slot's tasks have failed since one last ran well.
 	Failures map[string]int `json:"failures,omitempty"`
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -65,6 +66,13 @@ func TestStaysWithItsData(t *testing.T) {
 			w.update("db", scale(1))
 			w.run(time.Minute)
 			w.back(2, true)
+		},
+		"an update while a slot that was scaled away cannot be stopped": func(w *sim) {
+			w.update("db", scale(2))
+			w.run(time.Minute)
+			w.node(1).Status.State = swarm.NodeStateUnknown
+			w.update("db", scale(1))
+			w.update("db", force)
 		},
 		"an upgrade from a release without bindings": func(w *sim) {
 			clear(w.bindings)
@@ -184,6 +192,29 @@ func TestFirstPlacement(t *testing.T) {
 			w.run(10 * time.Second)
 			w.node(2).Spec.Availability = swarm.NodeAvailabilityDrain
 		}, map[string]string{"db": "1:n3:v1:running"}},
+		"a full disk binds nothing": {func(w *sim) {
+			w.full = "n1"
+			w.create("db", 1, volumes("data"))
+		}, map[string]string{"db": "1:n2:v1:running"}},
+		"an unused copy holds back one replica": {func(w *sim) {
+			w.volume(w.node(3), "data")
+			w.node(3).Spec.Availability = swarm.NodeAvailabilityDrain
+			w.create("web", 3, volumes("data"))
+		}, map[string]string{"web": "1:?:v1:pending 2:n1:v1:running 3:n2:v1:running"}},
+		"a global service left several copies": {func(w *sim) {
+			w.create("db", 0, isGlobal, volumes("data"))
+			w.run(10 * time.Second)
+			w.redeploy("db")
+			w.services["db"].Spec.Mode = swarm.ServiceMode{Replicated: &swarm.ReplicatedService{}}
+		}, map[string]string{"db": "1:?:v1:pending"}},
+		"a local volume does not stand in for a remote one": {func(w *sim) {
+			w.volume(w.node(1), "nfs")
+			w.node(3).Volumes = []volume.Copy{{Name: "data", ID: "b", Portable: true}}
+			w.create("options", 1, nfs)
+			w.create("name", 1, volumes("data"), anywhere)
+			w.run(10 * time.Second)
+			w.nodes = w.nodes[:2]
+		}, map[string]string{"options": "1:n2:v1:running", "name": "1:?:v1:pending"}},
 		"a rejection binds nothing": {func(w *sim) {
 			w.breaks = func(t *object.Task) bool { return t.Node != "n3" }
 			w.create("db", 1, volumes("data"))
@@ -260,6 +291,27 @@ func TestRemoteWriterWaitsForItsUser(t *testing.T) {
 	wantWaiting(t, w, "db", "`minictl node rm host1`")
 
 	w.nodes = w.nodes[1:]
+	w.run(10 * time.Second)
+	wantLive(t, w, "db", "1:n2:v1:running")
+}
+
+func TestOneWriterPerSlot(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("db", 2, mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/{{.Task.Slot}}"}))
+	w.run(10 * time.Second)
+	w.node(1).Status.State = swarm.NodeStateUnknown
+	if w.run(5 * time.Minute); w.writers("db") != 2 {
+		t.Errorf("%d writers\n%s", w.writers("db"), w)
+	}
+}
+
+// A task that was never told to start is no writer, wherever it is stuck.
+func TestUnstartedTaskBlocksNothing(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("db", 1, nfs)
+	w.run(time.Second)
+	w.down(1)
+	w.redeploy("db")
 	w.run(10 * time.Second)
 	wantLive(t, w, "db", "1:n2:v1:running")
 }

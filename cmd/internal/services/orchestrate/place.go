@@ -36,7 +36,8 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	p.hosts.Take(t)
 	p.data.Bind(s, t)
 	p.unended[t.Name] = append(p.unended[t.Name], t)
-	if !beside || p.soleWriter(s, t) {
+	t.SoleWriter = p.soleWriter(s, t)
+	if t.Gated = t.SoleWriter; t.Gated || !beside {
 		p.desire(t, swarm.TaskStateReady)
 	}
 }
@@ -93,6 +94,16 @@ func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
 		t.Displaced = true
 		p.end(t, why)
 		return
+	}
+	if t.Gated && !released(t) && len(t.Volumes) == 0 && p.unreachable(t) { // there is no data to wait for yet
+		t.Displaced = true
+		p.end(t, "its host does not respond")
+		return
+	}
+
+	if remote := bind.Remote(t, p.nodes[t.Node]); len(remote) > 0 && !slices.Equal(remote, t.Remote) {
+		t.Remote = remote
+		p.changed = true
 	}
 	if ids, _ := p.data.Identities(s, t); !maps.Equal(ids, t.Volumes) {
 		t.Volumes = ids

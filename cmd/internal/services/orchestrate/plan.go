@@ -79,7 +79,6 @@ type plan struct {
 	compared    map[versions]differences
 	hosts       *schedule.Scheduler
 	data        *bind.Table
-	stalled     map[string]bool           // nodes with an unanswered task
 	unended     map[string][]*object.Task // the assigned ones, by service name
 	leaving     map[string]string         // reasons by ID, for tasks that must leave their node
 	rebalancing *object.Service           // the one service being rebalanced
@@ -183,7 +182,7 @@ func (p *plan) changes() Changes {
 // same compares the fields that Plan may change in an existing task.
 func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.For == b.For && a.Desired == b.Desired && a.Why == b.Why && a.Lost == b.Lost &&
-		maps.Equal(a.Volumes, b.Volumes)
+		maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote)
 }
 
 // The changes that a plan makes to tasks.
@@ -275,14 +274,13 @@ func (p *plan) unanswered(t *object.Task) bool {
 
 // survey finds the tasks that hosts have not ended, and the hosts that ignore one.
 func (p *plan) survey(tasks []*object.Task) {
-	p.unended, p.stalled = map[string][]*object.Task{}, map[string]bool{}
+	p.unended = map[string][]*object.Task{}
 	for _, t := range tasks {
 		if t.Node == "" || t.Ended() {
 			continue
 		}
 		p.unended[t.Name] = append(p.unended[t.Name], t)
 		if p.unanswered(t) {
-			p.stalled[t.Node] = true
 			p.hosts.Stall(t.Node)
 		}
 	}

@@ -14,6 +14,9 @@ import (
 // settleTime is how long a host must be back before its task statuses are trusted again.
 const settleTime = 5 * time.Second
 
+// ignored is why an unanswered task waits.
+const ignored = "its host does not take it up; is that disk full?"
+
 // slot is one replica of a service, or one node of a global service.
 type slot struct {
 	number int
@@ -45,7 +48,13 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 			p.desire(t, swarm.TaskStateShutdown)
 		case p.unreachable(t):
 			sl.unreachable = t
+			if p.unanswered(t) {
+				p.wait(t, ignored)
+			}
 		default:
+			if t.Waiting == ignored {
+				p.wait(t, "")
+			}
 			present = append(present, t)
 		}
 	}
@@ -160,6 +169,7 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 	}
 
 	if head.Node == "" || p.clear(s, head) {
+		head.Gated = false
 		p.desire(head, targetState(s))
 	}
 }
@@ -239,8 +249,11 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	if last := sl.newest(); last != nil && !t.Created.After(last.Created) { // another leader's clock may have been ahead
 		t.Created = last.Created.Add(1)
 	}
-	if last := sl.newest(); last != nil && !p.outdated(s, last) {
-		t.Failures = schedule.FailuresAfter(last)
+	if last := sl.newest(); last != nil {
+		t.Remote = last.Remote
+		if !p.outdated(s, last) {
+			t.Failures = schedule.FailuresAfter(last)
+		}
 	}
 
 	sl.tasks = append(sl.tasks, t)

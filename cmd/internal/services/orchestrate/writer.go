@@ -13,12 +13,12 @@ import (
 // soleWriter reports whether a task must never run beside an earlier one of its replica. Such a task is always assigned as
 // ready, so that only start lets it run.
 func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
-	return len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t.Spec)) > 0
+	return t.SoleWriter || len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t.Spec)) > 0
 }
 
 // released reports whether a task's host may have been told to start it, perhaps by a leader whose writes were lost.
 func released(t *object.Task) bool {
-	return t.Node != "" && (t.Desired != swarm.TaskStateReady || object.Rank(t.State()) > object.Rank(swarm.TaskStateReady))
+	return t.Node != "" && (t.Desired != swarm.TaskStateReady && !t.Gated || object.Rank(t.State()) > object.Rank(swarm.TaskStateReady))
 }
 
 // predecessor returns a task that must end before t starts, or nil. It goes by the service's name, because the tasks of a
@@ -26,7 +26,8 @@ func released(t *object.Task) bool {
 func (p *plan) predecessor(s *object.Service, t *object.Task) *object.Task {
 	sole := p.soleWriter(s, t)
 	for _, o := range p.unended[t.Name] {
-		if o == t || o.Ended() || !released(o) {
+		sibling := o.Slot != t.Slot && o.Desired != swarm.TaskStateShutdown && o.Desired != swarm.TaskStateRemove && o.Service == t.Service
+		if o == t || sibling || o.Ended() || !released(o) {
 			continue
 		}
 		if sole && p.writesBeside(s, t, o) || !sole && p.stopsBefore(s, t, o) {
@@ -42,21 +43,18 @@ func sameSlot(s *object.Service, t, o *object.Task) bool {
 
 // writesBeside reports whether o may still write to the data of t, a sole writer. No timeout ends this wait.
 func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
-	n := p.nodes[o.Node]
-	if !sameSlot(s, t, o) && !bind.Single(&s.Spec) {
-		theirs := bind.Local(o, n)
-		return !o.Wanted() && o.Node == t.Node &&
-			slices.ContainsFunc(bind.Local(t, n), func(name string) bool { return slices.Contains(theirs, name) })
-	}
-
+	n, same := p.nodes[o.Node], sameSlot(s, t, o)
 	switch {
+	case !same && !bind.Single(&s.Spec):
+		return o.Node == t.Node && !o.Wanted() &&
+			slices.ContainsFunc(bind.Local(t, n), func(name string) bool { return slices.Contains(bind.Local(o, n), name) })
 	case o.Node == t.Node:
 		return true
-	case p.stalled[o.Node] && o.Status.State == "": // never prepared, so never released
+	case !same && !bind.MountsHostPath(o.Spec) && len(bind.Remote(o, n)) == 0: // it has a copy of its own
 		return false
 	case !p.unreachable(o):
 		return true
-	case bind.Anywhere(&s.Spec) || !bind.Single(&s.Spec): // replicas that share data expect other writers
+	case bind.Anywhere(&s.Spec) || !bind.Single(&s.Spec) && !bind.PerSlot(t): // replicas that share data expect other writers
 		return false
 	}
 
