@@ -127,7 +127,8 @@ func createDatabase(t *testing.T, h *host, name string) {
 	_, errService := h.control.ServiceCreate(ctx, spec, api.ServiceOptions{})
 
 	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data", Node: self, ID: self}
-	if err := errors.Join(errSecret, errConfig, errService, store.PutJSON(ctx, h.cluster.Store(), nil, map[string]any{b.Key(): b})); err != nil {
+	errBinding := store.PutJSON(ctx, h.cluster.Store(), nil, map[string]any{b.Key(): b})
+	if err := errors.Join(errSecret, errConfig, errService, errBinding); err != nil {
 		t.Fatal(err)
 	}
 }

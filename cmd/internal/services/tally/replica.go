@@ -108,7 +108,7 @@ func (f Facts) missing(t *object.Task, older []*object.Task) Replica {
 		return f.at(t, Waiting, t.Waiting)
 	}
 
-	r := f.at(t, Starting, t.Status.Err)
+	r := f.at(t, Starting, t.Status.Down)
 	if len(older) > 0 { // a reboot may have ended it
 		r.Why = cmp.Or(r.Why, older[0].Status.Err)
 	}

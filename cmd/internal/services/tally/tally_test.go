@@ -97,6 +97,7 @@ func TestReplicated(t *testing.T) {
 		{"1 up running running, 1 self running running routed", "1/2"},
 		{"1 up shutdown running, 2 up remove running", "0/2"},
 		{"1 up running running unhealthy", "0/2, down: unhealthy"},
+		{"1 up running starting unhealthy", "0/2, starting: unhealthy"},
 		{"1 up running starting routed", "0/2, starting: its container has started, but is not ready yet"},
 
 		{"1 dead running running", "0/2, down: host dead is down"},
