@@ -201,8 +201,8 @@ func (b *bench) powerCut(t *trio) error {
 		if err := t.answer(fewReplicas, t.hosts); err != nil {
 			return err
 		}
-		dead.Halt()
 		began := time.Now()
+		dead.Halt()
 		if err := t.answer(fewReplicas, rest); err != nil {
 			return err
 		}
