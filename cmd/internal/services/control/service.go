@@ -29,7 +29,9 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 
 	pinned := c.pin(ctx, &spec, nil, o.RegistryAuth)
 	now := time.Now().UTC()
-	s := &object.Service{ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth, Resolved: pinned.resolved}
+	s := &object.Service{
+		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth, Resolved: pinned.resolved,
+	}
 	if isJob(&spec) {
 		s.Job = &swarm.JobStatus{LastExecution: now}
 	}

@@ -50,7 +50,7 @@ func (w *world) Holders(context.Context, string) []string {
 }
 
 func (h host) PullFromMembers(context.Context, string, api.Progress) (bool, error) {
-	time.Sleep(time.Second)
+	<-time.After(time.Second)
 	h.Lock()
 	defer h.Unlock()
 	if strings.Contains(h.full, h.id) {
@@ -87,7 +87,7 @@ func TestCopies(t *testing.T) {
 		after := func(what string, d time.Duration, want int) {
 			t.Helper()
 			w.Unlock()
-			time.Sleep(d)
+			<-time.After(d)
 			w.Lock()
 			if len(w.have) != want {
 				t.Fatalf("%s: the image is on %q, want %d hosts", what, w.have, want)
