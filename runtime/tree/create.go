@@ -20,7 +20,7 @@ func (u *unpacker) create(pl place, h *tar.Header, body io.Reader) error {
 	switch h.Typeflag {
 	case tar.TypeDir:
 		err = unix.Mkdirat(pl.dir, pl.base, 0o700)
-	case tar.TypeReg:
+	case tar.TypeReg, tar.TypeGNUSparse:
 		return u.file(pl, h, body)
 	case tar.TypeSymlink:
 		err = unix.Symlinkat(h.Linkname, pl.dir, pl.base)
@@ -48,7 +48,7 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), h.Name)
-	err = fill(f, h, body)
+	err = u.fill(f, h, body)
 	if cerr := f.Close(); err == nil {
 		err = cerr
 	}
@@ -60,8 +60,16 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 }
 
 // fill copies an entry's body, and classifies a truncated archive as invalid input.
-func fill(f *os.File, h *tar.Header, body io.Reader) error {
-	n, err := io.Copy(f, body)
+func (u *unpacker) fill(f *os.File, h *tar.Header, body io.Reader) error {
+	var to io.Writer = f
+	if u.o.Exact && isSparse(h) {
+		if err := f.Truncate(h.Size); err != nil {
+			return err
+		}
+		to = &holeWriter{f: f}
+	}
+
+	n, err := io.Copy(to, body)
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && n != h.Size {
 		return badArchive(io.ErrUnexpectedEOF)
 	}
@@ -75,7 +83,7 @@ func (u *unpacker) overwrite(pl place, h *tar.Header, body io.Reader) error {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), h.Name)
-	err = fill(f, h, body)
+	err = u.fill(f, h, body)
 	return errors.Join(err, f.Close())
 }
 
@@ -109,6 +117,11 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 
 	if !u.o.NoChown {
 		if err := unix.Fchownat(fd, "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
+			return err
+		}
+	}
+	if u.o.Exact {
+		if err := SetXattrs(fd, recordedXattrs(h.PAXRecords)); err != nil {
 			return err
 		}
 	}

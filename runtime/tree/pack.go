@@ -15,11 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// capability is the one extended attribute that archives carry, as docker's do: without it a file such as ping loses its
+// capability is the one extended attribute that all archives carry, as docker's do: without it a file such as ping loses its
 // rights. The prefix is GNU tar's.
 const (
-	capability = "security.capability"
-	xattrKey   = "SCHILY.xattr." + capability
+	capability  = "security.capability"
+	xattrPrefix = "SCHILY.xattr."
+	xattrKey    = xattrPrefix + capability
 )
 
 // PackOptions configure Pack.
@@ -29,6 +30,8 @@ type PackOptions struct {
 	Name string
 	// OneMount omits the contents of other mounts.
 	OneMount bool
+	// Exact keeps holes and all extended attributes, as GNU tar does with --sparse and --xattrs.
+	Exact bool
 }
 
 // Pack writes p and everything below it to w as a tar. Symlinks are not followed, unless p ends in a slash. Sockets are
@@ -39,7 +42,7 @@ func (r *Root) Pack(ctx context.Context, w io.Writer, p string, o PackOptions) e
 		return err
 	}
 	defer unix.Close(fd)
-	pk := &packer{ctx: ctx, tw: tar.NewWriter(w), seen: map[inode]string{}}
+	pk := &packer{ctx: ctx, exact: o.Exact, w: w, tw: tar.NewWriter(w), seen: map[inode]string{}}
 	if o.OneMount {
 		pk.mount = mountID(fd)
 	}
@@ -54,6 +57,8 @@ type inode struct{ dev, ino uint64 }
 
 type packer struct {
 	ctx   context.Context
+	exact bool
+	w     io.Writer // below tw
 	tw    *tar.Writer
 	seen  map[inode]string // first name of each hard-linked file
 	mount uint64           // the one mount to stay on; 0: any
@@ -73,6 +78,12 @@ func (p *packer) entry(fd int, name string) error {
 	h, err := p.header(fd, &st, name)
 	if h == nil || err != nil {
 		return withPath(name, err)
+	}
+
+	if p.exact && h.Typeflag != tar.TypeLink {
+		if h.PAXRecords, err = xattrRecords(fd); err != nil {
+			return withPath(name, err)
+		}
 	}
 
 	switch h.Typeflag {
@@ -146,22 +157,34 @@ func (p *packer) xattr(fd int, h *tar.Header) {
 	}
 }
 
-// file packs exactly as many bytes as its header says: a log that grows is cut, one that shrinks is filled with zeros,
-// as GNU tar does.
 func (p *packer) file(fd int, h *tar.Header) error {
 	f, err := reopen(fd)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
+	var body io.Reader = f
+	if p.exact && h.Size > 0 {
+		data, err := extents(f, h.Size)
+		if err != nil {
+			return err
+		}
+		if data[0].Len() < h.Size {
+			return p.sparse(f, h, data)
+		}
+		body = io.NewSectionReader(f, 0, h.Size) // the search has moved f's offset
+	}
+
 	if err := p.tw.WriteHeader(h); err != nil {
 		return err
 	}
-	n, err := io.Copy(p.tw, io.LimitReader(interruptible{p.ctx, f}, h.Size))
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyN(p.tw, zeros{}, h.Size-n)
+	return p.copy(p.tw, body, h.Size)
+}
+
+// copy packs exactly size bytes: a log that grows is cut, one that shrinks is filled with zeros, as GNU tar does.
+func (p *packer) copy(to io.Writer, from io.Reader, size int64) error {
+	_, err := io.CopyN(to, interruptible{p.ctx, io.MultiReader(from, zeros{})}, size)
 	return err
 }
 

@@ -39,6 +39,16 @@ func From(dir *os.File) *Root { return &Root{dir: dir, fd: int(dir.Fd())} }
 // Close closes the directory.
 func (r *Root) Close() error { return r.dir.Close() }
 
+// Sync writes the root's whole file system to disk.
+func (r *Root) Sync() error {
+	dir, err := reopen(r.fd)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(dir.Fd())))
+}
+
 // tries bounds the retries of openat2(2), which fails with EAGAIN if a rename anywhere on the machine races with
 // resolving "..".
 const tries = 1000

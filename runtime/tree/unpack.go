@@ -2,6 +2,7 @@ package tree
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,9 @@ type UnpackOptions struct {
 	Owner *Owner
 	// NoChown leaves all files owned by the current user.
 	NoChown bool
+	// Exact restores holes, all extended attributes and the destination's own attributes. It rejects an archive without
+	// an end marker, which may have been cut between two files.
+	Exact bool
 }
 
 // ErrNotDirectory is docker's error for a destination that is not a directory.
@@ -58,12 +62,20 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 
 func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptions) error {
 	u := &unpacker{root: r, top: p, o: o}
-	tr := tar.NewReader(in)
+	counted := &counter{Reader: in}
+	tr := tar.NewReader(counted)
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+
+		counted.zeros = 0
 		h, err := tr.Next()
+		if errors.Is(err, io.EOF) && u.o.Exact {
+			if err := checkEnd(counted); err != nil {
+				return badArchive(err)
+			}
+		}
 		if errors.Is(err, io.EOF) {
 			return u.finish()
 		}
@@ -74,6 +86,32 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 			return err
 		}
 	}
+}
+
+// counter counts the zeros at the end of what was read, as far as an end marker needs them.
+type counter struct {
+	io.Reader
+	zeros int
+}
+
+// Read implements io.Reader.
+func (c *counter) Read(b []byte) (int, error) {
+	n, err := c.Reader.Read(b)
+	tail := b[max(0, n-2*tarBlock):n]
+	if data := len(bytes.TrimRight(tail, "\x00")); data > 0 {
+		c.zeros = -data
+	}
+	c.zeros += len(tail)
+	return n, err
+}
+
+// checkEnd checks that an archive ended with its marker, and reads on so that a decompressor gets to its checksum.
+func checkEnd(c *counter) error {
+	if c.zeros < 2*tarBlock {
+		return io.ErrUnexpectedEOF
+	}
+	_, err := io.Copy(io.Discard, c.Reader)
+	return err
 }
 
 // badArchive classifies a read error as invalid input.
@@ -112,7 +150,7 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if name == "." { // leave the destination's own attributes alone
+	if name == "." && !(u.o.Exact && h.Typeflag == tar.TypeDir) { // leave the destination's own attributes alone
 		return nil
 	}
 

@@ -1,0 +1,96 @@
+package tree
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// selinuxLabel is assigned by each host's own policy, so it is neither copied nor removed.
+const selinuxLabel = "security.selinux"
+
+// Xattrs returns the extended attributes, which include ACLs, of an open file. O_PATH suffices.
+func Xattrs(fd int) (map[string]string, error) {
+	list, err := sized(func(b []byte) (int, error) { return unix.Listxattr(fdPath(fd), b) })
+	if err != nil && !errors.Is(err, unix.ENOTSUP) {
+		return nil, fmt.Errorf("list extended attributes: %w", err)
+	}
+
+	all := map[string]string{}
+	for name := range strings.SplitSeq(list, "\x00") {
+		if name == "" || name == selinuxLabel {
+			continue
+		}
+
+		value, err := sized(func(b []byte) (int, error) { return unix.Getxattr(fdPath(fd), name, b) })
+		if errors.Is(err, unix.ENODATA) {
+			continue // removed meanwhile
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read extended attribute %s: %w", name, err)
+		}
+		all[name] = value
+	}
+	return all, nil
+}
+
+// sized calls get with a buffer that is large enough.
+func sized(get func([]byte) (int, error)) (string, error) {
+	b := make([]byte, 256)
+	n, err := get(b)
+	if errors.Is(err, unix.ERANGE) {
+		b = make([]byte, 64<<10) // XATTR_SIZE_MAX
+		n, err = get(b)
+	}
+	if err != nil {
+		return "", err
+	}
+	return string(b[:n]), nil
+}
+
+// SetXattrs gives an open file exactly these extended attributes. Others, such as an inherited ACL, are removed.
+func SetXattrs(fd int, want map[string]string) error {
+	have, err := Xattrs(fd)
+	if err != nil {
+		return err
+	}
+
+	for name := range have {
+		if _, keep := want[name]; keep {
+			continue
+		}
+		if err := unix.Removexattr(fdPath(fd), name); err != nil {
+			return fmt.Errorf("remove extended attribute %s: %w", name, err)
+		}
+	}
+
+	for name, value := range want {
+		if err := unix.Setxattr(fdPath(fd), name, []byte(value), 0); err != nil {
+			return fmt.Errorf("set extended attribute %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// xattrRecords returns a file's extended attributes as PAX records, with GNU tar's escapes.
+func xattrRecords(fd int) (map[string]string, error) {
+	all, err := Xattrs(fd)
+	records := map[string]string{}
+	for name, value := range all {
+		records[xattrPrefix+strings.NewReplacer("%", "%25", "=", "%3D").Replace(name)] = value
+	}
+	return records, err
+}
+
+// recordedXattrs is the inverse of xattrRecords.
+func recordedXattrs(records map[string]string) map[string]string {
+	all := map[string]string{}
+	for key, value := range records {
+		if name, ok := strings.CutPrefix(key, xattrPrefix); ok && name != selinuxLabel {
+			all[strings.NewReplacer("%25", "%", "%3D", "=").Replace(name)] = value
+		}
+	}
+	return all
+}
