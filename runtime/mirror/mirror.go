@@ -1,0 +1,90 @@
+// Package mirror copies a directory that is in use to another host, in passes. Each pass sends only the blocks that
+// differ from the pass before. After a pass during which nothing wrote to the directory, the copy is exact and on disk:
+// contents, holes, owners, modes, modification times, extended attributes and links.
+//
+// A pass is a one-way stream that lists the whole tree, depth first and sorted by name:
+//
+//	tree      = directory
+//	directory = entry (directory | file | entry)* entry{}
+//	file      = entry (block data?)* block{}
+//
+// Entries and blocks are gob values. The receiver checks unchanged entries against its copy, and reads back every block
+// of a changed file. Memory grows only with the longest directory and the number of hard-linked files.
+package mirror
+
+import (
+	"hash/crc32"
+	"os"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	blockSize  = 64 << 10
+	bufferSize = 256 << 10
+)
+
+// action tells the receiver what to do with an entry.
+type action int
+
+const (
+	create action = iota // replace whatever has that name
+	patch                // update the file or directory of the last pass
+	keep                 // it is as in the last pass
+	link                 // make it a hard link to Target
+)
+
+// entry describes a file of any type. One without a name ends a directory.
+type entry struct {
+	Name     string
+	Action   action
+	Mode     uint32 // with the type
+	UID, GID uint32
+	Size     int64
+	Mtime    unix.Timespec
+	Device   uint64
+	Target   string // of a symlink or hard link
+	Xattrs   map[string]string
+}
+
+func (e *entry) kind() uint32 { return e.Mode & unix.S_IFMT }
+
+// block is a part of a file. What no block covers is a hole. An empty block ends the file.
+type block struct {
+	Offset int64
+	Len    int
+	CRC    uint32
+	Sent   bool // the data follows
+}
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+
+func fd(f *os.File) int { return int(f.Fd()) }
+
+// procPath returns a path that refers to the open file itself.
+func procPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(fd(f)) }
+
+// openAt opens an entry of dir without following a symlink.
+func openAt(dir *os.File, name string, flags int) (*os.File, error) {
+	n, err := unix.Openat(fd(dir), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(n), name), nil
+}
+
+func sortedNames(dir *os.File) ([]string, error) {
+	names, err := dir.Readdirnames(-1)
+	slices.Sort(names)
+	return names, err
+}
+
+// at names the file that an error is about, unless a deeper one is named already.
+func at(path string, err error) error {
+	if named, ok := err.(*os.PathError); err == nil || ok && named.Op == "copy" { //nolint:errorlint // never wrapped
+		return err
+	}
+	return &os.PathError{Op: "copy", Path: path, Err: err}
+}

@@ -1,0 +1,250 @@
+package mirror
+
+import (
+	"bufio"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/tree"
+)
+
+var (
+	errMalformed = errdefs.ErrInvalidArgument.WithMessage("the stream is malformed")
+	errDiffers   = errdefs.ErrDataLoss.WithMessage("verification failed: the copy differs from the original")
+)
+
+// Receive applies one pass to dir, which nothing else may write to. Whatever the stream says, it touches nothing outside.
+func Receive(from io.Reader, dir string) error {
+	root, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	in := bufio.NewReader(from) // small, so that most data bypasses it
+	r := receiver{root: root, in: in, dec: gob.NewDecoder(in)}
+	defer r.dirty.close()
+
+	var top entry
+	if err := r.dec.Decode(&top); err != nil {
+		return err
+	}
+	if top.Name != "." || top.kind() != unix.S_IFDIR {
+		return errMalformed
+	}
+	if err := r.directory(root, &top, "."); err != nil {
+		return err
+	}
+
+	if _, err := io.Copy(io.Discard, in); err != nil { // the sender may yet report a failure
+		return err
+	}
+	return r.dirty.sync(root)
+}
+
+type receiver struct {
+	root  *os.File
+	in    *bufio.Reader
+	dec   *gob.Decoder
+	dirty dirty
+	buf   [blockSize]byte
+}
+
+// directory receives the entries of a directory, and removes those that the sender does not list.
+func (r *receiver) directory(parent *os.File, self *entry, path string) error {
+	dir, err := openAt(parent, self.Name, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	old, err := sortedNames(dir)
+	if err != nil {
+		return err
+	}
+
+	changed := self.Action != keep
+	for {
+		var e entry
+		if err := r.dec.Decode(&e); err != nil {
+			return err
+		}
+
+		for ; len(old) > 0 && (e.Name == "" || old[0] <= e.Name); old = old[1:] {
+			if old[0] == e.Name && (e.Action == keep || e.Action == patch) {
+				continue
+			}
+			if err := os.RemoveAll(procPath(dir) + "/" + old[0]); err != nil {
+				return err
+			}
+			changed = true
+		}
+
+		if e.Name == "" {
+			break
+		}
+		if err := r.entry(dir, &e, path+"/"+e.Name); err != nil {
+			return at(path+"/"+e.Name, err)
+		}
+		changed = changed || e.Action == create || e.Action == link
+	}
+
+	if !changed {
+		return nil
+	}
+	return errors.Join(setAttributes(dir, self), r.dirty.add(dir))
+}
+
+func (r *receiver) entry(dir *os.File, e *entry, path string) error {
+	if e.Name == "." || e.Name == ".." || strings.Contains(e.Name, "/") {
+		return errMalformed
+	}
+
+	var err error
+	switch e.Action {
+	case link:
+		return r.link(dir, e)
+	case create:
+		err = makeEmpty(dir, e)
+	case keep, patch:
+		err = verify(dir, e)
+	default:
+		err = errMalformed
+	}
+
+	switch {
+	case err != nil:
+		return err
+	case e.kind() == unix.S_IFDIR:
+		return r.directory(dir, e, path)
+	case e.Action == keep:
+		return nil
+	case e.kind() == unix.S_IFREG:
+		return r.file(dir, e)
+	}
+
+	f, err := openAt(dir, e.Name, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return setAttributes(f, e)
+}
+
+func makeEmpty(dir *os.File, e *entry) error {
+	switch e.kind() {
+	case unix.S_IFDIR:
+		return unix.Mkdirat(fd(dir), e.Name, 0o700)
+	case unix.S_IFLNK:
+		return unix.Symlinkat(e.Target, fd(dir), e.Name)
+	}
+	return unix.Mknodat(fd(dir), e.Name, e.kind()|0o600, int(e.Device))
+}
+
+// verify checks what an earlier pass has left. Checking the type also ensures that no device is opened as a file.
+func verify(dir *os.File, e *entry) error {
+	var st unix.Stat_t
+	if err := unix.Fstatat(fd(dir), e.Name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return err
+	}
+
+	same := st.Mode == e.Mode && st.Uid == e.UID && st.Gid == e.GID && (e.kind() != unix.S_IFREG || st.Size == e.Size)
+	if st.Mode&unix.S_IFMT != e.kind() || e.Action == keep && !same {
+		return errDiffers
+	}
+	return nil
+}
+
+func (r *receiver) link(dir *os.File, e *entry) error {
+	from, err := tree.Openat2(fd(r.root), path.Dir(e.Target), unix.OpenHow{
+		Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS,
+	})
+	if err != nil {
+		return err
+	}
+	defer unix.Close(from)
+	return unix.Linkat(from, path.Base(e.Target), fd(dir), e.Name, 0)
+}
+
+func (r *receiver) file(dir *os.File, e *entry) error {
+	f, err := openAt(dir, e.Name, unix.O_RDWR)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	if err := f.Truncate(e.Size); err != nil {
+		return err
+	}
+
+	for end := int64(0); ; {
+		var b block
+		if err := r.dec.Decode(&b); err != nil {
+			return err
+		}
+
+		if b.Len == 0 {
+			return errors.Join(punch(f, end, e.Size), setAttributes(f, e), r.dirty.add(f))
+		}
+		if b.Len < 0 || b.Len > blockSize || b.Offset < end || b.Offset > e.Size-int64(b.Len) {
+			return errMalformed
+		}
+
+		if err := errors.Join(punch(f, end, b.Offset), r.block(f, b)); err != nil {
+			return err
+		}
+		end = b.Offset + int64(b.Len)
+	}
+}
+
+// block writes a block if it was sent, and in any case compares what the file has there with the original.
+func (r *receiver) block(f *os.File, b block) error {
+	data := r.buf[:b.Len]
+	if b.Sent {
+		if _, err := io.ReadFull(r.in, data); err != nil {
+			return err
+		}
+		if _, err := f.WriteAt(data, b.Offset); err != nil {
+			return err
+		}
+		r.dirty.wrote(f, b.Len)
+	}
+
+	if _, err := f.ReadAt(data, b.Offset); err != nil {
+		return err
+	}
+	if checksum(data) != b.CRC {
+		return fmt.Errorf("at byte %d: %w", b.Offset, errDiffers)
+	}
+	return nil
+}
+
+// punch makes a range a hole, unless it is one.
+func punch(f *os.File, start, end int64) error {
+	if data, err := tree.NextData(f, tree.Extent{Start: start, End: end}); err != nil || data.Len() == 0 {
+		return err
+	}
+	return unix.Fallocate(fd(f), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, end-start)
+}
+
+// setAttributes sets the owner first, because that clears set-user-ID bits and capabilities.
+func setAttributes(f *os.File, e *entry) error {
+	if e.Action != keep {
+		err := errors.Join(unix.Fchownat(fd(f), "", int(e.UID), int(e.GID), unix.AT_EMPTY_PATH), tree.SetXattrs(fd(f), e.Xattrs))
+		if err == nil && e.kind() != unix.S_IFLNK {
+			err = unix.Chmod(procPath(f), e.Mode&0o7777)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return unix.UtimesNano(procPath(f), []unix.Timespec{{Nsec: unix.UTIME_OMIT}, e.Mtime})
+}

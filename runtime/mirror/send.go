@@ -1,0 +1,242 @@
+package mirror
+
+import (
+	"bufio"
+	"context"
+	"encoding/gob"
+	"errors"
+	"hash/maphash"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/tree"
+)
+
+// settleTime is how old a change must be for the next one to get another timestamp, on the coarsest file system.
+const settleTime = 2 * time.Second
+
+// Sender sends the passes of one directory to one receiver. If a pass fails on either side, start over with a new Sender.
+type Sender struct {
+	dir, scratch string
+	seed         maphash.Seed // random, so that no content can be made to look unchanged
+	last         *index
+	now          func() time.Time
+}
+
+// NewSender returns a Sender for dir, which keeps its index in the directory scratch.
+func NewSender(dir, scratch string) *Sender {
+	return &Sender{dir: dir, scratch: scratch, seed: maphash.MakeSeed(), last: &index{}, now: time.Now}
+}
+
+// Close frees the index.
+func (s *Sender) Close() { s.last.close() }
+
+// Send writes one pass to w. It calls sent with the size of each block that it had to send.
+func (s *Sender) Send(ctx context.Context, w io.Writer, sent func(bytes int)) error {
+	root, err := os.Open(s.dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	next, err := newIndex(s.scratch)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		s.last.close()
+		s.last = next
+	}()
+
+	out := bufio.NewWriterSize(w, bufferSize)
+	p := pass{Sender: s, out: out, enc: gob.NewEncoder(out), next: next, sent: sent, links: map[inode]string{}}
+	if err := p.entry(ctx, root, ".", "."); err != nil {
+		return err
+	}
+	return errors.Join(next.rewind(), out.Flush())
+}
+
+// pass is one walk. It goes by descriptors and follows no symlink, so a container cannot lead it out of the directory.
+type pass struct {
+	*Sender
+	out   *bufio.Writer
+	enc   *gob.Encoder
+	next  *index
+	sent  func(int)
+	links map[inode]string // first path of each hard-linked file
+	buf   [blockSize]byte
+}
+
+func (p *pass) entry(ctx context.Context, dir *os.File, name, path string) error {
+	f, err := openAt(dir, name, unix.O_PATH)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // removed meanwhile
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	e, err := p.describe(f, name, path)
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return err
+	}
+	if err := p.enc.Encode(e); err != nil {
+		return err
+	}
+
+	switch {
+	case e.kind() == unix.S_IFDIR:
+		return p.directory(ctx, f, path)
+	case e.Action == keep:
+		for p.last.atBlock() {
+			p.next.add(*p.last.pop())
+		}
+	case e.kind() == unix.S_IFREG && e.Action != link:
+		return p.file(ctx, f, e)
+	}
+	return nil
+}
+
+// describe compares a file with the last pass, and records it for the next.
+func (p *pass) describe(f *os.File, name, path string) (e *entry, err error) {
+	settled := p.now().Add(-settleTime)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd(f), &st); err != nil {
+		return nil, err
+	}
+
+	e = &entry{Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Mtime: st.Mtim, Device: st.Rdev}
+	is := row{Path: path, Kind: e.kind(), Stamp: stamp{inode{st.Dev, st.Ino}, st.Size, st.Mtim, st.Ctim}}
+
+	if is.Kind != unix.S_IFDIR && st.Nlink > 1 {
+		if first, ok := p.links[is.Stamp.Inode]; ok {
+			e.Action, e.Target = link, first
+			return e, nil
+		}
+		p.links[is.Stamp.Inode] = path
+	}
+
+	switch was := p.last.find(path); {
+	case was == nil || was.Kind != is.Kind:
+	case *was == is:
+		e.Action = keep
+	case is.Kind == unix.S_IFREG || is.Kind == unix.S_IFDIR:
+		e.Action = patch
+	}
+
+	if e.Action == keep {
+		p.next.add(is)
+		return e, nil
+	}
+
+	if time.Unix(st.Ctim.Unix()).After(settled) || is.Kind == unix.S_IFREG && !trapMappedWrites(f) {
+		is.Stamp = stamp{}
+	}
+	p.next.add(is)
+
+	if is.Kind == unix.S_IFLNK {
+		n, err := unix.Readlinkat(fd(f), "", p.buf[:])
+		if err != nil {
+			return nil, err
+		}
+		e.Target = string(p.buf[:n])
+	}
+	e.Xattrs, err = tree.Xattrs(fd(f))
+	return e, err
+}
+
+// trapMappedWrites makes the next write through mmap(2) change the file's timestamps, and reports whether it could. Only
+// a write to a clean page does, so the dirty ones are written back. That is not enough on all file systems.
+func trapMappedWrites(file *os.File) bool {
+	f, err := os.Open(procPath(file))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+
+	var st unix.Statfs_t
+	if unix.Fstatfs(fd(f), &st) != nil {
+		return false
+	}
+
+	switch uint32(st.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
+		return unix.SyncFileRange(fd(f), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
+	}
+	return false
+}
+
+func (p *pass) directory(ctx context.Context, f *os.File, path string) error {
+	dir, err := os.Open(procPath(f))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	names, err := sortedNames(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	for _, name := range names {
+		if err := p.entry(ctx, dir, name, path+"/"+name); err != nil {
+			return at(path+"/"+name, err)
+		}
+	}
+	return p.enc.Encode(entry{})
+}
+
+func (p *pass) file(ctx context.Context, file *os.File, e *entry) error {
+	f, err := os.Open(procPath(file))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	for offset := int64(0); offset < e.Size; {
+		data, err := tree.NextData(f, tree.Extent{Start: offset, End: e.Size})
+		if err != nil {
+			return err
+		}
+
+		for offset = data.Start; offset < data.End; {
+			size := min(blockSize-offset%blockSize, data.End-offset)
+			if err := errors.Join(ctx.Err(), p.block(f, offset, p.buf[:size])); err != nil {
+				return err
+			}
+			offset += size
+		}
+	}
+	return p.enc.Encode(block{})
+}
+
+func (p *pass) block(f *os.File, offset int64, data []byte) error {
+	n, err := f.ReadAt(data, offset)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	clear(data[n:]) // the file has shrunk, which the next pass will see
+
+	is := row{Offset: offset, Hash: maphash.Bytes(p.seed, data)}
+	p.next.add(is)
+
+	b := block{Offset: offset, Len: len(data), CRC: checksum(data), Sent: !p.last.has(is)}
+	if err := p.enc.Encode(b); err != nil {
+		return err
+	}
+
+	if b.Sent {
+		p.sent(len(data))
+		_, err = p.out.Write(data)
+		return err
+	}
+	if offset%(64*blockSize) == 0 {
+		return p.out.Flush() // let the receiver verify meanwhile
+	}
+	return nil
+}
