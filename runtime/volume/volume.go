@@ -42,11 +42,19 @@ type Volume struct {
 	ID string `json:"id,omitempty"`
 	// MovedTo names the host that took the volume over.
 	MovedTo string `json:"movedTo,omitempty"`
+	// Handover is set until that host has confirmed it.
+	Handover Handover `json:"handover,omitzero"`
 	// For is the container that the volume was created for. If that container's creation is interrupted, the volume is
 	// removed.
 	For string `json:"for,omitempty"`
 	// Removing is set during removal, so that the next daemon can finish it.
 	Removing bool `json:"removing,omitempty"`
+}
+
+// Handover identifies a move, and the node that knows whether it took place.
+type Handover struct {
+	Move string `json:"move"`
+	Node string `json:"node"`
 }
 
 // Anonymous reports whether the volume's name was generated.
@@ -153,10 +161,17 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 	if m, err := parse(v.Options); err == nil && m != nil && m.remote() {
 		return -1, nil
 	}
+	return l.sum(v.Name, func(st *syscall.Stat_t) int64 { return st.Size })
+}
 
-	type inode struct{ dev, ino uint64 }
+// Allocated returns the disk space of the volume's files in bytes. Holes take none.
+func (l *Local) Allocated(name string) (int64, error) {
+	return l.sum(name, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
+}
+
+func (l *Local) sum(name string, measure func(*syscall.Stat_t) int64) (size int64, err error) {
 	seen := map[inode]bool{}
-	err = filepath.WalkDir(l.Path(v.Name), func(_ string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(l.Path(name), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return ignoreGone(err)
 		}
@@ -166,7 +181,8 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 			return ignoreGone(err)
 		}
 
-		if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Nlink > 1 {
+		st := info.Sys().(*syscall.Stat_t)
+		if st.Nlink > 1 {
 			id := inode{uint64(st.Dev), st.Ino}
 			if seen[id] {
 				return nil
@@ -174,7 +190,7 @@ func (l *Local) Usage(v *Volume) (size int64, err error) {
 			seen[id] = true
 		}
 
-		size += info.Size()
+		size += measure(st)
 		return nil
 	})
 	return size, err

@@ -26,6 +26,7 @@ type Config struct {
 	Exec      ExecBackend
 	Network   NetworkBackend
 	Volume    VolumeBackend
+	Transfer  TransferBackend
 	Image     ImageBackend
 	Files     FileBackend
 	Registry  RegistryBackend

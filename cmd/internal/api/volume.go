@@ -15,6 +15,10 @@ func (s *server) volumeRoutes() []route {
 		{"POST", "/volumes/prune", s.volumePrune},
 		{"GET", "/volumes/{name}", s.volumeInspect},
 		{"DELETE", "/volumes/{name}", s.volumeRemove},
+		{"POST", "/volumes/move", s.volumeMove},
+		{"GET", "/volumes/{name}/export", s.volumeExport},
+		{"POST", "/volumes/{name}/import", s.volumeImport},
+		{"GET", "/nodes/{name}/volumes", s.nodeVolumes},
 	}
 }
 

@@ -68,8 +68,9 @@ func (d *daemon) build(ctx context.Context) error {
 		return err
 	}
 	d.buildImages(rt.ImageStore())
+	d.mover = d.newMover()
 
-	d.ready.Store(&parts{host: d.host, images: d.images})
+	d.ready.Store(&parts{host: d.host, images: d.images, mover: d.mover})
 	d.host.MembersChanged() // catch up with the callbacks that were dropped
 	d.caughtUp.Store(true)
 	d.host.Names.Release()
@@ -162,6 +163,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) 
 		State:  cfg.State,
 		Dir:    filepath.Join(cfg.Root, "volumes"),
 		RootFS: rt.RootFS,
+		Bound:  func(ctx context.Context) ([]string, error) { return d.mover.Bound(ctx) },
 	})
 	cfg.Volumes = d.volumes
 

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/images"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/volumes"
+	"github.com/minictl/minictl/cmd/internal/volumes/move"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/firewall"
 )
@@ -77,6 +78,7 @@ type daemon struct {
 	host     *host.Host
 	images   *images.Images
 	volumes  *volumes.Volumes
+	mover    *move.Mover
 	services *control.Control
 	survey   *survey.Survey
 	firewall *firewall.Firewall

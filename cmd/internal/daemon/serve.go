@@ -82,6 +82,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	g.Go(func() error { return keeper.Run(gctx) })
+	g.Go(func() error { return d.mover.Run(gctx) })
 	notify(d.log, sd.SdNotifyReady)
 	context.AfterFunc(gctx, func() {
 		if halting(gctx) {
@@ -104,6 +105,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	backends := apiOf(d.host, d.survey, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
+	backends.Transfer = transferAPI{d.volumes, d.mover}
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	return api.New(backends)
 }

@@ -12,12 +12,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/images"
 	"github.com/minictl/minictl/cmd/internal/overview"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
+	"github.com/minictl/minictl/cmd/internal/volumes/move"
 )
 
 // parts are what the cluster calls back into, once they are built.
 type parts struct {
 	host   *host.Host
 	images *images.Images
+	mover  *move.Mover
 }
 
 // streams returns what other members can read from this host. Those in more work before the parts are built.
@@ -35,6 +37,12 @@ func streams(ready *atomic.Pointer[parts], told *overview.Teller, more map[strin
 		images.StreamImage: late((*images.Images).ServeImage),
 		images.StreamBlob:  late((*images.Images).ServeBlob),
 		overview.Stream:    told.Serve,
+		move.Stream: func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+			if p := ready.Load(); p != nil {
+				return p.mover.Serve(ctx, request)
+			}
+			return nil, cluster.ErrStarting
+		},
 		logs.Stream: logs.Serve(func() (logs.Host, error) {
 			if p := ready.Load(); p != nil {
 				return p.host.Engine, nil

@@ -81,6 +81,13 @@ func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.E
 		return err
 	}
 
+	spec := c.Spec()
+	done, err := e.cfg.Volumes.Borrow(&spec)
+	if err != nil {
+		return err
+	}
+	defer done()
+
 	unpack := tree.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
 	if o.CopyUIDGID {
 		if unpack.Owner, err = e.owner(ctx, c); err != nil {

@@ -39,6 +39,8 @@ import (
 //	└── <id>        JSON pending delete for a plugin, since version 5
 //	ingress
 //	└── ingress     JSON Endpoint: the host's own on the network of that name; older releases pass it over
+//	arrivals
+//	└── <id>        JSON receipt for volumes that were moved here or imported; older releases pass it over
 const version = "5"
 
 // Bucket holds the records of one kind.
@@ -52,6 +54,7 @@ const (
 	Reserves       Bucket = "reserves"
 	PendingDeletes Bucket = "debts"
 	Ingress        Bucket = "ingress"
+	Arrivals       Bucket = "arrivals"
 
 	meta Bucket = "meta" // of the file itself
 )
@@ -110,7 +113,7 @@ func Open(path string) (*DB, error) {
 // prepare initialises or migrates the file. It then reads every record, so that damage shows at the start.
 func prepare(db *bolt.DB) error {
 	err := db.Update(func(tx *bolt.Tx) error {
-		for _, b := range []Bucket{meta, Containers, Networks, Volumes, Reserves, PendingDeletes, Ingress} {
+		for _, b := range []Bucket{meta, Containers, Networks, Volumes, Reserves, PendingDeletes, Ingress, Arrivals} {
 			if _, err := tx.CreateBucketIfNotExists([]byte(b)); err != nil {
 				return err
 			}

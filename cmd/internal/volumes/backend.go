@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/filters"
 	"github.com/minictl/minictl/cmd/internal/state"
@@ -60,10 +62,15 @@ func anonymousLabels(more map[string]string) map[string]string {
 
 // view returns the volume in docker's form.
 func (v *Volumes) view(e *entry) mobyvolume.Volume {
-	return mobyvolume.Volume{
-		Name: e.Name, Driver: volume.Driver, Mountpoint: v.local.Path(e.Name), CreatedAt: e.Created.Format(time.RFC3339),
-		Labels: e.Labels, Options: e.Options, Scope: "local",
+	r := e.record()
+	view := mobyvolume.Volume{
+		Name: e.Name, Driver: volume.Driver, Mountpoint: v.local.Path(e.Name), CreatedAt: r.Created.Format(time.RFC3339),
+		Labels: r.Labels, Options: r.Options, Scope: "local",
 	}
+	if r.MovedTo != "" {
+		view.Status = map[string]any{api.VolumeMovedTo: r.MovedTo}
+	}
+	return view
 }
 
 // VolumeInspect returns a volume by its exact name.
@@ -87,7 +94,7 @@ func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Vol
 
 	out := []mobyvolume.Volume{}
 	for _, e := range v.all() {
-		if f.Labels("label", e.Labels) &&
+		if f.Labels("label", e.record().Labels) &&
 			f.Is("driver", volume.Driver) &&
 			f.Named("name", e.Name) &&
 			(dangling == nil || *dangling == (len(v.usersOf(e)) == 0)) {
@@ -102,7 +109,7 @@ func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	out := []mobyvolume.Volume{}
 	for _, e := range v.all() {
 		view := v.view(e)
-		size, err := v.local.Usage(&e.Volume)
+		size, err := v.local.Usage(e.record())
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
 			size = -1 // unknown
@@ -133,7 +140,8 @@ func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error
 	return v.remove(e)
 }
 
-// VolumePrune removes unused anonymous volumes, or all unused volumes with the filter all.
+// VolumePrune removes unused anonymous volumes, or all unused volumes with the filter all. A service uses its volumes
+// even while it has no container.
 func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.PruneReport, error) {
 	r := mobyvolume.PruneReport{VolumesDeleted: []string{}}
 	if err := f.Only("all", "label", "label!"); err != nil {
@@ -144,15 +152,22 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		return r, err
 	}
 
+	var bound []string
+	if v.cfg.Bound != nil {
+		if bound, err = v.cfg.Bound(ctx); err != nil {
+			return r, fmt.Errorf("find the volumes of services: %w", err)
+		}
+	}
+
 	for _, e := range v.all() {
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
-		if !all && !e.Anonymous() || !f.Prunes(e.Labels) || len(v.usersOf(e)) > 0 {
+		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || slices.Contains(bound, e.Name) || len(v.usersOf(e)) > 0 {
 			continue
 		}
 
-		size, err := v.local.Usage(&e.Volume)
+		size, err := v.local.Usage(e.record())
 		if err != nil {
 			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
 		}

@@ -38,7 +38,7 @@ func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
 		}
 		u.Add(func(context.Context) {
 			v.release(e, s.ID)
-			if made {
+			if made && e.record().For == s.ID {
 				v.discard(e)
 				v.clearCreator(e, s.ID) // in case another container uses it by now
 			}
@@ -68,6 +68,7 @@ func (v *Volumes) release(e *entry, user string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(e.users, user)
+	delete(e.mounted, user)
 }
 
 // discard removes a volume unless it is in use.
@@ -83,16 +84,21 @@ func (v *Volumes) discard(e *entry) {
 func (v *Volumes) clearCreator(e *entry, container string) {
 	e.op.Lock()
 	defer e.op.Unlock()
-	if e.For != container || e.creatorCleared || e.gone {
+	if container == "" || e.record().For != container {
 		return
 	}
 
-	record := e.Volume
-	record.For = ""
-	if err := v.cfg.State.Put(state.Volumes, e.Name, record); err != nil {
+	if err := v.keep(e); err != nil {
 		v.cfg.Log.Error("keep a volume without its first container", "volume", e.Name, "err", err)
 	}
-	e.creatorCleared = true
+}
+
+// keep makes a volume independent of the container that it was created for. e.op must be held.
+func (v *Volumes) keep(e *entry) error {
+	if e.gone || e.record().For == "" {
+		return nil
+	}
+	return v.update(e, func(r *volume.Volume) { r.For = "" })
 }
 
 // Fill populates a new container's empty volumes from its image.
@@ -114,11 +120,11 @@ func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
 
 func (v *Volumes) fillable(name string) bool {
 	e := v.find(name)
-	if e == nil || !e.Fillable() {
+	if e == nil || !e.record().Fillable() {
 		return false
 	}
 	empty, err := v.local.Empty(name)
-	return err != nil || empty || len(e.Options) > 0 // a volume with options must be mounted to find out
+	return err != nil || empty || len(e.record().Options) > 0 // a volume with options must be mounted to find out
 }
 
 func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) error {
@@ -128,10 +134,14 @@ func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) erro
 	}
 	e.op.Lock()
 	defer e.op.Unlock()
-	if err := v.local.Mount(&e.Volume); err != nil {
+	if v.admit(e, false) != nil {
+		return nil // the container's start says why
+	}
+
+	if err := v.local.Mount(e.record()); err != nil {
 		return err
 	}
-	err := v.local.Fill(ctx, &e.Volume, root, m.Target)
+	err := v.local.Fill(ctx, e.record(), root, m.Target)
 	return errors.Join(err, v.unmountUnused(e))
 }
 
@@ -142,7 +152,7 @@ func (v *Volumes) Mount(s *container.Spec) error {
 		if e == nil {
 			return fmt.Errorf("mount volume %s at %s: its record is gone: %w", m.Name, m.Target, errdefs.ErrInternal)
 		}
-		if err := v.mount(e, s.ID); err != nil {
+		if err := v.mount(e, s.ID, m.ReadOnly); err != nil {
 			return err
 		}
 		v.publish(m.Name, events.ActionMount, map[string]string{
@@ -152,10 +162,53 @@ func (v *Volumes) Mount(s *container.Spec) error {
 	return nil
 }
 
-func (v *Volumes) mount(e *entry, container string) error {
+// Borrow admits a write to a container's volumes from outside, as by cp. They do not move until done is called.
+func (v *Volumes) Borrow(s *container.Spec) (done func(), err error) {
+	var borrowed []func()
+	done = func() {
+		for _, giveBack := range borrowed {
+			giveBack()
+		}
+	}
+
+	for _, m := range mountsOf(s) {
+		giveBack, err := v.borrow(m.Name, m.ReadOnly)
+		if err != nil {
+			done()
+			return nil, err
+		}
+		borrowed = append(borrowed, giveBack)
+	}
+	return done, nil
+}
+
+// borrow mounts a volume for the daemon itself.
+func (v *Volumes) borrow(name string, readOnly bool) (done func(), err error) {
+	e, borrower := v.find(name), state.NewID()
+	if e == nil {
+		return nil, notFound(name)
+	}
+	if err := v.mount(e, borrower, readOnly); err != nil {
+		return nil, err
+	}
+	return func() { v.unmount(e, borrower) }, nil
+}
+
+func (v *Volumes) mount(e *entry, container string, readOnly bool) error {
 	e.op.Lock()
 	defer e.op.Unlock()
-	if err := v.local.Mount(&e.Volume); err != nil {
+	if err := v.admit(e, readOnly); err != nil {
+		return err
+	}
+
+	// From now on it may hold data, which must not depend on the record of one container.
+	if !e.record().Anonymous() {
+		if err := v.keep(e); err != nil {
+			return err
+		}
+	}
+
+	if err := v.local.Mount(e.record()); err != nil {
 		return err
 	}
 	v.mu.Lock()
@@ -166,16 +219,15 @@ func (v *Volumes) mount(e *entry, container string) error {
 
 // Unmount ends a run's use of the container's volumes.
 func (v *Volumes) Unmount(s *container.Spec) {
-	done := map[string]bool{} // a volume may be mounted twice
 	for _, m := range mountsOf(s) {
-		if e := v.find(m.Name); e != nil && !done[m.Name] {
-			done[m.Name] = true
-			v.unmount(e, s.ID)
+		if e := v.find(m.Name); e != nil && v.unmount(e, s.ID) {
+			v.publish(e.Name, events.ActionUnmount, map[string]string{"container": s.ID})
 		}
 	}
 }
 
-func (v *Volumes) unmount(e *entry, container string) {
+// unmount reports whether the container had the volume mounted.
+func (v *Volumes) unmount(e *entry, container string) bool {
 	e.op.Lock()
 	defer e.op.Unlock()
 	v.mu.Lock()
@@ -183,13 +235,13 @@ func (v *Volumes) unmount(e *entry, container string) {
 	delete(e.mounted, container)
 	v.mu.Unlock()
 	if !was {
-		return
+		return false
 	}
 
 	if err := v.unmountUnused(e); err != nil {
 		v.cfg.Log.Error("unmount volume", "volume", e.Name, "err", err)
 	}
-	v.publish(e.Name, events.ActionUnmount, map[string]string{"container": container})
+	return true
 }
 
 // unmountUnused unmounts a volume if no running container uses it. e.op must be held.
@@ -200,5 +252,5 @@ func (v *Volumes) unmountUnused(e *entry) error {
 	if used {
 		return nil
 	}
-	return v.local.Unmount(&e.Volume)
+	return v.local.Unmount(e.record())
 }

@@ -6,9 +6,18 @@ import "github.com/minictl/minictl/runtime/volume"
 func (v *Volumes) Copies() []volume.Copy {
 	out := []volume.Copy{}
 	for _, e := range v.all() {
-		if !e.Anonymous() {
-			out = append(out, e.Copy())
+		if r := e.record(); !r.Anonymous() {
+			out = append(out, r.Copy())
 		}
 	}
 	return out
+}
+
+// Copy returns one volume, which may be anonymous.
+func (v *Volumes) Copy(name string) (volume.Copy, error) {
+	e := v.find(name)
+	if e == nil {
+		return volume.Copy{}, notFound(name)
+	}
+	return e.record().Copy(), nil
 }

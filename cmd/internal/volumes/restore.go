@@ -12,6 +12,9 @@ import (
 
 // Restore reads the volumes' records, and finds their users among the containers.
 func (v *Volumes) Restore(containers []state.Container) error {
+	if err := v.finishArrivals(); err != nil {
+		return err
+	}
 	if err := state.Each(v.cfg.State, state.Volumes, func(r volume.Volume) { v.byName[r.Name] = newEntry(r) }); err != nil {
 		return err
 	}
@@ -47,8 +50,22 @@ func (v *Volumes) Sweep(exists func(container string) bool) {
 // sweep brings one volume in line with its record. e.op must be held.
 func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 	// Removing a container clears For. If For names a missing container, its creation was interrupted.
-	if e.Removing || e.For != "" && !exists(e.For) {
+	if r := e.record(); r.Removing || r.For != "" && !exists(r.For) {
 		if err := v.remove(e); !errdefs.IsConflict(err) {
+			return err
+		}
+	}
+
+	// Whatever was meant to go has gone, so no later start may take this volume for a leftover.
+	if r := e.record(); r.Removing || r.For != "" {
+		if err := v.update(e, func(r *volume.Volume) { r.Removing, r.For = false, "" }); err != nil {
+			return err
+		}
+	}
+
+	// An empty directory is not the data that a replica is bound to. With options, it is only a mount point.
+	if v.local.Missing(e.Name) && len(e.record().Options) == 0 {
+		if err := v.update(e, func(r *volume.Volume) { r.ID = state.ShortID(state.NewID()) }); err != nil {
 			return err
 		}
 	}

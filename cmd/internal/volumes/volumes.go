@@ -8,9 +8,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/moby/moby/api/types/events"
 
@@ -29,6 +31,8 @@ type Config struct {
 	Dir    string // parent directory of the volumes
 	// RootFS calls fn with the root of a container that does not run.
 	RootFS func(ctx context.Context, container string, fn func(root string) error) error
+	// Bound returns the names of the volumes that hold a service's data. Optional.
+	Bound func(ctx context.Context) ([]string, error)
 }
 
 // Volumes manages this host's volumes. The lock order is entry.op, then Volumes.mu.
@@ -38,28 +42,46 @@ type Volumes struct {
 
 	mu     sync.Mutex // guards what follows, and every entry's maps
 	byName map[string]*entry
+	claims map[string]*claim
 }
 
 var _ api.VolumeBackend = (*Volumes)(nil)
 
 // entry is one volume with its users.
 type entry struct {
-	volume.Volume // never changes
+	Name   string
+	stored atomic.Pointer[volume.Volume] // see record and update
 
-	op             sync.Mutex      // serializes create, fill, mount, unmount and remove
-	users          map[string]bool // containers that reference it
-	mounted        map[string]bool // users that are running
-	creatorCleared bool            // For is cleared in the stored record; guarded by op
-	gone           bool            // removed, being removed, or never made; written with both locks held
+	op      sync.Mutex      // serializes create, fill, mount, unmount and remove
+	users   map[string]bool // containers that reference it
+	mounted map[string]bool // users that are running, and borrowers
+	gone    bool            // removed, being removed, or never made; written with both locks held
 }
 
 // New returns an empty Volumes. Call Restore to load the existing ones.
 func New(cfg Config) *Volumes {
-	return &Volumes{cfg: cfg, local: volume.NewLocal(cfg.Dir), byName: map[string]*entry{}}
+	return &Volumes{cfg: cfg, local: volume.NewLocal(cfg.Dir), byName: map[string]*entry{}, claims: map[string]*claim{}}
 }
 
 func newEntry(v volume.Volume) *entry {
-	return &entry{Volume: v, users: map[string]bool{}, mounted: map[string]bool{}}
+	e := &entry{Name: v.Name, users: map[string]bool{}, mounted: map[string]bool{}}
+	e.stored.Store(&v)
+	return e
+}
+
+// record returns the volume's record, which must not be modified.
+func (e *entry) record() *volume.Volume { return e.stored.Load() }
+
+// update changes a volume's record, on disk first. e.op must be held.
+func (v *Volumes) update(e *entry, change func(*volume.Volume)) error {
+	r := *e.record()
+	change(&r)
+	if err := v.cfg.State.Put(state.Volumes, e.Name, r); err != nil {
+		return fmt.Errorf("record volume %s: %w", e.Name, err)
+	}
+
+	e.stored.Store(&r)
+	return nil
 }
 
 // Path returns the directory that holds a volume's contents.
@@ -107,6 +129,10 @@ func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, 
 	for {
 		v.mu.Lock()
 		e := v.byName[want.Name]
+		if c := v.claims[want.Name]; c != nil && e == nil {
+			v.mu.Unlock()
+			return nil, false, c.refuse(want.Name)
+		}
 		if made = e == nil; made {
 			e = newEntry(want)
 			e.op.Lock() // cannot block: e is not shared yet
@@ -127,6 +153,9 @@ func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, 
 		gone := e.gone
 		e.op.Unlock()
 		if !gone {
+			if creator := e.record().For; creator != user {
+				v.clearCreator(e, creator) // somebody else wants it too
+			}
 			return e, false, nil
 		}
 	}
@@ -135,9 +164,12 @@ func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, 
 // make writes the record before it creates the directory, so that a crash leaves no orphaned directory. e.op must be
 // held.
 func (v *Volumes) make(e *entry) error {
-	err := v.cfg.State.Add(state.Volumes, e.Name, e.Volume)
+	err := v.cfg.State.Add(state.Volumes, e.Name, e.record())
 	if err == nil {
-		if _, err = v.local.Ensure(e.Name); err == nil {
+		if _, err = v.local.Ensure(e.Name); err == nil && !e.record().Anonymous() {
+			err = v.local.Sync(e.Name) // or a power cut would look like a loss of data
+		}
+		if err == nil {
 			v.publish(e.Name, events.ActionCreate, nil)
 			return nil
 		}
@@ -157,22 +189,15 @@ func (v *Volumes) forget(e *entry) {
 
 // remove marks the record first, so that the next daemon finishes a removal that this one could not. e.op must be held.
 func (v *Volumes) remove(e *entry) error {
-	v.mu.Lock()
-	if e.gone {
-		v.mu.Unlock()
-		return notFound(e.Name)
-	}
-	e.gone = len(e.users) == 0 // from here on obtain waits for the outcome
-	v.mu.Unlock()
-	if !e.gone {
-		return inUse(e.Name, v.usersOf(e))
+	if err := v.condemn(e); err != nil {
+		return err
 	}
 
-	record := e.Volume
+	record := *e.record()
 	record.Removing = true
 	err := v.cfg.State.Put(state.Volumes, e.Name, record)
 	if err == nil {
-		err = v.local.Remove(&e.Volume)
+		err = v.local.Remove(e.record())
 	}
 	if err == nil {
 		err = v.cfg.State.Delete(state.Volumes, e.Name)
@@ -189,6 +214,28 @@ func (v *Volumes) remove(e *entry) error {
 
 	v.forget(e)
 	v.publish(e.Name, events.ActionDestroy, nil)
+	return nil
+}
+
+// condemn marks a volume as gone if it may be removed. From then on obtain waits for the outcome. e.op must be held.
+func (v *Volumes) condemn(e *entry) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	switch c := v.claims[e.Name]; {
+	case e.gone:
+		return notFound(e.Name)
+	case len(e.users) > 0:
+		return inUse(e.Name, slices.Sorted(maps.Keys(e.users)))
+	case c != nil:
+		return c.refuse(e.Name)
+	case e.record().Handover.Move != "":
+		return unresolved(e.record())
+	case len(e.mounted) > 0:
+		return apierror.Conflict("remove %s: volume is being exported", e.Name)
+	}
+
+	e.gone = true
 	return nil
 }
 

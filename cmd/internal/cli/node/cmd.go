@@ -60,7 +60,11 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
 			err := c.EachError(refs, "remove nodes", func(ref string) error {
+				stranded := boundVolumes(ctx, cl, ref)
 				_, err := cl.NodeRemove(ctx, ref, client.NodeRemoveOptions{Force: force})
+				if err == nil {
+					warnOfRemoval(c.Err, stranded)
+				}
 				return err
 			})
 			if err == nil && force {

@@ -35,7 +35,11 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
-			return runUpdate(ctx, cl, clusterapi.New(cl), c.Out, refs[0], o)
+			err := runUpdate(ctx, cl, clusterapi.New(cl), c.Out, refs[0], o)
+			if err == nil && o.availability == string(swarm.NodeAvailabilityDrain) {
+				warnOfDrain(c.Err, boundVolumes(ctx, cl, refs[0]))
+			}
+			return err
 		}),
 	}
 

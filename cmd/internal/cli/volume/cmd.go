@@ -1,4 +1,4 @@
-// Package volume has the commands about volumes: create, ls, inspect, rm and prune.
+// Package volume has the commands about volumes: create, ls, inspect, rm, prune, move, export and import.
 package volume
 
 import (
@@ -16,7 +16,8 @@ import (
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume COMMAND", Short: "Manage volumes",
 		Example: "  minictl volume create data\n  minictl run -d -v data:/var/lib/db --name db busybox sleep 600"}
-	cmd.AddCommand(newCreateCommand(c), newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newPruneCommand(c))
+	cmd.AddCommand(newCreateCommand(c), newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newPruneCommand(c),
+newMoveCommand(c), newExportCommand(c), newImportCommand(c))
 	return cmd
 }
 

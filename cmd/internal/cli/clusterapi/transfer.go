@@ -1,0 +1,41 @@
+package clusterapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// VolumeMove starts a move and returns its progress messages. Closing them early cancels it.
+func (c *Client) VolumeMove(ctx context.Context, req api.VolumeMoveRequest) (io.ReadCloser, error) {
+	b, err := json.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	return c.send(ctx, http.MethodPost, "/volumes/move", nil, bytes.NewReader(b))
+}
+
+// VolumeExport returns a volume's contents as a tar archive. The caller must close it.
+func (c *Client) VolumeExport(ctx context.Context, name string) (io.ReadCloser, error) {
+	return c.send(ctx, http.MethodGet, "/volumes/"+url.PathEscape(name)+"/export", nil, nil)
+}
+
+// VolumeImport fills a new or empty volume from a tar archive.
+func (c *Client) VolumeImport(ctx context.Context, name string, archive io.Reader) error {
+	answer, err := c.send(ctx, http.MethodPost, "/volumes/"+url.PathEscape(name)+"/import", nil, archive)
+	if err != nil {
+		return err
+	}
+	return answer.Close()
+}
+
+// NodeVolumes returns the volumes that tie replicas to a host.
+func (c *Client) NodeVolumes(ctx context.Context, node string) (out []api.BoundVolumes, err error) {
+	err = c.do(ctx, http.MethodGet, "/nodes/"+url.PathEscape(node)+"/volumes", nil, nil, &out)
+	return out, err
+}

@@ -1,0 +1,118 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+func newExportCommand(c *console.Console) *cobra.Command {
+	var output string
+	cmd := &cobra.Command{
+		Use:                   "export [OPTIONS] VOLUME",
+		Short:                 "Write a volume's contents as a tar archive",
+		Example:               "  minictl volume export pgdata > pg.tar\n  minictl volume export -o pg.tar pgdata",
+		Args:                  console.Exactly(1),
+		ValidArgsFunction:     complete.First(1, complete.Volumes(c)),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+			return c.WriteTo(output, func() (io.ReadCloser, error) {
+				if err := warnOfExport(ctx, cl, c.Err, args[0]); err != nil {
+					return nil, err
+				}
+
+				archive, err := clusterapi.New(cl).VolumeExport(ctx, args[0])
+				return readCloser{c.WithProgress(archive), archive}, err
+			})
+		}),
+	}
+
+	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file instead of standard output")
+	return cmd
+}
+
+type readCloser struct {
+	io.Reader
+	io.Closer
+}
+
+// warnOfExport says why an archive may not be the backup that the user expects.
+func warnOfExport(ctx context.Context, cl *client.Client, w io.Writer, name string) error {
+	res, err := cl.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
+	if err != nil {
+		return err
+	}
+	if host, moved := res.Volume.Status[api.VolumeMovedTo]; moved {
+		fmt.Fprintf(w, "Warning: volume %s has moved to %s. This is the old copy, without what was written since.\n", name, host)
+	}
+
+	users, err := cl.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("volume", name).Add("status", "running")})
+	if err != nil {
+		return err
+	}
+
+	var writers []string
+	for _, u := range users.Items {
+		if slices.ContainsFunc(u.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW }) {
+			writers = append(writers, strings.TrimPrefix(u.Names[0], "/"))
+		}
+	}
+
+	if len(writers) > 0 {
+		fmt.Fprintf(w, "Warning: volume %s is in use by %s.\nThe archive is not a snapshot: its files are from different moments, "+
+			"and a database may not start from them.\nStop what writes to the volume first, or use the database's own backup tool.\n",
+			name, strings.Join(writers, ", "))
+	}
+	return nil
+}
+
+func newImportCommand(c *console.Console) *cobra.Command {
+	var input string
+	cmd := &cobra.Command{
+		Use:                   "import [OPTIONS] VOLUME",
+		Short:                 "Fill a new or empty volume from a tar archive",
+		Example:               "  minictl volume import pgdata < pg.tar\n  minictl volume import -i pg.tar.gz pgdata",
+		Args:                  console.Exactly(1),
+		ValidArgsFunction:     complete.First(1, complete.Volumes(c)),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+			archive, err := openArchive(c, input)
+			if err != nil {
+				return err
+			}
+			defer archive.Close()
+
+			if err := clusterapi.New(cl).VolumeImport(ctx, args[0], c.WithProgress(archive)); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(c.Out, args[0])
+			return err
+		}),
+	}
+
+	cmd.Flags().StringVarP(&input, "input", "i", "", "Read from a file instead of standard input")
+	return cmd
+}
+
+func openArchive(c *console.Console, file string) (io.ReadCloser, error) {
+	if file != "" && file != "-" {
+		return os.Open(file)
+	}
+	if c.In.IsTerminal() {
+		return nil, errors.New("refusing to read an archive from a terminal: use -i FILE, or redirect it")
+	}
+	return io.NopCloser(c.In), nil
+}

@@ -1,0 +1,48 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/moby/moby/client"
+	"github.com/moby/moby/client/pkg/jsonmessage"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+func newMoveCommand(c *console.Console) *cobra.Command {
+	var from string
+	cmd := &cobra.Command{
+		Use:   "move [OPTIONS] VOLUME [VOLUME...] HOST",
+		Short: "Move volumes, and the replicas that use them, to another host",
+		Long: "Move volumes to another host. They are copied while in use. Then their replicas stop, the rest is copied and verified,\n" +
+			"and the replicas start on the new host. The old copy stays, read-only, until you remove it.",
+		Example:               "  minictl volume move pgdata host3\n  minictl volume move --from host1 pgdata pgwal host3",
+		Args:                  console.AtLeast(2),
+		ValidArgsFunction:     complete.Then(complete.Volumes(c), complete.Nodes(c)),
+		DisableFlagsInUseLine: true,
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+			last := len(args) - 1
+			progress, err := clusterapi.New(cl).VolumeMove(ctx, api.VolumeMoveRequest{Volumes: args[:last], To: args[last], From: from})
+			if err != nil {
+				return err
+			}
+			defer progress.Close()
+
+			err = jsonmessage.DisplayJSONMessagesStream(progress, c.Out, c.Out.FD(), c.Out.IsTerminal(), nil)
+			if errors.Is(err, io.ErrUnexpectedEOF) {
+				return errors.New("lost contact with the daemon; the move is completed or undone by itself: repeat the command to be sure")
+			}
+			return err
+		}),
+	}
+
+	cmd.Flags().StringVar(&from, "from", "", "Host to move from, if several have a volume of that name")
+	_ = cmd.RegisterFlagCompletionFunc("from", complete.Nodes(c))
+	return cmd
+}

@@ -1,0 +1,17 @@
+package move
+
+import "sync"
+
+// table holds the moves in progress, by ID.
+type table[T any] struct{ moves sync.Map }
+
+func (t *table[T]) put(id string, move *T) { t.moves.Store(id, move) }
+
+func (t *table[T]) delete(id string) { t.moves.Delete(id) }
+
+// get returns nil if there is no such move.
+func (t *table[T]) get(id string) *T {
+	found, _ := t.moves.Load(id)
+	move, _ := found.(*T)
+	return move
+}

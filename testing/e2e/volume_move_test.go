@@ -1,0 +1,176 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// movers are two hosts between which the service db and its volumes data and wal go back and forth. A third watches.
+type movers struct {
+	l               *lab.Lab
+	from, to, third *lab.Host
+	rows            string // all that db has been given
+}
+
+// write adds a row on the host that should have db, and checks that no earlier row is lost and no other copy is writable.
+func (m *movers) write(t *testing.T, row string) {
+	t.Helper()
+	var db string
+	m.l.Eventually(patient, func() error {
+		// The service stops for a hold, so this also shows that none is left.
+		task, _, _ := m.from.Minictl("service", "ps", "db", "-f", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}")
+		db = strings.TrimSpace(m.from.MustMinictl("ps", "-q", "-f", "name=db"))
+		if db == "" || !strings.HasPrefix(task, m.from.Name()+" Running") {
+			return errf("%s: db does not run on %s: %s", row, m.from.Name(), task)
+		}
+
+		if left, _ := os.ReadDir(m.to.Path("/var/lib/minictl/volumes/.incoming")); len(left) > 0 {
+			return errf("%s: a partial copy is left", row)
+		}
+
+		add := "for f in /data/rows /wal/rows; do grep -qsx $0 $f || echo $0 >> $f; done"
+		if _, errs, code := m.from.Minictl("exec", db, "sh", "-c", add, row); code != 0 {
+			return errf("%s: %s", row, errs)
+		}
+		return nil
+	})
+
+	m.rows += row + "\n"
+	for _, name := range []string{"data", "wal"} {
+		if got, err := os.ReadFile(m.from.Path("/var/lib/minictl/volumes/" + name + "/_data/rows")); string(got) != m.rows {
+			t.Fatalf("%s: %s has %q, want %q: %v", row, name, got, m.rows, err)
+		}
+		if out, _, code := m.to.Minictl("volume", "inspect", name); code == 0 && !strings.Contains(out, `"MovedTo": "`+m.from.Name()) {
+			t.Fatalf("%s: a second live copy: %s", row, out)
+		}
+	}
+}
+
+func (m *movers) command() []string { return []string{"volume", "move", "data", "wal", m.to.Name()} }
+
+func (m *movers) swap() { m.from, m.to = m.to, m.from }
+
+func TestVolumeMove(t *testing.T) {
+	t.Parallel()
+	l := breakable(t)
+	m := &movers{l: l, from: start(t, l, "host1"), to: start(t, l, "host2"), third: start(t, l, "host3")}
+	line := joinLine(t, m.from.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
+	m.to.MustMinictl(line...)
+	m.third.MustMinictl(line...)
+
+	// The last words of each replica can only be in the final pass.
+	m.third.MustMinictl("service", "create", "-d", "--name", "db", "--constraint", "node.hostname==host1", "--update-monitor", "100ms",
+		"--restart-delay", "100ms", "--mount", "src=data,dst=/data", "--mount", "src=wal,dst=/wal",
+		"busybox", "sh", "-c", "trap 'echo bye >> /data/last; exit' TERM; sleep 3600 & wait")
+	m.write(t, "first")
+
+	m.offDrainedHost(t)
+	m.throughDeaths(t)
+
+	l.Eventually(patient, func() error {
+		if _, errs, code := m.to.Minictl("volume", "rm", "data"); code != 0 { // despite the containers of ended tasks
+			return errf("%s", errs)
+		}
+		return nil
+	})
+
+	m.third.MustMinictl("service", "scale", "-d", "db=0")
+	l.Eventually(patient, func() error {
+		if out := m.from.MustMinictl("ps", "-q"); out != "" {
+			return errf("still running: %s", out)
+		}
+		return nil
+	})
+	m.from.MustMinictl("container", "prune", "-f")
+	m.from.MustMinictl("volume", "prune", "-af")
+	wantMatch(t, "volumes after prune", m.from.MustMinictl("volume", "ls", "-q"), `^data\nwal\n$`)
+}
+
+func (m *movers) offDrainedHost(t *testing.T) {
+	t.Helper()
+	fails(t, m.third, 1, `minictl service update --constraint-rm 'node.hostname==host1' db`, m.command()...)
+	m.third.MustMinictl("service", "update", "-d", "--constraint-rm", "node.hostname==host1", "db")
+	fails(t, m.third, 1, `minictl volume move --from host1 data wal host2`, "volume", "move", "data", "host2")
+
+	_, warning, _ := m.from.Minictl("volume", "export", "-o", "/run/data.tar", "data")
+	wantMatch(t, "export", warning, `(?s)in use by db\.1\..*not a snapshot`)
+	m.from.MustMinictl("volume", "import", "-i", "/run/data.tar", "restored")
+	wantMatch(t, "import", m.from.MustMinictl("run", "--rm", "-v", "restored:/v", "busybox", "cat", "/v/rows"), `^first\n$`)
+
+	_, warning, _ = m.third.Minictl("node", "update", "--availability", "drain", "host1")
+	wantMatch(t, "drain", warning, `db\.1 cannot run.*\n  minictl volume move --from host1 data wal host2\n`)
+	t.Log(m.third.MustMinictl(m.command()...))
+	m.swap()
+	m.write(t, "drained")
+	fails(t, m.to, 125, `volume data has moved to host2`, "run", "--rm", "-v", "data:/v", "busybox", "true")
+
+	m.third.MustMinictl("node", "update", "--availability", "active", "host1")
+	wantMatch(t, "move back", m.to.MustMinictl(m.command()...), `db\.1 runs on host1`)
+	m.swap()
+	m.write(t, "back")
+	wantMatch(t, "last words", m.from.MustRun("cat", "/var/lib/minictl/volumes/data/_data/last"), `^bye\nbye\n$`)
+}
+
+// throughDeaths ends the client, and then a daemon at each step.
+func (m *movers) throughDeaths(t *testing.T) {
+	t.Helper()
+	bin, err := filepath.Abs("../../bin/minictl-failpoint")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	arm(t, m.to, "move-received wait")
+	client := m.third.Start(append([]string{bin}, m.command()...)...)
+	m.l.Eventually(patient, func() error {
+		if !strings.Contains(client.Output(), "Copying") {
+			return errf("not begun: %s", client.Output())
+		}
+		return client.Kill()
+	})
+	m.write(t, "client")
+	disarm(t, m.to)
+
+	for _, c := range []struct {
+		step          string
+		target, moves bool
+	}{
+		{step: "move-received", target: true},
+		{step: "move-held"},
+		{step: "move-frozen"},
+		{step: "move-retired"},
+		{step: "move-commit", target: true},
+		{step: "move-committed", target: true, moves: true},
+		{step: "move-installed", target: true, moves: true},
+		{step: "move-handed", moves: true},
+		{step: "move-rebound", moves: true},
+	} {
+		victim := m.from
+		if c.target {
+			victim = m.to
+		}
+
+		arm(t, victim, c.step+" kill")
+		daemon := victim.Running()
+		m.l.Eventually(patient, func() error { // a move is refused until the hosts have recovered from the last
+			_, errs, code := m.third.Minictl(m.command()...)
+			t.Logf("%s: %d %s", c.step, code, errs)
+			_, err := daemon.Wait(time.Second)
+			return err
+		})
+		disarm(t, victim)
+
+		if c.moves {
+			m.swap()
+		}
+		if c.moves && !c.target {
+			m.write(t, c.step+"-alone") // the target does not wait for the source
+		}
+		victim.RestartDaemon()
+		m.write(t, c.step)
+	}
+}
