@@ -62,7 +62,10 @@ func plainSwitch() error {
 
 // plug connects a host's eth0 to a bridge port named after the host.
 func (u *underlay) plug(h *Host) error {
-	add := fmt.Sprintf("link add name %s type veth peer name eth0 netns %d\nlink set dev %s master ul0 up\n", h.name, h.pid(), h.name)
+	// A machine keeps its MAC over a reboot. With a new one, its neighbours would miss it for half a minute.
+	mac := fmt.Sprintf("02:00:c0:a8:00:%02x", slices.Index(h.lab.hosts, h))
+	add := fmt.Sprintf("link add name %[1]s type veth peer name eth0 address %s netns %d\nlink set dev %[1]s master ul0 up\n",
+		h.name, mac, h.pid())
 	if err := runIn(u.pid(), netOnly, add, "ip", "-batch", "-"); err != nil {
 		return err
 	}
