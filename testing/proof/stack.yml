@@ -13,12 +13,13 @@ services:
     command: # it is slow to stop, so that a successor that does not wait is seen
       - sh
       - -c
-      - trap 'sleep 2; kill -INT $$!; wait; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
+      - trap 'sleep 2; while kill -INT $$!; do sleep 0.2; done; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
     environment: {PROOF_SERVICE: shop_db, POSTGRES_PASSWORD_FILE: /run/secrets/password}
     secrets: [password]
     volumes: ["pgdata:/var/lib/postgresql"]
     ports: ["5432:5432"]
-    stop_grace_period: 90s
+    init: true # as pid 1, the shell would miss a signal that comes before its trap
+    stop_grace_period: 10m # longer than the test's patience: an update must not wait for the pools to close
     deploy: *deploy
 
   backup: # a second user of the volume
