@@ -3,7 +3,6 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -79,9 +78,6 @@ func TestServiceCommands(t *testing.T) {
 		{`^NAME +SERVICES\n$`, []string{"stack", "ls"}},
 	} {
 		out, errOut, code := h.Docker(c.args...)
-		if strings.Contains(errOut, "out of sequence") { // the previous update completed between the client's read and its write
-			out, errOut, code = h.Docker(c.args...)
-		}
 		if code != 0 {
 			t.Errorf("docker %v: code %d: %s", c.args, code, errOut)
 		}

@@ -140,7 +140,7 @@ func TestDockerClient(t *testing.T) {
 		code        int
 		want        string
 	}{
-		{"service create --detach --name web -p 80:80 --network shop shop:1", "", 0, `(?s)^image shop:1 could not be accessed.*?^[0-9a-z]{25}$.*|one replica, and an update stops it`},
+		{"service create --detach --name web -p 80:80 --network shop shop:1", "", 0, `(?ms)one replica, and an update stops it.*^[0-9a-z]{25}$`},
 		{"service create --detach --name web shop:1", "", 1, `name conflicts with an existing object: service web already exists`},
 		{"service create --detach --name two -p 80:80 shop:1", "", 1, `port '80' is already in use by service 'web' \([0-9a-z]{25}\) as an ingress port`},
 		{"service create --detach --constraint a=b shop:1", "", 1, `constraint expected one operator from ==, !=`},

@@ -129,7 +129,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 	}
 
 	s := *was
-	s.Rev, s.Update, s.PreviousEndpoint = 0, nil, nil
+	s.Rev, s.Since, s.Update, s.PreviousEndpoint = 0, object.SpecRevision{}, nil, nil
 	conds, err := c.networks(ctx, &s.Spec)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNetworks, err)

@@ -61,7 +61,8 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 	return err
 }
 
-// ServiceUpdate replaces a service's spec, if version is still current.
+// ServiceUpdate replaces a service's spec, unless it has changed since the client read version. The leader's record of an
+// update's progress is no such change.
 func (c *Control) ServiceUpdate(
 	ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions,
 ) (swarm.ServiceUpdateResponse, error) {
@@ -85,12 +86,6 @@ func (c *Control) ServiceUpdate(
 	}
 	if err := check(&spec); err != nil {
 		return swarm.ServiceUpdateResponse{}, err
-	}
-
-	// A registry can take seconds. The leader may record an update's progress meanwhile, which is no conflict.
-	arrived := was
-	current := func(s *object.Service) bool {
-		return uint64(s.Rev) == version || uint64(arrived.Rev) == version && s.Version == arrived.Version
 	}
 
 	var pinned pinning
@@ -131,7 +126,7 @@ func (c *Control) ServiceUpdate(
 		if err := sameKind(&was.Spec, &spec); err != nil {
 			return store.Txn{}, err
 		}
-		if !current(was) {
+		if !was.SameSpecAt(store.Revision(version)) {
 			return store.Txn{}, outOfSequence()
 		}
 		return c.write(ctx, next, was, others, conds)

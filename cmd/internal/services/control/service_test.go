@@ -433,3 +433,38 @@ func TestRebalance(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyANewSpecOutdatesAVersion(t *testing.T) {
+	c := newControl(t)
+	if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
+		t.Fatal(err)
+	}
+
+	progress := func(s *object.Service) { s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateCompleted} }
+	rollback := func(s *object.Service) { s.Version++ }
+	for name, tt := range map[string]struct {
+		writes   []func(*object.Service)
+		accepted bool
+	}{
+		"progress":                {[]func(*object.Service){progress, progress}, true},
+		"progress, then rollback": {[]func(*object.Service){progress, rollback}, false},
+		"rollback, then progress": {[]func(*object.Service){rollback, progress}, false},
+	} {
+		read := inspect(t, c, "web").Version.Index
+		for _, write := range tt.writes {
+			all, err := object.Services(t.Context(), c.Store, true)
+			if err != nil {
+				t.Fatal(err)
+			}
+			write(all[0])
+			put(t, c, object.KeyService+all[0].ID, all[0])
+		}
+
+		if _, err := c.ServiceUpdate(t.Context(), "web", read, web(), api.ServiceOptions{}); (err == nil) != tt.accepted {
+			t.Errorf("update after %s: %v", name, err)
+		}
+		if _, err := c.ServiceUpdate(t.Context(), "web", read, web(), api.ServiceOptions{}); err == nil {
+			t.Errorf("after %s, a second update of the same version is accepted", name)
+		}
+	}
+}

@@ -55,7 +55,26 @@ type Service struct {
 	PreviousAuth string `json:"previousAuth,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key: docker's Version.Index
+	// Since is where the current spec first appeared. Readers fill it in, and writes that keep the spec carry it on.
+	Since SpecRevision `json:"since,omitzero"`
 }
+
+// SpecRevision is the first revision known to hold a version of a service's spec.
+type SpecRevision struct {
+	Version uint64         `json:"version"`
+	Rev     store.Revision `json:"rev"`
+}
+
+// setRev records the revision at which the service was read.
+func (s *Service) setRev(rev store.Revision) {
+	s.Rev = rev
+	if s.Since.Version != s.Version || s.Since.Rev > rev { // revisions can start over in another store
+		s.Since = SpecRevision{Version: s.Version, Rev: rev}
+	}
+}
+
+// SameSpecAt reports whether a client that read the service at rev saw its current spec.
+func (s *Service) SameSpecAt(rev store.Revision) bool { return s.Since.Rev <= rev && rev <= s.Rev }
 
 // Task is one container of a service, as planned by the leader.
 type Task struct {

@@ -31,7 +31,7 @@ const KeyNames = "service-names"
 
 // Services returns all services from the local replica, or from the leader if fresh is set.
 func Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error) {
-	return list(ctx, s, KeyService, fresh, func(v *Service, p store.Pair) { v.Rev = p.Rev })
+	return list(ctx, s, KeyService, fresh, func(v *Service, p store.Pair) { v.setRev(p.Rev) })
 }
 
 // Secrets returns all secrets.

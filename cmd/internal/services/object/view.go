@@ -70,7 +70,7 @@ func (v *View) Apply(batch []store.Event) (tasks []string, err error) {
 		key := ev.Pair.Key
 		switch {
 		case strings.HasPrefix(key, KeyService):
-			err = applyTo(v.Services, key[len(KeyService):], ev, func(s *Service) { s.Rev = ev.Pair.Rev })
+			err = applyTo(v.Services, key[len(KeyService):], ev, func(s *Service) { s.setRev(ev.Pair.Rev) })
 		case strings.HasPrefix(key, KeyTask):
 			id := key[len(KeyTask):]
 			tasks = append(tasks, id)
