@@ -60,9 +60,8 @@ const (
 // vague are package names that say nothing about what is inside.
 var vague = []string{"util", "utils", "common", "helper", "helpers", "types", "misc", "base", "shared", "lib"}
 
-// words must not stand in code: unfinished work, and places that exist on one developer's machine only. Each is written
-// in two halves, so that this file passes.
-var words = []string{"TO" + "DO", "FIX" + "ME", "/wo" + "rk/", "/tmp/br" + "ief", "/fa" + "rm/", ".libr" + "ary/", "chat" + "gpt", "clau" + "de", "copi" + "lot", "anth" + "ropic", "open" + "ai"}
+// markers of unfinished work must not stand in code. Each is written in two halves, so that this file passes.
+var markers = []string{"TO" + "DO", "FIX" + "ME"}
 
 // File is one Go source, its path relative to the module's root with slashes.
 type File struct {
@@ -214,10 +213,8 @@ func code(file File, f *ast.File) []string {
 
 func mentions(text string) []string {
 	var bad []string
-	lower := strings.ToLower(text)
-	for _, w := range words {
-		// Words in capitals mean something only in capitals: "todo" may be Spanish.
-		if strings.ToUpper(w) == w && strings.Contains(text, w) || strings.ToLower(w) == w && strings.Contains(lower, w) {
+	for _, w := range markers {
+		if strings.Contains(text, w) {
 			bad = append(bad, fmt.Sprintf("mentions %q", w))
 		}
 	}

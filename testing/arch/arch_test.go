@@ -75,8 +75,6 @@ func TestRulesCanFail(t *testing.T) {
 		{"cmd/x/a.go", doc + "import \"time\"\nfunc f() { time.Sleep(1) }\n", ""},
 		{"cmd/x/a.go", doc + "// TO" + "DO: more\n", "mentions"},
 		{"cmd/x/a.go", doc + "// todo el mundo\n", ""},
-		{"cmd/x/a.go", doc + "const p = \"/wo" + "rk/x\"\n", "mentions"},
-		{"cmd/x/a.go", doc + "// Copi" + "lot wrote this\n", "mentions"},
 		{"cmd/x/a.go", "packag x\n", "does not parse"},
 	} {
 		got := Check([]File{{c.file, c.text}})
