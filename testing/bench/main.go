@@ -131,6 +131,7 @@ func (b *bench) parts() []part {
 		{"services-updates", b.updates},
 		{"services-database", func() error { return b.onTrio(b.database) }},
 		{"services-idle", func() error { return b.onTrio(b.idleServices) }},
+		{"move", func() error { return b.onTrio(b.moves) }},
 		{"ports", b.publish},
 		{"attach", b.attach},
 		{"members", b.members},
