@@ -104,7 +104,9 @@ func (m *movers) offDrainedHost(t *testing.T) {
 
 	_, warning, _ = m.third.Minictl("node", "update", "--availability", "drain", "host1")
 	wantMatch(t, "drain", warning, `db\.1 cannot run.*\n  minictl volume move --from host1 data wal host2\n`)
-	t.Log(m.third.MustMinictl(m.command()...))
+	for range 2 { // it is safe to repeat
+		m.third.MustMinictl(strings.Fields(lines(warning)[1])[1:]...)
+	}
 	m.swap()
 	m.write(t, "drained")
 	fails(t, m.to, 125, `volume data has moved to host2`, "run", "--rm", "-v", "data:/v", "busybox", "true")

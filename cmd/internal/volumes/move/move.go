@@ -123,27 +123,23 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api
 
 // locate returns the one host that has all the volumes.
 func (m *Mover) locate(ctx context.Context, names []string, from string, to swarm.Node) (source swarm.Node, err error) {
-	if from != "" {
-		if source, err = m.cfg.Nodes.NodeInspect(ctx, from); err != nil {
-			return source, err
-		}
-		if !ready(source) {
-			return source, apierror.Unavailable("%s is down: a move needs both hosts", hostname(source))
-		}
-		if source.ID == to.ID {
-			return source, apierror.Invalid("%s is both the source and the target", hostname(to))
-		}
-		return source, nil
-	}
-
 	v, err := m.look(ctx, true)
 	if err != nil {
 		return source, err
 	}
 	m.refreshCopies(ctx, v, names)
 
+	home := v.home
+	if from != "" {
+		chosen, err := m.cfg.Nodes.NodeInspect(ctx, from)
+		if err != nil {
+			return source, err
+		}
+		home = func(name string) (swarm.Node, error) { return v.chosen(name, chosen, to) }
+	}
+
 	for i, name := range names {
-		n, err := v.home(name)
+		n, err := home(name)
 		if err != nil {
 			return source, err
 		}

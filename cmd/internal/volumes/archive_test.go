@@ -1,0 +1,97 @@
+package volumes
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	mobyvolume "github.com/moby/moby/api/types/volume"
+	"golang.org/x/sys/unix"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withData returns a host that has the empty volume data.
+func withData(t *testing.T, dir string) *Volumes {
+	t.Helper()
+	v := open(t, dir)
+	_, err := v.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data", Labels: map[string]string{"a": "b"}})
+	must(t, err)
+	return v
+}
+
+func shell(t *testing.T, dir, script string, input []byte) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir, cmd.Stdin, cmd.Stderr = dir, bytes.NewReader(input), os.Stderr
+	out, err := cmd.Output()
+	must(t, err)
+	return out
+}
+
+// GNU tar is the judge: it reads our archives, writes some for us, and describes each result.
+func TestArchivesKeepEverything(t *testing.T) {
+	const pack = `tar -c --sparse --sparse-version=0.0 --xattrs --sort=name --pax-option=exthdr.name=x,delete=atime,delete=ctime .`
+
+	v := withData(t, t.TempDir())
+	data := v.Path("data")
+	shell(t, data, `mkdir d; echo a > d/file; ln d/file hard; ln -s /nowhere soft; mkfifo pipe; : > empty; truncate -s 1M hole
+		truncate -s 8M sparse; echo b >> sparse; truncate -s 16M sparse; cp sparse d/`+strings.Repeat("ü", 100)+`
+		chown -h 70:71 . soft hard 2>/dev/null || true; chmod 4750 hard; chmod 700 .`, nil)
+	for _, name := range []string{"", "/d", "/hard", "/sparse"} {
+		if err := unix.Setxattr(data+name, "user.a=b", []byte("c\x00d"), 0); !errors.Is(err, unix.ENOTSUP) {
+			must(t, err)
+		}
+	}
+	want := shell(t, data, pack, nil)
+
+	var ours bytes.Buffer
+	must(t, v.VolumeExport(t.Context(), "data", &ours))
+	extracted := t.TempDir()
+	shell(t, extracted, "tar -xp --xattrs --numeric-owner", ours.Bytes())
+
+	must(t, v.VolumeImport(t.Context(), "ours", &ours))
+	must(t, v.VolumeImport(t.Context(), "gnu", bytes.NewReader(shell(t, data, "tar -cz --sparse --xattrs .", nil))))
+
+	for _, dir := range []string{extracted, v.Path("ours"), v.Path("gnu")} {
+		if got := shell(t, dir, pack, nil); !bytes.Equal(got, want) {
+			t.Errorf("%s differs:\n%s", dir, shell(t, dir, "ls -lasR --full-time . "+data, nil))
+		}
+	}
+}
+
+func TestImportIsAllOrNothing(t *testing.T) {
+	v := withData(t, t.TempDir())
+	archive := shell(t, t.TempDir(), "echo a > a; head -c 2048 /dev/zero > b; tar -cb1 a b", nil)
+
+	for n := 0; n < len(archive); n += 256 {
+		for _, name := range []string{"new", "data"} {
+			if err := v.VolumeImport(t.Context(), name, bytes.NewReader(archive[:n])); !errdefs.IsInvalidArgument(err) {
+				t.Fatalf("%d of %d bytes: %v", n, len(archive), err)
+			}
+		}
+	}
+	if left := shell(t, v.cfg.Dir, "find . -type f", nil); len(left) > 0 || names(t, v, nil) != "data" {
+		t.Errorf("left: %s %s", left, names(t, v, nil))
+	}
+
+	must(t, v.Mount(user("c", false, "data")))
+	if err := v.VolumeImport(t.Context(), "data", bytes.NewReader(archive)); !errdefs.IsConflict(err) {
+		t.Errorf("import under a running container: %v", err)
+	}
+	v.Unmount(user("c", false, "data"))
+
+	must(t, v.VolumeImport(t.Context(), "data", bytes.NewReader(archive)))
+	if err := v.VolumeImport(t.Context(), "data", bytes.NewReader(archive)); !errdefs.IsConflict(err) {
+		t.Errorf("import over data: %v", err)
+	}
+}
