@@ -14,6 +14,7 @@
 #   mkfs.ext4       for disks that fail
 #   ethtool         switches offloads, as minictl doctor advises
 #   crun            makes containers where there is no runc
+#   gcc, libc6-dev  for the race detector
 #   chromium        without a screen, opens the web page (64 MB, 230 MB unpacked)
 #   promtool        judges figures and alerts; unpacked
 #   java            ZooKeeper runs on it (the headless one; the longest of all if it is not there, 60 MB)
@@ -38,6 +39,8 @@ if [ "${1:-}" = test ]; then
   need mkfs.ext4 e2fsprogs
   need crun crun
   need ethtool ethtool
+  need gcc gcc
+  [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
   command -v chromium >/dev/null 2>&1 || need chromium-headless-shell chromium-headless-shell
   need qemu-system-x86_64 qemu-system-x86
   [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)
