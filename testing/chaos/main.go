@@ -4,7 +4,8 @@
 //   - After healing, every acknowledged change is in effect.
 //   - After healing, DNS, FDB and neighbour entries and leases match the running containers on every host.
 //   - Operations on network names are linearizable.
-//   - Services reach their desired replicas.
+//   - Services reach their desired replicas, and every host counts those that run.
+//   - A replica with a volume runs on its data and alone, and the data stays.
 //   - Removing everything leaves no kernel state behind.
 //
 // Each seed determines a plan of episodes and runs on a fresh cluster. It is printed first, so a run can be replayed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -25,7 +26,9 @@ const (
 func serviceName(n int) string { return fmt.Sprint("web", n) }
 
 // isTask reports whether the container belongs to a service.
-func (b *container) isTask() bool { return strings.HasPrefix(b.Name, "/web") }
+func (b *container) isTask() bool {
+	return strings.HasPrefix(b.Name, "/web") || strings.HasPrefix(b.Name, "/"+ledger)
+}
 
 // slot returns a task's service and slot: web0.3 for web0.3.ID.
 func (b *container) slot() string {
@@ -41,8 +44,10 @@ func (w *world) setUpServices(ctx context.Context) error {
 	return errors.Join(err, w.daemons[0].call(ctx, "POST", "/networks/create", map[string]any{"Name": serviceNet, "Driver": "overlay"}, nil))
 }
 
-// userService makes a service, changes it, or removes it.
+// userService makes a service, changes it, or removes it. It also replaces the ledger's replica.
 func (w *world) userService(ctx context.Context, s step) {
+	w.replaceLedger(ctx, s.host)
+
 	name := serviceName(s.net)
 	w.mu.Lock()
 	before, had := w.wanted[name]
@@ -136,6 +141,13 @@ func (w *world) checkServices(ctx context.Context, lists [][]container) error {
 		}
 	}
 
+	if run[ledger+".1"] != 1 {
+		return fmt.Errorf("the ledger is to have one replica, there are %v", run)
+	}
+	if err := w.checkCounts(ctx, all); err != nil {
+		return err
+	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for n := range services {
@@ -147,6 +159,25 @@ func (w *world) checkServices(ctx context.Context, lists [][]container) error {
 		slots := slices.DeleteFunc(sortedNames(run), func(s string) bool { return !strings.HasPrefix(s, name+".") })
 		if len(slots) != want || slices.ContainsFunc(slots, func(s string) bool { return run[s] > 1 }) {
 			return fmt.Errorf("%s is to have %d replicas, there are %v", name, want, run)
+		}
+	}
+	return nil
+}
+
+// checkCounts checks that every host reports the given numbers of running replicas, by service.
+func (w *world) checkCounts(ctx context.Context, want map[string]int) error {
+	for i, d := range w.daemons {
+		var list []swarm.Service
+		if err := d.call(ctx, "GET", "/services?status=true", nil, &list); err != nil {
+			return err
+		}
+
+		got := map[string]int{}
+		for _, s := range list {
+			got[s.Spec.Name] = int(s.ServiceStatus.RunningTasks)
+		}
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("host%d counts the replicas %v, want %v", i+1, got, want)
 		}
 	}
 	return nil
@@ -212,11 +243,14 @@ func (w *world) drain(ctx context.Context, host int) error {
 	})
 }
 
-// tearDownServices removes the services, their secret and their network.
+// tearDownServices removes the services, their secret, their network and the volume.
 func (w *world) tearDownServices(ctx context.Context) {
-	for _, path := range []string{"/services/" + serviceName(0), "/services/" + serviceName(1), "/secrets/" + secretName, "/networks/" + serviceNet} {
+	for _, path := range []string{
+		"/services/" + serviceName(0), "/services/" + serviceName(1), "/services/" + ledger,
+		"/secrets/" + secretName, "/networks/" + serviceNet, "/volumes/" + ledger,
+	} {
 		err := w.eventually(ctx, w.patience, func() error {
-			err := w.daemons[0].call(ctx, "DELETE", path, nil, nil)
+			err := w.daemons[w.ledgerHost].call(ctx, "DELETE", path, nil, nil)
 			if codeOf(err) == http.StatusNotFound {
 				return nil
 			}

@@ -36,6 +36,9 @@ type world struct {
 	history  *history
 	count    counts
 
+	ledgerHost int    // has the ledger's volume
+	ledgerLog  string // its content as last seen
+
 	mu         sync.Mutex
 	containers map[string]*expected
 	mustExist  map[string]bool     // networks that were created, with no removal attempted since
@@ -139,7 +142,10 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 	for _, h := range w.hosts {
 		w.before = append(w.before, traces(h))
 	}
-	return w, w.setUpServices(ctx)
+	if err := w.setUpServices(ctx); err != nil {
+		return nil, err
+	}
+	return w, w.setUpLedger(ctx)
 }
 
 func (w *world) join(ctx context.Context, host, via int) error {
@@ -304,6 +310,7 @@ func (w *world) settle(ctx context.Context) {
 	}
 
 	w.checkUniqueAddrs(ctx)
+	w.checkLedger()
 	w.knowServices(ctx)
 	w.log("  names, rows, books and services are right")
 	w.checkConnectivity(ctx)
