@@ -57,6 +57,9 @@ func TestUpgrade(t *testing.T) {
 
 			w.back(t, w.hosts[order[0]])
 			w.all(t, 3)
+			if w.db != nil {
+				w.databaseBound(t)
+			}
 		})
 	}
 }
@@ -71,6 +74,7 @@ type upgrade struct {
 	inspected  map[string]string // inspect output that must not change, by container
 	older      string            // the daemon's program before
 	runs       int
+	db         *database // nil if the older release has no services
 }
 
 func newUpgrade(t *testing.T) *upgrade {
@@ -120,6 +124,7 @@ func newUpgrade(t *testing.T) *upgrade {
 		w.run(h, "far"+itoa(i+1), []string{"--network", "local", "busybox", "sleep", "36000"})
 	}
 
+	w.startDatabase(t)
 	w.older = program(t, h1)
 	w.all(t, 0)
 	return w
@@ -170,6 +175,10 @@ func (w *upgrade) all(t *testing.T, upgraded int) {
 		reaches(t, w.l, h, "bbox"+n, "bbox1", "bbox2", "bbox3", "web1", "web2", "web3")
 		reaches(t, w.l, h, "near"+n, "far"+n)
 		wantMatch(t, "the volume of "+h.Name(), h.MustMinictl("exec", "near"+n, "cat", "/kept/it"), `^kept\n$`)
+	}
+
+	if w.db != nil {
+		w.databaseUntouched(t)
 	}
 
 	fetch(t, w.laptop, "http://"+w.hosts[0].Addr().String()+":8080/")
