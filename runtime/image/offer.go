@@ -13,7 +13,7 @@ import (
 type Offer struct {
 	// Root is the image's manifest, or the index by whose digest a registry knows it.
 	Root ocispec.Descriptor `json:"root"`
-	// Tagged is when that host tagged the image; zero if it was requested by digest.
+	// Tagged is when the image got the tag, on that host or the one it was copied from; zero if it was requested by digest.
 	Tagged time.Time `json:"tagged,omitzero"`
 	// Stored is when that host first got the image, under any name.
 	Stored time.Time `json:"stored,omitzero"`
@@ -25,10 +25,11 @@ type Offer struct {
 
 // Source is another host that offers an image. Open reads one of its blobs from offset on.
 type Source struct {
-	Name  string
-	Root  ocispec.Descriptor
-	Local bool // as in Offer
-	Open  func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
+	Name   string
+	Root   ocispec.Descriptor
+	Local  bool      // as in Offer
+	Tagged time.Time // as in Offer
+	Open   func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
 }
 
 // Resolution is the image that a reference stands for in a cluster.

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -71,20 +72,35 @@ type offer struct {
 // offers asks all live members, including this host, for an image. This host's offer comes first. The rest are shuffled
 // to spread the load.
 func (i *Images) offers(ctx context.Context, ref string) []offer {
+	all, _ := i.survey(ctx, ref)
+	return all
+}
+
+// survey is offers, and also reports whether every host has answered.
+func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 
 	self := i.cfg.Members.Self().ID
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var out []offer
+	var unknown atomic.Bool
 	for _, m := range i.cfg.Members.Members() {
-		if !m.Alive || m.Witness {
+		if m.Witness {
 			continue
 		}
+		if !m.Alive {
+			unknown.Store(true)
+			continue
+		}
+
 		wg.Go(func() {
 			o, err := i.requestOffer(ctx, m.Node, ref)
+			if errdefs.IsNotFound(err) {
+				return
+			}
 			if err != nil {
+				unknown.Store(true)
 				i.cfg.Log.Debug("a member offers no image", "node", m.ID, "image", ref, "err", err)
 				return
 			}
@@ -99,7 +115,7 @@ func (i *Images) offers(ctx context.Context, ref string) []offer {
 	if own := slices.IndexFunc(out, func(o offer) bool { return o.node.ID == self }); own > 0 {
 		out[0], out[own] = out[own], out[0]
 	}
-	return out
+	return out, !unknown.Load()
 }
 
 func (i *Images) requestOffer(ctx context.Context, n cluster.Node, ref string) (offer, error) {
@@ -155,7 +171,7 @@ func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress
 
 func (i *Images) source(o offer) image.Source {
 	return image.Source{
-		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local,
+		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged,
 		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
 			return i.cfg.Members.Stream(ctx, o.node.ID, StreamBlob, blobRequest{blob, offset})
 		},

@@ -43,7 +43,7 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 	failure := fmt.Sprintf("image %s could not be resolved at its registry: %s\n", tag, api.Sentence(err))
 	switch {
 	case pins(current, tag) && !i.supersedes(ctx, own, current):
-		return image.Resolution{Ref: current, Warning: failure + "The service keeps the image that it has."}
+		return image.Resolution{Ref: current, Warning: failure + "The service keeps the image that it has." + own.insteadOf(current)}
 	case !held:
 		return image.Resolution{Ref: ref, Warning: failure + "No host has it either. Each will try to pull it, and may get a different one."}
 	}
@@ -117,20 +117,13 @@ func (i *Images) supersedes(ctx context.Context, o offer, pinned string) bool {
 	}
 
 	// If no host has the pinned image, its age is unknown. It may be a newer one on a host that is down.
-	copies := i.offers(ctx, pinned)
+	copies, complete := i.survey(ctx, pinned)
 	if len(copies) == 0 {
-		return i.allAlive()
+		return complete
 	}
-	return o.Root.Digest == image.DigestOf(pinned) || slices.ContainsFunc(copies, func(c offer) bool { return c.Stored.Before(o.Tagged) })
-}
 
-func (i *Images) allAlive() bool {
-	for _, m := range i.cfg.Members.Members() {
-		if !m.Alive && !m.Witness {
-			return false
-		}
-	}
-	return true
+	older := func(c offer) bool { return !c.Stored.IsZero() && c.Stored.Before(o.Tagged) } // earlier releases give no time
+	return o.Root.Digest == image.DigestOf(pinned) || slices.ContainsFunc(copies, older)
 }
 
 // pins reports whether ref is tag with a digest.
@@ -140,6 +133,15 @@ func pins(ref, tag string) bool { return image.DigestOf(ref) != "" && image.TagO
 func (o offer) needsNoRegistry(tag string) bool {
 	name, err := image.ParseName(tag)
 	return o.Local && err == nil && reference.Domain(name) == "docker.io"
+}
+
+// insteadOf tells how to run the offered image, if it is not the pinned one.
+func (o offer) insteadOf(pinned string) string {
+	if o.Root.Digest == "" || o.Root.Digest == image.DigestOf(pinned) {
+		return ""
+	}
+	return fmt.Sprintf(" For the one that has had this tag on %s since %s, use the image %s@%s",
+		o.node.Name, o.Tagged.UTC().Format(time.RFC3339), image.TagOf(pinned), o.Root.Digest)
 }
 
 // compare returns a pinned reference, with what the offer for its tag tells about it.

@@ -69,7 +69,7 @@ func TestResolve(t *testing.T) {
 		tag        string
 		registry   upstream
 		hosts      hosts
-		down       bool // the last host
+		down, mute bool // the last host; a mute one counts as alive
 		runs, want digest.Digest
 		warning    string
 	}{
@@ -86,6 +86,9 @@ func TestResolve(t *testing.T) {
 		"rebuilt":                {hosts: hosts{built(v1, 1), built(v2, 2), copied(v1, 3)}, runs: v1, want: v2},
 		"rebuilt after its loss": {hosts: hosts{built(v2, 2)}, runs: v1, want: v2},
 		"its builder is down":    {hosts: hosts{built(v1, 1), built(v2, 2)}, down: true, runs: v2, want: v2, warning: "keeps"},
+		"its builder is mute":    {hosts: hosts{built(v1, 1), built(v2, 2)}, mute: true, runs: v2, want: v2, warning: "keeps"},
+		"on an earlier release":  {hosts: hosts{built(v1, 1), {Root: ocispec.Descriptor{Digest: v2}}}, runs: v2, want: v2, warning: "keeps"},
+		"pulled by hand":         {hosts: hosts{copied(v1, 1), pulled(v2, 2)}, runs: v1, want: v1, warning: "app:1@" + v2.String()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -96,6 +99,14 @@ func TestResolve(t *testing.T) {
 				if c.down {
 					m.list[len(m.list)-1].Alive = false
 				}
+				answer := m.stream
+				m.stream = func(node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
+					if c.mute && node == m.list[len(m.list)-1].ID {
+						return nil, errdefs.ErrUnavailable
+					}
+					return answer(node, name, request)
+				}
+
 				i := New(Config{
 					Log: slog.New(slog.DiscardHandler), Registries: c.registry, Members: m,
 					Needed: func(context.Context) (map[string]string, error) { return map[string]string{current: "web"}, nil },

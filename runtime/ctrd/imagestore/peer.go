@@ -48,7 +48,7 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 
 		o, err := s.offerOf(ctx, root)
 		if !byDigest {
-			o.Tagged, o.Local = rec.UpdatedAt, rec.Labels[labelRepoDigest] == ""
+			o.Tagged, o.Local = rec.tagged(), rec.Labels[labelRepoDigest] == ""
 		}
 		return o, err
 	}
@@ -123,7 +123,7 @@ func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p i
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}
-		pl.local = from.Local
+		pl.local, pl.tagged = from.Local, from.Tagged
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) { return from.Open(ctx, d.Digest, offset) }}, nil
 		})

@@ -186,8 +186,17 @@ func TestDigestStaysWithItsImage(t *testing.T) {
 
 	o, err := a.Offer(ctx, tag)
 	must(err)
-	must(b.PullFrom(ctx, tag, image.Source{Root: o.Root, Local: o.Local, Open: a.Blob}, image.Quiet{}))
+	must(b.PullFrom(ctx, tag, image.Source{Root: o.Root, Local: o.Local, Tagged: o.Tagged, Open: a.Blob}, image.Quiet{}))
 	if o, err := b.Offer(ctx, tag); err != nil || !o.Local || o.Root.Digest != rec.Target.Digest {
 		t.Errorf("the tag on another host: %+v, %v", o, err)
+	}
+
+	// Copying a tag does not make it newer. Setting it again does.
+	if copied, err := b.Offer(ctx, tag); err != nil || !copied.Tagged.Equal(o.Tagged) {
+		t.Errorf("tagged at %v, its copy at %v, %v", o.Tagged, copied.Tagged, err)
+	}
+	must(b.Tag(ctx, tag, tag))
+	if again, err := b.Offer(ctx, tag); err != nil || again.Tagged.Equal(o.Tagged) {
+		t.Errorf("tagged again at %v, %v", again.Tagged, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -64,8 +65,9 @@ type pull struct {
 	match   platforms.MatchComparer
 	want    ocispec.Platform
 	fetcher remotes.Fetcher
-	local   bool // the tag is a member's own, which no registry knows
-	fetched bool // whether there may be layers worth keeping
+	local   bool      // the tag is a member's own, which no registry knows
+	tagged  time.Time // when a member set the tag
+	fetched bool      // whether there may be layers worth keeping
 }
 
 func (p *pull) run(ctx context.Context, auth *image.Auth) error {
@@ -101,6 +103,9 @@ func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 	labels := map[string]string{}
 	if !p.local {
 		labels[labelRepoDigest] = reference.TrimNamed(p.name).String() + "@" + root.Digest.String()
+	}
+	if !p.tagged.IsZero() {
+		labels[labelTagged] = p.tagged.Format(time.RFC3339Nano)
 	}
 	if _, err := p.store.setName(ctx, p.name.String(), target, labels); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
@@ -26,6 +27,9 @@ const (
 	danglingPrefix = "dangling@"
 	// labelRepoDigest holds the repository@digest that the registry reported. The digest may be that of an index.
 	labelRepoDigest = "minictl/repo-digest"
+	// labelTagged holds when a tag that was copied from a member was set there. Otherwise the copy of an old tag would pass for
+	// the cluster's newest.
+	labelTagged = "minictl/tagged"
 )
 
 // anyPlatform matches every manifest, since a record targets only one.
@@ -40,6 +44,14 @@ func anyOf() platforms.MatchComparer { return anyPlatform{platforms.Default()} }
 type record struct {
 	images.Image
 	id string // digest of the image's configuration
+}
+
+// tagged returns when the image got this name.
+func (r record) tagged() time.Time {
+	if t, err := time.Parse(time.RFC3339Nano, r.Labels[labelTagged]); err == nil {
+		return t
+	}
+	return r.UpdatedAt
 }
 
 // records returns all records, and their images by ID. Damaged images are logged and skipped.
@@ -261,9 +273,9 @@ func (s *Store) setName(
 
 	rec := images.Image{Name: name, Target: target, Labels: labels}
 	if _, err = is.Create(ctx, rec); errdefs.IsAlreadyExists(err) {
-		fields := []string{"target"}
+		fields := []string{"target", "labels." + labelTagged}
 		if labels != nil || displaced != "" { // the labels describe the target
-			fields = append(fields, "labels")
+			fields = []string{"target", "labels"}
 		}
 		_, err = is.Update(ctx, rec, fields...)
 	}
