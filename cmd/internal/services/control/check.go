@@ -1,8 +1,10 @@
 package control
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/distribution/reference"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/template"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 const (
@@ -169,6 +172,20 @@ func checkContainer(c *swarm.ContainerSpec) error {
 		}
 	}
 	return checkHealth(c.Healthcheck)
+}
+
+// checkVolumes refuses names that no host would accept. Docker stores them, and an update then stops replicas for
+// successors that cannot start.
+func checkVolumes(s *swarm.ServiceSpec) error {
+	for _, m := range s.TaskTemplate.ContainerSpec.Mounts {
+		if m.Type != mount.TypeVolume || m.Source == "" || strings.Contains(m.Source, "{{") {
+			continue
+		}
+		if err := volume.CheckName(m.Source); err != nil {
+			return fmt.Errorf("service %s cannot mount %q at %s: %w", s.Name, m.Source, m.Target, err)
+		}
+	}
+	return nil
 }
 
 func checkHealth(h *container.HealthConfig) error {

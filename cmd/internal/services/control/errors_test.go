@@ -268,3 +268,23 @@ func TestObjectRefusals(t *testing.T) {
 		t.Errorf("the same config again: %v", err)
 	}
 }
+
+func TestVolumeNames(t *testing.T) {
+	for name, refused := range map[string]bool{"d": true, "/srv/db": true, "db": false, "": false, "db-{{.Task.Slot}}": false} {
+		c, spec := newControl(t), web()
+		if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+
+		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: name, Target: "/data"}}
+		_, updated := c.ServiceUpdate(t.Context(), spec.Name, inspect(t, c, spec.Name).Version.Index, spec, api.ServiceOptions{})
+		spec.Name, spec.EndpointSpec = "other", nil
+		_, created := c.ServiceCreate(t.Context(), spec, api.ServiceOptions{})
+
+		for _, err := range []error{updated, created} {
+			if refused && !is400(err) || !refused && err != nil {
+				t.Errorf("volume %q: %v", name, err)
+			}
+		}
+	}
+}

@@ -23,6 +23,9 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	if err == nil {
 		err = check(&spec)
 	}
+	if err == nil {
+		err = checkVolumes(&spec)
+	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
@@ -90,6 +93,9 @@ func (c *Control) ServiceUpdate(
 
 	var pinned pinning
 	if o.Rollback != "previous" {
+		if err := checkVolumes(&spec); err != nil {
+			return swarm.ServiceUpdateResponse{}, err
+		}
 		pinned = c.pin(ctx, &spec, was, auth)
 	}
 
