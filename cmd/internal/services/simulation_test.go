@@ -545,7 +545,7 @@ func (s *simulation) settled() error {
 	}
 
 	for _, h := range s.hosts {
-		errs = append(errs, h.told(), h.secrets())
+		errs = append(errs, h.told(), h.counts(), h.secrets())
 		left, err := h.cluster.ServicesBefore(ctx)
 		if len(left) > 0 {
 			err = fmt.Errorf("%s has yet to look at %d services of a side that it has given up", h.cfg.Name, len(left))
