@@ -3,6 +3,7 @@ package serving
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"maps"
 	"net/netip"
 	"slices"
@@ -57,13 +58,21 @@ func (sv *Serving) Update(ctx context.Context, containers ...*inventory.Containe
 		}
 
 		g.Go(func() error {
-			errs[i] = sv.cfg.Balancer.Set(ctx, st.SandboxPath, desired)
+			if err := sv.cfg.Balancer.Set(ctx, st.SandboxPath, desired); !lost(st.SandboxPath, err) {
+				errs[i] = err
+			}
 			return nil
 		})
 	}
 
 	_ = g.Wait() // errs has every error, not just the first
 	return errors.Join(errs...)
+}
+
+// lost reports whether err says that a sandbox no longer exists, as after a reboot. Such a one needs no rules.
+func lost(sandbox string, err error) bool {
+	var open *fs.PathError
+	return errors.As(err, &open) && open.Path == sandbox && errors.Is(open, fs.ErrNotExist)
 }
 
 // servicesOn returns the virtual IPs of a network's services, each with its ready tasks.
