@@ -18,7 +18,9 @@ type Copy struct {
 }
 
 // Identity tells this volume's data from other data of the same name. It stays the same when the volume moves.
-func (v *Volume) Identity() string { return cmp.Or(v.ID, strconv.FormatInt(v.Created.UnixNano(), 36)) }
+func (v *Volume) Identity() string {
+	return cmp.Or(v.Substitute, v.ID, strconv.FormatInt(v.Created.UnixNano(), 36))
+}
 
 // Copy returns what other hosts need to know of the volume.
 func (v *Volume) Copy() Copy {

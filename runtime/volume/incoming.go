@@ -21,7 +21,7 @@ func (l *Local) RemoveIncoming(transfer string) error { return os.RemoveAll(l.In
 // Install durably makes what a transfer has assembled the volume's contents. RemoveIncoming removes the former contents.
 // It can be repeated after a crash.
 func (l *Local) Install(transfer, name string) error {
-	if from := l.Incoming(transfer); !from.Missing(name) {
+	if from := l.Incoming(transfer); !from.missing(name) {
 		if err := os.MkdirAll(filepath.Join(l.dir, name), 0o701); err != nil {
 			return err
 		}
@@ -32,11 +32,15 @@ func (l *Local) Install(transfer, name string) error {
 			return err
 		}
 	}
+
+	if err := ignoreGone(os.Remove(l.substitutePath(name))); err != nil {
+		return err
+	}
 	return l.Sync(name)
 }
 
-// Missing reports whether the volume's directory does not exist.
-func (l *Local) Missing(name string) bool {
+// missing reports whether the volume's directory does not exist.
+func (l *Local) missing(name string) bool {
 	_, err := os.Lstat(l.Path(name))
 	return errors.Is(err, fs.ErrNotExist)
 }

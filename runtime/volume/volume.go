@@ -40,6 +40,8 @@ type Volume struct {
 	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
 	// ID is set if Created does not identify the data; see Identity.
 	ID string `json:"id,omitempty"`
+	// Substitute overrides the identity while the directory is not the original one; see Local.Substitute.
+	Substitute string `json:"-"`
 	// MovedTo names the host that took the volume over.
 	MovedTo string `json:"movedTo,omitempty"`
 	// Handover is set until that host has confirmed it.

@@ -114,11 +114,16 @@ func (b *bench) moveDowntime(t *trio, move func() (call, error)) error {
 		return err
 	}
 
-	for _, c := range []struct{ what, files, size string }{
-		{"8 KiB changed", "0", "bs=8k count=1"},
-		{"8 KiB changed in each of 16 files", "[0-9]*", "bs=8k count=1"},
-		{"256 MiB changed", "0 1 2 3", "bs=1M count=64"},
+	for _, c := range []struct {
+		what, files, size string
+		others            int // empty files beside them
+	}{
+		{"8 KiB changed", "0", "bs=8k count=1", 0},
+		{"8 KiB changed in each of 16 files", "[0-9]*", "bs=8k count=1", 0},
+		{"256 MiB changed", "0 1 2 3", "bs=1M count=64", 0},
+		{"8 KiB changed, among 20,000 files", "0", "bs=8k count=1", 20_000},
 	} {
+		t.hosts[0].MustRun("sh", "-c", fmt.Sprintf("cd %s && seq -f f%%g %d | xargs -r touch", moveDir, c.others))
 		change := fmt.Sprintf("for f in %s; do dd if=/dev/urandom of=$f %s conv=notrunc,fsync; done", c.files, c.size)
 		if err := os.WriteFile(t.hosts[0].Path(moveDir+"/change"), []byte(change), 0o644); err != nil {
 			return err

@@ -89,6 +89,9 @@ func TestVolumeMove(t *testing.T) {
 	m.from.MustMinictl("container", "prune", "-f")
 	m.from.MustMinictl("volume", "prune", "-af")
 	wantMatch(t, "volumes after prune", m.from.MustMinictl("volume", "ls", "-q"), `^data\nwal\n$`)
+
+	_, warning, _ := m.third.Minictl("node", "rm", "-f", m.from.Name())
+	wantMatch(t, "node rm", warning, `db\.1 cannot run without the data on `+m.from.Name())
 }
 
 func (m *movers) offDrainedHost(t *testing.T) {
@@ -110,6 +113,7 @@ func (m *movers) offDrainedHost(t *testing.T) {
 	m.swap()
 	m.write(t, "drained")
 	fails(t, m.to, 125, `volume data has moved to host2`, "run", "--rm", "-v", "data:/v", "busybox", "true")
+	fails(t, m.to, 1, `volume restored is not empty`, "volume", "import", "-i", "/dev/zero", "restored")
 
 	m.third.MustMinictl("node", "update", "--availability", "active", "host1")
 	wantMatch(t, "move back", m.to.MustMinictl(m.command()...), `db\.1 runs on host1`)

@@ -22,6 +22,10 @@ func (v *Volumes) VolumeExport(ctx context.Context, name string, w io.Writer) er
 	}
 	defer done()
 
+	e := v.find(name) // a borrowed volume stays
+	v.countExport(e, 1)
+	defer v.countExport(e, -1)
+
 	root, err := tree.Open(v.Path(name))
 	if err != nil {
 		return err
@@ -33,6 +37,12 @@ func (v *Volumes) VolumeExport(ctx context.Context, name string, w io.Writer) er
 		return fmt.Errorf("export volume %s: %w", name, err)
 	}
 	return out.Flush()
+}
+
+func (v *Volumes) countExport(e *entry, n int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.exports += n
 }
 
 // VolumeImport fills a new or empty volume from a tar archive. Unless the volume has options, a failure changes nothing.
@@ -54,7 +64,7 @@ func (v *Volumes) VolumeImport(ctx context.Context, name string, archive io.Read
 		if len(e.record().Options) > 0 { // a rename cannot reach another file system
 			return unpack(ctx, archive, v.local, name)
 		}
-		a.claimed[0] = *e.record()
+		a.claimed[0] = e.essence()
 	}
 
 	if err := unpack(ctx, archive, a.place(), name); err != nil {
@@ -72,7 +82,7 @@ func (v *Volumes) takeEmpty(e *entry) (done func(), err error) {
 		return nil, err
 	}
 
-	mounts := v.freeze(e)
+	mounts, _ := v.freeze(e)
 	switch empty, failed := v.local.Empty(e.Name); {
 	case failed != nil:
 		err = failed

@@ -72,7 +72,9 @@ func (v *Volumes) replaceable(r volume.Volume) error {
 		return apierror.Conflict("it has another volume named %s: if that is not needed, remove it there with minictl volume rm %[1]s", r.Name)
 	case old.Handover.Move != "":
 		return unresolved(old)
-	case v.freeze(e) > 0:
+	}
+
+	if mounts, _ := v.freeze(e); mounts > 0 {
 		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists there", r.Name)
 	}
 	return nil

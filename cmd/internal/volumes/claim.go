@@ -32,15 +32,15 @@ func (v *Volumes) unclaim(name string) {
 	delete(v.claims, name)
 }
 
-// freeze refuses further mounts of a claimed volume, and returns how many it has.
-func (v *Volumes) freeze(e *entry) (mounts int) {
+// freeze refuses further mounts of a claimed volume, and returns how many it has, and how many of those are exports.
+func (v *Volumes) freeze(e *entry) (mounts, exports int) {
 	e.op.Lock() // wait for a mount or fill that has been admitted
 	defer e.op.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	v.claims[e.Name].frozen = true
-	return len(e.mounted)
+	return len(e.mounted), e.exports
 }
 
 // admit returns an error if the volume must not be mounted. e.op must be held.

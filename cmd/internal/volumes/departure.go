@@ -60,16 +60,16 @@ func unresolved(r *volume.Volume) error {
 }
 
 // Record returns the record that the volume gets on its new host.
-func (d *Departure) Record() volume.Volume {
-	r := d.e.record()
-	return volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity()}
-}
+func (d *Departure) Record() volume.Volume { return d.e.essence() }
 
 // Size returns the disk space that the volume takes, in bytes.
 func (d *Departure) Size() (int64, error) { return d.v.local.Allocated(d.e.Name) }
 
-// Freeze refuses all further mounts until Close, and reports whether the last one has ended.
-func (d *Departure) Freeze() (idle bool) { return d.v.freeze(d.e) == 0 }
+// Freeze refuses all further mounts until Close, and reports whether the last one has ended. Exports may go on.
+func (d *Departure) Freeze() (idle bool) {
+	mounts, exports := d.v.freeze(d.e)
+	return mounts == exports
+}
 
 // Retire durably gives the volume up. It cannot be removed until Resolve tells whether the other host has taken it.
 func (d *Departure) Retire(host string, h volume.Handover) error {

@@ -64,8 +64,11 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 	}
 
 	// An empty directory is not the data that a replica is bound to. With options, it is only a mount point.
-	if v.local.Missing(e.Name) && len(e.record().Options) == 0 {
-		if err := v.update(e, func(r *volume.Volume) { r.ID = state.ShortID(state.NewID()) }); err != nil {
+	if r := *e.record(); len(r.Options) == 0 {
+		var err error
+		r.Substitute, err = v.local.Substitute(e.Name)
+		e.stored.Store(&r)
+		if err != nil {
 			return err
 		}
 	}

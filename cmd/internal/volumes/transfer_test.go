@@ -103,12 +103,35 @@ func TestArrival(t *testing.T) {
 func TestLostDirectoryIsOtherData(t *testing.T) {
 	v := withData(t, t.TempDir())
 	before := v.Copies()
-	must(t, os.RemoveAll(v.cfg.Dir))
+	disk := v.cfg.Dir + ".away"
+	must(t, os.Rename(v.cfg.Dir, disk))
 
 	v = restart(t, v)
-	if after := v.Copies(); slices.Equal(before, after) || !slices.Equal(after, restart(t, v).Copies()) {
+	after := v.Copies()
+	if v = restart(t, v); slices.Equal(before, after) || !slices.Equal(after, v.Copies()) {
 		t.Errorf("%v, then %v: want one change", before, after)
 	}
+
+	must(t, os.RemoveAll(v.cfg.Dir), os.Rename(disk, v.cfg.Dir))
+	if back := restart(t, v).Copies(); !slices.Equal(before, back) {
+		t.Errorf("%v with the disk back, want %v", back, before)
+	}
+}
+
+func TestExportDoesNotDelayAMove(t *testing.T) {
+	v := withData(t, t.TempDir())
+	r, w := io.Pipe()
+	go func() { w.CloseWithError(v.VolumeExport(t.Context(), "data", w)) }()
+	_, err := r.Read(make([]byte, 1))
+	must(t, err)
+	wantConflict(t, "rm during an export", v.VolumeRemove(t.Context(), "data", true))
+
+	d, err := v.Depart("data", "b")
+	if must(t, err); !d.Freeze() {
+		t.Error("the move waits")
+	}
+	_, err = io.ReadAll(r)
+	must(t, err)
 }
 
 // Neither a failed create nor a container's lost record takes a volume that has been used.

@@ -55,6 +55,7 @@ type entry struct {
 	op      sync.Mutex      // serializes create, fill, mount, unmount and remove
 	users   map[string]bool // containers that reference it
 	mounted map[string]bool // users that are running, and borrowers
+	exports int             // borrowers that only read; guarded like the maps
 	gone    bool            // removed, being removed, or never made; written with both locks held
 }
 
@@ -71,6 +72,12 @@ func newEntry(v volume.Volume) *entry {
 
 // record returns the volume's record, which must not be modified.
 func (e *entry) record() *volume.Volume { return e.stored.Load() }
+
+// essence returns the part of the record that goes with the data.
+func (e *entry) essence() volume.Volume {
+	r := e.record()
+	return volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity()}
+}
 
 // update changes a volume's record, on disk first. e.op must be held.
 func (v *Volumes) update(e *entry, change func(*volume.Volume)) error {

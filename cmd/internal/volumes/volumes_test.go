@@ -213,7 +213,7 @@ func TestSweep(t *testing.T) {
 	}
 
 	files, _ := filepath.Glob(filepath.Join(dir, "volumes/*/*"))
-	if !slices.Equal(files, []string{filepath.Join(dir, "volumes/lost/_data"), filepath.Join(dir, "volumes/whole/_data")}) {
+	if !slices.Equal(files, []string{v.Path("lost"), filepath.Join(dir, "volumes/lost/_substitute"), v.Path("whole")}) {
 		t.Errorf("on the disk: %v", files)
 	}
 

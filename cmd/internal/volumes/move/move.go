@@ -110,7 +110,7 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api
 		switch err := dec.Decode(&l); {
 		case err != nil:
 			return apierror.Unavailable("lost contact with %s, which completes or undoes the move by itself; "+
-				"repeat the command when it is back: %v", hostname(from), err)
+				"repeat the command when it is back", hostname(from))
 		case l.Done:
 			return l.err()
 		case l.Volume != "":

@@ -43,7 +43,8 @@ func (v *view) home(name string) (swarm.Node, error) {
 
 	switch {
 	case len(found) == 0:
-		return swarm.Node{}, apierror.NotFound("no host reports a current copy of volume %s: see minictl volume ls and minictl node ls", name)
+		return swarm.Node{}, apierror.NotFound("no host reports a current copy of volume %s: "+
+			"check the name, and that its host is up and upgraded", name)
 	case len(found) > 1:
 		return swarm.Node{}, apierror.Conflict("%s each have a volume %s: choose one with --from HOST", list(hosts), name)
 	case !ready(found[0]):

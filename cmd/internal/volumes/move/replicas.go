@@ -66,8 +66,7 @@ func (s *source) stopReplicas(ctx context.Context) error {
 
 	for name, d := range s.departures {
 		if poll(ctx, downtimePoll, func() (bool, error) { return d.Freeze(), nil }) != nil {
-			return apierror.Conflict("volume %s is still in use after %s, by an export or by what minictl ps --filter volume=%[1]s lists",
-				name, limit)
+			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s", name, limit)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 
 	"github.com/containerd/errdefs"
@@ -120,6 +121,10 @@ func (m *Mover) open(ctx context.Context, node string, r request) (io.ReadCloser
 	stream, err := m.cfg.Cluster.Stream(ctx, cluster.NodeID(node), Stream, r)
 	if errdefs.IsNotImplemented(err) {
 		return nil, apierror.Unsupported("the minictl on %s cannot move volumes: upgrade it", m.nameOf(ctx, node))
+	}
+	if errdefs.IsUnavailable(err) || errors.Is(err, context.DeadlineExceeded) {
+		m.cfg.Log.Debug("a request about volumes failed", "node", node, "err", err)
+		return nil, apierror.Unavailable("lost contact with %s", m.nameOf(ctx, node))
 	}
 	return stream, err
 }
