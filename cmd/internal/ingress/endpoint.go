@@ -82,6 +82,10 @@ func (in *Ingress) join(ctx context.Context) error {
 
 // createEndpoint creates the endpoint. in.mu must be held.
 func (in *Ingress) createEndpoint(ctx context.Context) (err error) {
+	if in.away.Load() > 0 {
+		return nil
+	}
+
 	n, err := in.findNetwork(ctx, false)
 	if errdefs.IsNotFound(err) {
 		n, err = in.createNetwork(ctx)

@@ -70,6 +70,7 @@ type Ingress struct {
 	cfg      Config
 	endpoint atomic.Pointer[state.Endpoint] // the host's own, or nil
 	joining  atomic.Bool                    // the endpoint is being created or removed
+	away     atomic.Int32                   // calls of StayOff that have not been resumed
 	wake     background.Wakeup
 
 	mu    sync.Mutex // serialises changes
@@ -102,6 +103,16 @@ func (in *Ingress) Leave(ctx context.Context) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.leave(ctx)
+}
+
+// StayOff keeps this host from joining the ingress network until resume is called. A host that is leaving its cluster
+// still sees the services' ports, and would join again.
+func (in *Ingress) StayOff() (resume func()) {
+	in.away.Add(1)
+	return func() {
+		in.away.Add(-1)
+		in.wake.Send()
+	}
 }
 
 // Repair restores the routes to other hosts, and returns how many were wrong.

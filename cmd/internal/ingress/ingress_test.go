@@ -96,6 +96,24 @@ func TestJoinIngress(t *testing.T) {
 	}
 }
 
+// A host does not join while it leaves its cluster, and does if that fails.
+func TestStayOff(t *testing.T) {
+	netdrivertest.NewNS(t)
+	st := memstore.New()
+	h := hosttest.New(t, st, "a")
+	publishService(t, st, "web", 80)
+
+	resume := h.Ingress.StayOff()
+	if err := h.Ingress.Sync(t.Context()); err != nil || h.Ingress.Endpoint() != nil {
+		t.Errorf("while it leaves: endpoint %v, %v", h.Ingress.Endpoint(), err)
+	}
+
+	resume()
+	if err := h.Ingress.Sync(t.Context()); err != nil || h.Ingress.Endpoint() == nil {
+		t.Errorf("afterwards: endpoint %v, %v", h.Ingress.Endpoint(), err)
+	}
+}
+
 // A port is forwarded to local tasks and to other hosts'. One that a local program holds stays open on the other hosts.
 func TestSpreadPorts(t *testing.T) {
 	netdrivertest.NewNS(t)

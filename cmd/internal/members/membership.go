@@ -145,6 +145,8 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 
+	resume := ms.cfg.Ingress.StayOff()
+	defer resume()
 	if err := ms.cfg.Ingress.Leave(ctx); err != nil {
 		return err
 	}
