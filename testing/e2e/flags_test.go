@@ -70,7 +70,7 @@ func TestRunFlags(t *testing.T) {
 		{"read-only tmpfs mount", "--mount type=tmpfs,dst=/t,readonly", "touch /t/x", `Read-only file system`, 1},
 		{"dns-option and dns-search", "--dns-option ndots:3 --dns-search example.org", "cat /etc/resolv.conf", `search example.org\n(.|\n)*options .*ndots:3`, 0},
 		{"cpuset-mems", "--cpuset-mems 0", "cat /sys/fs/cgroup/cpuset/cpuset.mems", `^0$`, 0},
-		{"group by name", "-u 33 --group-add daemon", "id -G", `^33 1$|^0 1$`, 0},
+		{"group by name", "-u 33 --group-add daemon", "id -G", `^33 1$`, 0},
 	} {
 		t.Run(w.name, func(t *testing.T) {
 			c := clients()[i%2]
@@ -128,7 +128,7 @@ func TestRunFlagsRefused(t *testing.T) {
 		{"--cpu-rt-runtime 1000 --cpu-rt-period 2000", no + "--cpu-rt-period, --cpu-rt-runtime yet"},
 		{"--volume-driver nfs", no + "--volume-driver nfs yet"},
 		{"--log-driver fluentd", no + "--log-driver fluentd yet"},
-		{"--security-opt apparmor=nobody-has-this", "apparmor=nobody-has-this|apparmor"},
+		{"--security-opt apparmor=nobody-has-this", `does not support --security-opt apparmor=nobody-has-this|apply apparmor profile`},
 		{"--security-opt label=type:svirt_apache_t", no + "--security-opt label=type:svirt_apache_t yet"},
 		{"--security-opt nonsense=1", `invalid --security-opt 2: "nonsense=1"`},
 		{"--security-opt no-new-privileges=maybe", `invalid --security-opt 2: "no-new-privileges=maybe"`},

@@ -59,7 +59,7 @@ func TestIPv6(t *testing.T) {
 	wantMatch(t, "PTR", h2.MustMinictl("exec", "box", "nslookup", six), `name = web\.dual`)
 	wantMatch(t, "hosts", h1.MustMinictl("exec", "web", "cat", "/etc/hosts"), `(?m)^`+six+`\s`)
 	wantMatch(t, "the asked address", h1.MustMinictl("inspect", "-f", "{{.NetworkSettings.Networks.six.GlobalIPv6Address}}", "only1"), `^fd00:6::77\s`)
-	wantMatch(t, "tunnel", h1.MustRun("sh", "-c", "for n in $(ip netns list | cut -d' ' -f1); do ip netns exec $n ip -d link show type vxlan; done"), `mtu 1430 .*local fd00:66::11|local fd00:66::11`)
+	wantMatch(t, "tunnel", h1.MustRun("sh", "-c", "for n in $(ip netns list | cut -d' ' -f1); do ip netns exec $n ip -d link show type vxlan; done"), `^(\d+: .* mtu 1430 .*\n.*\n +vxlan .* local fd00:66::11 .*\n( .*\n)*){2}$`)
 
 	awaitListener(t, l, h1, "web", 80)
 	for _, url := range []string{"http://[" + a1 + "]:8080/", "http://192.168.66.11:8080/"} {

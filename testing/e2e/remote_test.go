@@ -497,7 +497,7 @@ func TestRemoteGone(t *testing.T) {
 	ping("box1", "box2")
 	wantMatch(t, "who waits", h.MustMinictl("info", "--format", "{{.Warnings}}"), `network net1 waits for its plugin: plugin "third" not found`)
 	fails(t, h, 125, `plugin "third" not found`, "run", "--rm", "--network", "net1", "busybox", "true")
-	fails(t, h, 1, `remove network net1: plugin "third" not found|network net1 has active endpoints`, "network", "rm", "net1")
+	fails(t, h, 1, `network net1 has active endpoints`, "network", "rm", "net1")
 	h.MustMinictl("rm", "-f", "box1", "box2")
 	fails(t, h, 1, `remove network net1: plugin "third" not found`, "network", "rm", "net1")
 

@@ -35,7 +35,7 @@ func TestRename(t *testing.T) {
 			wantMatch(t, h.from+" asks the old name", ask(h.h, h.from, was), `NXDOMAIN`)
 		}
 
-		wantMatch(t, "reverse", ask(h2, "other", "10.0.0.2"), `name = `+name+`\.ov_net1|10\.0\.0\.2`)
+		wantMatch(t, "reverse", h2.MustMinictl("exec", "other", "nslookup", "10.0.0.2"), `name = `+name+`\.ov_net1`)
 		c.must(h1, "create", "--name", "taken", "busybox", "true")
 		for _, bad := range []struct{ pattern, to string }{
 			{`Renaming a container with the same name as its current name`, name},
