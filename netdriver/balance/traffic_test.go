@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 )
 
@@ -258,6 +260,27 @@ func TestPing(t *testing.T) {
 	}
 }
 
+// connectsAtOnce checks that the first SYN is answered.
+func connectsAtOnce(to netip.AddrPort) error {
+	c, err := net.DialTimeout("tcp", to.String(), 30*time.Second)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	f, err := c.(*net.TCPConn).File()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	info, err := unix.GetsockoptTCPInfo(int(f.Fd()), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err == nil && info.Total_retrans > 0 {
+		err = fmt.Errorf("connect to %s: %d SYNs were lost", to, info.Total_retrans)
+	}
+	return err
+}
+
 // Whatever changes between two connections, none is lost.
 func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 	l := newLab(t)
@@ -272,13 +295,11 @@ func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 		for ctx.Err() == nil {
 			client.Do(t, func() error {
 				for range 50 {
-					c, err := net.DialTimeout("tcp", netip.AddrPortFrom(l.v4, 80).String(), 900*time.Millisecond) // before SYN is sent again
-					if err != nil {
+					if err := connectsAtOnce(netip.AddrPortFrom(l.v4, 80)); err != nil {
 						failed <- err
 						cancel()
 						return nil
 					}
-					_ = c.Close()
 				}
 				return nil
 			})

@@ -155,31 +155,34 @@ func (l *Lab) close() {
 
 func (l *Lab) cgroupName() string { return "mclab-" + l.id }
 
-// Eventually polls fn every 10 ms until it returns nil, and fails the test with its last error after d.
+// Eventually calls fn until it returns nil, and fails the test with its last error after d. The pauses grow with the
+// wait: most callers start a process each time, which takes the processor from the daemons that they are waiting for.
 func (l *Lab) Eventually(d time.Duration, fn func() error) {
 	l.tb.Helper()
-	if err := poll(d, fn); err != nil {
+	if err := backOff(d, longPause, fn); err != nil {
 		l.tb.Fatalf("lab: still wrong after %v: %v", d, err)
 	}
 }
 
-// poll calls fn at once and then every 10 ms until it returns nil; after d it gives up with fn's last error.
-func poll(d time.Duration, fn func() error) error {
-	deadline := time.NewTimer(d)
-	defer deadline.Stop()
+// The range of pauses between two checks of a condition.
+const shortPause, longPause = 10 * time.Millisecond, 250 * time.Millisecond
 
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
+// poll waits for a condition that is cheap to check.
+func poll(d time.Duration, fn func() error) error { return backOff(d, shortPause, fn) }
 
+// backOff calls fn until it returns nil. It gives up only when a call that began after d has failed, so that a stalled
+// machine does not use up the wait.
+func backOff(d, maxPause time.Duration, fn func() error) error {
+	began := time.Now()
 	for {
+		waited := time.Since(began)
 		err := fn()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-deadline.C:
+		if waited >= d {
 			return fmt.Errorf("gave up after %v: %w", d, err)
-		case <-tick.C:
 		}
+		time.Sleep(min(max(waited/8, shortPause), maxPause))
 	}
 }

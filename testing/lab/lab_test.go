@@ -181,10 +181,13 @@ func TestRunTellsHowAProgramEnded(t *testing.T) {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		_ = poll(waitLimit, func() error { return os.Remove(h.Path("/run/started")) }) // the exit code tells of a failure
+	}()
 
-	if _, _, code := h.Run(ctx, "sleep", "60"); code != 137 {
+	if _, _, code := h.Run(ctx, "sh", "-c", "touch /run/started; exec sleep 60"); code != 137 {
 		t.Errorf("stopped by its context: code %d, want 137", code)
 	}
 	if out, _, _ := h.RunInput(context.Background(), "in", "cat"); out != "in" {
