@@ -129,14 +129,31 @@ demo: deps build images ## two hosts, one overlay network, ping bbox1 across the
 	$(GO) build -o bin/demo ./testing/demo
 	bin/demo
 
-# A test that needs root fails without it when CI is set. The longest package begins first. Five labs at a time make hosts
-# of two cores starve: a test that failed among them has one more try by itself, and is named at the end all the same.
-test: test-deps build images server-images bin/minictl-failpoint bin/cli-plugins/docker-compose ## everything, root tests included
+# $(call gotest,NAME) runs each test once, and lists the durations in bin/test/NAME.txt, longest first, also after a
+# failure. With CI set, a test that needs root fails without it.
+gotest = CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-test-fails --jsonfile bin/test/$(1).json \
+  --post-run-command 'testing/durations.sh bin/test/$(1)' -- -tags $(TAGS) -vet=off -count=1 -timeout 45m -parallel 5
+
+# One after the other: on two cores, the race detector would starve the labs.
+test: ## vet, race and test-plain, as root; durations are left in bin/test
+	$(MAKE) -j1 --keep-going vet race test-plain
+
+.PHONY: vet test-plain
+vet:
 	for a in amd64 arm64; do GOARCH=$$a $(GO) vet -tags $(TAGS) ./... || exit 1; done
-	@rm -f bin/unsteady.txt
-	CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-test-fails --packages './testing/e2e ./...' \
-	  --rerun-fails=1 --rerun-fails-run-root-test --rerun-fails-max-failures=4 --rerun-fails-report=bin/unsteady.txt -- -tags $(TAGS) -vet=off -timeout 45m -parallel 5
-	@! test -s bin/unsteady.txt || { echo "failed among others, passed alone:"; cat bin/unsteady.txt; }
+
+# The timers of a synctest bubble share one context of the race detector, which crashes if two threads use it at once
+# (go.dev/issue/76691). Hence -cpu 1; the detector goes by the ordering of accesses, not by their overlap.
+race: test-deps build images ## the tests of the packages with locks, under the race detector
+	packages=$$(GO=$(GO) testing/packages.sh race -tags $(TAGS)) && \
+	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call gotest,race) -race -cpu 1 -p $$(($$(nproc) + 1)) $$packages
+
+# The longest package begins first.
+test-plain: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the tests of all other packages, end-to-end tests included
+	packages=$$(GO=$(GO) testing/packages.sh plain -tags $(TAGS)) && $(call gotest,plain) ./testing/e2e $$packages
+
+bin/minictl-race: shim FORCE
+	CGO_ENABLED=1 $(BUILD) -race -o $@ ./cmd/minictl
 
 bin/cli-plugins/docker-compose: FORCE
 	@testing/compose.sh
@@ -184,9 +201,6 @@ chaos: deps build images proof ## the proof, then random operations and faults o
 	$(GO) build -tags $(TAGS) -o bin/chaos ./testing/chaos
 	GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(GO) test -tags $(TAGS) -count=1 -timeout 2h -run TestSimulation -v ./cluster
 	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/chaos-logs
-
-race: test-deps build images ## the pure packages and the cluster under the race detector
-	CGO_ENABLED=1 $(GO) test -race -tags $(TAGS) ./cluster/... ./dnsd/... ./netdriver/ipam/... ./netdriver/portmap/... ./runtime/logs/... ./cmd/internal/api/... ./cmd/internal/services/...
 
 picture: test-deps ## docs/page.png, the web page as a browser shows it
 	$(GO) test -tags $(TAGS) -count=1 -run 'TestBrowser/down' ./cmd/internal/page -docs $(CURDIR)/docs/page.png

@@ -137,18 +137,24 @@ func inspect[T any](t *testing.T, out string) T {
 	return v[0]
 }
 
-// breakable makes a lab whose daemons have failpoints.
-func breakable(t *testing.T) *lab.Lab {
+// built returns the path of a program that make test builds.
+func built(t *testing.T, name string) string {
 	t.Helper()
-	bin, err := filepath.Abs("../../bin/minictl-failpoint")
+	bin, err := filepath.Abs("../../bin/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(bin); err != nil {
-		t.Fatalf("no binary with failpoints: run make test: %v", err)
+		t.Fatalf("%v: run make bin/%s", err, name)
 	}
+	return bin
+}
+
+// breakable makes a lab whose daemons have failpoints.
+func breakable(t *testing.T) *lab.Lab {
+	t.Helper()
 	l := lab.New(t)
-	l.Use(bin)
+	l.Use(built(t, "minictl-failpoint"))
 	return l
 }
 

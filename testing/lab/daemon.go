@@ -73,6 +73,9 @@ func (h *Host) Use(bin string) {
 	h.bin = bin
 }
 
+// UseDaemon is like Use, but leaves the host's clients as they are. Call it before starting the daemon.
+func (h *Host) UseDaemon(bin string) { h.daemonBin = bin }
+
 func (h *Host) binary() string {
 	h.lab.tb.Helper()
 	h.mu.Lock()
@@ -87,6 +90,10 @@ func (h *Host) binary() string {
 // half a second per host.
 func (h *Host) daemonBinary() string {
 	h.lab.tb.Helper()
+	if h.daemonBin != "" {
+		return h.daemonBin
+	}
+
 	b := h.binary()
 	if whole := b + "-daemon"; os.Getenv(binEnv) == "" {
 		if _, err := os.Stat(whole); err == nil {
