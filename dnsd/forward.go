@@ -30,14 +30,15 @@ const (
 // forwarder sends queries to upstream servers. Each exchange has its own socket and a deadline, and the budget limits
 // their number.
 type forwarder struct {
-	log *slog.Logger
+	log     *slog.Logger
+	timeout time.Duration
 
 	mu     sync.Mutex
 	silent map[netip.AddrPort]time.Time
 }
 
 func newForwarder(log *slog.Logger) *forwarder {
-	return &forwarder{log: log, silent: map[netip.AddrPort]time.Time{}}
+	return &forwarder{log: log, timeout: exchangeTimeout, silent: map[netip.AddrPort]time.Time{}}
 }
 
 // upstreamResult is one upstream's response or error.
@@ -56,7 +57,7 @@ func (v upstreamResult) refused() bool {
 // one refuses, fails or stays silent for hedgeDelay. Once all have been asked, a refusal is returned without waiting
 // for the silent ones.
 func (f *forwarder) exchange(ctx context.Context, req *dns.Msg, upstreams []netip.AddrPort, dial Dial, overTCP bool) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()

@@ -2,6 +2,7 @@ package dnsd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -58,19 +60,30 @@ func serve(t testing.TB, view func() View) (udp, tcp string) {
 	return pc.LocalAddr().String(), ln.Addr().String()
 }
 
+// listenOnBoth finds a port that is free for TCP and for UDP.
+func listenOnBoth(t testing.TB) (net.Listener, net.PacketConn) {
+	t.Helper()
+	for {
+		ln, err := net.Listen("tcp4", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		pc, err := net.ListenPacket("udp4", ln.Addr().String())
+		if err == nil {
+			return ln, pc
+		}
+		_ = ln.Close()
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			t.Fatal(err)
+		}
+	}
+}
+
 // upstream is a server that answers by fn, over UDP and TCP on one port. A nil message is silence.
 func upstream(t testing.TB, fn func(req *dns.Msg, tcp bool) *dns.Msg) netip.AddrPort {
 	t.Helper()
-	ln, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	pc, err := net.ListenPacket("udp4", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-
+	ln, pc := listenOnBoth(t)
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, req *dns.Msg) {
 		if m := fn(req, w.RemoteAddr().Network() == "tcp"); m != nil {
 			_ = w.WriteMsg(m)
@@ -456,13 +469,14 @@ func TestThousandAtOnce(t *testing.T) {
 		}
 		select {
 		case <-all:
-		case <-time.After(exchangeTimeout):
+		case <-t.Context().Done():
 			return nil
 		}
 		return says("198.51.100.1")(req, false)
 	})
 
 	s := NewServer(quiet())
+	s.forward.timeout = 2 * time.Minute // the first query waits for the last, however slow the machine
 	defer s.Close()
 
 	var failed atomic.Int64
