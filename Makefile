@@ -135,10 +135,10 @@ gotest = CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-t
   --post-run-command 'testing/durations.sh bin/test/$(1)' -- -tags $(TAGS) -vet=off -count=1 -timeout 45m -parallel 5
 
 # One after the other: on two cores, the race detector would starve the labs.
-test: ## vet, race and test-plain, as root; durations are left in bin/test
-	$(MAKE) -j1 --keep-going vet race test-plain
+test: ## vet, race and norace, as root; durations are left in bin/test
+	$(MAKE) -j1 --keep-going vet race norace
 
-.PHONY: vet test-plain
+.PHONY: vet norace
 vet:
 	for a in amd64 arm64; do GOARCH=$$a $(GO) vet -tags $(TAGS) ./... || exit 1; done
 
@@ -149,8 +149,8 @@ race: test-deps build images ## the tests of the packages with locks, under the 
 	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call gotest,race) -race -cpu 1 -p $$(($$(nproc) + 1)) $$packages
 
 # The longest package begins first.
-test-plain: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the tests of all other packages, end-to-end tests included
-	packages=$$(GO=$(GO) testing/packages.sh plain -tags $(TAGS)) && $(call gotest,plain) ./testing/e2e $$packages
+norace: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the tests of all other packages, end-to-end tests included
+	packages=$$(GO=$(GO) testing/packages.sh norace -tags $(TAGS)) && $(call gotest,norace) ./testing/e2e $$packages
 
 bin/minictl-race: shim FORCE
 	CGO_ENABLED=1 $(BUILD) -race -o $@ ./cmd/minictl

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: packages.sh race|plain [build flags]
+# Usage: packages.sh race|norace [build flags]
 #
 # Lists the packages whose tests run with the race detector, or those whose tests run without. A package gets the detector
 # if it or its tests import sync, or import a package that does and has no tests of its own.
@@ -16,11 +16,11 @@ format+=' {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports "
   END {
     for (i = 1; i <= n; i++) {
       $0 = tested[i]
-      kind = "plain"
+      kind = "norace"
       for (f = 3; f <= NF; f++) if ($f in locks) kind = "race"
 
       # This test binary also runs inside containers, so it must be static. TestDataRaces covers the daemon.
-      if ($1 ~ /\/testing\/e2e$/) kind = "plain"
+      if ($1 ~ /\/testing\/e2e$/) kind = "norace"
       if (kind == wanted) print $1
     }
   }'
