@@ -187,7 +187,8 @@ func (w *world) replace(ctx context.Context, s step) error {
 
 	var err error
 	if s.op == opLeave {
-		err = d.call(ctx, "POST", "/cluster/leave", nil, nil)
+		// A host with data leaves only by force. The ledger must find its volume again, under the host's new ID.
+		err = d.call(ctx, "POST", fmt.Sprint("/cluster/leave?force=", s.host == w.ledgerHost), nil, nil)
 	} else {
 		w.cut(s.host)
 		err = w.eventually(ctx, w.patience, func() error { // it must be known to be down
