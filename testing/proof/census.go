@@ -20,8 +20,7 @@ func census(hosts []*host) []history.Replica {
 // scan finds replicas in the hosts' /proc.
 func scan(hosts []*host) (out []history.Replica) {
 	for _, h := range hosts {
-		processes, _ := filepath.Glob(h.Path("/proc/[0-9]*")) // none while the host is down
-		for _, dir := range processes {
+		for _, dir := range processes(h) {
 			r, ok := replicaOf(dir)
 			if r.Host = h.Name(); ok && !slices.Contains(out, r) {
 				out = append(out, r)
@@ -29,6 +28,19 @@ func scan(hosts []*host) (out []history.Replica) {
 		}
 	}
 	return out
+}
+
+// processes returns the directories of a host's processes, or none while it is down or boots.
+func processes(h *host) []string {
+	proc := h.Path("/proc")
+
+	// Until the host has mounted its own, that is the whole machine's, in which this program finds itself.
+	if _, err := os.Readlink(proc + "/self"); err == nil {
+		return nil
+	}
+
+	dirs, _ := filepath.Glob(proc + "/[0-9]*")
+	return dirs
 }
 
 // replicaOf returns the replica whose first process has the given directory. The others end when that one does.

@@ -176,6 +176,7 @@ func pause(ctx context.Context, d time.Duration) {
 
 // logf logs one line, with the time of the daemons' logs and that of the history.
 func (w *world) logf(format string, a ...any) {
+	w.tb.Helper()
 	text := strings.ReplaceAll(fmt.Sprintf(format, a...), "\n", "; ")
 	w.tb.Logf("%s %6.1f %s", time.Now().Format(time.TimeOnly), w.seen.now().Seconds(), text)
 }
