@@ -13,6 +13,8 @@ type Copy struct {
 	ID   string `json:"id"` // see Volume.Identity
 	// Portable is set if the contents are not on the host's disks.
 	Portable bool `json:"portable,omitempty"`
+	// Importing is set while an archive fills the volume. A new volume has no ID until then.
+	Importing bool `json:"importing,omitempty"`
 	// MovedTo names the host that took the volume over. What is left here is out of date.
 	MovedTo string `json:"movedTo,omitempty"`
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/moby/moby/api/types/events"
+
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/runtime/tree"
@@ -50,9 +52,10 @@ func (v *Volumes) VolumeImport(ctx context.Context, name string, archive io.Read
 	a := &Arrival{v: v, id: state.NewID()}
 	defer func() { err = errors.Join(err, a.Close()) }()
 
-	if err := a.add(volume.Volume{Name: name, Created: time.Now().UTC()}, "is being imported"); err != nil {
+	if err := a.add(volume.Volume{Name: name, Created: time.Now().UTC()}, importing); err != nil {
 		return err
 	}
+	v.publish(name, events.ActionImport, nil)
 
 	if e := v.find(name); e != nil {
 		done, err := v.takeEmpty(e)

@@ -1,15 +1,35 @@
 package volumes
 
-import "github.com/minictl/minictl/runtime/volume"
+import (
+	"slices"
+	"strings"
 
-// Copies returns the named volumes, sorted by name.
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// importing is the claim of VolumeImport.
+const importing = "is being imported"
+
+// Copies returns the named volumes, sorted by name. Those that are being imported count, so that replicas wait for them.
 func (v *Volumes) Copies() []volume.Copy {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
 	out := []volume.Copy{}
-	for _, e := range v.all() {
-		if r := e.record(); !r.Anonymous() {
-			out = append(out, r.Copy())
+	for name, e := range v.byName {
+		if r := e.record(); !r.Anonymous() { // even while it is being removed, which may fail
+			c := r.Copy()
+			c.Importing = v.claims[name] != nil && v.claims[name].why == importing
+			out = append(out, c)
 		}
 	}
+	for name, c := range v.claims {
+		if c.why == importing && v.byName[name] == nil {
+			out = append(out, volume.Copy{Name: name, Importing: true})
+		}
+	}
+
+	slices.SortFunc(out, func(a, b volume.Copy) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -84,7 +84,11 @@ func TestOnlyARemovalUnbinds(t *testing.T) {
 		event func(*rig)
 		bound int
 	}{
-		"removed":                      {func(r *rig) { r.setVolumes() }, 0},
+		"removed": {func(r *rig) { r.setVolumes() }, 0},
+		"removed from under its service": {func(r *rig) {
+			r.put(object.KeyService+"s", object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}})
+			r.setVolumes()
+		}, 1},
 		"lost while no daemon ran":     {func(r *rig) { r.end(); r.setVolumes(); r.begin(); r.pass(compareEvery) }, 1},
 		"the source of a move is gone": {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "one", MovedTo: "x"}); r.setVolumes() }, 1},
 	} {

@@ -116,19 +116,35 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Copy) 
 	return err
 }
 
+// unbind ends the bindings to removed volumes, or marks them if their service exists.
 func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Copy) (txn store.Txn, err error) {
 	if len(removed) == 0 {
 		return txn, nil
 	}
 
 	bindings, err := object.Bindings(ctx, a.cfg.Store, false)
-	for _, b := range bindings {
-		if b.Node == self && slices.Contains(removed, volume.Copy{Name: b.Volume, ID: b.ID}) {
-			txn.If = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev})
-			txn.Then = append(txn.Then, store.Op{Key: b.Key(), Delete: true})
-		}
+	bindings = slices.DeleteFunc(bindings, func(b *object.Binding) bool {
+		return b.Node != self || b.RemovedFrom != "" || !slices.Contains(removed, volume.Copy{Name: b.Volume, ID: b.ID})
+	})
+	if len(bindings) == 0 {
+		return txn, err
 	}
-	return txn, err
+	services, err := object.Services(ctx, a.cfg.Store, false)
+	if err != nil {
+		return txn, err
+	}
+
+	for _, b := range bindings {
+		op := store.Op{Key: b.Key(), Delete: true}
+		if i := slices.IndexFunc(services, func(s *object.Service) bool { return s.Spec.Name == b.Service }); i >= 0 {
+			b.RemovedFrom = services[i].ID
+			if op, err = object.Put(b.Key(), b); err != nil {
+				return txn, err
+			}
+		}
+		txn.If, txn.Then = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(txn.Then, op)
+	}
+	return txn, nil
 }
 
 func localNames(all []volume.Copy) []string {

@@ -70,6 +70,10 @@ func (tb *Table) Problem(b *object.Binding) string {
 		return "has moved from " + n.Name() + " to " + c.MovedTo + ", which does not report it"
 	case b.ID == "" || !n.Identifies || c.ID == b.ID:
 		return ""
+	case c.Importing:
+		return "is being imported on " + n.Name()
+	case b.RemovedFrom != "":
+		return "was removed from " + n.Name() + ", and has not been imported or created again"
 	case exists:
 		return "on " + n.Name() + " is not the one that the replica wrote to"
 	}
@@ -101,8 +105,10 @@ func (tb *Table) barred(t *object.Task, n object.Node) string {
 		name := expand(m, t, n)
 		switch c, exists := n.Volume(name); {
 		case c.MovedTo != "":
-			return fmt.Sprintf("volume %s on %s is what a move to %s left behind; `minictl volume rm %[1]s` there removes it",
-				name, n.Name(), c.MovedTo)
+			return fmt.Sprintf("volume %s on %s is what a move to %s left behind; if the newer data is lost, "+
+				"`minictl volume export` this copy, remove it and import it again", name, n.Name(), c.MovedTo)
+		case c.Importing:
+			return "volume " + name + " is being imported on " + n.Name()
 		case !local(m, t, n) || !tb.meantRemote(m, t, name, exists):
 		case !slices.ContainsFunc(tb.users[place{n.ID, name}], func(b *object.Binding) bool { return b.Service == t.Name }):
 			return fmt.Sprintf("volume %s is remote, but on %s it would be a local one; `minictl volume create` it there with its options",

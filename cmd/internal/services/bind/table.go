@@ -271,6 +271,8 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 		switch {
 		case s != nil && Anywhere(&s.Spec), b.Global != "" && !member:
 			tb.drop(b)
+		case b.RemovedFrom != "":
+			tb.awaitRestore(s, b)
 		case b.ID == "" && !b.Chosen && !used[use{b.Replica, place{b.Node, b.Volume}}]: // nothing was written: any host will do
 			tb.drop(b)
 		case b.ID != "" && b.Global == "":
@@ -298,6 +300,21 @@ func (tb *Table) witnesses(tasks []*object.Task) []*object.Task {
 	}
 	slices.Reverse(ran)
 	return slices.Concat(run, ran, will)
+}
+
+// awaitRestore binds a replica whose volume was removed to the one that takes its place. A copy per host, or one that no
+// replica would have used, is simply forgotten.
+func (tb *Table) awaitRestore(s *object.Service, b *object.Binding) {
+	if !tb.mounted(b) || s.ID != b.RemovedFrom || !PerSlot(Example(s, b.Slot)) && (!Single(&s.Spec) || b.Slot != tb.onlySlot(s)) {
+		tb.drop(b)
+	} else if c, _ := tb.node(b).Volume(b.Volume); c.ID != "" && c.ID != b.ID {
+		b.ID, b.RemovedFrom = c.ID, ""
+	}
+}
+
+// LeftBehind reports whether an ended task's container keeps a user from removing a copy that its replica has left.
+func (tb *Table) LeftBehind(s *object.Service, t *object.Task) bool {
+	return slices.ContainsFunc(tb.of(s, t), func(b *object.Binding) bool { return b.Node != t.Node && t.Status.Container != "" })
 }
 
 // follow moves a binding to the one host that has its data, if its own has not. That host has joined again under a new

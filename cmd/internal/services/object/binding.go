@@ -30,7 +30,7 @@ func (r Replica) String() string {
 	return r.Service + "." + strconv.Itoa(r.Slot)
 }
 
-// Binding ties a replica to one copy of a local volume. It outlives the service, and ends when a user removes that copy.
+// Binding ties a replica to one copy of a local volume. It outlives the service, and ends when both are removed.
 type Binding struct {
 	Replica
 	Volume  string    `json:"volume"` // name
@@ -40,6 +40,9 @@ type Binding struct {
 	Host string `json:"host"` // the node's name, for when it has left the cluster
 	// ID is the volume's identity. It is empty until the host has created the volume, and no task starts before.
 	ID string `json:"id,omitempty"`
+	// RemovedFrom is the ID of the service, if a user removed the volume while that existed. That is how a restore begins, so
+	// the replica waits for the host's next volume of that name.
+	RemovedFrom string `json:"removedFrom,omitempty"`
 	// Chosen is set if a user picked the host. Otherwise a binding without an ID lasts only as long as its task.
 	Chosen bool `json:"chosen,omitempty"`
 

@@ -74,6 +74,16 @@ func TestStaysWithItsData(t *testing.T) {
 			w.update("db", scale(1))
 			w.update("db", force)
 		},
+		"a restore in place, beside a copy that scaling left": func(w *sim) {
+			for _, n := range []uint64{2, 0} {
+				w.update("db", scale(n))
+				w.run(time.Minute)
+			}
+			w.node(2).Volumes, w.bindings[object.KeyBinding+"db.1/data"].RemovedFrom = nil, "db"
+			w.update("db", scale(1))
+			w.run(time.Minute)
+			w.data["db.1/data"] = w.volume(w.node(2), "data")
+		},
 		"an upgrade from a release without bindings": func(w *sim) {
 			clear(w.bindings)
 			for _, task := range w.tasks {
@@ -191,6 +201,12 @@ func TestFirstPlacement(t *testing.T) {
 			w.create("db", 1, volumes("data"))
 			w.run(10 * time.Second)
 			w.node(2).Spec.Availability = swarm.NodeAvailabilityDrain
+		}, map[string]string{"db": "1:n3:v1:running"}},
+		"an import is under way": {func(w *sim) {
+			w.node(3).Volumes = []volume.Copy{{Name: "data", Importing: true}}
+			w.create("db", 1, volumes("data"))
+			w.run(time.Minute)
+			w.node(3).Volumes = []volume.Copy{{Name: "data", ID: "imported"}}
 		}, map[string]string{"db": "1:n3:v1:running"}},
 		"a full disk binds nothing": {func(w *sim) {
 			w.full = "n1"

@@ -110,12 +110,3 @@ func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
 		p.changed = true
 	}
 }
-
-// leftBehind reports whether a task's container keeps a user from removing the source of a move.
-func (p *plan) leftBehind(t *object.Task) bool {
-	n := p.nodes[t.Node]
-	return slices.ContainsFunc(bind.Local(t, n), func(name string) bool {
-		c, _ := n.Volume(name)
-		return c.MovedTo != ""
-	})
-}

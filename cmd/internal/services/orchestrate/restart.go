@@ -104,7 +104,7 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 	}
 
 	for _, t := range sl.tasks {
-		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (left > limit || p.leftBehind(t)) {
+		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (left > limit || p.data.LeftBehind(s, t)) {
 			p.forget(t)
 			left--
 		}
