@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 
 	"github.com/klauspost/compress/zstd"
@@ -21,14 +22,14 @@ func main() {
 	}
 }
 
-// pack writes the compressed program and a file with its checksum and size, unless they are up to date.
+// pack writes the compressed program and a file with its SHA-256, size and CRC-32, unless they are up to date.
 func pack(program, compressed, facts string) error {
 	text, err := os.ReadFile(program)
 	if err != nil {
 		return err
 	}
 
-	now := fmt.Sprintf("%x %d\n", sha256.Sum256(text), len(text))
+	now := fmt.Sprintf("%x %d %d\n", sha256.Sum256(text), len(text), crc32.ChecksumIEEE(text))
 	if was, err := os.ReadFile(facts); err == nil && string(was) == now {
 		return nil
 	}

@@ -7,9 +7,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// programs is the directory that caches the unpacked daemon.
-const programs = "/var/lib/minictl/programs"
-
 // Commands returns placeholders for the daemon's commands. Running one, completing it or asking for its help executes
 // the embedded binary with args, which include the program name.
 func Commands(args []string) []*cobra.Command {
@@ -24,7 +21,7 @@ func Commands(args []string) []*cobra.Command {
 // ServiceCommands returns placeholders for the service commands, which also run in the embedded binary.
 func ServiceCommands(args []string) []*cobra.Command {
 	args = slices.Clone(args)
-	exec := func() error { return execOnce(programs, args, os.Environ()) }
+	exec := func() error { return execOnce(args, os.Environ()) }
 	node := &cobra.Command{Use: "node COMMAND"}
 	node.AddCommand(
 		command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec),

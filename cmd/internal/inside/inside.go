@@ -3,15 +3,14 @@
 package inside
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"embed"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
@@ -28,11 +27,12 @@ var errMissing = errors.New("this binary was built without the daemon: build it 
 // name is the unpacked file's name, which becomes the process name.
 const name = "minictl"
 
-// program is one compressed program.
+// program is one compressed program. The numbers describe its uncompressed form.
 type program struct {
-	compressed []byte
-	sum        string // SHA-256 of the uncompressed program, in hexadecimal
-	size       int64  // in bytes
+	from fs.FS  // holds daemon.zst
+	sum  string // SHA-256 in hexadecimal, which names the version
+	size int64
+	crc  uint32 // detects damage much faster than sum
 }
 
 // execDaemon replaces this process with the daemon, which it caches below dir. If dir is "" or unusable, the daemon runs from
@@ -59,14 +59,14 @@ func execDaemon(dir string, args, env []string) error {
 	return nil
 }
 
-// execOnce is like execDaemon, for short-lived commands. It uses a copy cached below dir, but does not create one.
-func execOnce(dir string, args, env []string) error {
+// execOnce is like execDaemon, for short-lived commands.
+func execOnce(args, env []string) error {
 	p, err := load(files)
 	if err != nil {
 		return err
 	}
-	if path, ok := p.kept(dir); ok {
-		_ = unix.Exec(path, args, env) // on failure (another user's file, or removed), run from memory
+	if path, ok := p.commandCopy(); ok {
+		_ = unix.Exec(path, args, env) // on failure (a noexec mount, or removed), run from memory
 	}
 	if err := p.execInMemory(args, env); err != nil {
 		return fmt.Errorf("start the program with docker's commands: %w", err)
@@ -85,10 +85,10 @@ func unusableDir(err error) bool {
 }
 
 func load(from fs.FS) (program, error) {
-	var p program
+	p := program{from: from}
 	facts, err := fs.ReadFile(from, "daemon.facts")
 	if err == nil {
-		p.compressed, err = fs.ReadFile(from, "daemon.zst")
+		_, err = fs.Stat(from, "daemon.zst")
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, errMissing
@@ -97,58 +97,10 @@ func load(from fs.FS) (program, error) {
 		return p, err
 	}
 
-	if _, err := fmt.Sscanf(string(facts), "%s %d\n", &p.sum, &p.size); err != nil || len(p.sum) != 2*sha256.Size {
-		return p, fmt.Errorf("daemon.facts: %q: want a checksum and a size: %w", facts, err)
+	if _, err := fmt.Sscanf(string(facts), "%s %d %d\n", &p.sum, &p.size, &p.crc); err != nil || len(p.sum) != 2*sha256.Size {
+		return p, fmt.Errorf("daemon.facts: %q: want a SHA-256, a size and a CRC-32", facts)
 	}
 	return p, nil
-}
-
-// keep unpacks the program below dir unless it is there, removes other versions, and returns its path.
-func (p program) keep(dir string) (string, error) {
-	path, ok := p.kept(dir)
-	if ok {
-		return path, nil
-	}
-
-	home := filepath.Dir(path)
-	if err := os.MkdirAll(home, 0o700); err != nil {
-		return "", err
-	}
-
-	f, err := os.CreateTemp(home, ".new-")
-	if err != nil {
-		return "", err
-	}
-	defer os.Remove(f.Name()) // gone already when all went well
-
-	// Closed before the rename makes it visible: a file open for writing cannot be run.
-	if err := errors.Join(p.unpack(f), f.Chmod(0o700), f.Close()); err != nil {
-		return "", err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return "", err
-	}
-
-	p.tidy(dir)
-	return path, nil
-}
-
-// kept returns the program's path below dir and reports whether it is there. It checks the size, because a power cut
-// may leave a truncated file.
-func (p program) kept(dir string) (path string, ok bool) {
-	path = filepath.Join(dir, p.sum[:16], name)
-	st, err := os.Stat(path)
-	return path, err == nil && st.Size() == p.size
-}
-
-// tidy removes other versions, ignoring errors. Removing the file of a running program is harmless.
-func (p program) tidy(dir string) {
-	all, _ := os.ReadDir(dir)
-	for _, e := range all {
-		if e.Name() != p.sum[:16] {
-			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
-		}
-	}
 }
 
 func (p program) execInMemory(args, env []string) error {
@@ -165,14 +117,26 @@ func (p program) execInMemory(args, env []string) error {
 }
 
 func (p program) unpack(w io.Writer) error {
-	z, err := zstd.NewReader(bytes.NewReader(p.compressed))
+	f, err := p.from.Open("daemon.zst")
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	z, err := zstd.NewReader(f)
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	n, err := z.WriteTo(w)
-	if err == nil && n != p.size {
-		err = fmt.Errorf("%d of %d bytes: %w", n, p.size, io.ErrUnexpectedEOF)
+	return p.copyVerified(w, z)
+}
+
+// copyVerified copies r to w, and fails unless that was the program.
+func (p program) copyVerified(w io.Writer, r io.Reader) error {
+	h := crc32.NewIEEE()
+	n, err := io.Copy(io.MultiWriter(w, h), r)
+	if err == nil && (n != p.size || h.Sum32() != p.crc) {
+		return errors.New("the program is damaged: install minictl again")
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package inside
 
 import (
 	"errors"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -25,8 +26,10 @@ func carried(t *testing.T) program {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return program{compressed: z.EncodeAll([]byte(content), nil), sum: sum, size: int64(len(content))}
+	return program{holding(z.EncodeAll([]byte(content), nil)), sum, int64(len(content)), crc32.ChecksumIEEE([]byte(content))}
 }
+
+func holding(compressed []byte) fs.FS { return fstest.MapFS{"daemon.zst": {Data: compressed}} }
 
 func TestKeep(t *testing.T) {
 	p, dir := carried(t), filepath.Join(t.TempDir(), "programs")
@@ -79,25 +82,48 @@ func TestKeep(t *testing.T) {
 	if after, err := os.Stat(path); err != nil || !os.SameFile(before, after) {
 		t.Errorf("unpacked again: %v", err)
 	}
-	if err := os.Truncate(path, 0); err != nil {
-		t.Fatal(err)
+
+	for _, damaged := range []string{"", strings.Repeat("\x00", len(content))} {
+		interrupted := filepath.Join(filepath.Dir(path), ".new-1")
+		if err := errors.Join(os.WriteFile(path, []byte(damaged), 0o700), os.WriteFile(interrupted, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+
+		_, err := p.keep(dir)
+		if got, _ := os.ReadFile(path); err != nil || string(got) != content {
+			t.Errorf("in place of %q: %q, %v", damaged, got, err)
+		}
+		if _, err := os.Stat(interrupted); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the file of an interrupted write: %v", err)
+		}
+	}
+}
+
+func TestUserCopy(t *testing.T) {
+	p, cache := carried(t), t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", cache)
+	path, ok := p.userCopy()
+	if got, _ := os.ReadFile(path); !ok || string(got) != content || !strings.HasPrefix(path, cache+"/minictl/programs/") {
+		t.Errorf("%s holds %q, %v", path, got, ok)
 	}
 
-	if _, err := p.keep(dir); err != nil {
+	if err := os.Chmod(cache+"/minictl", 0o777); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := os.ReadFile(path); string(got) != content {
-		t.Errorf("after the loss of its content: %q, %v", got, err)
+	if _, ok := p.userCopy(); ok {
+		t.Error("used a cache that others can write to")
 	}
 }
 
 // A damaged program is not left where it would be run.
 func TestKeepDamaged(t *testing.T) {
 	whole := carried(t)
+	compressed, _ := fs.ReadFile(whole.from, "daemon.zst")
 	for what, p := range map[string]program{
-		"cut":       {whole.compressed[:len(whole.compressed)-3], sum, whole.size},
-		"too short": {whole.compressed, sum, whole.size + 1},
-		"no zstd":   {[]byte("nonsense"), sum, whole.size},
+		"cut":       {holding(compressed[:len(compressed)-3]), sum, whole.size, whole.crc},
+		"too short": {whole.from, sum, whole.size + 1, whole.crc},
+		"changed":   {whole.from, sum, whole.size, whole.crc + 1},
+		"no zstd":   {holding([]byte("nonsense")), sum, whole.size, whole.crc},
 	} {
 		dir := t.TempDir()
 		if _, err := p.keep(dir); err == nil {
@@ -122,20 +148,20 @@ func TestOlderProgramThatStays(t *testing.T) {
 
 func TestLoad(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
-	p, err := load(fstest.MapFS{"daemon.zst": file("packed"), "daemon.facts": file(sum + " 17\n")})
-	if err != nil || string(p.compressed) != "packed" || p.sum != sum || p.size != 17 {
+	p, err := load(fstest.MapFS{"daemon.zst": file("packed"), "daemon.facts": file(sum + " 17 5\n")})
+	if err != nil || p.crc != 5 || p.sum != sum || p.size != 17 {
 		t.Errorf("got %+v, %v", p, err)
 	}
 
-	for _, from := range []fstest.MapFS{{}, {"daemon.facts": file(sum + " 17\n")}} {
+	for _, from := range []fstest.MapFS{{}, {"daemon.facts": file(sum + " 17 5\n")}} {
 		if _, err := load(from); !errors.Is(err, errMissing) {
 			t.Errorf("%v: %v", from, err)
 		}
 	}
 
-	for _, facts := range []string{"", "17\n", "abc 17\n", sum + "\n", sum + " x\n"} {
+	for _, facts := range []string{"", "17\n", "abc 17 5\n", sum + "\n", sum + " x\n"} {
 		_, err := load(fstest.MapFS{"daemon.zst": file("packed"), "daemon.facts": file(facts)})
-		if err == nil || !strings.Contains(err.Error(), "want a checksum and a size") {
+		if err == nil || !strings.Contains(err.Error(), "want a SHA-256") {
 			t.Errorf("%q: %v", facts, err)
 		}
 	}

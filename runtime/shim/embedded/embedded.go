@@ -7,14 +7,17 @@ import (
 	"crypto/sha256"
 	"debug/elf"
 	"embed"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/sys/atomicwriter"
 )
 
 // The patterns also match the .txt placeholders, so that the package compiles without the .gz files that make adds.
@@ -51,7 +54,9 @@ func copyItself(program, name, dir string, mode os.FileMode) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the running program: %w", err)
 	}
-	return place(text, bytes.NewReader(text), dir, name, mode)
+
+	path := pathOf(dir, name, text)
+	return path, place(path, bytes.NewReader(text), crc32.ChecksumIEEE(text), mode)
 }
 
 // needsLibraries reports whether a program is dynamically linked.
@@ -74,34 +79,46 @@ func unpack(gz []byte, dir, name string, mode os.FileMode) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("unpack %s: %w", name, err)
 	}
-	return place(gz, z, dir, name, mode)
+
+	// gzip ends with the content's checksum and size, so an intact copy is recognized without decompressing.
+	checksum := binary.LittleEndian.Uint32(gz[len(gz)-8:])
+	path := pathOf(dir, name, gz)
+	return path, place(path, z, checksum, mode)
 }
 
-// place writes a program below dir, named by the hash of identity, unless it exists.
-func place(identity []byte, program io.Reader, dir, name string, mode os.FileMode) (string, error) {
-	path := filepath.Join(dir, fmt.Sprintf("minictl-%s-%.16x", name, sha256.Sum256(identity)))
-	if _, err := os.Stat(path); err == nil {
-		return path, nil
+// pathOf names a program by the hash of identity.
+func pathOf(dir, name string, identity []byte) string {
+	return filepath.Join(dir, fmt.Sprintf("minictl-%s-%.16x", name, sha256.Sum256(identity)))
+}
+
+// place writes a program to path, unless an intact copy is there.
+func place(path string, program io.Reader, checksum uint32, mode os.FileMode) error {
+	if intact(path, checksum) {
+		return nil
 	}
 
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("unpack %s: %w", name, err)
+	text, err := io.ReadAll(program)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}
-
-	f, err := os.CreateTemp(dir, ".new-")
+	if err == nil {
+		err = atomicwriter.WriteFile(path, text, mode)
+	}
 	if err != nil {
-		return "", fmt.Errorf("unpack %s: %w", name, err)
+		return fmt.Errorf("unpack %s: %w", path, err)
 	}
-	defer os.Remove(f.Name()) // gone already when all went well
+	return nil
+}
 
-	_, err = io.Copy(f, program)
-	// Closed before the rename makes it visible: a file open for writing cannot be run.
-	if err = errors.Join(err, f.Chmod(mode), f.Close()); err != nil {
-		return "", fmt.Errorf("unpack %s: %w", name, err)
+// intact reports whether a file has the given CRC-32.
+func intact(path string, checksum uint32) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
 	}
+	defer f.Close()
 
-	if err := os.Rename(f.Name(), path); err != nil {
-		return "", fmt.Errorf("unpack %s: %w", name, err)
-	}
-	return path, nil
+	h := crc32.NewIEEE()
+	_, err = io.Copy(h, f)
+	return err == nil && h.Sum32() == checksum
 }

@@ -31,10 +31,28 @@ func TestUnpack(t *testing.T) {
 	if fi, _ := os.Lstat(path); fi.Mode() != 0o700 {
 		t.Errorf("mode %v", fi.Mode())
 	}
+
+	before, _ := os.Stat(path)
 	if again, err := unpack(gz.Bytes(), dir, "shim", 0o700); again != path || err != nil {
 		t.Errorf("again: %s, %v", again, err)
 	}
+	if after, _ := os.Stat(path); !os.SameFile(before, after) {
+		t.Error("an intact copy was written again")
+	}
 
+	for _, damaged := range []string{"", "#!/bin", strings.Repeat("\x00", 10)} {
+		if err := os.WriteFile(path, []byte(damaged), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		_, err := unpack(gz.Bytes(), dir, "shim", 0o700)
+		if b, _ := os.ReadFile(path); err != nil || string(b) != "#!/bin/sh\n" {
+			t.Errorf("in place of %q: %q, %v", damaged, b, err)
+		}
+	}
+
+	if _, err := unpack(gz.Bytes()[:gz.Len()-3], dir, "shim", 0o700); err == nil {
+		t.Error("a truncated archive was unpacked")
+	}
 	if left, _ := os.ReadDir(dir); len(left) != 1 {
 		t.Errorf("files %v", left)
 	}
