@@ -13,8 +13,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli"
 	"github.com/minictl/minictl/cmd/internal/cli/service"
-	minictl "github.com/minictl/minictl/cmd/internal/config"
 	"github.com/minictl/minictl/cmd/internal/daemon"
+	"github.com/minictl/minictl/cmd/internal/version"
 )
 
 func main() {
@@ -37,14 +37,14 @@ func write(dir string) error {
 	root := tree()
 	escape(root)
 	return doc.GenManTreeFromOpts(root, doc.GenManTreeOptions{Path: dir, CommandSeparator: "-", Header: &doc.GenManHeader{
-		Title: "MINICTL", Section: "1", Source: "minictl " + minictl.Version, Manual: "minictl",
+		Title: "MINICTL", Section: "1", Source: "minictl " + version.String(), Manual: "minictl",
 	}})
 }
 
 func tree() *cobra.Command {
 	config.SetDir("~/.docker")
-	streams := cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: minictl.Version, Services: service.Commands}
-	root := cli.New(streams, daemon.Command(minictl.Version), daemon.WitnessCommand(minictl.Version))
+	streams := cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: version.String(), Services: service.Commands}
+	root := cli.New(streams, daemon.Command(version.String()), daemon.WitnessCommand(version.String()))
 	root.DisableAutoGenTag = true
 	return root
 }

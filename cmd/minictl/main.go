@@ -16,7 +16,7 @@ import (
 
 func main() {
 	daemon := daemonCommands()
-	streams := cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: version.Version, Services: serviceCommands}
+	streams := cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: version.String(), Services: serviceCommands}
 
 	os.Exit(cli.Main(context.Background(), os.Args[1:], streams, daemon...))
 }

@@ -1,4 +1,4 @@
-//go:build packed
+//go:build linux && packed
 
 //go:debug containermaxprocs=0
 

@@ -1,4 +1,4 @@
-//go:build !packed
+//go:build linux && !packed
 
 package main
 
@@ -28,7 +28,7 @@ func daemonCommands() []*cobra.Command {
 		os.Exit(reaper.Main(os.Args[1:]))
 	}
 
-	return []*cobra.Command{daemon.Command(version.Version), daemon.WitnessCommand(version.Version)}
+	return []*cobra.Command{daemon.Command(version.String()), daemon.WitnessCommand(version.String())}
 }
 
 // serviceCommands returns docker's service commands.

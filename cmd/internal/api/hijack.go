@@ -8,11 +8,9 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types"
-	"golang.org/x/sys/unix"
 )
 
 // Frame types of the multiplexed stream: the first byte of its 8-byte header.
@@ -141,28 +139,6 @@ func (h *hijacked) watchHangup(done <-chan struct{}, gone func()) {
 		}
 	}
 	gone()
-}
-
-// hungUp reports whether the peer has disconnected. On a unix socket, POLLHUP means that the peer closed both
-// directions (unix_poll). On TCP it appears once a write was answered with a reset.
-func hungUp(conn net.Conn) bool {
-	c, ok := conn.(syscall.Conn)
-	if !ok {
-		return false
-	}
-
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return true
-	}
-
-	gone := false
-	err = raw.Control(func(fd uintptr) {
-		fds := []unix.PollFd{{Fd: int32(fd)}}
-		n, err := unix.Poll(fds, 0)
-		gone = err == nil && n > 0 && fds[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0
-	})
-	return gone || err != nil
 }
 
 // flush sends buffered output. It ignores errors, which the next write reports anyway.

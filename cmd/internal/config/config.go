@@ -18,14 +18,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cluster/store/external"
-	"github.com/minictl/minictl/cmd/internal/version"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
 )
-
-// Version is the release version.
-const Version = version.Version
 
 // maxLinkName is the longest name of a network interface: IFNAMSIZ without the trailing NUL.
 const maxLinkName = 15

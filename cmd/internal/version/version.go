@@ -1,5 +1,32 @@
-// Package version names this release of minictl.
+// Package version names this build of minictl, by the git tag or commit that the go command records in the binary.
 package version
 
-// Version is reported by `minictl version` and the API, and is the version of the Debian package.
-const Version = "0.1.0"
+import (
+	"runtime/debug"
+	"strings"
+)
+
+// override is set by the linker: make VERSION=1.2.3.
+var override string
+
+// untagged begins the version of a build that knows no tag. Go counts those from 0.0.0, but they must replace release 0.1.0.
+const untagged = "0.1.1-0"
+
+// String returns the semantic version, such as 0.2.0 for the tag v0.2.0, or 0.2.1-0.20261225064500-90882fa1b2c3 after it.
+func String() string {
+	v := override
+	if info, ok := debug.ReadBuildInfo(); ok && v == "" {
+		v = info.Main.Version
+	}
+	return fromModule(v)
+}
+
+func fromModule(v string) string {
+	if v == "" || v == "(devel)" {
+		return untagged + "+unknown"
+	}
+	if commit, ok := strings.CutPrefix(v, "v0.0.0-"); ok {
+		return untagged + "." + commit
+	}
+	return strings.TrimPrefix(v, "v")
+}

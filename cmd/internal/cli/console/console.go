@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/docker/cli/cli/config/configfile"
@@ -178,6 +179,8 @@ func (c *Console) Explain(err error) string {
 		return head + cause.Error()
 	case strings.HasPrefix(host, "tcp://"):
 		return head + err.Error()
+	case runtime.GOOS != "linux":
+		return head + "it runs only on Linux: name a host with -H ssh://USER@HOST"
 	}
 	return head + `is it running? start it with "minictl daemon"`
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/tree"
 )
 
 // cpOptions are cp's flags.
@@ -129,17 +128,24 @@ func assertsDir(p string) bool {
 	return strings.HasSuffix(p, "/") || strings.HasSuffix(p, "/.") || p == "."
 }
 
+// containerSource is a path in a container that is copied.
+type containerSource struct {
+	path     string // as the user gave it, which names the copy
+	resolved string // after --follow-link, which names the archive's entries
+	isDir    bool
+}
+
 // out copies from a container.
 func (cp *copier) out(ctx context.Context, id, source, dest string) error {
-	name := tree.ArchiveName(tree.Clean(source))
+	from := containerSource{path: source, resolved: source}
 	if cp.follow {
 		st, err := cp.cl.ContainerStatPath(ctx, id, client.ContainerStatPathOptions{Path: source})
 		if err == nil && st.Stat.Mode&fs.ModeSymlink != 0 {
-			source = st.Stat.LinkTarget
+			from.resolved = st.Stat.LinkTarget
 		}
 	}
 
-	res, err := cp.cl.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: source})
+	res, err := cp.cl.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: from.resolved})
 	if err != nil {
 		return err
 	}
@@ -153,18 +159,9 @@ func (cp *copier) out(ctx context.Context, id, source, dest string) error {
 		return err
 	}
 
-	real, exists, isDir, err := localDest(dest)
-	if err != nil {
-		return err
-	}
-
-	to, err := place(name, res.Stat.Mode.IsDir(), real, exists, isDir)
-	if err != nil {
-		return fmt.Errorf("%s: %w", dest, err)
-	}
-
+	from.isDir = res.Stat.Mode.IsDir()
 	counted := &byteCount{r: res.Content}
-	if err := unpackLocal(ctx, counted, tree.ArchiveName(tree.Clean(source)), to); err != nil {
+	if err := saveLocal(ctx, counted, from, dest); err != nil {
 		return err
 	}
 
@@ -190,7 +187,7 @@ func (cp *copier) in(ctx context.Context, source, id, dest string) error {
 	if err != nil {
 		return err
 	}
-	defer src.root.Close()
+	defer src.close()
 
 	to, err := place(src.name, src.isDir, real, exists, isDir)
 	if err != nil {

@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/docker/cli/cli/connhelper/commandconn"
 	"github.com/docker/cli/cli/connhelper/ssh"
-	"golang.org/x/sys/unix"
 )
 
 // sshDialer runs "minictl system dial-stdio" on the other host for each connection, as docker's client runs docker's.
@@ -51,7 +51,7 @@ type sshConn struct{ halfCloser }
 
 func (c sshConn) Write(b []byte) (int, error) {
 	n, err := c.halfCloser.Write(b)
-	if errors.Is(err, unix.EPIPE) {
+	if errors.Is(err, syscall.EPIPE) {
 		if _, why := c.Read(make([]byte, 1)); why != nil {
 			err = why
 		}

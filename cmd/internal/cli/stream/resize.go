@@ -2,9 +2,6 @@ package stream
 
 import (
 	"context"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/docker/cli/cli/streams"
@@ -22,10 +19,8 @@ func FollowSize(ctx context.Context, out *streams.Out, set func(ctx context.Cont
 		return
 	}
 
-	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, syscall.SIGWINCH)
+	changed := sizeChanges(ctx, out)
 	go func() {
-		defer signal.Stop(changed)
 		firstSize(ctx, out, set)
 		for {
 			select {

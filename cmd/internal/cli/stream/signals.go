@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	msignal "github.com/moby/sys/signal"
@@ -43,12 +44,8 @@ func ForwardSignals(ctx context.Context, send func(ctx context.Context, signal s
 }
 
 func signalName(s os.Signal) string {
-	switch s {
-	case syscall.SIGCHLD, syscall.SIGPIPE, syscall.SIGURG, syscall.SIGWINCH:
-		return ""
-	}
 	for name, n := range msignal.SignalMap {
-		if n == s {
+		if n == s && !slices.Contains([]string{"CHLD", "CLD", "PIPE", "URG", "WINCH"}, name) {
 			return name
 		}
 	}

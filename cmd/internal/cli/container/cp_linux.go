@@ -51,6 +51,8 @@ func openLocal(p string, follow bool) (*localSource, error) {
 	return s, err
 }
 
+func (s *localSource) close() { _ = s.root.Close() }
+
 // pack streams the source as an archive. failed stops the packing and returns its error, if any.
 func (s *localSource) pack(ctx context.Context, name string) (archive io.ReadCloser, failed func() error) {
 	r, w := io.Pipe()
@@ -124,6 +126,20 @@ func parentExists(p string) error {
 		return fmt.Errorf("invalid output path: %q is not a directory", filepath.Dir(filepath.Clean(p)))
 	}
 	return nil
+}
+
+// saveLocal copies a container's archive to dest.
+func saveLocal(ctx context.Context, archive io.Reader, from containerSource, dest string) error {
+	real, exists, isDir, err := localDest(dest)
+	if err != nil {
+		return err
+	}
+
+	to, err := place(tree.ArchiveName(tree.Clean(from.path)), from.isDir, real, exists, isDir)
+	if err != nil {
+		return fmt.Errorf("%s: %w", dest, err)
+	}
+	return unpackLocal(ctx, archive, tree.ArchiveName(tree.Clean(from.resolved)), to)
 }
 
 // unpackLocal extracts a container's archive. The container is untrusted, so no entry may escape the directory, and all
