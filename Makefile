@@ -10,13 +10,18 @@ export CGO_ENABLED := 0
 export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
 export PATH := $(CURDIR)/bin:$(PATH)
 TAGS        := no_rdt
-LDFLAGS     := -s -w
+# The go command takes the version from git. Outside a clone, name it: make VERSION=1.2.3.
+VERSION     :=
+LDFLAGS     := -s -w$(if $(VERSION), -X github.com/minictl/minictl/cmd/internal/version.override=$(VERSION))
+HOSTARCH     = $(shell $(GO) env GOHOSTARCH)
+# A fixed date makes man pages and packages reproducible.
+DATED        = SOURCE_DATE_EPOCH=$(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null || date +%s))
 
 # What is built for another processor lies in a folder of its own; what the build itself runs is always for this one.
 unexport GOARCH
 OUT := bin
 ifneq ($(GOARCH),)
-OUT := $(if $(filter $(GOARCH),$(shell $(GO) env GOHOSTARCH)),bin,bin/linux_$(GOARCH))
+OUT := $(if $(filter $(GOARCH),$(HOSTARCH)),bin,bin/linux_$(GOARCH))
 endif
 
 # Programs carry each other, compressed. Go finds them in $(OUT) by way of this file, so that none gets into another
@@ -25,7 +30,7 @@ CARRIED := $(OUT)/carried.json
 BUILD   := GOARCH=$(GOARCH) $(GO) build -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := all
-.PHONY: all build toolchain shim daemon man completion install uninstall deb deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
+.PHONY: all build toolchain shim daemon man completion install uninstall deb rpm release deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
 
 all: build man completion unit ## build, vet, and the tests that need no root
 
@@ -34,8 +39,8 @@ build: daemon ## bin/minictl, one static binary with the daemon, the shim and th
 	@rm -rf bin/man bin/completion
 
 man: ## bin/man: a page a command
-	$(GO) build -tags $(TAGS) -o bin/minictl-man ./cmd/minictl-man
-	SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)} bin/minictl-man bin/man
+	$(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/minictl-man ./cmd/minictl-man
+	$(DATED) bin/minictl-man bin/man
 
 completion: bin/minictl ## bin/completion: scripts for bash, zsh and fish
 	@mkdir -p bin/completion
@@ -91,8 +96,23 @@ uninstall: ## what install installed, and all that the daemon left in the kernel
 	rm -rf $(DESTDIR)$(SHAREDIR)
 	$(call systemctl,daemon-reload)
 
-deb: $(OUT)/minictl bin/man bin/completion ## a Debian package in bin (GOARCH=arm64: in bin/linux_arm64)
-	@GOARCH=$(GOARCH) OUT=$(OUT) cmd/packaging/deb.sh
+deb: ## a Debian package in bin (GOARCH=arm64: in bin/linux_arm64)
+rpm: ## an RPM package, likewise
+deb rpm: $(OUT)/minictl bin/minictl bin/man bin/completion bin/nfpm
+	@rm -f $(OUT)/minictl_*.$@
+	@$(DATED) GOARCH=$(or $(GOARCH),$(HOSTARCH)) cmd/packaging/package.sh $(OUT) $@
+
+PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+release: bin/nfpm ## bin/release: archives, packages, clients, SBOMs and checksums for PLATFORMS
+	$(MAKE) build GOARCH=
+	$(GO) build -o bin/sbom ./cmd/packaging/sbom
+	$(DATED) HOSTARCH=$(HOSTARCH) cmd/packaging/release.sh $(PLATFORMS)
+
+# The client alone, for a system other than Linux: make client-darwin-arm64.
+client-%: toolchain
+	GOOS=$(subst -, GOARCH=,$*) $(GO) build -tags $(TAGS) -ldflags '$(LDFLAGS)' -o bin/$(subst -,_,$*)/ ./cmd/minictl
+
+bin/nfpm: ; GOBIN=$(CURDIR)/bin $(GO) install -tags $(TAGS) github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.47.0
 
 # Go since 1.21 fetches the version that go.mod asks for by itself; older ones do not even understand its number.
 toolchain:
