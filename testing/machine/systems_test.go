@@ -43,7 +43,7 @@ const repetitive = "Conformance/(repeat|random|restart)$|Conformance/.*/(repeat|
 func TestMain(m *testing.M) { lab.Main(m) }
 
 // TestSystems runs the scripts in walk/ on two hosts of each Debian release, and the packages' own tests on each
-// release's kernel. The table that it prints is the source of the one in docs/install.md.
+// release's kernel.
 func TestSystems(t *testing.T) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer table.Flush()
