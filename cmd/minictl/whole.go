@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 	"github.com/minictl/minictl/cmd/internal/daemon"
+	"github.com/minictl/minictl/cmd/internal/inside/startgc"
 	"github.com/minictl/minictl/cmd/internal/version"
 	"github.com/minictl/minictl/runtime/reaper"
 	"github.com/minictl/minictl/runtime/shim"
@@ -32,4 +33,7 @@ func daemonCommands() []*cobra.Command {
 }
 
 // serviceCommands returns docker's service commands.
-func serviceCommands(c *console.Console) []*cobra.Command { return service.Commands(c) }
+func serviceCommands(c *console.Console) []*cobra.Command {
+	startgc.RestoreEnv()
+	return service.Commands(c)
+}

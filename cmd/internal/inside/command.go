@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/inside/startgc"
 )
 
 // Commands returns placeholders for the daemon's commands. Running one, completing it or asking for its help executes
@@ -21,7 +23,7 @@ func Commands(args []string) []*cobra.Command {
 // ServiceCommands returns placeholders for the service commands, which also run in the embedded binary.
 func ServiceCommands(args []string) []*cobra.Command {
 	args = slices.Clone(args)
-	exec := func() error { return execOnce(args, os.Environ()) }
+	exec := func() error { return execOnce(args, startgc.Delay(os.Environ())) }
 	node := &cobra.Command{Use: "node COMMAND"}
 	node.AddCommand(
 		command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec),
