@@ -110,8 +110,18 @@ func checkEnd(c *counter) error {
 	if c.zeros < 2*tarBlock {
 		return io.ErrUnexpectedEOF
 	}
-	_, err := io.Copy(io.Discard, c.Reader)
+	_, err := io.Copy(onlyZeros{}, c.Reader)
 	return err
+}
+
+type onlyZeros struct{}
+
+// Write implements io.Writer.
+func (onlyZeros) Write(b []byte) (int, error) {
+	if bytes.Count(b, []byte{0}) < len(b) {
+		return 0, errors.New("data follows its end marker")
+	}
+	return len(b), nil
 }
 
 // badArchive classifies a read error as invalid input.

@@ -3,6 +3,7 @@ package tree
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -84,11 +85,13 @@ func xattrRecords(fd int) (map[string]string, error) {
 	return records, err
 }
 
-// recordedXattrs is the inverse of xattrRecords.
+// recordedXattrs is the inverse of xattrRecords. It leaves out those of other systems, such as com.apple.quarantine.
 func recordedXattrs(records map[string]string) map[string]string {
 	all := map[string]string{}
 	for key, value := range records {
-		if name, ok := strings.CutPrefix(key, xattrPrefix); ok && name != selinuxLabel {
+		name, ok := strings.CutPrefix(key, xattrPrefix)
+		space, _, _ := strings.Cut(name, ".")
+		if ok && slices.Contains([]string{"user", "trusted", "security", "system"}, space) && name != selinuxLabel {
 			all[strings.NewReplacer("%25", "%", "%3D", "=").Replace(name)] = value
 		}
 	}

@@ -5,6 +5,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
 )
 
 // incomingDir holds contents that are not yet a volume's, at <transfer>/<name>/_data. No volume can have its name.
@@ -17,6 +20,25 @@ func (l *Local) Incoming(transfer string) *Local {
 
 // RemoveIncoming removes what is left of a transfer, or of all transfers if the argument is empty.
 func (l *Local) RemoveIncoming(transfer string) error { return os.RemoveAll(l.Incoming(transfer).dir) }
+
+// Installable reports whether Install can replace the volume's directory, which it cannot if a mount or symlink is involved.
+func (l *Local) Installable(name string) bool {
+	var home, st unix.Stat_t
+	parent, err := filepath.EvalSymlinks(l.dir)
+	if err != nil || unix.Stat(parent, &home) != nil {
+		return false
+	}
+
+	dir := filepath.Join(parent, name)
+	for _, p := range []string{dir, l.Path(name)} {
+		if unix.Lstat(p, &st) == nil && (st.Dev != home.Dev || st.Mode&unix.S_IFMT != unix.S_IFDIR) {
+			return false
+		}
+	}
+
+	inside, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
+	return err == nil && len(inside) == 0
+}
 
 // Install durably makes what a transfer has assembled the volume's contents. RemoveIncoming removes the former contents.
 // It can be repeated after a crash.

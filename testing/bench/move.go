@@ -108,7 +108,8 @@ func (t *trio) tarPipe(from, to *lab.Host) (arrived, onDisk time.Duration, err e
 
 // moveDowntime moves the volume under a replica that changes it as it stops. The replica notes the times itself.
 func (b *bench) moveDowntime(t *trio, move func() (call, error)) error {
-	_, err := t.run("service", "create", "--quiet", "--name", "db", "--update-monitor", "100ms", "--mount", "src=big,dst=/v", "--workdir", "/v",
+	_, err := t.run("service", "create", "--quiet", "--name", "db", "--update-monitor", "100ms",
+		"--mount", "src=big,dst=/v", "--workdir", "/v",
 		"busybox", "sh", "-c", "trap 'sh change; touch stopped; exit' TERM; touch started; sleep 3600 & wait")
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ func (v *Volumes) countExport(e *entry, n int) {
 	e.exports += n
 }
 
-// VolumeImport fills a new or empty volume from a tar archive. Unless the volume has options, a failure changes nothing.
+// VolumeImport fills a new or empty volume from a tar archive. Unless the volume is a mount, a failure changes nothing.
 func (v *Volumes) VolumeImport(ctx context.Context, name string, archive io.Reader) (err error) {
 	a := &Arrival{v: v, id: state.NewID()}
 	defer func() { err = errors.Join(err, a.Close()) }()
@@ -64,7 +64,7 @@ func (v *Volumes) VolumeImport(ctx context.Context, name string, archive io.Read
 		}
 		defer done()
 
-		if len(e.record().Options) > 0 { // a rename cannot reach another file system
+		if len(e.record().Options) > 0 || !v.local.Installable(name) { // a rename cannot reach another file system
 			return unpack(ctx, archive, v.local, name)
 		}
 		a.claimed[0] = e.essence()

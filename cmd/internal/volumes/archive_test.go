@@ -95,3 +95,18 @@ func TestImportIsAllOrNothing(t *testing.T) {
 		t.Errorf("import over data: %v", err)
 	}
 }
+
+func TestImportLosesNothing(t *testing.T) {
+	v := withData(t, t.TempDir())
+	archive := shell(t, t.TempDir(), "echo a > a; tar -c --pax-option=SCHILY.xattr.com.apple.quarantine:=1 -H pax a", nil)
+	if err := v.VolumeImport(t.Context(), "two", bytes.NewReader(bytes.Repeat(archive, 2))); !errdefs.IsInvalidArgument(err) {
+		t.Errorf("two archives in a row: %v", err)
+	}
+
+	disk := t.TempDir()
+	shell(t, v.cfg.Dir, "mkdir -p unknown/_data/files; rmdir data/_data; ln -s "+disk+" data/_data", nil)
+	wantConflict(t, "over files without a record", v.VolumeImport(t.Context(), "unknown", bytes.NewReader(archive)))
+
+	must(t, v.VolumeImport(t.Context(), "data", bytes.NewReader(archive)))
+	shell(t, disk, "test -f a", nil)
+}

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (v *Volumes) Expect(id, host string, records []volume.Volume, size int64) (
 	for _, r := range records {
 		err := a.add(r, "is arriving from "+host)
 		if err == nil {
-			err = v.replaceable(r)
+			err = cmp.Or(v.replaceable(r), v.installable(r.Name))
 		}
 		if err != nil {
 			return nil, errors.Join(err, a.Close())
@@ -76,6 +77,17 @@ func (v *Volumes) replaceable(r volume.Volume) error {
 
 	if mounts, _ := v.freeze(e); mounts > 0 {
 		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists there", r.Name)
+	}
+	return nil
+}
+
+// installable returns an error if installing a volume would fail, or would replace files that no record knows of.
+func (v *Volumes) installable(name string) error {
+	if !v.local.Installable(name) {
+		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced: remove that first", v.Path(name))
+	}
+	if empty, err := v.local.Empty(name); err == nil && !empty && v.find(name) == nil {
+		return apierror.Conflict("%s has files that belong to no volume: move them away first", v.Path(name))
 	}
 	return nil
 }
@@ -121,6 +133,12 @@ func (a *Arrival) Commit() error {
 	defer a.mu.Unlock()
 	if len(a.claimed) == 0 {
 		return errEnded
+	}
+
+	for _, r := range a.claimed {
+		if err := a.v.installable(r.Name); err != nil {
+			return err
+		}
 	}
 
 	if err := a.v.cfg.State.Add(state.Arrivals, a.id, receipt{a.id, a.claimed}); err != nil {

@@ -186,6 +186,9 @@ func allows(s *object.Service, n swarm.Node, replicas uint64) error {
 		}
 	}
 
+	if !schedule.Supports(p.Platforms, n.Description.Platform) {
+		return apierror.Conflict("the image of %s does not run on %s: choose another host", s.Spec.Name, n.Description.Platform.Architecture)
+	}
 	if p.MaxReplicas > 0 && replicas > p.MaxReplicas {
 		return apierror.Conflict("it would have too many replicas of %s: minictl service update --replicas-max-per-node %d %[1]s",
 			s.Spec.Name, replicas)

@@ -49,6 +49,10 @@ func TestRefusals(t *testing.T) {
 		"--constraint-rm 'node.id==a' db": func(_ *view, db *swarm.TaskSpec) {
 			db.Placement = &swarm.Placement{Constraints: []string{"node.id!=c", "node.id==a"}}
 		},
+		"image of db does not run on arm64": func(v *view, db *swarm.TaskSpec) {
+			db.Placement = &swarm.Placement{Platforms: []swarm.Platform{{OS: "linux", Architecture: "amd64"}}}
+			v.nodes[1].Description.Platform = swarm.Platform{OS: "linux", Architecture: "arm64"}
+		},
 		"that db.1 reserves": func(_ *view, db *swarm.TaskSpec) {
 			db.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1}}
 		},
