@@ -18,6 +18,12 @@ import (
 	"github.com/minictl/minictl/runtime/room"
 )
 
+// Entry types that GNU tar writes with --label and --listed-incremental.
+const (
+	typeGNULabel   = 'V'
+	typeGNUDumpDir = 'D'
+)
+
 // Owner is a user and group by number.
 type Owner struct{ UID, GID int }
 
@@ -64,13 +70,16 @@ func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 	u := &unpacker{root: r, top: p, o: o}
 	counted := &counter{Reader: in}
 	tr := tar.NewReader(counted)
-	for {
+	for first := true; ; first = false {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 
 		counted.zeros = 0
 		h, err := tr.Next()
+		if first && u.o.Exact && (errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF)) {
+			return badArchive(errors.New("not a tar archive"))
+		}
 		if errors.Is(err, io.EOF) && u.o.Exact {
 			if err := checkEnd(counted); err != nil {
 				return badArchive(err)
@@ -152,8 +161,11 @@ type place struct {
 }
 
 func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
-	if h.Typeflag == tar.TypeXGlobalHeader {
+	if h.Typeflag == tar.TypeXGlobalHeader || h.Typeflag == typeGNULabel {
 		return nil
+	}
+	if h.Typeflag == typeGNUDumpDir {
+		h.Typeflag = tar.TypeDir
 	}
 
 	name, err := inside(h.Name)
@@ -162,6 +174,10 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	}
 	if name == "." && !(u.o.Exact && h.Typeflag == tar.TypeDir) { // leave the destination's own attributes alone
 		return nil
+	}
+
+	if target, _ := inside(h.Linkname); h.Typeflag == tar.TypeLink && target == name {
+		return nil // GNU tar was given the file twice
 	}
 
 	dir, err := u.root.directory(u.top, path.Dir(name))

@@ -43,7 +43,7 @@ func (l *Local) Installable(name string) bool {
 // Install durably makes what a transfer has assembled the volume's contents. RemoveIncoming removes the former contents.
 // It can be repeated after a crash.
 func (l *Local) Install(transfer, name string) error {
-	if from := l.Incoming(transfer); !from.missing(name) {
+	if from := l.Incoming(transfer); !from.Missing(name) {
 		if err := os.MkdirAll(filepath.Join(l.dir, name), 0o701); err != nil {
 			return err
 		}
@@ -61,8 +61,8 @@ func (l *Local) Install(transfer, name string) error {
 	return l.Sync(name)
 }
 
-// missing reports whether the volume's directory does not exist.
-func (l *Local) missing(name string) bool {
+// Missing reports whether the volume's directory does not exist.
+func (l *Local) Missing(name string) bool {
 	_, err := os.Lstat(l.Path(name))
 	return errors.Is(err, fs.ErrNotExist)
 }

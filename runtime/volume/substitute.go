@@ -15,7 +15,7 @@ func (l *Local) substitutePath(name string) string { return filepath.Join(l.dir,
 // Substitute returns the identity of a volume whose directory is or was lost, and "" for any other. Call it before Ensure.
 func (l *Local) Substitute(name string) (string, error) {
 	link := l.substitutePath(name)
-	if !l.missing(name) {
+	if !l.Missing(name) {
 		id, err := os.Readlink(link)
 		return id, ignoreGone(err)
 	}

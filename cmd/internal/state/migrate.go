@@ -17,7 +17,7 @@ import (
 
 // migrations upgrade the schema one version each, starting from 1. They run in the transaction that writes the new
 // version.
-var migrations = []func(*bolt.Tx) error{resolveOldMounts, noReserves, noIPv6, noPlugins}
+var migrations = []func(*bolt.Tx) error{resolveOldMounts, noReserves, noIPv6, noPlugins, noMoves}
 
 // migrate brings the file's schema from another version to [version].
 func migrate(tx *bolt.Tx, from string) error {
@@ -50,6 +50,9 @@ func noIPv6(*bolt.Tx) error { return nil }
 
 // noPlugins changes nothing. The new version keeps out older daemons, which cannot speak to plugins.
 func noPlugins(*bolt.Tx) error { return nil }
+
+// noMoves changes nothing. The new version keeps out older daemons, which would write to the old copy of a moved volume.
+func noMoves(*bolt.Tx) error { return nil }
 
 // resolveOldMounts stores the mounts of containers from version 1, which parsed the flags at each start.
 // That version had no volumes, so such a container does not get its image's.

@@ -25,7 +25,7 @@ import (
 // version is the schema's; an older one is migrated to it, a newer one is refused.
 //
 //	meta
-//	├── version     "5"
+//	├── version     "6"
 //	└── identity    this engine's ID, 64 hexadecimal digits
 //	containers
 //	└── <id>        JSON Container; endpoints with IPv6 addresses since version 4
@@ -40,8 +40,8 @@ import (
 //	ingress
 //	└── ingress     JSON Endpoint: the host's own on the network of that name; older releases pass it over
 //	arrivals
-//	└── <id>        JSON receipt for volumes that were moved here or imported; older releases pass it over
-const version = "5"
+//	└── <id>        JSON receipt for volumes that were moved here or imported, since version 6
+const version = "6"
 
 // Bucket holds the records of one kind.
 type Bucket string

@@ -110,3 +110,16 @@ func TestImportLosesNothing(t *testing.T) {
 	must(t, v.VolumeImport(t.Context(), "data", bytes.NewReader(archive)))
 	shell(t, disk, "test -f a", nil)
 }
+
+func TestImportOfOtherArchives(t *testing.T) {
+	v := open(t, t.TempDir())
+	for name, pack := range map[string]string{"twice": "find d | tar -cT -", "dump": "tar -cg snar d", "label": "tar -cV monday d"} {
+		archive := shell(t, t.TempDir(), "mkdir d; echo a > d/a; ln d/a d/b; "+pack, nil)
+		must(t, v.VolumeImport(t.Context(), name, bytes.NewReader(archive)))
+		shell(t, v.Path(name), "test -s d/a -a d/a -ef d/b", nil)
+	}
+
+	if err := v.VolumeImport(t.Context(), "sql", strings.NewReader("SELECT 1;")); err == nil || !strings.Contains(err.Error(), "not a tar") {
+		t.Error(err)
+	}
+}

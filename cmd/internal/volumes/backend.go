@@ -163,6 +163,9 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
+		if e.record().MovedTo != "" {
+			continue // the last copy, if its new host is lost
+		}
 		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || slices.Contains(bound, e.Name) || len(v.usersOf(e)) > 0 {
 			continue
 		}

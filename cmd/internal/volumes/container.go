@@ -137,6 +137,9 @@ func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) erro
 	if v.admit(e, false) != nil {
 		return nil // the container's start says why
 	}
+	if err := v.checkPresent(e); err != nil {
+		return err
+	}
 
 	if err := v.local.Mount(e.record()); err != nil {
 		return err
@@ -198,6 +201,9 @@ func (v *Volumes) mount(e *entry, container string, readOnly bool) error {
 	e.op.Lock()
 	defer e.op.Unlock()
 	if err := v.admit(e, readOnly); err != nil {
+		return err
+	}
+	if err := v.checkPresent(e); err != nil {
 		return err
 	}
 

@@ -5,7 +5,9 @@ import (
 	"io/fs"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/state"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -63,6 +65,27 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 		}
 	}
 
+	if err := v.ensure(e); err != nil {
+		return err
+	}
+	return v.unmountUnused(e)
+}
+
+// checkPresent fails the use that finds a volume's directory gone, and recreates that as other data. e.op must be held.
+func (v *Volumes) checkPresent(e *entry) error {
+	if !v.local.Missing(e.Name) {
+		return nil
+	}
+
+	defer v.publish(e.Name, events.ActionUpdate, nil)
+	if err := v.ensure(e); err != nil || len(e.record().Options) > 0 {
+		return err
+	}
+	return apierror.Conflict("the directory of volume %s was missing, and is now empty: restore it with minictl volume import %[1]s", e.Name)
+}
+
+// ensure gives a volume its directory, and the identity that goes with it. e.op must be held.
+func (v *Volumes) ensure(e *entry) error {
 	// An empty directory is not the data that a replica is bound to. With options, it is only a mount point.
 	if r := *e.record(); len(r.Options) == 0 {
 		var err error
@@ -80,5 +103,5 @@ func (v *Volumes) sweep(e *entry, exists func(container string) bool) error {
 	if err := errors.Join(err, v.local.RemoveStaging(e.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return v.unmountUnused(e)
+	return nil
 }

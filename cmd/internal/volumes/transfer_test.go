@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/filters"
 	"github.com/minictl/minictl/cmd/internal/undo"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -146,4 +147,25 @@ func TestUsedVolumeOutlivesItsCreator(t *testing.T) {
 	if got := names(t, restart(t, v), nil); got != "ran shared" {
 		t.Error(got)
 	}
+}
+
+func TestDirectoryLostUnderTheDaemon(t *testing.T) {
+	v := withData(t, t.TempDir())
+	before := v.Copies()
+	must(t, os.Remove(v.Path("data")))
+
+	wantConflict(t, "mount", v.Mount(user("c", false, "data")))
+	if slices.Equal(before, v.Copies()) {
+		t.Error("the empty directory passes for the data")
+	}
+}
+
+func TestPruneSparesAnOldCopy(t *testing.T) {
+	v := withData(t, t.TempDir())
+	d, err := v.Depart("data", "b")
+	must(t, err, d.Retire("b", volume.Handover{}))
+	d.Close()
+
+	_, err = v.VolumePrune(t.Context(), filters.Set{"all": {"true": true}})
+	must(t, err, v.VolumeRemove(t.Context(), "data", false))
 }
