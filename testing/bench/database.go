@@ -41,7 +41,8 @@ func (b *bench) database(t *trio) error {
 		whole, added = append(whole, outage.Seconds()), append(added, (outage-own).Seconds())
 	}
 
-	b.table.add(figure{what: fmt.Sprintf("outage of a PostgreSQL with %d idle clients in an update", idleClients), values: whole, format: "%.2f s"})
+	what := fmt.Sprintf("outage of a PostgreSQL with %d idle clients in an update", idleClients)
+	b.table.add(figure{what: what, values: whole, format: "%.2f s"})
 	b.table.add(figure{what: "… less its own stop and start", values: added, format: "%.2f s", target: targetOutageS})
 	return t.remove("db")
 }
@@ -115,7 +116,8 @@ func serverStart(ctx context.Context, c *pgx.ConnConfig) (at time.Time, err erro
 // ownTime returns how long the latest stop and start took by PostgreSQL's log.
 func ownTime(log string) (time.Duration, error) {
 	var at [4]time.Time
-	for i, event := range []string{"received fast shutdown", "database system is shut down", "starting PostgreSQL", "database system is ready"} {
+	events := []string{"received fast shutdown", "database system is shut down", "starting PostgreSQL", "database system is ready"}
+	for i, event := range events {
 		for _, m := range regexp.MustCompile(`(?m)^(\S+ \S+) .*LOG: +`+event).FindAllStringSubmatch(log, -1) {
 			if t, err := time.Parse(time.DateTime, m[1]); err == nil && t.After(at[i]) {
 				at[i] = t
