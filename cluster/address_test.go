@@ -93,14 +93,14 @@ func heard(t *testing.T, network string, hosts ...*host) {
 	at := map[NodeID]netip.Addr{}
 	for _, h := range hosts {
 		want = append(want, h.cfg.Name)
-		at[h.Self().ID] = h.addr.Addr()
+		at[h.View.Self().ID] = h.addr.Addr()
 	}
 
 	slices.Sort(want)
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" hears all", func() bool {
 			got := map[NodeID]netip.Addr{}
-			for _, r := range h.Records(network) {
+			for _, r := range h.Endpoints.Records(network) {
 				if r.Alive {
 					got[r.Owner] = r.VTEP
 				}
@@ -122,7 +122,7 @@ func TestAddressChanges(t *testing.T) {
 	heard(t, "n", a, b)
 
 	noted := func(h *host) func() bool {
-		return func() bool { return h.snapshotState().Interfaces[h.addr.Addr()] == "eth0" }
+		return func() bool { return h.local.State().Interfaces[h.addr.Addr()] == "eth0" }
 	}
 
 	for name, move := range map[string]struct {
@@ -149,7 +149,7 @@ func TestAddressChanges(t *testing.T) {
 	}
 
 	eventually(t, "the record says so", func() bool {
-		p, ok, err := store.Get(t.Context(), a.Store(), node.Key(b.Self().ID), true)
+		p, ok, err := store.Get(t.Context(), a.Replica.Store(), node.Key(b.View.Self().ID), true)
 		return err == nil && ok && strings.Contains(string(p.Value), b.addr.String())
 	})
 }
@@ -162,11 +162,11 @@ func TestAddressChangesAtOnce(t *testing.T) {
 	a.init(t)
 	a.addr = freePort(t)
 	atA.set("eth0", a.addr.Addr())
-	eventually(t, "a follows", func() bool { return a.Self().Addr == a.addr && a.session() != nil })
+	eventually(t, "a follows", func() bool { return a.View.Self().Addr == a.addr && a.Peers.Session() != nil })
 	b.join(t, a)
 	b.addr = freePort(t)
 	atB.set("eth0", b.addr.Addr())
-	eventually(t, "b follows", func() bool { return b.Self().Addr == b.addr })
+	eventually(t, "b follows", func() bool { return b.View.Self().Addr == b.addr })
 	agree(t, a, b)
 }
 
@@ -187,7 +187,7 @@ func TestAllAddressesChange(t *testing.T) {
 	converse(t, a, b)
 
 	for _, h := range hosts {
-		eventually(t, h.cfg.Name+" notes its interface", func() bool { return h.snapshotState().Interfaces[h.addr.Addr()] == "eth0" })
+		eventually(t, h.cfg.Name+" notes its interface", func() bool { return h.local.State().Interfaces[h.addr.Addr()] == "eth0" })
 	}
 
 	for _, h := range hosts {
@@ -204,7 +204,7 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 
 	for _, h := range hosts {
-		eventually(t, h.cfg.Name+" is where it is, alone", func() bool { return h.Self().Addr == h.addr && h.alive() == h.cfg.Name })
+		eventually(t, h.cfg.Name+" is where it is, alone", func() bool { return h.View.Self().Addr == h.addr && h.alive() == h.cfg.Name })
 	}
 
 	for _, bad := range []struct {
@@ -217,19 +217,19 @@ func TestAllAddressesChange(t *testing.T) {
 		}},
 		{"b", freePort(t).String(), errdefs.IsUnavailable}, {"b", c.addr.String(), errdefs.IsUnavailable},
 	} {
-		if err := a.Find(t.Context(), bad.node, bad.addr); !bad.is(err) {
+		if err := a.Recovery.Find(t.Context(), bad.node, bad.addr); !bad.is(err) {
 			t.Errorf("find %s at %s: %v", bad.node, bad.addr, err)
 		}
 	}
 
 	for _, h := range []*host{b, c} {
-		eventually(t, "a finds "+h.cfg.Name, func() bool { return a.Find(t.Context(), h.cfg.Name, h.addr.Addr().String()) == nil })
+		eventually(t, "a finds "+h.cfg.Name, func() bool { return a.Recovery.Find(t.Context(), h.cfg.Name, h.addr.Addr().String()) == nil })
 	}
 
 	for _, h := range hosts {
 		// Raft calls those that it has not reached for a while every ten seconds, and no sooner.
 		within(t, 5*time.Minute, h.cfg.Name+" sees all, and is heard by the leader", func() bool {
-			_, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "heard", Value: []byte(h.cfg.Name)}}})
+			_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "heard", Value: []byte(h.cfg.Name)}}})
 			return h.alive() == "a b c" && err == nil
 		})
 	}
@@ -246,7 +246,7 @@ func TestCopyOfAMember(t *testing.T) {
 	carded(t, b)
 	a.init(t)
 	b.join(t, a)
-	eventually(t, "b notes its interface", func() bool { return len(b.snapshotState().Interfaces) > 0 })
+	eventually(t, "b notes its interface", func() bool { return len(b.local.State().Interfaces) > 0 })
 	b.close(t)
 	copied := newHost(t, "b-copy")
 	copied.close(t)
@@ -263,21 +263,21 @@ func TestCopyOfAMember(t *testing.T) {
 	eventually(t, "b is back", heardBy)
 	copied.cfg.Addresses = &cards{card: map[string]netip.Addr{"eth0": copied.addr.Addr()}}
 	copied.open(t)
-	if copied.Self().ID != b.Self().ID {
+	if copied.View.Self().ID != b.View.Self().ID {
 		t.Fatal("not a copy")
 	}
 
 	eventually(t, "the copy is told", func() bool {
-		said := copied.Refused()
+		said := copied.Peers.Refused()
 		return strings.Contains(said, "node b ("+b.addr.Addr().String()+") is up, and this host has its key") && strings.Contains(said, "minictl cluster leave --force") &&
 			strings.HasSuffix(said, "and join it") // no class of an error
 	})
 
 	converse(t, a, b)
-	if n, ok := a.session().gossip.Address(string(b.Self().ID)); !heardBy() || !ok || n != b.addr {
+	if n, ok := a.Peers.Session().Gossip.Address(string(b.View.Self().ID)); !heardBy() || !ok || n != b.addr {
 		t.Errorf("a sees %q, b at %v", a.alive(), n)
 	}
-	if err := copied.Leave(t.Context(), true); err != nil {
+	if err := copied.Membership.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
 
@@ -304,7 +304,7 @@ func TestCopiedBeforeJoining(t *testing.T) {
 		all = append(all, h)
 	}
 
-	if all[0].Self().ID != all[1].Self().ID {
+	if all[0].View.Self().ID != all[1].View.Self().ID {
 		t.Fatal("not from one image")
 	}
 
@@ -312,8 +312,8 @@ func TestCopiedBeforeJoining(t *testing.T) {
 		h.join(t, a)
 	}
 
-	if all[0].Self().ID == all[1].Self().ID || len(a.Members()) != 3 {
-		t.Errorf("%v", names(a.Members()))
+	if all[0].View.Self().ID == all[1].View.Self().ID || len(a.View.Members()) != 3 {
+		t.Errorf("%v", names(a.View.Members()))
 	}
 
 	converse(t, a, all[0], all[1])
@@ -333,7 +333,7 @@ func TestJoinsAtOnce(t *testing.T) {
 		h, via := newHost(t, name), all[i%2]
 		all = append(all, h)
 		wg.Go(func() {
-			if err := h.Join(t.Context(), h.options(token, via)); err != nil {
+			if err := h.Membership.Join(t.Context(), h.options(token, via)); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		})
@@ -343,7 +343,7 @@ func TestJoinsAtOnce(t *testing.T) {
 	for _, h := range all {
 		seen := map[string]bool{} // not all at one time: a busy machine lets one look dead for a moment
 		eventually(t, h.cfg.Name+" sees all", func() bool {
-			for _, m := range h.Members() {
+			for _, m := range h.View.Members() {
 				seen[m.Name] = seen[m.Name] || m.Alive
 			}
 			return len(seen) == len(all) && !slices.Contains(slices.Collect(maps.Values(seen)), false)
@@ -352,7 +352,7 @@ func TestJoinsAtOnce(t *testing.T) {
 
 	eventually(t, "five vote", func() bool {
 		voters := 0
-		for _, m := range a.Members() {
+		for _, m := range a.View.Members() {
 			if m.Voter {
 				voters++
 			}

@@ -4,16 +4,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/takeover"
+	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cluster/trust"
 )
+
+// admission lets other hosts in: new ones by their token, and members from another epoch.
+type admission struct {
+	cfg        *Config
+	log        *slog.Logger
+	local      *local.Host
+	peers      *peers.Peers
+	store      store.Store
+	ring       *keyring.Ring
+	authority  *trust.Manager
+	ledger     *takeover.Ledger
+	partitions *Partitions
+}
 
 // admitRequest is sent by a joining host after it has authenticated the cluster.
 type admitRequest struct {
@@ -54,17 +73,17 @@ func (r admitReply) check() error {
 
 // admit adds a host to the cluster. Any member can, because the CA is in the store. The caller has no certificate yet
 // and is authenticated by the join token alone.
-func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error) {
-	if err := c.trust.CheckToken(ctx, r.Secret); err != nil {
+func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, error) {
+	if err := ad.authority.CheckToken(ctx, r.Secret); err != nil {
 		return admitReply{}, err
 	}
 
-	ca, err := c.trust.Authority(ctx)
+	ca, err := ad.authority.Authority(ctx)
 	if err != nil {
 		return admitReply{}, err
 	}
 
-	cert, id, err := ca.Sign(r.Request, c.now())
+	cert, id, err := ca.Sign(r.Request, ad.cfg.Now())
 	if err != nil {
 		return admitReply{}, err
 	}
@@ -75,48 +94,46 @@ func (c *Cluster) admit(ctx context.Context, r admitRequest) (admitReply, error)
 		return admitReply{}, err
 	}
 
-	if self := c.Self(); n.DataPath.Is4() != self.DataPath.Is4() {
+	if self := ad.local.Self(); n.DataPath.Is4() != self.DataPath.Is4() {
 		return admitReply{}, fmt.Errorf("the data path of %s, %s, and those of this cluster, such as %s, "+
 			"are of different IP families, and a tunnel cannot mix them: "+
 			"join with --advertise-addr or --data-path-addr of the cluster's: %w",
 			n.Name, n.DataPath, self.DataPath, errdefs.ErrInvalidArgument)
 	}
 
-	if s := c.session(); s != nil {
-		if up, ok := s.gossip.Address(id); ok && up != n.Addr || n.ID == c.Self().ID {
-			return admitReply{Copy: true}, nil
-		}
+	if ad.peers.IsCopy(n.ID, n.Addr) {
+		return admitReply{Copy: true}, nil
 	}
-	if err := c.cfg.Step("admit"); err != nil {
+	if err := ad.cfg.Step("admit"); err != nil {
 		return admitReply{}, err
 	}
 
-	if err := c.register(ctx, n); err != nil {
+	if err := ad.register(ctx, n); err != nil {
 		return admitReply{}, err
 	}
-	if err := c.cfg.Step("admit-registered"); err != nil {
+	if err := ad.cfg.Step("admit-registered"); err != nil {
 		return admitReply{}, err
 	}
 
-	c.log.Info("admitted node", "node", n.ID, "name", n.Name, "addr", n.Addr.String())
-	welcome, err := c.welcome(ctx)
+	ad.log.Info("admitted node", "node", n.ID, "name", n.Name, "addr", n.Addr.String())
+	welcome, err := ad.welcome(ctx)
 	welcome.Certificate, welcome.Authority = cert, ca.Cert.Raw
 	return welcome, err
 }
 
 // register writes a joining host's node record.
-func (c *Cluster) register(ctx context.Context, n Node) error {
-	err := node.Register(ctx, c.store, n, func(t *store.Txn) error { return c.ledger.StopAwaiting(ctx, n.ID, t) })
+func (ad *admission) register(ctx context.Context, n Node) error {
+	err := node.Register(ctx, ad.store, n, func(t *store.Txn) error { return ad.ledger.StopAwaiting(ctx, n.ID, t) })
 	var taken *node.NameTakenError
 	if errors.As(err, &taken) {
-		return c.errNameTaken(n.Name, taken.Holder)
+		return ad.errNameTaken(n.Name, taken.Holder)
 	}
 	return err
 }
 
-func (c *Cluster) errNameTaken(name string, holder NodeID) error {
+func (ad *admission) errNameTaken(name string, holder NodeID) error {
 	at := ""
-	if n, ok := c.known()[holder]; ok {
+	if n, ok := ad.local.Known()[holder]; ok {
 		at = " at " + n.Addr.Addr().String()
 	}
 	return fmt.Errorf("a node named %s is in the cluster already (%s%s): start this host's daemon with another name, "+
@@ -125,16 +142,16 @@ func (c *Cluster) errNameTaken(name string, holder NodeID) error {
 }
 
 // welcome returns an admitReply without the certificates.
-func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
-	pairs, _, err := c.store.Range(ctx, keyspace.NodePrefix, true)
+func (ad *admission) welcome(ctx context.Context) (admitReply, error) {
+	pairs, _, err := ad.store.Range(ctx, keyspace.NodePrefix, true)
 	if err != nil {
 		return admitReply{}, err
 	}
 
-	st := c.snapshotState()
+	st := ad.local.State()
 	r := admitReply{
 		Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past, Keys: st.Keys, Member: st.Self.ID, Alive: []NodeID{st.Self.ID},
-		Sealing: c.ring.Keys(),
+		Sealing: ad.ring.Keys(),
 	}
 	for _, p := range pairs {
 		if other, err := node.Decode(p.Value); err == nil {
@@ -142,12 +159,52 @@ func (c *Cluster) welcome(ctx context.Context) (admitReply, error) {
 		}
 	}
 
-	if _, trusted, err := c.trust.Certificates(ctx); err == nil {
+	if _, trusted, err := ad.authority.Certificates(ctx); err == nil {
 		r.Roots = trusted
 	}
 
-	for _, other := range c.live() {
+	for _, other := range ad.peers.Live() {
 		r.Alive = append(r.Alive, other.ID)
 	}
 	return r, nil
+}
+
+// rejoinRequest is sent by a host from another epoch, over transport.Rejoin.
+type rejoinRequest struct {
+	Fence   transport.Fence `json:"fence"`
+	Discard bool            `json:"discard,omitempty"` // an operator chose to abandon the sender's own takeover
+}
+
+// serveRejoin readmits a member from another epoch. Any member can, as long as there is a leader.
+func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply, error) {
+	peer := NodeID(rpc.Peer(ctx))
+	if err := ad.partitions.checkAccepted(peer); err != nil {
+		return admitReply{}, err
+	}
+
+	st := ad.local.State()
+	own := st.Fence()
+	if st.Unrecorded {
+		return admitReply{}, fmt.Errorf("let node %s join again: this host's takeover is not recorded yet: %w",
+			ad.local.NameOf(peer), errdefs.ErrUnavailable)
+	}
+
+	switch own.Compare(r.Fence) {
+	case transport.Behind:
+	case transport.Split:
+		if !r.Discard {
+			return admitReply{}, own.Check(r.Fence)
+		}
+	default:
+		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
+	}
+
+	past, err := ad.ledger.Readmit(ctx, peer, r.Fence)
+	if err != nil {
+		return admitReply{}, fmt.Errorf("let node %s join again: %w", ad.local.NameOf(peer), err)
+	}
+
+	ad.peers.AddPast(past)
+	ad.log.Info("readmitted a member from an earlier epoch", "node", peer, "name", ad.local.NameOf(peer))
+	return ad.welcome(ctx)
 }

@@ -24,31 +24,28 @@ type Backup = backup.Backup
 func ReadBackup(r io.Reader) (Backup, error) { return backup.Read(r) }
 
 // Backup returns a backup of the cluster's current state. It needs a leader.
-func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
-	if err := c.errExternal("back up"); err != nil {
+func (rec *Recovery) Backup(ctx context.Context) (Backup, error) {
+	if err := rec.cfg.errExternal("back up"); err != nil {
 		return Backup{}, err
 	}
-	if !c.Clustered() {
+	if !rec.local.Clustered() {
 		return Backup{}, fmt.Errorf("back up cluster: this host is a cluster of its own: run `minictl cluster init` first: %w",
 			errdefs.ErrFailedPrecondition)
 	}
 
-	pairs, _, err := c.store.Range(ctx, "", true)
+	pairs, _, err := rec.store.Range(ctx, "", true)
 	if err != nil {
 		return Backup{}, fmt.Errorf("back up cluster: %w", err)
 	}
 
-	c.mu.Lock()
-	st, self := c.st, c.node
-	c.mu.Unlock()
-
+	st, self := rec.local.State(), rec.local.Key()
 	key, err := self.Key()
 	if err != nil {
 		return Backup{}, fmt.Errorf("back up cluster: %w", err)
 	}
 
 	b := backup.New(st, key, pairs)
-	b.Made, b.By, b.Sealing = c.now().UTC().Truncate(time.Second), c.cfg.Version, c.ring.Keys()
+	b.Made, b.By, b.Sealing = rec.cfg.Now().UTC().Truncate(time.Second), rec.cfg.Version, rec.ring.Keys()
 	return b, nil
 }
 
@@ -57,19 +54,19 @@ func (c *Cluster) Backup(ctx context.Context) (Backup, error) {
 //
 // The new epoch does not supersede the backup's. Members that carried on in the meantime therefore lose nothing unless
 // an operator calls Rejoin. Restore fails if this host is clustered or has objects of its own.
-func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
-	if err := c.begin("restore"); err != nil {
+func (rec *Recovery) Restore(ctx context.Context, b Backup, o InitOptions) error {
+	if err := rec.ops.begin("restore"); err != nil {
 		return err
 	}
-	defer c.op.Unlock()
+	defer rec.ops.unlock()
 
-	if err := c.errExternal("restore"); err != nil {
+	if err := rec.cfg.errExternal("restore"); err != nil {
 		return err
 	}
-	if c.Clustered() {
-		return c.errClustered("restore")
+	if rec.local.Clustered() {
+		return errClustered("restore", rec.local.State())
 	}
-	if err := contents.CheckEmpty(ctx, c.store); err != nil {
+	if err := contents.CheckEmpty(ctx, rec.store); err != nil {
 		return fmt.Errorf("restore cluster: %w", err)
 	}
 
@@ -79,64 +76,73 @@ func (c *Cluster) Restore(ctx context.Context, b Backup, o InitOptions) error {
 
 	o.DataPathPort = b.Self.DataPathPort // the other members still send to this port
 	self := o.node(b.Self)
-	self.Joined, self.Version = b.Self.Joined, c.cfg.Version
+	self.Joined, self.Version = b.Self.Joined, rec.cfg.Version
 	if err := self.Check(); err != nil {
 		return fmt.Errorf("restore cluster: %w", err)
 	}
 
-	if err := c.installBackup(ctx, b, node.Describe(self)); err != nil {
-		c.stopSession()
-		return errors.Join(fmt.Errorf("restore cluster: %w", err), c.closeBackend(), c.resetToSingle())
+	if err := rec.installBackup(ctx, b, node.Describe(self)); err != nil {
+		rec.peers.StopSession()
+		return errors.Join(fmt.Errorf("restore cluster: %w", err), rec.replica.CloseBackend(), rec.lifecycle.resetToSingle())
 	}
 
-	c.log.Warn("restored the cluster from a backup", "made", b.Made, "before", b.Epoch, "epoch", c.Epoch())
+	rec.log.Warn("restored the cluster from a backup", "made", b.Made, "before", b.Epoch, "epoch", rec.local.State().Epoch)
 	return nil
 }
 
 // installBackup replaces identity, state and replica. cluster.json is marked Reset until the end, so a crash leaves a
 // cluster of one that can be restored again.
-func (c *Cluster) installBackup(ctx context.Context, b Backup, self Node) error {
+func (rec *Recovery) installBackup(ctx context.Context, b Backup, self Node) error {
 	st := statedir.State{
 		Version: statedir.Version, Cluster: b.Cluster, Epoch: statedir.EpochAfter(b.Epoch), Past: b.Past, Clustered: true,
-		Incarnation: statedir.NextIncarnation(0, c.now()), Self: self, Nodes: b.Nodes(self),
+		Incarnation: statedir.NextIncarnation(0, rec.cfg.Now()), Self: self, Nodes: b.Nodes(self),
 	}
 	st.Keys = [][]byte{trust.NewGossipKey()} // hosts removed since the backup know the old key
-	if err := c.dir.MarkReset(); err != nil {
+
+	dir := rec.local.Dir()
+	if err := dir.MarkReset(); err != nil {
 		return err
 	}
 
-	if err := errors.Join(c.closeBackend(), os.RemoveAll(c.dir.Raft()), statedir.RemoveFile(c.dir.OwnRecords()), c.ring.Forget()); err != nil {
+	err := errors.Join(rec.replica.CloseBackend(), os.RemoveAll(dir.Raft()), statedir.RemoveFile(dir.OwnRecords()), rec.ring.Forget())
+	if err != nil {
 		return err
 	}
-	if err := c.ring.Add(b.Sealing...); err != nil {
+	if err := rec.ring.Add(b.Sealing...); err != nil {
 		return err
 	}
 
-	key, cred, err := b.SaveIdentity(c.dir.Identity(), c.now())
+	key, cred, err := b.SaveIdentity(dir.Identity(), rec.cfg.Now())
 	if err != nil {
 		return err
 	}
 
-	c.mu.Lock()
-	c.node = key
-	c.mu.Unlock()
-
-	c.restoreState(st)
-	c.presence.Reset(st.Incarnation)
-	if err := c.reopenBackend(ctx, true); err != nil {
+	rec.local.SetIdentity(key, st)
+	rec.presence.Reset(st.Incarnation)
+	if err := rec.replica.Reopen(ctx, true); err != nil {
 		return err
 	}
-	if err := c.startSession(cred); err != nil { // before the Store is written: the address may be wrong
+	if err := rec.server.startSession(cred); err != nil { // before the Store is written: the address may be wrong
 		return err
 	}
 
-	if err := b.Fill(ctx, c.store, st, c.now()); err != nil {
+	if err := b.Fill(ctx, rec.store, st, rec.cfg.Now()); err != nil {
 		return err
 	}
-	if err := c.saveState(); err != nil {
+	if err := rec.local.Save(); err != nil {
 		return err
 	}
 
-	c.presence.SuspendRemote(ctx)
+	rec.presence.SuspendRemote(ctx)
 	return nil
+}
+
+// Accept allows a member of a restored backup, given by name or ID, to rejoin. Only an operator knows whether it was
+// removed after the backup was made.
+func (rec *Recovery) Accept(ctx context.Context, node string) error {
+	id := rec.local.Resolve(node)
+	if id == "" || id == rec.local.Self().ID {
+		return fmt.Errorf("accept %s: no other node of this cluster has that name or ID (minictl node ls): %w", node, errdefs.ErrNotFound)
+	}
+	return rec.ledger.Accept(ctx, id)
 }

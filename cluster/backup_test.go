@@ -15,7 +15,7 @@ import (
 // backedUp is what a host's cluster backup holds after it was written down and read.
 func backedUp(t *testing.T, h *host) Backup {
 	t.Helper()
-	b, err := h.Backup(t.Context())
+	b, err := h.Recovery.Backup(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,40 +35,40 @@ func TestRestore(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	put(t, a, "network/known", `{"Name":"known"}`)
-	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.Self().ID)+`"}`)
+	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
 	for i := range 30 { // more than one transaction holds
 		put(t, a, "network/big"+strings.Repeat("x", i), strings.Repeat("y", 100_000))
 	}
 	backup := backedUp(t, a)
 	put(t, a, "network/later", `{"Name":"later"}`)
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	id, epoch, token := a.Self().ID, a.Epoch(), a.token(t)
+	id, epoch, token := a.View.Self().ID, a.View.Epoch(), a.token(t)
 	a.close(t)
 
 	again := newHost(t, "elsewhere")
 	put(t, again, "network/own", `{"Name":"own"}`)
 	o := InitOptions{Advertise: again.addr, MTU: 1400}
-	if err := again.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm own") {
+	if err := again.Recovery.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl network rm own") {
 		t.Fatalf("networks of its own: %v", err)
 	}
 
-	if err := b.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
+	if err := b.Recovery.Restore(t.Context(), backup, o); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Fatalf("a member: %v", err)
 	}
 
 	restored := newHost(t, "elsewhere")
 	o.Advertise = restored.addr
-	if err := restored.Restore(t.Context(), backup, o); err != nil {
+	if err := restored.Recovery.Restore(t.Context(), backup, o); err != nil {
 		t.Fatal(err)
 	}
 
-	if self := restored.Self(); self.ID != id || self.Name != "a" || self.Addr != restored.addr || self.MTU != 1400 {
+	if self := restored.View.Self(); self.ID != id || self.Name != "a" || self.Addr != restored.addr || self.MTU != 1400 {
 		t.Errorf("restored as %+v", self)
 	}
-	if !strings.HasPrefix(restored.Epoch(), "2.") || restored.ID() != backup.Cluster || !restored.Cautious() {
-		t.Errorf("epoch %s of %s, cautious %v", restored.Epoch(), restored.ID(), restored.Cautious())
+	if !strings.HasPrefix(restored.View.Epoch(), "2.") || restored.View.ID() != backup.Cluster || !restored.Partitions.RecoveryPending() {
+		t.Errorf("epoch %s of %s, cautious %v", restored.View.Epoch(), restored.View.ID(), restored.Partitions.RecoveryPending())
 	}
 	if !has(t, restored, "network/known", true) || !has(t, restored, "address/known/10.0.0.2", true) || has(t, restored, "network/later", true) {
 		t.Error("the Store is not that of the backup")
@@ -77,10 +77,10 @@ func TestRestore(t *testing.T) {
 	if got := restored.token(t); got == token {
 		t.Error("the tokens of the backup are good still")
 	}
-	if keys := restored.snapshotState().Keys; len(keys) != 1 || slices.ContainsFunc(b.snapshotState().Keys, func(k []byte) bool { return bytes.Equal(k, keys[0]) }) {
+	if keys := restored.local.State().Keys; len(keys) != 1 || slices.ContainsFunc(b.local.State().Keys, func(k []byte) bool { return bytes.Equal(k, keys[0]) }) {
 		t.Error("the gossip key is that of before the backup")
 	}
-	if st := restored.Standing(); !slices.Equal(st.Missing, []NodeID{b.Self().ID}) {
+	if st := restored.View.Status(); !slices.Equal(st.Missing, []NodeID{b.View.Self().ID}) {
 		t.Errorf("missing %v", st.Missing)
 	}
 
@@ -88,31 +88,33 @@ func TestRestore(t *testing.T) {
 	restored.open(t)
 	for _, h := range []*host{restored, b} {
 		eventually(t, h.cfg.Name+" sees the other", func() bool {
-			e := h.Estranged()
+			e := h.Peers.OtherEpochs()
 			return len(e) == 1 && e[0].How == transport.Split
 		})
 	}
 
-	if !has(t, b, "network/later", false) || b.Epoch() != epoch {
+	if !has(t, b, "network/later", false) || b.View.Epoch() != epoch {
 		t.Error("b follows a backup without being told")
 	}
-	if err := b.Rejoin(t.Context(), ""); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "minictl cluster accept b") {
+	if err := b.Recovery.Rejoin(t.Context(), ""); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "minictl cluster accept b") {
 		t.Errorf("b may have been removed since the backup, and is let in: %v", err)
 	}
-	if err := restored.Accept(t.Context(), "c"); !errdefs.IsNotFound(err) {
+	if err := restored.Recovery.Accept(t.Context(), "c"); !errdefs.IsNotFound(err) {
 		t.Errorf("accept nobody: %v", err)
 	}
 
-	if err := restored.Accept(t.Context(), "b"); err != nil {
+	if err := restored.Recovery.Accept(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Rejoin(t.Context(), ""); err != nil {
+	if err := b.Recovery.Rejoin(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
 
-	eventually(t, "b is back", func() bool { return b.Epoch() == restored.Epoch() && b.alive() == "a b" && restored.alive() == "a b" })
+	eventually(t, "b is back", func() bool {
+		return b.View.Epoch() == restored.View.Epoch() && b.alive() == "a b" && restored.alive() == "a b"
+	})
 	put(t, b, "x", "1")
-	pairs, err := b.Before(t.Context())
+	pairs, err := b.Partitions.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/later" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
@@ -128,18 +130,18 @@ func TestRestore(t *testing.T) {
 func TestRestoreFails(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, "a")
-	if _, err := a.Backup(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
+	if _, err := a.Recovery.Backup(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 		t.Fatalf("back up a host alone: %v", err)
 	}
 
 	a.init(t)
 	backup := backedUp(t, a)
 	b := newHost(t, "b")
-	if err := b.Restore(t.Context(), backup, InitOptions{Advertise: a.addr}); !errdefs.IsUnavailable(err) {
+	if err := b.Recovery.Restore(t.Context(), backup, InitOptions{Advertise: a.addr}); !errdefs.IsUnavailable(err) {
 		t.Fatalf("an address that is in use: %v", err)
 	}
-	if b.Clustered() || b.session() != nil || b.Self().ID == a.Self().ID || b.Self().Name != "b" {
-		t.Errorf("after a failure b is %+v", b.Self())
+	if b.View.Clustered() || b.Peers.Session() != nil || b.View.Self().ID == a.View.Self().ID || b.View.Self().Name != "b" {
+		t.Errorf("after a failure b is %+v", b.View.Self())
 	}
 
 	put(t, b, "x", "1")
@@ -150,15 +152,15 @@ func TestRestoreFails(t *testing.T) {
 	if _, _, err := backup.SaveIdentity(b.cfg.Dir+"/identity", time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.dir.MarkReset(); err != nil {
+	if err := b.local.Dir().MarkReset(); err != nil {
 		t.Fatal(err)
 	}
 
 	b.open(t)
-	if b.Clustered() || b.Self().ID == a.Self().ID {
-		t.Errorf("after a crash b is %+v", b.Self())
+	if b.View.Clustered() || b.View.Self().ID == a.View.Self().ID {
+		t.Errorf("after a crash b is %+v", b.View.Self())
 	}
-	if err := b.Restore(t.Context(), backup, InitOptions{Advertise: b.addr}); err != nil {
+	if err := b.Recovery.Restore(t.Context(), backup, InitOptions{Advertise: b.addr}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, b, "x", "1")

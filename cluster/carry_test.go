@@ -14,21 +14,21 @@ import (
 func TestNewerFieldsSurvive(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	id := b.Self().ID
+	id := b.View.Self().ID
 	put(t, a, node.SpecKey(id), `{"labels":{"rack":"1"},"taints":["x"]}`)
 	put(t, a, keyspace.Takeover, `{"epoch":"0.x","node":"gone","at":"2026-11-24T12:00:00Z","missing":["`+string(id)+`"],"witness":"w"}`)
-	specs, err := NodeSpecs(t.Context(), a.Store())
+	specs, err := NodeSpecs(t.Context(), a.Replica.Store())
 	if err != nil || specs[id].Labels["rack"] != "1" {
 		t.Fatalf("%v, %v", specs, err)
 	}
 
-	if err := PutNodeSpec(t.Context(), b.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
+	if err := PutNodeSpec(t.Context(), b.Replica.Store(), id, NodeSpec{Labels: map[string]string{"rack": "2"}, Rev: specs[id].Rev}); err != nil {
 		t.Fatal(err)
 	}
 
-	theirs := a.snapshotState().Fence()
+	theirs := a.local.State().Fence()
 	theirs.Epoch = "0.y"
-	if _, err := a.ledger.Readmit(t.Context(), id, theirs); err != nil {
+	if _, err := a.Recovery.ledger.Readmit(t.Context(), id, theirs); err != nil {
 		t.Fatal(err)
 	}
 
@@ -36,7 +36,7 @@ func TestNewerFieldsSurvive(t *testing.T) {
 		node.SpecKey(id):  {`"rack":"2"`, `"taints":["x"]`},
 		keyspace.Takeover: {`"witness":"w"`, `"missing":[]`},
 	} {
-		p, _, err := store.Get(t.Context(), a.Store(), key, true)
+		p, _, err := store.Get(t.Context(), a.Replica.Store(), key, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +48,7 @@ func TestNewerFieldsSurvive(t *testing.T) {
 	}
 
 	// A node record of a newer release is a member's all the same.
-	p, _, err := store.Get(t.Context(), a.Store(), node.Key(id), true)
+	p, _, err := store.Get(t.Context(), a.Replica.Store(), node.Key(id), true)
 	if err != nil {
 		t.Fatal(err)
 	}

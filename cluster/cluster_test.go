@@ -32,12 +32,7 @@ type host struct {
 func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 	t.Helper()
 	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name), Applied: h.apply, MembersChanged: func() {
-		select {
-		case h.members <- struct{}{}:
-		default:
-		}
-	}}
+	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name)}
 	for _, f := range configure {
 		f(&h.cfg)
 	}
@@ -47,6 +42,17 @@ func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 }
 
 func (h *host) open(t *testing.T) {
+	t.Helper()
+	h.openOnly(t)
+	h.Start(Handlers{OnRecords: h.apply, OnMembers: func() {
+		select {
+		case h.members <- struct{}{}:
+		default:
+		}
+	}})
+}
+
+func (h *host) openOnly(t *testing.T) {
 	t.Helper()
 	c, err := Open(t.Context(), h.cfg)
 	if err != nil {
@@ -77,7 +83,7 @@ func (h *host) appliedCount(network string) int {
 
 func (h *host) init(t *testing.T) {
 	t.Helper()
-	if err := h.Init(t.Context(), InitOptions{Advertise: h.addr, MTU: 1500}); err != nil {
+	if err := h.Membership.Init(t.Context(), InitOptions{Advertise: h.addr, MTU: 1500}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -88,14 +94,14 @@ func (h *host) options(token string, via *host) JoinOptions {
 
 func (h *host) join(t *testing.T, via *host) {
 	t.Helper()
-	if err := h.Join(t.Context(), h.options(via.token(t), via)); err != nil {
+	if err := h.Membership.Join(t.Context(), h.options(via.token(t), via)); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func (h *host) token(t *testing.T) string {
 	t.Helper()
-	tok, expires, err := h.Token(t.Context(), false)
+	tok, expires, err := h.Trust.Token(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +114,7 @@ func (h *host) token(t *testing.T) string {
 // alive lists the names of the live members as this host sees them.
 func (h *host) alive() string {
 	var names []string
-	for _, m := range h.Members() {
+	for _, m := range h.View.Members() {
 		if m.Alive {
 			names = append(names, m.Name)
 		}
@@ -158,33 +164,33 @@ func record(id, network string, last byte) Record {
 func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, "alone")
-	if h.Clustered() || h.session() != nil {
+	if h.View.Clustered() || h.Peers.Session() != nil {
 		t.Fatal("a fresh host is in a cluster")
 	}
 
-	if _, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
+	if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
 		t.Fatal(err)
 	}
-	if missing, err := h.Publish(t.Context(), []Record{record("e1", "a", 2)}, nil); err != nil || missing != nil {
+	if missing, err := h.Endpoints.Publish(t.Context(), []Record{record("e1", "a", 2)}, nil); err != nil || missing != nil {
 		t.Fatalf("publish alone: %v, %v", missing, err)
 	}
-	if m := h.Members(); len(m) != 1 || !m[0].Alive || !m[0].Voter || m[0].Name != "alone" || m[0].Endpoints != 1 || m[0].CPUs == 0 {
+	if m := h.View.Members(); len(m) != 1 || !m[0].Alive || !m[0].Voter || m[0].Name != "alone" || m[0].Endpoints != 1 || m[0].CPUs == 0 {
 		t.Errorf("members: %+v", m)
 	}
 
-	id, cluster := h.Self().ID, h.ID()
+	id, cluster := h.View.Self().ID, h.View.ID()
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}
 
 	h.open(t)
-	if h.Self().ID != id || h.ID() != cluster {
+	if h.View.Self().ID != id || h.View.ID() != cluster {
 		t.Error("another identity after a restart")
 	}
-	if p, ok, err := store.Get(t.Context(), h.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
+	if p, ok, err := store.Get(t.Context(), h.Replica.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
 		t.Errorf("after a restart: %+v, %v, %v", p, ok, err)
 	}
-	if got := h.Records("a"); len(got) != 1 || got[0].ID != "e1" || !got[0].Alive {
+	if got := h.Endpoints.Records("a"); len(got) != 1 || got[0].ID != "e1" || !got[0].Alive {
 		t.Errorf("own records after a restart: %+v", got)
 	}
 }
@@ -192,12 +198,12 @@ func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
 func TestInitJoinPublish(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "a"), newHost(t, "b")
-	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
+	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
 		t.Fatal(err)
 	}
 
 	a.init(t)
-	watch, err := b.Store().Watch(t.Context(), "network/")
+	watch, err := b.Replica.Store().Watch(t.Context(), "network/")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +211,7 @@ func TestInitJoinPublish(t *testing.T) {
 	if first := <-watch; len(first) != 0 {
 		t.Fatalf("b begins with %v", first)
 	}
-	if _, err := a.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
+	if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
 
@@ -216,12 +222,12 @@ func TestInitJoinPublish(t *testing.T) {
 		if got := h.alive(); got != "a b" {
 			t.Errorf("%s sees %q alive", h.cfg.Name, got)
 		}
-		if l, ok := h.Leader(); !ok || l != a.Self().ID {
+		if l, ok := h.Replica.Leader(); !ok || l != a.View.Self().ID {
 			t.Errorf("%s: leader %s, %v", h.cfg.Name, l, ok)
 		}
 	}
 
-	if got := b.Records("n1"); len(got) != 1 || got[0].VTEP != a.addr.Addr() || got[0].Owner != a.Self().ID {
+	if got := b.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != a.addr.Addr() || got[0].Owner != a.View.Self().ID {
 		t.Errorf("b's records after joining: %+v", got)
 	}
 	if batch := <-watch; len(batch) != 1 || batch[0].Pair.Key != "network/n1" {
@@ -229,7 +235,7 @@ func TestInitJoinPublish(t *testing.T) {
 	}
 
 	start = time.Now()
-	missing, err := b.Publish(t.Context(), []Record{record("e2", "n1", 3)}, nil)
+	missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", 3)}, nil)
 	if err != nil || len(missing) > 0 {
 		t.Fatalf("publish: %v, %v", missing, err)
 	}
@@ -238,10 +244,10 @@ func TestInitJoinPublish(t *testing.T) {
 	start = time.Now()
 	const rounds = 50
 	for i := range rounds {
-		if missing, err := b.Publish(t.Context(), []Record{record("e2", "n1", byte(4+i))}, nil); err != nil || missing != nil {
+		if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", byte(4+i))}, nil); err != nil || missing != nil {
 			t.Fatalf("publish: %v, %v", missing, err)
 		}
-		if got := a.Records("n1"); len(got) != 2 || got[1].Address.As4()[3] != byte(4+i) {
+		if got := a.Endpoints.Records("n1"); len(got) != 2 || got[1].Address.As4()[3] != byte(4+i) {
 			t.Fatalf("a's records when b's publish returned: %+v", got)
 		}
 	}
@@ -250,20 +256,20 @@ func TestInitJoinPublish(t *testing.T) {
 	if a.appliedCount("n1") != rounds+1 {
 		t.Errorf("a applied n1 %d times", a.appliedCount("n1"))
 	}
-	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
+	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Synced(t.Context()); err != nil {
+	if err := b.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	_, err = b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
+	_, err = b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
 	if !errdefs.IsConflict(err) || !strings.Contains(fmt.Sprint(err), `"x"`) {
 		t.Errorf("conflict across hosts: %v", err)
 	}
 
-	if !slices.Equal([]string{"a", "b"}, names(a.Members())) {
-		t.Errorf("members %v", names(a.Members()))
+	if !slices.Equal([]string{"a", "b"}, names(a.View.Members())) {
+		t.Errorf("members %v", names(a.View.Members()))
 	}
 }
 

@@ -9,10 +9,29 @@
 // store, or create it there, and register themselves. Anyone who can read that store is fully trusted, because it holds
 // the CA's key.
 //
+// # Objects
+//
+// Open returns a Cluster, which only assembles, starts and closes these objects. Each uses only those above it.
+//
+//	local.Host           this host's key, cluster.json and the node table
+//	peers.Peers          the control port: who is alive or in another epoch, calls and streams
+//	replica.Replica      this host's copy of the store, its leader and its voters
+//	presence.Replicator  the endpoint records
+//	View                 the members and the status, read only
+//	Announcer            writes this host's node record
+//	Secrets              seals and opens secrets
+//	Partitions           what remains to be merged after a takeover
+//	Trust                join tokens, the CA and this host's certificate
+//	roster, admission    who is a member; letting hosts in
+//	server, lifecycle    what the port serves; reopening the port and the replica
+//	Membership           Init, Join, Leave and Remove
+//	Recovery             Recover, Rejoin, Backup and Restore
+//
+// A daemon builds itself on them, and then passes its Handlers to Start.
+//
 // # Packages
 //
-// This package is the façade. It owns the operations that replace a host's identity, replica or listening port, and it
-// connects the packages below, none of which imports it.
+// The objects are made of these packages, none of which imports this one.
 //
 // Features:
 //
@@ -49,6 +68,6 @@
 //
 // # Locks
 //
-// Cluster.op is held for a whole operation, including its network calls. Cluster.mu guards the state in memory and is
-// taken after op. The packages above have their own locks.
+// The lock in operations is held for a whole operation, including its network calls, and is taken first. Each object
+// guards its own state with its own mutex. That of Peers may be taken under that of local.Host, never the reverse.
 package cluster

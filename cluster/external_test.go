@@ -44,12 +44,7 @@ const storeName = "etcd://192.0.2.1:2379/minictl"
 func externalHost(t *testing.T, name string, r *journaltest.Remote) *host {
 	t.Helper()
 	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name), Applied: h.apply, MembersChanged: func() {
-		select {
-		case h.members <- struct{}{}:
-		default:
-		}
-	}}
+	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name)}
 	h.cfg.External = h.external(storeName, r)
 	return h
 }
@@ -96,26 +91,26 @@ func TestExternalFoundsOnce(t *testing.T) {
 	wg.Wait()
 
 	for _, h := range hosts {
-		if !h.Clustered() || h.ID() != hosts[0].ID() || h.Epoch() != hosts[0].Epoch() {
-			t.Fatalf("%s is in cluster %s, a in %s", h.cfg.Name, h.ID(), hosts[0].ID())
+		if !h.View.Clustered() || h.View.ID() != hosts[0].View.ID() || h.View.Epoch() != hosts[0].View.Epoch() {
+			t.Fatalf("%s is in cluster %s, a in %s", h.cfg.Name, h.View.ID(), hosts[0].View.ID())
 		}
-		if h.ExternalStore() != storeName {
-			t.Errorf("store is %q", h.ExternalStore())
+		if h.View.ExternalStore() != storeName {
+			t.Errorf("store is %q", h.View.ExternalStore())
 		}
 		eventually(t, h.cfg.Name+" sees all alive", func() bool { return h.alive() == "a b c" })
 	}
 
 	a, b, c := hosts[0], hosts[1], hosts[2]
-	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
+	if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
 		t.Fatalf("publish: %v, %v", missing, err)
 	}
 
-	if got := c.Records("n1"); len(got) != 1 || got[0].VTEP != b.addr.Addr() {
+	if got := c.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != b.addr.Addr() {
 		t.Errorf("c's records: %+v", got)
 	}
 
 	put(t, a, "network/n1", `{"name":"n1"}`)
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -127,7 +122,7 @@ func TestExternalFoundsOnce(t *testing.T) {
 
 	late := externalHost(t, "late", r)
 	late.open(t)
-	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Records("n1")) == 1 })
+	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Endpoints.Records("n1")) == 1 })
 }
 
 // TestExternalAway: without the store, a host keeps its replica, even across a restart, and commits nothing.
@@ -135,7 +130,7 @@ func TestExternalAway(t *testing.T) {
 	t.Parallel()
 	a, b, r := externalPair(t)
 	put(t, a, "network/n1", "{}")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -145,22 +140,22 @@ func TestExternalAway(t *testing.T) {
 		t.Error("the replica is lost with the store")
 	}
 
-	_, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
+	_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 		t.Errorf("txn without the store: %v", err)
 	}
 
-	if err := b.StoreError(); !errdefs.IsUnavailable(err) {
+	if err := b.Replica.StoreError(); !errdefs.IsUnavailable(err) {
 		t.Errorf("store error: %v", err)
 	}
 
 	eventually(t, "the hosts see each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
-	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
+	if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
 		t.Errorf("publish without the store: %v, %v", missing, err)
 	}
 
 	r.Down(false)
-	eventually(t, "the store answers again", func() bool { return b.StoreError() == nil })
+	eventually(t, "the store answers again", func() bool { return b.Replica.StoreError() == nil })
 	put(t, b, "network/n2", "{}")
 }
 
@@ -171,15 +166,16 @@ func TestExternalComesLate(t *testing.T) {
 	r.Down(true)
 	h := externalHost(t, "h", r)
 	h.open(t)
-	if h.Clustered() {
+	if h.View.Clustered() {
 		t.Fatal("a member of what is not there")
 	}
 
-	_, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
+	_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
 		t.Errorf("txn before the store is there: %v", err)
 	}
 
+	<-h.members // from Start
 	r.Down(false)
 	select {
 	case <-h.members:
@@ -187,8 +183,8 @@ func TestExternalComesLate(t *testing.T) {
 		t.Fatal("it never came in")
 	}
 
-	if !h.Clustered() || h.alive() != "h" {
-		t.Errorf("clustered %v, alive %q", h.Clustered(), h.alive())
+	if !h.View.Clustered() || h.alive() != "h" {
+		t.Errorf("clustered %v, alive %q", h.View.Clustered(), h.alive())
 	}
 }
 
@@ -229,8 +225,8 @@ func TestExternalCloseWhileComingIn(t *testing.T) {
 func TestExternalNeedsNoJoin(t *testing.T) {
 	t.Parallel()
 	h, _, _ := externalPair(t)
-	_, _, token := h.Token(t.Context(), false)
-	for name, err := range map[string]error{"init": h.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Join(t.Context(), JoinOptions{}), "token": token} {
+	_, _, token := h.Trust.Token(t.Context(), false)
+	for name, err := range map[string]error{"init": h.Membership.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Membership.Join(t.Context(), JoinOptions{}), "token": token} {
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--cluster-store "+storeName) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -245,15 +241,15 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	c.open(t)
 
 	for _, h := range []*host{b, c} {
-		put(t, h, "address/n1/"+h.cfg.Name, `{"node":"`+string(h.Self().ID)+`"}`)
+		put(t, h, "address/n1/"+h.cfg.Name, `{"node":"`+string(h.View.Self().ID)+`"}`)
 	}
 
-	left := b.Self().ID
-	if err := b.Leave(t.Context(), false); err != nil {
+	left := b.View.Self().ID
+	if err := b.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
-	if b.Clustered() || b.ExternalStore() != "" || b.Self().ID == left {
-		t.Errorf("after leaving: clustered %v, store %q", b.Clustered(), b.ExternalStore())
+	if b.View.Clustered() || b.View.ExternalStore() != "" || b.View.Self().ID == left {
+		t.Errorf("after leaving: clustered %v, store %q", b.View.Clustered(), b.View.ExternalStore())
 	}
 
 	put(t, b, "x", "alone")
@@ -261,17 +257,17 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	if has(t, a, "address/n1/b", true) || has(t, a, node.NameKey("b"), true) || has(t, a, "x", true) {
 		t.Error("b is still in the store, or has written to it")
 	}
-	if err := b.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
+	if err := b.Membership.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("init between leaving and the next start: %v", err)
 	}
 
 	b.reopen(t)
-	if got := b.alive(); !strings.Contains(got, "b") || b.ID() != a.ID() || has(t, b, "x", true) {
+	if got := b.alive(); !strings.Contains(got, "b") || b.View.ID() != a.View.ID() || has(t, b, "x", true) {
 		t.Errorf("b came again, sees %q", got)
 	}
 
-	gone := c.Self().ID
-	if err := a.Remove(t.Context(), "c", false); !errdefs.IsFailedPrecondition(err) {
+	gone := c.View.Self().ID
+	if err := a.Membership.Remove(t.Context(), "c", false); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a live node was removed: %v", err)
 	}
 
@@ -280,7 +276,7 @@ func TestExternalLeaveAndRemove(t *testing.T) {
 	}
 
 	eventually(t, "c is seen dead", func() bool { return a.alive() == "a b" })
-	if err := a.Remove(t.Context(), "c", false); err != nil {
+	if err := a.Membership.Remove(t.Context(), "c", false); err != nil {
 		t.Fatal(err)
 	}
 	if has(t, a, node.Key(gone), true) || has(t, a, "address/n1/c", true) {
@@ -293,11 +289,11 @@ func TestExternalLeaveWhileAway(t *testing.T) {
 	t.Parallel()
 	a, _, r := externalPair(t)
 	r.Down(true)
-	if err := a.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !a.Clustered() {
-		t.Errorf("leave: %v, clustered %v", err, a.Clustered())
+	if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !a.View.Clustered() {
+		t.Errorf("leave: %v, clustered %v", err, a.View.Clustered())
 	}
-	if err := a.Leave(t.Context(), true); err != nil || a.Clustered() {
-		t.Errorf("leave by force: %v, clustered %v", err, a.Clustered())
+	if err := a.Membership.Leave(t.Context(), true); err != nil || a.View.Clustered() {
+		t.Errorf("leave by force: %v, clustered %v", err, a.View.Clustered())
 	}
 }
 
@@ -324,7 +320,7 @@ func TestExternalNewAddress(t *testing.T) {
 	}
 	b.addr = freePort(t)
 	b.open(t)
-	eventually(t, "a knows b's new address", func() bool { return a.known()[b.Self().ID].Addr == b.addr })
+	eventually(t, "a knows b's new address", func() bool { return a.local.Known()[b.View.Self().ID].Addr == b.addr })
 	eventually(t, "both are alive", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 }
 
@@ -386,8 +382,8 @@ func TestExternalChange(t *testing.T) {
 			if c.store != nil {
 				name = c.store.Name
 			}
-			if cl.ExternalStore() != name || cl.Clustered() != (c.store != nil) {
-				t.Errorf("store %q, clustered %v", cl.ExternalStore(), cl.Clustered())
+			if cl.View.ExternalStore() != name || cl.View.Clustered() != (c.store != nil) {
+				t.Errorf("store %q, clustered %v", cl.View.ExternalStore(), cl.View.Clustered())
 			}
 		})
 	}
@@ -408,7 +404,7 @@ func TestExternalNeedsNoRaftPeer(t *testing.T) {
 	a, _, _ := externalPair(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if a.ensureMember(ctx); ctx.Err() != nil {
+	if a.roster.ensureMember(ctx); ctx.Err() != nil {
 		t.Error("still asking to become a raft peer")
 	}
 }

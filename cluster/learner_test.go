@@ -3,55 +3,43 @@ package cluster
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/minictl/minictl/cluster/raft"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/testing/memnet"
 )
-
-func TestSoleLearner(t *testing.T) {
-	t.Parallel()
-	a, b := raft.Peer{ID: "a", Voter: true}, raft.Peer{ID: "b"}
-	for _, c := range []struct {
-		peers []raft.Peer
-		want  string
-	}{
-		{[]raft.Peer{a, b}, "b"}, {[]raft.Peer{b, a}, "b"}, {[]raft.Peer{a}, ""}, {nil, ""},
-		{[]raft.Peer{a, {ID: "b", Voter: true}}, ""}, {[]raft.Peer{a, b, {ID: "c"}}, ""},
-	} {
-		if got := soleLearner(c.peers, "a"); got != c.want {
-			t.Errorf("%v: %q, want %q", c.peers, got, c.want)
-		}
-	}
-}
 
 // TestLearnerHasIt: the learner has every write that the sole voter has acknowledged, and is not waited for once it is
 // gone.
 func TestLearnerHasIt(t *testing.T) {
 	t.Parallel()
-	a, b := newHost(t, "a"), newHost(t, "b")
-	a.init(t)
-	b.join(t, a)
-	const rounds = 200
-	began := time.Now()
+	dir := memDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
+		defer s.closeAll()
+		s.add(dir, 1, 0)
+		s.add(dir, 1, 1)
 
-	for i := range rounds {
-		key := fmt.Sprint("x/", i)
-		if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte("1")}}}); err != nil {
-			t.Fatal(err)
+		write := func(key string) time.Duration {
+			began := time.Now()
+			if _, err := s.hosts[0].up().Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte("1")}}}); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
 		}
-		// On a starved machine it may have been too slow, and was not waited for.
-		if _, ok, err := store.Get(t.Context(), b.Store(), key, false); err != nil || !ok && a.skipLearnerUntil.Load() == 0 {
-			t.Fatalf("b does not have %s: %v", key, err)
+		for i := range 200 {
+			key := fmt.Sprint("x/", i)
+			write(key)
+			if _, ok, err := store.Get(t.Context(), s.hosts[1].up().Replica.Store(), key, false); err != nil || !ok {
+				t.Fatalf("the learner does not have %s: %v", key, err)
+			}
 		}
-	}
 
-	t.Logf("a transaction in %v", time.Since(began)/rounds)
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x/alone", Value: []byte("1")}}}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "b is not waited for", func() bool { return a.alive() == "a" || a.skipLearnerUntil.Load() > 0 })
+		s.cutOff(s.hosts[1], true)
+		write("x/first")
+		if took := write("x/second"); took > 0 {
+			t.Errorf("waited %v for a learner that is gone", took)
+		}
+	})
 }

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +20,6 @@ import (
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/records"
 	"github.com/minictl/minictl/cluster/rpc"
-	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/trust"
 	"github.com/minictl/minictl/cluster/voters"
@@ -28,14 +27,14 @@ import (
 
 func put(t *testing.T, h *host, key, value string) {
 	t.Helper()
-	if _, err := h.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte(value)}}}); err != nil {
+	if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: key, Value: []byte(value)}}}); err != nil {
 		t.Fatalf("%s puts %s: %v", h.cfg.Name, key, err)
 	}
 }
 
 func has(t *testing.T, h *host, key string, fresh bool) bool {
 	t.Helper()
-	_, ok, err := store.Get(t.Context(), h.Store(), key, fresh)
+	_, ok, err := store.Get(t.Context(), h.Replica.Store(), key, fresh)
 	if err != nil {
 		t.Fatalf("%s gets %s: %v", h.cfg.Name, key, err)
 	}
@@ -47,7 +46,7 @@ func pair(t *testing.T, configureB ...func(*Config)) (a, b *host) {
 	a, b = newHost(t, "a"), newHost(t, "b", configureB...)
 	a.init(t)
 	b.join(t, a)
-	if len(a.live()) != 1 { // or what it publishes now would be said to be everywhere, and not be on b
+	if len(a.Peers.Live()) != 1 { // or what it publishes now would be said to be everywhere, and not be on b
 		t.Error("b has joined and is not alive to a")
 	}
 	return a, b
@@ -68,14 +67,14 @@ func TestJoinRefused(t *testing.T) {
 	expired.Expires = time.Now().Add(-2 * time.Hour).Truncate(time.Second)
 
 	// The secret has expired in the store, the token's text says otherwise.
-	late, err := identity.NewToken(a.session().tr.Credentials().CA, time.Now().Add(time.Hour))
+	late, err := identity.NewToken(a.Peers.Session().Transport.Credentials().CA, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	value, _ := json.Marshal(trust.StoredToken{Secret: late.Secret, Expires: time.Now().Add(-time.Minute)})
 	put(t, a, keyspace.TokenPrefix+late.ID(), string(value))
-	unknown, err := identity.NewToken(a.session().tr.Credentials().CA, time.Now().Add(time.Hour))
+	unknown, err := identity.NewToken(a.Peers.Session().Transport.Credentials().CA, time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +94,7 @@ func TestJoinRefused(t *testing.T) {
 		"no such host":    {good, "no.such.host.invalid", errdefs.IsUnavailable, []string{"no member of a cluster answers at no.such.host.invalid:7946"}},
 		"not a cluster's": {good, b.addr.String(), errdefs.IsUnavailable, []string{"no member"}},
 	} {
-		err := b.Join(t.Context(), JoinOptions{Token: tc.token, Remote: tc.remote, InitOptions: InitOptions{Advertise: b.addr}})
+		err := b.Membership.Join(t.Context(), JoinOptions{Token: tc.token, Remote: tc.remote, InitOptions: InitOptions{Advertise: b.addr}})
 		if err == nil || !tc.class(err) {
 			t.Errorf("%s: err = %v", name, err)
 			continue
@@ -110,19 +109,19 @@ func TestJoinRefused(t *testing.T) {
 		}
 	}
 
-	if b.Clustered() || b.session() != nil || len(a.Members()) != 1 {
-		t.Errorf("after refusals: b clustered %v, a has %v", b.Clustered(), names(a.Members()))
+	if b.View.Clustered() || b.Peers.Session() != nil || len(a.View.Members()) != 1 {
+		t.Errorf("after refusals: b clustered %v, a has %v", b.View.Clustered(), names(a.View.Members()))
 	}
 
 	for _, kind := range []string{"secret", "config", "service", "network"} {
 		put(t, b, kind+"/123", `{"Name":"mine"}`)
-		err = b.Join(t.Context(), b.options(good, a))
+		err = b.Membership.Join(t.Context(), b.options(good, a))
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl "+kind+" rm mine") {
 			t.Errorf("with a %s of its own: %v", kind, err)
 		}
 	}
 
-	err = a.Join(t.Context(), a.options(other.token(t), other))
+	err = a.Membership.Join(t.Context(), a.options(other.token(t), other))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Errorf("in a cluster already: %v", err)
 	}
@@ -132,12 +131,12 @@ func TestDuplicateName(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "a"), newHost(t, "A") // names differ by case only, and DNS names are not told apart by it
 	a.init(t)
-	id := b.Self().ID
-	err := b.Join(t.Context(), b.options(a.token(t), a))
+	id := b.View.Self().ID
+	err := b.Membership.Join(t.Context(), b.options(a.token(t), a))
 	if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "--node-name") || !strings.Contains(err.Error(), a.addr.Addr().String()) {
 		t.Fatalf("err = %v", err)
 	}
-	if b.Clustered() || len(a.Members()) != 1 || b.Self().ID != id {
+	if b.View.Clustered() || len(a.View.Members()) != 1 || b.View.Self().ID != id {
 		t.Error("the refused join left traces")
 	}
 	put(t, b, "x", "1")
@@ -151,7 +150,7 @@ func TestTwoJoinsAtOnce(t *testing.T) {
 	hosts := []*host{newHost(t, "b"), newHost(t, "c"), newHost(t, "same"), newHost(t, "same")}
 	errs := make(chan error, len(hosts))
 	for _, h := range hosts {
-		go func() { errs <- h.Join(context.Background(), h.options(token, a)) }()
+		go func() { errs <- h.Membership.Join(context.Background(), h.options(token, a)) }()
 	}
 
 	taken := 0
@@ -168,7 +167,7 @@ func TestTwoJoinsAtOnce(t *testing.T) {
 	}
 
 	for _, h := range append(hosts, a) {
-		if h.Clustered() {
+		if h.View.Clustered() {
 			eventually(t, h.cfg.Name+" sees all", func() bool { return h.alive() == "a b c same" })
 		}
 	}
@@ -178,30 +177,30 @@ func TestJoinThroughALearner(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	c := newHost(t, "c")
-	if _, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
+	if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := c.Join(t.Context(), c.options(b.token(t), b)); err != nil {
+	if err := c.Membership.Join(t.Context(), c.options(b.token(t), b)); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.alive(); got != "a b c" {
 		t.Errorf("c sees %q", got)
 	}
-	if got := c.Records("n"); len(got) != 1 || got[0].Owner != a.Self().ID || !got[0].Alive {
+	if got := c.Endpoints.Records("n"); len(got) != 1 || got[0].Owner != a.View.Self().ID || !got[0].Alive {
 		t.Errorf("c's records: %+v", got)
 	}
 
-	if missing, err := c.Publish(t.Context(), []Record{record("e3", "n", 4)}, nil); err != nil || missing != nil {
+	if missing, err := c.Endpoints.Publish(t.Context(), []Record{record("e3", "n", 4)}, nil); err != nil || missing != nil {
 		t.Errorf("publish right after joining: %v, %v", missing, err)
 	}
-	if len(a.Records("n")) != 2 || len(b.Records("n")) != 2 {
-		t.Errorf("a has %+v, b %+v", a.Records("n"), b.Records("n"))
+	if len(a.Endpoints.Records("n")) != 2 || len(b.Endpoints.Records("n")) != 2 {
+		t.Errorf("a has %+v, b %+v", a.Endpoints.Records("n"), b.Endpoints.Records("n"))
 	}
 
 	eventually(t, "three vote", func() bool {
 		n := 0
-		for _, m := range a.Members() {
+		for _, m := range a.View.Members() {
 			if m.Voter {
 				n++
 			}
@@ -213,7 +212,7 @@ func TestJoinThroughALearner(t *testing.T) {
 func TestFailureAndReturn(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if missing, err := b.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
+	if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 		t.Fatal(missing, err)
 	}
 
@@ -223,12 +222,12 @@ func TestFailureAndReturn(t *testing.T) {
 
 	start := time.Now()
 	eventually(t, "a marks b dead", func() bool { return a.alive() == "a" })
-	t.Logf("marked dead after %v", time.Since(start))          // the promise, 5 s, is held in gossip's bubbles
-	if got := a.Records("n"); len(got) != 1 || !got[0].Alive { // see TestDaemonAway
+	t.Logf("marked dead after %v", time.Since(start))                    // the promise, 5 s, is held in gossip's bubbles
+	if got := a.Endpoints.Records("n"); len(got) != 1 || !got[0].Alive { // see TestDaemonAway
 		t.Errorf("records of a host whose daemon alone is away: %+v", got)
 	}
 
-	if missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || missing != nil {
+	if missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || missing != nil {
 		t.Errorf("publish without the dead: %v, %v", missing, err)
 	}
 
@@ -236,7 +235,7 @@ func TestFailureAndReturn(t *testing.T) {
 	b.open(t)
 	eventually(t, "both are up", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	eventually(t, "records are back on both", func() bool {
-		ra, rb := a.Records("n"), b.Records("n")
+		ra, rb := a.Endpoints.Records("n"), b.Endpoints.Records("n")
 		return len(ra) == 2 && ra[0].Alive && ra[1].Alive && len(rb) == 2 && rb[0].Alive && rb[1].Alive
 	})
 	eventually(t, "b's replica caught up", func() bool { return has(t, b, "network/new", false) })
@@ -246,7 +245,7 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	put(t, a, "network/n", "{}")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -257,27 +256,27 @@ func TestRestartAloneWithoutTheLeader(t *testing.T) {
 	}
 
 	b.open(t)
-	if !b.Clustered() || !has(t, b, "network/n", false) {
+	if !b.View.Clustered() || !has(t, b, "network/n", false) {
 		t.Error("the learner forgot what it knew")
 	}
-	if got := names(b.Members()); strings.Join(got, " ") != "a b" {
+	if got := names(b.View.Members()); strings.Join(got, " ") != "a b" {
 		t.Errorf("b knows %v", got)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	if _, err := b.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) {
+	if _, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); !errdefs.IsUnavailable(err) {
 		t.Errorf("write without a leader: %v", err)
 	}
-	if err := b.Leave(ctx, false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !b.Clustered() {
+	if err := b.Membership.Leave(ctx, false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !b.View.Clustered() {
 		t.Errorf("leave unheard: %v", err)
 	}
 
 	a.open(t)
 	eventually(t, "both found each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	eventually(t, "b writes through a", func() bool {
-		_, err := b.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
+		_, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
 		return err == nil
 	})
 }
@@ -302,14 +301,14 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 	agree(t, a, b, c)
 	c.close(t)
 	d.join(t, a)
-	eventually(t, "b leaves", func() bool { return b.Leave(t.Context(), false) == nil })
+	eventually(t, "b leaves", func() bool { return b.Membership.Leave(t.Context(), false) == nil })
 
 	eventually(t, "d leads", func() bool {
-		if a.isVoter(d.Self().ID) {
-			_ = a.replica().(voters.Quorum).TransferLeadership(t.Context(), string(d.Self().ID)) // tried again
+		if a.Replica.IsVoter(d.View.Self().ID) {
+			_ = a.Replica.Backend().(voters.Quorum).TransferLeadership(t.Context(), string(d.View.Self().ID)) // tried again
 		}
-		leader, _ := a.Leader()
-		return leader == d.Self().ID
+		leader, _ := a.Replica.Leader()
+		return leader == d.View.Self().ID
 	})
 
 	if rotated {
@@ -328,7 +327,7 @@ func othersCameWhileAway(t *testing.T, rotated bool) {
 func TestLeaveThatEndsHalfWay(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := a.replica().(voters.Quorum).RemoveNode(t.Context(), string(b.Self().ID)); err != nil {
+	if err := a.Replica.Backend().(voters.Quorum).RemoveNode(t.Context(), string(b.View.Self().ID)); err != nil {
 		t.Fatal(err)
 	}
 	put(t, a, "network/later", "{}")
@@ -339,7 +338,7 @@ func TestLeaveThatEndsHalfWay(t *testing.T) {
 func TestRemovedIsTooLate(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	id := b.Self().ID
+	id := b.View.Self().ID
 	var asking sync.WaitGroup
 	stop := make(chan struct{})
 	started := make(chan struct{}, 8)
@@ -354,7 +353,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				key := fmt.Sprintf("address/n/%d-%d", i, n)
-				_, err := b.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(`{"node":"` + string(id) + `"}`)}}})
+				_, err := b.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(`{"node":"` + string(id) + `"}`)}}})
 				cancel()
 				if n == 0 {
 					started <- struct{}{}
@@ -370,7 +369,7 @@ func TestRemovedIsTooLate(t *testing.T) {
 		<-started
 	}
 
-	gone, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key(id), Delete: true}}})
+	gone, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key(id), Delete: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -378,13 +377,13 @@ func TestRemovedIsTooLate(t *testing.T) {
 	eventually(t, "b is not heard any more", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := b.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}})
+		_, err := b.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}})
 		return err != nil
 	})
 
 	close(stop)
 	asking.Wait()
-	pairs, _, err := a.Store().Range(t.Context(), "address/n/", true)
+	pairs, _, err := a.Replica.Store().Range(t.Context(), "address/n/", true)
 	if err != nil || len(pairs) == 0 {
 		t.Fatalf("%d pairs, %v", len(pairs), err)
 	}
@@ -399,24 +398,24 @@ func TestRemovedIsTooLate(t *testing.T) {
 func TestLearnerLeaves(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	old := b.Self().ID
-	put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.Self().ID)+`"}`)
+	old := b.View.Self().ID
+	put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
 	put(t, b, "address/n/10.0.0.3", `{"node":"`+string(old)+`"}`)
-	if err := PutNodeSpec(t.Context(), a.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
+	if err := PutNodeSpec(t.Context(), a.Replica.Store(), old, NodeSpec{Labels: map[string]string{"a": "b"}}); err != nil {
 		t.Fatal(err)
 	}
 
-	if _, err := b.Publish(t.Context(), []Record{record("e1", "n", 3)}, nil); err != nil {
+	if _, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 3)}, nil); err != nil {
 		t.Fatal(err)
 	}
 
 	start := time.Now()
-	if err := b.Leave(t.Context(), false); err != nil {
+	if err := b.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 
 	t.Logf("left in %v", time.Since(start))
-	eventually(t, "a forgets b", func() bool { return len(a.Members()) == 1 && len(a.Records("n")) == 0 })
+	eventually(t, "a forgets b", func() bool { return len(a.View.Members()) == 1 && len(a.Endpoints.Records("n")) == 0 })
 	if !has(t, a, "address/n/10.0.0.2", true) || has(t, a, "address/n/10.0.0.3", true) {
 		t.Error("addresses: the leaver's must go, the others stay")
 	}
@@ -424,7 +423,7 @@ func TestLearnerLeaves(t *testing.T) {
 		t.Error("the node's records are there still")
 	}
 
-	if b.Clustered() || b.Self().ID == old || b.ID() == a.ID() || has(t, b, keyspace.CA, false) || len(b.Records("n")) != 0 {
+	if b.View.Clustered() || b.View.Self().ID == old || b.View.ID() == a.View.ID() || has(t, b, keyspace.CA, false) || len(b.Endpoints.Records("n")) != 0 {
 		t.Error("b has kept something")
 	}
 
@@ -441,7 +440,7 @@ func TestLeaderLeaves(t *testing.T) {
 	a, b := pair(t)
 	put(t, a, "network/n", "{}")
 	start := time.Now()
-	if err := a.Leave(t.Context(), false); err != nil {
+	if err := a.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
 
@@ -452,14 +451,14 @@ func TestLeaderLeaves(t *testing.T) {
 	}
 
 	eventually(t, "b is alone and leads", func() bool {
-		m := b.Members()
+		m := b.View.Members()
 		return len(m) == 1 && m[0].Leader && m[0].Voter
 	})
 
-	if err := b.Leave(t.Context(), false); err != nil { // the last one
+	if err := b.Membership.Leave(t.Context(), false); err != nil { // the last one
 		t.Fatal(err)
 	}
-	if b.Clustered() || has(t, b, "network/n", false) {
+	if b.View.Clustered() || has(t, b, "network/n", false) {
 		t.Error("the last one kept its cluster")
 	}
 }
@@ -472,26 +471,26 @@ func TestLeaveByForce(t *testing.T) {
 	}
 
 	eventually(t, "b marks a dead", func() bool { return b.alive() == "b" })
-	if err := b.Leave(t.Context(), true); err != nil {
+	if err := b.Membership.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
 
 	put(t, b, "x", "1")
 	a.open(t)
-	if got := len(a.Members()); got != 2 {
+	if got := len(a.View.Members()); got != 2 {
 		t.Errorf("a must still list the one that went without a word, has %d", got)
 	}
-	if err := b.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "minictl node rm") {
+	if err := b.Membership.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "minictl node rm") {
 		t.Errorf("its name is taken by its own ghost: %v", err)
 	}
 
-	if err := a.Remove(t.Context(), "a", false); !errdefs.IsFailedPrecondition(err) {
+	if err := a.Membership.Remove(t.Context(), "a", false); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("remove a live node: %v", err)
 	}
-	if err := a.Remove(t.Context(), "nobody", false); !errdefs.IsNotFound(err) {
+	if err := a.Membership.Remove(t.Context(), "nobody", false); !errdefs.IsNotFound(err) {
 		t.Errorf("remove nobody: %v", err)
 	}
-	if err := a.Remove(t.Context(), "b", false); err != nil {
+	if err := a.Membership.Remove(t.Context(), "b", false); err != nil {
 		t.Fatal(err)
 	}
 
@@ -507,13 +506,13 @@ func TestFailedJoinLeavesNothing(t *testing.T) {
 	a.init(t)
 	put(t, b, "kept", "1")
 	taken := a.addr // b cannot listen there
-	before := b.ID()
-	err := b.Join(t.Context(), JoinOptions{Token: a.token(t), Remote: a.addr.String(), InitOptions: InitOptions{Advertise: taken}})
+	before := b.View.ID()
+	err := b.Membership.Join(t.Context(), JoinOptions{Token: a.token(t), Remote: a.addr.String(), InitOptions: InitOptions{Advertise: taken}})
 	if !errdefs.IsUnavailable(err) {
 		t.Fatalf("err = %v", err)
 	}
 
-	if b.Clustered() || b.ID() != before {
+	if b.View.Clustered() || b.View.ID() != before {
 		t.Error("b is half a member")
 	}
 
@@ -535,7 +534,7 @@ func TestAddressComesLate(t *testing.T) {
 	squatter.addr = b.addr
 	squatter.init(t)
 	b.open(t)
-	if !b.Clustered() || b.session() != nil {
+	if !b.View.Clustered() || b.Peers.Session() != nil {
 		t.Fatal("b must be a member that does not listen yet")
 	}
 
@@ -549,7 +548,7 @@ func TestForgedOwner(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	u := records.Update{Owner: "somebody", Version: records.Version{Incarnation: 1}, Full: true}
-	_, err := rpc.Call[records.Update, struct{}](t.Context(), b.session().client, string(a.Self().ID), "records", u, true)
+	_, err := rpc.Call[records.Update, struct{}](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), "records", u, true)
 	if !errdefs.IsPermissionDenied(err) {
 		t.Errorf("err = %v", err)
 	}
@@ -558,7 +557,7 @@ func TestForgedOwner(t *testing.T) {
 func TestTokenRotation(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, "a")
-	if _, _, err := a.Token(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
+	if _, _, err := a.Trust.Token(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 		t.Errorf("token of a host alone: %v", err)
 	}
 
@@ -568,17 +567,17 @@ func TestTokenRotation(t *testing.T) {
 		t.Error("asking changes the token")
 	}
 
-	second, _, err := a.Token(t.Context(), true)
+	second, _, err := a.Trust.Token(t.Context(), true)
 	if err != nil || second == first {
 		t.Fatalf("rotated: %v", err)
 	}
 
 	b := newHost(t, "b")
-	if err := b.Join(t.Context(), b.options(first, a)); !errdefs.IsPermissionDenied(err) {
+	if err := b.Membership.Join(t.Context(), b.options(first, a)); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("the old token: %v", err)
 	}
 
-	if err := b.Join(t.Context(), b.options(second, a)); err != nil {
+	if err := b.Membership.Join(t.Context(), b.options(second, a)); err != nil {
 		t.Errorf("the new token: %v", err)
 	}
 }
@@ -587,15 +586,15 @@ func TestInitRefusesAnAddressThatIsNotHere(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, "a")
 	for _, addr := range []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:7946"), {}, netip.MustParseAddrPort("0.0.0.0:7946")} {
-		if err := a.Init(t.Context(), InitOptions{Advertise: addr}); err == nil {
+		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: addr}); err == nil {
 			t.Errorf("%v: no error", addr)
 		}
 	}
-	if a.Clustered() {
+	if a.View.Clustered() {
 		t.Fatal("clustered after failures")
 	}
 	a.init(t)
-	if err := a.Init(t.Context(), InitOptions{Advertise: a.addr}); !errdefs.IsFailedPrecondition(err) {
+	if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("second init: %v", err)
 	}
 }
@@ -603,44 +602,43 @@ func TestInitRefusesAnAddressThatIsNotHere(t *testing.T) {
 func TestPublishNamesWhoIsMissing(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
-	a, b := pair(t, func(cfg *Config) {
-		cfg.Applied = func(context.Context, []string) error { <-gate; return nil }
-	})
+	a, b := pair(t)
+	b.Start(Handlers{OnRecords: func(context.Context, []string) error { <-gate; return nil }})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 
-	missing, err := a.Publish(ctx, []Record{record("e1", "n", 2)}, nil)
+	missing, err := a.Endpoints.Publish(ctx, []Record{record("e1", "n", 2)}, nil)
 	if err != nil || fmt.Sprint(missing) != "[b]" {
 		t.Errorf("missing %v, err %v", missing, err)
 	}
 
 	// It is not waited for again, however long one could.
-	if missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || fmt.Sprint(missing) != "[b]" {
+	if missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil); err != nil || fmt.Sprint(missing) != "[b]" {
 		t.Errorf("missing %v, err %v", missing, err)
 	}
 
 	again := func() string {
-		missing, err := a.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil)
+		missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e2", "n", 3)}, nil)
 		return fmt.Sprint(missing, err)
 	}
 	if got := again(); got != "[b] <nil>" {
 		t.Errorf("the same once more: %s", got)
 	}
 
-	if ages := a.RecordAges(); ages["b"] <= 0 {
+	if ages := a.Endpoints.Ages(); ages["b"] <= 0 {
 		t.Errorf("record ages while b lags: %v", ages)
 	}
 
 	close(gate)
 	eventually(t, "b has taken what it was sent", func() bool { return again() == "[] <nil>" })
-	if age, ok := a.RecordAges()["b"]; !ok || age != 0 {
+	if age, ok := a.Endpoints.Ages()["b"]; !ok || age != 0 {
 		t.Errorf("record age after b caught up: %v, %t", age, ok)
 	}
-	eventually(t, "b has both in the end", func() bool { return len(b.Records("n")) == 2 })
+	eventually(t, "b has both in the end", func() bool { return len(b.Endpoints.Records("n")) == 2 })
 	last := byte(4)
 	eventually(t, "b is waited for again", func() bool {
 		last++
-		missing, err := a.Publish(t.Context(), []Record{record("e3", "n", last)}, nil)
+		missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e3", "n", last)}, nil)
 		return err == nil && len(missing) == 0
 	})
 }
@@ -648,13 +646,21 @@ func TestPublishNamesWhoIsMissing(t *testing.T) {
 // A starting daemon stores records before it can apply them, so it must not acknowledge them yet.
 func TestStartingHostAcknowledgesNothing(t *testing.T) {
 	t.Parallel()
-	var applies atomic.Bool
-	applies.Store(true)
-	a, b := pair(t, func(cfg *Config) { cfg.Applies = applies.Load })
-	applies.Store(false)
+	a, b := newHost(t, "a"), newHost(t, "b")
+	b.close(t)
+	b.openOnly(t)
+	a.init(t)
+	b.join(t, a)
+
+	if _, err := a.Peers.Stream(t.Context(), b.View.Self().ID, "logs", nil); !errdefs.IsUnavailable(err) {
+		t.Errorf("a stream from b: %v", err)
+	}
+	if _, err := a.Replica.Yield(t.Context(), b.View.Self().ID, store.Txn{}); !errdefs.IsUnavailable(err) {
+		t.Errorf("an address from b: %v", err)
+	}
 
 	publish := func() string {
-		missing, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil)
+		missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil)
 		return fmt.Sprint(missing, err)
 	}
 	for range 2 {
@@ -663,20 +669,20 @@ func TestStartingHostAcknowledgesNothing(t *testing.T) {
 		}
 	}
 
-	if got := b.Records("n"); len(got) != 1 {
+	if got := b.Endpoints.Records("n"); len(got) != 1 {
 		t.Errorf("b has not taken the record: %v", got)
 	}
 
-	applies.Store(true)
+	b.Start(Handlers{})
 	eventually(t, "b acknowledges", func() bool { return publish() == "[] <nil>" })
 }
 
 func TestErrorsKeepTheirTextOverTheWire(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	_, err := b.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: node.Key(a.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
+	_, err := b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: node.Key(a.View.Self().ID), Rev: 0}}, Then: []store.Op{{Key: "x"}}})
 	var conflict *store.ConflictError
-	if !errors.As(err, &conflict) || conflict.Key != node.Key(a.Self().ID) || conflict.Have == 0 {
+	if !errors.As(err, &conflict) || conflict.Key != node.Key(a.View.Self().ID) || conflict.Have == 0 {
 		t.Errorf("err = %v", err)
 	}
 }
@@ -688,12 +694,12 @@ func TestCertificateIsRenewed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	ca, err := a.trust.Authority(t.Context())
+	ca, err := a.Trust.authority.Authority(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	csr, err := b.node.Request()
+	csr, err := b.local.Key().Request()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -703,23 +709,23 @@ func TestCertificateIsRenewed(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	cred, err := b.node.Credentials(old, ca.Cert.Raw)
+	cred, err := b.local.Key().Credentials(old, ca.Cert.Raw)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if err := cred.Save(b.dir.Identity()); err != nil {
+	if err := cred.Save(b.local.Dir().Identity()); err != nil {
 		t.Fatal(err)
 	}
 
 	b.open(t)
 	eventually(t, "b is back", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
-	before := a.session().tr.Credentials()
-	if err := a.renewRunning(time.Now().Add(80 * 24 * time.Hour)); err != nil {
+	before := a.Peers.Session().Transport.Credentials()
+	if err := a.Trust.renewRunning(time.Now().Add(80 * 24 * time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 
-	if after := a.session().tr.Credentials(); after == before || after.Due(time.Now().Add(80*24*time.Hour)) {
+	if after := a.Peers.Session().Transport.Credentials(); after == before || after.Due(time.Now().Add(80*24*time.Hour)) {
 		t.Error("a running daemon's certificate was not renewed")
 	}
 }
@@ -729,32 +735,26 @@ func TestLastMembersInterruptedLeaveIsFinished(t *testing.T) {
 	t.Parallel()
 	a := newHost(t, "a")
 	a.init(t)
-	if err := errors.Join(a.setLeaving(true), a.Close()); err != nil {
+	if err := errors.Join(a.Membership.setLeaving(true), a.Close()); err != nil {
 		t.Fatal(err)
 	}
 	a.open(t)
-	eventually(t, "a is alone", func() bool { return !a.Clustered() })
+	eventually(t, "a is alone", func() bool { return !a.View.Clustered() })
 }
 
 // A host that cannot persist that it is leaving must not announce it.
 func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	good := b.dir
+	file := b.local.Dir().StateFile()
+	eventually(t, "a directory is in the file's place", func() bool { return os.Remove(file) == nil && os.Mkdir(file, 0o700) == nil })
 
-	b.mu.Lock()
-	b.dir = statedir.Dir(t.TempDir() + "/absent")
-	b.mu.Unlock()
-
-	err := b.Leave(t.Context(), false)
-	b.mu.Lock()
-	b.dir = good
-	b.mu.Unlock()
+	err := b.Membership.Leave(t.Context(), false)
 	if err == nil {
 		t.Fatal("left, and nothing is written down")
 	}
 
-	if !has(t, a, node.Key(b.Self().ID), true) || !b.Clustered() {
+	if !has(t, a, node.Key(b.View.Self().ID), true) || !b.View.Clustered() {
 		t.Errorf("the others have been told: %v", err)
 	}
 }
@@ -763,12 +763,12 @@ func TestLeaveThatCannotBeNotedTellsNobody(t *testing.T) {
 func TestLeaveOfANodeThatIsForgottenAlready(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := node.Remove(t.Context(), a.store, b.Self().ID); err != nil {
+	if err := node.Remove(t.Context(), a.Replica.Store(), b.View.Self().ID); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a does not know b", func() bool { return len(a.known()) == 1 })
-	b.session().tr.Drop(string(a.Self().ID))
-	if err := b.Leave(t.Context(), false); err != nil {
+	eventually(t, "a does not know b", func() bool { return len(a.local.Known()) == 1 })
+	b.Peers.Session().Transport.Drop(string(a.View.Self().ID))
+	if err := b.Membership.Leave(t.Context(), false); err != nil {
 		t.Errorf("leave: %v", err)
 	}
 }

@@ -28,22 +28,22 @@ func TestDaemonAway(t *testing.T) {
 		}
 
 		a, b := s.hosts[0], s.hosts[1]
-		id := b.up().Self().ID
+		id := b.up().View.Self().ID
 		soon, cancel := context.WithTimeout(t.Context(), time.Hour) // of the bubble
 		defer cancel()
 
-		if missing, err := b.up().Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
+		if missing, err := b.up().Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 			t.Fatal(missing, err)
 		}
 
 		shows := func(what string, alive bool) {
 			t.Helper()
-			got := a.up().Records("n")
+			got := a.up().Endpoints.Records("n")
 			if is := len(got) == 1 && got[0].Alive; is != alive {
 				t.Errorf("%s: %+v", what, got)
 			}
-			st := a.up().Standing()
-			heard := slices.ContainsFunc(a.up().live(), func(n Node) bool { return n.ID == id })
+			st := a.up().View.Status()
+			heard := slices.ContainsFunc(a.up().Peers.Live(), func(n Node) bool { return n.ID == id })
 			if is := slices.Contains(st.Shown, id); is != (alive && !heard) {
 				t.Errorf("%s: heard %v, and of those that are not the names stay of %v", what, heard, st.Shown)
 			}
@@ -59,7 +59,7 @@ func TestDaemonAway(t *testing.T) {
 		restart(b)
 		shows("a restart", true)
 		pass(10 * time.Second)
-		if err := b.up().CaughtUp(soon); err != nil || len(b.up().live()) != 2 {
+		if err := b.up().Endpoints.CaughtUp(soon); err != nil || len(b.up().Peers.Live()) != 2 {
 			t.Errorf("b after its restart: %v", err)
 		}
 
@@ -141,7 +141,7 @@ func TestDaemonAway(t *testing.T) {
 		if err := a.boot(); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.up().CaughtUp(soon); err != nil {
+		if err := a.up().Endpoints.CaughtUp(soon); err != nil {
 			t.Error(err)
 		}
 		shows("the file was damaged", true)
@@ -152,7 +152,7 @@ func TestDaemonAway(t *testing.T) {
 		if err := errors.Join(b.boot(), a.boot()); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.up().CaughtUp(soon); err != nil {
+		if err := a.up().Endpoints.CaughtUp(soon); err != nil {
 			t.Error(err)
 		}
 		shows("both boot at once", true)
@@ -170,7 +170,7 @@ func TestDeadBeforeJoining(t *testing.T) {
 
 		s.addVoters(dir, 3)
 		dies := s.hosts[2]
-		if missing, err := dies.up().Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
+		if missing, err := dies.up().Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 			t.Fatal(missing, err)
 		}
 
@@ -182,7 +182,7 @@ func TestDeadBeforeJoining(t *testing.T) {
 
 		shows := func(what string, alive bool) {
 			t.Helper()
-			got := d.up().Records("n")
+			got := d.up().Endpoints.Records("n")
 			if is := len(got) == 1 && got[0].Alive; is != alive {
 				t.Errorf("%s: %+v", what, got)
 			}
@@ -190,7 +190,7 @@ func TestDeadBeforeJoining(t *testing.T) {
 
 		pass(5 * time.Second)
 		shows("the newcomer", false)
-		d.up().presence.MemberUp(string(dies.up().Self().ID))
+		d.up().Endpoints.MemberUp(string(dies.up().View.Self().ID))
 		synctest.Wait()
 		shows("heard by an earlier session", false)
 		s.cutOff(dies, false)
@@ -203,26 +203,23 @@ func TestDeadBeforeJoining(t *testing.T) {
 func TestFasterThanTheSession(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if missing, err := a.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
+	if missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
 		t.Fatal(missing, err)
 	}
 
-	s := b.session()
-	b.mu.Lock()
-	b.sess = nil
-	b.mu.Unlock()
+	s := b.Peers.SetSession(nil)
 
-	b.presence.SuspendRemote(t.Context())
-	b.presence.MemberUp(string(a.Self().ID))
+	b.Endpoints.SuspendRemote(t.Context())
+	b.Endpoints.MemberUp(string(a.View.Self().ID))
 
 	// Wait until the event is handled. One signal may be buffered, and another may come from a batch in progress.
 	for range 3 {
-		b.presence.NotifyMembers()
+		b.Endpoints.NotifyMembers()
 		<-b.members
 	}
 
-	b.setSession(s)
-	eventually(t, "a's records are shown", func() bool { r := b.Records("n"); return len(r) == 1 && r[0].Alive })
+	b.lifecycle.server.setSession(s)
+	eventually(t, "a's records are shown", func() bool { r := b.Endpoints.Records("n"); return len(r) == 1 && r[0].Alive })
 }
 
 // stop ends a daemon in good order, on a host that lives on.

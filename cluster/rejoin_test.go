@@ -17,7 +17,7 @@ import (
 func estranged(t *testing.T) (a, b *host) {
 	t.Helper()
 	a, b = pair(t)
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	a.close(t)
@@ -25,7 +25,7 @@ func estranged(t *testing.T) (a, b *host) {
 	b.close(t)
 	a.open(t)
 	eventually(t, "a decides", func() bool {
-		_, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "alone", Value: []byte("1")}}})
+		_, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "alone", Value: []byte("1")}}})
 		return err == nil
 	})
 	return a, b
@@ -36,7 +36,7 @@ func estranged(t *testing.T) (a, b *host) {
 func TestMadeWhileJoiningAgain(t *testing.T) {
 	t.Parallel()
 	a, b := estranged(t)
-	before := a.Epoch()
+	before := a.View.Epoch()
 	var made []string
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -44,9 +44,9 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for i := 0; ctx.Err() == nil && a.Epoch() == before; i++ {
+		for i := 0; ctx.Err() == nil && a.View.Epoch() == before; i++ {
 			key := fmt.Sprintf("%s%d", keyspace.NetworkPrefix, i)
-			if _, err := a.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}}); err == nil {
+			if _, err := a.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte("{}")}}}); err == nil {
 				made = append(made, key)
 			}
 		}
@@ -60,7 +60,7 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	}
 
 	kept := map[string]bool{}
-	pairs, err := a.Before(t.Context())
+	pairs, err := a.Partitions.Before(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestJoiningAgainFails(t *testing.T) {
 				t.Error("nothing has failed")
 			}
 
-			pairs, err := a.Before(t.Context())
+			pairs, err := a.Partitions.Before(t.Context())
 			if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 				t.Errorf("before: %v, %v", pairs, err)
 			}
@@ -114,26 +114,26 @@ func TestNoRoomToJoinAgain(t *testing.T) {
 	t.Parallel()
 	a, b := estranged(t)
 	put(t, a, "network/solo", "{}")
-	before := a.Epoch()
-	if err := os.Mkdir(a.dir.Stash(), 0o700); err != nil {
+	before := a.View.Epoch()
+	if err := os.Mkdir(a.local.Dir().Stash(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 
 	b.open(t)
-	eventually(t, "b hears of a", func() bool { return len(b.Estranged()) > 0 })
+	eventually(t, "b hears of a", func() bool { return len(b.Peers.OtherEpochs()) > 0 })
 	for range 20 {
 		put(t, a, "x", "1")
 	}
 
-	if a.Epoch() != before || !has(t, a, "network/solo", true) {
-		t.Errorf("a is in epoch %s", a.Epoch())
+	if a.View.Epoch() != before || !has(t, a, "network/solo", true) {
+		t.Errorf("a is in epoch %s", a.View.Epoch())
 	}
-	if err := os.Remove(a.dir.Stash()); err != nil {
+	if err := os.Remove(a.local.Dir().Stash()); err != nil {
 		t.Fatal(err)
 	}
 
 	agree(t, a, b)
-	pairs, err := a.Before(t.Context())
+	pairs, err := a.Partitions.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
@@ -155,13 +155,13 @@ func TestMadeWhileJoining(t *testing.T) {
 	}
 
 	b.open(t)
-	if err := b.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsFailedPrecondition(err) {
+	if err := b.Membership.Join(t.Context(), b.options(a.token(t), a)); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("join: %v", err)
 	}
-	if b.Clustered() || !has(t, b, "network/mine", true) {
-		t.Errorf("a member %v, with its network %v", b.Clustered(), has(t, b, "network/mine", true))
+	if b.View.Clustered() || !has(t, b, "network/mine", true) {
+		t.Errorf("a member %v, with its network %v", b.View.Clustered(), has(t, b, "network/mine", true))
 	}
-	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/mine", Delete: true}}}); err != nil {
+	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/mine", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -8,7 +8,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/keyspace"
-	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -18,34 +17,33 @@ import (
 // The credentials it knew are replaced: join tokens at once, the gossip key as soon as every live member has the new
 // one, and the sealing key with the next secret. It also knew the CA's key, which lets it sign certificates but not add
 // members; see RotateAuthority.
-func (c *Cluster) Remove(ctx context.Context, ref string, force bool) error {
-	if err := c.begin("change"); err != nil {
+func (ms *Membership) Remove(ctx context.Context, ref string, force bool) error {
+	if err := ms.ops.begin("change"); err != nil {
 		return err
 	}
-	defer c.op.Unlock()
+	defer ms.ops.unlock()
 
-	members := c.Members()
+	members := ms.view.Members()
 	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == ref || string(m.ID) == ref })
 	if i < 0 {
 		return fmt.Errorf("remove node %s: no such node: %w", ref, errdefs.ErrNotFound)
 	}
 
 	m := members[i]
-	if err := c.mayRemove(m, members, force); err != nil {
+	if err := ms.mayRemove(m, members, force); err != nil {
 		return fmt.Errorf("remove node %s: %w", ref, err)
 	}
 
 	steps := []func() error{
-		func() error { _, err := c.onLeader(ctx, callRemove, memberRequest{ID: m.ID}, c.removePeer); return err },
-		func() error { return node.Remove(ctx, c.store, m.ID) },
+		func() error { return ms.replica.RemoveNode(ctx, m.ID) },
 		func() error {
-			_, err := c.store.Txn(ctx, store.Txn{Then: []store.Op{
+			_, err := ms.store.Txn(ctx, store.Txn{Then: []store.Op{
 				{Key: keyspace.TokenPrefix, Prefix: true},
 				{Key: keyspace.SealingKey, Delete: true},
 			}})
 			return err
 		},
-		func() error { return c.trust.RotateGossipKey(ctx) },
+		func() error { return ms.authority.RotateGossipKey(ctx) },
 	}
 
 	for _, step := range steps {
@@ -54,15 +52,18 @@ func (c *Cluster) Remove(ctx context.Context, ref string, force bool) error {
 		}
 	}
 
-	c.awaitUnknown(ctx, m.ID)
+	// The next command must not list the node.
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	ms.local.AwaitRemoval(ctx, m.ID)
 	return nil
 }
 
 // mayRemove returns an error if m must not be removed.
-func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
-	met := slices.ContainsFunc(c.Estranged(), func(e Estranged) bool { return e.ID == m.ID })
+func (ms *Membership) mayRemove(m Member, members []Member, force bool) error {
+	met := slices.ContainsFunc(ms.peers.OtherEpochs(), func(e OtherEpoch) bool { return e.ID == m.ID })
 	switch {
-	case m.ID == c.Self().ID:
+	case m.ID == ms.local.Self().ID:
 		return fmt.Errorf("it is this host: run `minictl cluster leave`: %w", errdefs.ErrFailedPrecondition)
 	case m.Alive && !force:
 		return fmt.Errorf("it is alive: run `minictl cluster leave` on it, or, if it is compromised, remove it with --force: %w",
@@ -76,25 +77,4 @@ func (c *Cluster) mayRemove(m Member, members []Member, force bool) error {
 			errdefs.ErrFailedPrecondition)
 	}
 	return nil
-}
-
-// awaitUnknown waits briefly for a removed node to leave the node table, so that the next command does not list it.
-func (c *Cluster) awaitUnknown(ctx context.Context, id NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-
-	for {
-		c.mu.Lock()
-		_, ok := c.nodes[id]
-		news := c.nodesChanged
-		c.mu.Unlock()
-		if !ok {
-			return
-		}
-		select {
-		case <-news:
-		case <-ctx.Done():
-			return
-		}
-	}
 }

@@ -9,7 +9,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cluster/trust"
@@ -18,33 +20,27 @@ import (
 // renewCheck is the interval between checks of the certificate's expiry.
 const renewCheck = 12 * time.Hour
 
-// renewAgain is the retry interval while another operation holds op.
+// renewAgain is the retry interval while another operation is in progress.
 const renewAgain = time.Minute
 
 // renewed returns cred or, if it is outdated, new credentials, which it saves.
-func (c *Cluster) renewed(cred *identity.Credentials, now time.Time) (*identity.Credentials, error) {
-	next, generation, err := c.trust.Refresh(c.ctx, c.node, cred, now)
+func (t *Trust) renewed(cred *identity.Credentials, now time.Time) (*identity.Credentials, error) {
+	next, generation, err := t.authority.Refresh(t.ops.ctx, t.local.Key(), cred, now)
 	if err != nil || next == nil {
 		return cred, err
 	}
-	return next, c.saveCredentials(next, generation)
+	return next, t.saveCredentials(next, generation)
 }
 
-func (c *Cluster) saveCredentials(cred *identity.Credentials, generation uint64) error {
-	if err := cred.Save(c.dir.Identity()); err != nil {
+func (t *Trust) saveCredentials(cred *identity.Credentials, generation uint64) error {
+	if err := cred.Save(t.local.Dir().Identity()); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.st.Authority == generation {
-		return nil
-	}
-	c.st.Authority = generation
-	return c.dir.Save(c.st)
+	return t.local.Update(func(st *statedir.State) { st.Authority = generation })
 }
 
 // keepCertificate renews the certificate of a daemon that runs for months.
-func (c *Cluster) keepCertificate(ctx context.Context) {
+func (t *Trust) keepCertificate(ctx context.Context) {
 	next := time.NewTimer(renewCheck)
 	defer next.Stop()
 
@@ -54,26 +50,26 @@ func (c *Cluster) keepCertificate(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !c.op.TryLock() {
+		if !t.ops.tryLock() {
 			next.Reset(renewAgain)
 			continue
 		}
 		next.Reset(renewCheck)
-		if err := c.renewRunning(c.now()); err != nil {
-			c.log.Warn("cannot renew certificate", "err", err)
+		if err := t.renewRunning(t.cfg.Now()); err != nil {
+			t.log.Warn("cannot renew certificate", "err", err)
 		}
-		c.op.Unlock()
+		t.ops.unlock()
 	}
 }
 
-func (c *Cluster) renewRunning(now time.Time) error {
-	s := c.session()
+func (t *Trust) renewRunning(now time.Time) error {
+	s := t.peers.Session()
 	if s == nil {
 		return nil
 	}
-	next, err := c.renewed(s.tr.Credentials(), now)
+	next, err := t.renewed(s.Transport.Credentials(), now)
 	if err == nil {
-		s.tr.SetCredentials(next)
+		s.Transport.SetCredentials(next)
 	}
 	return err
 }
@@ -81,79 +77,81 @@ func (c *Cluster) renewRunning(now time.Time) error {
 // renewVia handles a handshake that failed for lack of trust: the certificate expired while the machine was suspended,
 // or the CA was rotated while it was down. It renews from the local replica and then through member via, if that is not
 // empty.
-func (c *Cluster) renewVia(ctx context.Context, via NodeID) {
-	if !c.op.TryLock() {
+func (t *Trust) renewVia(ctx context.Context, via NodeID) {
+	if !t.ops.tryLock() {
 		return // the next failed handshake retries
 	}
-	defer c.op.Unlock()
+	defer t.ops.unlock()
 
-	s := c.session()
+	s := t.peers.Session()
 	if s == nil || ctx.Err() != nil {
 		return
 	}
 
-	if err := c.renewRunning(c.now()); err != nil {
-		c.log.Warn("cannot renew certificate", "err", err)
+	if err := t.renewRunning(t.cfg.Now()); err != nil {
+		t.log.Warn("cannot renew certificate", "err", err)
 	}
 	if via == "" {
 		return
 	}
-	if err := c.askRenewal(ctx, s, via); err != nil {
-		c.log.Debug("certificate not renewed", "node", via, "name", c.nameOf(via), "err", err)
+	if err := t.askRenewal(ctx, s, via); err != nil {
+		t.log.Debug("certificate not renewed", "node", via, "name", t.local.NameOf(via), "err", err)
 	}
 }
 
-func (c *Cluster) askRenewal(ctx context.Context, s *session, via NodeID) error {
+func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
-	csr, err := c.node.Request()
+	csr, err := t.local.Key().Request()
 	if err != nil {
 		return err
 	}
 
-	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return s.tr.Dial(ctx, id, transport.Renew) })
+	client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) {
+		return s.Transport.Dial(ctx, id, transport.Renew)
+	})
 	defer client.Close()
 
-	own := c.snapshotState().Authority
+	own := t.local.State().Authority
 	req := trust.RenewRequest{Request: csr, Generation: own}
 	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, true)
 	if err != nil {
 		return err
 	}
 
-	next, err := r.Credentials(c.node, own)
+	next, err := r.Credentials(t.local.Key(), own)
 	if err != nil {
 		return err
 	}
 
-	if err := c.saveCredentials(next, r.Roots.Generation); err != nil {
+	if err := t.saveCredentials(next, r.Roots.Generation); err != nil {
 		return err
 	}
 
-	s.tr.SetCredentials(next)
-	c.setKeys(r.Keys)
-	c.log.Info("the cluster's authority was replaced while this host was away: certificate renewed", "node", via, "name", c.nameOf(via))
+	s.Transport.SetCredentials(next)
+	t.peers.SetKeys(r.Keys)
+	t.log.Info("the cluster's authority was replaced while this host was away: certificate renewed", "node", via, "name", t.local.NameOf(via))
 	return nil
 }
 
 // watchAuthority updates this host's credentials when the CAs in the store change.
-func (c *Cluster) watchAuthority(batches <-chan []store.Event) {
+func (t *Trust) watchAuthority(batches <-chan []store.Event) {
 	for batch := range batches {
 		if !slices.ContainsFunc(batch, func(e store.Event) bool { return strings.HasPrefix(e.Pair.Key, keyspace.CA) }) {
 			continue
 		}
-		c.op.Lock()
-		if err := c.renewRunning(c.now()); err != nil && c.ctx.Err() == nil {
-			c.log.Warn("cannot update credentials after a CA change", "err", err)
+		t.ops.lock()
+		if err := t.renewRunning(t.cfg.Now()); err != nil && t.ops.ctx.Err() == nil {
+			t.log.Warn("cannot update credentials after a CA change", "err", err)
 		}
-		c.op.Unlock()
+		t.ops.unlock()
 	}
 }
 
-func (c *Cluster) serveRenew(ctx context.Context, r trust.RenewRequest) (trust.RenewReply, error) {
-	if err := c.checkAccepted(NodeID(rpc.Peer(ctx))); err != nil {
+func (t *Trust) serveRenew(ctx context.Context, r trust.RenewRequest) (trust.RenewReply, error) {
+	if err := t.partitions.checkAccepted(NodeID(rpc.Peer(ctx))); err != nil {
 		return trust.RenewReply{}, err
 	}
-	return c.trust.ServeRenew(ctx, r)
+	return t.authority.ServeRenew(ctx, r)
 }

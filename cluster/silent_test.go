@@ -17,7 +17,7 @@ import (
 
 // successors returns the members to which c would hand its leadership, in order.
 func successors(c *Cluster) []raft.Peer {
-	g, _ := c.voterGroup(c.replica(), c.session())
+	g, _ := c.Replica.Voters()
 	return g.Successors(0)
 }
 
@@ -45,7 +45,7 @@ func TestRolesAreNews(t *testing.T) {
 			defer mu.Unlock()
 			told[h.cfg.Name] = 0
 			if c := h.up(); c != nil {
-				for _, m := range c.Members() {
+				for _, m := range c.View.Members() {
 					if m.Voter {
 						told[h.cfg.Name]++
 					}
@@ -70,9 +70,9 @@ func TestRolesAreNews(t *testing.T) {
 	})
 }
 
-// TestDeafHeir: the leader's first successor receives but cannot reply, and gossip has not noticed. The leader hands
+// TestLeaveSkipsSilentSuccessor: the leader's first successor receives but cannot reply, and gossip has not noticed. The leader hands
 // over to another and leaves.
-func TestDeafHeir(t *testing.T) {
+func TestLeaveSkipsSilentSuccessor(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
@@ -83,7 +83,7 @@ func TestDeafHeir(t *testing.T) {
 		heir := successors(leader)[0].ID
 		s.net.Change(func(cuts map[memnet.Link]bool) {
 			for _, h := range s.hosts {
-				if string(h.cluster.Self().ID) != heir {
+				if string(h.cluster.View.Self().ID) != heir {
 					continue
 				}
 				for _, o := range s.hosts {
@@ -92,7 +92,7 @@ func TestDeafHeir(t *testing.T) {
 			}
 		})
 
-		if err := leader.Leave(t.Context(), false); err != nil {
+		if err := leader.Membership.Leave(t.Context(), false); err != nil {
 			t.Error(err)
 		}
 	})
@@ -108,12 +108,12 @@ func TestLeaveBesideADead(t *testing.T) {
 		s.addVoters(dir, 3)
 		leader, leaves, dies := s.hosts[0].cluster, s.hosts[1].cluster, s.hosts[2]
 		s.cutOff(dies, true)
-		if err := leaves.Leave(t.Context(), false); err != nil {
+		if err := leaves.Membership.Leave(t.Context(), false); err != nil {
 			t.Error(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := leader.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); err != nil {
+		if _, err := leader.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x"}}}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestMemberSilentDuringJoin(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
-		if _, err := b.cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
+		if _, err := b.cluster.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
 			t.Errorf("alone again: %v", err)
 		}
 	})

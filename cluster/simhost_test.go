@@ -89,6 +89,13 @@ func (h *simHost) boot() error {
 		return nil
 	}
 	c, err := Open(context.Background(), h.cfg)
+	if err == nil {
+		c.Start(Handlers{OnMembers: func() {
+			if h.sim.changed != nil {
+				h.sim.changed(h)
+			}
+		}})
+	}
 	done(c)
 	return err
 }
@@ -136,11 +143,11 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 	if c == nil || v == nil {
 		return errdefs.ErrUnavailable
 	}
-	token, _, err := v.Token(ctx, false)
+	token, _, err := v.Trust.Token(ctx, false)
 	if err != nil {
 		return err
 	}
-	return c.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: InitOptions{Advertise: h.addr, MTU: 1500}})
+	return c.Membership.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: InitOptions{Advertise: h.addr, MTU: 1500}})
 }
 
 // use is what users and operators of the host do.
@@ -184,7 +191,7 @@ func simKey(addr string) string { return keyspace.AddressPrefix + simNetwork + "
 // take gets the lowest address that this host's replica thinks free. While a host from before a takeover is missing, which
 // may have given those to others, it takes one from a part of the network that is its epoch's.
 func (h *simHost) take(ctx context.Context, c *Cluster) {
-	pairs, _, err := c.Store().Range(ctx, simKey(""), false)
+	pairs, _, err := c.Replica.Store().Range(ctx, simKey(""), false)
 	if err != nil {
 		return
 	}
@@ -195,9 +202,9 @@ func (h *simHost) take(ctx context.Context, c *Cluster) {
 	}
 
 	a := netip.MustParseAddr("10.0.0.2")
-	if c.Cautious() {
+	if c.Partitions.RecoveryPending() {
 		var random uint16
-		_, digits, _ := strings.Cut(c.Epoch(), ".")
+		_, digits, _ := strings.Cut(c.View.Epoch(), ".")
 		fmt.Sscanf(digits, "%4x", &random)
 		a = netip.AddrFrom4([4]byte{10, byte(random>>8) | 1, byte(random), 2})
 	}
@@ -207,7 +214,7 @@ func (h *simHost) take(ctx context.Context, c *Cluster) {
 	}
 
 	h.serial++
-	owner, err := json.Marshal(simOwner{c.Self().ID, h.cfg.Name, h.serial})
+	owner, err := json.Marshal(simOwner{c.View.Self().ID, h.cfg.Name, h.serial})
 	if err != nil {
 		h.sim.t.Error(err)
 	}
@@ -226,7 +233,7 @@ func (h *simHost) claim(ctx context.Context, c *Cluster, addr, owner string) boo
 	h.sim.mu.Unlock()
 	answer := h.sim.call(h.index, c, simCall{addr, "take", owner}, func() (simAnswer, error) {
 		var err error
-		rev, err = c.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr)}}, Then: []store.Op{{Key: simKey(addr), Value: []byte(owner)}}})
+		rev, err = c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr)}}, Then: []store.Op{{Key: simKey(addr), Value: []byte(owner)}}})
 		return simAnswer{ok: err == nil}, err
 	})
 	if answer.ok {
@@ -244,7 +251,7 @@ func (h *simHost) record(addr string) Record {
 func (h *simHost) publish(ctx context.Context, c *Cluster, put []Record, del []string) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	if _, err := c.Publish(ctx, put, del); err != nil && h.up() == c {
+	if _, err := c.Endpoints.Publish(ctx, put, del); err != nil && h.up() == c {
 		h.sim.t.Errorf("%s publishes: %v", h.cfg.Name, err)
 	}
 }
@@ -260,10 +267,10 @@ func (h *simHost) giveBack(ctx context.Context, c *Cluster, addr string) {
 
 func (h *simHost) free(ctx context.Context, c *Cluster, addr string, x simHold) {
 	answer := h.sim.call(h.index, c, simCall{addr, "give back", x.owner}, func() (simAnswer, error) {
-		_, err := c.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr), Rev: x.rev}}, Then: []store.Op{{Key: simKey(addr), Delete: true}}})
+		_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: simKey(addr), Rev: x.rev}}, Then: []store.Op{{Key: simKey(addr), Delete: true}}})
 		return simAnswer{ok: err == nil}, err
 	})
-	if !answer.ok && !answer.unknown && c.Epoch() == h.epoch {
+	if !answer.ok && !answer.unknown && c.View.Epoch() == h.epoch {
 		h.sim.t.Errorf("%s gives %s back: it was another's", h.cfg.Name, addr)
 	}
 }
@@ -271,7 +278,7 @@ func (h *simHost) free(ctx context.Context, c *Cluster, addr string, x simHold) 
 // look reads what the leader says.
 func (h *simHost) look(ctx context.Context, c *Cluster, addr string) {
 	h.sim.call(h.index, c, simCall{addr, "read", ""}, func() (simAnswer, error) {
-		p, ok, err := store.Get(ctx, c.Store(), simKey(addr), true)
+		p, ok, err := store.Get(ctx, c.Replica.Store(), simKey(addr), true)
 		return simAnswer{ok: ok, owner: string(p.Value)}, err
 	})
 }
@@ -279,8 +286,8 @@ func (h *simHost) look(ctx context.Context, c *Cluster, addr string) {
 // found makes a network.
 func (h *simHost) found(ctx context.Context, c *Cluster) {
 	h.serial++
-	key, epoch := fmt.Sprintf("%s%s-%d", keyspace.NetworkPrefix, h.cfg.Name, h.serial), c.Epoch()
-	_, err := c.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte("{}")}}})
+	key, epoch := fmt.Sprintf("%s%s-%d", keyspace.NetworkPrefix, h.cfg.Name, h.serial), c.View.Epoch()
+	_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte("{}")}}})
 	if err == nil {
 		h.sim.mu.Lock()
 		h.sim.networks[key] = epoch
@@ -291,7 +298,7 @@ func (h *simHost) found(ctx context.Context, c *Cluster) {
 
 // takeOver plays an operator who has been without a leader for long enough.
 func (h *simHost) takeOver(ctx context.Context, c *Cluster) {
-	err := c.Recover(ctx)
+	err := c.Recovery.Recover(ctx)
 	switch {
 	case err == nil:
 		h.sim.count("takeovers")
@@ -303,7 +310,7 @@ func (h *simHost) takeOver(ctx context.Context, c *Cluster) {
 // leave empties the host and takes it out of the cluster.
 func (h *simHost) leave(ctx context.Context, c *Cluster) {
 	// Hosts from an earlier epoch can rejoin only through a member that knows them, and unmerged state would be lost.
-	if len(c.Members()) == 1 || c.Cautious() || !h.reconciled(ctx, c) {
+	if len(c.View.Members()) == 1 || c.Partitions.RecoveryPending() || !h.reconciled(ctx, c) {
 		return
 	}
 
@@ -315,7 +322,7 @@ func (h *simHost) leave(ctx context.Context, c *Cluster) {
 	h.setLeaving(true) // what only this host knows, and one that is given up meanwhile, nobody knows soon
 	defer h.setLeaving(false)
 
-	if err := c.Leave(ctx, false); err != nil {
+	if err := c.Membership.Leave(ctx, false); err != nil {
 		return
 	}
 
@@ -325,7 +332,7 @@ func (h *simHost) leave(ctx context.Context, c *Cluster) {
 
 // remove drops a host whose machine is switched off, and its containers with it.
 func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
-	if c.Cautious() {
+	if c.Partitions.RecoveryPending() {
 		return
 	}
 
@@ -347,7 +354,7 @@ func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
 	defer h.sim.wipe(other, c)()
 
 	other.setOutside(true) // it is set up anew, whatever comes of this
-	if err := c.Remove(ctx, other.cfg.Name, false); err == nil {
+	if err := c.Membership.Remove(ctx, other.cfg.Name, false); err == nil {
 		h.sim.count("node rms")
 	}
 }
@@ -355,16 +362,16 @@ func (h *simHost) remove(ctx context.Context, c *Cluster, other *simHost) {
 // clearOut removes stale nodes: their removal failed, or they left in a partition that was abandoned. It takes over
 // first if there is no leader.
 func (h *simHost) clearOut(ctx context.Context, c *Cluster) {
-	if _, led := c.Leader(); !led {
+	if _, led := c.Replica.Leader(); !led {
 		h.takeOver(ctx, c)
 	}
-	for _, m := range c.Members() {
-		is := func(o *simHost) bool { return o.cluster.Self().ID == m.ID }
+	for _, m := range c.View.Members() {
+		is := func(o *simHost) bool { return o.cluster.View.Self().ID == m.ID }
 		if m.Alive || slices.ContainsFunc(h.sim.hosts, is) {
 			continue
 		}
 		booked := h.sim.wipeAll(c)
-		if c.Remove(ctx, string(m.ID), false) == nil {
+		if c.Membership.Remove(ctx, string(m.ID), false) == nil {
 			h.sim.count("clear outs")
 		}
 		booked()
@@ -384,8 +391,8 @@ func (h *simHost) giveUp() {
 // be abandoned.
 func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	var stale []string
-	for _, r := range c.Records(simNetwork) {
-		if _, held := h.holds[r.ID]; !held && r.Owner == c.Self().ID {
+	for _, r := range c.Endpoints.Records(simNetwork) {
+		if _, held := h.holds[r.ID]; !held && r.Owner == c.View.Self().ID {
 			stale = append(stale, r.ID)
 		}
 	}
@@ -397,7 +404,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 	case healed && h.strange(c):
 		h.setOutside(true)
 	case healed && h.leaderless(c):
-		h.setOutside(len(peersOf(c.replica())) == 0) // its cluster was lost before it had told this host anything
+		h.setOutside(len(c.Replica.Configuration()) == 0) // its cluster was lost before it had told this host anything
 		h.takeOver(ctx, c)
 	case healed || h.rng.IntN(4) == 0:
 		h.rejoin(ctx, c, healed)
@@ -416,11 +423,11 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 
 // comeBack makes a host a member that is none any more.
 func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
-	if c.Clustered() {
+	if c.View.Clustered() {
 		h.giveUp()
 		h.sim.forgive(h)
 		booked := h.sim.wipe(h, c) // those who hear of it free what it had
-		err := c.Leave(ctx, true)
+		err := c.Membership.Leave(ctx, true)
 		booked()
 		if err != nil {
 			return
@@ -442,10 +449,10 @@ func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
 func (h *simHost) strange(c *Cluster) bool {
 	in := h.sim.inside()
 	knows := func(c *Cluster, o *simHost) bool {
-		return slices.ContainsFunc(c.Members(), func(m Member) bool { return m.ID == o.cluster.Self().ID })
+		return slices.ContainsFunc(c.View.Members(), func(m Member) bool { return m.ID == o.cluster.View.Self().ID })
 	}
 	known := slices.ContainsFunc(h.sim.hosts, func(o *simHost) bool {
-		return o != h && !o.isOutside() && o.cluster.Epoch() == in.cluster.Epoch() && knows(c, o) && knows(o.cluster, h)
+		return o != h && !o.isOutside() && o.cluster.View.Epoch() == in.cluster.View.Epoch() && knows(c, o) && knows(o.cluster, h)
 	})
 	if known || h == in {
 		h.seen = 0
@@ -457,7 +464,7 @@ func (h *simHost) strange(c *Cluster) bool {
 
 // leaderless reports whether the host has had no leader for a while, because its voters left in another partition.
 func (h *simHost) leaderless(c *Cluster) bool {
-	if _, ok := c.Leader(); ok {
+	if _, ok := c.Replica.Leader(); ok {
 		h.led = 0
 	}
 	h.led++
@@ -466,9 +473,9 @@ func (h *simHost) leaderless(c *Cluster) bool {
 
 // rejoin abandons one of two partitions. After healing, the first host's partition survives.
 func (h *simHost) rejoin(ctx context.Context, c *Cluster, healed bool) {
-	for _, e := range c.Estranged() {
-		if e.How == transport.Split && (!healed || e.Epoch == h.sim.inside().cluster.Epoch()) {
-			if c.Rejoin(ctx, string(e.ID)) == nil {
+	for _, e := range c.Peers.OtherEpochs() {
+		if e.How == transport.Split && (!healed || e.Epoch == h.sim.inside().cluster.View.Epoch()) {
+			if c.Recovery.Rejoin(ctx, string(e.ID)) == nil {
 				h.sim.count("rejoins")
 			}
 			return
@@ -478,7 +485,7 @@ func (h *simHost) rejoin(ctx context.Context, c *Cluster, healed bool) {
 
 // reconciled compares what the host holds with what the Store says, as an engine does, once in each epoch.
 func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
-	epoch := c.Epoch()
+	epoch := c.View.Epoch()
 	if epoch == h.epoch {
 		return true
 	}
@@ -487,7 +494,7 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 		return false
 	}
 
-	pairs, _, err := c.Store().Range(ctx, simKey(""), true)
+	pairs, _, err := c.Replica.Store().Range(ctx, simKey(""), true)
 	if err != nil {
 		return false
 	}
@@ -516,7 +523,7 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 		all = h.claim(ctx, c, addr, x.owner) && all // it was given out on another side; or it is the key of a host that is no more
 	}
 
-	if !all || c.Settled(ctx, epoch) != nil || c.Epoch() != epoch {
+	if !all || c.Partitions.Settled(ctx, epoch) != nil || c.View.Epoch() != epoch {
 		return false
 	}
 
@@ -526,15 +533,15 @@ func (h *simHost) reconciled(ctx context.Context, c *Cluster) bool {
 
 // bringNetworks merges the networks that this host brought from another partition.
 func (h *simHost) bringNetworks(ctx context.Context, c *Cluster) bool {
-	pairs, err := c.Before(ctx)
+	pairs, err := c.Partitions.Before(ctx)
 	if err != nil {
 		return false
 	}
 	for _, p := range pairs {
-		_, err := c.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key}}, Then: []store.Op{{Key: p.Key, Value: p.Value}}})
+		_, err := c.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key}}, Then: []store.Op{{Key: p.Key, Value: p.Value}}})
 		if err != nil && !errdefs.IsConflict(err) {
 			return false
 		}
 	}
-	return c.ForgetBefore(ctx, pairs) == nil
+	return c.Partitions.ForgetBefore(ctx, pairs) == nil
 }

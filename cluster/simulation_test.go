@@ -122,11 +122,6 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	h.cfg = Config{
 		Dir: filepath.Join(dir, fmt.Sprint(i)), Name: fmt.Sprintf("host%02d", i+1), Version: "test",
 		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()),
-		MembersChanged: func() {
-			if s.changed != nil {
-				s.changed(h)
-			}
-		},
 	}
 
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {
@@ -138,7 +133,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	switch {
 	case err != nil:
 	case i == 0:
-		err = h.cluster.Init(s.t.Context(), InitOptions{Advertise: h.addr, MTU: 1500})
+		err = h.cluster.Membership.Init(s.t.Context(), InitOptions{Advertise: h.addr, MTU: 1500})
 	default:
 		err = h.join(s.t.Context(), s.hosts[0])
 	}
@@ -146,7 +141,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 		s.t.Fatal(err)
 	}
 
-	h.epoch = h.cluster.Epoch()
+	h.epoch = h.cluster.View.Epoch()
 	if i == 0 {
 		s.first = h.epoch
 	}
@@ -268,8 +263,8 @@ func (s *simulation) tell() string {
 	var b strings.Builder
 	for _, h := range s.hosts {
 		c := h.cluster
-		fmt.Fprintf(&b, "%s %s epoch %s, outside %v, refused %q, estranged %+v:\n", h.cfg.Name, c.Self().ID, c.Epoch(), h.isOutside(), c.Refused(), c.Estranged())
-		for _, m := range c.Members() {
+		fmt.Fprintf(&b, "%s %s epoch %s, outside %v, refused %q, other epochs %+v:\n", h.cfg.Name, c.View.Self().ID, c.View.Epoch(), h.isOutside(), c.Peers.Refused(), c.Peers.OtherEpochs())
+		for _, m := range c.View.Members() {
 			fmt.Fprintf(&b, "    %s %s alive %v voter %v leader %v\n", m.Name, m.ID, m.Alive, m.Voter, m.Leader)
 		}
 	}
@@ -308,10 +303,10 @@ func (s *simulation) await(ok func() error) error {
 // beginAgain has the first host create a new cluster if every host has left or been removed.
 func (s *simulation) beginAgain() {
 	first := s.hosts[0]
-	if first.cluster.Clustered() || slices.ContainsFunc(s.hosts, func(h *simHost) bool { return !h.isOutside() }) {
+	if first.cluster.View.Clustered() || slices.ContainsFunc(s.hosts, func(h *simHost) bool { return !h.isOutside() }) {
 		return
 	}
-	if err := first.cluster.Init(s.t.Context(), InitOptions{Advertise: first.addr, MTU: 1500}); err != nil {
+	if err := first.cluster.Membership.Init(s.t.Context(), InitOptions{Advertise: first.addr, MTU: 1500}); err != nil {
 		s.t.Error(err)
 	}
 	first.setOutside(false)
@@ -330,14 +325,14 @@ func (s *simulation) whole() error {
 	var errs []error
 	want := s.published()
 	first := s.hosts[0].cluster
-	leader, _ := first.Leader()
+	leader, _ := first.Replica.Leader()
 	for _, h := range s.hosts {
-		l, ok := h.cluster.Leader()
-		if !ok || l != leader || h.cluster.Epoch() != first.Epoch() {
-			errs = append(errs, fmt.Errorf("%s follows %q in %s, %s %q in %s", h.cfg.Name, l, h.cluster.Epoch(), s.hosts[0].cfg.Name, leader, first.Epoch()))
+		l, ok := h.cluster.Replica.Leader()
+		if !ok || l != leader || h.cluster.View.Epoch() != first.View.Epoch() {
+			errs = append(errs, fmt.Errorf("%s follows %q in %s, %s %q in %s", h.cfg.Name, l, h.cluster.View.Epoch(), s.hosts[0].cfg.Name, leader, first.View.Epoch()))
 		}
 
-		members, votes := h.cluster.Members(), 0
+		members, votes := h.cluster.View.Members(), 0
 		for _, m := range members {
 			if !m.Alive {
 				errs = append(errs, fmt.Errorf("%s sees %s down", h.cfg.Name, m.Name))
@@ -352,7 +347,7 @@ func (s *simulation) whole() error {
 		}
 
 		var got []string
-		for _, r := range h.cluster.Records(simNetwork) {
+		for _, r := range h.cluster.Endpoints.Records(simNetwork) {
 			got = append(got, fmt.Sprintf("%s at %s %v", r.Address, r.VTEP, r.Alive))
 		}
 
@@ -378,7 +373,7 @@ func (s *simulation) published() []string {
 
 // kept checks that the store holds exactly the addresses in use, and every acknowledged network.
 func (s *simulation) kept() error {
-	st := s.hosts[0].cluster.Store()
+	st := s.hosts[0].cluster.Replica.Store()
 	pairs, _, err := st.Range(s.t.Context(), simKey(""), true)
 	if err != nil {
 		return err
@@ -412,8 +407,8 @@ func (s *simulation) kept() error {
 		errs = append(errs, err)
 	}
 
-	if s.hosts[0].cluster.Cautious() {
-		errs = append(errs, fmt.Errorf("%s thinks that hosts from before a takeover are missing: %+v", s.hosts[0].cfg.Name, s.hosts[0].cluster.Standing()))
+	if s.hosts[0].cluster.Partitions.RecoveryPending() {
+		errs = append(errs, fmt.Errorf("%s thinks that hosts from before a takeover are missing: %+v", s.hosts[0].cfg.Name, s.hosts[0].cluster.View.Status()))
 	}
 	return errors.Join(errs...)
 }
@@ -445,8 +440,8 @@ func (s *simulation) forgive(lost *simHost) {
 		if h == lost || c == nil || h.isOutside() || h.isLeaving() { // who is to come in again anew knows nothing then
 			continue
 		}
-		pairs, _, _ := c.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
-		before, _ := c.stash.Load()
+		pairs, _, _ := c.Replica.Store().Range(s.t.Context(), keyspace.NetworkPrefix, false)
+		before, _ := c.Recovery.stash.Load()
 		for _, p := range pairs {
 			known[p.Key] = true
 		}
@@ -469,13 +464,13 @@ type simPart struct{ epoch, addr string }
 
 // call records a call in the history of the caller's epoch. If the epoch changed meanwhile, the outcome is unknown.
 func (s *simulation) call(client int, c *Cluster, in simCall, do func() (simAnswer, error)) simAnswer {
-	epoch, began := c.Epoch(), time.Since(s.began)
+	epoch, began := c.View.Epoch(), time.Since(s.began)
 	out, err := do()
 	if err != nil && !errdefs.IsConflict(err) {
 		out = simAnswer{unknown: true}
 	}
 
-	booked, now := out, c.Epoch()
+	booked, now := out, c.View.Epoch()
 	if now != epoch {
 		booked = simAnswer{unknown: true}
 	}
@@ -502,7 +497,7 @@ func (s *simulation) book(client int, epoch string, in simCall, out simAnswer, b
 
 // wipe books that the cluster may free all that a host has.
 func (s *simulation) wipe(h *simHost, c *Cluster) (end func()) {
-	epoch, began := c.Epoch(), time.Since(s.began)
+	epoch, began := c.View.Epoch(), time.Since(s.began)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -14,8 +14,7 @@ import (
 func TestRemovedMemberIsCutOff(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "a"), newHost(t, "b")
-	a.close(t)
-	a.cfg.Streams = map[string]StreamFunc{
+	streams := map[string]StreamFunc{
 		"say": func(_ context.Context, q json.RawMessage) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(string(q))), nil
 		},
@@ -25,12 +24,12 @@ func TestRemovedMemberIsCutOff(t *testing.T) {
 		},
 	}
 
-	a.open(t)
+	a.Start(Handlers{Streams: streams})
 	a.init(t)
 	b.join(t, a)
-	to := a.Self().ID
+	to := a.View.Self().ID
 	for _, h := range []*host{a, b} {
-		r, err := h.Stream(t.Context(), to, "say", "hello")
+		r, err := h.Peers.Stream(t.Context(), to, "say", "hello")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,23 +37,23 @@ func TestRemovedMemberIsCutOff(t *testing.T) {
 			t.Errorf("%s reads %q, %v", h.cfg.Name, got, err)
 		}
 		r.Close()
-		if _, err := h.Stream(t.Context(), to, "sing", nil); !errdefs.IsNotImplemented(err) {
+		if _, err := h.Peers.Stream(t.Context(), to, "sing", nil); !errdefs.IsNotImplemented(err) {
 			t.Errorf("%s, no such stream: %v", h.cfg.Name, err)
 		}
 	}
 
-	r, err := b.Stream(t.Context(), to, "wait", nil)
+	r, err := b.Peers.Stream(t.Context(), to, "wait", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if err := a.Remove(t.Context(), "b", true); err != nil {
+	if err := a.Membership.Remove(t.Context(), "b", true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Read(make([]byte, 1)); !errdefs.IsUnavailable(err) {
 		t.Errorf("the stream of a removed host: %v", err)
 	}
-	if _, err := b.Stream(t.Context(), to, "say", "hello"); err == nil {
+	if _, err := b.Peers.Stream(t.Context(), to, "say", "hello"); err == nil {
 		t.Error("a removed host was answered")
 	}
 }

@@ -23,7 +23,7 @@ import (
 func (h *host) recover(t *testing.T) {
 	t.Helper()
 	eventually(t, h.cfg.Name+" takes over", func() bool {
-		err := h.Recover(t.Context())
+		err := h.Recovery.Recover(t.Context())
 		if err != nil && !errdefs.IsFailedPrecondition(err) {
 			t.Fatal(err)
 		}
@@ -49,9 +49,9 @@ func agree(t *testing.T, hosts ...*host) {
 	slices.Sort(want)
 	eventually(t, "all agree", func() bool {
 		for _, h := range hosts {
-			leader, ok := h.Leader()
-			first, _ := hosts[0].Leader()
-			if !ok || leader != first || h.Epoch() != hosts[0].Epoch() || h.alive() != strings.Join(want, " ") {
+			leader, ok := h.Replica.Leader()
+			first, _ := hosts[0].Replica.Leader()
+			if !ok || leader != first || h.View.Epoch() != hosts[0].View.Epoch() || h.alive() != strings.Join(want, " ") {
 				return false
 			}
 		}
@@ -64,11 +64,11 @@ func TestRecoverRefused(t *testing.T) {
 	a, b := newHost(t, "a"), newHost(t, "b")
 	says := func(h *host, want string) {
 		t.Helper()
-		_, err := h.Recoverable(t.Context())
+		_, err := h.Recovery.Recoverable(t.Context())
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", h.cfg.Name, err, want)
 		}
-		if err := h.Recover(t.Context()); !errdefs.IsFailedPrecondition(err) {
+		if err := h.Recovery.Recover(t.Context()); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("%s recovers: %v", h.cfg.Name, err)
 		}
 	}
@@ -76,16 +76,16 @@ func TestRecoverRefused(t *testing.T) {
 	says(a, "a cluster of its own")
 	a.init(t)
 	b.join(t, a)
-	epoch := a.Epoch()
+	epoch := a.View.Epoch()
 	says(a, "is the leader already")
 	says(b, "a is the leader and answers")
 	a.close(t)
 	says(b, "a") // it may be restarting
-	if b.Epoch() != epoch {
-		t.Errorf("epoch %s, was %s", b.Epoch(), epoch)
+	if b.View.Epoch() != epoch {
+		t.Errorf("epoch %s, was %s", b.View.Epoch(), epoch)
 	}
 
-	if err := b.Rejoin(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
+	if err := b.Recovery.Rejoin(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("rejoin nothing: %v", err)
 	}
 }
@@ -100,7 +100,7 @@ func TestRecoverBesideALeader(t *testing.T) {
 
 		s.addVoters(dir, 3)
 		a, c := s.hosts[0], s.hosts[2]
-		if !leads(a.cluster.replica()) {
+		if !a.cluster.Replica.Leads() {
 			t.Fatal("the first host does not lead")
 		}
 
@@ -109,21 +109,21 @@ func TestRecoverBesideALeader(t *testing.T) {
 		})
 
 		pass(time.Minute)
-		_, err := c.cluster.Recoverable(t.Context())
+		_, err := c.cluster.Recovery.Recoverable(t.Context())
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "host01 is the leader, as host02 says, and this host does not hear it") {
 			t.Errorf("one link is cut: %v", err)
 		}
 
 		s.cutOff(c, true)
 		pass(time.Minute)
-		if r, err := c.cluster.Recoverable(t.Context()); err != nil || len(r.Missing) != 2 {
+		if r, err := c.cluster.Recovery.Recoverable(t.Context()); err != nil || len(r.Missing) != 2 {
 			t.Errorf("nobody is heard: %+v, %v", r, err)
 		}
-		if err := c.cluster.replica().Close(); err != nil {
+		if err := c.cluster.Replica.Backend().Close(); err != nil {
 			t.Fatal(err)
 		}
 
-		if _, err := c.cluster.Recoverable(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "cannot be used") {
+		if _, err := c.cluster.Recovery.Recoverable(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "cannot be used") {
 			t.Errorf("without a store: %v", err)
 		}
 	})
@@ -134,11 +134,11 @@ func TestRecoverBesideALeader(t *testing.T) {
 func TestLeavingDuringATakeover(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := a.setLeaving(true); err != nil {
+	if err := a.Membership.setLeaving(true); err != nil {
 		t.Fatal(err)
 	}
 
@@ -149,8 +149,8 @@ func TestLeavingDuringATakeover(t *testing.T) {
 		t.Error("who waits for a after a takeover is taken for one that does not know it")
 	}
 
-	eventually(t, "a has left", func() bool { return !a.Clustered() })
-	eventually(t, "b has heard of it", func() bool { return len(b.Members()) == 1 && len(b.Standing().Missing) == 0 })
+	eventually(t, "a has left", func() bool { return !a.View.Clustered() })
+	eventually(t, "b has heard of it", func() bool { return len(b.View.Members()) == 1 && len(b.View.Status().Missing) == 0 })
 }
 
 // TestTakeover is failure mode 4: the learner takes over, and the old leader returns with commits of its own. It is
@@ -160,33 +160,33 @@ func TestTakeover(t *testing.T) {
 	a, b := pair(t)
 	put(t, a, "network/known", "{}")
 	put(t, a, "network/removed", "{}")
-	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.Self().ID)+`"}`)
-	if err := a.Synced(t.Context()); err != nil {
+	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	b.close(t)
 	put(t, a, "network/solo", `{"Name":"solo"}`)
-	if _, err := a.Publish(t.Context(), []Record{record("e1", "known", 2)}, nil); err != nil {
+	if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "known", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
 
-	id, epoch := a.Self().ID, a.Epoch()
+	id, epoch := a.View.Self().ID, a.View.Epoch()
 	a.close(t)
 	b.open(t)
 	b.recover(t)
-	if got := b.Epoch(); !strings.HasPrefix(got, "2.") || !b.Cautious() {
-		t.Errorf("epoch %s, cautious %v", got, b.Cautious())
+	if got := b.View.Epoch(); !strings.HasPrefix(got, "2.") || !b.Partitions.RecoveryPending() {
+		t.Errorf("epoch %s, cautious %v", got, b.Partitions.RecoveryPending())
 	}
 
 	put(t, b, "network/later", "{}")
-	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
-	if !has(t, b, "address/known/10.0.0.2", true) || len(b.Members()) != 2 {
+	if !has(t, b, "address/known/10.0.0.2", true) || len(b.View.Members()) != 2 {
 		t.Error("what the missing host has must stay its own")
 	}
-	if st := b.Standing(); !slices.Equal(st.Missing, []NodeID{id}) {
+	if st := b.View.Status(); !slices.Equal(st.Missing, []NodeID{id}) {
 		t.Errorf("missing %v", st.Missing)
 	}
 
@@ -194,15 +194,20 @@ func TestTakeover(t *testing.T) {
 	agree(t, a, b)
 
 	// A refusal that b hears of late says nothing of a any more.
-	b.handleSighting(t.Context(), sighting{node: id, fence: transport.Fence{Cluster: b.ID(), Epoch: epoch}, at: time.Now()})
-	if e := b.Estranged(); len(e) > 0 {
+	tr := a.Peers.Session().Transport
+	tr.SetFence(transport.Fence{Cluster: b.View.ID(), Epoch: epoch})
+	if _, err := tr.Dial(t.Context(), string(b.View.Self().ID), transport.RPC); !errors.Is(err, transport.ErrFenced) {
+		t.Errorf("a connection from the earlier epoch: %v", err)
+	}
+	tr.SetFence(a.local.State().Fence())
+	if e := b.Peers.OtherEpochs(); len(e) > 0 {
 		t.Errorf("a takes part, and b still says that it does not: %v", e)
 	}
-	if a.Epoch() == epoch || a.Self().ID != id {
-		t.Errorf("a is %s in epoch %s", a.Self().ID, a.Epoch())
+	if a.View.Epoch() == epoch || a.View.Self().ID != id {
+		t.Errorf("a is %s in epoch %s", a.View.Self().ID, a.View.Epoch())
 	}
 
-	if leader, _ := a.Leader(); leader != b.Self().ID {
+	if leader, _ := a.Replica.Leader(); leader != b.View.Self().ID {
 		t.Errorf("%s leads", leader)
 	}
 
@@ -211,23 +216,23 @@ func TestTakeover(t *testing.T) {
 		t.Error("what a decided alone was merged")
 	}
 
-	pairs, err := a.Before(t.Context())
+	pairs, err := a.Partitions.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
 
-	eventually(t, "a's records are back", func() bool { r := b.Records("known"); return len(r) == 1 && r[0].Alive })
-	if len(b.Standing().Missing) > 0 {
+	eventually(t, "a's records are back", func() bool { r := b.Endpoints.Records("known"); return len(r) == 1 && r[0].Alive })
+	if len(b.View.Status().Missing) > 0 {
 		t.Error("nobody is missing any more")
 	}
-	if !b.Cautious() {
+	if !b.Partitions.RecoveryPending() {
 		t.Error("what a was given by itself is not in the Store yet")
 	}
-	if err := errors.Join(a.Settled(t.Context(), a.Epoch()), b.Settled(t.Context(), b.Epoch())); err != nil {
+	if err := errors.Join(a.Partitions.Settled(t.Context(), a.View.Epoch()), b.Partitions.Settled(t.Context(), b.View.Epoch())); err != nil {
 		t.Fatal(err)
 	}
 
-	eventually(t, "b hears that a has settled", func() bool { return !b.Cautious() })
+	eventually(t, "b hears that a has settled", func() bool { return !b.Partitions.RecoveryPending() })
 	put(t, a, "x", "1")
 
 	// The same again after restarts of both: it is one cluster.
@@ -236,18 +241,18 @@ func TestTakeover(t *testing.T) {
 	b.open(t)
 	a.open(t)
 	agree(t, a, b)
-	later := BeforePair{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
-	if err := errors.Join(a.stash.Update(func(list []BeforePair) []BeforePair { return append(list, later) }), a.ForgetBefore(t.Context(), pairs)); err != nil {
+	later := Leftover{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
+	if err := errors.Join(a.Recovery.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
 		t.Fatal(err)
 	}
 
-	if pairs, err = a.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
+	if pairs, err = a.Partitions.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
 		t.Errorf("one forgotten, one new: %v, %v", pairs, err)
 	}
-	if err := a.ForgetBefore(t.Context(), pairs); err != nil {
+	if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
 		t.Fatal(err)
 	}
-	if pairs, err := a.Before(t.Context()); err != nil || len(pairs) > 0 {
+	if pairs, err := a.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
 		t.Errorf("forgotten: %v, %v", pairs, err)
 	}
 }
@@ -259,9 +264,9 @@ func TestBothRecovered(t *testing.T) {
 	a, b := pair(t)
 	c := newHost(t, "c")
 	c.join(t, a)
-	eventually(t, "three vote", func() bool { return a.isVoter(b.Self().ID) && a.isVoter(c.Self().ID) })
+	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(b.View.Self().ID) && a.Replica.IsVoter(c.View.Self().ID) })
 	put(t, a, "network/known", "{}")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -276,14 +281,14 @@ func TestBothRecovered(t *testing.T) {
 	c.open(t)
 	c.recover(t)
 	put(t, c, "network/c", "{}")
-	if b.Epoch() == c.Epoch() || b.Epoch()[:2] != c.Epoch()[:2] {
-		t.Fatalf("epochs %s and %s", b.Epoch(), c.Epoch())
+	if b.View.Epoch() == c.View.Epoch() || b.View.Epoch()[:2] != c.View.Epoch()[:2] {
+		t.Fatalf("epochs %s and %s", b.View.Epoch(), c.View.Epoch())
 	}
 
 	b.open(t)
 	for _, h := range []*host{b, c} {
 		eventually(t, h.cfg.Name+" sees the split", func() bool {
-			e := h.Estranged()
+			e := h.Peers.OtherEpochs()
 			return len(e) == 1 && e[0].How == transport.Split
 		})
 		if h.alive() != h.cfg.Name {
@@ -296,17 +301,17 @@ func TestBothRecovered(t *testing.T) {
 	}
 
 	a.open(t) // it follows whom it meets first
-	eventually(t, "a follows one of them", func() bool { return a.Epoch() == b.Epoch() || a.Epoch() == c.Epoch() })
-	if err := c.Rejoin(t.Context(), "nobody"); !errdefs.IsFailedPrecondition(err) {
+	eventually(t, "a follows one of them", func() bool { return a.View.Epoch() == b.View.Epoch() || a.View.Epoch() == c.View.Epoch() })
+	if err := c.Recovery.Rejoin(t.Context(), "nobody"); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("rejoin nobody: %v", err)
 	}
-	if err := c.Rejoin(t.Context(), "b"); err != nil {
+	if err := c.Recovery.Rejoin(t.Context(), "b"); err != nil {
 		t.Fatal(err)
 	}
 
 	agree(t, a, b, c)
 	eventually(t, "c follows b", func() bool { return has(t, c, "network/b", false) && !has(t, c, "network/c", false) })
-	pairs, err := c.Before(t.Context())
+	pairs, err := c.Partitions.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/c" {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
@@ -317,44 +322,44 @@ func TestTakeoverCrash(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	put(t, a, "kept", "1")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	a.close(t)
 	b.close(t)
-	st, err := b.dir.Load()
+	st, err := b.local.Dir().Load()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	st = st.NextEpoch()
 	st.Recovering, st.Unrecorded = true, true
-	if err := b.dir.Save(st); err != nil {
+	if err := b.local.Dir().Save(st); err != nil {
 		t.Fatal(err)
 	}
 
 	b.open(t)
-	if !b.Cautious() {
+	if !b.Partitions.RecoveryPending() {
 		t.Error("b gives out what a may have given")
 	}
 
 	put(t, b, "x", "1")
-	eventually(t, "the takeover is noted", func() bool { return slices.Equal(b.Standing().Missing, []NodeID{a.Self().ID}) })
-	if !has(t, b, "kept", true) || b.Epoch() != st.Epoch {
-		t.Errorf("epoch %s, want %s", b.Epoch(), st.Epoch)
+	eventually(t, "the takeover is noted", func() bool { return slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID}) })
+	if !has(t, b, "kept", true) || b.View.Epoch() != st.Epoch {
+		t.Errorf("epoch %s, want %s", b.View.Epoch(), st.Epoch)
 	}
 
 	a.open(t)
 	agree(t, a, b)
 	a.close(t)
-	st, err = a.dir.Load()
+	st, err = a.local.Dir().Load()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	st.Rejoining = true // it has said so, and its replica is there still
-	if err := a.dir.Save(st); err != nil {
+	if err := a.local.Dir().Save(st); err != nil {
 		t.Fatal(err)
 	}
 
@@ -363,13 +368,13 @@ func TestTakeoverCrash(t *testing.T) {
 	eventually(t, "a has everything", func() bool { return has(t, a, "x", false) })
 
 	// Nothing of it comes back with the next start.
-	if st, err := b.dir.Load(); err != nil || st.Recovering || st.Rejoining || st.Unrecorded {
+	if st, err := b.local.Dir().Load(); err != nil || st.Recovering || st.Rejoining || st.Unrecorded {
 		t.Errorf("%+v, %v", st, err)
 	}
-	if _, err := os.Stat(b.dir.Stash()); err == nil {
+	if _, err := os.Stat(b.local.Dir().Stash()); err == nil {
 		t.Error("b has decided nothing alone")
 	}
-	if peers := peersOf(a.replica()); !slices.Contains(peers, raft.Peer{ID: string(a.Self().ID)}) {
+	if peers := a.Replica.Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.View.Self().ID)}) {
 		t.Errorf("a is none of %v", peers)
 	}
 }
@@ -379,11 +384,11 @@ func TestTakeoverCrash(t *testing.T) {
 func TestWithLeader(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	ctx, cancel := b.WithLeader(t.Context(), 100*time.Millisecond)
+	ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
 	defer cancel()
 
 	put(t, b, "x", "1")
-	if ctx.Err() != nil || !b.Standing().HasLeader {
+	if ctx.Err() != nil || !b.View.Status().HasLeader {
 		t.Error("called off while a decides")
 	}
 
@@ -394,47 +399,47 @@ func TestWithLeader(t *testing.T) {
 	}
 
 	eventually(t, "called off at once", func() bool {
-		ctx, cancel := b.WithLeader(t.Context(), 100*time.Millisecond)
+		ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		return ctx.Err() != nil
 	})
 
-	if b.Standing().HasLeader {
+	if b.View.Status().HasLeader {
 		t.Error("no leader")
 	}
 
 	a.open(t)
-	eventually(t, "a decides again", func() bool { return b.Standing().HasLeader })
+	eventually(t, "a decides again", func() bool { return b.View.Status().HasLeader })
 }
 
 // TestRemoveAfterTakeover: what a host that never comes back had is free once it is removed.
 func TestRemoveAfterTakeover(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.Self().ID)+`"}`)
-	if err := a.Synced(t.Context()); err != nil {
+	put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	a.close(t)
 	b.recover(t)
-	if err := b.Remove(t.Context(), "a", false); err != nil {
+	if err := b.Membership.Remove(t.Context(), "a", false); err != nil {
 		t.Fatal(err)
 	}
 	if has(t, b, "address/n/10.0.0.2", true) {
 		t.Error("its address is not free")
 	}
 
-	if err := b.Settled(t.Context(), b.Epoch()); err != nil {
+	if err := b.Partitions.Settled(t.Context(), b.View.Epoch()); err != nil {
 		t.Fatal(err)
 	}
 
-	eventually(t, "b has forgotten it", func() bool { return len(b.Members()) == 1 && !b.Cautious() })
+	eventually(t, "b has forgotten it", func() bool { return len(b.View.Members()) == 1 && !b.Partitions.RecoveryPending() })
 	a.open(t) // it is told that it was removed, and changes nothing
 	c := newHost(t, "c")
 	c.join(t, b)
 	agree(t, b, c)
-	if a.Epoch() == b.Epoch() {
+	if a.View.Epoch() == b.View.Epoch() {
 		t.Error("a removed host joined again")
 	}
 }
@@ -445,34 +450,34 @@ func TestTakeoverGoesForward(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
 	put(t, a, "kept", "1")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	a.close(t)
 	eventually(t, "b may take over", func() bool {
-		_, err := b.Recoverable(t.Context())
+		_, err := b.Recovery.Recoverable(t.Context())
 		return err == nil
 	})
 
-	snapshots := b.dir.Raft() + "/snapshots"
+	snapshots := b.local.Dir().Raft() + "/snapshots"
 	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := b.Recover(t.Context()); err == nil {
+	if err := b.Recovery.Recover(t.Context()); err == nil {
 		t.Error("taken over without a place for the replica")
 	}
-	if !strings.HasPrefix(b.Epoch(), "2.") || !b.Cautious() {
-		t.Errorf("epoch %s, cautious %v", b.Epoch(), b.Cautious())
+	if !strings.HasPrefix(b.View.Epoch(), "2.") || !b.Partitions.RecoveryPending() {
+		t.Errorf("epoch %s, cautious %v", b.View.Epoch(), b.Partitions.RecoveryPending())
 	}
 	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "the takeover is finished and noted", func() bool {
-		leader, led := b.Leader()
-		return led && leader == b.Self().ID && slices.Equal(b.Standing().Missing, []NodeID{a.Self().ID})
+		leader, led := b.Replica.Leader()
+		return led && leader == b.View.Self().ID && slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID})
 	})
 
 	if !has(t, b, "kept", true) {
@@ -492,7 +497,7 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 	var raft string
 	b.cfg.Step = func(step string) error {
 		if step == "leave-afresh" && raft == "" {
-			raft = b.dir.Raft()
+			raft = b.local.Dir().Raft()
 			return os.WriteFile(raft, nil, 0o600)
 		}
 		return nil
@@ -500,7 +505,7 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 
 	b.open(t)
 	b.join(t, a)
-	if err := b.Leave(t.Context(), false); err == nil {
+	if err := b.Membership.Leave(t.Context(), false); err == nil {
 		t.Error("left without a place for the replica")
 	}
 	if err := os.Remove(raft); err != nil {
@@ -508,8 +513,8 @@ func TestLeaveOnAFullDisk(t *testing.T) {
 	}
 
 	eventually(t, "b is alone and decides", func() bool {
-		_, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
-		return err == nil && !b.Clustered()
+		_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
+		return err == nil && !b.View.Clustered()
 	})
 
 	b.join(t, a)
@@ -528,83 +533,83 @@ func TestJoinedWhileAway(t *testing.T) {
 	}
 
 	put(t, a, "network/made", `{"Name":"made"}`)
-	eventually(t, "those who are there have all", func() bool { return a.Synced(t.Context()) == nil })
+	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
 	for _, h := range []*host{a, c, d, e} {
 		h.close(t)
 	}
 
-	gone := d.Self().ID
+	gone := d.View.Self().ID
 	b.open(t)
 	b.recover(t)
 	c.open(t)
 
 	eventually(t, "c is told what it waits for", func() bool {
-		return strings.Contains(c.Refused(), "admitted once a host that knows it has rejoined; else this host is not a member")
+		return strings.Contains(c.Peers.Refused(), "admitted once a host that knows it has rejoined; else this host is not a member")
 	})
 
 	c.close(t)
 	a.open(t)
 	agree(t, a, b)
-	missing := []NodeID{c.Self().ID, d.Self().ID, e.Self().ID}
+	missing := []NodeID{c.View.Self().ID, d.View.Self().ID, e.View.Self().ID}
 	slices.Sort(missing)
-	if err := b.Settled(t.Context(), b.Epoch()); err != nil {
+	if err := b.Partitions.Settled(t.Context(), b.View.Epoch()); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "b hears of those who joined", func() bool {
-		got := b.Standing().Missing
+		got := b.View.Status().Missing
 		slices.Sort(got)
 		return slices.Equal(got, missing)
 	})
 
-	if err := a.Settled(t.Context(), a.Epoch()); err != nil || !b.Cautious() {
+	if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || !b.Partitions.RecoveryPending() {
 		t.Errorf("nobody has heard what these have decided: %v", err)
 	}
-	if err := a.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "1 networks created in this host's partition before a takeover are not merged yet") {
+	if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "1 networks created in this host's partition before a takeover are not merged yet") {
 		t.Errorf("a leaves, and only it knows of a network: %v", err)
 	}
-	if err := a.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
+	if err := a.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
 		t.Errorf("what was looked at in another epoch settles: %v", err)
 	}
 
-	if st := a.snapshotState(); len(st.Abandoned) != 1 || st.Abandoned[0].Epoch == "" {
+	if st := a.local.State(); len(st.Abandoned) != 1 || st.Abandoned[0].Epoch == "" {
 		t.Errorf("a has given up %v", st.Abandoned)
 	}
 
-	pairs, err := a.Before(t.Context())
+	pairs, err := a.Partitions.Before(t.Context())
 	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/made" {
 		t.Fatalf("before: %v, %v", pairs, err)
 	}
 
 	put(t, a, pairs[0].Key, string(pairs[0].Value))
-	if err := a.ForgetBefore(t.Context(), pairs); err != nil {
+	if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Settled(t.Context(), a.Epoch()); err != nil || len(a.snapshotState().Abandoned) > 0 {
-		t.Errorf("a has not told of %v: %v", a.snapshotState().Abandoned, err)
+	if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || len(a.local.State().Abandoned) > 0 {
+		t.Errorf("a has not told of %v: %v", a.local.State().Abandoned, err)
 	}
 
 	c.open(t)
 	agree(t, a, b, c)
-	if err := b.Remove(t.Context(), "d", false); err != nil {
+	if err := b.Membership.Remove(t.Context(), "d", false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
+	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
 
 	e.open(t)
 	agree(t, a, b, c, e)
-	if err := errors.Join(c.Settled(t.Context(), c.Epoch()), e.Settled(t.Context(), e.Epoch())); err != nil {
+	if err := errors.Join(c.Partitions.Settled(t.Context(), c.View.Epoch()), e.Partitions.Settled(t.Context(), e.View.Epoch())); err != nil {
 		t.Fatal(err)
 	}
-	if pairs, err := e.Before(t.Context()); err != nil || len(pairs) > 0 {
+	if pairs, err := e.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
 		t.Errorf("what was removed comes again: %v, %v", pairs, err)
 	}
 
-	eventually(t, "all have settled", func() bool { return !b.Cautious() })
-	if _, known := b.known()[gone]; known || len(b.Members()) != 4 {
-		t.Errorf("members %v", b.Members())
+	eventually(t, "all have settled", func() bool { return !b.Partitions.RecoveryPending() })
+	if _, known := b.local.Known()[gone]; known || len(b.View.Members()) != 4 {
+		t.Errorf("members %v", b.View.Members())
 	}
 }
 
@@ -616,36 +621,36 @@ func TestRemovedWhileAway(t *testing.T) {
 	c.join(t, a)
 	d.join(t, a)
 	put(t, a, "network/removed", "{}")
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	c.close(t)
-	if err := d.Leave(t.Context(), false); err != nil {
+	if err := d.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
 
-	eventually(t, "b hears of it", func() bool { return !has(t, b, "network/removed", false) && len(b.Members()) == 3 })
+	eventually(t, "b hears of it", func() bool { return !has(t, b, "network/removed", false) && len(b.View.Members()) == 3 })
 	a.close(t)
 	b.recover(t)
 	c.open(t)
 	agree(t, b, c)
-	pairs, err := c.Before(t.Context())
+	pairs, err := c.Partitions.Before(t.Context())
 	if err != nil || len(pairs) > 0 {
 		t.Errorf("before: %v, %v", pairs, err)
 	}
 
-	if err := c.Settled(t.Context(), c.Epoch()); err != nil {
+	if err := c.Partitions.Settled(t.Context(), c.View.Epoch()); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := c.stash.Load(); err != nil || len(list) > 0 {
+	if list, err := c.Recovery.stash.Load(); err != nil || len(list) > 0 {
 		t.Errorf("left: %v, %v", list, err)
 	}
-	if len(b.Members()) != 3 || len(b.Standing().Missing) != 1 {
-		t.Errorf("members %v, missing %v", b.Members(), b.Standing().Missing)
+	if len(b.View.Members()) != 3 || len(b.View.Status().Missing) != 1 {
+		t.Errorf("members %v, missing %v", b.View.Members(), b.View.Status().Missing)
 	}
 }
 
@@ -668,17 +673,17 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	c.join(t, a)
 	d.join(t, a)
 	put(t, a, "network/removed", "{}")
-	eventually(t, "those who are there have all", func() bool { return a.Synced(t.Context()) == nil })
-	eventually(t, "three vote", func() bool { return a.isVoter(c.Self().ID) && a.isVoter(d.Self().ID) })
+	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
+	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(c.View.Self().ID) && a.Replica.IsVoter(d.View.Self().ID) })
 	c.close(t)
-	if err := a.ledger.StashEpoch(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
+	if err := a.Recovery.ledger.StashEpoch(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
 		t.Fatal(err)
 	}
 
-	if err := d.Leave(t.Context(), false); err != nil {
+	if err := d.Membership.Leave(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -690,13 +695,13 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 
 	settle := func(h *host) {
 		t.Helper()
-		if pairs, err := h.Before(t.Context()); err != nil || len(pairs) > 0 {
+		if pairs, err := h.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
 			t.Errorf("%s: before: %v, %v", h.cfg.Name, pairs, err)
 		}
-		if err := h.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
+		if err := h.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
 			t.Errorf("%s settles what it had looked at in another epoch: %v", h.cfg.Name, err)
 		}
-		if err := h.Settled(t.Context(), h.Epoch()); err != nil {
+		if err := h.Partitions.Settled(t.Context(), h.View.Epoch()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -705,21 +710,21 @@ func removedOnTheOtherSide(t *testing.T, leaves bool) {
 	there := []*host{a, b, c}
 	if leaves {
 		there = []*host{b, c}
-		if err := a.Leave(t.Context(), false); err != nil {
+		if err := a.Membership.Leave(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
 	} else {
 		settle(a)
 	}
 
-	eventually(t, "only c is missing", func() bool { return slices.Equal(b.Standing().Missing, []NodeID{c.Self().ID}) })
+	eventually(t, "only c is missing", func() bool { return slices.Equal(b.View.Status().Missing, []NodeID{c.View.Self().ID}) })
 	c.open(t)
 	agree(t, there...)
 	settle(c)
-	eventually(t, "all are back", func() bool { return len(b.Standing().Missing) == 0 && len(b.Members()) == len(there) })
+	eventually(t, "all are back", func() bool { return len(b.View.Status().Missing) == 0 && len(b.View.Members()) == len(there) })
 
 	for _, h := range there {
-		if st := h.snapshotState(); len(st.Abandoned)+len(st.TakenOver) > 0 {
+		if st := h.local.State(); len(st.Abandoned)+len(st.TakenOver) > 0 {
 			t.Errorf("%s has not told of %v, %v", h.cfg.Name, st.Abandoned, st.TakenOver)
 		}
 	}

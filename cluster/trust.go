@@ -3,54 +3,88 @@ package cluster
 import (
 	"context"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/trust"
 )
+
+// Trust issues join tokens, rotates the CA, and keeps this host's certificate and gossip keys current.
+type Trust struct {
+	cfg        *Config
+	log        *slog.Logger
+	ops        *operations
+	local      *local.Host
+	peers      *peers.Peers
+	replica    *replica.Replica
+	authority  *trust.Manager
+	partitions *Partitions
+}
 
 // Token returns a join token and its expiry. If rotate is set or no valid token exists, it creates one that lasts 24
 // hours and revokes all others.
-func (c *Cluster) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
-	if err := c.errExternal("token"); err != nil {
+func (t *Trust) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
+	if err := t.cfg.errExternal("token"); err != nil {
 		return "", time.Time{}, err
 	}
-	return c.trust.Token(ctx, rotate)
+	return t.authority.Token(ctx, rotate)
 }
 
 // Authority returns the signing CA's certificate from the local replica, or nil in a cluster of one.
-func (c *Cluster) Authority(ctx context.Context) (*x509.Certificate, error) {
-	if !c.Clustered() {
+func (t *Trust) Authority(ctx context.Context) (*x509.Certificate, error) {
+	if !t.local.Clustered() {
 		return nil, nil
 	}
-	cert, _, err := c.trust.Certificates(ctx)
+	cert, _, err := t.authority.Certificates(ctx)
 	return cert, err
 }
 
 // RotateAuthority starts replacing the cluster's CA and revokes all join tokens. Once the rotation is done, the old
 // key, which a removed host may have, is worthless.
-func (c *Cluster) RotateAuthority(ctx context.Context) error {
-	if !c.Clustered() {
+func (t *Trust) RotateAuthority(ctx context.Context) error {
+	if !t.local.Clustered() {
 		return fmt.Errorf("rotate authority: this host is a cluster of its own: %w", errdefs.ErrFailedPrecondition)
 	}
-	return c.trust.RotateAuthority(ctx)
+	return t.authority.RotateAuthority(ctx)
 }
 
 // Rotation reports whether the CA or the gossip key is being rotated, and names the live members that block the next
 // step.
-func (c *Cluster) Rotation(ctx context.Context) (rotating bool, waiting []string, err error) {
-	return c.trust.Rotation(ctx)
+func (t *Trust) Rotation(ctx context.Context) (rotating bool, waiting []string, err error) {
+	return t.authority.Rotation(ctx)
 }
 
 // FinishRotation completes all rotations without waiting for members.
-func (c *Cluster) FinishRotation(ctx context.Context) error { return c.trust.FinishRotation(ctx) }
+func (t *Trust) FinishRotation(ctx context.Context) error { return t.authority.FinishRotation(ctx) }
 
 // keepRotating advances rotations while this host leads.
-func (c *Cluster) keepRotating(ctx context.Context) {
+func (t *Trust) keepRotating(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
-		if c.session() != nil && leads(c.replica()) {
-			c.trust.Advance(ctx)
+		if t.peers.Session() != nil && t.replica.Leads() {
+			t.authority.Advance(ctx)
 		}
 		return false
 	})
+}
+
+// watchKeys applies changes of the gossip keys.
+func (t *Trust) watchKeys(batches <-chan []store.Event) {
+	for batch := range batches {
+		for _, e := range batch {
+			var keys [][]byte
+			if e.Pair.Key != keyspace.GossipKeys || e.Deleted || json.Unmarshal(e.Pair.Value, &keys) != nil || len(keys) == 0 {
+				continue
+			}
+			t.peers.SetKeys(keys)
+		}
+	}
 }

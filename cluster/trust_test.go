@@ -18,7 +18,7 @@ func settled(t *testing.T, hosts ...*host) {
 	t.Helper()
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" sees no rotation under way", func() bool {
-			under, _, err := h.Rotation(t.Context())
+			under, _, err := h.Trust.Rotation(t.Context())
 			return err == nil && !under
 		})
 	}
@@ -29,7 +29,7 @@ func converse(t *testing.T, hosts ...*host) {
 	t.Helper()
 	for _, h := range hosts {
 		eventually(t, h.cfg.Name+" is heard", func() bool { // again if a busy machine let somebody look dead for a moment
-			missing, err := h.Publish(t.Context(), []Record{record("e-"+h.cfg.Name, "n", byte(2+time.Now().Nanosecond()%200))}, nil)
+			missing, err := h.Endpoints.Publish(t.Context(), []Record{record("e-"+h.cfg.Name, "n", byte(2+time.Now().Nanosecond()%200))}, nil)
 			return err == nil && len(missing) == 0
 		})
 		put(t, h, "said/"+h.cfg.Name, time.Now().String())
@@ -44,26 +44,26 @@ func TestRotation(t *testing.T) {
 	off, gone := newHost(t, "off"), newHost(t, "gone")
 	off.join(t, b)
 	gone.join(t, a)
-	if err := a.Synced(t.Context()); err != nil {
+	if err := a.Replica.Synced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	token := a.token(t)
-	was, keys := a.session().tr.Credentials().CA, a.snapshotState().Keys
+	was, keys := a.Peers.Session().Transport.Credentials().CA, a.local.State().Keys
 	off.close(t)
 	gone.close(t)
 	eventually(t, "two are noticed to be off", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
-	if err := b.Remove(t.Context(), "gone", false); err != nil {
+	if err := b.Membership.Remove(t.Context(), "gone", false); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := b.RotateAuthority(t.Context()); err != nil {
+	if err := b.Trust.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	for under := true; under; {
 		converse(t, a, b)
-		if now, _, err := a.Rotation(t.Context()); err == nil { // else nobody could say
+		if now, _, err := a.Trust.Rotation(t.Context()); err == nil { // else nobody could say
 			under = now
 		}
 	}
@@ -72,16 +72,16 @@ func TestRotation(t *testing.T) {
 	converse(t, a, b)
 	for _, h := range []*host{a, b} {
 		eventually(t, h.cfg.Name+" goes by the new authority alone", func() bool {
-			cred := h.session().tr.Credentials()
+			cred := h.Peers.Session().Transport.Credentials()
 			return !cred.CA.Equal(was) && len(cred.Roots) == 1
 		})
-		if now := h.snapshotState().Keys; len(now) != 1 || slices.Equal(now[0], keys[0]) {
+		if now := h.local.State().Keys; len(now) != 1 || slices.Equal(now[0], keys[0]) {
 			t.Errorf("%s has %d gossip keys", h.cfg.Name, len(now))
 		}
 	}
 
 	newcomer := newHost(t, "newcomer")
-	if err := newcomer.Join(t.Context(), newcomer.options(token, a)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "minictl cluster token") {
+	if err := newcomer.Membership.Join(t.Context(), newcomer.options(token, a)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "minictl cluster token") {
 		t.Errorf("a token from before: %v", err)
 	}
 
@@ -89,7 +89,7 @@ func TestRotation(t *testing.T) {
 	off.open(t)
 	eventually(t, "off is back", func() bool { return a.alive() == "a b newcomer off" && off.alive() == "a b newcomer off" })
 	converse(t, a, off, newcomer)
-	if cred := off.session().tr.Credentials(); cred.CA.Equal(was) || len(cred.Roots) != 1 {
+	if cred := off.Peers.Session().Transport.Credentials(); cred.CA.Equal(was) || len(cred.Roots) != 1 {
 		t.Error("off goes by the old authority")
 	}
 
@@ -99,7 +99,7 @@ func TestRotation(t *testing.T) {
 	gone.open(t)
 
 	eventually(t, "gone is told", func() bool {
-		return strings.Contains(gone.Refused(), "not a member of this cluster, or no longer: run `minictl cluster leave --force`")
+		return strings.Contains(gone.Peers.Refused(), "not a member of this cluster, or no longer: run `minictl cluster leave --force`")
 	})
 
 	if a.alive() != "a b newcomer off" || gone.alive() != "gone" {
@@ -111,41 +111,41 @@ func TestRotation(t *testing.T) {
 func TestRemoveAlive(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	if err := b.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster recover") {
+	if err := b.Membership.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster recover") {
 		t.Errorf("the only one that decides: %v", err)
 	}
 
-	if err := a.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
+	if err := a.Membership.Remove(t.Context(), "a", true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster leave") {
 		t.Errorf("itself: %v", err)
 	}
-	if err := a.Remove(t.Context(), "b", false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--force") {
+	if err := a.Membership.Remove(t.Context(), "b", false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("alive, not forced: %v", err)
 	}
-	if _, err := b.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
+	if _, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil {
 		t.Fatal(err)
 	}
 
 	before := a.token(t)
-	if err := a.Remove(t.Context(), "b", true); err != nil {
+	if err := a.Membership.Remove(t.Context(), "b", true); err != nil {
 		t.Fatal(err)
 	}
 
-	if len(a.Members()) != 1 || len(peersOf(a.replica())) != 1 {
-		t.Errorf("left of b: %v", names(a.Members()))
+	if len(a.View.Members()) != 1 || len(a.Replica.Configuration()) != 1 {
+		t.Errorf("left of b: %v", names(a.View.Members()))
 	}
 
-	eventually(t, "b's records go", func() bool { return len(a.Records("n")) == 0 })
+	eventually(t, "b's records go", func() bool { return len(a.Endpoints.Records("n")) == 0 })
 	if a.token(t) == before {
 		t.Error("the token that b has seen is good still")
 	}
 
-	eventually(t, "b is told", func() bool { return strings.Contains(b.Refused(), "not a member") })
-	if said := b.Refused(); !strings.HasSuffix(said, "and join it again") {
+	eventually(t, "b is told", func() bool { return strings.Contains(b.Peers.Refused(), "not a member") })
+	if said := b.Peers.Refused(); !strings.HasSuffix(said, "and join it again") {
 		t.Errorf("what people read ends with an error's class: %s", said)
 	}
 
 	settled(t, a)
-	if err := b.Leave(t.Context(), true); err != nil {
+	if err := b.Membership.Leave(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
 
@@ -157,28 +157,28 @@ func TestRemoveAlive(t *testing.T) {
 func TestFinishRotation(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	was := b.session().tr.Credentials().CA
+	was := b.Peers.Session().Transport.Credentials().CA
 
-	b.op.Lock() // it does not get to it
-	if err := a.RotateAuthority(t.Context()); err != nil {
+	b.ops.lock() // it does not get to it
+	if err := a.Trust.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "a waits for b", func() bool {
-		under, waiting, err := a.Rotation(t.Context())
+		under, waiting, err := a.Trust.Rotation(t.Context())
 		return err == nil && under && slices.Equal(waiting, []string{"b"})
 	})
 
-	if err := a.FinishRotation(t.Context()); err != nil {
+	if err := a.Trust.FinishRotation(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	settled(t, a)
-	b.op.Unlock()
+	b.ops.unlock()
 
-	eventually(t, "b follows", func() bool { return !b.session().tr.Credentials().CA.Equal(was) })
+	eventually(t, "b follows", func() bool { return !b.Peers.Session().Transport.Credentials().CA.Equal(was) })
 	eventually(t, "they talk", func() bool {
-		missing, err := b.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
+		missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
 		return err == nil && len(missing) == 0
 	})
 }
@@ -187,27 +187,27 @@ func TestFinishRotation(t *testing.T) {
 func TestRenewIsForOneself(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t)
-	csr, err := b.node.Request()
+	csr, err := b.local.Key().Request()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if _, err := a.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsFailedPrecondition(err) {
+	if _, err := a.Trust.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("no newer authority: %v", err)
 	}
-	if err := a.RotateAuthority(t.Context()); err != nil {
+	if err := a.Trust.RotateAuthority(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsPermissionDenied(err) {
+	if _, err := a.Trust.serveRenew(t.Context(), trust.RenewRequest{Request: csr, Generation: 0}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("somebody else's certificate: %v", err)
 	}
 
-	_, err = rpc.Call[trust.RenewRequest, trust.RenewReply](t.Context(), b.session().client, string(a.Self().ID), trust.CallRenew, trust.RenewRequest{Request: csr, Generation: 0}, true)
+	_, err = rpc.Call[trust.RenewRequest, trust.RenewReply](t.Context(), b.Peers.Session().Client(), string(a.View.Self().ID), trust.CallRenew, trust.RenewRequest{Request: csr, Generation: 0}, true)
 	if err == nil {
 		t.Error("served to whoever has a good certificate: that one need not ask")
 	}
 
-	if _, err := (trust.RenewReply{Roots: trust.Roots{Generation: 3}}).Credentials(b.node, 3); !errdefs.IsInvalidArgument(err) {
+	if _, err := (trust.RenewReply{Roots: trust.Roots{Generation: 3}}).Credentials(b.local.Key(), 3); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("an older answer: %v", err)
 	}
 }
@@ -229,24 +229,24 @@ func TestSlept(t *testing.T) {
 	b.join(t, a)
 	asleep.Store(int64(100 * 24 * time.Hour))
 	for _, h := range []*host{a, b} {
-		for id := range h.known() {
-			h.session().tr.Drop(string(id))
+		for id := range h.local.Known() {
+			h.Peers.Session().Transport.Drop(string(id))
 		}
 	}
 
 	eventually(t, "they talk", func() bool {
-		missing, err := b.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
+		missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n", byte(2+time.Now().Nanosecond()%200))}, nil)
 		return err == nil && len(missing) == 0
 	})
 
 	put(t, b, "x", "1")
-	token, _, err := a.Token(t.Context(), false)
+	token, _, err := a.Trust.Token(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	c := newHost(t, "c") // it lives a hundred days ago
-	if err := c.Join(t.Context(), c.options(token, a)); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "set the clocks right") {
+	if err := c.Membership.Join(t.Context(), c.options(token, a)); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "set the clocks right") {
 		t.Errorf("certificates from the future: %v", err)
 	}
 
@@ -254,16 +254,16 @@ func TestSlept(t *testing.T) {
 	c.close(t)
 	c.cfg.Now = clock
 	c.open(t)
-	if err := c.Join(t.Context(), c.options(token, a)); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "expired 1h0m") {
+	if err := c.Membership.Join(t.Context(), c.options(token, a)); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "expired 1h0m") {
 		t.Errorf("a day later the token admits nobody: %v", err)
 	}
 
-	next, _, err := a.Token(t.Context(), false)
+	next, _, err := a.Trust.Token(t.Context(), false)
 	if err != nil || next == token {
 		t.Fatalf("the same token: %v", err)
 	}
 
-	if err := c.Join(t.Context(), c.options(next, a)); err != nil {
+	if err := c.Membership.Join(t.Context(), c.options(next, a)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -24,9 +24,6 @@ const callTimeout = 2 * time.Second
 // already merged.
 const applyTimeout = 10 * time.Second
 
-// ErrStarting is returned in place of an acknowledgement until the daemon is ready to apply records.
-var ErrStarting = fmt.Errorf("this host's daemon is starting: %w", errdefs.ErrUnavailable)
-
 type recordsReply struct {
 	NeedFull bool            `json:"needFull,omitempty"`
 	Have     records.Version `json:"have"`
@@ -52,8 +49,8 @@ func (r *Replicator) serveRecords(ctx context.Context, u records.Update) (record
 		return recordsReply{}, fmt.Errorf("node %s may not change the records of %s: %w", peer, u.Owner, errdefs.ErrPermissionDenied)
 	}
 	out, err := r.apply(ctx, u)
-	if err == nil && !out.NeedFull && r.cfg.Applies != nil && !r.cfg.Applies() {
-		err = ErrStarting
+	if err == nil && !out.NeedFull && !r.ready.Load() {
+		err = rpc.ErrStarting
 	}
 	return recordsReply{NeedFull: out.NeedFull, Have: out.Have}, err
 }

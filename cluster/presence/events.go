@@ -14,7 +14,7 @@ type event struct {
 	gone     node.ID // probing found its host to be down
 	behind   node.ID // it has not acknowledged this host's latest records
 	versions *versions
-	members  bool // just call MembersChanged
+	members  bool // just call OnMembers
 }
 
 // suspect is a member that gossip has not seen yet.
@@ -29,7 +29,7 @@ func (r *Replicator) MemberUp(id string) { r.events.add(event{up: node.ID(id)}) 
 // MemberDown reports that gossip has lost a member. It does not block.
 func (r *Replicator) MemberDown(id string) { r.events.add(event{down: node.ID(id)}) }
 
-// NotifyMembers schedules a call of Config.MembersChanged. It does not block.
+// NotifyMembers schedules a call of OnMembers. It does not block.
 func (r *Replicator) NotifyMembers() { r.events.add(event{members: true}) }
 
 // Run handles events in order and saves the remote records until ctx ends. Calls to members run concurrently, so that a
@@ -51,8 +51,8 @@ func (r *Replicator) Run(ctx context.Context) {
 			changed = changed || ev.up != "" || ev.down != "" || ev.gone != "" || ev.members
 			r.handle(ctx, &wg, ev)
 		}
-		if changed && r.cfg.MembersChanged != nil {
-			r.cfg.MembersChanged()
+		if changed {
+			r.reportMembers()
 		}
 	}
 }
@@ -153,4 +153,12 @@ func (q *queue) coalesce(wg *sync.WaitGroup, id node.ID, catchUp func(more <-cha
 			catchUp(more)
 		}
 	})
+}
+
+func (r *Replicator) reportMembers() {
+	r.reporting.Lock()
+	defer r.reporting.Unlock()
+	if h := r.handlers.Load(); h != nil && h.OnMembers != nil {
+		h.OnMembers()
+	}
 }

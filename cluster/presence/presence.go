@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cluster/node"
@@ -28,8 +30,8 @@ type Host interface {
 	NameOf(node.ID) string
 	// Session returns the current session, or nil while this host is not listening.
 	Session() Session
-	// Knock probes a member's control port, with the results of transport.Knock.
-	Knock(ctx context.Context, id node.ID, timeout time.Duration) error
+	// Probe probes a member's control port, with the results of transport.Probe.
+	Probe(ctx context.Context, id node.ID, timeout time.Duration) error
 }
 
 // Session is a listening host's link to the other members.
@@ -42,20 +44,22 @@ type Session interface {
 	Drop(id string)
 }
 
-// Config configures a Replicator. The callbacks may be nil.
+// Config configures a Replicator.
 type Config struct {
 	Dir         statedir.Dir
 	Incarnation uint64 // of this host's records; see records.Version
 	Log         *slog.Logger
 
-	// Applied is called after remote records on these networks have changed, before the change is acknowledged.
-	Applied func(ctx context.Context, networks []string) error
-	// Applies reports whether the daemon is ready to apply records. Until then they are stored but not acknowledged.
-	Applies func() bool
-	// MemberUp is called when a member comes up, before its records take effect.
+	// MemberUp, if set, is called when a member comes up, before its records take effect.
 	MemberUp func(node.ID)
-	// MembersChanged is called after members came up or went down, and after NotifyMembers. Calls do not overlap.
-	MembersChanged func()
+}
+
+// Handlers tell the daemon of changes. Each may be nil.
+type Handlers struct {
+	// OnRecords is called after remote records on these networks have changed, before the change is acknowledged.
+	OnRecords func(ctx context.Context, networks []string) error
+	// OnMembers is called after members came up or went down, and after NotifyMembers. Calls do not overlap.
+	OnMembers func()
 }
 
 // Replicator holds the endpoint records of all hosts. It is safe for concurrent use.
@@ -65,6 +69,10 @@ type Replicator struct {
 	log    *slog.Logger
 	table  *table
 	events *queue
+
+	handlers  atomic.Pointer[Handlers] // nil until Start
+	ready     atomic.Bool              // the daemon has applied the records from before Start
+	reporting sync.Mutex               // held during OnMembers
 }
 
 // New returns a Replicator with the records that this host had published when it last ran.
@@ -81,6 +89,14 @@ func New(host Host, cfg Config) *Replicator {
 		table:  newTable(records.New(string(host.Self().ID), cfg.Incarnation, own)),
 		events: newQueue(),
 	}
+}
+
+// Start sets the handlers and calls OnMembers, which must apply the records that have arrived so far. Until it returns,
+// records are stored but not acknowledged.
+func (r *Replicator) Start(h Handlers) {
+	r.handlers.Store(&h)
+	r.reportMembers()
+	r.ready.Store(true)
 }
 
 // Owned is a record with its owner and tunnel endpoint.
@@ -166,10 +182,11 @@ func (r *Replicator) Reset(incarnation uint64) []string {
 
 // NotifyChanged notifies the daemon that the records of these networks have changed.
 func (r *Replicator) NotifyChanged(ctx context.Context, networks []string) error {
-	if len(networks) == 0 || r.cfg.Applied == nil {
+	h := r.handlers.Load()
+	if len(networks) == 0 || h == nil || h.OnRecords == nil {
 		return nil
 	}
-	err := r.cfg.Applied(ctx, networks)
+	err := h.OnRecords(ctx, networks)
 	if err != nil {
 		r.log.Warn("could not apply other hosts' endpoints", "networks", networks, "err", err)
 	}

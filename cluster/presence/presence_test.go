@@ -35,7 +35,7 @@ func (h testHost) Client() *rpc.Client          { return h.client }
 func (h testHost) Alive(id string) bool         { return h.nodes[node.ID(id)].ID != "" }
 func (h testHost) Drop(string)                  {}
 
-func (h testHost) Knock(context.Context, node.ID, time.Duration) error { return nil }
+func (h testHost) Probe(context.Context, node.ID, time.Duration) error { return nil }
 
 func (h testHost) Live() []node.Node {
 	others := h.Known()
@@ -61,6 +61,7 @@ func newMembers(t *testing.T, ids ...string) map[string]*Replicator {
 			return near, ports[to].Deliver(ctx, callerConn{far, id})
 		})
 		members[id] = New(testHost{node.ID(id), nodes, client}, Config{Dir: statedir.Dir(t.TempDir()), Log: log})
+		members[id].Start(Handlers{})
 
 		srv := rpc.NewServer(func(conn net.Conn) string { return conn.(callerConn).caller }, log)
 		members[id].Register(srv)

@@ -47,7 +47,7 @@ func (r *Replicator) probe(ctx context.Context, id node.ID, shown bool, listenin
 		}
 
 		gone := false
-		switch err := r.host.Knock(ctx, id, probeTimeout); {
+		switch err := r.host.Probe(ctx, id, probeTimeout); {
 		case err == nil:
 			silent, gone = 0, time.Since(answered) >= listening
 		case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, transport.ErrHung):

@@ -171,19 +171,19 @@ func (b *Backend) LastLeader() string {
 	return b.leader.last
 }
 
-// Prospect is the likelihood that a request is answered now.
-type Prospect int
+// LeaderState is the likelihood that a request is answered now.
+type LeaderState int
 
-// The prospects.
+// The states of a leader.
 const (
-	Answered Prospect = iota // a leader was heard recently or is about to be elected
-	Doubtful                 // the leader has fallen silent: it may be busy, it may be dead
-	Hopeless                 // there is no leader
+	LeaderReachable LeaderState = iota // a leader was heard recently or is about to be elected
+	LeaderSuspect                      // the leader has fallen silent: it may be busy, it may be dead
+	LeaderNone                         // there is no leader
 )
 
-// Prospect estimates from local state whether a request would be answered. It notices a silent leader well before raft
+// LeaderState estimates from local state whether a request would be answered. It notices a silent leader well before raft
 // does.
-func (b *Backend) Prospect() Prospect {
+func (b *Backend) LeaderState() LeaderState {
 	leader, known := b.Leader()
 	l := &b.leader
 
@@ -194,13 +194,13 @@ func (b *Backend) Prospect() Prospect {
 	voters := b.voters()
 	switch {
 	case known && leader == b.node:
-		return Answered // it steps down by itself when it hears no majority
+		return LeaderReachable // it steps down by itself when it hears no majority
 	case known && time.Since(since) > silence && time.Since(b.raft.LastContact()) > silence:
-		return Doubtful
+		return LeaderSuspect
 	case known, len(voters) == 1 && voters[0] == b.node: // a sole voter elects itself within milliseconds
-		return Answered
+		return LeaderReachable
 	case heard || time.Since(b.opened) > contactGrace:
-		return Hopeless
+		return LeaderNone
 	}
-	return Answered // it is too early to say
+	return LeaderReachable // it is too early to say
 }

@@ -31,7 +31,7 @@ const (
 	// and redials a host that was away with a growing pause.
 	contactGrace = 2 * time.Second
 
-	// silence is how long a leader may be silent before its prospect is Doubtful. It spans at least two heartbeats.
+	// silence is how long a leader may be silent before its state is LeaderSuspect. It spans at least two heartbeats.
 	silence = 600 * time.Millisecond
 
 	// commitTimeout is how often an idle leader repeats its commit index to

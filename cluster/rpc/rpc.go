@@ -27,6 +27,9 @@ const (
 
 const pathPrefix = "/v1/"
 
+// ErrStarting answers a request that needs more of the daemon than has started.
+var ErrStarting = fmt.Errorf("this host's daemon is starting: %w", errdefs.ErrUnavailable)
+
 // Server answers the calls that arrive on one listener.
 type Server struct {
 	mux     *http.ServeMux

@@ -28,9 +28,10 @@ const (
 // ctx ends, even during a Read.
 type StreamFunc func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error)
 
-// HandleStream registers fn under a stream's name, before Serve.
-func HandleStream(s *Server, name string, fn StreamFunc) {
-	s.mux.HandleFunc("POST "+pathPrefix+"stream/"+name, func(w http.ResponseWriter, r *http.Request) {
+// HandleStreams registers the handler of all streams, before Serve. fn is a StreamFunc that also gets the stream's name.
+func HandleStreams(s *Server, fn func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error)) {
+	s.mux.HandleFunc("POST "+pathPrefix+"stream/{name...}", func(w http.ResponseWriter, r *http.Request) {
+		name := r.PathValue("name")
 		b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, s.body))
 		if err != nil {
 			respond(w, http.StatusBadRequest, toError(fmt.Errorf("read request %s: %w: %w", name, err, errdefs.ErrInvalidArgument)))
@@ -44,7 +45,7 @@ func HandleStream(s *Server, name string, fn StreamFunc) {
 		}
 		defer s.streams.leave(peer)
 
-		from, err := fn(r.Context(), b)
+		from, err := fn(r.Context(), name, b)
 		if err != nil {
 			respond(w, http.StatusInternalServerError, toError(err))
 			return

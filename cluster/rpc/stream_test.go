@@ -19,7 +19,12 @@ func streamFrom(t *testing.T, fn StreamFunc) *Client {
 	t.Helper()
 	l := &pipes{conns: make(chan net.Conn, maxStreams+2), done: make(chan struct{})}
 	s := NewServer(func(net.Conn) string { return "peer1" }, slog.New(slog.DiscardHandler))
-	HandleStream(s, "bytes", fn)
+	HandleStreams(s, func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error) {
+		if name != "bytes" {
+			return nil, errdefs.ErrNotImplemented
+		}
+		return fn(ctx, request)
+	})
 	go s.Serve(l)
 	c := NewClient(func(context.Context, string) (net.Conn, error) { return l.dial(), nil })
 	t.Cleanup(func() {

@@ -142,8 +142,8 @@ func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now tim
 // ErrHung means that a host accepts connections but its daemon does not answer.
 var ErrHung = errors.New("the host takes connections, and its daemon does not answer")
 
-// Knock checks whether a daemon answers at addr, without authenticating. It returns nil, ErrHung or the dial error.
-func Knock(ctx context.Context, w Wire, from netip.Addr, addr string, patience time.Duration) error {
+// Probe checks whether a daemon answers at addr, without authenticating. It returns nil, ErrHung or the dial error.
+func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, patience time.Duration) error {
 	dial, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	conn, err := w.Dial(dial, from, addr)

@@ -43,7 +43,7 @@ var only = map[string][]string{
 // the API, the command line and the services reach them through interfaces alone. Tests are exempt.
 var layers = []string{
 	"state", "advertise", "standing", "quorum", "inventory", "volumes", "catalog", "leases", "networks", "ports", "names",
-	"publish", "ingress", "serving", "endpoints", "datapath", "repair", "members", "sysinfo", "engine", "host", "daemon",
+	"publish", "ingress", "serving", "endpoints", "datapath", "repair", "engine", "members", "sysinfo", "host", "daemon",
 }
 
 // layerOf returns a directory's index in layers, or -1.

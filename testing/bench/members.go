@@ -94,33 +94,35 @@ func (m *inProcess) open(n int) (err error) {
 			return err
 		}
 
+		c.Start(cluster.Handlers{})
 		m.all = append(m.all, c)
 		// The pid in the address separates concurrent runs on one machine.
 		pid := os.Getpid()
 		o := cluster.InitOptions{MTU: 1500, Advertise: netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(100 + pid>>16), byte(pid >> 8), byte(pid)}), uint16(20000+i))}
 		if i == 0 {
-			if err := c.Init(ctx, o); err != nil {
+			if err := c.Membership.Init(ctx, o); err != nil {
 				return err
 			}
-			if token, _, err = c.Token(ctx, false); err != nil {
+			if token, _, err = c.Trust.Token(ctx, false); err != nil {
 				return err
 			}
 			continue
 		}
 
-		if err := c.Join(ctx, cluster.JoinOptions{Token: token, Remote: m.all[0].Self().Addr.String(), InitOptions: o}); err != nil {
+		first := m.all[0].View.Self().Addr.String()
+		if err := c.Membership.Join(ctx, cluster.JoinOptions{Token: token, Remote: first, InitOptions: o}); err != nil {
 			return err
 		}
 	}
 
 	return await(ctx, func() error {
 		for _, c := range m.all {
-			for _, x := range c.Members() {
+			for _, x := range c.View.Members() {
 				if !x.Alive {
-					return fmt.Errorf("%s does not see %s", c.Self().Name, x.Name)
+					return fmt.Errorf("%s does not see %s", c.View.Self().Name, x.Name)
 				}
 			}
-			if len(c.Members()) != n {
+			if len(c.View.Members()) != n {
 				return errors.New("not all are known")
 			}
 		}
@@ -143,7 +145,7 @@ func (m *inProcess) publish() error {
 	for i := range publishes {
 		owner := i % len(m.all)
 		began := time.Now()
-		missing, err := m.all[owner].Publish(context.Background(), []cluster.Record{benchRecord(owner, i)}, nil)
+		missing, err := m.all[owner].Endpoints.Publish(context.Background(), []cluster.Record{benchRecord(owner, i)}, nil)
 		took = append(took, ms(time.Since(began)))
 		if err != nil || len(missing) > 0 {
 			return fmt.Errorf("publish: %v, %w", missing, err)
@@ -167,7 +169,7 @@ func (m *inProcess) addresses(hosts int) error {
 	for i := range hosts {
 		all.Go(func() {
 			for range addressesTaken / hosts {
-				if errs[i] = takeLowest(m.all[i].Store(), prefix); errs[i] != nil {
+				if errs[i] = takeLowest(m.all[i].Replica.Store(), prefix); errs[i] != nil {
 					return
 				}
 			}
@@ -179,7 +181,7 @@ func (m *inProcess) addresses(hosts int) error {
 		return err
 	}
 
-	pairs, _, err := m.all[0].Store().Range(context.Background(), prefix, true)
+	pairs, _, err := m.all[0].Replica.Store().Range(context.Background(), prefix, true)
 	if want := addressesTaken / hosts * hosts; err != nil || len(pairs) != want {
 		return fmt.Errorf("%d addresses of %d: %w", len(pairs), want, err)
 	}
@@ -219,7 +221,7 @@ func (m *inProcess) records() error {
 			list = append(list, benchRecord(owner, i))
 		}
 		// A member that is too busy to acknowledge in time has them a moment later.
-		if _, err := c.Publish(context.Background(), list, nil); err != nil {
+		if _, err := c.Endpoints.Publish(context.Background(), list, nil); err != nil {
 			return fmt.Errorf("publish %d records: %w", len(list), err)
 		}
 	}
@@ -230,8 +232,8 @@ func (m *inProcess) records() error {
 	held := len(m.all) * (manyRecords / len(m.all))
 	if err := await(ctx, func() error {
 		for _, c := range m.all {
-			if n := len(c.Records(benchNetwork)); n < held {
-				return fmt.Errorf("%s has %d records of %d", c.Self().Name, n, held)
+			if n := len(c.Endpoints.Records(benchNetwork)); n < held {
+				return fmt.Errorf("%s has %d records of %d", c.View.Self().Name, n, held)
 			}
 		}
 		return nil

@@ -24,8 +24,8 @@ const (
 	KeyNetworks = "networks"
 )
 
-// Cluster stores the global networks.
-type Cluster interface {
+// Replica is this host's copy of the cluster's store.
+type Replica interface {
 	Store() store.Store
 	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
@@ -34,7 +34,7 @@ type Cluster interface {
 // Config is what a [Catalog] is built of.
 type Config struct {
 	State   *state.DB
-	Cluster Cluster
+	Replica Replica
 	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
 	Explain func(what string, err error) error
 }
@@ -100,7 +100,7 @@ func (c *Catalog) LocalByID(id string) *Network {
 // Global returns the cluster's networks and the store's revision: from the leader if fresh, else from this host's
 // replica.
 func (c *Catalog) Global(ctx context.Context, fresh bool) ([]*Network, store.Revision, error) {
-	pairs, rev, err := c.cfg.Cluster.Store().Range(ctx, KeyNetwork, fresh)
+	pairs, rev, err := c.cfg.Replica.Store().Range(ctx, KeyNetwork, fresh)
 	if err != nil {
 		return nil, 0, fmt.Errorf("list networks: %w", err)
 	}
@@ -128,7 +128,7 @@ func (c *Catalog) All(ctx context.Context) ([]*Network, error) {
 
 // Generation returns the condition that no global network has been made or removed since now.
 func (c *Catalog) Generation(ctx context.Context) (store.Cond, error) {
-	p, _, err := store.Get(ctx, c.cfg.Cluster.Store(), KeyNetworks, true)
+	p, _, err := store.Get(ctx, c.cfg.Replica.Store(), KeyNetworks, true)
 	return store.Cond{Key: KeyNetworks, Rev: p.Rev}, err
 }
 

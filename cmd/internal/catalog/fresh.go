@@ -54,7 +54,7 @@ func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
 func (c *Catalog) Refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
-	ctx, stop := c.cfg.Cluster.WithLeader(ctx, cluster.Patient)
+	ctx, stop := c.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
 	defer stop()
 
 	_, rev, err := c.Global(ctx, true)

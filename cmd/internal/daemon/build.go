@@ -9,7 +9,6 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/boltfile"
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/advertise"
 	"github.com/minictl/minictl/cmd/internal/config"
 	"github.com/minictl/minictl/cmd/internal/doctor/survey"
@@ -53,7 +52,6 @@ func (d *daemon) build(ctx context.Context) error {
 	fw := firewall.New(d.log)
 	d.firewall = fw
 	d.onClose(func() error { fw.Close(); return nil })
-	d.survey = survey.New(d.log.With("component", "doctor"), fw)
 
 	if err := d.openCluster(ctx); err != nil {
 		return err
@@ -69,14 +67,12 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 	d.buildImages(rt.ImageStore())
 	d.mover = d.newMover()
+	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, doctorHost{d.host.Engine, d.host.Networks})
 
-	d.ready.Store(&parts{host: d.host, images: d.images, mover: d.mover})
-	d.host.MembersChanged() // catch up with the callbacks that were dropped
-	d.caughtUp.Store(true)
+	d.cluster.Start(d.handlers())
 	d.host.Names.Release()
 
 	rt.WarnOfEscapes()
-	d.survey.Use(d.cluster, doctorHost{d.host.Engine, d.host.Networks})
 	d.services = d.newServices()
 	return nil
 }
@@ -104,8 +100,6 @@ func (d *daemon) startRuntime(ctx context.Context) (*ctrd.Runtime, error) {
 	return rt, err
 }
 
-// openCluster opens the cluster. The host is built on the cluster, and the cluster calls back into the host, so callbacks do
-// nothing until d.ready is set.
 func (d *daemon) openCluster(ctx context.Context) (err error) {
 	d.cluster, err = cluster.Open(ctx, cluster.Config{
 		Log:       d.log,
@@ -115,27 +109,6 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
 		Step:      failpoint.Hit,
-		Streams:   streams(&d.ready, tellOthers(d.cfg.DataRoot, &d.ready), d.survey.Streams()),
-		Applies:   d.caughtUp.Load,
-		Applied: func(ctx context.Context, networks []string) error {
-			if p := d.ready.Load(); p != nil {
-				return p.host.DataPath.RecordsChanged(ctx, networks)
-			}
-			return nil
-		},
-		Yield: func(ctx context.Context, t store.Txn) (store.Revision, error) {
-			if p := d.ready.Load(); p != nil {
-				return p.host.Leases.Yield(ctx, t)
-			}
-			return 0, cluster.ErrStarting
-		},
-		MembersChanged: func() {
-			d.members.Send()
-			d.seen.Send()
-			if p := d.ready.Load(); p != nil {
-				p.host.MembersChanged()
-			}
-		},
 	})
 	if err == nil {
 		d.onClose(d.cluster.Close)
@@ -177,7 +150,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) 
 // hostConfig translates the daemon's settings.
 func (d *daemon) hostConfig() host.Config {
 	cfg, n := &d.cfg, &d.cfg.Networks
-	return host.Config{
+	return withCluster(d.cluster, host.Config{
 		Log:        d.log,
 		Root:       cfg.DataRoot,
 		ExecRoot:   cfg.ExecRoot,
@@ -190,9 +163,8 @@ func (d *daemon) hostConfig() host.Config {
 		Live:       func() config.Live { return *d.live.Load() },
 		Halting:    d.halting,
 		Events:     feed.New(),
-		Cluster:    d.cluster,
 		Init:       embedded.UnpackInit,
-	}
+	})
 }
 
 // addNetworking builds the resolver, the drivers and the other parts that work on the kernel's network.
@@ -234,10 +206,13 @@ func (d *daemon) buildImages(local *imagestore.Store) {
 		Registries: local,
 		Exchange:   local,
 		Builder:    buildkit.New(d.cfg.BuildKit, local),
-		Members:    d.cluster,
+		Members:    d.cluster.View,
+		Peers:      d.cluster.Peers,
 		Users:      d.host.Containers.ImageUsers,
-		Needed:     func(ctx context.Context) (map[string]string, error) { return spare.Needed(ctx, d.cluster.Store()) },
-		Hosts:      d.host.Names.BuildHosts,
+		Needed: func(ctx context.Context) (map[string]string, error) {
+			return spare.Needed(ctx, d.cluster.Replica.Store())
+		},
+		Hosts: d.host.Names.BuildHosts,
 	})
 }
 

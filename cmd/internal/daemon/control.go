@@ -19,10 +19,10 @@ import (
 func (d *daemon) newServices() *control.Control {
 	return control.New(control.Config{
 		Log:       d.log.With("component", "services"),
-		Store:     d.cluster.Store(),
+		Store:     d.cluster.Replica.Store(),
 		Cluster:   viewOf(d.host),
 		Addresses: d.host.Leases,
-		Sealer:    d.cluster,
+		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
 	})
 }
@@ -42,7 +42,11 @@ func (c clusterAPI) ClusterStatus(ctx context.Context) (api.ClusterStatus, error
 
 // taskLogs returns the API's back end for services' output.
 func taskLogs(cl *cluster.Cluster) *logs.Logs {
-	return &logs.Logs{Store: cl.Store(), Members: cl, Name: func(node string) string { return cluster.NameOf(cl.Members(), node) }}
+	return &logs.Logs{
+		Store:   cl.Replica.Store(),
+		Members: cl.Peers,
+		Name:    func(node string) string { return cluster.NameOf(cl.View.Members(), node) },
+	}
 }
 
 // taskFiles provides this host's tasks with their secrets and configs, in memory below execRoot.
@@ -50,7 +54,8 @@ func taskFiles(cl *cluster.Cluster, execRoot string) files.Tasks {
 	var u unix.Utsname
 	_ = unix.Uname(&u) // fails for a bad address only
 	return files.Tasks{
-		Source: files.Source{Store: cl.Store(), Open: cl.Open}, Dir: filepath.Join(execRoot, "tasks"), Hostname: cl.Self().Name,
+		Source: files.Source{Store: cl.Replica.Store(), Open: cl.Secrets.Open}, Dir: filepath.Join(execRoot, "tasks"),
+		Hostname: cl.View.Self().Name,
 		Platform: template.Platform{Architecture: unix.ByteSliceToString(u.Machine[:]), OS: "linux"},
 	}
 }

@@ -83,10 +83,8 @@ type daemon struct {
 	survey   *survey.Survey
 	firewall *firewall.Firewall
 	resolver *dnsd.Server
-	members  background.Wakeup     // a host has joined, left or failed
-	seen     background.Wakeup     // the same, for the overview
-	ready    atomic.Pointer[parts] // see openCluster
-	caughtUp atomic.Bool           // the host has applied the records that came before
+	members  background.Wakeup // a host has joined, left or failed
+	seen     background.Wakeup // the same, for the overview
 	closer   []func() error
 	// halting: containers are restored only to be stopped.
 	halting bool

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
@@ -18,22 +17,12 @@ import (
 	"github.com/minictl/minictl/netdriver/guard"
 )
 
-// tellOthers is what members are told of this host, once its parts are there.
-func tellOthers(root string, ready *atomic.Pointer[parts]) *overview.Teller {
-	return &overview.Teller{Root: root, Engine: func() (overview.Engine, error) {
-		if p := ready.Load(); p != nil {
-			return containersWithInfo{p.host.Engine, p.host.System}, nil
-		}
-		return nil, cluster.ErrStarting
-	}}
-}
-
 // newOverview asks all members, this host among them.
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
 		Ask: func(ctx context.Context, node string) (overview.Report, error) {
-			r, err := d.cluster.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
+			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {
 				return overview.Report{}, err
 			}
@@ -54,12 +43,12 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.F
 		return tally.Facts{}, err
 	}
 
-	standing := d.cluster.Standing()
+	status := d.cluster.View.Status()
 	f := tally.Facts{
-		Now: time.Now(), Self: string(d.cluster.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !standing.HasLeader,
+		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !status.HasLeader,
 		Routed: d.host.Serving.Routed(maps.Keys(networks)), Networks: networks,
 	}
-	for _, n := range withoutDaemon(nodes, standing.Shown) {
+	for _, n := range withoutDaemon(nodes, status.Shown) {
 		f.Nodes[n.ID] = n
 	}
 	return f, nil

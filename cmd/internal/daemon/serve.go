@@ -21,7 +21,7 @@ import (
 )
 
 func (d *daemon) serve(ctx context.Context) error {
-	h, o, keeper := d.host, d.newOverview(), control.NewKeeper(d.services, d.cluster)
+	h, o, keeper := d.host, d.newOverview(), control.NewKeeper(d.services, d.cluster.Partitions)
 	webPage := page.New(d.page(o))
 
 	handler := d.newAPI(o, webPage, keeper)
@@ -146,12 +146,12 @@ func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*ht
 		Commit:        version.GitCommit,
 		Engine:        d.host.System,
 		Look:          o.Look,
-		Term:          d.cluster.Term,
+		Term:          d.cluster.Replica.Term,
 		DNS:           d.resolver.Outcomes,
 		Dropped:       forged(),
 		Counts:        counts,
 		FirewallDrops: d.firewall.Drops,
-		RecordAges:    d.cluster.RecordAges,
+		RecordAges:    d.cluster.Endpoints.Ages,
 	})}
 	go func() { _ = srv.Serve(l) }()
 	return srv, nil

@@ -18,7 +18,7 @@ import (
 // lead runs the services' orchestrator whenever this host is the leader. members is sent when a host joins, leaves or
 // fails.
 func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.Host, members background.Wakeup, log *slog.Logger) error {
-	nodes, err := cluster.WatchNodes(ctx, cl.Store())
+	nodes, err := cluster.WatchNodes(ctx, cl.Replica.Store())
 	if err != nil {
 		return err
 	}
@@ -30,11 +30,12 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.H
 	})
 
 	l := leader.New(leader.Config{
-		Log: log, Store: cl.Store(), Node: func() string { return string(cl.Self().ID) }, NodesChanged: members, Addresses: h.Leases,
-		Leads: func() bool { id, led := cl.Leader(); return led && id == cl.Self().ID },
+		Log: log, Store: cl.Replica.Store(), Node: func() string { return string(cl.View.Self().ID) },
+		NodesChanged: members, Addresses: h.Leases,
+		Leads: func() bool { id, led := cl.Replica.Leader(); return led && id == cl.View.Self().ID },
 		Nodes: func(ctx context.Context) ([]swarm.Node, error) {
 			nodes, err := h.Members.NodeList(ctx, nil)
-			return withoutDaemon(nodes, cl.Standing().Shown), err
+			return withoutDaemon(nodes, cl.View.Status().Shown), err
 		},
 	})
 	g.Go(func() error { return l.Run(ctx) })
@@ -56,17 +57,17 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 	cl, h := d.cluster, d.host
 	a := agent.New(agent.Config{
 		Log:        d.log,
-		Store:      cl.Store(),
-		Node:       func() string { return string(cl.Self().ID) },
+		Store:      cl.Replica.Store(),
+		Node:       func() string { return string(cl.View.Self().ID) },
 		Containers: containersWithEvents{h.Engine, h.Events},
 		Images:     d.images,
 		Volumes:    d.volumes,
 		Balancer:   h.Serving,
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
-		HasLeader:  func() bool { return cl.Standing().HasLeader },
+		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Alive: func(node string) bool {
-			return slices.ContainsFunc(cl.Members(), func(m cluster.Member) bool { return m.Alive && string(m.ID) == node })
+			return slices.ContainsFunc(cl.View.Members(), func(m cluster.Member) bool { return m.Alive && string(m.ID) == node })
 		},
 	})
 	g.Go(func() error { return a.Run(ctx) })

@@ -12,8 +12,8 @@ import (
 func (d *daemon) keepSpareImages(ctx context.Context) error {
 	c := spare.Copier{
 		Log:    d.log.With("component", "services"),
-		Store:  d.cluster.Store(),
-		Node:   func() string { return string(d.cluster.Self().ID) },
+		Store:  d.cluster.Replica.Store(),
+		Node:   func() string { return string(d.cluster.View.Self().ID) },
 		Nodes:  func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
 		Images: d.images,
 	}

@@ -8,7 +8,9 @@ import (
 func (d *daemon) newMover() *move.Mover {
 	return move.New(move.Config{
 		Log:        d.log.With("component", "volumes"),
-		Cluster:    d.cluster,
+		Cluster:    d.cluster.View,
+		Store:      d.cluster.Replica.Store(),
+		Peers:      d.cluster.Peers,
 		Nodes:      d.host.Members,
 		Containers: d.host.Engine,
 		Volumes:    d.volumes,

@@ -94,10 +94,9 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	fw := firewall.New(log) // only reads other programs' rules
 	defer fw.Close()
 
-	look := survey.New(log.With("component", "doctor"), fw)
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, MembersChanged: members.Send, Streams: look.Streams(),
+		Addresses: advertise.Host{},
 	})
 	if err != nil {
 		return err
@@ -110,7 +109,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer func() { err = errors.Join(err, own.Close()) }()
 
-	h, err := host.New(host.Config{
+	h, err := host.New(withCluster(cl, host.Config{
 		Log:      log,
 		Root:     cfg.DataRoot,
 		ExecRoot: cfg.ExecRoot,
@@ -118,22 +117,23 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		Version:  cfg.Version,
 		Events:   feed.New(),
 		State:    own,
-		Cluster:  cl,
 		Witness:  true,
-	})
+	}))
 	if err != nil {
 		return err
 	}
 	defer h.Close()
 
-	if join.Remote == "" && !cl.Clustered() {
+	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil)
+	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: look.Streams()})
+
+	if join.Remote == "" && !cl.View.Clustered() {
 		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a member, prints both")
 	}
 	if err := h.RunWitness(ctx, join); err != nil {
 		return err
 	}
 
-	look.Use(cl, nil)
 	return serveWitness(ctx, cfg, cl, h, look, members, log)
 }
 

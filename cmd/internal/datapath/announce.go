@@ -27,7 +27,7 @@ func (dp *DataPath) announceRoutes() {
 			own[s.Prefix.Masked()] = true
 		}
 	}
-	dp.cfg.Cluster.SetRoutes(slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] || dp.cfg.Ingress.Routes(p) }))
+	dp.cfg.Announcer.SetRoutes(slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] || dp.cfg.Ingress.Routes(p) }))
 }
 
 // FollowMTU announces the data path's MTU whenever links change, until ctx ends.
@@ -42,6 +42,6 @@ func (dp *DataPath) announceMTU() {
 		return
 	}
 	if mtu, err := advertise.MTU(self.DataPath); err == nil { // while the interface is gone, the last value stays
-		dp.cfg.Cluster.SetMTU(mtu)
+		dp.cfg.Announcer.SetMTU(mtu)
 	}
 }

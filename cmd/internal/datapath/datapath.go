@@ -20,11 +20,15 @@ import (
 	"github.com/minictl/minictl/netdriver/firewall"
 )
 
-// Cluster has the members, and spreads what this host announces.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Clustered() bool
 	Self() cluster.Node
 	Members() []cluster.Member
+}
+
+// Announcer tells the other members about this host.
+type Announcer interface {
 	SetRoutes(routes []netip.Prefix)
 	SetMTU(mtu int)
 }
@@ -39,14 +43,15 @@ type Config struct {
 	Log     *slog.Logger
 	Witness bool // a witness has no data path
 
-	Catalog  *catalog.Catalog
-	Networks *networks.Networks
-	Names    *names.Names
-	Serving  *serving.Serving
-	Ingress  *ingress.Ingress
-	Cluster  Cluster
-	Overlay  Overlay
-	Firewall *firewall.Firewall
+	Catalog   *catalog.Catalog
+	Networks  *networks.Networks
+	Names     *names.Names
+	Serving   *serving.Serving
+	Ingress   *ingress.Ingress
+	Cluster   Cluster
+	Announcer Announcer
+	Overlay   Overlay
+	Firewall  *firewall.Firewall
 
 	// Routes returns the prefixes that this host routes elsewhere.
 	Routes      func() ([]netip.Prefix, error)

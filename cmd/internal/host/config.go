@@ -46,9 +46,18 @@ type Config struct {
 	Live       func() config.Live
 	Halting    bool
 
-	Events  *feed.Feed
-	State   *state.DB
-	Cluster Cluster
+	Events *feed.Feed
+	State  *state.DB
+
+	// The objects of package cluster.
+	View       members.Cluster
+	Replica    Replica
+	Records    Records
+	Announcer  datapath.Announcer
+	Partitions Partitions
+	Membership members.Membership
+	Recovery   members.Recovery
+	Trust      members.Trust
 
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool
@@ -81,20 +90,23 @@ type Config struct {
 
 // These interfaces only collect what several packages ask of one part. Each package is handed its own share.
 type (
-	// Cluster is *cluster.Cluster.
-	Cluster interface {
-		datapath.Cluster
-		leases.Cluster
+	// Replica is cluster/replica.
+	Replica interface {
+		leases.Replica
+		members.Replica
+		quorum.Replica
+	}
+
+	// Records is cluster/presence.
+	Records interface {
+		names.Records
+		publish.Records
+	}
+
+	// Partitions is *cluster.Partitions.
+	Partitions interface {
 		leases.Takeover
-		members.Cluster
-		members.Health
-		members.Membership
-		members.Recovery
-		members.Trust
-		names.Cluster
 		networks.Recovery
-		publish.Cluster
-		quorum.Cluster
 	}
 
 	// Runtime is containerd.

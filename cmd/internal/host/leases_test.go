@@ -21,16 +21,16 @@ func TestLeaseHost(t *testing.T) {
 	if holders, busy := host.AtRest(); len(holders) > 0 || !busy[ctr.ID] {
 		t.Errorf("during a step: %v, busy %v", holders, busy)
 	}
-	if host.Show(t.Context(), ctr.ID) || len(h.Cluster.Own) > 0 {
-		t.Errorf("during a step it is published: %v", h.Cluster.Own)
+	if host.Show(t.Context(), ctr.ID) || len(h.Cluster.Published) > 0 {
+		t.Errorf("during a step it is published: %v", h.Cluster.Published)
 	}
 	ctr.Op.Unlock()
 
 	if holders, busy := host.AtRest(); len(busy) > 0 || len(holders) != 1 || holders[0].Status.Endpoints[0].ID != "e1" {
 		t.Errorf("at rest: %v, busy %v", holders, busy)
 	}
-	if !host.Show(t.Context(), ctr.ID) || len(h.Cluster.Own) != 1 {
-		t.Errorf("at rest it is published as %v", h.Cluster.Own)
+	if !host.Show(t.Context(), ctr.ID) || len(h.Cluster.Published) != 1 {
+		t.Errorf("at rest it is published as %v", h.Cluster.Published)
 	}
 	if !host.Show(t.Context(), "removed") {
 		t.Error("a removed container is waited for")

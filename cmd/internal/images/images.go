@@ -58,10 +58,14 @@ type Builder interface {
 	Build(ctx context.Context, o image.Build, tar io.Reader, p image.Progress) (id string, err error)
 }
 
-// Members are the hosts of the cluster, which can be asked for images.
+// Members knows this host and the other members.
 type Members interface {
 	Self() cluster.Node
 	Members() []cluster.Member
+}
+
+// Peers reaches the other members.
+type Peers interface {
 	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
 }
 
@@ -77,6 +81,7 @@ type Config struct {
 	Exchange   Exchange
 	Builder    Builder
 	Members    Members
+	Peers      Peers
 
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User

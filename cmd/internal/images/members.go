@@ -119,7 +119,7 @@ func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete 
 }
 
 func (i *Images) requestOffer(ctx context.Context, n cluster.Node, ref string) (offer, error) {
-	r, err := i.cfg.Members.Stream(ctx, n.ID, StreamImage, ref)
+	r, err := i.cfg.Peers.Stream(ctx, n.ID, StreamImage, ref)
 	if err != nil {
 		return offer{}, err
 	}
@@ -173,7 +173,7 @@ func (i *Images) source(o offer) image.Source {
 	return image.Source{
 		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged,
 		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
-			return i.cfg.Members.Stream(ctx, o.node.ID, StreamBlob, blobRequest{blob, offset})
+			return i.cfg.Peers.Stream(ctx, o.node.ID, StreamBlob, blobRequest{blob, offset})
 		},
 	}
 }

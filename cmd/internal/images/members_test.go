@@ -72,7 +72,7 @@ func TestTagOfSeveralImages(t *testing.T) {
 	}
 
 	rt := &taker{gives: map[string]bool{"c": true}}
-	images := New(Config{Log: slog.New(slog.DiscardHandler), Store: rt, Registries: rt, Exchange: rt, Members: asked})
+	images := New(Config{Log: slog.New(slog.DiscardHandler), Store: rt, Registries: rt, Exchange: rt, Members: asked, Peers: asked})
 
 	if found, err := images.PullFromMembers(t.Context(), "shop:1", nil); err != nil || !found || strings.Contains(strings.Join(rt.taken, " "), "a ") {
 		t.Errorf("%v, %v, tried %q", found, err, rt.taken)

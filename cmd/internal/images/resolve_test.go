@@ -108,7 +108,7 @@ func TestResolve(t *testing.T) {
 				}
 
 				i := New(Config{
-					Log: slog.New(slog.DiscardHandler), Registries: c.registry, Members: m,
+					Log: slog.New(slog.DiscardHandler), Registries: c.registry, Members: m, Peers: m,
 					Needed: func(context.Context) (map[string]string, error) { return map[string]string{current: "web"}, nil },
 				})
 

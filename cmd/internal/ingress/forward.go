@@ -65,7 +65,7 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
 	}
 
-	for _, r := range in.cfg.Cluster.Records(n.ID) {
+	for _, r := range in.cfg.Records.Records(n.ID) {
 		mac, err := net.ParseMAC(r.MAC)
 		if r.Owner == in.cfg.Cluster.Self().ID || err != nil {
 			continue

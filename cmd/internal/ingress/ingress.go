@@ -41,13 +41,16 @@ type Mesh interface {
 	Repair(ctx context.Context) (int, error)
 }
 
-// Cluster has the services, and the other hosts' records.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Clustered() bool
 	Self() cluster.Node
 	Members() []cluster.Member
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
 	Records(network string) []cluster.Owned
-	Store() store.Store
 }
 
 // Config is what an [Ingress] is built from.
@@ -60,6 +63,8 @@ type Config struct {
 	Networks   *networks.Networks
 	Publisher  *publish.Publisher
 	Cluster    Cluster
+	Records    Records
+	Store      store.Store
 	Mesh       Mesh // nil: no ports are opened
 	Allocator  *portmap.Allocator
 	Relayed    bool // whether the daemon proxies what no rule can forward

@@ -30,7 +30,7 @@ func (h heldPort) owner(p openPort) string { return fmt.Sprintf("service %s (%s)
 
 // servicePorts returns the published ports, each with its service's name.
 func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]string, error) {
-	all, err := object.Services(ctx, in.cfg.Cluster.Store(), false)
+	all, err := object.Services(ctx, in.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ const portsAgain = 5 * time.Second
 
 // Run follows the services' ports, and the hosts that have tasks for them, until ctx ends.
 func (in *Ingress) Run(ctx context.Context) {
-	services, err := in.cfg.Cluster.Store().Watch(ctx, object.KeyService)
+	services, err := in.cfg.Store.Watch(ctx, object.KeyService)
 	if err != nil {
 		return // the cluster is closed
 	}

@@ -23,7 +23,7 @@ import (
 // this host's reserve.
 func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
 	// Not cancelled with the request: a lease committed after the client has left would never be released.
-	decided, cancel := l.cfg.Cluster.WithLeader(context.WithoutCancel(ctx), cluster.Impatient)
+	decided, cancel := l.cfg.Replica.WithLeader(context.WithoutCancel(ctx), cluster.ShortLeaderWait)
 	defer cancel()
 	a, err := l.takeFromStore(decided, n, pool, asked, want)
 	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
@@ -114,15 +114,15 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 		},
 	}
 	if present == 0 || old.Node == want.Node {
-		if _, err = l.cfg.Cluster.Store().Txn(ctx, txn); err != nil {
+		if _, err = l.cfg.Replica.Store().Txn(ctx, txn); err != nil {
 			err = fmt.Errorf("take an address of network %s: %w", n.Name, err)
 		}
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, cluster.Patient)
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	_, err = l.cfg.Cluster.Yield(ctx, cluster.NodeID(old.Node), txn)
+	_, err = l.cfg.Replica.Yield(ctx, cluster.NodeID(old.Node), txn)
 	if err != nil && !errdefs.IsConflict(err) {
 		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
 		return l.heldElsewhere(n, a, old)
@@ -175,18 +175,18 @@ func (l *Leases) next(pool ipam.Pool, held map[netip.Addr]lease, requested map[n
 // Partition names this partition of a recovered cluster, or returns "" once all earlier hosts are back or removed.
 // Until then a missing host may be assigning the lowest addresses, and reserving the highest.
 func (l *Leases) Partition() string {
-	if !l.cfg.Takeover.Cautious() {
+	if !l.cfg.Takeover.RecoveryPending() {
 		return ""
 	}
-	return l.cfg.Takeover.Epoch()
+	return l.cfg.Cluster.Epoch()
 }
 
 // giveBack ends a use of a global network's address. It does not block for long: without a leader, Run finishes the
 // work later.
 func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, end func(lease) (lease, bool)) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.Patient)
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	ctx, done := l.cfg.Cluster.WithLeader(ctx, cluster.Impatient)
+	ctx, done := l.cfg.Replica.WithLeader(ctx, cluster.ShortLeaderWait)
 	defer done()
 
 	if l.returnReserved(ctx, networkID, a, ctx.Err() != nil, end) {
@@ -222,7 +222,7 @@ func (l *Leases) change(ctx context.Context, networkID string, a netip.Addr, fn 
 
 // tryChange is change in one attempt. The error is errdefs.ErrConflict if another host changes the lease at the same time.
 func (l *Leases) tryChange(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) error {
-	p, there, err := store.Get(ctx, l.cfg.Cluster.Store(), addressKey(networkID, a), true)
+	p, there, err := store.Get(ctx, l.cfg.Replica.Store(), addressKey(networkID, a), true)
 	if err != nil || !there {
 		return err
 	}
@@ -251,14 +251,14 @@ func (l *Leases) tryChange(ctx context.Context, networkID string, a netip.Addr, 
 	if leaves := op.Delete || next.Node != old.Node; leaves && old.Node == l.self() && !l.reserve.letGo(old.Node, networkID, a) {
 		return nil // a container was given the address while there was no leader: Reconcile tells the cluster
 	}
-	_, err = l.cfg.Cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{op}})
+	_, err = l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{op}})
 	return err
 }
 
 // Clear returns the transaction that removes all leases of a network, on the condition that no address is taken meanwhile. users
 // are the containers that have one: with any, the transaction would take their addresses away.
 func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, users []Holder, err error) {
-	use, _, err := store.Get(ctx, l.cfg.Cluster.Store(), keyUse+n.ID, true)
+	use, _, err := store.Get(ctx, l.cfg.Replica.Store(), keyUse+n.ID, true)
 	if err != nil {
 		return txn, nil, err
 	}
@@ -284,7 +284,7 @@ type Holder struct{ Name, Endpoint string }
 
 // holderName returns what the holder of a lease is called now: the container may have been renamed since.
 func (l *Leases) holderName(networkID string, h lease) string {
-	for _, r := range l.cfg.Cluster.Records(networkID) {
+	for _, r := range l.cfg.Records.Records(networkID) {
 		if r.Container == h.Container {
 			return r.Name
 		}

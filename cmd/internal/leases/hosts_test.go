@@ -126,7 +126,7 @@ func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.
 	return ctx, cancel
 }
 func (c *fakeCluster) Epoch() string                         { return cmp.Or(c.epoch, "1") }
-func (c *fakeCluster) Cautious() bool                        { return c.cautious }
+func (c *fakeCluster) RecoveryPending() bool                 { return c.cautious }
 func (c *fakeCluster) Settled(context.Context, string) error { return nil }
 
 // fakeContainer is a container that is nothing but its addresses.
@@ -230,9 +230,10 @@ func newHost(t *testing.T, l *link, name string) *host {
 
 	h := &host{containers: map[string]*fakeContainer{}, fake: &fakeCluster{link: l, self: cluster.Node{ID: cluster.NodeID(name), Name: name}, leader: true}}
 	noLeader := func(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-	networks := catalog.New(catalog.Config{State: own, Cluster: h.fake, Explain: noLeader})
+	networks := catalog.New(catalog.Config{State: own, Replica: h.fake, Explain: noLeader})
 	h.Leases, err = New(Config{
-		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks, Cluster: h.fake, Takeover: h.fake, Host: h, Explain: noLeader,
+		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks,
+		Cluster: h.fake, Replica: h.fake, Records: h.fake, Takeover: h.fake, Host: h, Explain: noLeader,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -126,7 +126,7 @@ func (l *Leases) known(ctx context.Context, networkID string) (map[netip.Addr]le
 
 func (l *Leases) read(ctx context.Context, networkID string, fresh bool) (map[netip.Addr]lease, error) {
 	prefix := keyAddress + networkID + "/"
-	pairs, _, err := l.cfg.Cluster.Store().Range(ctx, prefix, fresh)
+	pairs, _, err := l.cfg.Replica.Store().Range(ctx, prefix, fresh)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (l *Leases) read(ctx context.Context, networkID string, fresh bool) (map[ne
 
 // knownAt returns the lease of one address of a global network, as far as this host knows.
 func (l *Leases) knownAt(ctx context.Context, networkID string, a netip.Addr) (lease, bool) {
-	p, ok, err := store.Get(ctx, l.cfg.Cluster.Store(), addressKey(networkID, a), false)
+	p, ok, err := store.Get(ctx, l.cfg.Replica.Store(), addressKey(networkID, a), false)
 	if err != nil || !ok {
 		return lease{}, false
 	}

@@ -35,23 +35,31 @@ import (
 // attempts bounds how often a transaction is retried because another host wrote first.
 const attempts = 100
 
-// Cluster stores the leases of global networks.
+// Cluster knows this host and the other members.
 type Cluster interface {
+	Epoch() string
+	Self() cluster.Node
+	Members() []cluster.Member
+}
+
+// Replica is this host's copy of the cluster's store.
+type Replica interface {
 	Store() store.Store
 	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
-	Self() cluster.Node
-	Members() []cluster.Member
-	Records(network string) []cluster.Owned
 	// Yield asks another host to run a transaction that takes one of its addresses; see [Leases.Yield].
 	Yield(ctx context.Context, owner cluster.NodeID, t store.Txn) (store.Revision, error)
 }
 
+// Records holds the endpoint records of all hosts.
+type Records interface {
+	Records(network string) []cluster.Owned
+}
+
 // Takeover is the state of a cluster that was recovered without some of its hosts.
 type Takeover interface {
-	Epoch() string
-	// Cautious reports whether hosts are missing that may be assigning addresses on their own.
-	Cautious() bool
+	// RecoveryPending reports whether hosts are missing that may be assigning addresses on their own.
+	RecoveryPending() bool
 	// Settled tells the cluster that this host's addresses are in the store.
 	Settled(ctx context.Context, epoch string) error
 }
@@ -76,6 +84,8 @@ type Config struct {
 	State    *state.DB
 	Networks *catalog.Catalog
 	Cluster  Cluster
+	Replica  Replica
+	Records  Records
 	Takeover Takeover
 	Host     Host
 	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.

@@ -34,11 +34,11 @@ func (l *Leases) Wake() { l.wake.Send() }
 
 // Run keeps the cluster's leases in step with this host's containers, until ctx ends.
 func (l *Leases) Run(ctx context.Context) {
-	networks, err := l.cfg.Cluster.Store().Watch(ctx, catalog.KeyNetwork)
+	networks, err := l.cfg.Replica.Store().Watch(ctx, catalog.KeyNetwork)
 	if err != nil {
 		return // the cluster is closed
 	}
-	addresses, err := l.cfg.Cluster.Store().Watch(ctx, keyAddress)
+	addresses, err := l.cfg.Replica.Store().Watch(ctx, keyAddress)
 	if err != nil {
 		return
 	}
@@ -106,10 +106,10 @@ func (l *Leases) concernsRequest(ev store.Event) bool {
 // Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
 // It returns errBusy if some containers had to be skipped.
 func (l *Leases) Reconcile(ctx context.Context) error {
-	ctx, cancel := l.cfg.Cluster.WithLeader(ctx, cluster.Patient)
+	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	epoch := l.cfg.Takeover.Epoch()
-	pairs, _, err := l.cfg.Cluster.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet
+	epoch := l.cfg.Cluster.Epoch()
+	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet
 	if err != nil {
 		return err
 	}
@@ -260,7 +260,7 @@ func (l *Leases) apply(ctx context.Context, n *catalog.Network, s step, v view) 
 			ops = []store.Op{{Key: key, Value: value}, {Key: keyUse + n.ID, Value: []byte(s.put.Endpoint)}}
 		}
 
-		_, err := l.cfg.Cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{n.There(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
+		_, err := l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{n.There(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
 		if errdefs.IsConflict(err) {
 			l.Wake()
 			return nil

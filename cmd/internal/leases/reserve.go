@@ -282,7 +282,7 @@ func (l *Leases) Yield(ctx context.Context, t store.Txn) (store.Revision, error)
 		}
 	}
 
-	return l.cfg.Cluster.Store().Txn(ctx, t)
+	return l.cfg.Replica.Store().Txn(ctx, t)
 }
 
 // noteAsked updates the list after the store has granted a static address.
@@ -376,7 +376,7 @@ func (l *Leases) heard(n *catalog.Network) map[netip.Addr]bool {
 			out[a] = true
 		}
 	}
-	for _, r := range l.cfg.Cluster.Records(n.ID) {
+	for _, r := range l.cfg.Records.Records(n.ID) {
 		for _, p := range r.Addresses() {
 			out[p.Addr()] = true
 		}

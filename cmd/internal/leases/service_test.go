@@ -15,7 +15,7 @@ func (h *host) serviceTakes(ctx context.Context, networkID, serviceID, name stri
 	for {
 		addrs, take, err := h.ServiceAddresses(ctx, networkID, serviceID, name)
 		if err == nil {
-			_, err = h.cfg.Cluster.Store().Txn(ctx, take)
+			_, err = h.cfg.Replica.Store().Txn(ctx, take)
 		}
 		if !errdefs.IsConflict(err) {
 			return addrs, err

@@ -51,7 +51,7 @@ func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreReq
 		Epoch:     ms.cfg.Cluster.Epoch(),
 		Made:      b.Made,
 	}
-	for _, id := range ms.cfg.Health.Standing().Missing {
+	for _, id := range ms.cfg.Cluster.Status().Missing {
 		r.Missing = append(r.Missing, ms.nodeName(string(id)))
 	}
 	return r, ms.cfg.DataPath.Apply(ctx)

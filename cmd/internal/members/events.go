@@ -14,7 +14,7 @@ import (
 
 // Run publishes node events until ctx ends. The nodes found at the start cause none.
 func (ms *Members) Run(ctx context.Context) {
-	changes, err := cluster.WatchNodes(ctx, ms.cfg.Cluster.Store())
+	changes, err := cluster.WatchNodes(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return // the cluster is closed
 	}
@@ -51,7 +51,7 @@ func (ms *Members) nodesByID(ctx context.Context) (map[string]swarm.Node, error)
 	if !ms.cfg.Cluster.Clustered() {
 		return out, nil
 	}
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store())
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return nil, err
 	}

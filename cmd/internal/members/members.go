@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/datapath"
+	"github.com/minictl/minictl/cmd/internal/engine"
 	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/ingress"
 	"github.com/minictl/minictl/cmd/internal/inventory"
@@ -20,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/networks"
 	"github.com/minictl/minictl/cmd/internal/publish"
 	"github.com/minictl/minictl/cmd/internal/quorum"
+	"github.com/minictl/minictl/cmd/internal/repair"
 )
 
 // Cluster is this host's cluster, which may be a cluster of one.
@@ -29,23 +31,22 @@ type Cluster interface {
 	Clustered() bool
 	Self() cluster.Node
 	Members() []cluster.Member
-	Store() store.Store
+	Status() cluster.Status
 	ExternalStore() string
 }
 
 // Membership lets hosts enter and leave.
 type Membership interface {
-	Token(ctx context.Context, rotate bool) (string, time.Time, error)
 	Init(ctx context.Context, o cluster.InitOptions) error
 	Join(ctx context.Context, o cluster.JoinOptions) error
 	Leave(ctx context.Context, force bool) error
 	Remove(ctx context.Context, node string, force bool) error
 }
 
-// Health reports who leads the cluster, or why no host does.
-type Health interface {
+// Replica is this host's copy of the store. It reports who leads the cluster, or why no host does.
+type Replica interface {
+	Store() store.Store
 	Leader() (cluster.NodeID, bool)
-	Standing() cluster.Standing
 	Lags(ctx context.Context) map[cluster.NodeID]uint64
 	Stopped() error
 	StoreError() error
@@ -53,7 +54,7 @@ type Health interface {
 
 // Recovery reunites a cluster, or continues it without lost hosts.
 type Recovery interface {
-	Recoverable(ctx context.Context) (cluster.Recovery, error)
+	Recoverable(ctx context.Context) (cluster.RecoveryPlan, error)
 	Recover(ctx context.Context) error
 	Rejoin(ctx context.Context, via string) error
 	Accept(ctx context.Context, node string) error
@@ -62,8 +63,9 @@ type Recovery interface {
 	Restore(ctx context.Context, b cluster.Backup, o cluster.InitOptions) error
 }
 
-// Trust manages the cluster's certificate authority.
+// Trust manages the cluster's certificate authority and join tokens.
 type Trust interface {
+	Token(ctx context.Context, rotate bool) (string, time.Time, error)
 	Authority(ctx context.Context) (*x509.Certificate, error)
 	RotateAuthority(ctx context.Context) error
 	FinishRotation(ctx context.Context) error
@@ -76,7 +78,7 @@ type Config struct {
 
 	Cluster    Cluster
 	Membership Membership
-	Health     Health
+	Replica    Replica
 	Recovery   Recovery
 	Trust      Trust
 
@@ -88,11 +90,8 @@ type Config struct {
 	Publisher  *publish.Publisher
 	Ingress    *ingress.Ingress
 	DataPath   *datapath.DataPath
-
-	// StopAll stops containers, for a forced leave.
-	StopAll func(ctx context.Context, containers []*inventory.Container) error
-	// Repaired says what has been repaired in this host's kernel, or returns "".
-	Repaired func() string
+	Engine     *engine.Engine
+	Repairer   *repair.Repairer
 }
 
 // Members is the API's back end for the cluster.

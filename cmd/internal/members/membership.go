@@ -93,7 +93,7 @@ func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) 
 // joined describes the cluster that this host has joined.
 // Nodes are counted in the store, because a new member lists long-removed ones while it replays the log.
 func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
-	nodes, err := cluster.CountNodes(ctx, ms.cfg.Cluster.Store())
+	nodes, err := cluster.CountNodes(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		nodes = len(ms.cfg.Cluster.Members())
 	}
@@ -141,7 +141,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; "+
 			"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 	}
-	if err := ms.cfg.StopAll(ctx, running); err != nil {
+	if err := ms.cfg.Engine.StopAll(ctx, running); err != nil {
 		return err
 	}
 
@@ -164,7 +164,7 @@ func (ms *Members) ClusterToken(ctx context.Context, rotate bool) (t api.Cluster
 			"minictl cluster init opens it")
 	}
 
-	t.Token, t.Expires, err = ms.cfg.Membership.Token(ctx, rotate)
+	t.Token, t.Expires, err = ms.cfg.Trust.Token(ctx, rotate)
 	if errdefs.IsUnavailable(err) {
 		return t, ms.cfg.Quorum.Explain("get join token", err)
 	}

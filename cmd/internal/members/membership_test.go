@@ -70,7 +70,7 @@ func TestClusterWithoutADataPath(t *testing.T) {
 	c := &lone{Cluster: h.Cluster}
 	at := outside(t)
 	c.Node.DataPath = at
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster, cfg.Overlay = c, noTunnel{} })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.View, cfg.Membership, cfg.Overlay = c, c, noTunnel{} })
 	if _, err := h.Members.ClusterInit(t.Context(), api.ClusterInitRequest{AdvertiseAddr: at.String()}); !errdefs.IsNotImplemented(err) || c.in {
 		t.Errorf("init: %v, in the cluster: %v", err, c.in)
 	}
@@ -84,7 +84,7 @@ func TestClusterOnLoopback(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	c := &lone{Cluster: h.Cluster}
 	c.Node.DataPath = netip.MustParseAddr("127.0.0.1")
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster, cfg.Overlay = c, noTunnel{} })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.View, cfg.Membership, cfg.Overlay = c, c, noTunnel{} })
 
 	for _, addr := range []string{"lo", "127.0.0.1", "127.0.0.1:7000"} {
 		_, err := h.Members.ClusterJoin(t.Context(), api.ClusterJoinRequest{Token: "t", Remote: "192.0.2.1", AdvertiseAddr: addr})
@@ -136,7 +136,7 @@ func TestLastOneLeaves(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	c := &firm{Cluster: h.Cluster}
 	c.Hosts = []cluster.Member{{Node: c.Node}}
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster = c })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Membership = c })
 	if err := h.Members.ClusterLeave(t.Context(), false); !errors.Is(err, errFirm{}) {
 		t.Errorf("without networks: %v", err)
 	}
@@ -167,7 +167,7 @@ func TestLastOneLeaves(t *testing.T) {
 func TestLeaveStopsAtOnce(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
 	c := &firm{Cluster: h.Cluster}
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster = c })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Membership = c })
 	var containers []*inventory.Container
 	var gone []chan struct{}
 	hour := 3600
@@ -209,7 +209,7 @@ func TestTokenWithoutALeader(t *testing.T) {
 	c := h.Cluster
 	c.NoLeader = true
 	c.Hosts = []cluster.Member{{Node: cluster.Node{ID: "15ew2geu", Name: "h2", Addr: netip.MustParseAddrPort("192.0.2.2:7946")}, Voter: true}}
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Cluster = mute{c} })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Trust = mute{c} })
 	_, err := h.Members.ClusterToken(t.Context(), false)
 	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "get join token: h2 (192.0.2.2), which votes") || strings.Contains(err.Error(), "15ew") {
 		t.Error(err)

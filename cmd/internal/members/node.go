@@ -22,7 +22,7 @@ func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, e
 		return nil, err
 	}
 
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store())
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return nil, ms.cfg.Quorum.Explain("list nodes", err)
 	}
@@ -70,7 +70,7 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 	if err != nil {
 		return swarm.Node{}, err
 	}
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store())
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
 	if err != nil {
 		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
 	}
@@ -95,7 +95,7 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", m.Name, now.Spec.Availability)
 	}
 
-	err = cluster.PutNodeSpec(ctx, ms.cfg.Cluster.Store(), cluster.NodeID(now.ID), cluster.NodeSpec{
+	err = cluster.PutNodeSpec(ctx, ms.cfg.Replica.Store(), cluster.NodeID(now.ID), cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})
 	if errdefs.IsConflict(err) {

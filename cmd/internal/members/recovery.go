@@ -17,7 +17,7 @@ func (ms *Members) ClusterRecover(ctx context.Context, dryRun bool) (r api.Clust
 		return r, err
 	}
 
-	r.Summary = standing.Recovery(ms.cfg.Cluster.Self(), plan, ms.cfg.Cluster.Members(), ms.cfg.Health.Standing().Since, time.Now())
+	r.Summary = standing.Recovery(ms.cfg.Cluster.Self(), plan, ms.cfg.Cluster.Members(), ms.cfg.Cluster.Status().Since, time.Now())
 	if dryRun {
 		r.Epoch = ms.cfg.Cluster.Epoch()
 		return r, nil

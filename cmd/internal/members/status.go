@@ -18,7 +18,7 @@ import (
 // ClusterStatus describes the state of the cluster, in figures and in sentences.
 func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	v := ms.cfg.Quorum.View()
-	v.Lags, v.Stopped = ms.cfg.Health.Lags(ctx), ms.cfg.Health.Stopped()
+	v.Lags, v.Stopped = ms.cfg.Replica.Lags(ctx), ms.cfg.Replica.Stopped()
 	s := api.ClusterStatus{
 		ClusterID: ms.cfg.Cluster.ID(),
 		Epoch:     ms.cfg.Cluster.Epoch(),
@@ -27,17 +27,17 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 		Nodes:     []api.ClusterNodeStatus{},
 	}
 	if v.Clustered {
-		s.State, s.LastContact = "cluster", v.Standing.Heard
+		s.State, s.LastContact = "cluster", v.Status.Heard
 	}
 
-	if id, ok := ms.cfg.Health.Leader(); ok {
+	if id, ok := ms.cfg.Replica.Leader(); ok {
 		s.Leader = string(id)
 	}
-	if v.Clustered && !v.Standing.HasLeader {
+	if v.Clustered && !v.Status.HasLeader {
 		v.Reserves = ms.cfg.Leases.Left(ctx)
 	}
 
-	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Cluster.Store()) // the status is needed most when the store fails
+	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
 	for _, m := range v.Members {
 		s.Nodes = append(s.Nodes, nodeStatus(m, specs[m.ID], v.Lags))
 	}
@@ -45,7 +45,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	s.Summary = v.Summary()
 	ms.showStore(&s)
 	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
-	if words := ms.cfg.Repaired(); words != "" {
+	if words := ms.cfg.Repairer.Summary(); words != "" {
 		s.Summary = append(s.Summary, strings.ToUpper(words[:1])+words[1:]+".")
 	}
 	return s, nil
@@ -100,7 +100,7 @@ func (ms *Members) showStore(s *api.ClusterStatus) {
 		hosts = len(s.Nodes)
 	}
 	down := slices.DeleteFunc(ms.cfg.Cluster.Members(), func(m cluster.Member) bool { return m.Alive })
-	s.Summary = standing.Store(s.Store, hosts, ms.cfg.Health.StoreError(), standing.Down(down, ms.cfg.Health.Standing().Shown))
+	s.Summary = standing.Store(s.Store, hosts, ms.cfg.Replica.StoreError(), standing.Down(down, ms.cfg.Cluster.Status().Shown))
 }
 
 // SwarmInfo describes the cluster where docker info has its swarm.
@@ -114,7 +114,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 		NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true,
 		Cluster: &swarm.ClusterInfo{ID: ms.cfg.Cluster.ID(), TLSInfo: ms.tlsInfo(ctx)},
 	}
-	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.Cluster.Store(), false); err == nil && ok {
+	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.Replica.Store(), false); err == nil && ok {
 		s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = p.Bases, uint32(p.Bits)
 	} else {
 		for _, b := range ipam.DefaultOverlay() {

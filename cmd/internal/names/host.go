@@ -56,7 +56,7 @@ func (nm *Names) seenFromHost(n *catalog.Network) []dnsd.Host {
 	}
 
 	if key := nm.cfg.Networks.RecordKey(n); key != "" {
-		for _, r := range nm.cfg.Cluster.Records(key) {
+		for _, r := range nm.cfg.Records.Records(key) {
 			if r.Alive && !slices.Contains(local, r.ID) {
 				addrs := state.Addrs(r.Addresses())
 				hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: addrs}), withoutVIP(r.Service, addrs)...)

@@ -23,9 +23,13 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Cluster has the endpoint records of all hosts.
+// Cluster identifies this host.
 type Cluster interface {
 	Self() cluster.Node
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
 	Records(network string) []cluster.Owned
 	CaughtUp(ctx context.Context) error
 }
@@ -57,6 +61,7 @@ type Config struct {
 	Containers *inventory.Inventory
 	Networks   Networks
 	Cluster    Cluster
+	Records    Records
 	Resolver   *dnsd.Server
 	Sandboxes  Sandboxes
 

@@ -93,7 +93,7 @@ func (nm *Names) Release() {
 	nm.cfg.Background.Go(func() {
 		ctx, cancel := context.WithTimeout(nm.cfg.Background.Context(), namesTimeout)
 		defer cancel()
-		if err := nm.cfg.Cluster.CaughtUp(ctx); err != nil && nm.cfg.Background.Context().Err() == nil {
+		if err := nm.cfg.Records.CaughtUp(ctx); err != nil && nm.cfg.Background.Context().Err() == nil {
 			nm.cfg.Log.Warn("some members did not answer; using their records from before the restart", "err", err)
 		}
 		nm.cfg.Resolver.Release()

@@ -70,7 +70,7 @@ func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 		return hosts
 	}
 
-	for _, r := range nm.cfg.Cluster.Records(key) {
+	for _, r := range nm.cfg.Records.Records(key) {
 		if r.Alive && (ep.OnCluster() || r.Owner != nm.cfg.Cluster.Self().ID) {
 			own := state.Addrs(r.Addresses())
 			hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: own}), OfService(r.Service, own)...)

@@ -79,7 +79,7 @@ func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err e
 			return err
 		}
 
-		_, err = ns.cfg.Cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
+		_, err = ns.cfg.Store.Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
 		failpoint.Reach("network-decided")
 		if errdefs.IsConflict(err) { // another host created or removed a network meanwhile: choose again
 			attempt.Run(ctx)

@@ -50,7 +50,7 @@ func (ns *Networks) NetworkList(ctx context.Context, f api.Filters) ([]network.S
 
 // isEmpty reports whether a network has no endpoints.
 func (ns *Networks) isEmpty(n *catalog.Network) bool {
-	return len(ns.cfg.Containers.EndpointsOn(n.ID)) == 0 && len(ns.cfg.Cluster.Records(n.ID)) == 0
+	return len(ns.cfg.Containers.EndpointsOn(n.ID)) == 0 && len(ns.cfg.Records.Records(n.ID)) == 0
 }
 
 func matchNetwork(f api.Filters, n *catalog.Network) bool {
@@ -139,7 +139,7 @@ func usage(subnets []netdriver.Subnet, used []netip.Addr) network.SubnetStatuses
 
 func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 	peers := map[netip.Addr]string{}
-	for _, rec := range ns.cfg.Cluster.Records(n.ID) {
+	for _, rec := range ns.cfg.Records.Records(n.ID) {
 		if !rec.Alive {
 			continue
 		}
@@ -174,7 +174,7 @@ func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 // ones.
 func (ns *Networks) tasks(ctx context.Context, n *catalog.Network, r *network.Inspect) []network.Task {
 	hosts := map[string]netip.Addr{}
-	for _, rec := range ns.cfg.Cluster.Records(n.ID) {
+	for _, rec := range ns.cfg.Records.Records(n.ID) {
 		hosts[rec.ID] = rec.VTEP
 	}
 

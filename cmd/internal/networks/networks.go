@@ -31,20 +31,23 @@ import (
 	"github.com/minictl/minictl/netdriver/remote"
 )
 
-// Cluster is where global networks are stored, and who is on them.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	ID() string
 	Clustered() bool
 	Self() cluster.Node
 	Members() []cluster.Member
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
 	Records(network string) []cluster.Owned
-	Store() store.Store
 }
 
 // Recovery holds the networks that this host created while the cluster recovered without it.
 type Recovery interface {
-	Before(ctx context.Context) ([]cluster.BeforePair, error)
-	ForgetBefore(ctx context.Context, seen []cluster.BeforePair) error
+	Before(ctx context.Context) ([]cluster.Leftover, error)
+	ForgetBefore(ctx context.Context, seen []cluster.Leftover) error
 }
 
 // Overlay is the overlay driver.
@@ -78,6 +81,8 @@ type Config struct {
 	Containers *inventory.Inventory
 	Quorum     *quorum.Quorum
 	Cluster    Cluster
+	Records    Records
+	Store      store.Store
 	Recovery   Recovery
 
 	Drivers []netdriver.Driver // the built-in ones except Overlay

@@ -27,7 +27,7 @@ func (ns *Networks) SetPeers(ctx context.Context, networks []string) error {
 func (ns *Networks) peers(networkID string) []netdriver.Peer {
 	self := ns.cfg.Cluster.Self().ID
 	var out []netdriver.Peer
-	for _, r := range ns.cfg.Cluster.Records(networkID) {
+	for _, r := range ns.cfg.Records.Records(networkID) {
 		mac, err := net.ParseMAC(r.MAC)
 		if r.Owner == self || !r.Alive || !r.VTEP.IsValid() || err != nil {
 			continue

@@ -34,7 +34,7 @@ func ChosenPools(ctx context.Context, s store.Store, fresh bool) (p Pools, ok bo
 
 // overlayBlocks returns the ranges for overlays' subnets, by family.
 func (ns *Networks) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err error) {
-	p, _, err := ChosenPools(ctx, ns.cfg.Cluster.Store(), true)
+	p, _, err := ChosenPools(ctx, ns.cfg.Store, true)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -78,14 +78,14 @@ func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int
 		return nil, err
 	}
 
-	if _, err := ns.cfg.Cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
+	if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
 		return nil, ns.cfg.Quorum.Explain("choose address pools", err)
 	}
 
 	return func() {
 		ctx, cancel := undo.Detach(ctx)
 		defer cancel()
-		if _, err := ns.cfg.Cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Delete: true}}}); err != nil {
+		if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Delete: true}}}); err != nil {
 			ns.cfg.Log.Error("forget address pools", "err", err)
 		}
 	}, nil

@@ -65,7 +65,7 @@ func (ns *Networks) merge(ctx context.Context, n *catalog.Network) error {
 			return err
 		}
 
-		_, err = ns.cfg.Cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
+		_, err = ns.cfg.Store.Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
 		if !errdefs.IsConflict(err) {
 			return err
 		}

@@ -91,7 +91,7 @@ func TestKeepOwnNetworks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.Cluster.Unmerged = append(h.Cluster.Unmerged, cluster.BeforePair{Pair: store.Pair{Key: catalog.KeyNetwork + n.ID, Value: b}})
+		h.Cluster.Unmerged = append(h.Cluster.Unmerged, cluster.Leftover{Pair: store.Pair{Key: catalog.KeyNetwork + n.ID, Value: b}})
 	}
 
 	if err := h.Leases.Reconcile(ctx); err != nil {

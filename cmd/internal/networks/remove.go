@@ -103,7 +103,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 			return err
 		}
 
-		record, there, err := store.Get(ctx, ns.cfg.Cluster.Store(), catalog.KeyNetwork+n.ID, true)
+		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
 		if err != nil {
 			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 		}
@@ -133,7 +133,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 		txn.Then = append(txn.Then,
 			store.Op{Key: catalog.KeyNetwork + n.ID, Delete: true},
 			store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
-		_, err = ns.cfg.Cluster.Store().Txn(ctx, txn)
+		_, err = ns.cfg.Store.Txn(ctx, txn)
 		failpoint.Reach("network-removed")
 		if errdefs.IsConflict(err) {
 			continue // a container has taken an address meanwhile, or the network is gone: look again

@@ -22,9 +22,9 @@ const lateEnd = 5 * time.Second
 // leftByServices refuses to remove a network that services use, or waits until their last tasks have left.
 // The returned condition holds while no service is created.
 func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (store.Cond, error) {
-	names, _, err := store.Get(ctx, ns.cfg.Cluster.Store(), object.KeyNames, true)
+	names, _, err := store.Get(ctx, ns.cfg.Store, object.KeyNames, true)
 	if err == nil {
-		err = awaitTasks(ctx, ns.cfg.Cluster.Store(), n.ID)
+		err = awaitTasks(ctx, ns.cfg.Store, n.ID)
 	}
 	if errdefs.IsInvalidArgument(err) { // a refusal, in docker's words
 		return store.Cond{}, err
@@ -111,7 +111,7 @@ func (ns *Networks) hasServices(ctx context.Context, n *catalog.Network) bool {
 	if !n.Global() {
 		return false
 	}
-	ending, err := usersOf(ctx, ns.cfg.Cluster.Store(), n.ID, false)
+	ending, err := usersOf(ctx, ns.cfg.Store, n.ID, false)
 	return ending != nil || err != nil
 }
 

@@ -37,10 +37,10 @@ type Engine interface {
 	Info(ctx context.Context) (system.Info, error)
 }
 
-// Teller serves this host's Report.
-type Teller struct {
-	Engine func() (Engine, error) // fails while the daemon is starting
-	Root   string                 // the data root
+// Reporter serves this host's Report.
+type Reporter struct {
+	Engine Engine
+	Root   string // the data root
 
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
@@ -48,7 +48,7 @@ type Teller struct {
 }
 
 // Serve answers a member.
-func (t *Teller) Serve(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
+func (t *Reporter) Serve(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.cached == nil || time.Since(t.at) > maxAge/2 {
@@ -77,25 +77,20 @@ func Read(r io.ReadCloser) (f Report, err error) {
 	return f, nil
 }
 
-func (t *Teller) report(ctx context.Context) (Report, error) {
-	e, err := t.Engine()
-	if err != nil {
-		return Report{}, err
-	}
-
-	info, err := e.Info(ctx)
+func (t *Reporter) report(ctx context.Context) (Report, error) {
+	info, err := t.Engine.Info(ctx)
 	if err != nil {
 		return Report{}, err
 	}
 
 	f := Report{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings}
-	list, err := e.ContainerList(ctx, api.ListOptions{All: true})
+	list, err := t.Engine.ContainerList(ctx, api.ListOptions{All: true})
 	if err != nil {
 		return Report{}, err
 	}
 
 	for _, s := range list {
-		c, err := e.ContainerInspect(ctx, s.ID, false)
+		c, err := t.Engine.ContainerInspect(ctx, s.ID, false)
 		if err != nil { // removed meanwhile
 			continue
 		}

@@ -66,8 +66,8 @@ func TestReport(t *testing.T) {
 		},
 	}
 
-	teller := &Teller{Root: t.TempDir(), Engine: func() (Engine, error) { return e, nil }}
-	r, err := teller.Serve(t.Context(), nil)
+	reporter := &Reporter{Root: t.TempDir(), Engine: e}
+	r, err := reporter.Serve(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,12 +20,16 @@ import (
 // publishTimeout bounds how long run waits for other hosts to confirm an endpoint's record.
 const publishTimeout = 500 * time.Millisecond
 
-// Cluster spreads endpoint records.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
 	Records(network string) []cluster.Owned
-	OwnRecords() []cluster.Record
+	Own() []cluster.Record
 	Publish(ctx context.Context, put []cluster.Record, del []string) (missing []string, err error)
 }
 
@@ -41,6 +45,7 @@ type Config struct {
 	Background *background.Group
 	Containers *inventory.Inventory
 	Cluster    Cluster
+	Records    Records
 	Names      Names
 
 	// RecordKeyOf returns the key of an endpoint's network in the records, or "" if the endpoint has no record.
@@ -111,12 +116,12 @@ func (pub *Publisher) Publish(ctx context.Context, put []cluster.Record, del []s
 func (pub *Publisher) Send(ctx context.Context, put []cluster.Record, del []string) (missing []string) {
 	put = slices.DeleteFunc(slices.Clone(put), func(r cluster.Record) bool { return pub.cfg.InConflict(r.ID) })
 	var networks []string
-	for _, r := range slices.Concat(put, pub.cfg.Cluster.OwnRecords()) {
+	for _, r := range slices.Concat(put, pub.cfg.Records.Own()) {
 		if slices.Contains(del, r.ID) || slices.ContainsFunc(put, func(p cluster.Record) bool { return p.ID == r.ID }) {
 			networks = append(networks, r.Network)
 		}
 	}
-	missing, err := pub.cfg.Cluster.Publish(ctx, put, del)
+	missing, err := pub.cfg.Records.Publish(ctx, put, del)
 	pub.cfg.Names.RecordsChanged(networks) // a query may have cached a zone without the new records
 	if err != nil {
 		pub.cfg.Log.Warn("publish endpoints", "err", err)
@@ -133,7 +138,7 @@ func (pub *Publisher) Unattended(put []cluster.Record) []string {
 	var names []string
 	for _, m := range pub.cfg.Cluster.Members() {
 		here := func(r cluster.Record) bool {
-			return slices.ContainsFunc(pub.cfg.Cluster.Records(r.Network), func(o cluster.Owned) bool { return o.Owner == m.ID && o.Alive })
+			return slices.ContainsFunc(pub.cfg.Records.Records(r.Network), func(o cluster.Owned) bool { return o.Owner == m.ID && o.Alive })
 		}
 		if !m.Alive && m.ID != pub.cfg.Cluster.Self().ID && slices.ContainsFunc(put, here) {
 			names = append(names, m.Name)
@@ -175,7 +180,7 @@ func (pub *Publisher) WithdrawStale(ctx context.Context, own *state.Endpoint) {
 	}
 
 	var gone []string
-	for _, r := range pub.cfg.Cluster.OwnRecords() {
+	for _, r := range pub.cfg.Records.Own() {
 		if !live[r.ID] {
 			pub.cfg.Log.Info("withdraw a stale endpoint record", "endpoint", r.ID, "container", r.Container)
 			gone = append(gone, r.ID)
@@ -185,4 +190,4 @@ func (pub *Publisher) WithdrawStale(ctx context.Context, own *state.Endpoint) {
 }
 
 // Own returns the records that this host has published.
-func (pub *Publisher) Own() []cluster.Record { return pub.cfg.Cluster.OwnRecords() }
+func (pub *Publisher) Own() []cluster.Record { return pub.cfg.Records.Own() }

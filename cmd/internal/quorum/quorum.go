@@ -14,13 +14,16 @@ import (
 // syncTimeout bounds the wait for other hosts to apply a write.
 const syncTimeout = 500 * time.Millisecond
 
-// Cluster is this host's view of its cluster.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Clustered() bool
 	Self() cluster.Node
 	Members() []cluster.Member
-	Standing() cluster.Standing
-	Refused() string
+	Status() cluster.Status
+}
+
+// Replica is this host's copy of the cluster's store.
+type Replica interface {
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Synced(ctx context.Context) error
 }
@@ -29,10 +32,13 @@ type Cluster interface {
 type Quorum struct {
 	log     *slog.Logger
 	cluster Cluster
+	replica Replica
 }
 
 // New returns the Quorum of a cluster.
-func New(log *slog.Logger, c Cluster) *Quorum { return &Quorum{log: log, cluster: c} }
+func New(log *slog.Logger, c Cluster, r Replica) *Quorum {
+	return &Quorum{log: log, cluster: c, replica: r}
+}
 
 // View returns what this host currently knows of its cluster.
 func (q *Quorum) View() standing.View {
@@ -41,15 +47,15 @@ func (q *Quorum) View() standing.View {
 		Clustered: c.Clustered(),
 		Self:      c.Self(),
 		Members:   c.Members(),
-		Standing:  c.Standing(),
-		Refused:   c.Refused(),
+		Status:    c.Status(),
+		Refused:   c.Status().Refused,
 		Now:       time.Now(),
 	}
 }
 
 // WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 func (q *Quorum) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
-	return q.cluster.WithLeader(ctx, cluster.Patient)
+	return q.replica.WithLeader(ctx, cluster.LongLeaderWait)
 }
 
 // Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
@@ -60,7 +66,7 @@ func (q *Quorum) Synced(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 
-	if err := q.cluster.Synced(ctx); err != nil {
+	if err := q.replica.Synced(ctx); err != nil {
 		q.log.Warn("some hosts have not seen the change yet", "err", err)
 	}
 	return nil

@@ -19,7 +19,7 @@ import (
 
 // Users change services in both partitions, one of which takes the cluster over. Services of the other are kept unless
 // they conflict, and cluster status reports the losses.
-func TestSideGivenUp(t *testing.T) {
+func TestAbandonedPartition(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("/dev/shm", "minictl-sim")
 	if err != nil {
@@ -61,7 +61,7 @@ func TestSideGivenUp(t *testing.T) {
 		s.cut(nil)
 		s.takeOver()
 		winner, loser := s.hosts[0], s.hosts[1]
-		if strings.HasPrefix(loser.cluster.Epoch(), "2.") {
+		if strings.HasPrefix(loser.cluster.View.Epoch(), "2.") {
 			winner, loser = loser, winner
 		}
 
@@ -116,7 +116,7 @@ func TestSideGivenUp(t *testing.T) {
 // createDatabase creates a service without replicas, and its secret, config and binding. Each holds the ID of h.
 func createDatabase(t *testing.T, h *host, name string) {
 	t.Helper()
-	ctx, named, self := t.Context(), swarm.Annotations{Name: name}, string(h.cluster.Self().ID)
+	ctx, named, self := t.Context(), swarm.Annotations{Name: name}, string(h.cluster.View.Self().ID)
 	secret, errSecret := h.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: named, Data: []byte(self)})
 	_, errConfig := h.control.ConfigCreate(ctx, swarm.ConfigSpec{Annotations: named, Data: []byte(self)})
 
@@ -127,7 +127,7 @@ func createDatabase(t *testing.T, h *host, name string) {
 	_, errService := h.control.ServiceCreate(ctx, spec, api.ServiceOptions{})
 
 	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data", Node: self, ID: self}
-	errBinding := store.PutJSON(ctx, h.cluster.Store(), nil, map[string]any{b.Key(): b})
+	errBinding := store.PutJSON(ctx, h.cluster.Replica.Store(), nil, map[string]any{b.Key(): b})
 	if err := errors.Join(errSecret, errConfig, errService, errBinding); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func createDatabase(t *testing.T, h *host, name string) {
 // checkDatabase checks that h has all that createDatabase created on origin.
 func checkDatabase(t *testing.T, h *host, name string, origin *host) {
 	t.Helper()
-	ctx, want := t.Context(), string(origin.cluster.Self().ID)
+	ctx, want := t.Context(), string(origin.cluster.View.Self().ID)
 	if _, err := h.control.ServiceInspect(ctx, name, false); err != nil {
 		t.Error(err)
 	}
@@ -151,7 +151,7 @@ func checkDatabase(t *testing.T, h *host, name string, origin *host) {
 	}
 
 	b := &object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: "data"}
-	if _, err := store.GetJSON(ctx, h.cluster.Store(), b.Key(), true, b); err != nil || b.ID != want {
+	if _, err := store.GetJSON(ctx, h.cluster.Replica.Store(), b.Key(), true, b); err != nil || b.ID != want {
 		t.Errorf("binding: %+v, %v", *b, err)
 	}
 }

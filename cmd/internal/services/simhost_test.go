@@ -81,16 +81,16 @@ func (h *host) boot() {
 		default:
 		}
 	}
-	h.cfg.MembersChanged = wake
 	c, err := cluster.Open(context.Background(), h.cfg)
 	if err != nil {
 		h.sim.t.Fatal(err)
 	}
+	c.Start(cluster.Handlers{OnMembers: wake})
 
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false
-	h.control = control.New(control.Config{Store: c.Store(), Cluster: h, Addresses: h, Sealer: c, Images: h, Log: h.cfg.Log})
-	h.keeper = control.NewKeeper(h.control, c)
+	h.control = control.New(control.Config{Store: c.Replica.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log})
+	h.keeper = control.NewKeeper(h.control, c.Partitions)
 	h.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -104,22 +104,22 @@ func (h *host) boot() {
 		})
 	}
 
-	self := func() string { return string(c.Self().ID) }
+	self := func() string { return string(c.View.Self().ID) }
 	run(leader.New(leader.Config{
-		Log: h.cfg.Log, Store: c.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h,
-		Leads: func() bool { id, led := c.Leader(); return led && id == c.Self().ID },
+		Log: h.cfg.Log, Store: c.Replica.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h,
+		Leads: func() bool { id, led := c.Replica.Leader(); return led && id == c.View.Self().ID },
 	}).Run)
 
 	run(agent.New(agent.Config{
-		Log: h.cfg.Log, Store: c.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
-		HasLeader: func() bool { return c.Standing().HasLeader },
-		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.Members(), node)) },
+		Log: h.cfg.Log, Store: c.Replica.Store(), Node: self, Containers: h, Images: h, Volumes: h, Balancer: h, Ports: h, Files: h.files(),
+		HasLeader: func() bool { return c.View.Status().HasLeader },
+		Alive:     func(node string) bool { return slices.Contains(h.alive(), cluster.NameOf(c.View.Members(), node)) },
 	}).Run)
 
 	run(h.keeper.Run)
 	run(func(ctx context.Context) error {
 		h.forgetEnded(ctx)
-		if err := c.CaughtUp(ctx); err != nil {
+		if err := c.Endpoints.CaughtUp(ctx); err != nil {
 			return err
 		}
 		h.mu.Lock()
@@ -129,7 +129,7 @@ func (h *host) boot() {
 	})
 
 	run(func(ctx context.Context) error {
-		specs, err := cluster.WatchNodes(ctx, c.Store())
+		specs, err := cluster.WatchNodes(ctx, c.Replica.Store())
 		for range specs {
 			wake()
 		}
@@ -139,7 +139,7 @@ func (h *host) boot() {
 
 func (h *host) files() files.Tasks {
 	return files.Tasks{
-		Source: files.Source{Store: h.cluster.Store(), Open: h.cluster.Open}, Dir: filepath.Join(h.cfg.Dir, "tasks"), Hostname: h.cfg.Name,
+		Source: files.Source{Store: h.cluster.Replica.Store(), Open: h.cluster.Secrets.Open}, Dir: filepath.Join(h.cfg.Dir, "tasks"), Hostname: h.cfg.Name,
 	}
 }
 
@@ -183,7 +183,7 @@ func (h *host) cutPower() {
 func (h *host) forgetEnded(ctx context.Context) {
 	var gone []string
 	h.mu.Lock()
-	for _, r := range h.cluster.OwnRecords() {
+	for _, r := range h.cluster.Endpoints.Own() {
 		if c := h.containers[r.ID]; c == nil || c.State.Status != container.StateRunning {
 			gone = append(gone, r.ID)
 		}
@@ -197,7 +197,7 @@ func (h *host) publish(ctx context.Context, put []cluster.Record, del []string) 
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for {
-		missing, err := h.cluster.Publish(ctx, put, del)
+		missing, err := h.cluster.Endpoints.Publish(ctx, put, del)
 		if err != nil {
 			h.sim.t.Errorf("%s publishes: %v", h.cfg.Name, err)
 		}
@@ -346,7 +346,7 @@ func (h *host) Withdraw(ctx context.Context, ref string) ([]string, error) {
 
 // alive are the hosts that this one hears.
 func (h *host) alive() (names []string) {
-	for _, m := range h.cluster.Members() {
+	for _, m := range h.cluster.View.Members() {
 		if m.Alive {
 			names = append(names, m.Name)
 		}
@@ -380,14 +380,14 @@ func (h *host) Copies() []volume.Copy {
 
 // nodes are the hosts as the scheduler is told of them.
 func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
-	specs, err := cluster.NodeSpecs(ctx, h.cluster.Store())
+	specs, err := cluster.NodeSpecs(ctx, h.cluster.Replica.Store())
 	if err != nil {
 		return nil, err
 	}
 
-	shown := h.cluster.Standing().Shown
+	shown := h.cluster.View.Status().Shown
 	var out []swarm.Node
-	for _, m := range h.cluster.Members() {
+	for _, m := range h.cluster.View.Members() {
 		n := swarm.Node{ID: string(m.ID)}
 		n.Description.Hostname = m.Name
 		n.Spec.Availability = swarm.NodeAvailability(specs[m.ID].Availability)
@@ -409,7 +409,7 @@ func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
 }
 
 func (h *host) ServiceNetworks(ctx context.Context, look func([]control.Network) error) error {
-	p, _, err := store.Get(ctx, h.cluster.Store(), keyShop, false)
+	p, _, err := store.Get(ctx, h.cluster.Replica.Store(), keyShop, false)
 	if err != nil {
 		return err
 	}
@@ -427,16 +427,16 @@ func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {
 }
 
 func (h *host) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
-	return h.cluster.WithLeader(ctx, 2*time.Second)
+	return h.cluster.Replica.WithLeader(ctx, 2*time.Second)
 }
 func (h *host) Explain(what string, err error) error { return fmt.Errorf("%s: %w", what, err) }
-func (h *host) Clustered() bool                      { return h.cluster.Clustered() }
+func (h *host) Clustered() bool                      { return h.cluster.View.Clustered() }
 
 // Synced waits for hosts that lag, for a while: they get it later.
 func (h *host) Synced(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	_ = h.cluster.Synced(ctx)
+	_ = h.cluster.Replica.Synced(ctx)
 	return nil
 }
 
@@ -448,7 +448,7 @@ const keyAddresses = "address/" + shop + "/"
 const leased = `{"node":"","endpoint":%q}`
 
 func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out []netip.Prefix, take store.Txn, err error) {
-	held, _, err := h.cluster.Store().Range(ctx, keyAddresses, true)
+	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, true)
 	if err != nil {
 		return nil, take, err
 	}
@@ -473,7 +473,7 @@ func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out 
 }
 
 func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, service string) bool) error {
-	held, _, err := h.cluster.Store().Range(ctx, keyAddresses, false)
+	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, false)
 	if err != nil {
 		return err
 	}
@@ -486,7 +486,7 @@ func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, serv
 		if uses(shop, service) {
 			continue
 		}
-		_, err := h.cluster.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{{Key: p.Key, Delete: true}}})
+		_, err := h.cluster.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{{Key: p.Key, Delete: true}}})
 		if err != nil && !errdefs.IsConflict(err) {
 			return err
 		}

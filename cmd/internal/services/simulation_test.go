@@ -121,15 +121,15 @@ func (s *simulation) begin() {
 			s.t.Fatal(err)
 		}
 	}
-	must(first.cluster.Init(ctx, cluster.InitOptions{Advertise: first.addr, MTU: 1500}))
+	must(first.cluster.Membership.Init(ctx, cluster.InitOptions{Advertise: first.addr, MTU: 1500}))
 
 	for _, h := range s.hosts[1:] {
-		token, _, err := first.cluster.Token(ctx, false)
+		token, _, err := first.cluster.Trust.Token(ctx, false)
 		must(err)
-		must(h.cluster.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
+		must(h.cluster.Membership.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
 	}
 
-	_, err := first.cluster.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
+	_, err := first.cluster.Replica.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
 	must(err)
 	s.secret, err = first.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}, Data: []byte("s3cret")})
 	must(err)
@@ -243,8 +243,8 @@ func (s *simulation) part() {
 func (s *simulation) takeOver() {
 	_ = s.eventually(func() error {
 		for _, h := range s.hosts {
-			if _, led := h.cluster.Leader(); !led {
-				return h.cluster.Recover(s.t.Context())
+			if _, led := h.cluster.Replica.Leader(); !led {
+				return h.cluster.Recovery.Recover(s.t.Context())
 			}
 		}
 		return errors.New("all have a leader")
@@ -288,12 +288,12 @@ func (s *simulation) use() {
 
 // drain takes a host out of service, or back if it is. There is one at most.
 func (s *simulation) drain(ctx context.Context, h *host) {
-	specs, err := cluster.NodeSpecs(ctx, h.cluster.Store())
+	specs, err := cluster.NodeSpecs(ctx, h.cluster.Replica.Store())
 	if err != nil {
 		s.t.Error(err)
 	}
 
-	id := h.cluster.Self().ID
+	id := h.cluster.View.Self().ID
 	for other, spec := range specs {
 		if spec.Availability == drained {
 			id = other
@@ -306,7 +306,7 @@ func (s *simulation) drain(ctx context.Context, h *host) {
 	} else {
 		spec.Availability = drained
 	}
-	if cluster.PutNodeSpec(ctx, h.cluster.Store(), id, spec) == nil {
+	if cluster.PutNodeSpec(ctx, h.cluster.Replica.Store(), id, spec) == nil {
 		s.note("drained or back", h)
 	}
 }
@@ -378,7 +378,7 @@ func (s *simulation) ask(h *host) {
 		return
 	}
 
-	for _, r := range c.Records(shop) {
+	for _, r := range c.Endpoints.Records(shop) {
 		if r.Alive && r.Service != nil && over[r.Container] {
 			s.t.Errorf("%s leads a request to %s, which was told to stop", h.cfg.Name, r.Container)
 		}
@@ -404,8 +404,8 @@ func (s *simulation) checkPartitions() error {
 			if !h.up() {
 				return false
 			}
-			id, led := h.cluster.Leader()
-			return led && id == h.cluster.Self().ID && h.cluster.Standing().HasLeader
+			id, led := h.cluster.Replica.Leader()
+			return led && id == h.cluster.View.Self().ID && h.cluster.View.Status().HasLeader
 		})
 		if i < 0 {
 			continue
@@ -423,7 +423,7 @@ func (s *simulation) checkPartitions() error {
 // replicas wants, on some hosts, as many replicas to run of each service as there are to be in the eyes of one host, each in a slot of
 // its own, and none on a host that is drained.
 func (s *simulation) replicas(view *host, on []*host) error {
-	services, err := object.Services(s.t.Context(), view.cluster.Store(), false)
+	services, err := object.Services(s.t.Context(), view.cluster.Replica.Store(), false)
 	if err != nil {
 		return err
 	}
@@ -486,17 +486,17 @@ func (h *host) running() (out []container.InspectResponse) {
 // healed expects a single cluster. As an operator would, it makes split-off hosts rejoin the first host.
 func (s *simulation) healed() error {
 	first := s.hosts[0].cluster
-	leader, _ := first.Leader()
+	leader, _ := first.Replica.Leader()
 	for _, h := range s.hosts {
-		for _, e := range h.cluster.Estranged() {
-			if e.How == transport.Split && h != s.hosts[0] && e.Epoch == first.Epoch() {
-				_ = h.cluster.Rejoin(s.t.Context(), string(e.ID)) // again, if it fails
+		for _, e := range h.cluster.Peers.OtherEpochs() {
+			if e.How == transport.Split && h != s.hosts[0] && e.Epoch == first.View.Epoch() {
+				_ = h.cluster.Recovery.Rejoin(s.t.Context(), string(e.ID)) // again, if it fails
 				break
 			}
 		}
-		l, led := h.cluster.Leader()
-		if !led || l != leader || h.cluster.Epoch() != first.Epoch() || len(h.alive()) != len(s.hosts) {
-			return fmt.Errorf("%s hears %v and follows %q in epoch %s, host1 %q in %s", h.cfg.Name, h.alive(), l, h.cluster.Epoch(), leader, first.Epoch())
+		l, led := h.cluster.Replica.Leader()
+		if !led || l != leader || h.cluster.View.Epoch() != first.View.Epoch() || len(h.alive()) != len(s.hosts) {
+			return fmt.Errorf("%s hears %v and follows %q in epoch %s, host1 %q in %s", h.cfg.Name, h.alive(), l, h.cluster.View.Epoch(), leader, first.View.Epoch())
 		}
 	}
 	return nil
@@ -506,7 +506,7 @@ func (s *simulation) healed() error {
 func (s *simulation) settled() error {
 	ctx, view := s.t.Context(), s.hosts[0]
 	errs := []error{s.replicas(view, s.hosts)}
-	services, err := object.Services(ctx, view.cluster.Store(), true)
+	services, err := object.Services(ctx, view.cluster.Replica.Store(), true)
 	if err != nil {
 		return err
 	}
@@ -528,7 +528,7 @@ func (s *simulation) settled() error {
 		}
 	}
 
-	held, _, err := view.cluster.Store().Range(ctx, keyAddresses, true)
+	held, _, err := view.cluster.Replica.Store().Range(ctx, keyAddresses, true)
 	if err != nil {
 		return err
 	}
@@ -546,7 +546,7 @@ func (s *simulation) settled() error {
 
 	for _, h := range s.hosts {
 		errs = append(errs, h.told(), h.counts(), h.secrets())
-		left, err := h.cluster.ServicesBefore(ctx)
+		left, err := h.cluster.Partitions.ServicesBefore(ctx)
 		if len(left) > 0 {
 			err = fmt.Errorf("%s has yet to look at %d services of a side that it has given up", h.cfg.Name, len(left))
 		}
@@ -557,7 +557,7 @@ func (s *simulation) settled() error {
 
 // told wants the cluster to know of the host's replicas what is true.
 func (h *host) told() error {
-	tasks, err := object.Tasks(h.sim.t.Context(), h.cluster.Store(), false)
+	tasks, err := object.Tasks(h.sim.t.Context(), h.cluster.Replica.Store(), false)
 	if err != nil {
 		return err
 	}
@@ -566,7 +566,7 @@ func (h *host) told() error {
 		runs[c.Config.Labels[object.LabelTaskID]] = true
 	}
 	for _, t := range tasks {
-		if t.Node == string(h.cluster.Self().ID) && runs[t.ID] != (t.State() == swarm.TaskStateRunning) {
+		if t.Node == string(h.cluster.View.Self().ID) && runs[t.ID] != (t.State() == swarm.TaskStateRunning) {
 			return fmt.Errorf("%s is told to be %s, and runs on %s: %v", t.ContainerName(), t.State(), h.cfg.Name, runs[t.ID])
 		}
 	}
@@ -595,8 +595,8 @@ func (s *simulation) String() string {
 			fmt.Fprintf(&b, "%s is down\n", h.cfg.Name)
 			continue
 		}
-		l, _ := h.cluster.Leader()
-		fmt.Fprintf(&b, "%s %s hears %v, follows %s in epoch %s\n", h.cfg.Name, h.cluster.Self().ID, h.alive(), l, h.cluster.Epoch())
+		l, _ := h.cluster.Replica.Leader()
+		fmt.Fprintf(&b, "%s %s hears %v, follows %s in epoch %s\n", h.cfg.Name, h.cluster.View.Self().ID, h.alive(), l, h.cluster.View.Epoch())
 		h.mu.Lock()
 		for id, c := range h.containers {
 			fmt.Fprintf(&b, "  container %s: %s %d\n", id, c.State.Status, c.State.ExitCode)
@@ -604,7 +604,7 @@ func (s *simulation) String() string {
 		h.mu.Unlock()
 	}
 
-	tasks, _ := object.Tasks(context.Background(), s.hosts[0].cluster.Store(), false)
+	tasks, _ := object.Tasks(context.Background(), s.hosts[0].cluster.Replica.Store(), false)
 	slices.SortFunc(tasks, object.Older)
 	for _, t := range tasks {
 		fmt.Fprintf(&b, "task %s on %s v%d: %s, desired %s, replaces %s %s%s\n", t.ContainerName(), t.Node, t.Version, t.State(), t.Desired, t.Replaces, t.Waiting, t.Why)

@@ -33,9 +33,9 @@ func (h *host) counts() error {
 // observe collects the facts that a daemon would, while it has a leader.
 func (h *host) observe(ctx context.Context, networks map[string]bool) (tally.Facts, error) {
 	f := tally.Facts{
-		Now: time.Now(), Self: string(h.cluster.Self().ID), Nodes: map[string]swarm.Node{}, Routed: map[string]bool{}, Networks: networks,
+		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Routed: map[string]bool{}, Networks: networks,
 	}
-	for _, r := range h.cluster.Records(shop) {
+	for _, r := range h.cluster.Endpoints.Records(shop) {
 		f.Routed[r.Container] = r.Alive && r.Service != nil
 	}
 

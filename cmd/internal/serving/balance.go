@@ -86,7 +86,7 @@ func (sv *Serving) servicesOn(networkID string) balance.Spec {
 	}
 
 	self := sv.cfg.Cluster.Self().ID
-	for _, r := range sv.cfg.Cluster.Records(networkID) {
+	for _, r := range sv.cfg.Records.Records(networkID) {
 		if s := r.Service; s != nil && r.Alive && r.Owner != self {
 			add(s.VIP, r.Address)
 			add(s.VIP6, r.Address6)

@@ -14,7 +14,7 @@ func (sv *Serving) Routed(networks iter.Seq[string]) map[string]bool {
 
 	self := sv.cfg.Cluster.Self().ID
 	for id := range networks {
-		for _, r := range sv.cfg.Cluster.Records(id) {
+		for _, r := range sv.cfg.Records.Records(id) {
 			if r.Service != nil && r.Alive && r.Owner != self {
 				routed[r.Container] = true
 			}

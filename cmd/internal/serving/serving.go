@@ -26,9 +26,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/state"
 )
 
-// Cluster has the other hosts' records.
+// Cluster identifies this host.
 type Cluster interface {
 	Self() cluster.Node
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
 	Records(network string) []cluster.Owned
 }
 
@@ -39,6 +43,7 @@ type Config struct {
 	Publisher  *publish.Publisher
 	Ingress    *ingress.Ingress
 	Cluster    Cluster
+	Records    Records
 	Balancer   Balancer
 
 	// InConflict reports whether another holder has an endpoint's address. Such an endpoint gets no connections.

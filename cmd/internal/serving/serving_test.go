@@ -55,7 +55,7 @@ func TestServeAndWithdraw(t *testing.T) {
 	runs(ctr, "10.0.0.5")
 
 	said := func() string {
-		own := h.Cluster.OwnRecords()
+		own := h.Cluster.Own()
 		if len(own) != 1 || own[0].Service == nil {
 			return "nothing"
 		}

@@ -22,7 +22,7 @@ const electing = 10 * time.Second
 // Explain turns an error of the store into one for the user: which hosts are missing, and what to do. Other errors
 // keep their text.
 func (v View) Explain(what string, err error) error {
-	if !errdefs.IsUnavailable(err) || v.Standing.HasLeader {
+	if !errdefs.IsUnavailable(err) || v.Status.HasLeader {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	if v.Refused != "" {
@@ -51,16 +51,16 @@ type outage struct {
 // findOutage tells three causes apart: a majority of the voters is down, an election is running, or this host is cut
 // off from the leader. Only the first calls for a recovery.
 func (v View) findOutage() outage {
-	st, now := v.Standing, v.Now
+	st, now := v.Status, v.Now
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
 	others := slices.DeleteFunc(slices.Clone(voters), func(m cluster.Member) bool { return m.ID == v.Self.ID })
 	down := slices.DeleteFunc(slices.Clone(others), func(m cluster.Member) bool { return m.Alive })
 	up := slices.DeleteFunc(slices.Clone(others), func(m cluster.Member) bool { return !m.Alive })
 
-	i := slices.IndexFunc(st.Estranged, func(x cluster.Estranged) bool { return x.How == transport.Ahead })
+	i := slices.IndexFunc(st.OtherEpochs, func(x cluster.OtherEpoch) bool { return x.How == transport.Ahead })
 	switch {
 	case i >= 0: // estrangedWords says it in sentences
-		why := v.nameOf(string(st.Estranged[i].ID)) + " has gone on without this host, which rejoins automatically"
+		why := v.nameOf(string(st.OtherEpochs[i].ID)) + " has gone on without this host, which rejoins automatically"
 		return outage{why: why, hint: "try again in a few seconds", says: []string{"This host has no leader yet."}, soon: true}
 	case len(voters) == 0: // its replica is empty yet
 		return outage{says: []string{"This host has no leader yet."}, soon: true}
@@ -89,7 +89,7 @@ func majorityGone(down []cluster.Member, since, now time.Time) outage {
 }
 
 // election: enough voters are up, and will agree on a leader; or the only voter has been silent for a moment.
-func election(voters, others []cluster.Member, st cluster.Standing, now time.Time) outage {
+func election(voters, others []cluster.Member, st cluster.Status, now time.Time) outage {
 	o := outage{why: leaderWords(others, st, now), hint: "those that are up choose another: try again in a few seconds", soon: true}
 	then := "If it stays silent, those that are up choose another one within seconds."
 	switch {
@@ -105,7 +105,7 @@ func election(voters, others []cluster.Member, st cluster.Standing, now time.Tim
 }
 
 // cutOff: enough voters are up, and their leader is not heard here; unless they are up since a moment ago.
-func cutOff(others, up []cluster.Member, st cluster.Standing, now time.Time) outage {
+func cutOff(others, up []cluster.Member, st cluster.Status, now time.Time) outage {
 	to := led(up, st)
 	if len(to) == 0 {
 		to = up
@@ -118,12 +118,12 @@ func cutOff(others, up []cluster.Member, st cluster.Standing, now time.Time) out
 }
 
 // led returns the member that led last, if it is on the list.
-func led(list []cluster.Member, st cluster.Standing) []cluster.Member {
+func led(list []cluster.Member, st cluster.Status) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(list), func(m cluster.Member) bool { return m.ID != st.Led })
 }
 
 // leaderWords name the last leader, if it is known and another host.
-func leaderWords(others []cluster.Member, st cluster.Standing, now time.Time) string {
+func leaderWords(others []cluster.Member, st cluster.Status, now time.Time) string {
 	if l := led(others, st); len(l) > 0 {
 		return silentWords(l, "led", st.Since, now)
 	}

@@ -16,7 +16,7 @@ type View struct {
 	Clustered bool
 	Self      cluster.Node
 	Members   []cluster.Member
-	Standing  cluster.Standing
+	Status    cluster.Status
 	Lags      map[cluster.NodeID]uint64
 	Reserves  string // the addresses that this host can still assign, by network; empty while there is a leader
 	Now       time.Time
@@ -38,7 +38,7 @@ func (v View) Summary() []string {
 	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
 	out := []string{v.describeVoters(voters)}
 	switch {
-	case !v.Standing.HasLeader:
+	case !v.Status.HasLeader:
 		out = append(out, v.noLeaderWords()...)
 	case len(cluster.Hosts(v.Members)) > 1:
 		out = append(out, v.ifOneDies(voters)...)
@@ -46,17 +46,17 @@ func (v View) Summary() []string {
 	out = append(out, v.lagWords()...)
 
 	down := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.Alive || m.Witness })
-	out = append(out, Down(down, v.Standing.Shown)...)
+	out = append(out, Down(down, v.Status.Shown)...)
 	for _, m := range v.Members {
 		if m.Witness && !m.Alive {
 			out = append(out, fmt.Sprintf("The witness %s is down.", m.Name))
 		}
 	}
-	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Standing.HasLeader {
+	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Status.HasLeader {
 		out = append(out, "minictl witness, on any third machine, lets either host die without losing the quorum.")
 	}
 
-	if away := v.Standing.Missing; len(away) > 0 {
+	if away := v.Status.Missing; len(away) > 0 {
 		var who []string
 		for _, id := range away {
 			who = append(who, v.nameOf(string(id)))
@@ -69,13 +69,13 @@ func (v View) Summary() []string {
 	}
 
 	others := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.ID == v.Self.ID })
-	heard := slices.ContainsFunc(others, func(m cluster.Member) bool { return m.Alive }) || len(v.Standing.Estranged) > 0
+	heard := slices.ContainsFunc(others, func(m cluster.Member) bool { return m.Alive }) || len(v.Status.OtherEpochs) > 0
 	if len(others) > 0 && !heard {
 		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: "+
 			"minictl cluster find NODE ADDRESS.")
 	}
 	out = append(out, v.stoppedWords()...)
-	return append(out, estrangedWords(v.Standing.Estranged, v.nameOf)...)
+	return append(out, estrangedWords(v.Status.OtherEpochs, v.nameOf)...)
 }
 
 func (v View) stoppedWords() []string {
@@ -213,7 +213,7 @@ func (v View) noLeaderWords() []string {
 // lagWords list lagging members. They say that all are up to date only if every member has reported.
 func (v View) lagWords() []string {
 	var out []string
-	known := v.Standing.HasLeader && len(v.Members) > 1
+	known := v.Status.HasLeader && len(v.Members) > 1
 	for _, m := range v.Members {
 		behind, told := v.Lags[m.ID]
 		known = known && m.Alive && told

@@ -35,73 +35,73 @@ func TestSummary(t *testing.T) {
 	const away = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve"
 	for _, c := range []struct {
 		hosts, self string
-		st          cluster.Standing
+		st          cluster.Status
 		lags        map[cluster.NodeID]uint64
 		want        []string
 		not         string
 	}{
-		{"A", "a", cluster.Standing{HasLeader: true}, nil, []string{"One host, a. minictl cluster token"}, "dies"},
-		{"A b", "a", cluster.Standing{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0},
+		{"A", "a", cluster.Status{HasLeader: true}, nil, []string{"One host, a. minictl cluster token"}, "dies"},
+		{"A b", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0},
 			[]string{"2 hosts; a is the only voter", "If this host dies, " + away, "minictl cluster recover is run on another.", "All hosts are up to date."}, "Down"},
-		{"A b", "b", cluster.Standing{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 12},
+		{"A b", "b", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 12},
 			[]string{"If a dies, " + away, "minictl cluster recover is run here", "If this host dies, the others go on as they are", "b is 12 entries behind."}, "All hosts"},
-		{"A b", "a", cluster.Standing{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 1}, []string{"b is 1 entry behind."}, "All hosts"},
-		{"A b c", "a", cluster.Standing{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"}, // c did not say
-		{"A b c-", "a", cluster.Standing{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
-		{"A b", "b", cluster.Standing{Since: now}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
-		{"A b-", "a", cluster.Standing{HasLeader: true}, nil,
+		{"A b", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 1}, []string{"b is 1 entry behind."}, "All hosts"},
+		{"A b c", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"}, // c did not say
+		{"A b c-", "a", cluster.Status{HasLeader: true}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
+		{"A b", "b", cluster.Status{Since: now}, map[cluster.NodeID]uint64{"a": 0, "b": 0}, nil, "All hosts"},
+		{"A b-", "a", cluster.Status{HasLeader: true}, nil,
 			[]string{"2 hosts; a is the only voter", "If this host dies", "Down: b. Its containers' names are hidden until it returns.", "No other host can be heard."}, "no leader"},
-		{"A b- c- d-", "a", cluster.Standing{HasLeader: true, Shown: []cluster.NodeID{"c"}}, nil,
+		{"A b- c- d-", "a", cluster.Status{HasLeader: true, Shown: []cluster.NodeID{"c"}}, nil,
 			[]string{"Down: b, d. Their containers' names are hidden until they return.", "Down: c. Its containers' names stay while the host answers, and are hidden then until it returns."}, ""},
-		{"A- b", "b", cluster.Standing{Led: "a", Since: now.Add(-12 * time.Second)}, nil,
+		{"A- b", "b", cluster.Status{Led: "a", Since: now.Add(-12 * time.Second)}, nil,
 			[]string{"There is no leader: a (10.0.0.1), which votes in this cluster, has not been heard for 12s.",
 				"addresses in reserve: ov_net1 (8)", "If it is gone for good: minictl cluster recover, here.", "Down: a."}, "dies"},
-		{"A b", "b", cluster.Standing{Since: now}, nil, // gossip has not noticed yet
+		{"A b", "b", cluster.Status{Since: now}, nil, // gossip has not noticed yet
 			[]string{"There is no leader at the moment: a (10.0.0.1), which votes in this cluster, has not been heard for 1s.\nWhether it is down"}, "recover"},
-		{"A b", "b", cluster.Standing{Led: "a", Since: now.Add(-time.Minute)}, nil,
+		{"A b", "b", cluster.Status{Led: "a", Since: now.Add(-time.Minute)}, nil,
 			[]string{"This host has no leader: a (10.0.0.1), which led, has not been heard for 1m0s, and a is up: if it stays so, look at the link between this host and a."}, "recover"},
-		{"A B C d", "b", cluster.Standing{Led: "a", Since: now.Add(-time.Second)}, nil,
+		{"A B C d", "b", cluster.Status{Led: "a", Since: now.Add(-time.Second)}, nil,
 			[]string{"There is no leader at the moment: a (10.0.0.1), which led, has not been heard for 1s.\nIf it stays silent, those that are up choose another"}, "recover"},
-		{"A- B C d", "d", cluster.Standing{Led: "a", Since: now.Add(-5 * time.Second)}, nil,
+		{"A- B C d", "d", cluster.Status{Led: "a", Since: now.Add(-5 * time.Second)}, nil,
 			[]string{"There is no leader at the moment: a (10.0.0.1), which led, has not been heard for 5s.\nIf it stays silent, those that are up choose another"}, "recover"},
-		{"A- B C", "b", cluster.Standing{Since: now.Add(-3 * time.Second)}, nil,
+		{"A- B C", "b", cluster.Status{Since: now.Add(-3 * time.Second)}, nil,
 			[]string{"There is no leader at the moment: no leader has been heard for 3s.\nThose that are up elect one"}, "recover"},
-		{"A B C", "a", cluster.Standing{Led: "a", Since: now}, nil, []string{"no leader has been heard for 1s"}, "recover"},
-		{"A B C d", "c", cluster.Standing{Led: "a", Since: now.Add(-40 * time.Second)}, nil,
+		{"A B C", "a", cluster.Status{Led: "a", Since: now}, nil, []string{"no leader has been heard for 1s"}, "recover"},
+		{"A B C d", "c", cluster.Status{Led: "a", Since: now.Add(-40 * time.Second)}, nil,
 			[]string{"This host has no leader: a (10.0.0.1), which led, has not been heard for 40s, and a, b are up: if it stays so, look at the link between this host and a.",
 				"addresses in reserve"}, "recover"},
-		{"A- B C d", "d", cluster.Standing{Led: "a", Since: now.Add(-40 * time.Second)}, nil, []string{"b, c are up: if it stays so, look at the link between this host and b, c."}, "recover"},
-		{"A B C", "b", cluster.Standing{HasLeader: true}, nil,
+		{"A- B C d", "d", cluster.Status{Led: "a", Since: now.Add(-40 * time.Second)}, nil, []string{"b, c are up: if it stays so, look at the link between this host and b, c."}, "recover"},
+		{"A B C", "b", cluster.Status{HasLeader: true}, nil,
 			[]string{"a, b, c are the voters", "2 of them must be up", "Any one of them may die", "If this host dies now, the others choose a leader"}, ""},
-		{"a b", "a", cluster.Standing{Since: now}, nil, []string{"the voters are not known here yet", "This host has no leader yet."}, "recover"},
-		{"A b", "a", cluster.Standing{HasLeader: true}, nil, []string{"minictl witness, on any third machine, lets either host die"}, ""},
-		{"A B +W", "b", cluster.Standing{HasLeader: true}, nil,
+		{"a b", "a", cluster.Status{Since: now}, nil, []string{"the voters are not known here yet", "This host has no leader yet."}, "recover"},
+		{"A b", "a", cluster.Status{HasLeader: true}, nil, []string{"minictl witness, on any third machine, lets either host die"}, ""},
+		{"A B +W", "b", cluster.Status{HasLeader: true}, nil,
 			[]string{"2 hosts and the witness w; a, b, w are the voters: 2 of them must be up.", "Any one of them may die"}, "third machine"},
-		{"A B C D E", "b", cluster.Standing{HasLeader: true}, nil, []string{"Any 2 of them may die"}, "Only"},
-		{"A B c", "a", cluster.Standing{HasLeader: true}, nil, []string{"If either of them dies, " + away, "until it is back"}, "Only 2"},
-		{"A B c", "a", cluster.Standing{HasLeader: true}, nil, nil, "Any"},
-		{"A- B C-", "b", cluster.Standing{HasLeader: true}, nil, []string{"Of these, only b is heard here until now."}, "none of these may die"},
-		{"A B +W-", "b", cluster.Standing{HasLeader: true}, nil, []string{"The witness w is down.", "none of these may die now"}, "Down:"},
-		{"A- B +W", "b", cluster.Standing{HasLeader: true}, nil, []string{"Down: a."}, "The witness w is down"},
-		{"A +w", "a", cluster.Standing{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "third machine"},
-		{"A +w", "w", cluster.Standing{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "dies"},
-		{"A B- C d", "d", cluster.Standing{HasLeader: true}, nil, []string{"Only 2 of them are up: none of these may die now."}, "go on as they are"},
-		{"A B- C", "a", cluster.Standing{HasLeader: true}, nil, []string{"none of these may die now"}, "Any one"},
-		{"A B C d", "d", cluster.Standing{HasLeader: true}, nil, []string{"If this host dies now, the others go on as they are."}, "choose"},
-		{"A- B- C", "c", cluster.Standing{Since: now.Add(-time.Minute)}, nil,
+		{"A B C D E", "b", cluster.Status{HasLeader: true}, nil, []string{"Any 2 of them may die"}, "Only"},
+		{"A B c", "a", cluster.Status{HasLeader: true}, nil, []string{"If either of them dies, " + away, "until it is back"}, "Only 2"},
+		{"A B c", "a", cluster.Status{HasLeader: true}, nil, nil, "Any"},
+		{"A- B C-", "b", cluster.Status{HasLeader: true}, nil, []string{"Of these, only b is heard here until now."}, "none of these may die"},
+		{"A B +W-", "b", cluster.Status{HasLeader: true}, nil, []string{"The witness w is down.", "none of these may die now"}, "Down:"},
+		{"A- B +W", "b", cluster.Status{HasLeader: true}, nil, []string{"Down: a."}, "The witness w is down"},
+		{"A +w", "a", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "third machine"},
+		{"A +w", "w", cluster.Status{HasLeader: true}, nil, []string{"1 host and the witness w; a is the only voter"}, "dies"},
+		{"A B- C d", "d", cluster.Status{HasLeader: true}, nil, []string{"Only 2 of them are up: none of these may die now."}, "go on as they are"},
+		{"A B- C", "a", cluster.Status{HasLeader: true}, nil, []string{"none of these may die now"}, "Any one"},
+		{"A B C d", "d", cluster.Status{HasLeader: true}, nil, []string{"If this host dies now, the others go on as they are."}, "choose"},
+		{"A- B- C", "c", cluster.Status{Since: now.Add(-time.Minute)}, nil,
 			[]string{"a (10.0.0.1), b (10.0.0.2), which vote in this cluster, have not been heard for 1m0s", "When they are back", "If they are gone for good"}, ""},
-		{"a- B", "b", cluster.Standing{HasLeader: true, Missing: []cluster.NodeID{"a"}}, nil,
+		{"a- B", "b", cluster.Status{HasLeader: true, Missing: []cluster.NodeID{"a"}}, nil,
 			[]string{"Not back yet: a. Until it is, or minictl node rm removes it, its addresses stay its own"}, "takeover"},
-		{"a- B c-", "b", cluster.Standing{HasLeader: true, Missing: []cluster.NodeID{"c", "a"}}, nil,
+		{"a- B c-", "b", cluster.Status{HasLeader: true, Missing: []cluster.NodeID{"c", "a"}}, nil,
 			[]string{"Not back yet: a, c. Until they are, or minictl node rm removes them, their addresses stay theirs"}, "--force"},
-		{"a- B", "b", cluster.Standing{HasLeader: true, Estranged: []cluster.Estranged{{ID: "a", Epoch: "2.x", How: transport.Split}}}, nil,
+		{"a- B", "b", cluster.Status{HasLeader: true, OtherEpochs: []cluster.OtherEpoch{{ID: "a", Epoch: "2.x", How: transport.Split}}}, nil,
 			[]string{"This cluster has gone on apart: here, and on a (epoch 2.x).", "minictl cluster rejoin"}, "No other host can be heard"},
-		{"a- B", "b", cluster.Standing{HasLeader: true, Estranged: []cluster.Estranged{{ID: "a", Epoch: "1.x", How: transport.Behind}}}, nil,
+		{"a- B", "b", cluster.Status{HasLeader: true, OtherEpochs: []cluster.OtherEpoch{{ID: "a", Epoch: "1.x", How: transport.Behind}}}, nil,
 			[]string{"This cluster has gone on without a, which is up: it rejoins automatically."}, "apart"},
-		{"A- b", "b", cluster.Standing{Since: now.Add(-time.Minute), Estranged: []cluster.Estranged{{ID: "a", Epoch: "2.x", How: transport.Ahead}}}, nil,
+		{"A- b", "b", cluster.Status{Since: now.Add(-time.Minute), OtherEpochs: []cluster.OtherEpoch{{ID: "a", Epoch: "2.x", How: transport.Ahead}}}, nil,
 			[]string{"This host has no leader yet.", "This cluster has gone on without this host, on a: this host rejoins automatically."}, "recover"},
 	} {
-		v := View{Clustered: true, Members: hostsOf(c.hosts), Standing: c.st, Lags: c.lags, Reserves: "ov_net1 (8)", Now: now}
+		v := View{Clustered: true, Members: hostsOf(c.hosts), Status: c.st, Lags: c.lags, Reserves: "ov_net1 (8)", Now: now}
 		for _, m := range v.Members {
 			if m.Name == c.self {
 				v.Self = m.Node
@@ -135,15 +135,15 @@ func TestRecovery(t *testing.T) {
 	now := time.Now()
 	m := hostsOf("c- b A- d E")
 	for _, c := range []struct {
-		r       cluster.Recovery
+		r       cluster.RecoveryPlan
 		members []cluster.Member
 		want    []string
 	}{
-		{cluster.Recovery{Missing: m[2:3], Others: m[:1], Lag: 3}, m, []string{
+		{cluster.RecoveryPlan{Missing: m[2:3], Others: m[:1], Lag: 3}, m, []string{
 			"Not heard for 5s: a (10.0.0.3), which votes in this cluster.", "Up, and heard here: d (10.0.0.4), e (10.0.0.5). They follow by themselves",
 			"From now on b is the only voter", "not reached it are lost", "The last 3 entries", "Until minictl node rm, the addresses and reserves of a, c stay theirs.",
 		}},
-		{cluster.Recovery{Missing: m[2:3], Lag: 1}, m[1:3], []string{
+		{cluster.RecoveryPlan{Missing: m[2:3], Lag: 1}, m[1:3], []string{
 			"No other host is heard here.", "The last entry that it has heard of may not have been committed; it will count.", "the addresses and reserves of a stay its own.",
 		}},
 	} {
@@ -158,8 +158,8 @@ func TestRecovery(t *testing.T) {
 
 func TestStatusSaysWhatKeepsAHostOut(t *testing.T) {
 	v := View{Clustered: true, Self: cluster.Node{ID: "a", Name: "a"}, Members: hostsOf("A B- C-"), Now: time.Now(),
-		Standing: cluster.Standing{Missing: []cluster.NodeID{"b"}},
-		Refused:  "this host is not a member of this cluster, or no longer: run `minictl cluster leave --force` here and join it again", Stopped: errors.New("apply entry 7: upgrade minictl on this host")}
+		Status:  cluster.Status{Missing: []cluster.NodeID{"b"}},
+		Refused: "this host is not a member of this cluster, or no longer: run `minictl cluster leave --force` here and join it again", Stopped: errors.New("apply entry 7: upgrade minictl on this host")}
 	got := strings.Join(v.Summary(), "\n")
 	for _, want := range []string{"The others do not let this host take part: this host is not a member of this cluster, or no longer: run `minictl cluster leave --force` here and join it again.", "no longer replicates the cluster's state: apply entry 7"} {
 		if !strings.Contains(got, want) {
@@ -176,7 +176,7 @@ func TestStatusSaysWhatKeepsAHostOut(t *testing.T) {
 // TestExplain names who is missing and what to type, and keeps other errors as they are.
 func TestExplain(t *testing.T) {
 	v := View{Members: hostsOf("A- b"), Self: cluster.Node{ID: "b"}, Now: time.Now()}
-	v.Standing.Since = v.Now
+	v.Status.Since = v.Now
 	err := v.Explain("create network n", errdefs.ErrUnavailable)
 	if want := `create network n: a (10.0.0.1), which votes in this cluster, has not been heard for 1s; bring it back, or, if it is gone for good, run "minictl cluster recover" here`; !errdefs.IsUnavailable(err) || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)

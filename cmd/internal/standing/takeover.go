@@ -11,7 +11,7 @@ import (
 )
 
 // Recovery describes what a recovery would do: which hosts are missing, which are up, and what happens to both.
-func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, since, now time.Time) []string {
+func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Member, since, now time.Time) []string {
 	var out []string
 	if len(r.Missing) > 0 {
 		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.",
@@ -43,7 +43,7 @@ func Recovery(self cluster.Node, r cluster.Recovery, members []cluster.Member, s
 }
 
 // estrangedWords name the hosts that are up and take no part in this cluster.
-func estrangedWords(list []cluster.Estranged, name func(node string) string) []string {
+func estrangedWords(list []cluster.OtherEpoch, name func(node string) string) []string {
 	var out []string
 	var split []string
 	for _, x := range list {

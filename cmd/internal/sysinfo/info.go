@@ -43,7 +43,7 @@ func (sys *System) Version(ctx context.Context) (system.VersionResponse, error) 
 	}
 
 	v.Components = append(v.Components, system.ComponentVersion{Name: "containerd", Version: sys.cfg.Runtime.Version()})
-	if o := sys.cfg.DefaultRuntime(sys.cfg.Runtime.OCIRuntimes(ctx)); o.Version != "" {
+	if o := sys.cfg.Engine.DefaultRuntime(sys.cfg.Runtime.OCIRuntimes(ctx)); o.Version != "" {
 		v.Components = append(v.Components, system.ComponentVersion{Name: o.Name, Version: o.Version})
 	}
 	return v, nil
@@ -147,7 +147,7 @@ func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
 	i.InitBinary, i.InitCommit.ID, i.ContainerdCommit.ID = "minictl-init", sys.cfg.Version, rt.Version()
 
 	installed := rt.OCIRuntimes(ctx)
-	usual := sys.cfg.DefaultRuntime(installed)
+	usual := sys.cfg.Engine.DefaultRuntime(installed)
 	i.DefaultRuntime, i.RuncCommit.ID = usual.Name, usual.Version // docker's client calls it runc's, whichever it is
 
 	i.Runtimes = map[string]system.RuntimeWithStatus{}

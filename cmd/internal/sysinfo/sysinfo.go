@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/engine"
 	"github.com/minictl/minictl/cmd/internal/ingress"
 	"github.com/minictl/minictl/cmd/internal/inventory"
 	"github.com/minictl/minictl/cmd/internal/members"
@@ -29,9 +30,13 @@ type Images interface {
 	Images(ctx context.Context) ([]image.Image, error)
 }
 
-// Cluster has the members and their leader.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Members() []cluster.Member
+}
+
+// Replica is this host's copy of the cluster's store.
+type Replica interface {
 	Leader() (cluster.NodeID, bool)
 }
 
@@ -49,15 +54,14 @@ type Config struct {
 	Runtime    Runtime
 	Images     Images
 	Cluster    Cluster
+	Replica    Replica
 	Resolver   *dnsd.Server
 	Containers *inventory.Inventory
 	Networks   *networks.Networks
 	Ingress    *ingress.Ingress
 	Repairer   *repair.Repairer
 	Members    *members.Members
-
-	// DefaultRuntime picks the OCI runtime of containers that name none.
-	DefaultRuntime func(installed []ctrd.OCIRuntime) ctrd.OCIRuntime
+	Engine     *engine.Engine
 }
 
 // System describes one daemon.

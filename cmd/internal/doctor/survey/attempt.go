@@ -28,7 +28,7 @@ type attemptRequest struct {
 
 func (s *Survey) serveAttempt(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var req attemptRequest
-	if err := s.read(request, &req); err != nil {
+	if err := readRequest(request, &req); err != nil {
 		return nil, err
 	}
 
@@ -66,7 +66,7 @@ func (s *Survey) bridgedObstacle(ctx context.Context, addr netip.Addr) doctor.Ob
 
 // covers reports whether the endpoint's address is in a subnet of its network.
 func (s *Survey) covers(ctx context.Context, p doctor.Endpoint) bool {
-	n, err := s.parts().containers.NetworkInspect(ctx, p.ID, "", false)
+	n, err := s.containers.NetworkInspect(ctx, p.ID, "", false)
 	return err == nil && slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(p.Addr) })
 }
 

@@ -57,7 +57,7 @@ func (s *Survey) note(f doctor.Facts) {
 
 // Findings implements api.DoctorBackend. It merges the background results of all live hosts and sends no probes.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
-	self := s.cluster().Self().ID
+	self := s.cluster.Self().ID
 	own := s.found.snapshot()
 	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
 	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
@@ -65,7 +65,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range s.cluster().Members() {
+	for _, m := range s.cluster.Members() {
 		if m.ID == self || !m.Alive {
 			continue
 		}

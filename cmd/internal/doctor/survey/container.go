@@ -36,7 +36,7 @@ type containerRequest struct {
 
 func (s *Survey) serveContainer(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var req containerRequest
-	if err := s.read(request, &req); err != nil {
+	if err := readRequest(request, &req); err != nil {
 		return nil, err
 	}
 	b, _, err := s.inspect(ctx, req.Name)
@@ -48,7 +48,7 @@ func (s *Survey) serveContainer(ctx context.Context, request json.RawMessage) (i
 
 // inspect describes a local container and returns the path of its sandbox.
 func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, string, error) {
-	containers := s.parts().containers
+	containers := s.containers
 	if containers == nil {
 		return doctor.Container{}, "", fmt.Errorf("no container %s: this host has none: %w", name, errdefs.ErrNotFound)
 	}
@@ -58,7 +58,7 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 		return doctor.Container{}, "", err
 	}
 
-	b := doctor.Container{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster().Self().Name, Running: c.State.Running}
+	b := doctor.Container{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster.Self().Name, Running: c.State.Running}
 	for key, ep := range c.NetworkSettings.Networks {
 		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress}
 		if !p.Addr.IsValid() {
@@ -131,7 +131,7 @@ func (s *Survey) find(ctx context.Context, name string) (found doctor.Container,
 	found = doctor.Container{Name: name}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range s.cluster().Members() {
+	for _, m := range s.cluster.Members() {
 		if m.Witness {
 			continue
 		}

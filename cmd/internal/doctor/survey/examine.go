@@ -17,7 +17,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 		return s.follow(ctx, req)
 	}
 
-	report := api.DoctorReport{At: time.Now(), Self: s.cluster().Self().Name}
+	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
 	facts, err := s.surveyAll(ctx)
 	if err != nil {
 		return report, err

@@ -17,7 +17,7 @@ import (
 
 // follow traces a packet from one container to another, or to one of its ports.
 func (s *Survey) follow(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
-	report := api.DoctorReport{At: time.Now(), Self: s.cluster().Self().Name}
+	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
 	to, port, err := target(req.To)
 	if err != nil {
 		return report, err
@@ -82,7 +82,7 @@ func (s *Survey) requestAttempt(ctx context.Context, tr doctor.Trace) (doctor.At
 
 // member returns the member with the given name, or the zero Member if it has just left.
 func (s *Survey) member(name string) (found cluster.Member) {
-	for _, m := range s.cluster().Members() {
+	for _, m := range s.cluster.Members() {
 		if m.Name == name {
 			found = m
 		}

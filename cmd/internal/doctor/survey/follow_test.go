@@ -29,6 +29,7 @@ import (
 // alone is a cluster of one host, which asks itself.
 type alone struct {
 	Cluster
+	Peers
 	s *Survey
 }
 
@@ -106,8 +107,9 @@ func TestFollow(t *testing.T) {
 
 	netdrivertest.MustRun(t, all["bbox1"].NetworkSettings.SandboxKey, "iptables -A INPUT -p tcp --dport 82 -j DROP")
 
-	s := New(slog.New(slog.DiscardHandler), noRules{})
-	s.Use(alone{s: s}, all)
+	host := &alone{}
+	s := New(slog.New(slog.DiscardHandler), noRules{}, host, host, all)
+	host.s = s
 	for _, c := range []struct{ from, to, want string }{
 		{"bbox2", "bbox1", ""},
 		{"bbox2", "bbox1:80", ""},

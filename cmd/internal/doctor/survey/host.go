@@ -17,14 +17,14 @@ import (
 
 // host returns this host's report about itself.
 func (s *Survey) host(ctx context.Context) doctor.Host {
-	return s.hostAmong(ctx, s.cluster().Self(), s.others())
+	return s.hostAmong(ctx, s.cluster.Self(), s.others())
 }
 
 // hostAmong returns the report for this host as the node self, with peers at the addresses in others.
 func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
 	h := identity(self)
 	h.Responded = true
-	h.NoLeader = !s.cluster().Standing().HasLeader
+	h.NoLeader = !s.cluster.Status().HasLeader
 	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
 		h.MTU = self.MTU
 	}
@@ -71,7 +71,7 @@ func tunnelFailure(err error) string {
 // overlaps returns the cluster-wide networks that cover one of this host's routes. A route wider than the network does
 // not count: the subnet was presumably cut from it on purpose.
 func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.Overlap {
-	containers := s.parts().containers
+	containers := s.containers
 	if containers == nil {
 		return nil
 	}
@@ -101,8 +101,8 @@ func identity(n cluster.Node) doctor.Host {
 // others returns the control and data path addresses of the other members.
 func (s *Survey) others() []netip.Addr {
 	var out []netip.Addr
-	for _, m := range s.cluster().Members() {
-		if m.ID == s.cluster().Self().ID {
+	for _, m := range s.cluster.Members() {
+		if m.ID == s.cluster.Self().ID {
 			continue
 		}
 		for _, a := range []netip.Addr{m.Addr.Addr(), m.DataPath} {

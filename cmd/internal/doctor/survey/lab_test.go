@@ -46,7 +46,12 @@ const (
 func member(args []string) error {
 	ctx, log := context.Background(), slog.New(slog.NewTextHandler(os.Stderr, nil))
 	fw := firewall.New(log)
-	s := New(log, fw)
+	c, err := cluster.Open(ctx, cluster.Config{Dir: "/var/lib/minictl", Name: args[0], Log: log})
+	if err != nil {
+		return err
+	}
+
+	s := New(log, fw, c.View, c.Peers, nil)
 	s.now = func() time.Time {
 		if _, err := os.Stat(lateFile); err == nil {
 			return time.Now().Add(-time.Hour)
@@ -55,28 +60,24 @@ func member(args []string) error {
 	}
 
 	changed := make(chan struct{}, 1)
-	c, err := cluster.Open(ctx, cluster.Config{
-		Dir: "/var/lib/minictl", Name: args[0], Log: log, Streams: s.Streams(),
-		MembersChanged: func() {
+	c.Start(cluster.Handlers{
+		Streams: s.Streams(),
+		OnMembers: func() {
 			select {
 			case changed <- struct{}{}:
 			default:
 			}
 		},
 	})
-	if err != nil {
-		return err
-	}
 
-	s.Use(c, nil)
 	o := cluster.InitOptions{Advertise: netip.AddrPortFrom(netip.MustParseAddr(args[1]), cluster.ControlPort), DataPath: netip.MustParseAddr(args[1]), MTU: 1500}
 	switch {
-	case c.Clustered(): // started again
+	case c.View.Clustered(): // started again
 	case len(args) == 2:
-		if err := c.Init(ctx, o); err != nil {
+		if err := c.Membership.Init(ctx, o); err != nil {
 			return err
 		}
-		token, _, err := c.Token(ctx, false)
+		token, _, err := c.Trust.Token(ctx, false)
 		if err != nil {
 			return err
 		}
@@ -84,7 +85,7 @@ func member(args []string) error {
 			return err
 		}
 	default:
-		if err := c.Join(ctx, cluster.JoinOptions{Remote: args[2], Token: args[3], InitOptions: o}); err != nil {
+		if err := c.Membership.Join(ctx, cluster.JoinOptions{Remote: args[2], Token: args[3], InitOptions: o}); err != nil {
 			return err
 		}
 	}
@@ -92,10 +93,10 @@ func member(args []string) error {
 	go func() {
 		for range changed {
 			var all []netip.Addr
-			for _, m := range c.Members() {
+			for _, m := range c.View.Members() {
 				all = append(all, m.DataPath)
 			}
-			if err := fw.SetMembers(ctx, c.Self().DataPathPort, all); err != nil {
+			if err := fw.SetMembers(ctx, c.View.Self().DataPathPort, all); err != nil {
 				log.Error("let members in", "err", err)
 			}
 		}

@@ -53,7 +53,7 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		t.alive = func() { dead.Stop() }
 	}
 
-	r, err := s.cluster().Stream(watching, to.ID, streamWatch, watchRequest{t.token, self})
+	r, err := s.peers.Stream(watching, to.ID, streamWatch, watchRequest{t.token, self})
 	switch {
 	case err == nil:
 		defer r.Close()
@@ -153,7 +153,7 @@ func (t *prober) run(ctx context.Context) {
 	done := func() bool { return w.Gossip.Accepted && (!w.Tunnel.Tried || w.Tunnel.Accepted && w.PathMTU >= w.MTU) }
 	for i := 0; i < rounds && !done() && ctx.Err() == nil; i++ {
 		if !w.Gossip.Accepted {
-			err := t.s.cluster().SendProbe(t.to.ID, cluster.ProbeToken(t.token))
+			err := t.s.peers.SendProbe(t.to.ID, transport.ProbeToken(t.token))
 			w.Gossip.BlockedOut = errors.Is(err, unix.EPERM)
 		}
 		if w.Tunnel.Tried && (!w.Tunnel.Accepted || w.PathMTU < w.MTU) {

@@ -20,7 +20,7 @@ import (
 // preflight checks whether this host could form a cluster with another. The other daemon cannot be asked, so the check
 // relies on its kernel: a port is reachable if the kernel reports it as closed.
 func (s *Survey) preflight(ctx context.Context, host string) (api.DoctorReport, error) {
-	report := api.DoctorReport{At: time.Now(), Self: s.cluster().Self().Name}
+	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
 	to, err := netip.ParseAddr(host)
 	if err != nil {
 		return report, fmt.Errorf("%q is not an IP address, such as 192.168.66.12: %w", host, errdefs.ErrInvalidArgument)
@@ -30,10 +30,10 @@ func (s *Survey) preflight(ctx context.Context, host string) (api.DoctorReport, 
 		return report, err
 	}
 
-	node := s.cluster().Self()
+	node := s.cluster.Self()
 	node.Addr, node.DataPath, node.DataPathPort = netip.AddrPortFrom(from, cluster.ControlPort), from, cluster.DataPathPort
 	self := s.hostAmong(ctx, node, []netip.Addr{to})
-	if !s.cluster().Self().DataPath.IsValid() && !self.Witness { // a member's port is checked by every survey
+	if !s.cluster.Self().DataPath.IsValid() && !self.Witness { // a member's port is checked by every survey
 		s.openSender(&self).Close()
 	}
 	peer := doctor.Host{

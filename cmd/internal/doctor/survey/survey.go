@@ -14,12 +14,12 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cmd/internal/doctor"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/probe"
@@ -35,14 +35,18 @@ const (
 	streamAttempt   = "doctor-attempt"   // probe from one container to another
 )
 
-// Cluster is the part of cluster.Cluster that a Survey uses.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
-	Standing() cluster.Standing
+	Status() cluster.Status
+}
+
+// Peers reaches the other members.
+type Peers interface {
 	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
-	SendProbe(node cluster.NodeID, token cluster.ProbeToken) error
-	HearProbes(token cluster.ProbeToken, heard func()) (stop func())
+	SendProbe(node cluster.NodeID, token transport.ProbeToken) error
+	HearProbes(token transport.ProbeToken, heard func()) (stop func())
 }
 
 // Rules analyses this host's firewall.
@@ -54,10 +58,12 @@ type Rules interface {
 
 // Survey runs this host's probes and answers those of other members.
 type Survey struct {
-	log   *slog.Logger
-	rules Rules
-	in    atomic.Pointer[parts] // nil until Use; the cluster needs Streams before it can be opened
-	port  probe.Port
+	log        *slog.Logger
+	rules      Rules
+	cluster    Cluster
+	peers      Peers
+	containers Containers
+	port       probe.Port
 
 	now     func() time.Time
 	running sync.Mutex // held for the duration of a survey
@@ -68,29 +74,13 @@ type Survey struct {
 	known   map[string]doctor.Host // each host's last report, which may explain why it is silent now
 }
 
-// parts holds the dependencies that are set by Use.
-type parts struct {
-	cluster    Cluster
-	containers Containers // nil on a witness
+// New returns a Survey. containers is nil on a witness.
+func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, containers Containers) *Survey {
+	return &Survey{log: log, rules: rules, cluster: c, peers: peers, containers: containers, now: time.Now, known: map[string]doctor.Host{}}
 }
 
-// New returns a Survey. Call Use before any method other than Streams.
-func New(log *slog.Logger, rules Rules) *Survey {
-	return &Survey{log: log, rules: rules, now: time.Now, known: map[string]doctor.Host{}}
-}
-
-// Use sets the cluster and this host's containers, which are nil on a witness.
-func (s *Survey) Use(c Cluster, containers Containers) { s.in.Store(&parts{c, containers}) }
-
-func (s *Survey) parts() parts { return *s.in.Load() }
-
-func (s *Survey) cluster() Cluster { return s.parts().cluster }
-
-// read decodes a member's request. It fails until Use has been called.
-func (s *Survey) read(request json.RawMessage, into any) error {
-	if s.in.Load() == nil {
-		return cluster.ErrStarting
-	}
+// readRequest decodes a member's request.
+func readRequest(request json.RawMessage, into any) error {
 	if err := json.Unmarshal(request, into); err != nil {
 		return fmt.Errorf("read request: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
@@ -132,8 +122,8 @@ func (s *Survey) surveyLocal(ctx context.Context) (doctor.Facts, error) {
 	out := doctor.Facts{Hosts: []doctor.Host{self}} // Hosts[i+1] is the destination of Paths[i]
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range s.cluster().Members() {
-		if m.ID == s.cluster().Self().ID || !m.Addr.IsValid() {
+	for _, m := range s.cluster.Members() {
+		if m.ID == s.cluster.Self().ID || !m.Addr.IsValid() {
 			continue
 		}
 		wg.Go(func() {
@@ -164,12 +154,12 @@ func (s *Survey) openSender(self *doctor.Host) *probe.Sender {
 
 // surveyAll runs a survey on every host. A host that is unreachable from here is asked through one that reaches it.
 func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
-	self := s.cluster().Self().ID
+	self := s.cluster.Self().ID
 	surveys := map[cluster.NodeID]doctor.Facts{}
 	giveUp := map[string]context.CancelFunc{} // by name
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range s.cluster().Members() {
+	for _, m := range s.cluster.Members() {
 		if m.ID == self {
 			continue
 		}
@@ -199,7 +189,7 @@ func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 	wg.Wait()
 	surveys[self] = own
 
-	for _, m := range s.cluster().Members() {
+	for _, m := range s.cluster.Members() {
 		if _, ok := surveys[m.ID]; ok {
 			continue
 		}
@@ -256,14 +246,14 @@ type surveyRequest struct {
 
 func (s *Survey) serveSurvey(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var req surveyRequest
-	if err := s.read(request, &req); err != nil {
+	if err := readRequest(request, &req); err != nil {
 		return nil, err
 	}
 
 	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
 		var f doctor.Facts
 		var err error
-		if req.Of == "" || req.Of == s.cluster().Self().ID {
+		if req.Of == "" || req.Of == s.cluster.Self().ID {
 			f, err = s.surveyLocal(ctx)
 		} else {
 			f, err = call[doctor.Facts](ctx, s, req.Of, streamSurvey, surveyRequest{})
@@ -282,7 +272,7 @@ const maxAnswer = 4 << 20
 func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name string, req any) (out T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*surveyTime)
 	defer cancel()
-	r, err := s.cluster().Stream(ctx, node, name, req)
+	r, err := s.peers.Stream(ctx, node, name, req)
 	if err != nil {
 		return out, err
 	}

@@ -44,11 +44,11 @@ type watchEvent struct {
 
 func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
 	var req watchRequest
-	if err := s.read(request, &req); err != nil {
+	if err := readRequest(request, &req); err != nil {
 		return nil, err
 	}
 
-	if i := slices.IndexFunc(s.cluster().Members(), func(m cluster.Member) bool { return m.Name == req.Caller.Name }); i >= 0 {
+	if i := slices.IndexFunc(s.cluster.Members(), func(m cluster.Member) bool { return m.Name == req.Caller.Name }); i >= 0 {
 		s.remember(req.Caller)
 	}
 	if !s.enter() {
@@ -73,7 +73,7 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) er
 	}
 
 	heard := make(chan struct{}, 1)
-	defer s.cluster().HearProbes([16]byte(token), func() {
+	defer s.peers.HearProbes([16]byte(token), func() {
 		select {
 		case heard <- struct{}{}:
 		default:

@@ -10,23 +10,26 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/members"
 	"github.com/minictl/minictl/cmd/internal/publish"
 )
 
 // Cluster is one host's view of a cluster. Its methods answer from its fields; those that no test needs panic.
 type Cluster struct {
-	host.Cluster
+	host.Replica
+	members.Membership
+	members.Trust
 
 	Node          cluster.Node
 	Hosts         []cluster.Member
 	Remote        []cluster.Owned  // returned for every network
-	Own           []cluster.Record // as published
+	Published     []cluster.Record // as published
 	BeforePublish func()
 
 	NoLeader    bool
 	InEpoch     string // default "1"
 	Partitioned bool
-	Unmerged    []cluster.BeforePair
+	Unmerged    []cluster.Leftover
 
 	store store.Store
 }
@@ -34,20 +37,21 @@ type Cluster struct {
 func (c *Cluster) ID() string                            { return "cluster" }
 func (c *Cluster) Epoch() string                         { return cmp.Or(c.InEpoch, "1") }
 func (c *Cluster) Clustered() bool                       { return true }
-func (c *Cluster) Cautious() bool                        { return c.Partitioned }
+func (c *Cluster) RecoveryPending() bool                 { return c.Partitioned }
 func (c *Cluster) Self() cluster.Node                    { return c.Node }
 func (c *Cluster) Members() []cluster.Member             { return c.Hosts }
 func (c *Cluster) Store() store.Store                    { return c.store }
 func (c *Cluster) ExternalStore() string                 { return "" }
-func (c *Cluster) Refused() string                       { return "" }
+func (c *Cluster) SetMTU(int)                            {}
+func (c *Cluster) CaughtUp(context.Context) error        { return nil }
 func (c *Cluster) Records(string) []cluster.Owned        { return c.Remote }
-func (c *Cluster) OwnRecords() []cluster.Record          { return slices.Clone(c.Own) }
+func (c *Cluster) Own() []cluster.Record                 { return slices.Clone(c.Published) }
 func (c *Cluster) SetRoutes([]netip.Prefix)              {}
 func (c *Cluster) Synced(context.Context) error          { return nil }
 func (c *Cluster) Settled(context.Context, string) error { return nil }
 
-func (c *Cluster) Standing() cluster.Standing {
-	return cluster.Standing{HasLeader: !c.NoLeader, Since: time.Now()}
+func (c *Cluster) Status() cluster.Status {
+	return cluster.Status{HasLeader: !c.NoLeader, Since: time.Now()}
 }
 
 func (c *Cluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
@@ -63,16 +67,16 @@ func (c *Cluster) Publish(_ context.Context, put []cluster.Record, del []string)
 		c.BeforePublish()
 	}
 
-	c.Own = slices.DeleteFunc(c.Own, func(r cluster.Record) bool {
+	c.Published = slices.DeleteFunc(c.Published, func(r cluster.Record) bool {
 		return slices.Contains(del, r.ID) || slices.Contains(publish.IDs(put), r.ID)
 	})
-	c.Own = append(c.Own, put...)
+	c.Published = append(c.Published, put...)
 	return nil, nil
 }
 
-func (c *Cluster) Before(context.Context) ([]cluster.BeforePair, error) { return c.Unmerged, nil }
+func (c *Cluster) Before(context.Context) ([]cluster.Leftover, error) { return c.Unmerged, nil }
 
-func (c *Cluster) ForgetBefore(context.Context, []cluster.BeforePair) error {
+func (c *Cluster) ForgetBefore(context.Context, []cluster.Leftover) error {
 	c.Unmerged = nil
 	return nil
 }

@@ -64,20 +64,24 @@ func New(t *testing.T, st store.Store, name string) *Host {
 	}
 	h.Reconfigure(t, func(cfg *host.Config) {
 		*cfg = host.Config{
-			Log:      log,
-			Root:     dir,
-			NodeName: name,
-			Networks: networks.Defaults{GatewayBridge: "mini_gwbridge"},
-			Live:     func() config.Live { return h.Live },
-			Events:   feed.New(),
-			State:    db,
-			Cluster:  h.Cluster,
-			Overlay:  Overlay{},
-			Firewall: rules,
-			Mesh:     h.Mesh,
-			Balancer: h.Balancer,
-			Ports:    portmap.New(),
-			Routes:   func() ([]netip.Prefix, error) { return []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}, nil },
+			Log:        log,
+			Root:       dir,
+			NodeName:   name,
+			Networks:   networks.Defaults{GatewayBridge: "mini_gwbridge"},
+			Live:       func() config.Live { return h.Live },
+			Events:     feed.New(),
+			State:      db,
+			View:       h.Cluster,
+			Replica:    h.Cluster,
+			Records:    h.Cluster,
+			Announcer:  h.Cluster,
+			Partitions: h.Cluster,
+			Overlay:    Overlay{},
+			Firewall:   rules,
+			Mesh:       h.Mesh,
+			Balancer:   h.Balancer,
+			Ports:      portmap.New(),
+			Routes:     func() ([]netip.Prefix, error) { return []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}, nil },
 		}
 	})
 	return h

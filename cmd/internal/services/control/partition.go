@@ -23,8 +23,8 @@ const (
 
 // Partitions holds the services that this host knew in partitions that it abandoned when it rejoined the cluster.
 type Partitions interface {
-	ServicesBefore(ctx context.Context) ([]cluster.BeforePair, error)
-	ForgetBefore(ctx context.Context, seen []cluster.BeforePair) error
+	ServicesBefore(ctx context.Context) ([]cluster.Leftover, error)
+	ForgetBefore(ctx context.Context, seen []cluster.Leftover) error
 }
 
 // Keeper carries services, secrets, configs and bindings from an abandoned partition over into the cluster, unless they
@@ -83,7 +83,7 @@ func (k *Keeper) forget() {
 
 // keep carries each object over and then forgets it, so that it does not come back after a user removes it. Without a leader
 // it stops until the next round, because a service must not come before what it needs.
-func (k *Keeper) keep(ctx context.Context, pairs []cluster.BeforePair, awaitNetworks bool) {
+func (k *Keeper) keep(ctx context.Context, pairs []cluster.Leftover, awaitNetworks bool) {
 	values := map[string][]byte{}
 	for _, p := range pairs {
 		values[p.Key] = p.Value
@@ -94,7 +94,7 @@ func (k *Keeper) keep(ctx context.Context, pairs []cluster.BeforePair, awaitNetw
 		if awaitNetworks && errors.Is(err, errNetworks) {
 			continue
 		}
-		if errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || k.partitions.ForgetBefore(ctx, []cluster.BeforePair{p}) != nil {
+		if errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || k.partitions.ForgetBefore(ctx, []cluster.Leftover{p}) != nil {
 			return
 		}
 		if err != nil {

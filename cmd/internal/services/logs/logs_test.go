@@ -34,7 +34,7 @@ func (h hosts) Stream(ctx context.Context, node cluster.NodeID, name string, q a
 	if err != nil {
 		return nil, err
 	}
-	return Serve(func() (Host, error) { return host, nil })(ctx, b)
+	return Serve(host)(ctx, b)
 }
 
 // lines are what containers have written, each "SECOND TEXT".

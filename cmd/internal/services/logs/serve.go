@@ -25,17 +25,14 @@ type Host interface {
 	TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error
 }
 
-// Serve returns the handler of Stream. host may fail while the daemon is starting.
-func Serve(host func() (Host, error)) cluster.StreamFunc {
+// Serve returns the handler of Stream.
+func Serve(h Host) cluster.StreamFunc {
 	return func(ctx context.Context, b json.RawMessage) (io.ReadCloser, error) {
 		var q request
 		if err := json.Unmarshal(b, &q); err != nil {
 			return nil, fmt.Errorf("read logs: %w: %w", err, errdefs.ErrInvalidArgument)
 		}
-		h, err := host()
-		if err != nil {
-			return nil, err
-		}
+
 		ctx, cancel := context.WithCancel(ctx)
 		r, w := io.Pipe()
 		go func() { w.CloseWithError(h.TaskLogs(ctx, q.Container, q.Options, w)) }()

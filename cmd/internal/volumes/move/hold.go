@@ -33,7 +33,7 @@ func (s *source) hold(ctx context.Context) error {
 		values[h.Key()] = hold{Hold: h, To: s.Handover, ID: d.Record().ID}
 	}
 
-	if err := store.PutJSON(ctx, s.cfg.Cluster.Store(), nil, values); err != nil {
+	if err := store.PutJSON(ctx, s.cfg.Store, nil, values); err != nil {
 		return s.cfg.Explain("stop the replicas", err)
 	}
 	return nil
@@ -41,7 +41,7 @@ func (s *source) hold(ctx context.Context) error {
 
 // holds returns all holds, by move.
 func (m *Mover) holds(ctx context.Context, fresh bool) (map[string][]hold, error) {
-	pairs, _, err := m.cfg.Cluster.Store().Range(ctx, object.KeyHold, fresh)
+	pairs, _, err := m.cfg.Store.Range(ctx, object.KeyHold, fresh)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (m *Mover) release(ctx context.Context, move string) error {
 	if err != nil || len(holds[move]) == 0 {
 		return err
 	}
-	_, err = m.cfg.Cluster.Store().Txn(ctx, deletion(holds[move]))
+	_, err = m.cfg.Store.Txn(ctx, deletion(holds[move]))
 	return err
 }
 
@@ -90,7 +90,7 @@ func (m *Mover) rebind(ctx context.Context, move string) error {
 
 		t, err := v.rebinding(holds[move])
 		if err == nil {
-			_, err = m.cfg.Cluster.Store().Txn(ctx, t)
+			_, err = m.cfg.Store.Txn(ctx, t)
 		}
 		if errdefs.IsConflict(err) {
 			return false, nil

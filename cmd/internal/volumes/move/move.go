@@ -38,10 +38,13 @@ import (
 // callTimeout bounds a request that copies no data.
 const callTimeout = 15 * time.Second
 
-// Cluster reaches the store and the other hosts.
+// Cluster identifies this host.
 type Cluster interface {
 	Self() cluster.Node
-	Store() store.Store
+}
+
+// Peers reaches the other members.
+type Peers interface {
 	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
 }
 
@@ -60,6 +63,8 @@ type Containers interface {
 type Config struct {
 	Log        *slog.Logger
 	Cluster    Cluster
+	Store      store.Store
+	Peers      Peers
 	Nodes      Nodes
 	Containers Containers
 	Volumes    *volumes.Volumes

@@ -80,7 +80,7 @@ func (s *source) awaitReplicas(ctx context.Context) {
 	for _, r := range s.plan.replicas {
 		var why string
 		err := poll(ctx, 5*downtimePoll, func() (runs bool, err error) {
-			tasks, err := object.Tasks(ctx, s.cfg.Cluster.Store(), false)
+			tasks, err := object.Tasks(ctx, s.cfg.Store, false)
 			slices.SortFunc(tasks, object.Older)
 			for _, t := range tasks {
 				if isTaskOf(t, r) {

@@ -35,7 +35,7 @@ func (m *Mover) look(ctx context.Context, fresh bool) (*view, error) {
 
 func (m *Mover) readView(ctx context.Context, fresh bool) (v *view, err error) {
 	v = &view{services: map[string]*object.Service{}, copies: map[string][]volume.Copy{}}
-	st := m.cfg.Cluster.Store()
+	st := m.cfg.Store
 
 	if v.bindings, err = object.Bindings(ctx, st, fresh); err != nil {
 		return nil, err

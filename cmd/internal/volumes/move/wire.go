@@ -118,7 +118,7 @@ func produce(fn func(io.Writer) error) io.ReadCloser {
 }
 
 func (m *Mover) open(ctx context.Context, node string, r request) (io.ReadCloser, error) {
-	stream, err := m.cfg.Cluster.Stream(ctx, cluster.NodeID(node), Stream, r)
+	stream, err := m.cfg.Peers.Stream(ctx, cluster.NodeID(node), Stream, r)
 	if errdefs.IsNotImplemented(err) {
 		return nil, apierror.Unsupported("the minictl on %s cannot move volumes: upgrade it", m.nameOf(ctx, node))
 	}

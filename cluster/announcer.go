@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Announcer keeps this host's node record in the store up to date.
+type Announcer struct {
+	cfg      *Config
+	log      *slog.Logger
+	ops      *operations
+	local    *local.Host
+	store    store.Store
+	presence *presence.Replicator
+
+	routesSent atomic.Bool // see SetRoutes
+}
+
+// SetMTU announces the MTU of this host's data path in bytes, including outer headers. The smallest MTU of all hosts
+// limits every overlay. SetMTU does not wait for the store.
+func (an *Announcer) SetMTU(mtu int) {
+	changed := false
+	err := an.local.Update(func(st *statedir.State) {
+		if changed = an.ops.ctx.Err() == nil && st.Clustered && st.Self.MTU != mtu; changed {
+			st.Self.MTU = mtu
+		}
+	})
+	if err != nil {
+		an.log.Warn("cannot save this host's MTU", "err", err)
+	}
+
+	if changed {
+		an.ops.spawn(an.writeSelf)
+		an.presence.NotifyMembers()
+	}
+}
+
+// SetRoutes announces the prefixes that this host routes elsewhere. The node record is updated in the background, and
+// only if the routes have changed.
+func (an *Announcer) SetRoutes(routes []netip.Prefix) {
+	routes = slices.Clone(routes)
+	slices.SortFunc(routes, netip.Prefix.Compare)
+	routes = slices.Compact(routes)
+
+	changed := an.local.SetSelf(func(self *Node) { self.Routes = routes })
+	// The first call always writes, because the previous daemon may have died before its update was committed.
+	if first := !an.routesSent.Swap(true); (first || changed) && an.local.Clustered() {
+		an.ops.spawn(an.writeSelf)
+	}
+}
+
+// refreshSelf writes this host's node record again if the daemon or the machine has changed since it was written.
+func (an *Announcer) refreshSelf(ctx context.Context) {
+	if an.describeSelf() {
+		an.writeSelf(ctx)
+	}
+}
+
+// describeSelf puts the current daemon and machine into this host's record, and reports whether that changed it.
+func (an *Announcer) describeSelf() bool {
+	return an.local.SetSelf(func(self *Node) {
+		*self = node.Describe(*self)
+		self.Version, self.Witness = an.cfg.Version, an.cfg.Witness
+	})
+}
+
+// writeSelf updates this host's node record. It retries until it succeeds or the record is superseded.
+func (an *Announcer) writeSelf(ctx context.Context) {
+	now := an.local.Self()
+	for ctx.Err() == nil && an.local.Clustered() && an.local.Self().Equal(now) {
+		err := node.Update(ctx, an.store, now)
+		if err == nil {
+			return
+		}
+
+		an.log.Debug("cannot update this host's node record", "err", err)
+		select {
+		case <-time.After(callTimeout):
+		case <-ctx.Done():
+		}
+	}
+}

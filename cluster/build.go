@@ -1,0 +1,123 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/minictl/minictl/cluster/keyring"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/sealing"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/takeover"
+	"github.com/minictl/minictl/cluster/trust"
+)
+
+// build opens the state and the replica, and assembles the objects on top of them.
+func build(ctx context.Context, cfg *Config) (*Cluster, error) {
+	log := cfg.Log.With("component", "cluster")
+	host, err := local.Load(statedir.Dir(cfg.Dir), Node{Name: cfg.Name, Version: cfg.Version, Witness: cfg.Witness}, log)
+	if err != nil {
+		return nil, err
+	}
+
+	others := peers.New(host, peers.Config{Wire: cfg.Wire, Now: cfg.Now, Log: cfg.Log})
+	storage := replica.Config{Log: cfg.Log}
+	if x := cfg.External; x != nil {
+		storage.External = &replica.External{Name: x.Name, Dial: x.Dial}
+	}
+	rep, err := replica.Open(ctx, host, others, storage)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &Cluster{Peers: others, Replica: rep, local: host, ops: newOperations()}
+	c.assemble(cfg, log)
+	return c, nil
+}
+
+// assemble builds each object from those before it.
+func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
+	dir, st, host := c.local.Dir(), c.Replica.Store(), connectedHost{c.local, c.Peers}
+	ring, err := keyring.Load(dir.Keyring())
+	if err != nil {
+		log.Error("cannot read the sealing keys; will fetch them from other members", "err", err)
+	}
+
+	sealer := sealing.New(ring, st, host, log)
+	authority := trust.New(st, host, cfg.Now, log)
+	stash := takeover.NewStash(dir.Stash())
+	ledger := takeover.NewLedger(st, stash, replicatingHost{c.local, c.Replica}, log)
+	c.Endpoints = presence.New(host, presence.Config{
+		Dir: dir, Incarnation: c.local.State().Incarnation, Log: log, MemberUp: c.Peers.ForgetSighting,
+	})
+
+	c.View = &View{
+		ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ledger: ledger,
+	}
+	c.Announcer = &Announcer{cfg: cfg, log: log, ops: c.ops, local: c.local, store: st, presence: c.Endpoints}
+	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
+	c.Partitions = &Partitions{log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, ledger: ledger}
+	c.Trust = &Trust{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, authority: authority,
+		partitions: c.Partitions,
+	}
+
+	c.roster = &roster{
+		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
+	}
+	admitter := &admission{
+		cfg: cfg, log: log, local: c.local, peers: c.Peers, store: st, ring: ring, authority: authority, ledger: ledger,
+		partitions: c.Partitions,
+	}
+	srv := &server{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints,
+		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, admission: admitter,
+	}
+	c.lifecycle = &lifecycle{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring,
+		announcer: c.Announcer, partitions: c.Partitions, roster: c.roster, server: srv,
+	}
+
+	c.addresses = &addressWatcher{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, presence: c.Endpoints, announcer: c.Announcer,
+		lifecycle: c.lifecycle,
+	}
+	c.enlister = &enlister{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
+		authority: authority, announcer: c.Announcer, admission: admitter, server: srv,
+	}
+
+	c.Membership = &Membership{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
+		ring: ring, authority: authority, view: c.View, partitions: c.Partitions, server: srv, lifecycle: c.lifecycle,
+		addresses: c.addresses,
+	}
+	c.Recovery = &Recovery{
+		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
+		ring: ring, stash: stash, ledger: ledger, view: c.View, partitions: c.Partitions, server: srv, lifecycle: c.lifecycle,
+	}
+}
+
+// connectedHost implements presence.Host, sealing.Members and trust.Host.
+type connectedHost struct {
+	*local.Host
+	*peers.Peers
+}
+
+func (h connectedHost) Session() presence.Session {
+	if s := h.Peers.Session(); s != nil {
+		return s
+	}
+	return nil
+}
+
+// replicatingHost implements takeover.Host.
+type replicatingHost struct {
+	*local.Host
+	replica *replica.Replica
+}
+
+func (h replicatingHost) Replica() takeover.Replica { return h.replica.Backend() }

@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store/external"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// Config configures a Cluster.
+type Config struct {
+	Dir     string // holds all persistent state; see package statedir
+	Name    string // of this host, unique in a cluster; default: the host name
+	Version string // of the daemon
+	Log     *slog.Logger
+	// Addresses lets this host follow its interfaces to new addresses. If nil, it waits for the old ones to return.
+	Addresses Addresses
+	// Now is the clock for certificates and join tokens. Nil means time.Now.
+	Now func() time.Time
+	// Step, if set, is called at each step of Init, Join, Leave and admission. An error fails the step. It is for
+	// tests.
+	Step func(name string) error
+	// Witness makes this host vote but run no containers.
+	Witness bool
+	// External, if set, is an external store that replaces raft.
+	External *External
+	// Wire is the network between members. Nil means the kernel's.
+	Wire transport.Wire
+}
+
+// External describes an external store that replaces raft.
+type External struct {
+	Name string // its address, safe to display
+	Dial func() (external.Remote, error)
+	// Advertise returns the addresses to advertise. It is retried on error, because at boot the interface may not be
+	// up.
+	Advertise func() (InitOptions, error)
+}
+
+func (cfg *Config) setDefaults() (err error) {
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Wire == nil {
+		cfg.Wire = transport.Kernel{}
+	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	if cfg.Step == nil {
+		cfg.Step = func(string) error { return nil }
+	}
+	if cfg.Name == "" {
+		cfg.Name, err = os.Hostname()
+	}
+	return err
+}
+
+// step runs do unless Config.Step fails the named step.
+func (cfg *Config) step(name string, do func() error) error {
+	if err := cfg.Step(name); err != nil {
+		return err
+	}
+	return do()
+}
+
+// errExternal returns the error for a raft-only command if an external store is configured, and otherwise nil.
+func (cfg *Config) errExternal(verb string) error {
+	if cfg.External == nil {
+		return nil
+	}
+	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s: "+
+		"hosts join that cluster by starting with this flag, without init, join or token. "+
+		"For a cluster without that store start the daemon without the flag: %w",
+		verb, cfg.External.Name, errdefs.ErrFailedPrecondition)
+}
+
+// Handlers are how a daemon serves the other members and follows them. Each may be nil.
+type Handlers struct {
+	// OnRecords is called after other hosts' records on these networks have changed and before the change is
+	// acknowledged. So when the sender's Publish returns, this host already resolves names and forwards packets
+	// accordingly.
+	OnRecords func(ctx context.Context, networks []string) error
+	// OnMembers is called by Start, and then after a member joined, left, failed or changed. Calls do not overlap.
+	OnMembers func()
+	// Yield commits or refuses another member's transaction that takes addresses from this host.
+	Yield replica.YieldFunc
+	// Streams are what members can read from this host, by name.
+	Streams map[string]StreamFunc
+}
+
+// StreamFunc serves a byte stream to a member, which may be this host; see rpc.StreamFunc.
+type StreamFunc = rpc.StreamFunc

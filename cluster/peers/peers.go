@@ -1,0 +1,125 @@
+// Package peers connects a host to the other members. It owns the control port, and knows who is alive, who is in
+// another epoch and who refuses this host.
+package peers
+
+import (
+	"bytes"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// Config configures Peers.
+type Config struct {
+	Wire transport.Wire
+	Now  func() time.Time // the clock for certificates
+	Log  *slog.Logger
+}
+
+// Peers is this host's link to the other members. It outlives its sessions, and is safe for concurrent use.
+type Peers struct {
+	cfg        Config
+	log        *slog.Logger
+	local      *local.Host
+	superseded chan node.ID
+
+	mu          sync.Mutex                // never held while calling local
+	sess        *Session                  // nil while nothing listens
+	streams     map[string]rpc.StreamFunc // nil until ServeStreams
+	sightings   map[node.ID]sighting
+	lastRefusal refusal
+}
+
+// New returns Peers without a session.
+func New(host *local.Host, cfg Config) *Peers {
+	return &Peers{
+		cfg:        cfg,
+		log:        cfg.Log.With("component", "cluster"),
+		local:      host,
+		superseded: make(chan node.ID, 1),
+		sightings:  map[node.ID]sighting{},
+	}
+}
+
+// Session returns the current session, or nil while this host is not listening.
+func (ps *Peers) Session() *Session {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.sess
+}
+
+// Client returns the current session's RPC client, or nil.
+func (ps *Peers) Client() *rpc.Client {
+	if s := ps.Session(); s != nil {
+		return s.client
+	}
+	return nil
+}
+
+// Credentials returns the current session's credentials, or nil.
+func (ps *Peers) Credentials() *identity.Credentials {
+	if s := ps.Session(); s != nil {
+		return s.Transport.Credentials()
+	}
+	return nil
+}
+
+// Alive reports whether gossip considers a member alive.
+func (ps *Peers) Alive(id node.ID) bool {
+	s := ps.Session()
+	return s != nil && s.Alive(string(id))
+}
+
+// Live returns the other members that gossip considers alive.
+func (ps *Peers) Live() []node.Node {
+	sess, self := ps.Session(), ps.local.Self().ID
+	if sess == nil {
+		return nil
+	}
+	var out []node.Node
+	for id, n := range ps.local.Known() {
+		if id != self && sess.Gossip.Alive(string(id)) {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// address prefers gossip's address: a member that has moved cannot update its node record until the leader reaches it.
+func (ps *Peers) address(id node.ID) (netip.AddrPort, bool) {
+	if s := ps.Session(); s != nil {
+		if addr, ok := s.Gossip.Address(string(id)); ok {
+			return addr, true
+		}
+	}
+	n, ok := ps.local.Node(id)
+	return n.Addr, ok && n.Addr.IsValid()
+}
+
+// SetKeys puts new gossip keys into effect and saves them.
+func (ps *Peers) SetKeys(keys [][]byte) {
+	err := ps.local.Update(func(st *statedir.State) {
+		if !st.Clustered || slices.EqualFunc(keys, st.Keys, bytes.Equal) {
+			return
+		}
+		if s := ps.Session(); s != nil {
+			if err := s.Gossip.SetKeys(keys); err != nil {
+				ps.log.Warn("cannot change gossip keys", "err", err)
+				return
+			}
+		}
+		st.Keys = keys
+	})
+	if err != nil {
+		ps.log.Warn("cannot save gossip keys", "err", err)
+	}
+}

@@ -1,0 +1,43 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// Probe tries a member's control port, with the results of transport.Probe.
+func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) error {
+	addr, ok := ps.address(id)
+	if !ok {
+		return fmt.Errorf("node %s has no address", id)
+	}
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().Addr.Addr(), addr.String(), timeout)
+}
+
+// SendProbe sends one packet to a member's gossip port.
+func (ps *Peers) SendProbe(id node.ID, token transport.ProbeToken) error {
+	s := ps.Session()
+	if s == nil {
+		return errNotListening("probe", id)
+	}
+	return s.Transport.SendProbe(string(id), token)
+}
+
+// HearProbes calls heard for each probe with this token until stop is called. heard must not block.
+func (ps *Peers) HearProbes(token transport.ProbeToken, heard func()) (stop func()) {
+	s := ps.Session()
+	if s == nil {
+		return func() {}
+	}
+	return s.Transport.HearProbes(token, heard)
+}
+
+func errNotListening(verb string, id node.ID) error {
+	return fmt.Errorf("%s node %s: this host is not listening: %w", verb, id, errdefs.ErrUnavailable)
+}

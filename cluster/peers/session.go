@@ -1,0 +1,157 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/gossip"
+	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// Session is the open control port and everything served on it. It has one identity, address and epoch.
+type Session struct {
+	Transport *transport.Transport
+	Gossip    *gossip.Gossip
+
+	client  *rpc.Client
+	servers []*rpc.Server
+	wg      sync.WaitGroup
+}
+
+// Client returns the client for calls to members.
+func (s *Session) Client() *rpc.Client { return s.client }
+
+// Alive reports whether gossip considers a member alive.
+func (s *Session) Alive(id string) bool { return s.Gossip.Alive(id) }
+
+// Drop closes all connections to a member.
+func (s *Session) Drop(id string) { s.Transport.Drop(id) }
+
+// Services are what a session serves.
+type Services struct {
+	Calls  map[transport.Protocol]func(*rpc.Server) // registers each protocol's calls
+	Raft   func(net.Listener)                       // serves until the listener is closed
+	Gossip gossip.Layer
+	// Authorize returns an error unless a node is a member.
+	Authorize func(context.Context, node.ID) error
+	// Untrusted is called after a handshake has failed for lack of trust. It must not block.
+	Untrusted func(id string)
+}
+
+// Listen opens the port and starts gossip. The session takes effect with SetSession.
+func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, services Services) (*Session, error) {
+	st := ps.local.State()
+	tr, err := transport.Listen(ctx, transport.Config{
+		Addr:        st.Self.Addr,
+		Credentials: cred,
+		Fence:       st.Fence(),
+		Peers:       directory{ps, services.Authorize},
+		Log:         ps.log,
+		Now:         ps.cfg.Now,
+		Wire:        ps.cfg.Wire,
+		Met:         ps.sighted,
+		Untrusted:   services.Untrusted,
+		Refused:     ps.refused,
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	s := &Session{Transport: tr}
+	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return tr.Dial(ctx, id, transport.RPC) })
+	for protocol, register := range services.Calls {
+		server := ps.newServer(protocol)
+		register(server)
+		s.servers = append(s.servers, server)
+		s.wg.Go(func() { server.Serve(tr.Listener(protocol)) })
+	}
+	s.wg.Go(func() { services.Raft(tr.Listener(transport.Raft)) })
+
+	s.Gossip, err = gossip.Start(gossip.Config{
+		ID: string(st.Self.ID), Addr: st.Self.Addr, Keys: st.Keys,
+		Meta:    gossip.Meta{Cluster: st.Cluster, Epoch: st.Epoch, Name: st.Self.Name, Version: st.Self.Version},
+		Network: network{tr}, Layer: services.Gossip, Log: ps.cfg.Log.With("component", "gossip"),
+	})
+	if err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+func (ps *Peers) newServer(protocol transport.Protocol) *rpc.Server {
+	s := rpc.NewServer(func(conn net.Conn) string { return conn.(*transport.Conn).Peer }, ps.log)
+	switch protocol {
+	case transport.Join:
+		return s.ForStrangers()
+	case transport.RPC:
+		rpc.HandleStreams(s, ps.serveStream)
+	}
+	return s
+}
+
+// SetSession makes s the current session and returns the previous one. Either may be nil.
+func (ps *Peers) SetSession(s *Session) (previous *Session) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	previous, ps.sess = ps.sess, s
+	return previous
+}
+
+// StopSession closes the port, if it is open, and waits for its servers.
+func (ps *Peers) StopSession() {
+	if s := ps.SetSession(nil); s != nil {
+		if err := s.close(); err != nil {
+			ps.log.Warn("close cluster port", "err", err)
+		}
+	}
+}
+
+func (s *Session) close() error {
+	var errs []error
+	if s.Gossip != nil {
+		errs = append(errs, s.Gossip.Stop())
+	}
+	errs = append(errs, s.Transport.Close())
+	for _, server := range s.servers {
+		errs = append(errs, server.Close())
+	}
+
+	s.client.Close()
+	s.wg.Wait()
+	return errors.Join(errs...)
+}
+
+// directory implements transport.Peers.
+type directory struct {
+	peers  *Peers
+	member func(context.Context, node.ID) error
+}
+
+func (d directory) Address(id string) (netip.AddrPort, bool) { return d.peers.address(node.ID(id)) }
+
+func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort) error {
+	if err := d.member(ctx, node.ID(id)); err != nil {
+		return err
+	}
+	if addr.IsValid() && d.peers.IsCopy(node.ID(id), addr) {
+		return d.peers.errCopy(node.ID(id))
+	}
+	return nil
+}
+
+// network implements gossip.Network with the transport.
+type network struct{ tr *transport.Transport }
+
+func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
+	return n.tr.DialAddr(ctx, id, addr, transport.Gossip)
+}
+
+func (n network) Streams() net.Listener { return n.tr.Listener(transport.Gossip) }
+
+func (n network) Packets() net.PacketConn { return n.tr.Packets() }

@@ -1,0 +1,114 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/connqueue"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/raft"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cluster/voters"
+)
+
+// Backend is this host's replica of the store, fed by raft or by an external store.
+type Backend interface {
+	store.Store
+	AppliedIndex() uint64
+	WaitApplied(ctx context.Context, index uint64) error
+	Usable() error
+	Close() error
+}
+
+// Quorum is implemented by a backend whose members elect a leader.
+type Quorum interface {
+	Leader() (id string, ok bool)
+	IsLeader() bool
+	LastLeader() string
+	LastContact() time.Time
+	Term() uint64
+	LeaderState() raft.LeaderState
+	Configuration() []raft.Peer
+	Unapplied() uint64
+	Err() error
+}
+
+// The optional interfaces of a backend. Raft has all of them, and an external store has none.
+var (
+	_ Quorum        = (*raft.Backend)(nil)
+	_ voters.Quorum = (*raft.Backend)(nil)
+	_ authz.Leader  = (*raft.Backend)(nil)
+)
+
+// leaderOf returns b's leader and whether it has one. An external store counts as a nameless leader while it is usable.
+func leaderOf(b Backend) (id string, ok bool) {
+	if q, ok := b.(Quorum); ok {
+		return q.Leader()
+	}
+	return "", b.Usable() == nil
+}
+
+// leads reports whether this host performs the leader's duties. With an external store every host does.
+func leads(b Backend) bool {
+	q, ok := b.(Quorum)
+	return !ok || q.IsLeader()
+}
+
+// leaderState returns how likely b is to answer a request now.
+func leaderState(b Backend) raft.LeaderState {
+	if q, ok := b.(Quorum); ok {
+		return q.LeaderState()
+	}
+	if b.Usable() != nil {
+		return raft.LeaderNone
+	}
+	return raft.LeaderReachable
+}
+
+// peersOf returns b's voters and learners. An external store has none.
+func peersOf(b Backend) []raft.Peer {
+	if q, ok := b.(Quorum); ok {
+		return q.Configuration()
+	}
+	return nil
+}
+
+// streams connects raft to other hosts. It exists in a cluster of one too, so that Init need not reopen the replica.
+type streams struct {
+	peers    *peers.Peers
+	incoming *connqueue.Listener
+}
+
+// Dial implements raft.StreamLayer.
+func (s *streams) Dial(ctx context.Context, id string) (net.Conn, error) {
+	sess := s.peers.Session()
+	if sess == nil {
+		return nil, fmt.Errorf("dial node %s: this host is alone: %w", id, errdefs.ErrUnavailable)
+	}
+	return sess.Transport.Dial(ctx, id, transport.Raft)
+}
+
+// Listener implements raft.StreamLayer.
+func (s *streams) Listener() net.Listener { return s.incoming }
+
+// AcceptRaft passes incoming raft connections to the current backend.
+func (rep *Replica) AcceptRaft(l net.Listener) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		rep.mu.Lock()
+		s := rep.streams
+		rep.mu.Unlock()
+		if s.incoming.Deliver(context.Background(), conn) != nil {
+			conn.Close()
+		}
+	}
+}

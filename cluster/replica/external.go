@@ -1,0 +1,126 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/contents"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/raft"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/store/external"
+	"github.com/minictl/minictl/cluster/store/journal"
+)
+
+// External is an external store that replaces raft.
+type External struct {
+	Name string // its address, safe to display
+	Dial func() (external.Remote, error)
+}
+
+// StoreError returns why the external store is unusable. It returns nil if it is usable or the cluster uses raft.
+func (rep *Replica) StoreError() error {
+	if e, ok := rep.Backend().(*externalBackend); ok {
+		return e.Usable()
+	}
+	return nil
+}
+
+// externalBackend is a replica of an external store. It has no quorum.
+type externalBackend struct {
+	*journal.Store
+	remote external.Remote
+}
+
+func (rep *Replica) openExternal(id node.ID) (Backend, error) {
+	r, err := rep.cfg.External.Dial()
+	if err != nil {
+		return nil, fmt.Errorf("cluster store %s: %w", rep.cfg.External.Name, err)
+	}
+	return &externalBackend{remote: r, Store: journal.Open(journal.Config{
+		Remote: r, Name: rep.cfg.External.Name, By: string(id), File: rep.local.Dir().ExternalReplica(),
+		Log: rep.cfg.Log.With("component", "store"),
+	})}, nil
+}
+
+// Close implements Backend.
+func (o *externalBackend) Close() error { return errors.Join(o.Store.Close(), o.remote.Close()) }
+
+// chooseStore reconciles the configured store with the one used so far. State never moves between stores, because the
+// new store has not committed it.
+func (rep *Replica) chooseStore(ctx context.Context) error {
+	x, was := rep.cfg.External, rep.local.State().Store
+	switch {
+	case x == nil && was == "", x != nil && was == x.Name:
+		return nil
+	case x == nil && rep.local.Clustered():
+		return fmt.Errorf("the state of this host's cluster is kept by %s: "+
+			"start the daemon with --cluster-store and that address; to take this host out of the cluster, "+
+			"run `minictl cluster leave` then: %w",
+			was, errdefs.ErrFailedPrecondition)
+	case was != "" && rep.local.Clustered():
+		if err := rep.sameJournal(ctx); err != nil {
+			return err
+		}
+	case rep.local.Clustered():
+		return fmt.Errorf("the state of this host's cluster is kept by its own hosts, not by %s: to move this host, "+
+			"start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w",
+			x.Name, errdefs.ErrFailedPrecondition)
+	case was == "":
+		if err := rep.dropClusterOfOne(ctx); err != nil {
+			return err
+		}
+	default: // never joined the former store's cluster
+		if err := statedir.RemoveFile(rep.local.Dir().ExternalReplica()); err != nil {
+			return err
+		}
+	}
+
+	return rep.local.ChangeState(func(st *statedir.State) {
+		st.Store = ""
+		if x != nil {
+			st.Store = x.Name
+		}
+	})
+}
+
+// sameJournal verifies that the configured address leads to the store used so far.
+func (rep *Replica) sameJournal(ctx context.Context) error {
+	b, err := rep.openExternal(rep.local.Self().ID)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(b.(*externalBackend).Sync(ctx), b.Close())
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("the state of this host's cluster is kept by %s, and it is not certain that %s is the same store: "+
+		"start the daemon with --cluster-store and the former address; to move this host, run `minictl cluster leave` then, "+
+		"and start it with the new one: %w (%w)",
+		rep.local.State().Store, rep.cfg.External.Name, err, errdefs.ErrFailedPrecondition)
+}
+
+// dropClusterOfOne deletes the raft store of a cluster of one. It fails if that holds users' objects.
+func (rep *Replica) dropClusterOfOne(ctx context.Context) error {
+	if _, err := os.Stat(rep.local.Dir().Raft()); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	b, err := raft.Open(ctx, raft.Config{
+		Dir:       rep.local.Dir().Raft(),
+		NodeID:    string(rep.local.Self().ID),
+		Log:       rep.cfg.Log,
+		Bootstrap: true,
+	})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(contents.CheckEmpty(ctx, b), b.Close()); err != nil {
+		return fmt.Errorf("use cluster store %s: %w (start the daemon without --cluster-store for that)", rep.cfg.External.Name, err)
+	}
+	return os.RemoveAll(rep.local.Dir().Raft())
+}

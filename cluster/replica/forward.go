@@ -1,0 +1,91 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// txnReply carries a conflict as data, because an RPC error would lose its key and revisions.
+type txnReply struct {
+	Rev      store.Revision       `json:"rev"`
+	Conflict *store.ConflictError `json:"conflict,omitempty"`
+}
+
+func replyTo(rev store.Revision, err error) (txnReply, error) {
+	var conflict *store.ConflictError
+	if errors.As(err, &conflict) {
+		return txnReply{Conflict: conflict}, nil
+	}
+	return txnReply{Rev: rev}, err
+}
+
+type rangeRequest struct {
+	Prefix string `json:"prefix"`
+}
+
+type rangeReply struct {
+	Pairs []store.Pair   `json:"pairs"`
+	Rev   store.Revision `json:"rev"`
+}
+
+// forwarder forwards store requests to the leader.
+type forwarder struct{ peers *peers.Peers }
+
+// Txn implements raft.Forwarder.
+func (f forwarder) Txn(ctx context.Context, leader string, t store.Txn) (store.Revision, error) {
+	s := f.peers.Session()
+	if s == nil {
+		return 0, fmt.Errorf("ask node %s: this host is not listening: %w", leader, errdefs.ErrUnavailable)
+	}
+	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), leader, callTxn, t, false)
+	if err != nil {
+		return 0, err
+	}
+	if reply.Conflict != nil {
+		return 0, reply.Conflict
+	}
+	return reply.Rev, nil
+}
+
+// Range implements raft.Forwarder.
+func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pair, store.Revision, error) {
+	s := f.peers.Session()
+	if s == nil {
+		return nil, 0, fmt.Errorf("ask node %s: this host is not listening: %w", leader, errdefs.ErrUnavailable)
+	}
+	reply, err := rpc.Call[rangeRequest, rangeReply](ctx, s.Client(), leader, callRange, rangeRequest{Prefix: prefix}, true)
+	return reply.Pairs, reply.Rev, err
+}
+
+// serveTxn commits a forwarded transaction if its sender is authorized.
+func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
+	guard := authz.Guard{Store: rep.Backend(), Active: rep.isActive, Refused: rep.logRefusedWrite}
+	return replyTo(guard.Txn(ctx, node.ID(rpc.Peer(ctx)), t))
+}
+
+func (rep *Replica) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
+	leader, err := authz.AsLeader(rep.Backend())
+	if err != nil {
+		return rangeReply{}, err
+	}
+	pairs, rev, err := leader.LocalRange(ctx, r.Prefix)
+	return rangeReply{Pairs: pairs, Rev: rev}, err
+}
+
+func (rep *Replica) logRefusedWrite(id node.ID, err error) {
+	rep.log.Warn("refused what a member asked for", "node", id, "name", rep.local.NameOf(id), "err", err)
+}
+
+// isActive reports whether a node is alive and a raft peer. Removing a node drops it from raft first.
+func (rep *Replica) isActive(id node.ID) bool {
+	return rep.peers.Alive(id) && rep.IsPeer(id)
+}

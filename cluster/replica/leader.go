@@ -1,0 +1,92 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/raft"
+)
+
+// Leader returns the raft leader and whether there is one. With an external store the ID is empty, and the boolean
+// reports whether that store is usable.
+func (rep *Replica) Leader() (node.ID, bool) {
+	id, ok := leaderOf(rep.Backend())
+	return node.ID(id), ok
+}
+
+// Leads reports whether this host performs the leader's duties. With an external store every host does.
+func (rep *Replica) Leads() bool { return leads(rep.Backend()) }
+
+// HasLeader reports whether store requests can be expected to succeed.
+func (rep *Replica) HasLeader() bool { return leaderState(rep.Backend()) == raft.LeaderReachable }
+
+// leaderCheck is how often WithLeader checks the leader.
+const leaderCheck = 50 * time.Millisecond
+
+// errNoLeader is the cause with which WithLeader cancels its context.
+var errNoLeader = fmt.Errorf("no leader can be heard: %w", errdefs.ErrUnavailable)
+
+// WithLeader returns a context for store requests that is canceled once no answer can be expected: at once if there is no
+// leader, and after patience if the leader is silent.
+func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
+	out, cancel := context.WithCancelCause(ctx)
+	done := func() { cancel(context.Canceled) }
+	if leaderState(rep.Backend()) == raft.LeaderNone {
+		cancel(errNoLeader)
+		return out, done
+	}
+
+	began := time.Now()
+	go func() { // ends with the context
+		tick := time.NewTicker(leaderCheck)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+			case <-out.Done():
+				return
+			}
+			p := leaderState(rep.Backend())
+			if p == raft.LeaderNone || p == raft.LeaderSuspect && time.Since(began) > patience {
+				cancel(errNoLeader)
+				return
+			}
+		}
+	}()
+	return out, done
+}
+
+// Term returns the current raft term, or 0 with an external store.
+func (rep *Replica) Term() uint64 {
+	if q, ok := rep.Backend().(Quorum); ok {
+		return q.Term()
+	}
+	return 0
+}
+
+// Stopped returns the error that halted this host's replica, or nil. A replica halts at an entry from a newer release
+// that it cannot apply, because skipping it would make the replicas diverge.
+func (rep *Replica) Stopped() error {
+	if q, ok := rep.Backend().(Quorum); ok {
+		return q.Err()
+	}
+	return nil
+}
+
+// LeaderElsewhere asks the live members for a leader that this host cannot reach.
+func (rep *Replica) LeaderElsewhere(ctx context.Context) (who, how string, ok bool) {
+	for id, r := range rep.askLive(ctx, callTimeout) {
+		switch leader := node.ID(r.Leader); leader {
+		case "", rep.local.Self().ID:
+		case id:
+			return rep.local.NameOf(id), "and answers", true
+		default:
+			return rep.local.NameOf(leader), "as " + rep.local.NameOf(id) + " says", true
+		}
+	}
+	return "", "", false
+}

@@ -1,0 +1,160 @@
+// Package replica keeps this host's copy of the cluster's store, fed by raft or by an external store. It forwards
+// requests to the leader, and serves them while this host leads.
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/minictl/minictl/cluster/connqueue"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/raft"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/stable"
+)
+
+// Config configures a Replica.
+type Config struct {
+	Log      *slog.Logger
+	External *External // nil for raft
+}
+
+// Replica is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
+// It is safe for concurrent use, but callers must serialize Reopen, CloseBackend and Close.
+type Replica struct {
+	cfg   Config
+	log   *slog.Logger
+	local *local.Host
+	peers *peers.Peers
+	store *stable.Store
+
+	mu      sync.Mutex
+	backend Backend
+	streams *streams
+	opened  time.Time
+
+	yield            atomic.Pointer[YieldFunc] // nil until ServeYield
+	skipLearnerUntil atomic.Int64              // Unix nanoseconds; see awaitLearner
+	votersPaused     atomic.Bool
+}
+
+// Open finishes any interrupted epoch change and opens the store that cfg names.
+func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *Replica, err error) {
+	rep = &Replica{cfg: cfg, log: cfg.Log.With("component", "cluster"), local: host, peers: others}
+	if err := rep.finishEpoch(ctx); err != nil {
+		return nil, err
+	}
+	if err := rep.chooseStore(ctx); err != nil {
+		return nil, err
+	}
+
+	if rep.backend, rep.streams, err = rep.openBackend(ctx, host.Self().ID, !host.Clustered()); err != nil {
+		return nil, err
+	}
+	rep.store = stable.New(rep.backend, rep.awaitLearner)
+	return rep, nil
+}
+
+// Store returns the replicated store. The value stays valid when Join or Leave move the host to another cluster, and
+// watchers receive the difference.
+func (rep *Replica) Store() store.Store { return rep.store }
+
+// Backend returns the current backend, which may be closed.
+func (rep *Replica) Backend() Backend {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	return rep.backend
+}
+
+func (rep *Replica) openBackend(ctx context.Context, id node.ID, bootstrap bool) (Backend, *streams, error) {
+	s := &streams{peers: rep.peers, incoming: connqueue.New(&net.TCPAddr{})}
+	if rep.local.State().Store != "" {
+		b, err := rep.openExternal(id)
+		return b, s, err
+	}
+
+	b, err := raft.Open(ctx, raft.Config{
+		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers},
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	rep.mu.Lock()
+	rep.opened = time.Now()
+	rep.mu.Unlock()
+	return b, s, nil
+}
+
+// CloseBackend closes the backend so that it can be replaced. Until Reopen, the store only serves local reads.
+func (rep *Replica) CloseBackend() error { return rep.Backend().Close() }
+
+// Reopen finishes any pending epoch change and replaces the closed backend. With bootstrap, an empty directory becomes a
+// new cluster with this host as its only voter.
+func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
+	if err := rep.finishEpoch(ctx); err != nil {
+		return err
+	}
+
+	b, s, err := rep.openBackend(ctx, rep.local.Self().ID, bootstrap)
+	if err != nil {
+		return err
+	}
+
+	rep.mu.Lock()
+	rep.backend, rep.streams = b, s
+	rep.mu.Unlock()
+	rep.store.Replace(b)
+	return nil
+}
+
+// Close closes the replica for good, and ends all watches.
+func (rep *Replica) Close() error {
+	rep.store.Close()
+	return rep.CloseBackend()
+}
+
+// OpenedAt returns when the replica was opened, the earliest time a leader could have been heard.
+func (rep *Replica) OpenedAt() time.Time {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	return rep.opened
+}
+
+// finishEpoch completes an epoch change that was interrupted.
+func (rep *Replica) finishEpoch(ctx context.Context) error {
+	st := rep.local.State()
+	switch {
+	case st.Rejoining:
+		return rep.dropReplica()
+	case st.Recovering:
+		return rep.recoverReplica(ctx)
+	}
+	return nil
+}
+
+func (rep *Replica) dropReplica() error {
+	if err := os.RemoveAll(rep.local.Dir().Raft()); err != nil {
+		return err
+	}
+	// If this fails, the replica is dropped again next time. That is harmless, because it is still empty.
+	return rep.local.ChangeState(func(st *statedir.State) { st.Rejoining = false })
+}
+
+// recoverReplica rewrites the closed replica so that this host is the only voter.
+func (rep *Replica) recoverReplica(ctx context.Context) error {
+	self := rep.local.Self().ID
+	if err := raft.Recover(ctx, raft.Config{Dir: rep.local.Dir().Raft(), NodeID: string(self), Log: rep.cfg.Log}); err != nil {
+		return err
+	}
+	return rep.local.ChangeState(func(st *statedir.State) { st.Recovering = false })
+}

@@ -1,0 +1,153 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/raft"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/voters"
+)
+
+// Configuration returns the voters and learners. An external store has none.
+func (rep *Replica) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
+
+// IsPeer reports whether a node is a voter or a learner.
+func (rep *Replica) IsPeer(id node.ID) bool {
+	for _, p := range peersOf(rep.Backend()) {
+		if p.ID == string(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsVoter reports whether a node votes.
+func (rep *Replica) IsVoter(id node.ID) bool {
+	return slices.Contains(peersOf(rep.Backend()), raft.Peer{ID: string(id), Voter: true})
+}
+
+// Voters returns the manager of the current backend's voters. ok is false for an external store.
+func (rep *Replica) Voters() (g voters.Group, ok bool) {
+	return rep.voterGroup(rep.Backend(), rep.peers.Session())
+}
+
+// voterGroup returns the manager of b's voters, with liveness as session s sees it. s may be nil. ok is false for an
+// external store.
+func (rep *Replica) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
+	q, ok := b.(voters.Quorum)
+	alive := func(id string) bool { return s != nil && s.Alive(id) }
+	return voters.Group{Quorum: q, Self: string(rep.local.Self().ID), Alive: alive, Log: rep.log}, ok
+}
+
+// ReconcileVoters takes one step toward the configuration that the members call for, if this host leads.
+func (rep *Replica) ReconcileVoters(ctx context.Context) {
+	b, s := rep.Backend(), rep.peers.Session()
+	g, ok := rep.voterGroup(b, s)
+	if !ok || s == nil || rep.votersPaused.Load() || !leads(b) {
+		return
+	}
+
+	pairs, _, err := b.Range(ctx, keyspace.NodePrefix, false)
+	if err != nil {
+		rep.log.Warn("cannot read the node table", "err", err)
+		return
+	}
+	g.Reconcile(ctx, node.DecodeAll(pairs, rep.log))
+}
+
+// PauseVoters keeps ReconcileVoters from undoing what a leaving host does, until resume is called.
+func (rep *Replica) PauseVoters() (resume func()) {
+	rep.votersPaused.Store(true)
+	return func() { rep.votersPaused.Store(false) }
+}
+
+// RemoveNode drops a node from raft, and then from the store.
+func (rep *Replica) RemoveNode(ctx context.Context, id node.ID) error {
+	if _, err := rep.onLeader(ctx, callRemove, memberRequest{ID: id}, rep.removePeer); err != nil {
+		return err
+	}
+	return node.Remove(ctx, rep.store, id)
+}
+
+// serveForget drops a node that is leaving or failed to join. A host may ask only for itself.
+func (rep *Replica) serveForget(ctx context.Context, r memberRequest) (appliedBody, error) {
+	if peer := rpc.Peer(ctx); peer != string(r.ID) {
+		return appliedBody{}, fmt.Errorf("node %s may not remove node %s: %w", peer, r.ID, errdefs.ErrPermissionDenied)
+	}
+	return appliedBody{}, rep.RemoveNode(ctx, r.ID)
+}
+
+// onLeader runs do if this host leads, and otherwise forwards the named call to the leader.
+func (rep *Replica) onLeader(
+	ctx context.Context, name string, r memberRequest, do func(context.Context, node.ID) (appliedBody, error),
+) (appliedBody, error) {
+	b := rep.Backend()
+	if leads(b) {
+		reply, err := do(ctx, r.ID)
+		if err != nil && !leads(b) {
+			err = fmt.Errorf("change the cluster's members: the leader changes: %w: %w", err, errdefs.ErrUnavailable)
+		}
+		return reply, err
+	}
+
+	leader, ok := leaderOf(b)
+	s := rep.peers.Session()
+	if !ok || s == nil || r.Forwarded || node.ID(leader) == rep.local.Self().ID {
+		return appliedBody{}, fmt.Errorf("change the cluster's members: no leader answers: %w", errdefs.ErrUnavailable)
+	}
+	return rpc.Call[memberRequest, appliedBody](ctx, s.Client(), leader, name, memberRequest{ID: r.ID, Forwarded: true}, true)
+}
+
+// addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
+func (rep *Replica) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
+	b := rep.Backend()
+	if _, ok, err := store.Get(ctx, b, node.Key(id), false); err != nil {
+		return appliedBody{}, err
+	} else if !ok {
+		return appliedBody{}, fmt.Errorf("node %s has not been admitted: %w", id, errdefs.ErrFailedPrecondition)
+	}
+
+	// Raft dials the node at once, so its address must be in the node table.
+	if err := rep.local.AwaitMember(ctx, id); err != nil {
+		return appliedBody{}, err
+	}
+	if q, ok := b.(voters.Quorum); ok {
+		if err := q.AddLearner(ctx, string(id)); err != nil {
+			return appliedBody{}, err
+		}
+	}
+	return appliedBody{Index: b.AppliedIndex()}, nil
+}
+
+// removePeer drops a node from raft. It pings the other voters, because gossip may not have noticed a failure yet.
+func (rep *Replica) removePeer(ctx context.Context, id node.ID) (appliedBody, error) {
+	b, s := rep.Backend(), rep.peers.Session()
+	var err error
+	if g, ok := rep.voterGroup(b, s); ok {
+		err = g.Remove(ctx, string(id), func(voter string) bool {
+			return s == nil || s.Alive(voter) && rep.ping(ctx, s.Client(), voter)
+		})
+	}
+	return appliedBody{Index: b.AppliedIndex()}, err
+}
+
+// pingTimeout is how long a voter has to answer before it is demoted during a removal. One that was merely busy is
+// promoted again soon.
+const pingTimeout = time.Second
+
+// ping reports whether a member responds within pingTimeout.
+func (rep *Replica) ping(ctx context.Context, client *rpc.Client, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	_, err := rpc.Call[appliedBody, appliedBody](ctx, client, id, callApplied, appliedBody{}, true)
+	return err == nil
+}

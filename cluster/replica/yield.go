@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// YieldFunc commits or refuses another member's transaction that takes addresses from this host.
+type YieldFunc func(ctx context.Context, t store.Txn) (store.Revision, error)
+
+// ServeYield sets the handler for other members' Yield; nil refuses all. Until then they get rpc.ErrStarting.
+func (rep *Replica) ServeYield(f YieldFunc) { rep.yield.Store(&f) }
+
+// Yield asks owner to commit a transaction that takes addresses away from it. Only the owner knows whether it is using
+// a reserved address. If it refuses, Yield returns its error.
+func (rep *Replica) Yield(ctx context.Context, owner node.ID, t store.Txn) (store.Revision, error) {
+	s := rep.peers.Session()
+	if s == nil {
+		return 0, fmt.Errorf("ask node %s: this host is not listening: %w", owner, errdefs.ErrUnavailable)
+	}
+	reply, err := rpc.Call[store.Txn, txnReply](ctx, s.Client(), string(owner), callYield, t, false)
+	if err != nil {
+		return 0, err
+	}
+	if reply.Conflict != nil {
+		return 0, reply.Conflict
+	}
+	_ = rep.Backend().WaitApplied(ctx, uint64(reply.Rev)) // read your writes, as after Txn
+	return reply.Rev, nil
+}
+
+func (rep *Replica) serveYield(ctx context.Context, t store.Txn) (txnReply, error) {
+	yield := rep.yield.Load()
+	if yield == nil {
+		return txnReply{}, rpc.ErrStarting
+	}
+	if *yield == nil {
+		return txnReply{}, fmt.Errorf("yield: this host does not hand over addresses: %w", errdefs.ErrNotImplemented)
+	}
+
+	asker := node.ID(rpc.Peer(ctx))
+	if err := authz.CheckYield(asker, t); err != nil {
+		rep.logRefusedWrite(asker, err)
+		return txnReply{}, err
+	}
+
+	member, err := authz.Membership(ctx, rep.Backend(), asker, false) // an address claimed by a removed node would never be freed
+	if err != nil {
+		return txnReply{}, err
+	}
+
+	t.If = append(slices.Clip(t.If), member)
+	return replyTo((*yield)(ctx, t))
+}

@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"github.com/minictl/minictl/cluster/sealing"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Secrets encrypts secrets with keys that only members have.
+type Secrets struct {
+	ops    *operations
+	sealer *sealing.Sealer
+}
+
+// Seal encrypts a secret for storage in the store. Any member can decrypt it with Open.
+func (s *Secrets) Seal(plain []byte) ([]byte, error) {
+	ctx, cancel := s.ops.withTimeout(s.ops.ctx, opTimeout)
+	defer cancel()
+	return s.sealer.Seal(ctx, plain)
+}
+
+// Open decrypts the result of Seal.
+func (s *Secrets) Open(sealed []byte) ([]byte, error) { return s.sealer.Open(s.ops.ctx, sealed) }
+
+// watchSealing fetches each new sealing key right away, because its creator may be gone by the time it is needed.
+func (s *Secrets) watchSealing(batches <-chan []store.Event) {
+	ctx := s.ops.ctx
+	for range batches {
+		if s.sealer.KeyMissing(ctx) {
+			everySecond(ctx, func() (done bool) {
+				s.sealer.Exchange(ctx)
+				return !s.sealer.KeyMissing(ctx)
+			})
+		}
+	}
+}

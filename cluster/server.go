@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/minictl/minictl/cluster/gossip"
+	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/sealing"
+	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cluster/trust"
+)
+
+// Names of the calls that this package serves. Packages replica, presence, sealing and trust define further calls.
+const (
+	callAdmit  = "admit"
+	callRejoin = "rejoin"
+	callMet    = "met"
+)
+
+// server opens the control port, and routes what arrives there.
+type server struct {
+	cfg       *Config
+	log       *slog.Logger
+	ops       *operations
+	local     *local.Host
+	peers     *peers.Peers
+	replica   *replica.Replica
+	presence  *presence.Replicator
+	sealer    *sealing.Sealer
+	authority *trust.Manager
+	trust     *Trust
+	roster    *roster
+	admission *admission
+}
+
+// listen starts the session of the cluster that cluster.json names.
+func (srv *server) listen() error {
+	cred, err := srv.local.Key().LoadCredentials(srv.local.Dir().Identity())
+	if err != nil {
+		return err
+	}
+	if cred, err = srv.trust.renewed(cred, srv.cfg.Now()); err != nil {
+		return err
+	}
+	return srv.startSession(cred)
+}
+
+// keepListening is listen, retried in the background. At boot the advertised address may not exist yet.
+func (srv *server) keepListening() {
+	if err := srv.listen(); err != nil {
+		srv.log.Warn("cannot listen on the cluster port yet, trying again", "err", err)
+		srv.ops.spawn(srv.listenLater)
+	}
+}
+
+func (srv *server) listenLater(ctx context.Context) {
+	everySecond(ctx, func() (done bool) {
+		if !srv.ops.tryLock() { // Close waits for this goroutine
+			return false
+		}
+		defer srv.ops.unlock()
+		return !srv.local.Clustered() || srv.peers.Session() != nil || ctx.Err() != nil || srv.listen() == nil
+	})
+}
+
+// startSession opens the port and starts gossip. Callers other than Open hold the operation lock.
+func (srv *server) startSession(cred *identity.Credentials) error {
+	s, err := srv.peers.Listen(srv.ops.ctx, cred, peers.Services{
+		Calls: map[transport.Protocol]func(*rpc.Server){
+			transport.RPC:    srv.handleCalls,
+			transport.Join:   func(s *rpc.Server) { rpc.Handle(s, callAdmit, srv.admission.admit) },
+			transport.Rejoin: func(s *rpc.Server) { rpc.Handle(s, callRejoin, srv.admission.serveRejoin) },
+			transport.Renew:  func(s *rpc.Server) { rpc.Handle(s, trust.CallRenew, srv.trust.serveRenew) },
+		},
+		Raft:      srv.replica.AcceptRaft,
+		Gossip:    layer{srv.presence, srv.local},
+		Authorize: srv.roster.authorize,
+		Untrusted: func(id string) { srv.ops.spawn(func(ctx context.Context) { srv.trust.renewVia(ctx, NodeID(id)) }) },
+	})
+	if err != nil {
+		return err
+	}
+
+	srv.setSession(s)
+	return nil
+}
+
+// setSession makes s the current session. Gossip events that arrived earlier were ignored and will not be repeated, so
+// it replays them.
+func (srv *server) setSession(s *peers.Session) {
+	srv.peers.SetSession(s)
+	for _, n := range srv.peers.Live() {
+		srv.presence.MemberUp(string(n.ID))
+	}
+}
+
+// handleCalls registers the calls that members of the same epoch may make.
+func (srv *server) handleCalls(s *rpc.Server) {
+	srv.replica.Register(s)
+	srv.presence.Register(s)
+	srv.sealer.Register(s)
+	srv.authority.Register(s)
+	rpc.Handle(s, callMet, srv.roster.serveMet)
+}
+
+// layer implements gossip.Layer. Gossip's events and digests go straight to the Replicator.
+type layer struct {
+	*presence.Replicator
+	local *local.Host
+}
+
+// Peers implements gossip.Layer.
+func (l layer) Peers() []gossip.Peer {
+	var out []gossip.Peer
+	for id, n := range l.local.Known() {
+		out = append(out, gossip.Peer{ID: string(id), Addr: n.Addr})
+	}
+	return out
+}

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/takeover"
+)
+
+// View is the cluster as this host sees it. It changes nothing and contacts nobody.
+type View struct {
+	ops      *operations
+	local    *local.Host
+	peers    *peers.Peers
+	replica  *replica.Replica
+	presence *presence.Replicator
+	ledger   *takeover.Ledger
+}
+
+// ID returns the cluster's UUID.
+func (v *View) ID() string { return v.local.State().Cluster }
+
+// Epoch returns the current epoch, "<counter>.<random>". A takeover starts a new one.
+func (v *View) Epoch() string { return v.local.State().Epoch }
+
+// Clustered reports whether this host is in a cluster that others can join, as opposed to a cluster of one.
+func (v *View) Clustered() bool { return v.local.Clustered() }
+
+// ExternalStore returns the address of the external store, or "" if the cluster uses raft.
+func (v *View) ExternalStore() string { return v.local.State().Store }
+
+// Self returns this host's node record. It has no addresses in a cluster of one.
+func (v *View) Self() Node { return v.local.Self() }
+
+// Members returns all nodes, including this host, sorted by name.
+func (v *View) Members() []Member {
+	votes := map[NodeID]bool{}
+	for _, p := range v.replica.Configuration() {
+		votes[NodeID(p.ID)] = p.Voter
+	}
+
+	leader, led := v.replica.Leader()
+	self := v.local.Self()
+	nodes := v.local.Known()
+	nodes[self.ID] = self
+	members := make([]Member, 0, len(nodes))
+	for id, n := range nodes {
+		members = append(members, Member{
+			Node: n, Voter: votes[id], Leader: led && leader == id,
+			Alive:     id == self.ID || v.peers.Alive(id),
+			Endpoints: v.presence.Count(id),
+		})
+	}
+
+	slices.SortFunc(members, func(a, b Member) int {
+		if d := strings.Compare(a.Name, b.Name); d != 0 {
+			return d
+		}
+		return strings.Compare(string(a.ID), string(b.ID))
+	})
+	return members
+}
+
+// How long the replica's WithLeader waits for a silent leader, which may only be busy.
+const (
+	ShortLeaderWait = 300 * time.Millisecond // for callers with a fallback
+	LongLeaderWait  = 3 * time.Second        // for callers without one
+)
+
+// OtherEpoch is a member that is reachable but in another epoch.
+type OtherEpoch = peers.OtherEpoch
+
+// Status is this host's view of the cluster's ability to commit.
+type Status struct {
+	HasLeader bool      // store requests can be expected to succeed
+	Heard     time.Time // last contact with another leader, or when this host stepped down; zero: never since Open
+	Led       NodeID    // the last known leader; empty: none since Open
+	Since     time.Time // the later of Heard and the opening of the replica
+	// Shown lists members that are down but whose records stay in effect, because only their daemon is away or their
+	// host has not been probed yet.
+	Shown []NodeID
+	// Missing lists hosts that have not rejoined since the last takeover. They keep their addresses until they are
+	// removed.
+	Missing     []NodeID
+	OtherEpochs []OtherEpoch
+	Refused     string // why the other members reject this host; empty if they do not
+}
+
+// Status returns this host's view without contacting other members.
+func (v *View) Status() Status {
+	st := Status{HasLeader: v.replica.HasLeader(), Refused: v.peers.Refused(), OtherEpochs: v.peers.OtherEpochs()}
+	if q, ok := v.replica.Backend().(replica.Quorum); ok {
+		st.Heard, st.Led = q.LastContact(), NodeID(q.LastLeader())
+	}
+	st.Since = later(st.Heard, v.replica.OpenedAt())
+
+	for _, m := range v.Members() {
+		if !m.Alive && v.presence.Shows(m.ID) {
+			st.Shown = append(st.Shown, m.ID)
+		}
+	}
+	if t, ok := v.ledger.Last(v.ops.ctx); ok {
+		st.Missing = v.local.StillMembers(t.Missing)
+	}
+	return st
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

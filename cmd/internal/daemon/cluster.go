@@ -1,0 +1,43 @@
+package daemon
+
+import (
+	"maps"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/images"
+	"github.com/minictl/minictl/cmd/internal/overview"
+	"github.com/minictl/minictl/cmd/internal/services/logs"
+	"github.com/minictl/minictl/cmd/internal/volumes/move"
+)
+
+// withCluster adds the cluster's objects to cfg.
+func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
+	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.Replica, cl.Endpoints, cl.Announcer
+	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
+	return cfg
+}
+
+// handlers returns how this host serves and follows the other members.
+func (d *daemon) handlers() cluster.Handlers {
+	reporter := &overview.Reporter{Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}}
+	streams := map[string]cluster.StreamFunc{
+		images.StreamImage: d.images.ServeImage,
+		images.StreamBlob:  d.images.ServeBlob,
+		overview.Stream:    reporter.Serve,
+		move.Stream:        d.mover.Serve,
+		logs.Stream:        logs.Serve(d.host.Engine),
+	}
+	maps.Copy(streams, d.survey.Streams())
+
+	return cluster.Handlers{
+		Streams:   streams,
+		Yield:     d.host.Leases.Yield,
+		OnRecords: d.host.DataPath.RecordsChanged,
+		OnMembers: func() {
+			d.members.Send()
+			d.seen.Send()
+			d.host.MembersChanged()
+		},
+	}
+}
