@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/state"
@@ -18,7 +19,7 @@ import (
 // Keys of the cluster's store.
 const (
 	// KeyNetwork is where a global network's record lies, by its ID.
-	KeyNetwork = "network/"
+	KeyNetwork = keyspace.NetworkPrefix
 	// KeyNetworks is written by every creation and removal of a network.
 	// A transaction that is conditional on its revision has therefore seen all networks.
 	KeyNetworks = "networks"

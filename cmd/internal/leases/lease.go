@@ -9,15 +9,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
 // Keys of the cluster's store.
 const (
-	keyAddress = "address/" // <network>/<ip>
+	keyAddress = keyspace.AddressPrefix // <network>/<ip>
 	// keyUse, followed by a network's ID, is written with every lease there.
 	// A transaction that is conditional on its revision has therefore seen all leases.
-	keyUse = "use/"
+	keyUse = keyspace.UsePrefix
 )
 
 // lease is the value of an address's key: who has the address. The key's existence is the lease; an address without a key is

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/undo"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
 // keyPools is the store's key for the ranges that overlays' subnets are cut from, if cluster init was given any.
-const keyPools = "address-pools"
+const keyPools = keyspace.Pools
 
 // Pools are the ranges stored at keyPools.
 type Pools struct {

@@ -5,14 +5,15 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
 // Key prefixes of what ties replicas to their data. They begin with PrefixTasks, so that a host learns of a binding no
 // later than of the task that it applies to.
 const (
-	KeyBinding = "task-binding/" // see Binding.Key
-	KeyHold    = "task-hold/"    // see Hold.Key
+	KeyBinding = keyspace.BindingPrefix // see Binding.Key
+	KeyHold    = "task-hold/"           // see Hold.Key
 )
 
 // Replica identifies a place in a service. It uses the service's name, which a redeployed stack keeps.

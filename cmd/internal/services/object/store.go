@@ -8,21 +8,22 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
 // Key prefixes in the store, each followed by an ID.
 const (
-	KeyService = "service/"
+	KeyService = keyspace.ServicePrefix
 	KeyTask    = "task/"
 	KeyStatus  = "task-status/"
-	KeySecret  = "secret/"
-	KeyConfig  = "config/"
+	KeySecret  = keyspace.SecretPrefix
+	KeyConfig  = keyspace.ConfigPrefix
 	// KeyVolumes, followed by a node ID, holds the names of that node's volumes. Older releases know no other report.
 	KeyVolumes = "task-volumes/"
 	// KeyConfigData, followed by a config ID, holds the raw data. Encoded as JSON, the largest config would not fit in
 	// a transaction.
-	KeyConfigData = "config-data/"
+	KeyConfigData = keyspace.ConfigDataPrefix
 )
 
 // KeyNames is rewritten by every change to the names of services, secrets or configs, or to published ports. A
