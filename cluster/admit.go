@@ -90,6 +90,9 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 
 	n := r.Node
 	n.ID, n.Joined = NodeID(id), time.Now().UTC().Truncate(time.Second)
+	if earlier, ok := ad.local.Node(n.ID); ok {
+		n.Joined = earlier.Joined // a retry must not change the record of a host that still looks active
+	}
 	if err := n.Check(); err != nil {
 		return admitReply{}, err
 	}

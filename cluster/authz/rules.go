@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -71,6 +72,7 @@ func (v view) allow(caller node.ID, op store.Op, last map[string]store.Op) error
 func (v view) protected(caller, owner node.ID) bool { return owner != caller && v.active(owner) }
 
 // allowNode lets any member register a host. That includes a host retrying a failed join, which may still look active.
+// Its record is compared byte by byte, which also protects the fields of newer releases.
 func (v view) allowNode(caller, id node.ID, op store.Op) error {
 	if op.Delete {
 		return nil
@@ -87,10 +89,7 @@ func (v view) allowNode(caller, id node.ID, op store.Op) error {
 		return fmt.Errorf("the name %s is node %s's", now.Name, holder)
 	}
 
-	was, err := node.Decode(old)
-	same := err == nil && was.Name == now.Name && was.Addr == now.Addr &&
-		was.DataPath == now.DataPath && was.DataPathPort == now.DataPathPort
-	if exists && v.protected(caller, id) && !same {
+	if exists && v.protected(caller, id) && !bytes.Equal(old, op.Value) {
 		return fmt.Errorf("the node is active, and its record is its own")
 	}
 	return nil

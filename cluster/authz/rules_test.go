@@ -61,6 +61,9 @@ func TestAllowed(t *testing.T) {
 	}{
 		{"its own record", put("node/b", record("b", "host2", "10.0.0.22")), ""},
 		{"another's", put("node/a", record("a", "host1", "10.0.0.2")), "its record is its own"},
+		{"another's role", put("node/a", `{"witness":true,`+record("a", "host1", "10.0.0.1")[1:]), "its record is its own"},
+		{"another's MTU", put("node/a", `{"mtu":576,`+record("a", "host1", "10.0.0.1")[1:]), "its record is its own"},
+		{"a newer release's field", put("node/a", `{"new":1,`+record("a", "host1", "10.0.0.1")[1:]), "its record is its own"},
 		{"a record of another key", put("node/b", record("a", "host1", "10.0.0.2")), "no record of this node"},
 		{"another's name", put("node/b", record("b", "HOST1", "10.0.0.2")), "the name HOST1 is node a's"},
 		{"another's name's key", put("node-name/host1", `"b"`), "the name is node a's"},
