@@ -22,11 +22,28 @@ type pendingJoin struct {
 	admitReply
 }
 
-// joinAttempts is how often a joining host tries to start gossip with the member that admitted it.
-const joinAttempts = 5
+// joinTimeout bounds a join after its admission. Hosts that join together cause promotions, and on busy machines each
+// of those may cost an election.
+const joinTimeout = time.Minute
 
-// joinPause is the pause before a retry while there is no leader.
+// joinPause is the pause before a step of a join is retried.
 const joinPause = 200 * time.Millisecond
+
+// retry repeats try while it fails with a transient error, and returns its last error once ctx has ended.
+func retry(ctx context.Context, transient func(error) bool, try func() error) error {
+	for {
+		err := try()
+		if err == nil || !transient(err) {
+			return err
+		}
+
+		select {
+		case <-time.After(joinPause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
 
 // completeJoin makes this host a learner, joins gossip and fetches the endpoint records.
 func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
@@ -42,31 +59,11 @@ func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 		}
 	}
 
+	transient := func(err error) bool { return errdefs.IsUnavailable(err) && lc.peers.Session() == s }
 	steps := []func() error{
-		func() error {
-			for {
-				index, err := replica.AskLearner(ctx, s.Client(), r.Member, self)
-				if err == nil {
-					return r.backend.WaitApplied(ctx, index)
-				}
-				// Concurrent joins cause promotions, which may change the leader.
-				if !errdefs.IsUnavailable(err) || lc.peers.Session() != s {
-					return err
-				}
-				select {
-				case <-time.After(joinPause):
-				case <-ctx.Done():
-					return err
-				}
-			}
-		},
-		func() (err error) {
-			for range joinAttempts { // a member on a busy host may take longer than gossip waits for a stream
-				if _, err = s.Gossip.Join(ctx, first); err == nil || ctx.Err() != nil || lc.peers.Session() != s {
-					break
-				}
-			}
-			return err
+		func() error { return r.replicate(ctx, self, transient) },
+		func() error { // a member on a busy host may take longer than gossip waits for a stream
+			return retry(ctx, transient, func() error { _, err := s.Gossip.Join(ctx, first); return err })
 		},
 		func() error { // gossip would reach the others anyway, but direct contact is faster
 			short, cancel := context.WithTimeout(ctx, time.Second)
@@ -74,7 +71,9 @@ func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 			s.Gossip.Join(short, others)
 			return nil
 		},
-		func() error { return lc.presence.Fetch(ctx, s.Client(), r.Member, nil) },
+		func() error {
+			return retry(ctx, transient, func() error { return lc.presence.Fetch(ctx, s.Client(), r.Member, nil) })
+		},
 	}
 
 	errs := make(chan error, len(steps))
@@ -94,6 +93,22 @@ func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 
 	lc.awaitNoticed(ctx, s, append(first, others...))
 	return nil
+}
+
+// replicate has this host added to raft, and waits for its copy of the store.
+func (r pendingJoin) replicate(ctx context.Context, self NodeID, transient func(error) bool) error {
+	var index uint64
+	err := retry(ctx, transient, func() (err error) {
+		index, err = replica.AskLearner(ctx, r.session.Client(), r.Member, self)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, opTimeout) // there is a leader, but a firewall may keep it out
+	defer cancel()
+	return r.backend.WaitApplied(ctx, index)
 }
 
 // awaitNoticed waits until the others consider this host alive, so that their next Publish includes it. Slow members

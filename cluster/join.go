@@ -61,7 +61,7 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 
-	reply, cred, err := ms.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
+	reply, cred, err := ms.awaitAdmission(ctx, remoteAddr(o.Remote), tok, self)
 	if err == nil && reply.Copy { // this machine is a clone of a member
 		ms.log.Warn("another host has this host's key; generating a new one", "was", self.ID)
 		if err := ms.closeOwn(ctx); err != nil {
@@ -71,7 +71,7 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 			return fmt.Errorf("join cluster: %w", err)
 		}
 		self.ID = ms.local.Self().ID
-		reply, cred, err = ms.askAdmission(ctx, remoteAddr(o.Remote), tok, self)
+		reply, cred, err = ms.awaitAdmission(ctx, remoteAddr(o.Remote), tok, self)
 		if err == nil && reply.Copy {
 			err = fmt.Errorf("the member at %s reports a newly generated key as in use: %w", o.Remote, errdefs.ErrInternal)
 		}
@@ -81,7 +81,7 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 	}
 
 	before := ms.local.State()
-	ctx, cancel := ms.ops.withTimeout(ctx, opTimeout)
+	ctx, cancel := ms.ops.withTimeout(ctx, joinTimeout)
 	defer cancel()
 
 	if err := ms.enter(ctx, reply, cred); err != nil {
@@ -104,6 +104,25 @@ func remoteAddr(remote string) string {
 		return remote
 	}
 	return net.JoinHostPort(strings.Trim(remote, "[]"), strconv.Itoa(ControlPort))
+}
+
+// awaitAdmission asks again while the member answers that it has no leader: other hosts' joins may have caused an
+// election. An address where nobody answers fails at once.
+func (ms *Membership) awaitAdmission(
+	ctx context.Context, addr string, tok identity.Token, self Node,
+) (reply admitReply, cred *identity.Credentials, err error) {
+	retries, cancel := ms.ops.withTimeout(ctx, opTimeout)
+	defer cancel()
+
+	leaderless := func(err error) bool {
+		var answer *rpc.Error
+		return errors.As(err, &answer) && errdefs.IsUnavailable(answer)
+	}
+	err = retry(retries, leaderless, func() (err error) {
+		reply, cred, err = ms.askAdmission(ctx, addr, tok, self)
+		return err
+	})
+	return reply, cred, err
 }
 
 // askAdmission authenticates the cluster by the token's digest, then presents the token's secret and a certificate

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// opTimeout bounds an operation that depends on other hosts, such as a join after its admission.
+// opTimeout bounds an operation that depends on other hosts.
 const opTimeout = 20 * time.Second
 
 // callTimeout bounds a background call to a member.

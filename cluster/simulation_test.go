@@ -82,7 +82,8 @@ type simulation struct {
 	history  map[simPart][]porcupine.Operation
 	did      map[string]int
 
-	changed func(*simHost) // asked when a host's members have changed; may be nil
+	changed func(*simHost)     // asked when a host's members have changed; may be nil
+	step    func(string) error // every host's Config.Step
 }
 
 const simNetwork = "n1"
@@ -112,8 +113,8 @@ func simulate(t *testing.T, dir string, seed uint64, nodes int) *simulation {
 	return s
 }
 
-// add boots a host and joins it to the first.
-func (s *simulation) add(dir string, seed uint64, i int) {
+// newHost adds a host that is switched off.
+func (s *simulation) newHost(dir string, seed uint64, i int) *simHost {
 	h := &simHost{
 		sim: s, index: i, rng: rand.New(rand.NewPCG(seed, uint64(i))), turn: make(chan struct{}, 1), tried: map[string]bool{}, holds: map[string]simHold{},
 		addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 9, 0, byte(i + 1)}), ControlPort),
@@ -121,7 +122,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 
 	h.cfg = Config{
 		Dir: filepath.Join(dir, fmt.Sprint(i)), Name: fmt.Sprintf("host%02d", i+1), Version: "test",
-		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()),
+		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()), Step: s.step,
 	}
 
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {
@@ -129,6 +130,12 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	}
 
 	s.hosts = append(s.hosts, h)
+	return h
+}
+
+// add boots a host and joins it to the first.
+func (s *simulation) add(dir string, seed uint64, i int) {
+	h := s.newHost(dir, seed, i)
 	err := h.boot()
 	switch {
 	case err != nil:

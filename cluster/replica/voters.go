@@ -93,8 +93,8 @@ func (rep *Replica) onLeader(
 	b := rep.Backend()
 	if leads(b) {
 		reply, err := do(ctx, r.ID)
-		if err != nil && !leads(b) {
-			err = fmt.Errorf("change the cluster's members: the leader changes: %w: %w", err, errdefs.ErrUnavailable)
+		if err != nil && !leads(b) { // not wrapped: only one class reaches the caller, who must retry
+			err = fmt.Errorf("change the cluster's members: the leader changes: %s: %w", err.Error(), errdefs.ErrUnavailable)
 		}
 		return reply, err
 	}
@@ -110,7 +110,7 @@ func (rep *Replica) onLeader(
 // addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
 func (rep *Replica) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
 	b := rep.Backend()
-	if _, ok, err := store.Get(ctx, b, node.Key(id), false); err != nil {
+	if _, ok, err := store.Get(ctx, b, node.Key(id), true); err != nil { // fresh: a new leader may not have applied it yet
 		return appliedBody{}, err
 	} else if !ok {
 		return appliedBody{}, fmt.Errorf("node %s has not been admitted: %w", id, errdefs.ErrFailedPrecondition)
