@@ -83,13 +83,9 @@ func hasForgotten(err error) bool {
 // announceLeave has the other members drop this host.
 func (ms *Membership) announceLeave(ctx context.Context) error {
 	self := ms.local.Self()
-	if len(ms.local.Known()) <= 1 {
-		return nil // last member
-	}
-
 	s := ms.peers.Session()
 	if s == nil || len(ms.peers.Live()) == 0 {
-		return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
+		return ms.checkLastMember()
 	}
 
 	if g, ok := ms.replica.Voters(); ok && g.Quorum.IsLeader() { // hand over first: if that fails, nothing has changed
@@ -112,6 +108,14 @@ func (ms *Membership) announceLeave(ctx context.Context) error {
 	return nil
 }
 
+// checkLastMember is for a host that has nobody to tell. It may leave only if no member depends on it.
+func (ms *Membership) checkLastMember() error {
+	if len(ms.local.Known()) > 1 {
+		return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
+	}
+	return nil
+}
+
 // askForget asks another member to drop this host. It cannot do so itself, because its requests are rejected halfway
 // through.
 func (ms *Membership) askForget(ctx context.Context, client *rpc.Client, self NodeID) error {
@@ -120,6 +124,10 @@ func (ms *Membership) askForget(ctx context.Context, client *rpc.Client, self No
 		if live := ms.peers.Live(); (!ok || to == self) && len(live) > 0 {
 			to = live[0].ID
 		}
+		if to == self { // the successor has handed the lead back and left; asking itself would pass for a confirmation
+			return ms.checkLastMember()
+		}
+
 		err := replica.AskForget(ctx, client, to, self)
 		if hasForgotten(err) {
 			return nil
