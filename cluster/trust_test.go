@@ -130,10 +130,12 @@ func TestRemoveAlive(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if len(a.View.Members()) != 1 || len(a.Replica.Configuration()) != 1 {
+	if len(a.View.Members()) != 1 {
 		t.Errorf("left of b: %v", names(a.View.Members()))
 	}
 
+	// The leader adds a live node back to raft if it looks just before the record is deleted.
+	eventually(t, "b leaves raft", func() bool { return len(a.Replica.Configuration()) == 1 })
 	eventually(t, "b's records go", func() bool { return len(a.Endpoints.Records("n")) == 0 })
 	if a.token(t) == before {
 		t.Error("the token that b has seen is good still")
