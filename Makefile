@@ -6,8 +6,10 @@
 SHELL       := /bin/bash
 GO          ?= go
 export CGO_ENABLED := 0
+# The version needs git's stamp, which some Go installations turn off.
+STAMP       := -buildvcs=$(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
 # For every go command alike: a package is then compiled once, for the programs, the tests and the linters.
-export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null))
+export GOFLAGS := -trimpath $(STAMP) $(filter-out -trimpath -buildvcs=%,$(shell $(GO) env GOFLAGS 2>/dev/null))
 export PATH := $(CURDIR)/bin:$(PATH)
 TAGS        := no_rdt
 # The go command takes the version from git. Outside a clone, name it: make VERSION=1.2.3.
