@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -27,6 +28,11 @@ func (r *rig) boundTask(id string, desired swarm.TaskState) {
 func (r *rig) setVolumes(all ...volume.Copy) {
 	r.mu.Lock()
 	r.volumes = all
+	for _, l := range r.listeners {
+		if len(all) == 0 {
+			l <- events.Message{Type: events.VolumeEventType, Action: events.ActionDestroy, Actor: events.Actor{ID: "data"}}
+		}
+	}
 	r.mu.Unlock()
 	r.pass(compareEvery)
 }
@@ -89,6 +95,7 @@ func TestOnlyARemovalUnbinds(t *testing.T) {
 			r.put(object.KeyService+"s", object.Service{ID: "s", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}})
 			r.setVolumes()
 		}, 1},
+		"its directory was lost":       {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "two"}) }, 1},
 		"lost while no daemon ran":     {func(r *rig) { r.end(); r.setVolumes(); r.begin(); r.pass(compareEvery) }, 1},
 		"the source of a move is gone": {func(r *rig) { r.setVolumes(volume.Copy{Name: "data", ID: "one", MovedTo: "x"}); r.setVolumes() }, 1},
 	} {

@@ -52,42 +52,52 @@ func (a *Agent) followVolumes(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
 
-	var r removals
-	for {
+	r := removals{known: map[string][]volume.Copy{}}
+	for last := (events.Message{}); ; {
 		here := a.cfg.Volumes.Copies()
-		r.see(here)
+		r.see(here, last)
 		if err := a.reportVolumes(ctx, here, r.gone); err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
 		}
 
 		select {
-		case _, open := <-volumeEvents:
+		case m, open := <-volumeEvents:
 			if !open {
 				return
 			}
+			last = m
 		case <-tick.C:
+			last = events.Message{}
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// removals remembers the volumes that went while the daemon ran. A user asked for that, unlike for a volume that is
-// missing when the daemon starts.
-type removals struct{ last, gone []volume.Copy }
+// removals remembers the volumes that a user removed. One that is missing when the daemon starts, or that has a new identity
+// because its directory was lost, is not among them.
+type removals struct {
+	known map[string][]volume.Copy // by name: the copies seen since the last removal
+	gone  []volume.Copy
+}
 
 // maxRemovals bounds the memory of a host that makes and removes volumes all day.
 const maxRemovals = 1000
 
-func (r *removals) see(here []volume.Copy) {
-	present := map[[2]string]bool{}
-	for _, c := range here {
-		present[[2]string{c.Name, c.ID}] = true
+// see takes note of the volumes that exist, and of the event that came before the listing.
+func (r *removals) see(here []volume.Copy, last events.Message) {
+	if last.Action == events.ActionDestroy {
+		r.gone = append(r.gone[max(0, len(r.gone)-maxRemovals):], r.known[last.Actor.ID]...)
+		delete(r.known, last.Actor.ID)
 	}
 
-	// The source of a move does not count: its data lives on.
-	r.gone = slices.DeleteFunc(append(r.gone, r.last...), func(c volume.Copy) bool { return c.MovedTo != "" || present[[2]string{c.Name, c.ID}] })
-	r.last, r.gone = here, r.gone[max(0, len(r.gone)-maxRemovals):]
+	for _, c := range here {
+		same := func(o volume.Copy) bool { return o.Name == c.Name && o.ID == c.ID }
+		r.gone, r.known[c.Name] = slices.DeleteFunc(r.gone, same), slices.DeleteFunc(r.known[c.Name], same)
+		if c.MovedTo == "" { // the source of a move does not count: its data lives on
+			r.known[c.Name] = append(r.known[c.Name], volume.Copy{Name: c.Name, ID: c.ID})
+		}
+	}
 }
 
 // reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed.
