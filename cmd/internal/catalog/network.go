@@ -73,8 +73,8 @@ func (n *Network) CalledBy(ref string) bool {
 	return n.Name == ref || ref != "" && strings.HasPrefix(n.ID, ref)
 }
 
-// There returns the condition that a global network's record is as it was read.
-func (n *Network) There() store.Cond { return store.Cond{Key: KeyNetwork + n.ID, Rev: n.Rev} }
+// Unchanged returns the condition that a global network's record is as it was read.
+func (n *Network) Unchanged() store.Cond { return store.Cond{Key: KeyNetwork + n.ID, Rev: n.Rev} }
 
 // ForDriver returns the network as its driver needs it.
 func (n *Network) ForDriver() netdriver.Network {

@@ -136,7 +136,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) 
 		State:  cfg.State,
 		Dir:    filepath.Join(cfg.Root, "volumes"),
 		RootFS: rt.RootFS,
-		Bound:  func(ctx context.Context) ([]string, error) { return d.mover.Bound(ctx) },
+		Bound:  d.boundVolumes,
 	})
 	cfg.Volumes = d.volumes
 

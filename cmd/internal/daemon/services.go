@@ -12,7 +12,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
+	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // lead runs the services' orchestrator whenever this host is the leader. members is sent when a host joins, leaves or
@@ -71,4 +74,13 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		},
 	})
 	g.Go(func() error { return a.Run(ctx) })
+}
+
+// boundVolumes returns which of this host's volumes a prune must spare.
+func (d *daemon) boundVolumes(ctx context.Context, here []volume.Copy) ([]string, error) {
+	v, err := object.ReadView(ctx, d.cluster.Replica.Store(), false)
+	if err != nil {
+		return nil, err
+	}
+	return bind.InUse(v, string(d.cluster.View.Self().ID), here), nil
 }

@@ -87,8 +87,6 @@ type Config struct {
 
 	// Init unpacks the program of --init below a directory, and returns its path.
 	Init func(dir string) (string, error)
-	// MemoryTotal returns the machine's memory in bytes.
-	MemoryTotal func() int64
 }
 
 // Engine is the API's back end for containers, execs and containers' files.

@@ -85,7 +85,7 @@ func (e *Engine) sample(c *inventory.Container) (mobycontainer.StatsResponse, bo
 	}
 
 	s.Read = time.Now().UTC()
-	fillStats(&s, used, e.cfg.MemoryTotal())
+	fillStats(&s, used, MemoryTotal())
 	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
 	if !spec.HostConfig.NetworkMode.IsHost() {
 		s.Networks = interfaces(pid)

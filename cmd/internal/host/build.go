@@ -30,17 +30,17 @@ func (h *Host) buildRecords() (err error) {
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
 
 	h.Leases, err = leases.New(leases.Config{
-		Log:      h.log("leases"),
-		NodeName: cfg.NodeName,
-		State:    cfg.State,
-		Networks: h.Catalog,
-		Cluster:  cfg.View,
-		Replica:  cfg.Replica,
-		Records:  cfg.Records,
-		Takeover: cfg.Partitions,
-		Host:     leaseHost{h},
-		Explain:  h.Quorum.Explain,
-		Witness:  cfg.Witness,
+		Log:        h.log("leases"),
+		NodeName:   cfg.NodeName,
+		State:      cfg.State,
+		Networks:   h.Catalog,
+		Cluster:    cfg.View,
+		Replica:    cfg.Replica,
+		Records:    cfg.Records,
+		Takeover:   cfg.Partitions,
+		Containers: h.Containers,
+		Explain:    h.Quorum.Explain,
+		Witness:    cfg.Witness,
 	})
 	return err
 }
@@ -157,6 +157,8 @@ func (h *Host) buildEndpoints() {
 // buildUpkeep builds what follows the cluster and the kernel.
 func (h *Host) buildUpkeep() {
 	cfg := &h.cfg
+	h.Reconciler = leases.NewReconciler(h.Leases, leaseHost{h})
+
 	h.DataPath = datapath.New(datapath.Config{
 		Log:         h.log("datapath"),
 		Witness:     cfg.Witness,
@@ -193,28 +195,27 @@ func (h *Host) buildUpkeep() {
 func (h *Host) buildCommands() {
 	cfg := &h.cfg
 	h.Engine = engine.New(engine.Config{
-		Log:         h.log("engine"),
-		Root:        cfg.Root,
-		ExecRoot:    cfg.ExecRoot,
-		NodeName:    cfg.NodeName,
-		Host:        cfg.Kernel,
-		DefaultLog:  cfg.DefaultLog,
-		Defaults:    h.containerDefaults,
-		Halting:     cfg.Halting,
-		Background:  h.background,
-		Events:      cfg.Events,
-		State:       cfg.State,
-		Containers:  h.Containers,
-		Volumes:     cfg.Volumes,
-		Leases:      h.Leases,
-		Ports:       h.Ports,
-		Names:       h.Names,
-		Endpoints:   h.Endpoints,
-		Runtime:     cfg.Runtime,
-		Files:       cfg.Files,
-		Images:      cfg.Images,
-		Init:        cfg.Init,
-		MemoryTotal: sysinfo.MemoryTotal,
+		Log:        h.log("engine"),
+		Root:       cfg.Root,
+		ExecRoot:   cfg.ExecRoot,
+		NodeName:   cfg.NodeName,
+		Host:       cfg.Kernel,
+		DefaultLog: cfg.DefaultLog,
+		Defaults:   h.containerDefaults,
+		Halting:    cfg.Halting,
+		Background: h.background,
+		Events:     cfg.Events,
+		State:      cfg.State,
+		Containers: h.Containers,
+		Volumes:    cfg.Volumes,
+		Leases:     h.Leases,
+		Ports:      h.Ports,
+		Names:      h.Names,
+		Endpoints:  h.Endpoints,
+		Runtime:    cfg.Runtime,
+		Files:      cfg.Files,
+		Images:     cfg.Images,
+		Init:       cfg.Init,
 	})
 
 	h.Members = members.New(members.Config{

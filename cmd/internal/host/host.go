@@ -44,6 +44,7 @@ type Host struct {
 	Ingress    *ingress.Ingress
 	Serving    *serving.Serving
 	Endpoints  *endpoints.Endpoints
+	Reconciler *leases.Reconciler
 	DataPath   *datapath.DataPath
 	Repairer   *repair.Repairer
 	Engine     *engine.Engine
@@ -91,7 +92,7 @@ func (h *Host) Restore(ctx context.Context) error {
 		return err
 	}
 
-	h.background.Loop(h.Leases.Run)
+	h.background.Loop(h.Reconciler.Run)
 	h.background.Loop(h.Members.Run)
 	h.background.Loop(h.DataPath.FollowRoutes)
 	h.background.Loop(h.DataPath.FollowMTU)
@@ -153,7 +154,7 @@ func (h *Host) RunWitness(ctx context.Context, req api.ClusterJoinRequest) error
 	}
 
 	// After a recovery the others wait for its report, and it may know networks that they do not.
-	h.background.Loop(h.Leases.Run)
+	h.background.Loop(h.Reconciler.Run)
 	return nil
 }
 

@@ -6,11 +6,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/state"
 )
 
-// leaseHost implements leases.Host. It is the one place where a package calls those built on top of it.
+// leaseHost implements leases.Host.
 type leaseHost struct{ h *Host }
-
-// Containers returns all containers of this host.
-func (l leaseHost) Containers() []state.Container { return l.h.Containers.Records() }
 
 // AtRest returns the holders of addresses that are not in the middle of a step, and the IDs of those that are.
 // The holders are the containers, and the host itself on the ingress network.

@@ -74,7 +74,7 @@ func TestJoinIngress(t *testing.T) {
 			addresses[p.Addr()] = true
 		}
 
-		if err := h.Leases.Reconcile(t.Context()); err != nil {
+		if err := h.Reconciler.Reconcile(t.Context()); err != nil {
 			t.Error(err)
 		}
 

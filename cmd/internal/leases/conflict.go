@@ -50,24 +50,24 @@ func has(list []networkConflict, endpoint string) bool {
 }
 
 // setConflicts hides the endpoints that are newly in conflict, and shows those that no longer are.
-func (l *Leases) setConflicts(ctx context.Context, now []networkConflict) {
-	before := l.conflicts.all()
-	l.conflicts.set(now)
+func (r *Reconciler) setConflicts(ctx context.Context, now []networkConflict) {
+	before := r.leases.conflicts.all()
+	r.leases.conflicts.set(now)
 
 	var hide []string
 	for _, c := range now {
 		if c.mine.Endpoint != "" && !has(before, c.mine.Endpoint) {
-			l.cfg.Log.Error("an address is not this container's any more",
+			r.leases.cfg.Log.Error("an address is not this container's any more",
 				"container", c.mine.Name, "network", c.networkID, "address", c.addr, "holder", c.other.Name)
 			hide = append(hide, c.mine.Endpoint)
 		}
 	}
-	l.cfg.Host.Hide(ctx, hide)
+	r.host.Hide(ctx, hide)
 
 	for _, c := range before {
-		if c.mine.Endpoint != "" && !has(now, c.mine.Endpoint) && !l.cfg.Host.Show(ctx, c.mine.Container) {
-			l.conflicts.add(c)
-			l.Wake()
+		if c.mine.Endpoint != "" && !has(now, c.mine.Endpoint) && !r.host.Show(ctx, c.mine.Container) {
+			r.leases.conflicts.add(c)
+			r.leases.Wake()
 		}
 	}
 }
@@ -96,7 +96,7 @@ func (l *Leases) Conflicts(ctx context.Context) []string {
 
 // endpoint returns a holder's endpoint, if the container still has it: it may have been restarted since.
 func (l *Leases) endpoint(holder lease) (state.Endpoint, bool) {
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		for _, ep := range c.Status.Endpoints {
 			if c.Spec.ID == holder.Container && ep.ID == holder.Endpoint {
 				return ep, true

@@ -108,7 +108,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	}
 
 	txn := store.Txn{
-		If: []store.Cond{n.There(), {Key: addressKey(n.ID, a), Rev: present}},
+		If: []store.Cond{n.Unchanged(), {Key: addressKey(n.ID, a), Rev: present}},
 		Then: []store.Op{
 			{Key: addressKey(n.ID, a), Value: value}, {Key: keyUse + n.ID, Value: []byte(want.Endpoint)},
 		},
@@ -289,7 +289,7 @@ func (l *Leases) holderName(networkID string, h lease) string {
 			return r.Name
 		}
 	}
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		if c.Spec.ID == h.Container {
 			return c.Spec.Name
 		}

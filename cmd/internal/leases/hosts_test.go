@@ -148,6 +148,7 @@ func (b *fakeContainer) has() (out []netip.Addr) {
 // host is a host of a cluster that can be cut off.
 type host struct {
 	*Leases
+	*Reconciler
 	fake *fakeCluster
 
 	mu         sync.Mutex
@@ -183,7 +184,7 @@ func (h *host) all() []*fakeContainer {
 	return out
 }
 
-func (h *host) Containers() (out []state.Container) {
+func (h *host) Records() (out []state.Container) {
 	for _, b := range h.all() {
 		out = append(out, b.Container)
 	}
@@ -233,11 +234,12 @@ func newHost(t *testing.T, l *link, name string) *host {
 	networks := catalog.New(catalog.Config{State: own, Replica: h.fake, Explain: noLeader})
 	h.Leases, err = New(Config{
 		Log: slog.New(slog.DiscardHandler), NodeName: name, State: own, Networks: networks,
-		Cluster: h.fake, Replica: h.fake, Records: h.fake, Takeover: h.fake, Host: h, Explain: noLeader,
+		Cluster: h.fake, Replica: h.fake, Records: h.fake, Takeover: h.fake, Containers: h, Explain: noLeader,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	h.Reconciler = NewReconciler(h.Leases, h)
 	return h
 }
 

@@ -12,7 +12,7 @@
 // the address off its own list first. So whichever messages are lost or late, an address on a host's list is that
 // host's in the store.
 //
-// After a crash, a time without a leader or a recovery, Reconcile compares keys, containers and the list, and corrects
+// After a crash, a time without a leader or a recovery, a Reconciler compares keys, containers and the list, and corrects
 // the differences. It applies the result of plan.go, which is pure.
 package leases
 
@@ -64,30 +64,22 @@ type Takeover interface {
 	Settled(ctx context.Context, epoch string) error
 }
 
-// Host is the rest of this host, as far as addresses concern it.
-type Host interface {
-	Containers() []state.Container
-	// AtRest returns the holders of addresses that are not in the middle of a step, and the IDs of those that are.
-	AtRest() (holders []state.Container, busy map[string]bool)
-	// KeepNetworks adds the networks that this host created in a partition to the cluster.
-	KeepNetworks(ctx context.Context) error
-	// Hide withdraws endpoints' records from the other hosts.
-	Hide(ctx context.Context, endpoints []string)
-	// Show publishes a container's records again. It reports false if the container is in the middle of a step.
-	Show(ctx context.Context, container string) bool
+// Containers lists this host's containers.
+type Containers interface {
+	Records() []state.Container
 }
 
 // Config is what a [Leases] is built of.
 type Config struct {
-	Log      *slog.Logger
-	NodeName string
-	State    *state.DB
-	Networks *catalog.Catalog
-	Cluster  Cluster
-	Replica  Replica
-	Records  Records
-	Takeover Takeover
-	Host     Host
+	Log        *slog.Logger
+	NodeName   string
+	State      *state.DB
+	Networks   *catalog.Catalog
+	Cluster    Cluster
+	Replica    Replica
+	Records    Records
+	Takeover   Takeover
+	Containers Containers
 	// Explain turns an error of the store into one for the user: which hosts are missing, and what to do.
 	Explain func(what string, err error) error
 	// Witness is a host that only votes: it has no addresses.
@@ -198,7 +190,7 @@ func (l *Leases) Used(ctx context.Context, n *catalog.Network, shown []netip.Add
 // automatically.
 func (l *Leases) requested(n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		for key, set := range c.Spec.Networks {
 			if !n.CalledBy(key) {
 				continue

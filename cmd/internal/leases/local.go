@@ -77,7 +77,7 @@ func (l *Leases) releaseLocal(n *catalog.Network, a netip.Addr, endpoint string)
 
 // localHolder names the container whose endpoint has an address of this host's own network.
 func (l *Leases) localHolder(endpoint string) string {
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		for _, ep := range c.Status.Endpoints {
 			if ep.ID == endpoint {
 				return c.Spec.Name

@@ -29,16 +29,37 @@ const (
 // errBusy says that the leases of some containers were left as they are.
 var errBusy = errors.New("some containers are in the middle of a step")
 
-// Wake has Run compare the leases now.
+// Host is the rest of this host, as far as addresses concern it.
+type Host interface {
+	// AtRest returns the holders of addresses that are not in the middle of a step, and the IDs of those that are.
+	AtRest() (holders []state.Container, busy map[string]bool)
+	// KeepNetworks adds the networks that this host created in a partition to the cluster.
+	KeepNetworks(ctx context.Context) error
+	// Hide withdraws endpoints' records from the other hosts.
+	Hide(ctx context.Context, endpoints []string)
+	// Show publishes a container's records again. It reports false if the container is in the middle of a step.
+	Show(ctx context.Context, container string) bool
+}
+
+// Reconciler corrects the leases by what the host uses. It is built after the packages that take addresses from Leases.
+type Reconciler struct {
+	leases *Leases
+	host   Host
+}
+
+// NewReconciler returns a Reconciler. Call Run to start it.
+func NewReconciler(l *Leases, h Host) *Reconciler { return &Reconciler{l, h} }
+
+// Wake has the Reconciler compare the leases now.
 func (l *Leases) Wake() { l.wake.Send() }
 
 // Run keeps the cluster's leases in step with this host's containers, until ctx ends.
-func (l *Leases) Run(ctx context.Context) {
-	networks, err := l.cfg.Replica.Store().Watch(ctx, catalog.KeyNetwork)
+func (r *Reconciler) Run(ctx context.Context) {
+	networks, err := r.leases.cfg.Replica.Store().Watch(ctx, catalog.KeyNetwork)
 	if err != nil {
 		return // the cluster is closed
 	}
-	addresses, err := l.cfg.Replica.Store().Watch(ctx, keyAddress)
+	addresses, err := r.leases.cfg.Replica.Store().Watch(ctx, keyAddress)
 	if err != nil {
 		return
 	}
@@ -47,11 +68,11 @@ func (l *Leases) Run(ctx context.Context) {
 
 	pause := soon
 	for {
-		before, due := l.conflicts.all(), false
+		before, due := r.leases.conflicts.all(), false
 		select {
 		case <-next.C:
 			due = true
-		case <-l.wake:
+		case <-r.leases.wake:
 		case _, open := <-networks:
 			if !open {
 				networks = nil
@@ -60,26 +81,26 @@ func (l *Leases) Run(ctx context.Context) {
 			if !open {
 				addresses = nil
 			}
-			if !slices.ContainsFunc(batch, l.concernsRequest) {
+			if !slices.ContainsFunc(batch, r.leases.concernsRequest) {
 				continue
 			}
 		case <-ctx.Done():
 			return
 		}
 
-		err := l.Reconcile(ctx)
+		err := r.Reconcile(ctx)
 		switch {
 		case err != nil && !errors.Is(err, errBusy):
 			if ctx.Err() == nil {
-				l.cfg.Log.Debug("leases stay as they are for now", "err", err)
+				r.leases.cfg.Log.Debug("leases stay as they are for now", "err", err)
 			}
 			pause = soon
 			next.Reset(soon)
-		case err != nil, len(l.conflicts.all()) > 0:
+		case err != nil, len(r.leases.conflicts.all()) > 0:
 			if due {
 				pause = min(2*pause, every)
 			}
-			if err != nil && !due || !slices.Equal(l.conflicts.all(), before) {
+			if err != nil && !due || !slices.Equal(r.leases.conflicts.all(), before) {
 				pause = soon
 			}
 			next.Reset(pause)
@@ -100,37 +121,37 @@ func (l *Leases) concernsRequest(ev store.Event) bool {
 		h, err := readLease(ev.Pair)
 		return err == nil && h.Node == l.self() && h.Static && h.Endpoint == ""
 	}
-	return slices.ContainsFunc(l.cfg.Host.Containers(), func(c state.Container) bool { return requests(c, a) })
+	return slices.ContainsFunc(l.cfg.Containers.Records(), func(c state.Container) bool { return requests(c, a) })
 }
 
 // Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
 // It returns errBusy if some containers had to be skipped.
-func (l *Leases) Reconcile(ctx context.Context) error {
-	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+func (r *Reconciler) Reconcile(ctx context.Context) error {
+	ctx, cancel := r.leases.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	epoch := l.cfg.Cluster.Epoch()
-	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet
+	epoch := r.leases.cfg.Cluster.Epoch()
+	pairs, _, err := r.leases.cfg.Replica.Store().Range(ctx, keyAddress, true) // a replica may not have caught up yet
 	if err != nil {
 		return err
 	}
-	if err := l.cfg.Host.KeepNetworks(ctx); err != nil {
+	if err := r.host.KeepNetworks(ctx); err != nil {
 		return err
 	}
-	if l.cfg.Witness {
-		return l.cfg.Takeover.Settled(ctx, epoch)
+	if r.leases.cfg.Witness {
+		return r.leases.cfg.Takeover.Settled(ctx, epoch)
 	}
 
-	all, _, err := l.cfg.Networks.Global(ctx, true)
+	all, _, err := r.leases.cfg.Networks.Global(ctx, true)
 	if err != nil {
 		return err
 	}
-	full, busy, err := l.reconcileAll(ctx, all, byNetwork(pairs))
+	full, busy, err := r.reconcileAll(ctx, all, byNetwork(pairs))
 	if err != nil {
 		return err
 	}
 
-	node := l.self()
-	err = l.reserve.forget(func(owner, id string) bool {
+	node := r.leases.self()
+	err = r.leases.reserve.forget(func(owner, id string) bool {
 		return owner == node && slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.ID == id })
 	})
 
@@ -141,10 +162,10 @@ func (l *Leases) Reconcile(ctx context.Context) error {
 		return full
 	case busy:
 		return errBusy
-	case len(l.wake) > 0: // another round is pending
+	case len(r.leases.wake) > 0: // another round is pending
 		return nil
 	}
-	return l.cfg.Takeover.Settled(ctx, epoch)
+	return r.leases.cfg.Takeover.Settled(ctx, epoch)
 }
 
 // byNetwork groups the store's leases by network ID. It skips unreadable ones.
@@ -166,18 +187,18 @@ func byNetwork(pairs []store.Pair) map[string]map[netip.Addr]lease {
 
 // reconcileAll reconciles every network, and records the remaining conflicts.
 // full is the error of steps that failed on a full disk. busy reports that some containers were skipped.
-func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held map[string]map[netip.Addr]lease) (full error, busy bool, err error) {
+func (r *Reconciler) reconcileAll(ctx context.Context, all []*catalog.Network, held map[string]map[netip.Addr]lease) (full error, busy bool, err error) {
 	// The lists are read before the uses, so that an address assigned in between shows as a changed entry.
 	lists := map[string]map[netip.Addr]lease{}
 	for _, n := range all {
-		l.adoptReserve(ctx, n.ID, l.self())
-		lists[n.ID], _ = l.reserve.list(l.self(), n.ID)
+		r.leases.adoptReserve(ctx, n.ID, r.leases.self())
+		lists[n.ID], _ = r.leases.reserve.list(r.leases.self(), n.ID)
 	}
 
 	var found []networkConflict
-	uses, changing := l.uses(all)
+	uses, changing := r.uses(all)
 	for _, n := range all {
-		more, err := l.reconcileNetwork(ctx, n, held[n.ID], uses[n.ID], lists[n.ID], changing)
+		more, err := r.leases.reconcileNetwork(ctx, n, held[n.ID], uses[n.ID], lists[n.ID], changing)
 		if errdefs.IsResourceExhausted(err) {
 			full, err = err, nil
 		}
@@ -194,7 +215,7 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 		}
 	}
 
-	for _, c := range l.conflicts.all() {
+	for _, c := range r.leases.conflicts.all() {
 		if changing[c.mine.Container] { // skipped this round, so its conflict stays
 			found = append(found, c)
 		}
@@ -204,7 +225,7 @@ func (l *Leases) reconcileAll(ctx context.Context, all []*catalog.Network, held 
 		return cmp.Or(strings.Compare(a.networkID, b.networkID), a.addr.Compare(b.addr))
 	})
 
-	l.setConflicts(ctx, found)
+	r.setConflicts(ctx, found)
 	return full, len(changing) > 0, nil
 }
 
@@ -260,7 +281,7 @@ func (l *Leases) apply(ctx context.Context, n *catalog.Network, s step, v view) 
 			ops = []store.Op{{Key: key, Value: value}, {Key: keyUse + n.ID, Value: []byte(s.put.Endpoint)}}
 		}
 
-		_, err := l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{n.There(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
+		_, err := l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{n.Unchanged(), {Key: key, Rev: v.held[s.addr].rev}}, Then: ops})
 		if errdefs.IsConflict(err) {
 			l.Wake()
 			return nil
@@ -293,11 +314,11 @@ func holderWord(h *lease) string {
 
 // uses returns the addresses on global networks that this host's containers have or request, by network.
 // busy are the containers that were skipped because they are in the middle of a step.
-func (l *Leases) uses(all []*catalog.Network) (uses map[string]map[netip.Addr]lease, busy map[string]bool) {
-	holders, busy := l.cfg.Host.AtRest()
+func (r *Reconciler) uses(all []*catalog.Network) (uses map[string]map[netip.Addr]lease, busy map[string]bool) {
+	holders, busy := r.host.AtRest()
 	uses = map[string]map[netip.Addr]lease{}
 	for _, c := range holders {
-		for id, addrs := range l.usesOf(c, all) {
+		for id, addrs := range r.leases.usesOf(c, all) {
 			if uses[id] == nil {
 				uses[id] = map[netip.Addr]lease{}
 			}

@@ -119,7 +119,7 @@ func requests(c state.Container, a netip.Addr) bool {
 // successor returns the lease that follows when one ends: another container of this host that requests the address, else the
 // heir. It is empty if there is neither.
 func (l *Leases) successor(ctx context.Context, networkID string, a netip.Addr, old lease) lease {
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		if c.Spec.ID == old.Container || !requests(c, a) {
 			continue
 		}

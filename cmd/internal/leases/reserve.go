@@ -371,7 +371,7 @@ func (l *Leases) setAside(n *catalog.Network) map[netip.Addr]lease {
 // from another partition.
 func (l *Leases) heard(n *catalog.Network) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	for _, c := range l.cfg.Host.Containers() {
+	for _, c := range l.cfg.Containers.Records() {
 		for a := range l.usesOf(c, []*catalog.Network{n})[n.ID] {
 			out[a] = true
 		}

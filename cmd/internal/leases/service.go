@@ -56,7 +56,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
 
-	take.If = []store.Cond{n.There()}
+	take.If = []store.Cond{n.Unchanged()}
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {

@@ -94,7 +94,7 @@ func TestKeepOwnNetworks(t *testing.T) {
 		h.Cluster.Unmerged = append(h.Cluster.Unmerged, cluster.Leftover{Pair: store.Pair{Key: catalog.KeyNetwork + n.ID, Value: b}})
 	}
 
-	if err := h.Leases.Reconcile(ctx); err != nil {
+	if err := h.Reconciler.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
 

@@ -11,7 +11,6 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/catalog"
-	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -120,9 +119,9 @@ func keptBy(network, noun, id string) error {
 }
 
 // ServiceNetworks calls look with all networks known on this host. Services can use the overlays among them.
-func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []control.Network) error) error {
+func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error {
 	return ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) error {
-		list := make([]control.Network, 0, len(all))
+		list := make([]object.Network, 0, len(all))
 		for _, n := range all {
 			list = append(list, forServices(n))
 		}
@@ -130,8 +129,8 @@ func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []control
 	})
 }
 
-func forServices(n *catalog.Network) control.Network {
-	v := control.Network{Network: swarm.Network{
+func forServices(n *catalog.Network) object.Network {
+	v := object.Network{Network: swarm.Network{
 		ID: n.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(n.Rev)}, CreatedAt: n.Created, UpdatedAt: n.Created},
 		Spec: swarm.NetworkSpec{
 			Annotations: swarm.Annotations{Name: n.Name, Labels: n.Labels}, DriverConfiguration: &swarm.Driver{Name: n.Driver, Options: n.Options},
@@ -147,7 +146,7 @@ func forServices(n *catalog.Network) control.Network {
 	v.IPAMOptions = v.Spec.IPAMOptions
 	if n.Global() {
 		v.Spec.Scope = catalog.ScopeSwarm
-		v.There = n.There()
+		v.Unchanged = n.Unchanged()
 		v.Global = n.Driver == netdriver.TypeOverlay
 	}
 	return v

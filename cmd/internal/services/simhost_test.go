@@ -408,14 +408,14 @@ func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
 	return out, nil
 }
 
-func (h *host) ServiceNetworks(ctx context.Context, look func([]control.Network) error) error {
+func (h *host) ServiceNetworks(ctx context.Context, look func([]object.Network) error) error {
 	p, _, err := store.Get(ctx, h.cluster.Replica.Store(), keyShop, false)
 	if err != nil {
 		return err
 	}
-	n := control.Network{Network: swarm.Network{ID: shop}, Global: true, There: store.Cond{Key: keyShop, Rev: p.Rev}}
+	n := object.Network{Network: swarm.Network{ID: shop}, Global: true, Unchanged: store.Cond{Key: keyShop, Rev: p.Rev}}
 	n.Spec.Name = shop
-	return look([]control.Network{n})
+	return look([]object.Network{n})
 }
 
 func (h *host) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error) {

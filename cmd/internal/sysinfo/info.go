@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/engine"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
@@ -93,7 +94,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		OperatingSystem: operatingSystem(),
 		Architecture:    machine(),
 		NCPU:            runtime.NumCPU(),
-		MemTotal:        MemoryTotal(),
+		MemTotal:        engine.MemoryTotal(),
 		Swarm:           cfg.Members.SwarmInfo(ctx),
 	}
 	if cfg.Witness {

@@ -3,7 +3,6 @@ package sysinfo
 import (
 	"os"
 	"runtime"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -36,20 +35,4 @@ func machine() string {
 		return runtime.GOARCH
 	}
 	return unix.ByteSliceToString(u.Machine[:])
-}
-
-// MemoryTotal returns the machine's memory in bytes.
-func MemoryTotal() int64 {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
-	}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == "MemTotal:" {
-			kib, _ := strconv.ParseInt(f[1], 10, 64)
-			return kib << 10
-		}
-	}
-	return 0
 }

@@ -154,7 +154,7 @@ func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.Pr
 
 	var bound []string
 	if v.cfg.Bound != nil {
-		if bound, err = v.cfg.Bound(ctx); err != nil {
+		if bound, err = v.cfg.Bound(ctx, v.Copies()); err != nil {
 			return r, fmt.Errorf("find the volumes of services: %w", err)
 		}
 	}

@@ -32,7 +32,7 @@ type Config struct {
 	// RootFS calls fn with the root of a container that does not run.
 	RootFS func(ctx context.Context, container string, fn func(root string) error) error
 	// Bound returns the names of the volumes that hold a service's data. Optional.
-	Bound func(ctx context.Context) ([]string, error)
+	Bound func(ctx context.Context, here []volume.Copy) ([]string, error)
 }
 
 // Volumes manages this host's volumes. The lock order is entry.op, then Volumes.mu.

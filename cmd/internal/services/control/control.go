@@ -22,7 +22,7 @@ import (
 type Cluster interface {
 	// ServiceNetworks calls look with all local and cluster networks. If look misses one, it is called again with fresh
 	// data.
-	ServiceNetworks(ctx context.Context, look func(all []Network) error) error
+	ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error
 	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
@@ -34,13 +34,6 @@ type Cluster interface {
 	Clustered() bool
 	// Synced waits, for a bounded time, until the live hosts have applied the latest write.
 	Synced(ctx context.Context) error
-}
-
-// Network is a network that a spec can reference.
-type Network struct {
-	swarm.Network
-	Global bool       // cluster-wide, and so usable by services
-	There  store.Cond // holds while the network exists
 }
 
 // Addresses allocates the virtual IPs of services.

@@ -17,9 +17,9 @@ import (
 )
 
 // hosts is a cluster with a network that services can be on, and one that they cannot.
-type hosts struct{ networks []Network }
+type hosts struct{ networks []object.Network }
 
-func (h *hosts) ServiceNetworks(_ context.Context, look func([]Network) error) error {
+func (h *hosts) ServiceNetworks(_ context.Context, look func([]object.Network) error) error {
 	return look(h.networks)
 }
 
@@ -69,11 +69,11 @@ func (seal) Seal(plain []byte) ([]byte, error) {
 	return plain, nil
 }
 
-func aNetwork(id, name string, global bool) Network {
-	n := Network{Network: swarm.Network{ID: id}, Global: global}
+func aNetwork(id, name string, global bool) object.Network {
+	n := object.Network{Network: swarm.Network{ID: id}, Global: global}
 	n.Spec.Name = name
 	if global {
-		n.There = store.Cond{Key: "network/" + id}
+		n.Unchanged = store.Cond{Key: "network/" + id}
 	}
 	return n
 }
@@ -82,7 +82,7 @@ func newControl(t *testing.T) *Control {
 	t.Helper()
 	s := memstore.New()
 	return New(Config{
-		Store: s, Cluster: &hosts{[]Network{aNetwork("net1", "shop", true), aNetwork("net2", "back", true), aNetwork("br1", "bridge", false), aNetwork("own1", "host", false)}},
+		Store: s, Cluster: &hosts{[]object.Network{aNetwork("net1", "shop", true), aNetwork("net2", "back", true), aNetwork("br1", "bridge", false), aNetwork("own1", "host", false)}},
 		Addresses: addresses{s}, Sealer: seal{}, Images: tags{}, Log: slog.New(slog.DiscardHandler),
 	})
 }

@@ -45,7 +45,7 @@ func (c Reporter) count(ctx context.Context, services []*object.Service) ([]tall
 // older facts could deny one that serves.
 func (c Reporter) facts(ctx context.Context) (tally.Facts, error) {
 	global := map[string]bool{}
-	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
+	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
 			if n.Global {
 				global[n.ID] = true

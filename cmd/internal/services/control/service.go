@@ -313,7 +313,7 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 
 	var conds []store.Cond
 	on := slices.Clone(spec.TaskTemplate.Networks)
-	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
+	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		conds = nil
 		for i, asked := range spec.TaskTemplate.Networks {
 			n, err := pickNetwork(all, asked.Target)
@@ -322,7 +322,7 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 			}
 			on[i].Target = n.ID
 			if n.Global {
-				conds = append(conds, n.There)
+				conds = append(conds, n.Unchanged)
 			}
 		}
 		return nil
@@ -335,9 +335,9 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 	return conds, err
 }
 
-func pickNetwork(all []Network, ref string) (Network, error) {
-	id, name := func(n Network) string { return n.ID }, func(n Network) string { return n.Spec.Name }
-	var global, local []Network
+func pickNetwork(all []object.Network, ref string) (object.Network, error) {
+	id, name := func(n object.Network) string { return n.ID }, func(n object.Network) string { return n.Spec.Name }
+	var global, local []object.Network
 	for _, n := range all {
 		if n.Global {
 			global = append(global, n)

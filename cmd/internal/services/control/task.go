@@ -233,7 +233,7 @@ func latest(a, b time.Time) time.Time {
 
 func (c *Control) networksByID(ctx context.Context) (map[string]swarm.Network, error) {
 	out := map[string]swarm.Network{}
-	err := c.Cluster.ServiceNetworks(ctx, func(all []Network) error {
+	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
 			out[n.ID] = n.Network
 		}

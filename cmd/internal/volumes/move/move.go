@@ -197,20 +197,3 @@ func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes
 	}
 	return v.groups(n.ID), nil
 }
-
-// Bound returns the names of this host's volumes that hold the data of an existing service.
-func (m *Mover) Bound(ctx context.Context) (names []string, err error) {
-	v, err := m.look(ctx, false)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, b := range v.bindings {
-		c, err := m.cfg.Volumes.Copy(b.Volume)
-		arrived := err == nil && c.ID == b.ID && c.MovedTo == "" // the binding is about to follow
-		if (b.Node == m.self() || arrived) && v.services[b.Service] != nil {
-			names = append(names, b.Volume)
-		}
-	}
-	return names, nil
-}
