@@ -1,198 +1,150 @@
 package api
 
 import (
-	"context"
-	"net/http"
-
-	"github.com/containerd/errdefs"
-
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"net/netip"
+	"time"
 )
 
-// clusterRoutes are minictl's extension of the API. Docker's equivalents in swarm.go cover only part of them.
-func (s *server) clusterRoutes() []route {
-	return []route{
-		{"POST", "/cluster/init", s.clusterInit},
-		{"POST", "/cluster/join", s.clusterJoin},
-		{"POST", "/cluster/leave", s.clusterLeave},
-		{"GET", "/cluster/token", s.clusterToken},
-		{"POST", "/cluster/token", s.clusterToken},
-		{"GET", "/cluster/status", s.clusterStatus},
-		{"GET", "/cluster/containers", s.clusterContainers},
-		{"POST", "/cluster/recover", s.clusterRecover},
-		{"POST", "/cluster/rejoin", s.clusterRejoin},
-		{"POST", "/cluster/accept", s.clusterAccept},
-		{"POST", "/cluster/find", s.clusterFind},
-		{"GET", "/cluster/backup", s.clusterBackup},
-		{"POST", "/cluster/restore", s.clusterRestore},
-		{"GET", "/cluster/ca", s.clusterCA},
-		{"POST", "/cluster/ca", s.clusterRotateCA},
-		{"POST", "/cluster/doctor", s.clusterDoctor},
-		{"GET", "/cluster/findings", s.clusterFindings},
-	}
+// ClusterInitRequest is the body of POST /cluster/init. Addresses may be an IP address or an interface's name; empty
+// means the address that routes to the outside.
+type ClusterInitRequest struct {
+	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
+	DataPathAddr  string `json:"DataPathAddr,omitempty"` // default: AdvertiseAddr
+	DataPathPort  uint16 `json:"DataPathPort,omitempty"` // UDP; default 4789
+	// AddrPools are the ranges for overlay subnets (default 10.0.0.0/8). AddrPoolBits is the prefix length of each
+	// subnet (default 24).
+	AddrPools    []netip.Prefix `json:"AddrPools,omitempty"`
+	AddrPoolBits int            `json:"AddrPoolBits,omitempty"`
 }
 
-// clusterInit creates a cluster and returns the join command for other hosts.
-func (s *server) clusterInit(w http.ResponseWriter, c *call) error {
-	var req ClusterInitRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	ctx, cancel := c.detached()
-	defer cancel()
-	res, err := s.Cluster.ClusterInit(ctx, req)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, res)
+// ClusterInitResponse is the response of POST /cluster/init.
+type ClusterInitResponse struct {
+	NodeID      string       `json:"NodeID"`
+	NodeName    string       `json:"NodeName"`
+	Token       ClusterToken `json:"Token"`
+	JoinCommand string       `json:"JoinCommand"` // complete, to be pasted on another host
 }
 
-// clusterJoin rejects an incomplete request before the host discards any state for the join.
-func (s *server) clusterJoin(w http.ResponseWriter, c *call) error {
-	var req ClusterJoinRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	if req.Token == "" || req.Remote == "" {
-		return apierror.Invalid("join cluster: token and address of a member are needed; \"minictl cluster token\" on a member prints both")
-	}
-	ctx, cancel := c.detached()
-	defer cancel()
-	res, err := s.Cluster.ClusterJoin(ctx, req)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, res)
+// ClusterJoinRequest is the body of POST /cluster/join.
+type ClusterJoinRequest struct {
+	Token         string `json:"Token"`
+	Remote        string `json:"Remote"` // HOST or HOST:PORT of any member
+	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
+	DataPathAddr  string `json:"DataPathAddr,omitempty"`
 }
 
-// clusterLeave makes this host a cluster of its own again.
-func (s *server) clusterLeave(w http.ResponseWriter, c *call) error {
-	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterLeave(ctx, c.flag("force")) })
+// ClusterJoinResponse is the response of POST /cluster/join.
+type ClusterJoinResponse struct {
+	NodeID    string `json:"NodeID"`
+	NodeName  string `json:"NodeName"`
+	ClusterID string `json:"ClusterID"`
+	Nodes     int    `json:"Nodes"`
 }
 
-// clusterToken rotates with POST only: a GET must be safe to repeat.
-func (s *server) clusterToken(w http.ResponseWriter, c *call) error {
-	rotate := c.flag("rotate")
-	if rotate && c.Method != http.MethodPost {
-		return apierror.Invalid("rotate cluster token: use POST")
-	}
-	ctx, cancel := c.detached()
-	defer cancel()
-	token, err := s.Cluster.ClusterToken(ctx, rotate)
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, token)
+// ClusterToken is what a host needs to join.
+type ClusterToken struct {
+	Token       string    `json:"Token"`
+	Expires     time.Time `json:"Expires"`
+	JoinCommand string    `json:"JoinCommand,omitempty"` // complete, to be pasted on another host
 }
 
-// clusterRecover makes this host the leader of a new epoch, or describes the effects in a dry run.
-func (s *server) clusterRecover(w http.ResponseWriter, c *call) error {
-	var req ClusterRecoverRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	ctx, cancel := c.detached()
-	defer cancel()
-	res, err := s.Cluster.ClusterRecover(ctx, req.DryRun)
-	if err != nil {
-		return err
-	}
-	res.Summary = orEmpty(res.Summary)
-	return writeJSON(w, http.StatusOK, res)
+// ClusterStatus is the body of GET /cluster/status.
+type ClusterStatus struct {
+	ClusterID string `json:"ClusterID"`
+	Epoch     string `json:"Epoch"`
+	State     string `json:"State"` // "single" (no other host can join yet) or "cluster"
+	Self      string `json:"Self"`  // node ID
+	Leader    string `json:"Leader,omitempty"`
+	Store     string `json:"Store,omitempty"` // address of the external store; empty with raft
+	// LastContact is when this host last heard from another host as leader. It is zero if that has not happened since
+	// the daemon started.
+	LastContact time.Time           `json:"LastContact,omitzero"`
+	Nodes       []ClusterNodeStatus `json:"Nodes"`
+	Summary     []string            `json:"Summary"` // plain sentences: who votes, what happens if this host dies now
+	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
+	Verdict  string    `json:"Verdict,omitempty"`
+	Findings []Finding `json:"Findings,omitempty"`
 }
 
-// clusterRejoin abandons this partition's state after the cluster was recovered in two places.
-func (s *server) clusterRejoin(w http.ResponseWriter, c *call) error {
-	var req ClusterRejoinRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterRejoin(ctx, req.Remote) })
+// ClusterNodeStatus is one row of ClusterStatus.
+type ClusterNodeStatus struct {
+	ID           string `json:"ID"`
+	Name         string `json:"Name"`
+	Addr         string `json:"Addr,omitempty"`
+	DataPathAddr string `json:"DataPathAddr,omitempty"`
+	Role         string `json:"Role"`   // voter or learner; with an external store: etcd, consul or zk client
+	Status       string `json:"Status"` // Ready, Down
+	Leader       bool   `json:"Leader,omitempty"`
+	Endpoints    int    `json:"Endpoints"`
+	Availability string `json:"Availability,omitempty"` // drain or pause; empty if active
+	// Behind is how many log entries the node's replica lags, or nil if unknown.
+	Behind  *uint64 `json:"Behind,omitempty"`
+	Version string  `json:"Version,omitempty"`
 }
 
-// clusterAccept lets a member of a restored backup come back.
-func (s *server) clusterAccept(w http.ResponseWriter, c *call) error {
-	var req ClusterAcceptRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterAccept(ctx, req.Node) })
+// ClusterContainer is an element of the response of GET /cluster/containers.
+type ClusterContainer struct {
+	Host     string    `json:"Host"` // host name
+	HostDown bool      `json:"HostDown,omitempty"`
+	ID       string    `json:"ID"`
+	Name     string    `json:"Name"`
+	Image    string    `json:"Image"`
+	State    string    `json:"State"`            // as in docker: running, exited, ...
+	Health   string    `json:"Health,omitempty"` // healthy, unhealthy or starting; empty without a health check
+	Since    time.Time `json:"Since,omitzero"`   // when it entered State
+	Restarts int       `json:"Restarts"`
+	ExitCode int       `json:"ExitCode"`
+	Ports    []string  `json:"Ports,omitempty"`    // published ones, such as 8080→80
+	Networks []string  `json:"Networks,omitempty"` // names
 }
 
-// clusterFind tells this host where another has moved to.
-func (s *server) clusterFind(w http.ResponseWriter, c *call) error {
-	var req ClusterFindRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	if err := s.Cluster.ClusterFind(c.Context(), req.Node, req.Addr); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+// ClusterRecoverRequest is the body of POST /cluster/recover.
+type ClusterRecoverRequest struct {
+	DryRun bool `json:"DryRun,omitempty"` // only describe the effects, or why it would be refused
 }
 
-// clusterBackup sends the backup unencrypted, since API clients are root anyway. The CLI encrypts it before saving.
-func (s *server) clusterBackup(w http.ResponseWriter, c *call) error {
-	w.Header().Set("Content-Type", "application/json")
-	if err := s.Cluster.ClusterBackup(c.Context(), w); err != nil {
-		w.Header().Del("Content-Type")
-		return err
-	}
-	return nil
+// ClusterRecoverResponse describes the effects of a recovery and the resulting epoch.
+type ClusterRecoverResponse struct {
+	NodeID  string   `json:"NodeID,omitempty"` // empty: it was a dry run
+	Epoch   string   `json:"Epoch"`
+	Summary []string `json:"Summary"`
 }
 
-// clusterRestore takes the output of clusterBackup as its body.
-func (s *server) clusterRestore(w http.ResponseWriter, c *call) error {
-	if err := c.checkJSON(); err != nil {
-		return err
-	}
-	ctx, cancel := c.detached()
-	defer cancel()
-	req := ClusterRestoreRequest{AdvertiseAddr: c.text("advertise-addr"), DataPathAddr: c.text("data-path-addr")}
-	res, err := s.Cluster.ClusterRestore(ctx, req, c.Body)
-	if err != nil {
-		return err
-	}
-	res.Missing = orEmpty(res.Missing)
-	return writeJSON(w, http.StatusOK, res)
+// ClusterRestoreRequest is the query of POST /cluster/restore, whose body is the output of GET /cluster/backup. Empty
+// addresses default to those in the backup, if this host has them.
+type ClusterRestoreRequest struct {
+	AdvertiseAddr string
+	DataPathAddr  string
 }
 
-// clusterCA reports the progress of a CA rotation.
-func (s *server) clusterCA(w http.ResponseWriter, c *call) error {
-	r, err := s.Cluster.ClusterRotation(c.Context())
-	if err != nil {
-		return err
-	}
-	r.Waiting = orEmpty(r.Waiting)
-	return writeJSON(w, http.StatusOK, r)
+// ClusterRestoreResponse describes the identity that the host has assumed.
+type ClusterRestoreResponse struct {
+	NodeID    string    `json:"NodeID"`
+	NodeName  string    `json:"NodeName"`
+	ClusterID string    `json:"ClusterID"`
+	Epoch     string    `json:"Epoch"`
+	Made      time.Time `json:"Made"`    // when the backup was taken
+	Missing   []string  `json:"Missing"` // names of the other nodes in the backup
 }
 
-// clusterRotateCA returns once the rotation has started, because completing it may have to wait for other hosts.
-func (s *server) clusterRotateCA(w http.ResponseWriter, c *call) error {
-	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterRotateCA(ctx, c.flag("finish")) })
+// ClusterRotation is the body of GET /cluster/ca.
+type ClusterRotation struct {
+	UnderWay bool     `json:"UnderWay"` // the certificate authority or the gossip key is being replaced
+	Waiting  []string `json:"Waiting"`  // names of live nodes that have not completed the current step
 }
 
-// clusterStatus waits only a fraction of a second for other hosts, because it is needed most when they are down.
-func (s *server) clusterStatus(w http.ResponseWriter, c *call) error {
-	status, err := s.Cluster.ClusterStatus(c.Context())
-	if err != nil {
-		return err
-	}
-	status.Nodes, status.Summary = orEmpty(status.Nodes), orEmpty(status.Summary)
-	switch {
-	case s.Overview != nil:
-		status.Verdict, status.Findings = s.Overview.Judge(c.Context())
-	case s.Doctor != nil:
-		status.Findings = s.Doctor.Findings(c.Context())
-	}
-	return writeJSON(w, http.StatusOK, status)
+// ClusterAcceptRequest is the body of POST /cluster/accept.
+type ClusterAcceptRequest struct {
+	Node string `json:"Node"` // name or ID
 }
 
-// clusterContainers lists the containers of all hosts, including the last known ones of hosts that are down.
-func (s *server) clusterContainers(w http.ResponseWriter, c *call) error {
-	if s.Overview == nil {
-		return errdefs.ErrNotImplemented.WithMessage("this host runs no containers, and knows of none")
-	}
-	return writeJSON(w, http.StatusOK, orEmpty(s.Overview.Everywhere(c.Context())))
+// ClusterFindRequest is the body of POST /cluster/find.
+type ClusterFindRequest struct {
+	Node string `json:"Node"` // name or ID
+	Addr string `json:"Addr"` // its new address, with an optional port
+}
+
+// ClusterRejoinRequest is the body of POST /cluster/rejoin.
+type ClusterRejoinRequest struct {
+	Remote string `json:"Remote,omitempty"` // name or ID of a node in the other partition; optional if there is only one
 }

@@ -1,22 +1,34 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/containerd/errdefs"
 )
 
-// DoctorBackend diagnoses connectivity between hosts and containers.
-type DoctorBackend interface {
-	// Examine runs the checks now.
-	Examine(ctx context.Context, req DoctorRequest) (DoctorReport, error)
-	// Findings returns the unresolved problems that the hosts' background checks have found.
-	Findings(ctx context.Context) []Finding
+// Severities of a Finding.
+const (
+	SeverityError   = "error"   // something does not work
+	SeverityWarning = "warning" // something will not work, or works badly
+	SeverityNote    = "note"    // nothing is wrong, but it may surprise
+)
+
+// Finding is a problem and its remedy.
+type Finding struct {
+	Severity string    `json:"Severity"`
+	Cause    string    `json:"Cause"`          // a sentence
+	Cure     string    `json:"Cure,omitempty"` // a command that fixes the problem or shows details
+	Since    time.Time `json:"Since,omitzero"`
+	Hosts    []string  `json:"Hosts,omitempty"` // names
+
+	Task string   `json:"Task,omitempty"` // ID of the task behind a service's problem
+	Log  []string `json:"Log,omitempty"`  // that task's last output
+
+	// The remaining fields are set by minictl doctor.
+	Kind   string `json:"Kind,omitempty"`   // machine-readable category, listed in docs/doctor.md
+	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
+	Undo   string `json:"Undo,omitempty"`   // the command that reverts Cure
+	Advice string `json:"Advice,omitempty"` // what to do if no command helps
 }
 
 // DoctorRequest is the body of POST /cluster/doctor. An empty request checks all hosts and the paths between them.
@@ -34,28 +46,6 @@ type DoctorReport struct {
 	Findings []Finding    `json:"Findings"` // worst first; each is self-contained
 }
 
-// String returns the cause and the remedy.
-func (f Finding) String() string {
-	switch {
-	case f.Cure != "" && f.On != "":
-		return fmt.Sprintf("%s Type on %s: %s", f.Cause, f.On, f.Cure)
-	case f.Cure != "":
-		return fmt.Sprintf("%s Type: %s", f.Cause, f.Cure)
-	}
-	return strings.TrimSpace(f.Cause + " " + f.Advice)
-}
-
-// warnings appends findings to have, for docker clients, which show only warnings. It skips duplicates.
-func warnings(have []string, findings []Finding) []string {
-	for _, f := range findings {
-		said := func(w string) bool { return f.Cure != "" && strings.Contains(w, f.Cure) }
-		if f.Severity != SeverityNote && !slices.ContainsFunc(have, said) {
-			have = append(have, "WARNING: "+f.String())
-		}
-	}
-	return have
-}
-
 // DoctorStep is the outcome of one check.
 type DoctorStep struct {
 	What   string `json:"What"`   // such as "host1 - host2"
@@ -70,29 +60,16 @@ const (
 	StepSkipped = "skipped"
 )
 
-var errNoDoctor = fmt.Errorf("this host does not look after the others: %w", errdefs.ErrNotImplemented)
+// Repaired is the prefix of the warning about kernel state that another program changed and minictl has restored.
+const Repaired = "something else on this host has changed what minictl made in the kernel"
 
-// clusterDoctor runs the checks. It is a POST because it sends probe packets.
-func (s *server) clusterDoctor(w http.ResponseWriter, c *call) error {
-	if s.Doctor == nil {
-		return errNoDoctor
+// String returns the cause and the remedy.
+func (f Finding) String() string {
+	switch {
+	case f.Cure != "" && f.On != "":
+		return fmt.Sprintf("%s Type on %s: %s", f.Cause, f.On, f.Cure)
+	case f.Cure != "":
+		return fmt.Sprintf("%s Type: %s", f.Cause, f.Cure)
 	}
-	var req DoctorRequest
-	if err := c.body(w, &req); err != nil {
-		return err
-	}
-	report, err := s.Doctor.Examine(c.Context(), req)
-	if err != nil {
-		return err
-	}
-	report.Steps, report.Findings = orEmpty(report.Steps), orEmpty(report.Findings)
-	return writeJSON(w, http.StatusOK, report)
-}
-
-// clusterFindings returns known problems without running any check.
-func (s *server) clusterFindings(w http.ResponseWriter, c *call) error {
-	if s.Doctor == nil {
-		return errNoDoctor
-	}
-	return writeJSON(w, http.StatusOK, orEmpty(s.Doctor.Findings(c.Context())))
+	return strings.TrimSpace(f.Cause + " " + f.Advice)
 }

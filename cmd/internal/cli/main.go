@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
@@ -34,7 +34,7 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	cmd, err := root.ExecuteContextC(ctx)
 	explain := c.Explain
 	if slices.Contains(daemon, cmd) { // its connection errors are not about the API socket
-		explain = api.Sentence
+		explain = apierror.Sentence
 	}
 	return exitCode(ctx, c, explain, err)
 }

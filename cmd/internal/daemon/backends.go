@@ -3,7 +3,7 @@ package daemon
 import (
 	"log/slog"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/endpoints"
 	"github.com/minictl/minictl/cmd/internal/engine"
@@ -53,8 +53,8 @@ type (
 func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks, h.Quorum} }
 
 // apiOf returns the API's back ends that every host has, a witness too.
-func apiOf(h *host.Host, doctor *survey.Survey, log *slog.Logger) api.Config {
-	return api.Config{
+func apiOf(h *host.Host, doctor *survey.Survey, log *slog.Logger) server.Config {
+	return server.Config{
 		Log:       log.With("component", "api"),
 		Container: h.Engine,
 		Exec:      h.Engine,

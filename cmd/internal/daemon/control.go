@@ -33,7 +33,7 @@ type clusterAPI struct {
 	keeper *control.Keeper
 }
 
-// ClusterStatus implements api.ClusterBackend.
+// ClusterStatus implements server.ClusterBackend.
 func (c clusterAPI) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	s, err := c.Members.ClusterStatus(ctx)
 	s.Summary = append(s.Summary, c.keeper.Lost()...)

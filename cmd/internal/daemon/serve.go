@@ -12,7 +12,7 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/config"
 	"github.com/minictl/minictl/cmd/internal/metrics"
 	"github.com/minictl/minictl/cmd/internal/overview"
@@ -53,7 +53,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	d.services.Events(gctx, h.Events.Publish)
 	for _, l := range listeners {
-		g.Go(func() error { return api.Serve(gctx, d.log.With("component", "api"), l, handler) })
+		g.Go(func() error { return server.Serve(gctx, d.log.With("component", "api"), l, handler) })
 	}
 
 	g.Go(func() error {
@@ -107,7 +107,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
 	backends.Transfer = transferAPI{d.volumes, d.mover}
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
-	return api.New(backends)
+	return server.New(backends)
 }
 
 // serveWeb serves the read-only page on loopback. If its port is taken, the daemon warns and starts anyway.
@@ -120,7 +120,7 @@ func (d *daemon) serveWeb(page http.Handler) *http.Server {
 		d.log.Warn("the web page is not served", "err", err)
 		return nil
 	}
-	srv := &http.Server{Handler: api.WebPage(page), ReadHeaderTimeout: 10 * time.Second}
+	srv := &http.Server{Handler: server.WebPage(page), ReadHeaderTimeout: 10 * time.Second}
 	go func() { _ = srv.Serve(l) }()
 	return srv
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/advertise"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/config"
 	"github.com/minictl/minictl/cmd/internal/doctor/survey"
@@ -142,7 +143,7 @@ func serveWitness(
 ) error {
 	backends := apiOf(h, look, log)
 	backends.Witness = h.Members.WitnessNotice
-	handler := api.New(backends)
+	handler := server.New(backends)
 
 	listeners, err := listen(cfg, log)
 	if err != nil {
@@ -156,7 +157,7 @@ func serveWitness(
 	log.Info("ready", "hosts", fmt.Sprint(cfg.Hosts), "node", cfg.NodeName, "version", cfg.Version, "witness", true)
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range listeners {
-		g.Go(func() error { return api.Serve(gctx, backends.Log, l, handler) })
+		g.Go(func() error { return server.Serve(gctx, backends.Log, l, handler) })
 	}
 
 	if err := lead(gctx, g, cl, h, members, log); err != nil {

@@ -13,7 +13,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -93,12 +92,6 @@ type Config struct {
 
 // Images implements the API's back ends of images, registries and builds.
 type Images struct{ cfg Config }
-
-var (
-	_ api.ImageBackend    = (*Images)(nil)
-	_ api.RegistryBackend = (*Images)(nil)
-	_ api.BuildBackend    = (*Images)(nil)
-)
 
 // New returns the back end of a host's images.
 func New(cfg Config) *Images { return &Images{cfg} }

@@ -10,7 +10,6 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/registry"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -40,7 +39,7 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 		return r
 	}
 
-	failure := fmt.Sprintf("image %s could not be resolved at its registry: %s\n", tag, api.Sentence(err))
+	failure := fmt.Sprintf("image %s could not be resolved at its registry: %s\n", tag, apierror.Sentence(err))
 	switch {
 	case pins(current, tag) && !i.supersedes(ctx, own, current):
 		return image.Resolution{Ref: current, Warning: failure + "The service keeps the image that it has." + own.insteadOf(current)}

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
@@ -193,13 +194,13 @@ func (o *Overview) Run(ctx context.Context) {
 // waiting for the same refresh.
 func (o *Overview) Look(ctx context.Context) View { return o.look(context.WithoutCancel(ctx), maxAge) }
 
-// Judge implements api.OverviewBackend.
+// Judge implements server.OverviewBackend.
 func (o *Overview) Judge(ctx context.Context) (string, []api.Finding) {
 	v := o.Look(ctx)
 	return v.Verdict, o.withLogs(ctx, v.Findings)
 }
 
-// Everywhere implements api.OverviewBackend.
+// Everywhere implements server.OverviewBackend.
 func (o *Overview) Everywhere(ctx context.Context) []api.ClusterContainer {
 	var out []api.ClusterContainer
 	for _, h := range o.Look(ctx).Hosts {
@@ -217,7 +218,7 @@ func (o *Overview) Everywhere(ctx context.Context) []api.ClusterContainer {
 	return out
 }
 
-// Elsewhere implements api.OverviewBackend.
+// Elsewhere implements server.OverviewBackend.
 func (o *Overview) Elsewhere(ctx context.Context, ref string) []string {
 	var out []string
 	v := o.Look(ctx)
@@ -246,7 +247,7 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	var problems []api.Finding
 	failed := func(err error) {
 		if err != nil && !errdefs.IsUnavailable(err) { // a missing leader has its own finding
-			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(api.Sentence(err))})
+			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(apierror.Sentence(err))})
 		}
 	}
 
@@ -299,7 +300,7 @@ func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Hos
 		wg.Go(func() {
 			f, err := o.cfg.Ask(ctx, n.ID)
 			if err != nil {
-				out[i].Silent = api.Sentence(err)
+				out[i].Silent = apierror.Sentence(err)
 				return
 			}
 			out[i].Report = &f

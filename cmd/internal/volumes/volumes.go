@@ -16,7 +16,6 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/state"
@@ -44,8 +43,6 @@ type Volumes struct {
 	byName map[string]*entry
 	claims map[string]*claim
 }
-
-var _ api.VolumeBackend = (*Volumes)(nil)
 
 // entry is one volume with its users.
 type entry struct {

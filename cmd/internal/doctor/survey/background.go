@@ -55,7 +55,7 @@ func (s *Survey) note(f doctor.Facts) {
 	}
 }
 
-// Findings implements api.DoctorBackend. It merges the background results of all live hosts and sends no probes.
+// Findings implements server.DoctorBackend. It merges the background results of all live hosts and sends no probes.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	self := s.cluster.Self().ID
 	own := s.found.snapshot()

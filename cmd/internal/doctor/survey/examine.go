@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/doctor"
 )
 
-// Examine implements api.DoctorBackend.
+// Examine implements server.DoctorBackend.
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
 	switch {
 	case req.Host != "":

@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/doctor"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/testing/lab"
@@ -112,7 +113,7 @@ func member(args []string) error {
 	if err != nil {
 		return err
 	}
-	return http.Serve(l, api.New(api.Config{Log: log, Doctor: s}))
+	return http.Serve(l, server.New(server.Config{Log: log, Doctor: s}))
 }
 
 // host is a lab's host with a member on it.

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -222,7 +222,7 @@ func (r *runner) confirmDeleted(ctx context.Context) bool {
 // fail reports a failed action. As in docker, a task that cannot be prepared is rejected, and one that cannot start has
 // failed.
 func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during action, err error) {
-	st := failed(r.reported.Message, api.Sentence(err))
+	st := failed(r.reported.Message, apierror.Sentence(err))
 	if during == prepare {
 		st.State = swarm.TaskStateRejected
 	}

@@ -22,15 +22,16 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // The rest of a daemon, as far as docker's client asks for it beside services.
 type (
-	nets     struct{ api.NetworkBackend }
-	host     struct{ api.SystemBackend }
-	members  struct{ api.ClusterBackend }
-	images   struct{ api.RegistryBackend }
+	nets     struct{ server.NetworkBackend }
+	host     struct{ server.SystemBackend }
+	members  struct{ server.ClusterBackend }
+	images   struct{ server.RegistryBackend }
 	taskLogs struct{}
 )
 
@@ -86,7 +87,7 @@ func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) 
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		done <- api.Serve(ctx, log, l, api.New(api.Config{
+		done <- server.Serve(ctx, log, l, server.New(server.Config{
 			Log: log, Network: nets{}, System: host{}, Cluster: members{}, Registry: images{}, Service: reporter(c), Secret: c, Configs: c, Logs: taskLogs{},
 		}))
 	}()

@@ -1,0 +1,206 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/apierror"
+)
+
+// maxJSONBody limits JSON bodies, in bytes. The largest legitimate one is a container with a long environment.
+const maxJSONBody = 4 << 20
+
+// call is a request with its parsed path, API version and query.
+type call struct {
+	*http.Request
+	name    string // the value of the pattern's wildcard
+	version compat.Version
+	query   url.Values
+}
+
+// text returns a query parameter, or "" if it is absent.
+func (c *call) text(key string) string { return c.query.Get(key) }
+
+// flag parses a boolean parameter as docker does: absent, 0, no, false and none are false, anything else is true.
+func (c *call) flag(key string) bool {
+	switch strings.ToLower(strings.TrimSpace(c.query.Get(key))) {
+	case "", "0", "no", "false", "none":
+		return false
+	default:
+		return true
+	}
+}
+
+// number parses an integer parameter. It returns nil if the parameter is absent.
+func (c *call) number(key string) (*int, error) {
+	s := c.query.Get(key)
+	if s == "" {
+		return nil, nil
+	}
+	n, err := strconv.Atoi(s)
+	if err != nil {
+		return nil, apierror.Invalid("invalid value %s for %q: must be a whole number", quoted(s), key)
+	}
+	return &n, nil
+}
+
+// size parses a terminal dimension, in characters.
+func (c *call) size(key, what string) (uint32, error) {
+	n, err := strconv.ParseUint(c.query.Get(key), 10, 32)
+	if err != nil {
+		return 0, apierror.Invalid("invalid resize %s %s: %v", what, quoted(c.query.Get(key)), errors.Unwrap(err))
+	}
+	return uint32(n), nil
+}
+
+// filters reads the filters parameter.
+func (c *call) filters() (api.Filters, error) { return parseFilters(c.query.Get("filters")) }
+
+// since reports whether the client uses API 1.minor or newer.
+func (c *call) since(minor int) bool { return c.version.Since(minor) }
+
+// detached returns the context for operations that change state. It outlives the client, so that a disconnect leaves
+// nothing half done, and ends after the server's shutdown grace period.
+func (c *call) detached() (context.Context, context.CancelFunc) { return c.without(hardStop{}) }
+
+// streaming returns the context for a hijacked connection. It ends only with the server: net/http would mistake a
+// client's early half-close for a disconnect.
+func (c *call) streaming() (context.Context, context.CancelFunc) { return c.without(softStop{}) }
+
+// without returns a context that is cancelled by the Serve context stored under key, and not by the request.
+func (c *call) without(key any) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
+	life, ok := c.Context().Value(key).(context.Context)
+	if !ok {
+		return ctx, cancel
+	}
+	stop := context.AfterFunc(life, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// do runs op in a detached context and responds with status and no body.
+func (c *call) do(w http.ResponseWriter, status int, op func(ctx context.Context) error) error {
+	ctx, cancel := c.detached()
+	defer cancel()
+	if err := op(ctx); err != nil {
+		return err
+	}
+	w.WriteHeader(status)
+	return nil
+}
+
+// softStop and hardStop are the keys of Serve's two contexts. The first ends when shutdown begins, the second after the
+// grace period.
+type (
+	softStop struct{}
+	hardStop struct{}
+)
+
+// body decodes a JSON body into v. An absent body leaves v alone, as docker does.
+func (c *call) body(w http.ResponseWriter, v any) error {
+	if err := c.checkJSON(); err != nil {
+		return err
+	}
+	if c.Body == nil || c.Body == http.NoBody || c.ContentLength == 0 {
+		return nil
+	}
+	return decodeJSON(http.MaxBytesReader(w, c.Body, maxJSONBody), v)
+}
+
+// checkJSON requires the JSON content type. A browser can be tricked into posting a form to a loopback port, but not
+// into sending this type.
+func (c *call) checkJSON() error {
+	ct := c.Header.Get("Content-Type")
+	if ct == "" && (c.Body == nil || c.Body == http.NoBody || c.ContentLength == 0) {
+		return nil
+	}
+	kind, _, err := mime.ParseMediaType(ct)
+	if err != nil {
+		return apierror.Invalid("malformed Content-Type header (%s): %v", quoted(ct), err)
+	}
+	if kind != "application/json" {
+		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", quoted(ct))
+	}
+	return nil
+}
+
+// decodeJSON reads exactly one JSON document. Unknown fields are ignored: clients are often newer than we are.
+func decodeJSON(r io.Reader, v any) error {
+	var raw bytes.Buffer
+	dec := json.NewDecoder(io.TeeReader(r, &raw))
+	if err := dec.Decode(v); err != nil {
+		return badJSON(err)
+	}
+	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
+		var tooLarge *http.MaxBytesError
+		if errors.As(err, &tooLarge) {
+			return badJSON(err)
+		}
+		return apierror.Invalid("unexpected content after JSON")
+	}
+	return refuseNUL(raw.Bytes())
+}
+
+// refuseNUL rejects strings with a NUL character. Names, paths, arguments and environments cannot hold one, and the
+// kernel would fail the operation halfway through.
+func refuseNUL(doc []byte) error {
+	var v any
+	if !bytes.Contains(doc, []byte(`\u0000`)) || json.Unmarshal(doc, &v) != nil || !holdsNUL(v) {
+		return nil
+	}
+	return apierror.Invalid("invalid JSON: a string in it holds a NUL character")
+}
+
+// holdsNUL reports whether any key or string in a decoded document contains a NUL.
+func holdsNUL(v any) bool {
+	switch v := v.(type) {
+	case string:
+		return strings.Contains(v, "\x00")
+	case []any:
+		return slices.ContainsFunc(v, holdsNUL)
+	case map[string]any:
+		for key, value := range v {
+			if strings.Contains(key, "\x00") || holdsNUL(value) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// badJSON converts a decoder error to docker's wording. The error may quote client input, so it is truncated.
+func badJSON(err error) error {
+	var tooLarge *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooLarge):
+		return fmt.Errorf("invalid JSON: more than %d bytes: %w", tooLarge.Limit, err)
+	case errors.Is(err, io.EOF):
+		return apierror.Invalid("invalid JSON: got EOF while reading request body")
+	default:
+		return apierror.Invalid("invalid JSON: %s", clip(err.Error()))
+	}
+}
+
+// quoted truncates and quotes client input for an error message.
+func quoted(s string) string { return strconv.Quote(clip(s)) }
+
+// clip truncates client input to 128 bytes.
+func clip(s string) string {
+	const limit = 128
+	if len(s) <= limit {
+		return s
+	}
+	return strings.ToValidUTF8(s[:limit], "") + "…"
+}

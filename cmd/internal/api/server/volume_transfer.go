@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/apierror"
+)
+
+// TransferBackend takes volumes' contents off a host, and brings them there. Docker has no such routes.
+type TransferBackend interface {
+	VolumeExport(ctx context.Context, name string, w io.Writer) error
+	VolumeImport(ctx context.Context, name string, archive io.Reader) error
+	VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api.Progress) error
+	NodeVolumes(ctx context.Context, node string) ([]api.BoundVolumes, error)
+}
+
+func (s *server) volumeExport(w http.ResponseWriter, c *call) error {
+	w.Header().Set("Content-Type", "application/x-tar")
+	return s.Transfer.VolumeExport(c.Context(), c.name, w)
+}
+
+func (s *server) volumeImport(w http.ResponseWriter, c *call) error {
+	if err := s.Transfer.VolumeImport(c.Context(), c.name, c.Body); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// volumeMove streams its progress as a pull does.
+func (s *server) volumeMove(w http.ResponseWriter, c *call) error {
+	var req api.VolumeMoveRequest
+	if err := c.body(w, &req); err != nil {
+		return err
+	}
+	p := newProgress(w, s.message)
+	return p.finish(s.Transfer.VolumeMove(c.Context(), req, p))
+}
+
+func (s *server) nodeVolumes(w http.ResponseWriter, c *call) error {
+	if s.Witness != nil {
+		return apierror.Unsupported("%s", s.Witness())
+	}
+
+	groups, err := s.Transfer.NodeVolumes(c.Context(), c.name)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, orEmpty(groups))
+}
