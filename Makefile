@@ -14,7 +14,7 @@ export PATH := $(CURDIR)/bin:$(PATH)
 TAGS        := no_rdt
 # The go command takes the version from git. Outside a clone, name it: make VERSION=1.2.3.
 VERSION     :=
-LDFLAGS     := -s -w$(if $(VERSION), -X github.com/minictl/minictl/cmd/internal/version.override=$(VERSION))
+LDFLAGS     := -s -w$(if $(VERSION), -X github.com/minictl/minictl/cmd/internal/pkg/version.override=$(VERSION))
 HOSTARCH     = $(shell $(GO) env GOHOSTARCH)
 # A fixed date makes man pages and packages reproducible.
 DATED        = SOURCE_DATE_EPOCH=$(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null || date +%s))
@@ -124,7 +124,7 @@ shim: toolchain
 	@mkdir -p $(OUT)
 	@printf '{"Replace": {"%s.gz": "%s.gz", "%s.gz": "%s.gz", "%s.zst": "%s.zst", "%s.facts": "%s.facts"}}\n' \
 	  runtime/shim/embedded/shim $(OUT)/shim runtime/shim/embedded/init $(OUT)/init \
-	  cmd/internal/inside/daemon $(OUT)/daemon cmd/internal/inside/daemon $(OUT)/daemon > $(CARRIED)
+	  cmd/internal/cli/embedded/daemon $(OUT)/daemon cmd/internal/cli/embedded/daemon $(OUT)/daemon > $(CARRIED)
 	@for p in shim init; do \
 	  $(BUILD) -o $(OUT)/minictl-$$p ./cmd/minictl-$$p && gzip -9nc $(OUT)/minictl-$$p > $(OUT)/$$p.gz || exit 1; done
 
@@ -225,7 +225,7 @@ chaos: deps build images proof ## the proof, then random operations and faults o
 	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) -keep bin/chaos-logs
 
 picture: test-deps ## docs/page.png, the web page as a browser shows it
-	$(GO) test -tags $(TAGS) -count=1 -run 'TestBrowser/down' ./cmd/internal/page -docs $(CURDIR)/docs/page.png
+	$(GO) test -tags $(TAGS) -count=1 -run 'TestBrowser/down' ./cmd/internal/monitor/webui -docs $(CURDIR)/docs/page.png
 
 fuzz: ## every fuzz target for ten seconds
 	@set -e; for f in $$(grep -rl --include='*_test.go' '^func Fuzz' .); do \

@@ -14,7 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli"
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 	"github.com/minictl/minictl/cmd/internal/daemon"
-	"github.com/minictl/minictl/cmd/internal/version"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 )
 
 func main() {

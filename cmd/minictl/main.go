@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"github.com/minictl/minictl/cmd/internal/cli"
-	"github.com/minictl/minictl/cmd/internal/version"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 )
 
 func main() {

@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/cmd/internal/inside"
+	"github.com/minictl/minictl/cmd/internal/cli/embedded"
 )
 
 // daemonCommands returns placeholders that execute the embedded daemon binary. This is the variant that make builds.
-func daemonCommands() []*cobra.Command { return inside.Commands(os.Args) }
+func daemonCommands() []*cobra.Command { return embedded.Commands(os.Args) }
 
 // serviceCommands returns placeholders too: docker's service commands are linked into the daemon binary.
-func serviceCommands(*console.Console) []*cobra.Command { return inside.ServiceCommands(os.Args) }
+func serviceCommands(*console.Console) []*cobra.Command { return embedded.ServiceCommands(os.Args) }

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/embedded/startgc"
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 	"github.com/minictl/minictl/cmd/internal/daemon"
-	"github.com/minictl/minictl/cmd/internal/inside/startgc"
-	"github.com/minictl/minictl/cmd/internal/version"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/runtime/reaper"
 	"github.com/minictl/minictl/runtime/shim"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/containernetworking/cni/pkg/version"
 
 	"github.com/minictl/minictl/netdriver"
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // The options of CNI networks.

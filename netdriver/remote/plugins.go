@@ -23,7 +23,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-connections/tlsconfig"
 
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // Where docker looks for plugins.

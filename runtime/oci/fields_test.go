@@ -122,7 +122,7 @@ func honoured() map[string]string {
 // TestEveryField goes over every field that a container can be created with.
 func TestEveryField(t *testing.T) {
 	w := fields.New(t, honoured(), map[string]string{
-		"e2e": "../../testing/e2e", "oci": ".", "container": "../container", "engine": "../../cmd/internal/engine",
+		"e2e": "../../testing/e2e", "oci": ".", "container": "../container", "engine": "../../cmd/internal/host/engine",
 	})
 
 	validate := func(c *mobycontainer.Config, h *mobycontainer.HostConfig) error { return container.Validate(c, h) }

@@ -24,32 +24,41 @@ var parts = []string{"runtime", "netdriver", "dnsd", "cluster"}
 
 // only says which directories may import a module, or a package of our own. What is not listed is free.
 var only = map[string][]string{
-	"github.com/containerd/containerd/v2": {"runtime/ctrd", "runtime/shim", "cmd/minictl-shim"},
-	"github.com/moby/buildkit":            {"runtime/ctrd/buildkit"},
-	"github.com/vishvananda/netlink":      {"netdriver/nl"},
-	"github.com/vishvananda/netns":        {"netdriver/nl"},
-	"github.com/hashicorp/memberlist":     {"cluster/gossip"},
-	"github.com/hashicorp/raft":           {"cluster/raft"},
-	"github.com/miekg/dns":                {"dnsd", "testing"},
-	"github.com/containernetworking/cni":  {"netdriver/cni"},
-	Module + "/cmd/internal/images":       {"cmd/internal/daemon"},
-	"go.etcd.io/etcd":                     {"cluster/store/etcd"},
-	"go.uber.org/zap":                     {"cluster/store/etcd"},
-	"github.com/hashicorp/consul":         {"cluster/store/consul"},
-	"github.com/go-zookeeper/zk":          {"cluster/store/zk"},
+	"github.com/containerd/containerd/v2":        {"runtime/ctrd", "runtime/shim", "cmd/minictl-shim"},
+	"github.com/moby/buildkit":                   {"runtime/ctrd/buildkit"},
+	"github.com/vishvananda/netlink":             {"netdriver/nl"},
+	"github.com/vishvananda/netns":               {"netdriver/nl"},
+	"github.com/hashicorp/memberlist":            {"cluster/gossip"},
+	"github.com/hashicorp/raft":                  {"cluster/raft"},
+	"github.com/miekg/dns":                       {"dnsd", "testing"},
+	"github.com/containernetworking/cni":         {"netdriver/cni"},
+	Module + "/cmd/internal/host/storage/images": {"cmd/internal/daemon"},
+	"go.etcd.io/etcd":                            {"cluster/store/etcd"},
+	"go.uber.org/zap":                            {"cluster/store/etcd"},
+	"github.com/hashicorp/consul":                {"cluster/store/consul"},
+	"github.com/go-zookeeper/zk":                 {"cluster/store/zk"},
 }
 
-// layers are the packages below cmd/internal that make up a host, lowest first. Each is imported only by those after it, so
-// the API, the command line and the services reach them through interfaces alone. Tests are exempt.
+// layers are the folders of cmd/internal, lowest first. Each imports only those before it. Tests are exempt.
 var layers = []string{
-	"state", "advertise", "standing", "quorum", "inventory", "volumes", "catalog", "leases", "networks", "ports", "names",
-	"publish", "ingress", "serving", "endpoints", "datapath", "repair", "engine", "members", "sysinfo", "host", "daemon",
+	"pkg", "api", "cli", "services", "monitor",
+	"host/config", "host/state", "host/quorum", "host/storage", "host/network", "host/engine", "host/members", "host/sysinfo", "host",
+	"daemon",
 }
 
-// layerOf returns a directory's index in layers, or -1.
+// layerOf returns a directory's index in layers. The programs in cmd are above all of them.
 func layerOf(dir string) int {
-	return slices.IndexFunc(layers, func(l string) bool { return under(dir, "cmd/internal/"+l) })
+	if i := slices.IndexFunc(layers, func(l string) bool { return under(dir, "cmd/internal/"+l) }); i >= 0 {
+		return i
+	}
+	return len(layers)
 }
+
+// server is the HTTP server. Its clients and back ends need only the types in package api.
+const server = "cmd/internal/api/server"
+
+// textfile is the one package that all parts share: each of them reads some file that a user has saved.
+const textfile = "runtime/textfile"
 
 // Limits that keep a package readable by itself.
 const (
@@ -122,6 +131,9 @@ func Check(files []File) []string {
 		if lines[dir] > maxLines {
 			bad = append(bad, fmt.Sprintf("%s: has %d lines, more than %d: split it", dir, lines[dir], maxLines))
 		}
+		if !under(dir, parts...) && !under(dir, "cmd", "testing") || under(dir, "cmd/internal") && layerOf(dir) == len(layers) {
+			bad = append(bad, dir+": is in none of the folders that ARCHITECTURE.md shows")
+		}
 		if !ok {
 			bad = append(bad, dir+": no package doc that begins with its name")
 		}
@@ -160,13 +172,16 @@ func imports(file string, f *ast.File) []string {
 
 		for _, p := range parts {
 			others := slices.DeleteFunc(slices.Concat(parts, []string{"cmd"}), func(o string) bool { return o == p })
-			if under(dir, p) && under(ours, others...) {
+			if under(dir, p) && under(ours, others...) && ours != textfile {
 				bad = append(bad, fmt.Sprintf("imports %s: %s knows nothing of its neighbours; declare an interface and let cmd/internal/daemon adapt", ours, p))
 			}
 		}
 
-		if layerOf(ours) > layerOf(dir) && ours != "cmd/internal/daemon" && !isTest(file) {
+		if under(ours, "cmd/internal") && layerOf(ours) > layerOf(dir) && !isTest(file) {
 			bad = append(bad, fmt.Sprintf("imports %s, which is not a layer below it; declare an interface", ours))
+		}
+		if ours == server && dir != "cmd/internal/daemon" && !isTest(file) {
+			bad = append(bad, "imports the HTTP server: the types are in package api")
 		}
 		if under(ours, "testing") && !under(dir, "testing") && !isTest(file) {
 			bad = append(bad, fmt.Sprintf("imports %s outside a test", ours))
@@ -197,7 +212,7 @@ func code(file File, f *ast.File) []string {
 			for _, m := range n.Methods.List {
 				methods += len(m.Names)
 			}
-			if methods > maxMethods && path.Dir(file.Path) != "cmd/internal/api" {
+			if methods > maxMethods && path.Dir(file.Path) != server {
 				bad = append(bad, fmt.Sprintf("has an interface of %d methods, more than %d", methods, maxMethods))
 			}
 		case *ast.SelectorExpr:

@@ -13,7 +13,7 @@ import (
 )
 
 // TestDoctor breaks the connection between containers, runs minictl doctor and then the cure that it prints, and checks
-// that the ping works again. Faults that need no containers are tested in cmd/internal/doctor/survey.
+// that the ping works again. Faults that need no containers are tested in cmd/internal/monitor/doctor/survey.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

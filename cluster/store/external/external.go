@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/etcd"
 	"github.com/minictl/minictl/cluster/store/journal"
 	"github.com/minictl/minictl/cluster/store/zk"
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // Schemes of addresses.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/cmd/internal/filters"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
 )
 
 // Filters is the Engine API's filters parameter.

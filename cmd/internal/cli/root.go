@@ -29,7 +29,7 @@ type Streams struct {
 	// Version appears in minictl version and the User-Agent header. It defaults to "dev".
 	Version string
 	// Services returns the service, stack, secret and config commands, and a node command to merge with ours. Package
-	// service has the real commands, and package inside has placeholders.
+	// service has the real commands, and package embedded has placeholders.
 	Services func(*console.Console) []*cobra.Command
 }
 

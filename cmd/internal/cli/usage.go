@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/cmd/internal/typo"
+	"github.com/minictl/minictl/cmd/internal/pkg/typo"
 )
 
 // exitUsage is docker's code for a bad flag of any command.

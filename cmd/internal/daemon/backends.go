@@ -4,15 +4,15 @@ import (
 	"log/slog"
 
 	"github.com/minictl/minictl/cmd/internal/api/server"
-	"github.com/minictl/minictl/cmd/internal/doctor/survey"
-	"github.com/minictl/minictl/cmd/internal/endpoints"
-	"github.com/minictl/minictl/cmd/internal/engine"
-	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/members"
-	"github.com/minictl/minictl/cmd/internal/networks"
-	"github.com/minictl/minictl/cmd/internal/quorum"
-	"github.com/minictl/minictl/cmd/internal/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 )
 
 // Some consumers declare one interface whose methods are in two or three packages. These types join them, by embedding alone.
@@ -25,12 +25,12 @@ type (
 	systemAPI struct {
 		*sysinfo.System
 		*members.Members // the swarm's state
-		*feed.Feed
+		*eventlog.Feed
 	}
 
 	containersWithEvents struct {
 		*engine.Engine
-		*feed.Feed
+		*eventlog.Feed
 	}
 
 	containersWithInfo struct {

@@ -9,17 +9,17 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/boltfile"
-	"github.com/minictl/minictl/cmd/internal/advertise"
-	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/doctor/survey"
-	"github.com/minictl/minictl/cmd/internal/failpoint"
-	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/images"
-	"github.com/minictl/minictl/cmd/internal/networks"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/storage/images"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/services/spare"
-	"github.com/minictl/minictl/cmd/internal/state"
-	"github.com/minictl/minictl/cmd/internal/volumes"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
@@ -162,7 +162,7 @@ func (d *daemon) hostConfig() host.Config {
 		DefaultLog: cfg.Log,
 		Live:       func() config.Live { return *d.live.Load() },
 		Halting:    d.halting,
-		Events:     feed.New(),
+		Events:     eventlog.New(),
 		Init:       embedded.UnpackInit,
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // TestPurge removes both folders, also when an earlier --cleanup has left only one; not while a daemon has them.

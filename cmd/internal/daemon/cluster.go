@@ -5,10 +5,10 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/images"
-	"github.com/minictl/minictl/cmd/internal/overview"
+	"github.com/minictl/minictl/cmd/internal/host/storage/images"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
-	"github.com/minictl/minictl/cmd/internal/volumes/move"
 )
 
 // withCluster adds the cluster's objects to cfg.

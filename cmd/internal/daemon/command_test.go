@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // What the command line said is said again whenever the file is read again, values that are lists and maps included.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/unit"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // neededToTheEnd are the units that containers need until they have stopped. Network managers and firewalls stop after

@@ -14,7 +14,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/activation"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // listen opens the API's sockets.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // asActivated makes this test program open the sockets that it was started with, and say which they are.

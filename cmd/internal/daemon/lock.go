@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // dirLock keeps a second daemon out of the same directories. The kernel releases it when the process ends.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
 // TestDockersFolders takes docker's daemon.json along with its folders: nothing in them is touched.

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/overview"
-	"github.com/minictl/minictl/cmd/internal/page"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/monitor/webui"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 	"github.com/minictl/minictl/netdriver/guard"
@@ -46,7 +46,7 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.F
 	status := d.cluster.View.Status()
 	f := tally.Facts{
 		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !status.HasLeader,
-		Routed: d.host.Serving.Routed(maps.Keys(networks)), Networks: networks,
+		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks,
 	}
 	for _, n := range withoutDaemon(nodes, status.Shown) {
 		f.Nodes[n.ID] = n
@@ -55,8 +55,8 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.F
 }
 
 // page shows the overview.
-func (d *daemon) page(o *overview.Overview) page.Config {
-	return page.Config{
+func (d *daemon) page(o *overview.Overview) webui.Config {
+	return webui.Config{
 		Log: d.log.With("component", "web"), Version: d.cfg.Version, Look: o.Look,
 		BuiltIn: func(n network.Summary) bool {
 			return n.Name == network.NetworkBridge || n.Name == network.NetworkHost || n.Name == network.NetworkNone || n.Name == d.cfg.GatewayBridge || n.Ingress

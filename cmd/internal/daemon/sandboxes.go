@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/minictl/minictl/cmd/internal/names"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -48,8 +48,8 @@ func (sandboxes) Dial(ctx context.Context, path, network, address string) (c net
 
 // OpenResolver opens sockets on 127.0.0.11 inside a namespace, and redirects port 53 of that address to them.
 // The kernel chooses their ports, because the container may want port 53 itself.
-func (sandboxes) OpenResolver(ctx context.Context, path string) (*names.Sockets, error) {
-	var r names.Sockets
+func (sandboxes) OpenResolver(ctx context.Context, path string) (*discovery.Sockets, error) {
+	var r discovery.Sockets
 	err := sandbox.Do(path, func() (err error) {
 		var lc net.ListenConfig
 		if r.UDP, err = lc.ListenPacket(ctx, "udp4", dnsd.Address+":0"); err != nil {

@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api/server"
-	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/metrics"
-	"github.com/minictl/minictl/cmd/internal/overview"
-	"github.com/minictl/minictl/cmd/internal/page"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/monitor/metrics"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/monitor/webui"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 )
 
 func (d *daemon) serve(ctx context.Context) error {
 	h, o, keeper := d.host, d.newOverview(), control.NewKeeper(d.services, d.cluster.Partitions)
-	webPage := page.New(d.page(o))
+	webPage := webui.New(d.page(o))
 
 	handler := d.newAPI(o, webPage, keeper)
 

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/background"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/bind"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
@@ -65,7 +65,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Containers: containersWithEvents{h.Engine, h.Events},
 		Images:     d.images,
 		Volumes:    d.volumes,
-		Balancer:   h.Serving,
+		Balancer:   h.Backends,
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },

@@ -3,8 +3,8 @@ package daemon
 import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store/external"
-	"github.com/minictl/minictl/cmd/internal/advertise"
-	"github.com/minictl/minictl/cmd/internal/config"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
 )
 
 // clusterStore returns the external store of --cluster-store, or nil.

@@ -1,8 +1,8 @@
 package daemon
 
 import (
-	"github.com/minictl/minictl/cmd/internal/volumes"
-	"github.com/minictl/minictl/cmd/internal/volumes/move"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 )
 
 func (d *daemon) newMover() *move.Mover {

@@ -15,15 +15,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/advertise"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/server"
-	"github.com/minictl/minictl/cmd/internal/background"
-	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/doctor/survey"
-	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/netdriver/firewall"
 )
 
@@ -116,7 +116,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		ExecRoot: cfg.ExecRoot,
 		NodeName: cfg.NodeName,
 		Version:  cfg.Version,
-		Events:   feed.New(),
+		Events:   eventlog.New(),
 		State:    own,
 		Witness:  true,
 	}))

@@ -3,22 +3,22 @@ package host
 import (
 	"path/filepath"
 
-	"github.com/minictl/minictl/cmd/internal/catalog"
-	"github.com/minictl/minictl/cmd/internal/datapath"
-	"github.com/minictl/minictl/cmd/internal/endpoints"
-	"github.com/minictl/minictl/cmd/internal/engine"
-	"github.com/minictl/minictl/cmd/internal/ingress"
-	"github.com/minictl/minictl/cmd/internal/inventory"
-	"github.com/minictl/minictl/cmd/internal/leases"
-	"github.com/minictl/minictl/cmd/internal/members"
-	"github.com/minictl/minictl/cmd/internal/names"
-	"github.com/minictl/minictl/cmd/internal/networks"
-	"github.com/minictl/minictl/cmd/internal/ports"
-	"github.com/minictl/minictl/cmd/internal/publish"
-	"github.com/minictl/minictl/cmd/internal/quorum"
-	"github.com/minictl/minictl/cmd/internal/repair"
-	"github.com/minictl/minictl/cmd/internal/serving"
-	"github.com/minictl/minictl/cmd/internal/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/backends"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
+	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -79,8 +79,8 @@ func (h *Host) buildNetworks() {
 		Relayed:   cfg.Relayed,
 	})
 
-	h.Names = names.New(names.Config{
-		Log:            h.log("names"),
+	h.Names = discovery.New(discovery.Config{
+		Log:            h.log("discovery"),
 		GatewayBridge:  cfg.Networks.GatewayBridge,
 		DNS:            cfg.DNS,
 		Defaults:       h.containerDefaults,
@@ -99,8 +99,8 @@ func (h *Host) buildNetworks() {
 // buildEndpoints builds what makes containers and services reachable.
 func (h *Host) buildEndpoints() {
 	cfg := &h.cfg
-	h.Publisher = publish.New(publish.Config{
-		Log:         h.log("publish"),
+	h.Announcer = announce.New(announce.Config{
+		Log:         h.log("announce"),
 		Background:  h.background,
 		Containers:  h.Containers,
 		Cluster:     cfg.View,
@@ -117,7 +117,7 @@ func (h *Host) buildEndpoints() {
 		Leases:     h.Leases,
 		Containers: h.Containers,
 		Networks:   h.Networks,
-		Publisher:  h.Publisher,
+		Announcer:  h.Announcer,
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
 		Store:      cfg.Replica.Store(),
@@ -126,10 +126,10 @@ func (h *Host) buildEndpoints() {
 		Relayed:    cfg.Relayed,
 	})
 
-	h.Serving = serving.New(serving.Config{
-		Log:        h.log("serving"),
+	h.Backends = backends.New(backends.Config{
+		Log:        h.log("backends"),
 		Containers: h.Containers,
-		Publisher:  h.Publisher,
+		Announcer:  h.Announcer,
 		Ingress:    h.Ingress,
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
@@ -147,8 +147,8 @@ func (h *Host) buildEndpoints() {
 		Networks:   h.Networks,
 		Ports:      h.Ports,
 		Names:      h.Names,
-		Publisher:  h.Publisher,
-		Serving:    h.Serving,
+		Announcer:  h.Announcer,
+		Backends:   h.Backends,
 		Sandboxes:  cfg.Sandboxes,
 		Balancer:   cfg.Balancer,
 	})
@@ -165,7 +165,7 @@ func (h *Host) buildUpkeep() {
 		Catalog:     h.Catalog,
 		Networks:    h.Networks,
 		Names:       h.Names,
-		Serving:     h.Serving,
+		Backends:    h.Backends,
 		Ingress:     h.Ingress,
 		Cluster:     cfg.View,
 		Announcer:   cfg.Announcer,
@@ -230,7 +230,7 @@ func (h *Host) buildCommands() {
 		Leases:     h.Leases,
 		Containers: h.Containers,
 		Networks:   h.Networks,
-		Publisher:  h.Publisher,
+		Announcer:  h.Announcer,
 		Ingress:    h.Ingress,
 		DataPath:   h.DataPath,
 		Engine:     h.Engine,

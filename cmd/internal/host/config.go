@@ -6,24 +6,24 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/cmd/internal/background"
-	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/datapath"
-	"github.com/minictl/minictl/cmd/internal/endpoints"
-	"github.com/minictl/minictl/cmd/internal/engine"
-	"github.com/minictl/minictl/cmd/internal/feed"
-	"github.com/minictl/minictl/cmd/internal/ingress"
-	"github.com/minictl/minictl/cmd/internal/leases"
-	"github.com/minictl/minictl/cmd/internal/members"
-	"github.com/minictl/minictl/cmd/internal/names"
-	"github.com/minictl/minictl/cmd/internal/networks"
-	"github.com/minictl/minictl/cmd/internal/publish"
-	"github.com/minictl/minictl/cmd/internal/quorum"
-	"github.com/minictl/minictl/cmd/internal/repair"
-	"github.com/minictl/minictl/cmd/internal/serving"
-	"github.com/minictl/minictl/cmd/internal/state"
-	"github.com/minictl/minictl/cmd/internal/sysinfo"
-	"github.com/minictl/minictl/cmd/internal/volumes"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/backends"
+	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -46,7 +46,7 @@ type Config struct {
 	Live       func() config.Live
 	Halting    bool
 
-	Events *feed.Feed
+	Events *eventlog.Feed
 	State  *state.DB
 
 	// The objects of package cluster.
@@ -99,8 +99,8 @@ type (
 
 	// Records is cluster/presence.
 	Records interface {
-		names.Records
-		publish.Records
+		discovery.Records
+		announce.Records
 	}
 
 	// Partitions is *cluster.Partitions.
@@ -129,7 +129,7 @@ type (
 
 	// Balancer is netdriver/balance.
 	Balancer interface {
-		serving.Balancer
+		backends.Balancer
 		endpoints.Balancer
 		repair.Part
 	}
@@ -137,6 +137,6 @@ type (
 	// Sandboxes is netdriver/sandbox.
 	Sandboxes interface {
 		endpoints.Sandboxes
-		names.Sandboxes
+		discovery.Sandboxes
 	}
 )

@@ -1,5 +1,5 @@
 package host
 
-import "github.com/minictl/minictl/cmd/internal/leases"
+import "github.com/minictl/minictl/cmd/internal/host/network/leases"
 
 func (h *Host) LeaseHost() leases.Host { return leaseHost{h} }

@@ -9,10 +9,10 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster/store/memstore"
-	"github.com/minictl/minictl/cmd/internal/endpoints"
-	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
-	"github.com/minictl/minictl/cmd/internal/volumes"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/testing/fields"
 )
@@ -75,7 +75,7 @@ func TestEveryField(t *testing.T) {
 	}, map[string]string{"e2e": "../../../testing/e2e", "endpoints": "../endpoints"})
 
 	h := hosttest.New(t, memstore.New(), "host1")
-	v := volumes.New(volumes.Config{Events: feed.New(), State: h.State, Dir: t.TempDir()})
+	v := volumes.New(volumes.Config{Events: eventlog.New(), State: h.State, Dir: t.TempDir()})
 	wanted := func(req network.CreateRequest) error {
 		req.Name, req.Driver = cmp.Or(req.Name, "n"), cmp.Or(req.Driver, "overlay")
 		_, err := hosttest.New(t, memstore.New(), "host1").Networks.NetworkCreate(t.Context(), req)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/runtime/container"
 )
 

@@ -9,40 +9,40 @@ import (
 	"log/slog"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/background"
-	"github.com/minictl/minictl/cmd/internal/catalog"
-	"github.com/minictl/minictl/cmd/internal/datapath"
-	"github.com/minictl/minictl/cmd/internal/endpoints"
-	"github.com/minictl/minictl/cmd/internal/engine"
-	"github.com/minictl/minictl/cmd/internal/feed"
-	"github.com/minictl/minictl/cmd/internal/ingress"
-	"github.com/minictl/minictl/cmd/internal/inventory"
-	"github.com/minictl/minictl/cmd/internal/leases"
-	"github.com/minictl/minictl/cmd/internal/members"
-	"github.com/minictl/minictl/cmd/internal/names"
-	"github.com/minictl/minictl/cmd/internal/networks"
-	"github.com/minictl/minictl/cmd/internal/ports"
-	"github.com/minictl/minictl/cmd/internal/publish"
-	"github.com/minictl/minictl/cmd/internal/quorum"
-	"github.com/minictl/minictl/cmd/internal/repair"
-	"github.com/minictl/minictl/cmd/internal/serving"
-	"github.com/minictl/minictl/cmd/internal/sysinfo"
-	"github.com/minictl/minictl/cmd/internal/undo"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/backends"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
+	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 )
 
 // Host is the assembled packages, each listed after those that it uses.
 type Host struct {
-	Events     *feed.Feed
+	Events     *eventlog.Feed
 	Containers *inventory.Inventory
 	Quorum     *quorum.Quorum
 	Catalog    *catalog.Catalog
 	Leases     *leases.Leases
 	Networks   *networks.Networks
 	Ports      *ports.Ports
-	Names      *names.Names
-	Publisher  *publish.Publisher
+	Names      *discovery.Names
+	Announcer  *announce.Announcer
 	Ingress    *ingress.Ingress
-	Serving    *serving.Serving
+	Backends   *backends.Backends
 	Endpoints  *endpoints.Endpoints
 	Reconciler *leases.Reconciler
 	DataPath   *datapath.DataPath
@@ -141,7 +141,7 @@ func (h *Host) sweep(ctx context.Context) error {
 	}
 
 	h.cfg.Volumes.Sweep(h.Containers.Exists)
-	h.Publisher.WithdrawStale(ctx, h.Ingress.Endpoint())
+	h.Announcer.WithdrawStale(ctx, h.Ingress.Endpoint())
 	return nil
 }
 

@@ -3,7 +3,7 @@ package host
 import (
 	"context"
 
-	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 )
 
 // leaseHost implements leases.Host.
@@ -35,7 +35,7 @@ func (l leaseHost) KeepNetworks(ctx context.Context) error { return l.h.Networks
 
 // Hide withdraws endpoints' records from the other hosts.
 func (l leaseHost) Hide(ctx context.Context, endpoints []string) {
-	l.h.Publisher.Publish(ctx, nil, endpoints)
+	l.h.Announcer.Publish(ctx, nil, endpoints)
 }
 
 // Show publishes a container's records again. It reports false if the container is in the middle of a step, which may end it.
@@ -50,6 +50,6 @@ func (l leaseHost) Show(ctx context.Context, id string) bool {
 	}
 	defer c.Op.Unlock()
 
-	l.h.Publisher.Republish(ctx, c)
+	l.h.Announcer.Republish(ctx, c)
 	return true
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
-	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
 )
 

@@ -25,7 +25,7 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/minictl/minictl/runtime/image"
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // certsDirs hold one directory per registry (host or host:port), laid out as in docker: *.crt are extra CAs, and X.cert

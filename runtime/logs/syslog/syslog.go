@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // Docker's option names.

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/image"
 )
 

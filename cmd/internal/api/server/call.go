@@ -15,8 +15,8 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
-	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // maxJSONBody limits JSON bodies, in bytes. The largest legitimate one is a container with a long environment.

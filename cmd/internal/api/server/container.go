@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // containerRoutes cover a container's life cycle and streams.

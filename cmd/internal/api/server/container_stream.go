@@ -14,7 +14,7 @@ import (
 	"github.com/moby/term"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // containerWait sends its header as soon as the wait is registered. docker run calls wait before start, and blocks

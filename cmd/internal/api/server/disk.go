@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
-	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // diskRoutes measure disk space and free it.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/common"
 
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // maxMessage limits an error message, in bytes. It may quote arbitrarily long client input.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // parseFilters reads the filters parameter in both its forms: {"label":{"a=b":true}}, and the list form

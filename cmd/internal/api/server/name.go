@@ -3,7 +3,7 @@ package server
 import (
 	"strings"
 
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/container"
 )
 

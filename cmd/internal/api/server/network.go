@@ -7,8 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
-	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // networkRoutes are networks by name, ID or prefix of one.

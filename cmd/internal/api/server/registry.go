@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // registryRoutes serve save, push, login and registry queries.

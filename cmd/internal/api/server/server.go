@@ -15,8 +15,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
-	"github.com/minictl/minictl/cmd/internal/apierror"
 )
 
 // Config holds the API's back ends. They are required unless noted, but a witness omits those whose routes it refuses.

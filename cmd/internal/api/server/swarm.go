@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // swarmRoutes let docker swarm init, join, leave and docker node ls work. Every host is a manager in docker's sense:

@@ -3,7 +3,7 @@ package server
 import (
 	"net/http"
 
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // unsupported returns the docker routes that minictl refuses, each with an explanation.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // TransferBackend takes volumes' contents off a host, and brings them there. Docker has no such routes.

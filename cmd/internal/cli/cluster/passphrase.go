@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // maxPassphrase limits how many bytes are read, in case the wrong file was named.

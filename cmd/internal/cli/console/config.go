@@ -14,7 +14,7 @@ import (
 	"github.com/docker/cli/cli/config/credentials"
 	"github.com/docker/cli/cli/config/types"
 
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // Config returns docker's client configuration (credentials, detach keys, proxies), loading it on first use. A broken

@@ -13,7 +13,7 @@ import (
 	"github.com/docker/cli/pkg/kvfile"
 	"github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // apply leaves the meaning of mount options to the daemon, which knows its own file system.

@@ -19,7 +19,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/pflag"
 
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // DefaultHost is the daemon's default address.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/textfile"
+	"github.com/minictl/minictl/runtime/textfile"
 )
 
 // hub is the key under which docker login has always kept the default registry's credentials.

@@ -2,7 +2,7 @@
 // minictl's client. Reusing these 8,000 lines keeps every flag and message the same as docker's.
 //
 // Only the daemon binary imports this package, because it slows down start-up. The CLI binary has placeholders (package
-// inside) that execute the daemon binary. CPU time on a busy two-core machine, where docker's "service ls" takes 46 ms:
+// embedded) that execute the daemon binary. CPU time on a busy two-core machine, where docker's "service ls" takes 46 ms:
 //
 //	minictl --version                              26 ms, a program of 14 MB
 //	the same with docker's commands imported       46 ms, 29 MB

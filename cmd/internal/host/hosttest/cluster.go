@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/members"
-	"github.com/minictl/minictl/cmd/internal/publish"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 )
 
 // Cluster is one host's view of a cluster. Its methods answer from its fields; those that no test needs panic.
@@ -68,7 +68,7 @@ func (c *Cluster) Publish(_ context.Context, put []cluster.Record, del []string)
 	}
 
 	c.Published = slices.DeleteFunc(c.Published, func(r cluster.Record) bool {
-		return slices.Contains(del, r.ID) || slices.Contains(publish.IDs(put), r.ID)
+		return slices.Contains(del, r.ID) || slices.Contains(announce.IDs(put), r.ID)
 	})
 	c.Published = append(c.Published, put...)
 	return nil, nil

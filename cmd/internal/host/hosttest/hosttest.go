@@ -14,13 +14,13 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
-	"github.com/minictl/minictl/cmd/internal/catalog"
-	"github.com/minictl/minictl/cmd/internal/config"
-	"github.com/minictl/minictl/cmd/internal/feed"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/inventory"
-	"github.com/minictl/minictl/cmd/internal/networks"
-	"github.com/minictl/minictl/cmd/internal/state"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -69,7 +69,7 @@ func New(t *testing.T, st store.Store, name string) *Host {
 			NodeName:   name,
 			Networks:   networks.Defaults{GatewayBridge: "mini_gwbridge"},
 			Live:       func() config.Live { return h.Live },
-			Events:     feed.New(),
+			Events:     eventlog.New(),
 			State:      db,
 			View:       h.Cluster,
 			Replica:    h.Cluster,

@@ -3,7 +3,7 @@ package bind
 import (
 	"slices"
 
-	"github.com/minictl/minictl/cmd/internal/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 

@@ -1,0 +1,111 @@
+package embedded
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// programs is the directory that caches the unpacked daemon.
+const programs = "/var/lib/minictl/programs"
+
+// commandCopy returns an unpacked copy for a short-lived command. Root uses only the daemon's, because under sudo $HOME
+// may be another user's.
+func (p program) commandCopy() (path string, ok bool) {
+	if os.Geteuid() == 0 {
+		return p.kept(programs)
+	}
+	return p.userCopy()
+}
+
+// userCopy returns the copy in the user's cache, which it creates on first use.
+func (p program) userCopy() (path string, ok bool) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", false
+	}
+
+	dir := filepath.Join(cache, "minictl")
+	if os.MkdirAll(dir, 0o700) != nil || !private(dir) {
+		return "", false
+	}
+
+	dir = filepath.Join(dir, "programs")
+	if path, ok := p.kept(dir); ok {
+		return path, true
+	}
+	path, err = p.keep(dir)
+	return path, err == nil
+}
+
+// private reports whether only this user can write to dir.
+func private(dir string) bool {
+	var st unix.Stat_t
+	return unix.Lstat(dir, &st) == nil && int(st.Uid) == os.Geteuid() && st.Mode&0o022 == 0
+}
+
+// kept returns the program's path below dir and reports whether it is there. It checks only the size, because reading
+// the file would take about as long as a command.
+func (p program) kept(dir string) (path string, ok bool) {
+	path = filepath.Join(dir, p.sum[:16], name)
+	st, err := os.Stat(path)
+	return path, err == nil && st.Size() == p.size
+}
+
+// keep unpacks the program below dir unless an intact copy is there, removes other versions, and returns its path.
+func (p program) keep(dir string) (string, error) {
+	path, ok := p.kept(dir)
+	if ok && p.intact(path) {
+		return path, nil
+	}
+
+	// Another process that finishes first removes this one's temporary file.
+	if err := p.write(path); err != nil && !p.intact(path) {
+		return "", err
+	}
+
+	removeSiblings(path)
+	removeSiblings(filepath.Dir(path))
+	return path, nil
+}
+
+func (p program) intact(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return p.copyVerified(io.Discard, f) == nil
+}
+
+// write unpacks the program to path. The file gets that name only once it is verified and on disk.
+func (p program) write(path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) // gone already when all went well
+
+	if err := errors.Join(p.unpack(f), f.Chmod(0o700), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// removeSiblings removes all else in path's directory, ignoring errors. Removing the file of a running program is harmless.
+func removeSiblings(path string) {
+	dir, keep := filepath.Split(path)
+	all, _ := os.ReadDir(dir)
+	for _, e := range all {
+		if e.Name() != keep {
+			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
+		}
+	}
+}

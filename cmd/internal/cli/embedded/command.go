@@ -1,0 +1,72 @@
+package embedded
+
+import (
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/embedded/startgc"
+)
+
+// Commands returns placeholders for the daemon's commands. Running one, completing it or asking for its help executes
+// the embedded binary with args, which include the program name.
+func Commands(args []string) []*cobra.Command {
+	args = slices.Clone(args) // cobra writes into them when it completes
+	exec := func() error { return execDaemon(place(args), args, os.Environ()) }
+	return []*cobra.Command{
+		command("daemon [OPTIONS]", "Run the daemon on this host", exec),
+		command("witness [OPTIONS]", "Vote in a cluster of other hosts, and run no containers", exec),
+	}
+}
+
+// ServiceCommands returns placeholders for the service commands, which also run in the embedded binary.
+func ServiceCommands(args []string) []*cobra.Command {
+	args = slices.Clone(args)
+	exec := func() error { return execOnce(args, startgc.Delay(os.Environ())) }
+	node := &cobra.Command{Use: "node COMMAND"}
+	node.AddCommand(
+		command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec),
+		command("promote NODE [NODE...]", "Promote one or more nodes to manager in the swarm", exec),
+		command("demote NODE [NODE...]", "Demote one or more nodes from manager in the swarm", exec))
+	return []*cobra.Command{
+		command("config COMMAND", "Manage configs", exec),
+		node,
+		command("secret COMMAND", "Manage secrets", exec),
+		command("service COMMAND", "Manage services", exec),
+		command("stack COMMAND", "Manage stacks", exec),
+	}
+}
+
+func command(use, short string, exec func() error) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:                use,
+		Short:              short,
+		DisableFlagParsing: true,
+		RunE:               func(*cobra.Command, []string) error { return exec() },
+		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			_ = exec() // shell completion cannot show an error
+			return nil, cobra.ShellCompDirectiveError
+		},
+	}
+
+	cmd.SetHelpFunc(func(*cobra.Command, []string) {
+		if err := exec(); err != nil {
+			cmd.PrintErrln("minictl:", err)
+		}
+	})
+	return cmd
+}
+
+// place returns the directory to unpack into, or "" for short-lived invocations, which must leave nothing behind.
+func place(args []string) string {
+	shortLived := []string{
+		"help", "--help", "-h", "--validate", "--cleanup", "--halt", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
+	}
+	for _, arg := range shortLived {
+		if slices.Contains(args, arg) {
+			return ""
+		}
+	}
+	return programs
+}

@@ -1,0 +1,35 @@
+package embedded
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/service"
+)
+
+// What stands for docker's commands has their names and texts, so that both programs give the same help.
+func TestServiceCommands(t *testing.T) {
+	docker := service.Commands(console.New(io.NopCloser(strings.NewReader("")), io.Discard, io.Discard))
+	describe := func(cmds []*cobra.Command) string {
+		var b strings.Builder
+		for _, cmd := range cmds {
+			if cmd.Name() == "node" {
+				cmds = append(cmds, cmd.Commands()...)
+			}
+		}
+		for _, cmd := range cmds {
+			if cmd.Name() != "node" {
+				b.WriteString(cmd.Use + ": " + cmd.Short + "\n")
+			}
+		}
+		return b.String()
+	}
+
+	if got, want := describe(ServiceCommands(nil)), describe(docker); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}

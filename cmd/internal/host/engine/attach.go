@@ -1,0 +1,136 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/ctrd"
+)
+
+// ContainerTTY reports whether a container's output is one raw stream.
+func (e *Engine) ContainerTTY(_ context.Context, ref string) (bool, error) {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return false, err
+	}
+	return c.Spec().Config.Tty, nil
+}
+
+// ContainerAttach connects a client with a container's streams, now or as soon as it starts.
+func (e *Engine) ContainerAttach(ctx context.Context, ref string, opts api.AttachOptions) (api.Stream, error) {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return nil, err
+	}
+	if c.Status().State == "paused" {
+		return nil, apierror.Conflict("container %s is paused, unpause the container before attach", ref)
+	}
+
+	keys, err := escapeKeys(opts.DetachKeys)
+	if err != nil {
+		return nil, err
+	}
+
+	o := ctrd.AttachOptions{Stdin: opts.Stdin && c.Spec().Config.OpenStdin, Stdout: opts.Stdout, Stderr: opts.Stderr}
+	e.event(c, events.ActionAttach)
+	var live api.Stream
+	switch {
+	case !opts.Stream:
+		live = emptyStream{}
+	default:
+		if live, err = e.liveStream(ctx, c, o, opts); err != nil {
+			return nil, err
+		}
+	}
+
+	live = escapable(live, c.Spec().Config.Tty && opts.Stdin, keys, func() { e.event(c, events.ActionDetach) })
+	if opts.Logs {
+		return e.withLogs(ctx, c, opts, live), nil
+	}
+	return live, nil
+}
+
+// liveStream attaches to the current run, or else to the next one.
+func (e *Engine) liveStream(ctx context.Context, c *inventory.Container, o ctrd.AttachOptions, opts api.AttachOptions) (api.Stream, error) {
+	task, next := c.TaskOrNext(o)
+	if task == nil {
+		return next, nil
+	}
+
+	s, err := task.Attach(ctx, o)
+	if err != nil && (errdefs.IsNotFound(err) || task.Exited()) {
+		return e.endedStream(ctx, c, opts), nil
+	}
+	return s, err
+}
+
+// endedStream replays from the log the output of a run that has just ended, together with its shim.
+func (e *Engine) endedStream(ctx context.Context, c *inventory.Container, opts api.AttachOptions) api.Stream {
+	if opts.Logs || !opts.Stdout && !opts.Stderr {
+		return emptyStream{} // withLogs shows it
+	}
+	return e.loggedSince(ctx, c, opts, c.Began(), emptyStream{})
+}
+
+// withLogs returns a stream of the logged output followed by the live output.
+func (e *Engine) withLogs(ctx context.Context, c *inventory.Container, opts api.AttachOptions, live api.Stream) api.Stream {
+	return e.loggedSince(ctx, c, opts, time.Time{}, live)
+}
+
+func (e *Engine) loggedSince(ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, live api.Stream) api.Stream {
+	o := api.LogsOptions{Stdout: opts.Stdout, Stderr: opts.Stderr, Tail: "all"}
+	if !since.IsZero() {
+		o.Since = since.Format(time.RFC3339Nano)
+	}
+	pr, pw := io.Pipe()
+	e.cfg.Background.Go(func() { _ = pw.CloseWithError(e.ContainerLogs(ctx, c.ID, o, pw)) })
+	return &loggedStream{Stream: live, both: io.MultiReader(pr, live), past: pr}
+}
+
+type loggedStream struct {
+	api.Stream
+	both io.Reader
+	past *io.PipeReader
+}
+
+// Read reads the log first, then the live stream.
+func (l *loggedStream) Read(p []byte) (int, error) { return l.both.Read(p) }
+
+// Close detaches from both.
+func (l *loggedStream) Close() error { return errors.Join(l.past.Close(), l.Stream.Close()) }
+
+// emptyStream is attached to nothing.
+type emptyStream struct{}
+
+// Read returns io.EOF.
+func (emptyStream) Read([]byte) (int, error) { return 0, io.EOF }
+
+// Write discards p.
+func (emptyStream) Write(p []byte) (int, error) { return len(p), nil }
+
+// CloseWrite does nothing.
+func (emptyStream) CloseWrite() error { return nil }
+
+// Close does nothing.
+func (emptyStream) Close() error { return nil }
+
+// ContainerResize sets the terminal's size.
+func (e *Engine) ContainerResize(ctx context.Context, ref string, height, width uint32) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+	task := c.Task()
+	if task == nil {
+		return apierror.Conflict("cannot resize a stopped container: container %s is not running", c.ID)
+	}
+	return task.Resize(ctx, height, width)
+}

@@ -1,0 +1,87 @@
+package engine_test
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/logs"
+)
+
+func TestWrongDetachKeysAreRefusedBeforeAnythingIsAttached(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "tty")
+	ctr.Spec().Config.Tty, ctr.Spec().Config.OpenStdin = true, true
+	_, err := h.Engine.ContainerAttach(t.Context(), "tty", api.AttachOptions{Stream: true, Stdin: true, Stdout: true, DetachKeys: "ctrl-nothing"})
+	if !errdefs.IsInvalidArgument(err) || ctr.EarlyClients() > 0 {
+		t.Errorf("attach: %v, %d wait for the start", err, ctr.EarlyClients())
+	}
+	ctr.Edit(func(s *state.Status) { s.State = mobycontainer.StateRunning })
+	if _, err := h.Engine.ExecCreate(t.Context(), "tty", mobycontainer.ExecCreateRequest{Cmd: []string{"sh"}, Tty: true, DetachKeys: "ctrl-nothing"}); !errdefs.IsInvalidArgument(err) {
+		t.Errorf("exec: %v", err)
+	}
+}
+
+// TestAttachBetweenTwoRuns: while the first is cleared up after, "start -a" is already about the second.
+func TestAttachBetweenTwoRuns(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "once")
+	ctr.SetTask(&ctrd.Task{}) // its shim is gone
+	ctr.Edit(func(s *state.Status) { s.State = mobycontainer.StateExited })
+	s, err := h.Engine.ContainerAttach(t.Context(), "once", api.AttachOptions{Stream: true, Stdout: true})
+	if err != nil || ctr.EarlyClients() != 1 {
+		t.Fatalf("attach: %v, %d wait for the start", err, ctr.EarlyClients())
+	}
+	if err := s.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestAttachAfterTheEnd: what a run has written is in the log when its shim is gone.
+func TestAttachAfterTheEnd(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "once")
+	began := time.Now()
+	if err := ctr.ConnectEarly(t.Context(), nil, new(undo.Steps)); err != nil {
+		t.Fatal(err)
+	}
+	after := time.Now()
+	ctr.Edit(func(s *state.Status) { s.StartedAt = after.Add(time.Minute) }) // a start is noted when it has succeeded
+	w, err := logs.NewWriter(h.Engine.LogDir(ctr.ID), logs.Limits{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	w.Write(logs.Stdout, []byte("of the run before\n"), began.Add(-time.Second))
+	w.Write(logs.Stdout, []byte("out\n"), after.Add(time.Second))
+	w.Write(logs.Stderr, []byte("err\n"), after.Add(time.Second))
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct {
+		opts api.AttachOptions
+		want string
+	}{
+		{api.AttachOptions{Stdout: true}, "\x01\x00\x00\x00\x00\x00\x00\x04out\n"}, {api.AttachOptions{Stderr: true}, "\x02\x00\x00\x00\x00\x00\x00\x04err\n"},
+		{api.AttachOptions{Stdin: true}, ""}, {api.AttachOptions{Stdout: true, Logs: true}, ""},
+	} {
+		s := h.Engine.EndedStream(t.Context(), ctr, c.opts)
+		got, err := io.ReadAll(s)
+		if string(got) != c.want || err != nil {
+			t.Errorf("%+v: %q, %v, want %q", c.opts, got, err, c.want)
+		}
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/tree"
+)
+
+// ContainerStatPath describes one path of a container.
+func (e *Engine) ContainerStatPath(ctx context.Context, ref, path string) (mobycontainer.PathStat, error) {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return mobycontainer.PathStat{}, err
+	}
+	var out mobycontainer.PathStat
+	err = e.files(ctx, c, func(root *tree.Root) (err error) {
+		out, err = statPath(root, ref, path)
+		return err
+	})
+	return out, err
+}
+
+func statPath(root *tree.Root, ref, path string) (mobycontainer.PathStat, error) {
+	s, err := root.Stat(tree.Clean(path))
+	if err != nil {
+		return mobycontainer.PathStat{}, pathError(err, ref, path)
+	}
+	return mobycontainer.PathStat{Name: s.Name, Size: s.Size, Mode: s.Mode, Mtime: s.Mtime, LinkTarget: s.LinkTarget}, nil
+}
+
+// pathError returns docker's error for a missing or invalid path.
+func pathError(err error, ref, path string) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return apierror.NotFound("Could not find the file %s in container %s", path, ref)
+	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENAMETOOLONG), errors.Is(err, unix.EINVAL):
+		return apierror.Invalid("%v", err)
+	}
+	return err
+}
+
+// ContainerArchive writes a path of a container as a tar archive. Once the path is found, it calls begin for the writer.
+func (e *Engine) ContainerArchive(ctx context.Context, ref, path string, begin func(mobycontainer.PathStat) io.Writer) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+
+	clean := tree.Clean(path)
+	err = e.files(ctx, c, func(root *tree.Root) error {
+		st, err := statPath(root, ref, path)
+		if err != nil {
+			return err
+		}
+		return root.Pack(ctx, begin(st), clean, tree.PackOptions{Name: tree.ArchiveName(clean)})
+	})
+	if err == nil {
+		e.event(c, events.ActionArchivePath)
+	}
+	return err
+}
+
+// ContainerExtract unpacks a tar archive into a directory of a container.
+func (e *Engine) ContainerExtract(ctx context.Context, ref, path string, o api.ExtractOptions, r io.Reader) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+
+	spec := c.Spec()
+	done, err := e.cfg.Volumes.Borrow(&spec)
+	if err != nil {
+		return err
+	}
+	defer done()
+
+	unpack := tree.UnpackOptions{KeepKind: o.NoOverwriteDirNonDir}
+	if o.CopyUIDGID {
+		if unpack.Owner, err = e.owner(ctx, c); err != nil {
+			return err
+		}
+	}
+
+	err = e.files(ctx, c, func(root *tree.Root) error {
+		// The trailing slash follows a final symlink: the archive goes into the directory that it points to.
+		if _, err := root.Stat(tree.Clean(path + "/")); err != nil {
+			if errors.Is(err, unix.ENOTDIR) {
+				return tree.ErrNotDirectory
+			}
+			return pathError(err, ref, path)
+		}
+		return root.Unpack(ctx, r, tree.Clean(path), unpack)
+	})
+	if errors.Is(err, unix.EROFS) {
+		return apierror.Forbidden("container rootfs or the mounted volume is marked read-only: %v", err)
+	}
+	if err == nil {
+		e.event(c, events.ActionExtractToDir)
+	}
+	return err
+}
+
+// owner returns the container's user, or nil if it has none set.
+func (e *Engine) owner(ctx context.Context, c *inventory.Container) (*tree.Owner, error) {
+	spec := c.Spec()
+	if spec.Config.User == "" {
+		return nil, nil
+	}
+	if !c.Status().Running() {
+		c.Op.Lock() // its root is mounted for a moment, which a start must not do at the same time
+		defer c.Op.Unlock()
+	}
+	u, _, err := e.user(ctx, &spec)
+	if err != nil {
+		return nil, err
+	}
+	return &tree.Owner{UID: int(u.UID), GID: int(u.GID)}, nil
+}
+
+// files calls fn with a container's root: the process's view if it is running, else its layer with its mounts.
+// A stopped container cannot be started meanwhile.
+func (e *Engine) files(ctx context.Context, c *inventory.Container, fn func(*tree.Root) error) error {
+	if st := c.Status(); st.Running() {
+		err := e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
+		if !errdefs.IsUnavailable(err) {
+			return err
+		}
+		// The container has just exited. Its cleanup needs the lock taken below, so wait for that first.
+		if ended, werr := c.WaitGone(ctx, nil); werr != nil || !ended {
+			return errors.Join(err, werr)
+		}
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	spec, st := c.Spec(), c.Status()
+	switch {
+	case c.Removed():
+		return apierror.NotFound("No such container: %s", c.ID)
+	case st.Running():
+		return e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
+	}
+
+	binds, err := e.bindsOf(&spec)
+	if err != nil {
+		return err
+	}
+	return e.cfg.Files.StoppedFiles(ctx, c.ID, binds, spec.HostConfig.ReadonlyRootfs, fn)
+}
+
+// bindsOf returns the bind mounts that a start would make.
+func (e *Engine) bindsOf(s *container.Spec) ([]specs.Mount, error) {
+	mounts, err := e.userMounts(s)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(mounts, func(m specs.Mount) bool { return m.Type != "bind" }), nil
+}
+
+// ContainerExport writes a container's whole root file system as a tar.
+func (e *Engine) ContainerExport(ctx context.Context, ref string, w io.Writer) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+	if !c.Status().Running() {
+		c.Op.Lock()
+		defer c.Op.Unlock()
+	}
+	if err := e.cfg.Files.Export(ctx, c.ID, w); err != nil {
+		return err
+	}
+	e.event(c, events.ActionExport)
+	return nil
+}

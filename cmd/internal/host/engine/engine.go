@@ -1,0 +1,108 @@
+// Package engine runs containers: it implements docker's container commands on top of the runtime, and takes running
+// containers over after a restart of the daemon.
+//
+// A container's life is in create.go, start.go, stop.go, exit.go, restart.go and remove.go. Its record and its locks are in
+// package inventory, its networks in package endpoints.
+//
+// A step that fails reverts what it has done, with a context of its own, so a client that disconnects leaves nothing behind.
+package engine
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/oci"
+	"github.com/minictl/minictl/runtime/tree"
+)
+
+// Runtime creates containers and their processes.
+type Runtime interface {
+	Create(ctx context.Context, id, imageID string, labels map[string]string) error
+	Remove(ctx context.Context, id string) error
+	Containers(ctx context.Context) ([]string, error)
+	NewTask(ctx context.Context, id string, o ctrd.TaskOptions) (*ctrd.Task, error)
+	LoadTask(ctx context.Context, id string) (*ctrd.Task, error)
+	OCIRuntimes(ctx context.Context) []ctrd.OCIRuntime
+}
+
+// Files gives access to containers' file systems.
+type Files interface {
+	RootFS(ctx context.Context, id string, fn func(root string) error) error
+	ProcessFiles(id string, pid int, fn func(*tree.Root) error) error
+	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error
+	Export(ctx context.Context, id string, w io.Writer) error
+	Changes(ctx context.Context, id string, hide func(path string) bool) ([]ctrd.Change, error)
+	Commit(ctx context.Context, id, imageID string, o imagestore.CommitOptions) (string, error)
+	Usage(ctx context.Context, id string) (int64, error)
+}
+
+// Images finds this host's images.
+type Images interface {
+	Image(ctx context.Context, ref string) (image.Image, error)
+}
+
+// Config is what an [Engine] is built from.
+type Config struct {
+	Log        *slog.Logger
+	Root       string // the data directory
+	ExecRoot   string // a directory that a reboot empties
+	NodeName   string
+	Host       oci.Host
+	DefaultLog mobycontainer.LogConfig
+	Defaults   func() container.Defaults // current
+	Halting    bool                      // containers are restored only for Halt: none starts
+
+	Background *background.Group
+	Events     *eventlog.Feed
+	State      *state.DB
+	Containers *inventory.Inventory
+	Volumes    *volumes.Volumes
+	Leases     *leases.Leases
+	Ports      *ports.Ports
+	Names      *discovery.Names
+	Endpoints  *endpoints.Endpoints
+
+	Runtime Runtime
+	Files   Files
+	Images  Images
+
+	// Init unpacks the program of --init below a directory, and returns its path.
+	Init func(dir string) (string, error)
+}
+
+// Engine is the API's back end for containers, execs and containers' files.
+type Engine struct {
+	cfg      Config
+	users    userCache
+	restored chan struct{} // closed by StartAtBoot: nothing restarts automatically before
+	halting  atomic.Bool   // see Halt
+
+	mu    sync.RWMutex // guards execs
+	execs map[string]*execution
+}
+
+// New returns an engine. Restore must run before it serves requests.
+func New(cfg Config) *Engine {
+	e := &Engine{cfg: cfg, restored: make(chan struct{}), execs: map[string]*execution{}}
+	e.halting.Store(cfg.Halting)
+	return e
+}

@@ -1,0 +1,117 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/ctrd"
+)
+
+// watch waits for a container's exit, and cleans up after it.
+func (e *Engine) watch(c *inventory.Container, task *ctrd.Task, exit <-chan ctrd.ExitStatus, gone chan struct{}) {
+	var st ctrd.ExitStatus
+	select {
+	case st = <-exit:
+	case <-e.cfg.Background.Context().Done():
+		return // the next daemon resumes the watch
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	ctx, cancel := undo.Detach(e.cfg.Background.Context())
+	defer cancel()
+
+	// The network is torn down while runc and the shim clean up: both take about equally long.
+	left := make(chan []state.Endpoint, 1)
+	go func() { left <- e.teardown(ctx, c) }()
+	if d, err := task.Delete(ctx); err != nil {
+		if !errdefs.IsNotFound(err) {
+			e.cfg.Log.Error("delete task", "container", c.ID, "err", err)
+		}
+	} else if st.Err != nil {
+		st = d
+	}
+
+	endpoints := <-left
+	failpoint.Reach("left")
+	e.finished(ctx, c, st, endpoints)
+	close(gone)
+
+	if c.Spec().HostConfig.AutoRemove && !c.Restarting() {
+		if err := e.remove(ctx, c); err != nil {
+			e.cfg.Log.Error("remove container after its exit", "container", c.ID, "err", err)
+		}
+	}
+}
+
+// finished records the exit of a container whose network is already torn down, and notifies waiting clients. c.Op must be held.
+func (e *Engine) finished(ctx context.Context, c *inventory.Container, st ctrd.ExitStatus, left []state.Endpoint) {
+	e.stopMonitor(c)
+	e.dropExecs(c.ID)
+	spec := c.Spec()
+	e.cfg.Volumes.Unmount(&spec)
+
+	at := st.At
+	if at.IsZero() {
+		at = time.Now()
+	}
+
+	end := c.Status()
+	end.ExitCode, end.FinishedAt = int(st.Code), at.UTC()
+	again := e.shouldRestart(c, &end)
+	happened := exitEvents(&spec, &end, st.OOM, c.TakeStopping())
+
+	e.cfg.Endpoints.Release(ctx, c, left) // first: a client that sees the exit may reuse the address or remove the network
+
+	c.Update(func(s *state.Status) {
+		s.State, s.Pid, s.ExitCode, s.OOMKilled, s.FinishedAt = mobycontainer.StateExited, 0, int(st.Code), st.OOM, at.UTC()
+		s.SandboxPath, s.Endpoints, s.Serves = "", nil, nil
+		if again {
+			s.State, s.RestartCount = mobycontainer.StateRestarting, s.RestartCount+1
+		}
+		for _, m := range happened { // under the lock, so that status and events appear together
+			e.cfg.Events.Publish(m)
+		}
+	})
+
+	failpoint.Reach("finished")
+	c.Exited()
+
+	if again {
+		e.restartLater(c)
+	}
+}
+
+// exitEvents returns the events of an exit in docker's order.
+func exitEvents(spec *container.Spec, end *state.Status, oom, stopped bool) (out []events.Message) {
+	if oom {
+		out = append(out, containerEvent(spec, events.ActionOOM))
+	}
+
+	attrs := append(exitAttr(end.ExitCode), "execDuration", ranFor(end.StartedAt, end.FinishedAt))
+	out = append(out, containerEvent(spec, events.ActionDie, attrs...))
+
+	if stopped {
+		out = append(out, containerEvent(spec, events.ActionStop))
+	}
+	return out
+}
+
+// teardown removes a stopped container's network and shared memory. The result is for endpoints.Release.
+func (e *Engine) teardown(ctx context.Context, c *inventory.Container) []state.Endpoint {
+	left := e.cfg.Endpoints.Teardown(ctx, c)
+	if c.Spec().HostConfig.IpcMode.IsShareable() {
+		e.removeShm(c.ID)
+	}
+	return left
+}

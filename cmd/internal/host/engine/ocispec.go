@@ -1,0 +1,138 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/oci"
+)
+
+// ociSpec builds the container's runtime specification.
+func (e *Engine) ociSpec(ctx context.Context, s *container.Spec, netns string) (*specs.Spec, []string, error) {
+	mounts, err := e.userMounts(s)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	user, home, err := e.user(ctx, s)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	linked, err := e.cfg.Names.WithLinkEnv(s)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	w := oci.Input{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Host: e.cfg.Host}
+	if err := e.addShared(s, &w); err != nil {
+		return nil, nil, err
+	}
+	return oci.Build(w)
+}
+
+// addShared adds what a container shares with the host or with other containers: devices, namespaces, shared memory, init.
+func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
+	h := s.HostConfig
+	if w.Devices, err = hostDevices(h); err != nil {
+		return err
+	}
+
+	if w.BlockDevices, err = blockDevices(&h.Resources); err != nil {
+		return err
+	}
+
+	if h.PidMode.IsContainer() {
+		st, _, err := e.donor("PID", h.PidMode.Container())
+		if err != nil {
+			return err
+		}
+		w.PIDNS = fmt.Sprintf("/proc/%d/ns/pid", st.Pid)
+	}
+
+	switch {
+	case h.IpcMode.IsShareable():
+		if w.ShmDir, err = e.makeShm(s); err != nil {
+			return err
+		}
+	case h.IpcMode.IsContainer():
+		st, donor, err := e.donor("IPC", h.IpcMode.Container())
+		if err != nil {
+			return err
+		}
+		if !donor.HostConfig.IpcMode.IsShareable() {
+			return apierror.Invalid("cannot join IPC of a container %s: non-shareable IPC (hint: use IpcMode:shareable for the donor container)",
+				h.IpcMode.Container())
+		}
+		w.IPCNS, w.ShmDir = fmt.Sprintf("/proc/%d/ns/ipc", st.Pid), e.shmDir(donor.ID)
+	}
+
+	// Only a pid 1 inherits orphans.
+	if h.Init != nil && *h.Init && (h.PidMode == "" || h.PidMode.IsPrivate()) {
+		if w.Init, err = e.cfg.Init(filepath.Join(e.cfg.Root, "init")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// donor returns the running container whose namespace another one joins.
+func (e *Engine) donor(what, ref string) (state.Status, container.Spec, error) {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return state.Status{}, container.Spec{}, err
+	}
+	st := c.Status()
+	switch {
+	case st.State == mobycontainer.StateRestarting:
+		err = apierror.Conflict("cannot join %s of a container %s: it is restarting, wait until the container is running", what, ref)
+	case !st.Running():
+		err = apierror.Conflict("cannot join %s of a non running container: %s", what, ref)
+	}
+	return st, c.Spec(), err
+}
+
+// shmDir returns where the /dev/shm of an --ipc shareable container is mounted.
+// It is on the host, because a mount inside a container cannot be bound into another.
+func (e *Engine) shmDir(id string) string {
+	return filepath.Join(e.cfg.ExecRoot, "shm", state.ShortID(id))
+}
+
+func (e *Engine) makeShm(s *container.Spec) (string, error) {
+	dir := e.shmDir(s.ID)
+	e.removeShm(s.ID)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", fmt.Errorf("make shared memory: %w", err)
+	}
+	size := s.HostConfig.ShmSize
+	if size == 0 {
+		size = 64 << 20 // docker's default
+	}
+	if err := unix.Mount("shm", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=1777,size="+strconv.FormatInt(size, 10)); err != nil {
+		return "", fmt.Errorf("make shared memory: %w", err)
+	}
+	return dir, nil
+}
+
+// removeShm unmounts the shared memory. Containers that still use it keep it.
+func (e *Engine) removeShm(id string) {
+	dir := e.shmDir(id)
+	if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
+		e.cfg.Log.Error("unmount shared memory", "container", id, "err", err)
+	}
+	if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		e.cfg.Log.Error("remove shared memory", "container", id, "err", err)
+	}
+}

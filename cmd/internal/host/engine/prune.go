@@ -1,0 +1,58 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// ContainersPrune removes the containers that do not run.
+func (e *Engine) ContainersPrune(ctx context.Context, f api.Filters) (mobycontainer.PruneReport, error) {
+	report := mobycontainer.PruneReport{ContainersDeleted: []string{}}
+	p, err := filters.NewPrune(f)
+	if err != nil {
+		return report, err
+	}
+
+	for _, c := range e.cfg.Containers.All() {
+		spec, st := c.Spec(), c.Status()
+		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
+			continue
+		}
+		size, _ := e.cfg.Files.Usage(ctx, c.ID) // a half-removed container has no size
+		switch err := e.ContainerRemove(ctx, c.ID, false, false); {
+		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // removed or started meanwhile
+		case err != nil:
+			return report, err
+		default:
+			report.ContainersDeleted = append(report.ContainersDeleted, c.ID)
+			report.SpaceReclaimed += uint64(max(size, 0))
+		}
+	}
+
+	e.cfg.Events.Pruned(events.ContainerEventType, report.SpaceReclaimed)
+	return report, nil
+}
+
+func prunable(s mobycontainer.ContainerState) bool {
+	return s == mobycontainer.StateCreated || s == mobycontainer.StateExited || s == mobycontainer.StateDead
+}
+
+// containerSizes returns the size of a container's own layer, and that plus its image's; -1 if unknown.
+func (e *Engine) containerSizes(ctx context.Context, s *container.Spec) (own, whole int64) {
+	own, err := e.cfg.Files.Usage(ctx, s.ID)
+	if err != nil {
+		return -1, -1
+	}
+	img, err := e.cfg.Images.Image(ctx, s.ImageID)
+	if err != nil {
+		return own, -1
+	}
+	return own, own + img.Size
+}

@@ -1,0 +1,93 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// ContainerRemove removes a container, and its anonymous volumes if asked to. On return its name and addresses are free.
+func (e *Engine) ContainerRemove(ctx context.Context, ref string, force, volumes bool) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+
+	if st := c.Status(); st.Active() {
+		if !force {
+			return apierror.Conflict("cannot remove container %q: container is %s: stop the container before removing or force remove",
+				"/"+c.Spec().Name, st.State)
+		}
+		if !e.cancelRestart(c) && c.Status().Running() {
+			if err := e.kill(ctx, c); err != nil {
+				return err
+			}
+		}
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	if c.Removed() {
+		return nil // --rm was faster
+	}
+	if c.Status().Active() {
+		return apierror.Conflict("cannot remove container %q: it has been started meanwhile", "/"+c.Spec().Name)
+	}
+
+	c.Edit(func(s *state.Status) { s.RemoveVolumes = volumes })
+	return e.remove(ctx, c)
+}
+
+// spent reports whether a --rm container has had its only run.
+func spent(spec *container.Spec, st *state.Status) bool {
+	return spec.HostConfig.AutoRemove && st.State == mobycontainer.StateExited
+}
+
+// remove removes a container that is not running. c.Op must be held.
+func (e *Engine) remove(ctx context.Context, c *inventory.Container) error {
+	if err := failpoint.Step("remove"); err != nil {
+		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+	}
+
+	// The mark lets the next daemon finish the removal. An exited --rm container needs none.
+	if spec, st := c.Spec(), c.Status(); !spent(&spec, &st) {
+		c.Update(func(s *state.Status) { s.State = mobycontainer.StateRemoving })
+	}
+
+	failpoint.Reach("remove-marked")
+	if err := e.cfg.Runtime.Remove(ctx, c.ID); err != nil {
+		c.Update(func(s *state.Status) { s.State = mobycontainer.StateDead })
+		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+	}
+
+	failpoint.Reach("remove-snapshot")
+	if err := os.RemoveAll(e.cfg.Containers.Dir(c.ID)); err != nil {
+		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+	}
+
+	failpoint.Reach("remove-folder")
+	spec := c.Spec()
+	e.cfg.Volumes.Drop(&spec, spec.HostConfig.AutoRemove || c.Status().RemoveVolumes)
+	failpoint.Reach("remove-volumes")
+	if err := e.cfg.State.Delete(state.Containers, c.ID); err != nil {
+		return fmt.Errorf("remove container %s: %w", c.ID[:12], err)
+	}
+
+	failpoint.Reach("remove-state")
+	e.cfg.Leases.DropRequests(ctx, &spec)
+	e.cfg.Containers.Remove(c)
+	e.event(c, events.ActionDestroy)
+
+	c.MarkRemoved()
+	return nil
+}

@@ -1,0 +1,110 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// shouldRestart reports whether the restart policy wants another run, and if so advances the back-off. c.Op must be held.
+// Exits found while the daemon starts are left to StartAtBoot.
+func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
+	select {
+	case <-e.restored:
+	default:
+		return false
+	}
+	if e.halting.Load() || !container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status) {
+		return false
+	}
+	c.Backoff.Next(end.FinishedAt.Sub(end.StartedAt))
+	return true
+}
+
+// restartLater starts a container once its back-off is over. c.Op need not be held.
+func (e *Engine) restartLater(c *inventory.Container) {
+	next := c.Backoff.Arm(e.cfg.Background.Context())
+	e.cfg.Background.Go(func() {
+		if !next.Wait(e.restored) {
+			return
+		}
+		c.Op.Lock()
+		defer c.Op.Unlock()
+		// The restart may have been cancelled while waiting for the lock.
+		if !next.Cancelled() && !e.halting.Load() && !c.Removed() && c.Status().State == mobycontainer.StateRestarting {
+			e.startAgain(context.WithoutCancel(e.cfg.Background.Context()), c)
+		}
+	})
+}
+
+// startAgain is an automatic restart. c.Op must be held.
+// Docker gives up if it fails. Here that counts as a failed run, so a host that boots before its cluster's leader keeps trying.
+func (e *Engine) startAgain(ctx context.Context, c *inventory.Container) {
+	_, err := e.start(ctx, c)
+	if err == nil {
+		return
+	}
+
+	e.cfg.Log.Error("start a container again", "container", c.ID, "err", err)
+	e.startFailed(c, err)
+	now := time.Now().UTC()
+	end := c.Status()
+	end.StartedAt, end.FinishedAt = now, now // it lasted no time at all
+	if !e.shouldRestart(c, &end) {
+		c.Update(func(s *state.Status) { s.State = mobycontainer.StateExited })
+		return
+	}
+
+	c.Update(func(s *state.Status) { s.RestartCount++ })
+	e.restartLater(c)
+}
+
+// cancelRestart cancels a pending restart because the user stops the container, and reports whether there was one.
+func (e *Engine) cancelRestart(c *inventory.Container) bool {
+	if e.halting.Load() {
+		return false // the next daemon starts it
+	}
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	if c.Removed() || c.Status().State != mobycontainer.StateRestarting {
+		return false
+	}
+	c.Backoff.Cancel()
+	c.Update(func(s *state.Status) { s.State, s.ManuallyStopped = mobycontainer.StateExited, true })
+	c.Exited()
+	return true
+}
+
+// StartAtBoot enables restart policies, and starts the containers that they want running. It follows Restore.
+func (e *Engine) StartAtBoot() {
+	close(e.restored)
+	if e.halting.Load() {
+		return
+	}
+	for _, c := range slices.Backward(e.cfg.Containers.All()) { // the oldest first: others may join its network
+		e.startAtBoot(c)
+	}
+}
+
+func (e *Engine) startAtBoot(c *inventory.Container) {
+	c.Op.Lock() // an exit noticed right now is handled before or after, not in between
+	defer c.Op.Unlock()
+	st := c.Status()
+	waits := st.State == mobycontainer.StateRestarting
+	if !waits && (st.State != mobycontainer.StateExited || !container.StartsAtBoot(c.Spec().HostConfig.RestartPolicy, &st.Status)) {
+		return
+	}
+	c.Update(func(s *state.Status) {
+		s.State = mobycontainer.StateRestarting
+		if !waits {
+			s.RestartCount = 0 // as after a user's start
+		}
+	})
+	e.restartLater(c)
+}

@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/runtime/cgroup"
+)
+
+// statsInterval is docker's time between two samples.
+const statsInterval = time.Second
+
+// ContainerStats sends usage samples, each with the CPU time of the one before. A stopped container's are empty.
+// With stream it sends one per interval until ctx ends or send fails. Otherwise it sends one: at once for oneShot, else after
+// an interval.
+func (e *Engine) ContainerStats(ctx context.Context, ref string, stream, oneShot bool, send func(mobycontainer.StatsResponse) error) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(e.cfg.Background.Context(), cancel)()
+	return sampled(ctx, stream, oneShot, func() (mobycontainer.StatsResponse, bool) { return e.sample(c) }, send)
+}
+
+// sampled implements the timing of ContainerStats. take reports false once the container is removed.
+func sampled(
+	ctx context.Context, stream, oneShot bool, take func() (mobycontainer.StatsResponse, bool), send func(mobycontainer.StatsResponse) error,
+) error {
+	s, ok := take()
+	if oneShot || !ok || (!stream && s.Read.IsZero()) {
+		return send(s)
+	}
+
+	if stream {
+		if err := send(s); err != nil {
+			return err
+		}
+	}
+
+	tick := time.NewTicker(statsInterval)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		next, ok := take()
+		if !ok {
+			return nil
+		}
+		next.PreRead, next.PreCPUStats = s.Read, s.CPUStats
+		s = next
+		if err := send(s); err != nil || !stream {
+			return err
+		}
+	}
+}
+
+// sample reads a container's current usage.
+func (e *Engine) sample(c *inventory.Container) (mobycontainer.StatsResponse, bool) {
+	spec, task, pid := c.Spec(), c.Task(), c.Status().Pid
+	s := mobycontainer.StatsResponse{ID: c.ID, Name: "/" + spec.Name, OSType: "linux"}
+	if c.Removed() {
+		return s, false
+	}
+
+	if task == nil || pid == 0 {
+		return s, true
+	}
+
+	used, err := task.Stats()
+	if err != nil { // it has just ended
+		return s, true
+	}
+
+	s.Read = time.Now().UTC()
+	fillStats(&s, used, MemoryTotal())
+	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
+	if !spec.HostConfig.NetworkMode.IsHost() {
+		s.Networks = interfaces(pid)
+	}
+	return s, true
+}
+
+// fillStats converts a cgroup's counters to docker's form. memory is the machine's, which is shown if there is no limit.
+func fillStats(s *mobycontainer.StatsResponse, used cgroup.Stats, memory int64) {
+	s.CPUStats.CPUUsage = mobycontainer.CPUUsage{
+		TotalUsage: used.CPU.Total, PercpuUsage: used.CPU.PerCPU, UsageInKernelmode: used.CPU.Kernel, UsageInUsermode: used.CPU.User,
+	}
+
+	s.CPUStats.ThrottlingData = mobycontainer.ThrottlingData{
+		Periods: used.CPU.Periods, ThrottledPeriods: used.CPU.Throttled, ThrottledTime: used.CPU.ThrottledTime,
+	}
+
+	s.MemoryStats = mobycontainer.MemoryStats{
+		Usage: used.Memory.Usage, Failcnt: used.Memory.Failures, Stats: used.Memory.Detail, Limit: min(used.Memory.Limit, uint64(memory)),
+	}
+
+	if !used.V2 {
+		s.MemoryStats.MaxUsage = used.Memory.Peak
+	}
+
+	s.PidsStats = mobycontainer.PidsStats{Current: used.Pids.Current, Limit: used.Pids.Limit}
+	s.BlkioStats = mobycontainer.BlkioStats{IoServiceBytesRecursive: blkio(used.IOBytes)}
+	if !used.V2 {
+		s.BlkioStats.IoServicedRecursive = blkio(used.IOCount)
+	}
+}
+
+func blkio(in []cgroup.IO) []mobycontainer.BlkioStatEntry {
+	var out []mobycontainer.BlkioStatEntry
+	for _, io := range in {
+		out = append(out, mobycontainer.BlkioStatEntry{Major: io.Major, Minor: io.Minor, Op: strings.ToLower(io.Op), Value: io.Value})
+	}
+	return out
+}
+
+// systemCPU returns the machine's total CPU time and its number of processors (proc_stat(5)).
+func systemCPU() (nanoseconds uint64, cpus uint32) {
+	b, err := os.ReadFile("/proc/stat")
+	if err != nil {
+		return 0, 0
+	}
+	return parseProcStat(string(b))
+}
+
+// parseProcStat adds the first line's times from user to steal; guest time is in user already. A tick is 1/100 s.
+func parseProcStat(text string) (nanoseconds uint64, cpus uint32) {
+	for line := range strings.Lines(text) {
+		f := strings.Fields(line)
+		if len(f) < 2 || !strings.HasPrefix(f[0], "cpu") {
+			continue
+		}
+		if f[0] != "cpu" {
+			cpus++
+			continue
+		}
+		for _, v := range f[1:min(len(f), 9)] {
+			n, _ := strconv.ParseUint(v, 10, 64) // the kernel's own number
+			nanoseconds += n * (1e9 / 100)
+		}
+	}
+	return nanoseconds, cpus
+}
+
+// interfaces counts the traffic of a process's network namespace, the loopback's left out.
+func interfaces(pid int) map[string]mobycontainer.NetworkStats {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
+	if err != nil {
+		return nil
+	}
+	return parseNetDev(string(b))
+}
+
+// parseNetDev reads lines "eth0: bytes packets errs drop fifo frame compressed multicast bytes packets errs drop …".
+func parseNetDev(text string) map[string]mobycontainer.NetworkStats {
+	out := map[string]mobycontainer.NetworkStats{}
+	for line := range strings.Lines(text) {
+		name, rest, ok := strings.Cut(line, ":")
+		f := strings.Fields(rest)
+		if name = strings.TrimSpace(name); !ok || len(f) < 12 || name == "lo" {
+			continue
+		}
+		n := make([]uint64, 12)
+		for i := range n {
+			n[i], _ = strconv.ParseUint(f[i], 10, 64) // the kernel's own numbers
+		}
+		out[name] = mobycontainer.NetworkStats{
+			RxBytes: n[0], RxPackets: n[1], RxErrors: n[2], RxDropped: n[3], TxBytes: n[8], TxPackets: n[9], TxErrors: n[10], TxDropped: n[11],
+		}
+	}
+	return out
+}

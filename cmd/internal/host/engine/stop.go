@@ -1,0 +1,186 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// stopTimeout is how long stop waits before it kills: docker's.
+const stopTimeout = 10 * time.Second
+
+// killTimeout is how long a SIGKILL may take to show before it is an error.
+const killTimeout = 10 * time.Second
+
+// clearTimeout is how much longer the cleanup may take: unmounting an overlay waits for all pending writes to the disk.
+const clearTimeout = time.Minute
+
+// ContainerStop sends the stop signal, and kills the container if it does not exit in time.
+func (e *Engine) ContainerStop(ctx context.Context, ref, sig string, timeout *int) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+	if e.cancelRestart(c) {
+		return nil
+	}
+	if !c.Status().Running() {
+		return errdefs.ErrNotModified.WithMessage("Container already stopped")
+	}
+	return e.stop(ctx, c, sig, timeout)
+}
+
+func (e *Engine) stop(ctx context.Context, c *inventory.Container, sig string, timeout *int) error {
+	spec := c.Spec()
+	if sig == "" {
+		sig = spec.Config.StopSignal
+	}
+
+	s := syscall.SIGTERM
+	if sig != "" {
+		var err error
+		if s, err = container.ParseSignal(sig); err != nil {
+			return err
+		}
+	}
+
+	wait := stopTimeout
+	if spec.Config.StopTimeout != nil {
+		wait = time.Duration(*spec.Config.StopTimeout) * time.Second
+	}
+	if timeout != nil {
+		wait = time.Duration(*timeout) * time.Second
+	}
+
+	c.MarkStopping()
+
+	e.stoppedByUser(c)
+	if err := errors.Join(failpoint.Step("stop"), e.signal(ctx, c, s)); err != nil {
+		return err
+	}
+	// The container may have just exited by itself, and be waiting to restart.
+	defer e.cancelRestart(c)
+
+	var limit <-chan time.Time
+	if wait >= 0 { // negative: for ever
+		limit = time.After(wait)
+	}
+
+	if ended, err := c.WaitGone(ctx, limit); ended || err != nil {
+		return err
+	}
+	return e.kill(ctx, c)
+}
+
+// kill ends the process and waits until that is cleaned up.
+func (e *Engine) kill(ctx context.Context, c *inventory.Container) error {
+	e.stoppedByUser(c)
+	if err := errors.Join(failpoint.Step("kill"), e.signal(ctx, c, syscall.SIGKILL)); err != nil {
+		return err
+	}
+	defer e.cancelRestart(c) // see stop
+
+	task := c.Task()
+	ended, err := c.WaitGone(ctx, time.After(killTimeout))
+	if ended || err != nil {
+		return err
+	}
+
+	if task == nil || !task.Exited() {
+		return fmt.Errorf("container %s did not end within %s of SIGKILL: its process hangs in the kernel", c.ID[:12], killTimeout)
+	}
+	if ended, err = c.WaitGone(ctx, time.After(clearTimeout)); ended || err != nil {
+		return err
+	}
+	return fmt.Errorf("container %s has ended, and what it used is not given back after %s: "+
+		"its disk or a plugin of its networks hangs; the daemon's log says more", c.ID[:12], clearTimeout)
+}
+
+// signal signals a container's process. A process that has already exited is not an error.
+func (e *Engine) signal(ctx context.Context, c *inventory.Container, s syscall.Signal) error {
+	task := c.Task()
+	if task == nil {
+		return nil
+	}
+	if err := task.Kill(ctx, s, false); err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("cannot kill container: %s: %w", c.ID[:12], err)
+	}
+	e.event(c, events.ActionKill, "signal", strconv.Itoa(int(s)))
+	if s == syscall.SIGKILL || s == stopSignal(c.Spec().Config) {
+		e.thaw(ctx, c, task)
+	}
+	return nil
+}
+
+// stopSignal returns the signal that asks a container to exit.
+func stopSignal(c *mobycontainer.Config) syscall.Signal {
+	if s, err := container.ParseSignal(c.StopSignal); err == nil {
+		return s
+	}
+	return syscall.SIGTERM
+}
+
+// ContainerKill sends a signal, SIGKILL unless told otherwise.
+func (e *Engine) ContainerKill(ctx context.Context, ref, sig string) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+
+	s := syscall.SIGKILL
+	if sig != "" {
+		if s, err = container.ParseSignal(sig); err != nil {
+			return err
+		}
+	}
+
+	if e.cancelRestart(c) {
+		return nil
+	}
+	if !c.Status().Running() {
+		return apierror.Conflict("cannot kill container: %s: container %s is not running", ref, c.ID)
+	}
+	if s == syscall.SIGKILL {
+		return e.kill(ctx, c)
+	}
+
+	// Docker treats every signal as a stop, so a reload by SIGHUP would switch the restart policy off.
+	if s == stopSignal(c.Spec().Config) {
+		e.stoppedByUser(c)
+	}
+	return e.signal(ctx, c, s)
+}
+
+// ContainerRestart stops a container if it runs, and starts it.
+func (e *Engine) ContainerRestart(ctx context.Context, ref, sig string, timeout *int) error {
+	c, err := e.cfg.Containers.Find(ref)
+	if err != nil {
+		return err
+	}
+	defer c.BeginRestart()()
+
+	if !e.cancelRestart(c) && c.Status().Running() {
+		if err := e.stop(ctx, c, sig, timeout); err != nil {
+			return err
+		}
+	}
+
+	if _, err := e.ContainerStart(ctx, c.ID); err != nil {
+		return err
+	}
+
+	e.event(c, events.ActionRestart)
+	return nil
+}

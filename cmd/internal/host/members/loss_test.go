@@ -1,0 +1,74 @@
+package members_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func (c *firm) Remove(context.Context, string, bool) error { return errFirm{} }
+
+// holding returns the host a, in a cluster with these objects and other members.
+func holding(t *testing.T, objects map[string]any, others ...cluster.Member) *members.Members {
+	t.Helper()
+	st := memstore.New()
+	if err := store.PutJSON(t.Context(), st, nil, objects); err != nil {
+		t.Fatal(err)
+	}
+
+	h := hosttest.New(t, st, "a")
+	c := &firm{Cluster: h.Cluster}
+	c.Hosts = append([]cluster.Member{{Node: c.Node, Alive: true}}, others...)
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Membership = c })
+	return h.Members
+}
+
+// needsForce checks that a command is refused with the given words, and goes ahead when forced.
+func needsForce(t *testing.T, words string, run func(ctx context.Context, force bool) error) {
+	t.Helper()
+	if err := run(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), words) {
+		t.Errorf("%v, want %s", err, words)
+	}
+	if err := run(t.Context(), true); !errors.Is(err, errFirm{}) {
+		t.Errorf("with force: %v", err)
+	}
+}
+
+func TestLastHostKeepsServices(t *testing.T) {
+	db := swarm.Annotations{Name: "db"}
+	ms := holding(t, map[string]any{
+		object.KeyService + "1": object.Service{Spec: swarm.ServiceSpec{Annotations: db}},
+		object.KeySecret + "1":  object.Secret{Spec: swarm.SecretSpec{Annotations: db}},
+		object.KeyConfig + "1":  object.Config{Spec: swarm.ConfigSpec{Annotations: db}},
+	})
+
+	needsForce(t, "services, secrets and configs would be lost: run `minictl service rm db; minictl secret rm db; minictl config rm db`",
+		ms.ClusterLeave)
+}
+
+func TestHostWithDataStays(t *testing.T) {
+	objects := map[string]any{object.KeyService + "1": object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}}
+	for node, r := range map[string]object.Replica{"a": {Service: "db", Slot: 1}, "b": {Service: "db", Slot: 2}, "c": {Service: "removed"}} {
+		b := object.Binding{Replica: r, Volume: "pg", Node: node, ID: "1"}
+		objects[b.Key()] = b
+	}
+	ms := holding(t, objects, cluster.Member{Node: cluster.Node{ID: "b"}}, cluster.Member{Node: cluster.Node{ID: "c"}})
+
+	needsForce(t, "of db.1 (volume pg): move it with `minictl volume move pg HOST`", ms.ClusterLeave)
+	needsForce(t, "of db.2 (volume pg):", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
+	if err := ms.NodeRemove(t.Context(), "c", false); !errors.Is(err, errFirm{}) {
+		t.Errorf("with the data of a removed service: %v", err)
+	}
+}

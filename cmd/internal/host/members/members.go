@@ -1,0 +1,110 @@
+// Package members implements the cluster and node commands: init, join, leave, status, recovery and backups.
+//
+// Package cluster does the work between hosts. This package adds what it means for this host's networks and containers, and
+// docker's forms and texts.
+package members
+
+import (
+	"context"
+	"crypto/x509"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
+)
+
+// Cluster is this host's cluster, which may be a cluster of one.
+type Cluster interface {
+	ID() string
+	Epoch() string
+	Clustered() bool
+	Self() cluster.Node
+	Members() []cluster.Member
+	Status() cluster.Status
+	ExternalStore() string
+}
+
+// Membership lets hosts enter and leave.
+type Membership interface {
+	Init(ctx context.Context, o cluster.InitOptions) error
+	Join(ctx context.Context, o cluster.JoinOptions) error
+	Leave(ctx context.Context, force bool) error
+	Remove(ctx context.Context, node string, force bool) error
+}
+
+// Replica is this host's copy of the store. It reports who leads the cluster, or why no host does.
+type Replica interface {
+	Store() store.Store
+	Leader() (cluster.NodeID, bool)
+	Lags(ctx context.Context) map[cluster.NodeID]uint64
+	Stopped() error
+	StoreError() error
+}
+
+// Recovery reunites a cluster, or continues it without lost hosts.
+type Recovery interface {
+	Recoverable(ctx context.Context) (cluster.RecoveryPlan, error)
+	Recover(ctx context.Context) error
+	Rejoin(ctx context.Context, via string) error
+	Accept(ctx context.Context, node string) error
+	Find(ctx context.Context, node, addr string) error
+	Backup(ctx context.Context) (cluster.Backup, error)
+	Restore(ctx context.Context, b cluster.Backup, o cluster.InitOptions) error
+}
+
+// Trust manages the cluster's certificate authority and join tokens.
+type Trust interface {
+	Token(ctx context.Context, rotate bool) (string, time.Time, error)
+	Authority(ctx context.Context) (*x509.Certificate, error)
+	RotateAuthority(ctx context.Context) error
+	FinishRotation(ctx context.Context) error
+	Rotation(ctx context.Context) (under bool, waiting []string, err error)
+}
+
+// Config is what [Members] is built from.
+type Config struct {
+	Witness bool // this host only votes
+
+	Cluster    Cluster
+	Membership Membership
+	Replica    Replica
+	Recovery   Recovery
+	Trust      Trust
+
+	Events     *eventlog.Feed
+	Quorum     *quorum.Quorum
+	Leases     *leases.Leases
+	Containers *inventory.Inventory
+	Networks   *networks.Networks
+	Announcer  *announce.Announcer
+	Ingress    *ingress.Ingress
+	DataPath   *datapath.DataPath
+	Engine     *engine.Engine
+	Repairer   *repair.Repairer
+}
+
+// Members is the API's back end for the cluster.
+type Members struct {
+	cfg  Config
+	wake background.Wakeup
+}
+
+// New returns the Members of a host.
+func New(cfg Config) *Members { return &Members{cfg: cfg, wake: background.NewWakeup()} }
+
+// Clustered reports whether this host is in a cluster that others can join.
+func (ms *Members) Clustered() bool { return ms.cfg.Cluster.Clustered() }
+
+// Changed has Run compare the nodes now.
+func (ms *Members) Changed() { ms.wake.Send() }

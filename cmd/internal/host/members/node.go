@@ -1,0 +1,232 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+)
+
+// NodeList implements docker node ls.
+func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error) {
+	if err := checkNodeFilters(f); err != nil {
+		return nil, err
+	}
+
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	if err != nil {
+		return nil, ms.cfg.Quorum.Explain("list nodes", err)
+	}
+
+	tls := ms.tlsInfo(ctx)
+	out := []swarm.Node{}
+	for _, m := range ms.cfg.Cluster.Members() {
+		if n := ms.swarmNode(m, specs[m.ID], tls); matchNode(f, n) {
+			out = append(out, n)
+		}
+	}
+	return out, nil
+}
+
+// checkNodeFilters refuses invalid filters in docker's words.
+func checkNodeFilters(f api.Filters) error {
+	if err := f.Only("id", "name", "role", "membership", "label", "node.label"); err != nil {
+		return err
+	}
+	for v := range f["role"] {
+		if v != string(swarm.NodeRoleManager) && v != string(swarm.NodeRoleWorker) {
+			return apierror.Invalid("Invalid role filter: '%s'", v)
+		}
+	}
+	for v := range f["membership"] {
+		if v != "accepted" && v != "pending" {
+			return apierror.Invalid("Invalid membership filter: '%s'", v)
+		}
+	}
+	return nil
+}
+
+// matchNode reports whether a node passes the filters. Every member counts as accepted, and none has engine labels.
+func matchNode(f api.Filters, n swarm.Node) bool {
+	return f.Begins("id", n.ID) &&
+		f.Begins("name", n.Description.Hostname) &&
+		f.Is("role", string(n.Spec.Role)) &&
+		f.Is("membership", "accepted") &&
+		f.Labels("label", n.Description.Engine.Labels) && f.Labels("node.label", n.Spec.Labels)
+}
+
+// NodeInspect describes a node, given by ID, name, prefix of the ID, or "self".
+func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, error) {
+	m, err := ms.member(ref)
+	if err != nil {
+		return swarm.Node{}, err
+	}
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	if err != nil {
+		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
+	}
+	return ms.swarmNode(m, specs[m.ID], ms.tlsInfo(ctx)), nil
+}
+
+// NodeUpdate changes a node's labels and availability, the only parts of its spec that users choose.
+func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, spec swarm.NodeSpec) error {
+	if !ms.cfg.Cluster.Clustered() {
+		return errdefs.ErrFailedPrecondition.WithMessage("this host is a cluster of its own, and has no labels: minictl cluster init opens it")
+	}
+
+	now, err := ms.NodeInspect(ctx, ref)
+	if err != nil {
+		return err
+	}
+
+	if err := checkNodeSpec(now, spec); err != nil {
+		return err
+	}
+	if m, err := ms.member(ref); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
+		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", m.Name, now.Spec.Availability)
+	}
+
+	err = cluster.PutNodeSpec(ctx, ms.cfg.Replica.Store(), cluster.NodeID(now.ID), cluster.NodeSpec{
+		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
+	})
+	if errdefs.IsConflict(err) {
+		return apierror.Invalid("update out of sequence: node %s was changed by somebody else; look at it again", now.Description.Hostname)
+	}
+	if err != nil {
+		return ms.cfg.Quorum.Explain("update node "+now.Description.Hostname, err)
+	}
+	return ms.cfg.Quorum.Synced(ctx)
+}
+
+// checkNodeSpec refuses changes to the other parts.
+func checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
+	if spec.Role != now.Spec.Role {
+		return fmt.Errorf("node %s cannot be made a %s: "+
+			"the cluster itself chooses its voters (one of up to two hosts, three of up to four, else five); every host takes all commands: %w",
+			now.Description.Hostname, spec.Role, errdefs.ErrNotImplemented)
+	}
+	if spec.Name != now.Spec.Name {
+		return fmt.Errorf("node %s cannot be given another name: it is the daemon's --node-name: %w",
+			now.Description.Hostname, errdefs.ErrNotImplemented)
+	}
+	for k := range spec.Labels {
+		if strings.TrimSpace(k) == "" {
+			return apierror.Invalid("invalid node label: the key is empty")
+		}
+	}
+	return nil
+}
+
+func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
+	n := swarm.Node{
+		// Versions start at 1: a 0 is omitted from the JSON, and Portainer would have none to send back.
+		ID: string(m.ID), Meta: swarm.Meta{Version: swarm.Version{Index: uint64(spec.Rev) + 1}, CreatedAt: m.Joined, UpdatedAt: m.Joined},
+		Spec: swarm.NodeSpec{
+			Annotations: swarm.Annotations{Labels: map[string]string{}},
+			Role:        swarm.NodeRoleManager, Availability: swarm.NodeAvailabilityActive,
+		},
+		Description: swarm.NodeDescription{
+			Hostname: m.Name, Platform: swarm.Platform{Architecture: m.Arch, OS: m.OS},
+			Resources: swarm.Resources{NanoCPUs: int64(m.CPUs) * 1e9, MemoryBytes: m.Memory},
+			Engine:    swarm.EngineDescription{EngineVersion: m.Version},
+		},
+		Status: swarm.NodeStatus{State: swarm.NodeStateDown},
+	}
+
+	maps.Copy(n.Spec.Labels, spec.Labels)
+	if spec.Availability != "" {
+		n.Spec.Availability = swarm.NodeAvailability(spec.Availability)
+	}
+	if m.Witness {
+		n.Spec.Availability = swarm.NodeAvailabilityDrain // docker's word for a node that takes no containers
+	}
+	if m.Addr.IsValid() {
+		n.Status.Addr = m.Addr.Addr().String()
+	}
+
+	if m.Alive {
+		n.Status.State = swarm.NodeStateReady
+	}
+
+	if m.Voter {
+		n.ManagerStatus = &swarm.ManagerStatus{Leader: m.Leader, Reachability: swarm.ReachabilityReachable}
+		if m.Addr.IsValid() {
+			n.ManagerStatus.Addr = m.Addr.String()
+		}
+		if !m.Alive {
+			n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
+		}
+	} else {
+		n.Spec.Role = swarm.NodeRoleWorker
+	}
+	return n
+}
+
+// swarmNode returns a member in docker's form. With an external store every host is a manager.
+func (ms *Members) swarmNode(m cluster.Member, spec cluster.NodeSpec, tls swarm.TLSInfo) swarm.Node {
+	m.Voter = m.Voter || ms.cfg.Cluster.ExternalStore() != ""
+	n := swarmNode(m, spec)
+	n.Description.TLSInfo = tls
+	return n
+}
+
+// NodeRemove removes a host with its addresses, its endpoints and its vote.
+// A live host is refused unless forced. It then continues alone, and the others reject its traffic.
+func (ms *Members) NodeRemove(ctx context.Context, ref string, force bool) error {
+	m, err := ms.member(ref)
+	if err != nil {
+		return err
+	}
+
+	if !force && !m.Alive {
+		if err := ms.checkNoData(ctx, m.Node); err != nil {
+			return err
+		}
+	}
+
+	err = ms.cfg.Membership.Remove(ctx, cmp.Or(m.Name, string(m.ID)), force)
+	if errdefs.IsUnavailable(err) {
+		return ms.cfg.Quorum.Explain("remove node "+m.Name, err)
+	}
+	if err != nil {
+		return err
+	}
+	return ms.cfg.Quorum.Synced(ctx)
+}
+
+// member finds a host by ID, name, prefix of the ID, or "self".
+func (ms *Members) member(ref string) (cluster.Member, error) {
+	if ref == "self" {
+		ref = string(ms.cfg.Cluster.Self().ID)
+	}
+	return pickMember(ms.cfg.Cluster.Members(), ref)
+}
+
+func pickMember(all []cluster.Member, ref string) (cluster.Member, error) {
+	var found []cluster.Member
+	for _, m := range all {
+		if string(m.ID) == ref || m.Name == ref {
+			return m, nil
+		}
+		if ref != "" && strings.HasPrefix(string(m.ID), ref) {
+			found = append(found, m)
+		}
+	}
+
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return cluster.Member{}, apierror.NotFound("node %s not found", ref)
+	}
+	return cluster.Member{}, apierror.Invalid("node %s is ambiguous (%d matches found)", ref, len(found))
+}

@@ -1,0 +1,151 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// ClusterStatus describes the state of the cluster, in figures and in sentences.
+func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
+	v := ms.cfg.Quorum.View()
+	v.Lags, v.Stopped = ms.cfg.Replica.Lags(ctx), ms.cfg.Replica.Stopped()
+	s := api.ClusterStatus{
+		ClusterID: ms.cfg.Cluster.ID(),
+		Epoch:     ms.cfg.Cluster.Epoch(),
+		State:     "single",
+		Self:      string(v.Self.ID),
+		Nodes:     []api.ClusterNodeStatus{},
+	}
+	if v.Clustered {
+		s.State, s.LastContact = "cluster", v.Status.Heard
+	}
+
+	if id, ok := ms.cfg.Replica.Leader(); ok {
+		s.Leader = string(id)
+	}
+	if v.Clustered && !v.Status.HasLeader {
+		v.Reserves = ms.cfg.Leases.Left(ctx)
+	}
+
+	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
+	for _, m := range v.Members {
+		s.Nodes = append(s.Nodes, nodeStatus(m, specs[m.ID], v.Lags))
+	}
+
+	s.Summary = v.Summary()
+	ms.showStore(&s)
+	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
+	if words := ms.cfg.Repairer.Summary(); words != "" {
+		s.Summary = append(s.Summary, strings.ToUpper(words[:1])+words[1:]+".")
+	}
+	return s, nil
+}
+
+func nodeStatus(m cluster.Member, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
+	n := api.ClusterNodeStatus{
+		ID: string(m.ID), Name: m.Name, Role: "learner", Status: "Down", Leader: m.Leader, Endpoints: m.Endpoints, Version: m.Version,
+	}
+	if m.Addr.IsValid() {
+		n.Addr = m.Addr.String()
+	}
+	if m.DataPath.IsValid() {
+		n.DataPathAddr = m.DataPath.String()
+	}
+
+	if m.Voter {
+		n.Role = "voter"
+	}
+
+	if m.Witness {
+		n.Role = "witness"
+		if !m.Voter {
+			n.Role = "witness, no vote"
+		}
+	}
+	if m.Alive {
+		n.Status = "Ready"
+	}
+	if spec.Availability != string(swarm.NodeAvailabilityActive) {
+		n.Availability = spec.Availability
+	}
+
+	if behind, known := lags[m.ID]; known {
+		n.Behind = &behind
+	}
+	return n
+}
+
+// showStore adapts a status to a cluster with an external store.
+func (ms *Members) showStore(s *api.ClusterStatus) {
+	s.Store = ms.cfg.Cluster.ExternalStore()
+	if s.Store == "" {
+		return
+	}
+	scheme, _, _ := strings.Cut(s.Store, "://")
+	for i := range s.Nodes {
+		s.Nodes[i].Role = scheme + " client"
+	}
+	hosts := 0
+	if s.State == "cluster" {
+		hosts = len(s.Nodes)
+	}
+	down := slices.DeleteFunc(ms.cfg.Cluster.Members(), func(m cluster.Member) bool { return m.Alive })
+	s.Summary = summary.Store(s.Store, hosts, ms.cfg.Replica.StoreError(), summary.Down(down, ms.cfg.Cluster.Status().Shown))
+}
+
+// SwarmInfo describes the cluster where docker info has its swarm.
+func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
+	if !ms.cfg.Cluster.Clustered() {
+		return swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive, RemoteManagers: []swarm.Peer{}}
+	}
+
+	self := ms.cfg.Cluster.Self()
+	s := swarm.Info{
+		NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true,
+		Cluster: &swarm.ClusterInfo{ID: ms.cfg.Cluster.ID(), TLSInfo: ms.tlsInfo(ctx)},
+	}
+	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.Replica.Store(), false); err == nil && ok {
+		s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = p.Bases, uint32(p.Bits)
+	} else {
+		for _, b := range ipam.DefaultOverlay() {
+			s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = append(s.Cluster.DefaultAddrPool, b.Base), uint32(b.Size)
+		}
+	}
+
+	s.Cluster.DataPathPort = uint32(self.DataPathPort)
+	for _, m := range ms.cfg.Cluster.Members() {
+		s.Nodes++
+		s.Managers++ // any host takes any command
+		s.RemoteManagers = append(s.RemoteManagers, swarm.Peer{NodeID: string(m.ID), Addr: m.Addr.String()})
+	}
+	return s
+}
+
+// SwarmState returns the Swarm header of /_ping.
+func (ms *Members) SwarmState(context.Context) string {
+	if ms.cfg.Cluster.Clustered() {
+		return "active/manager"
+	}
+	return "inactive"
+}
+
+// WitnessNotice says that this host runs no containers, and which hosts do.
+func (ms *Members) WitnessNotice() string {
+	where := "a host that is a member"
+	if names := summary.Names(cluster.Hosts(ms.cfg.Cluster.Members())); len(names) > 0 {
+		where = strings.Join(names, " or ")
+	}
+	return fmt.Sprintf("this host is a witness: it votes in its cluster and runs no containers: ask %s", where)
+}
+
+func (ms *Members) nodeName(id string) string { return cluster.NameOf(ms.cfg.Cluster.Members(), id) }

@@ -1,0 +1,223 @@
+// Package backends puts tasks' containers behind their service's names, addresses and ports, and takes them out again.
+//
+// An update loses no request because of the order here: a container receives connections only once it is ready, and is
+// stopped only after every live host has confirmed that it sends none.
+package backends
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// Cluster identifies this host.
+type Cluster interface {
+	Self() cluster.Node
+}
+
+// Records holds the endpoint records of all hosts.
+type Records interface {
+	Records(network string) []cluster.Owned
+}
+
+// Config is what a [Backends] is built from.
+type Config struct {
+	Log        *slog.Logger
+	Containers *inventory.Inventory
+	Announcer  *announce.Announcer
+	Ingress    *ingress.Ingress
+	Cluster    Cluster
+	Records    Records
+	Balancer   Balancer
+
+	// InConflict reports whether another holder has an endpoint's address. Such an endpoint gets no connections.
+	InConflict func(endpointID string) bool
+}
+
+// Backends directs this host's connections to services.
+type Backends struct {
+	cfg Config
+	mu  sync.Mutex // serialises updates of the rules, so that the newest state is written last
+}
+
+// New returns the Backends of a host.
+func New(cfg Config) *Backends { return &Backends{cfg: cfg} }
+
+const (
+	// serveTimeout bounds the wait for a host that does not answer. A restarted daemon is back by then.
+	serveTimeout = 5 * time.Second
+	// serveAgain is the pause before such hosts are asked again.
+	serveAgain = 100 * time.Millisecond
+)
+
+// Serve adds a task's container to its service's names, addresses and ports on all hosts. It may be called again.
+// It returns when all live hosts have confirmed; missing lists those that did not in time.
+func (bs *Backends) Serve(ctx context.Context, containerID string, t *object.Task) (missing []string, err error) {
+	c, err := bs.cfg.Containers.Find(containerID)
+	if err != nil {
+		return nil, err
+	}
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	st := c.Status()
+	if !st.Running() {
+		return nil, apierror.Conflict("container %s is not running, so it cannot serve", c.ID)
+	}
+
+	c.Update(func(s *state.Status) { s.Serves = served(t, st.Endpoints) })
+	opened := bs.openPorts(ctx, c) // before other hosts forward connections here
+	missing, err = bs.announce(ctx, c, c.Status().Serves.NetworkIDs())
+	return missing, errors.Join(opened, err)
+}
+
+// Withdraw undoes Serve. It returns when no live host sends new connections to the container; open ones go on.
+// It does nothing for a container that has exited. ctx ends only the wait for other hosts.
+func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing []string, err error) {
+	c, err := bs.cfg.Containers.Find(containerID)
+	if err != nil {
+		return nil, err
+	}
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	st := c.Status()
+	if !st.Running() {
+		return nil, nil
+	}
+
+	// Until all hosts have confirmed, connections that they still forward must be accepted here. Forwarded back, they
+	// would loop.
+	c.Draining.Store(st.Serves)
+	c.Update(func(s *state.Status) { s.Serves = nil })
+	missing, err = bs.announce(ctx, c, st.Serves.NetworkIDs())
+	c.Draining.Store(nil)
+	if st.Serves.OpensPorts() { // now that other hosts forward nothing here
+		err = errors.Join(err, bs.cfg.Ingress.Forward(context.WithoutCancel(ctx)))
+	}
+	return missing, err
+}
+
+// served returns what a task's container serves with these endpoints.
+func served(t *object.Task, endpoints []state.Endpoint) *state.Service {
+	s := &state.Service{ID: t.Service, Name: t.Name, Ports: portsOf(t)}
+	for _, ep := range endpoints {
+		if ep.Key == "" || !ep.OnCluster() {
+			continue // services exist only on the cluster's networks
+		}
+		n := state.ServiceNetwork{ID: ep.NetworkID, Names: []string{t.Name}}
+		for _, attachment := range t.Spec.Networks {
+			if attachment.Target == ep.NetworkID || attachment.Target == ep.NetworkName {
+				n.Names = append(n.Names, attachment.Aliases...)
+			}
+		}
+		if t.Endpoint.Spec.Mode != swarm.ResolutionModeDNSRR {
+			n.VIP, n.VIP6 = virtualIPs(t.Endpoint.VirtualIPs, ep.NetworkID)
+		}
+		s.Networks = append(s.Networks, n)
+	}
+	return s
+}
+
+func virtualIPs(all []swarm.EndpointVirtualIP, networkID string) (v4, v6 netip.Addr) {
+	for _, v := range all {
+		switch a := v.Addr.Addr(); {
+		case v.NetworkID != networkID || !a.IsValid():
+		case a.Is4():
+			v4 = a
+		default:
+			v6 = a
+		}
+	}
+	return v4, v6
+}
+
+// announce applies a change in what a container serves, here and on the other hosts. It returns those that did not confirm in
+// time.
+func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networks []string) (missing []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
+	defer cancel()
+
+	if err := bs.UpdateNetworks(context.WithoutCancel(ctx), networks); err != nil {
+		return nil, err
+	}
+
+	spec, st := c.Spec(), c.Status()
+	records := append(bs.cfg.Announcer.Records(&spec, st.Endpoints, st.Serves), bs.cfg.Ingress.Record()...)
+	for {
+		// A host whose daemon is down keeps its old rules.
+		missing = append(bs.cfg.Announcer.Send(ctx, records, nil), bs.cfg.Announcer.Unattended(records)...)
+		if len(missing) == 0 {
+			return nil, nil
+		}
+		select {
+		case <-time.After(serveAgain):
+		case <-ctx.Done():
+			slices.Sort(missing)
+			bs.cfg.Log.Warn("some hosts have not confirmed a change of a service's tasks", "container", c.ID, "nodes", missing)
+			return slices.Compact(missing), nil
+		}
+	}
+}
+
+// portsOf returns the ports that a task serves on all hosts.
+func portsOf(t *object.Task) []state.ServicePort {
+	var out []state.ServicePort
+	for _, p := range t.Endpoint.Ports {
+		if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
+			out = append(out, state.ServicePort{
+				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),
+				Published: uint16(p.PublishedPort),
+				Target:    uint16(p.TargetPort),
+			})
+		}
+	}
+	return out
+}
+
+// Exited stops all traffic to a container that has exited, and deletes its records. The caller saves the container.
+func (bs *Backends) Exited(ctx context.Context, c *inventory.Container) {
+	spec, st := c.Spec(), c.Status()
+	c.Edit(func(s *state.Status) { s.Serves = nil })
+	if networks := st.Serves.NetworkIDs(); len(networks) > 0 {
+		if err := bs.UpdateNetworks(ctx, networks); err != nil {
+			bs.cfg.Log.Error("remove an exited container from its service", "container", c.ID, "err", err)
+		}
+	}
+
+	// Other hosts get the new port counts in the same message, before this host changes its own forwarding.
+	var counts []cluster.Record
+	if st.Serves.OpensPorts() {
+		counts = bs.cfg.Ingress.Record()
+	}
+	bs.cfg.Announcer.Publish(ctx, counts, announce.IDs(bs.cfg.Announcer.Records(&spec, st.Endpoints, nil)))
+	if counts == nil {
+		return
+	}
+
+	if err := bs.cfg.Ingress.Forward(ctx); err != nil {
+		bs.cfg.Log.Error("remove an exited container from its service's ports", "container", c.ID, "err", err)
+	}
+}
+
+// openPorts forwards a service's ports to a container that begins to serve.
+func (bs *Backends) openPorts(ctx context.Context, c *inventory.Container) error {
+	if !c.Status().Serves.OpensPorts() {
+		return nil
+	}
+	return bs.cfg.Ingress.Sync(ctx)
+}

@@ -1,0 +1,3 @@
+package backends
+
+var Served = served

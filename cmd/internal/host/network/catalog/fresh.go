@@ -1,0 +1,73 @@
+package catalog
+
+import (
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+)
+
+// freshTimeout bounds how long a look-up waits for this host's replica to catch up.
+const freshTimeout = time.Second
+
+// freshPoll is how often the replica is checked meanwhile.
+const freshPoll = 5 * time.Millisecond
+
+// Look calls look with all networks. If that returns a not-found error, it is called again once the replica has caught
+// up.
+// A daemon that has just started may lag even behind its own last writes.
+func (c *Catalog) Look(ctx context.Context, look func(all []*Network) error) error {
+	all, err := c.All(ctx)
+	if err != nil {
+		return err
+	}
+	missing := look(all)
+	if !errdefs.IsNotFound(missing) {
+		return missing
+	}
+
+	if err := c.Refresh(ctx); err != nil {
+		return &Unconfirmed{c.cfg.Explain(missing.Error()+" on this host, which may not have heard of it", err)}
+	}
+	if all, err = c.All(ctx); err != nil {
+		return err
+	}
+	return look(all)
+}
+
+// Unconfirmed reports a network that is missing here, while no leader can confirm that it does not exist.
+type Unconfirmed struct {
+	Cause error // says what is missing and who does not answer
+}
+
+// Error says what is missing and who does not answer.
+func (u *Unconfirmed) Error() string { return u.Cause.Error() }
+
+// Unwrap returns the class: as far as this host knows, there is no such network.
+func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
+
+// Refresh waits until this host's replica has all committed networks. It fails if no leader answers in time.
+func (c *Catalog) Refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
+	defer cancel()
+	ctx, stop := c.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	defer stop()
+
+	_, rev, err := c.Global(ctx, true)
+	for err == nil {
+		var have store.Revision
+		if _, have, err = c.Global(ctx, false); err == nil && have >= rev {
+			return nil
+		}
+		select {
+		case <-time.After(freshPoll):
+		case <-ctx.Done():
+			return apierror.Unavailable("its copy of the cluster's state has not caught up; try again")
+		}
+	}
+	return err
+}

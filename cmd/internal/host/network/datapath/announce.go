@@ -1,0 +1,47 @@
+package datapath
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
+)
+
+// FollowRoutes announces this host's routes whenever they change, until ctx ends.
+func (dp *DataPath) FollowRoutes(ctx context.Context) {
+	dp.cfg.WatchRoutes.Follow(ctx, dp.cfg.Log, "routes", dp.announceRoutes)
+}
+
+// announceRoutes announces the prefixes that this host routes elsewhere, so that new subnets avoid them.
+// Its local networks and the ingress routes are left out: every host has the same ones.
+func (dp *DataPath) announceRoutes() {
+	routes, err := dp.cfg.Routes()
+	if err != nil {
+		dp.cfg.Log.Warn("list this host's routes", "err", err)
+		return
+	}
+	own := map[netip.Prefix]bool{}
+	for _, n := range dp.cfg.Catalog.Local() {
+		for _, s := range n.Subnets {
+			own[s.Prefix.Masked()] = true
+		}
+	}
+	dp.cfg.Announcer.SetRoutes(slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] || dp.cfg.Ingress.Routes(p) }))
+}
+
+// FollowMTU announces the data path's MTU whenever links change, until ctx ends.
+func (dp *DataPath) FollowMTU(ctx context.Context) {
+	dp.cfg.WatchLinks.Follow(ctx, dp.cfg.Log, "links", dp.announceMTU)
+}
+
+// announceMTU announces the MTU of the interface with the data path's address.
+func (dp *DataPath) announceMTU() {
+	self := dp.cfg.Cluster.Self()
+	if !dp.cfg.Cluster.Clustered() || !self.DataPath.IsValid() {
+		return
+	}
+	if mtu, err := advertise.MTU(self.DataPath); err == nil { // while the interface is gone, the last value stays
+		dp.cfg.Announcer.SetMTU(mtu)
+	}
+}

@@ -1,0 +1,123 @@
+// Package datapath keeps this host's tunnels in step with the cluster. It applies the members and their endpoint records to
+// the kernel, and announces this host's routes and MTU in return.
+package datapath
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/network/backends"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/firewall"
+)
+
+// Cluster knows this host and the other members.
+type Cluster interface {
+	Clustered() bool
+	Self() cluster.Node
+	Members() []cluster.Member
+}
+
+// Announcer tells the other members about this host.
+type Announcer interface {
+	SetRoutes(routes []netip.Prefix)
+	SetMTU(mtu int)
+}
+
+// Overlay is the driver with the tunnels.
+type Overlay interface {
+	SetDataPath(ctx context.Context, d netdriver.DataPath) error
+}
+
+// Config is what a [DataPath] is built from.
+type Config struct {
+	Log     *slog.Logger
+	Witness bool // a witness has no data path
+
+	Catalog   *catalog.Catalog
+	Networks  *networks.Networks
+	Names     *discovery.Names
+	Backends  *backends.Backends
+	Ingress   *ingress.Ingress
+	Cluster   Cluster
+	Announcer Announcer
+	Overlay   Overlay
+	Firewall  *firewall.Firewall
+
+	// Routes returns the prefixes that this host routes elsewhere.
+	Routes      func() ([]netip.Prefix, error)
+	WatchRoutes background.Watch
+	WatchLinks  background.Watch
+}
+
+// DataPath is this host's end of the tunnels.
+type DataPath struct{ cfg Config }
+
+// New returns the DataPath of a host.
+func New(cfg Config) *DataPath { return &DataPath{cfg: cfg} }
+
+// Apply points the overlays at this host's current tunnel address, and admits the members' packets.
+func (dp *DataPath) Apply(ctx context.Context) error {
+	if dp.cfg.Witness {
+		return nil
+	}
+	self := dp.cfg.Cluster.Self()
+	var d netdriver.DataPath
+	if dp.cfg.Cluster.Clustered() {
+		d = netdriver.DataPath{Addr: self.DataPath, Port: self.DataPathPort, MTU: dp.pathMTU()}
+	}
+	err := dp.cfg.Overlay.SetDataPath(ctx, d)
+	if err != nil { // one network may have failed; the others must still work
+		err = fmt.Errorf("set up the data path: %w", err)
+	}
+	dp.announceRoutes() // leaving a cluster clears them
+	return errors.Join(err, dp.applyMembers(ctx))
+}
+
+// applyMembers passes the members to the firewall, and all remote endpoints to the overlay driver.
+func (dp *DataPath) applyMembers(ctx context.Context) error {
+	var port uint16
+	var members []netip.Addr
+	if dp.cfg.Cluster.Clustered() {
+		port = dp.cfg.Cluster.Self().DataPathPort
+		for _, m := range dp.cfg.Cluster.Members() {
+			if m.DataPath.IsValid() && !m.Witness {
+				members = append(members, m.DataPath)
+			}
+		}
+	}
+
+	err := dp.cfg.Firewall.SetMembers(ctx, port, members)
+	if err != nil {
+		err = fmt.Errorf("let members' packets in: %w", err)
+	}
+
+	return errors.Join(err, dp.RecordsChanged(ctx, dp.cfg.Networks.Attached()))
+}
+
+// RecordsChanged applies other hosts' changed records to this host's names, overlays and services.
+// It returns when all of them are in effect: the other host's run, or the end of its task, waits for that.
+func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error {
+	dp.cfg.Names.RecordsChanged(networks)
+	return errors.Join(dp.cfg.Networks.SetPeers(ctx, networks), dp.cfg.Backends.UpdateNetworks(ctx, networks), dp.cfg.Ingress.RecordsChanged(ctx, networks))
+}
+
+// pathMTU returns the smallest MTU of the members' data paths.
+func (dp *DataPath) pathMTU() int {
+	smallest := dp.cfg.Cluster.Self().MTU
+	for _, m := range dp.cfg.Cluster.Members() {
+		if m.MTU > 0 && (smallest == 0 || m.MTU < smallest) {
+			smallest = m.MTU
+		}
+	}
+	return smallest
+}

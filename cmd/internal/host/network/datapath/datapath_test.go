@@ -1,0 +1,49 @@
+package datapath_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// stuckOverlay has a network that cannot be set up.
+type stuckOverlay struct {
+	hosttest.Overlay
+	peers int // how often some were stated
+}
+
+func (*stuckOverlay) SetDataPath(context.Context, netdriver.DataPath) error {
+	return errdefs.ErrUnavailable
+}
+
+func (o *stuckOverlay) SetPeers(context.Context, netdriver.NetworkID, []netdriver.Peer) error {
+	o.peers++
+	return nil
+}
+
+// One network that cannot be set up keeps no other from hearing that a member has come.
+func TestOneNetworkStuck(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	o := &stuckOverlay{}
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Overlay = o })
+	other := &catalog.Network{ID: "other", Driver: netdriver.TypeOverlay, Scope: catalog.ScopeGlobal}
+	if err := h.Networks.Join(t.Context(), other, &state.Endpoint{ID: "e1"}, netdriver.Sandbox{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	o.peers = 0
+
+	if err := h.DataPath.Apply(t.Context()); !errdefs.IsUnavailable(err) {
+		t.Error(err)
+	}
+	if o.peers != 1 {
+		t.Errorf("peers were stated %d times", o.peers)
+	}
+}

@@ -1,0 +1,124 @@
+package discovery
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// cachedZone is a network's names, with the network's key in the members' records.
+type cachedZone struct {
+	*dnsd.Zone
+	key string
+}
+
+// Zone returns the names of an endpoint's network.
+func (nm *Names) Zone(ep state.Endpoint) *dnsd.Zone {
+	nm.mu.Lock()
+	defer nm.mu.Unlock()
+
+	zone, ok := nm.zones[ep.NetworkID]
+	if !ok {
+		zone = cachedZone{dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep)), nm.cfg.Networks.RecordKeyOf(ep)}
+		nm.zones[ep.NetworkID] = zone
+	}
+	return zone.Zone
+}
+
+// Invalidate drops the cached zones of the endpoints' networks.
+func (nm *Names) Invalidate(endpoints []state.Endpoint) {
+	nm.mu.Lock()
+	defer nm.mu.Unlock()
+
+	for _, ep := range endpoints {
+		delete(nm.zones, ep.NetworkID)
+	}
+}
+
+// RecordsChanged drops the cached zones of the networks with these record keys.
+func (nm *Names) RecordsChanged(keys []string) {
+	nm.mu.Lock()
+	defer nm.mu.Unlock()
+	maps.DeleteFunc(nm.zones, func(_ string, zone cachedZone) bool { return slices.Contains(keys, zone.key) })
+}
+
+// MembersChanged drops all cached zones.
+func (nm *Names) MembersChanged() {
+	nm.mu.Lock()
+	defer nm.mu.Unlock()
+	clear(nm.zones)
+}
+
+// hostsOf returns the named endpoints of a network: those in live members' records, plus this host's own for a local network.
+func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
+	var hosts []dnsd.Host
+	if !ep.OnCluster() {
+		for _, u := range nm.cfg.Containers.EndpointsOn(ep.NetworkID) {
+			hosts = append(hosts, dnsd.Host{Names: u.Endpoint.Names, Addrs: state.Addrs(u.Endpoint.Addresses())})
+		}
+	}
+
+	key := nm.cfg.Networks.RecordKeyOf(ep)
+	if key == "" {
+		return hosts
+	}
+
+	for _, r := range nm.cfg.Records.Records(key) {
+		if r.Alive && (ep.OnCluster() || r.Owner != nm.cfg.Cluster.Self().ID) {
+			own := state.Addrs(r.Addresses())
+			hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: own}), OfService(r.Service, own)...)
+		}
+	}
+	return hosts
+}
+
+// viewer returns the function that the resolver calls for each of a container's queries.
+func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
+	return func() dnsd.View { return nm.view(c) }
+}
+
+// view returns what the resolver currently knows for one container.
+func (nm *Names) view(c *inventory.Container) dnsd.View {
+	spec, status := c.Spec(), c.Status()
+	v := dnsd.View{Internal: true}
+	named := userDefined(&spec) // the default bridge alone has no names, as with docker
+
+	for _, ep := range status.Endpoints { // links win over the names that all share
+		if set := spec.Networks[ep.Key]; set != nil && len(set.Links) > 0 {
+			v.Zones = append(v.Zones, nm.linkZone(ep, set.Links))
+		}
+	}
+
+	for _, shared := range []bool{true, false} { // docker's order: the cluster's networks first
+		for _, ep := range status.Endpoints {
+			if ep.Key != "" && named && shared == (ep.Global || ep.Driver == netdriver.TypeOverlay) {
+				v.Zones = append(v.Zones, nm.Zone(ep))
+			}
+		}
+	}
+
+	for _, ep := range status.Endpoints {
+		// Only a container with a default route gets external names resolved.
+		v.Internal = v.Internal && !ep.LeadsOutside()
+	}
+
+	if len(nm.overrides(&spec, status.Endpoints).Servers) > 0 {
+		v.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			return nm.cfg.Sandboxes.Dial(ctx, status.SandboxPath, network, address)
+		}
+	}
+
+	v.LoadUpstreams = func() ([]netip.AddrPort, int) {
+		set := nm.host.addTo(nm.overrides(&spec, status.Endpoints))
+		set.Embedded = true
+		return set.Upstreams(), set.Ndots()
+	}
+	return v
+}

@@ -1,0 +1,255 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// change is a change of a running container's endpoints in progress.
+//
+// A new endpoint is in the container's status before it is in the kernel, and an old one stays there until it has left the
+// kernel. So a daemon that dies in between finds what to finish.
+type change struct {
+	e      *Endpoints
+	c      *inventory.Container
+	spec   container.Spec
+	sb     netdriver.Sandbox
+	before []state.Endpoint
+	now    []state.Endpoint
+	gone   []state.Endpoint // those of now that are no longer requested
+	fresh  []state.Endpoint // those of now that were just created
+	undo   undo.Steps
+}
+
+// reconcile makes a running container's endpoints match its spec. On error they are as before. c.Op must be held.
+func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err error) {
+	st := c.Status()
+	r := &change{
+		e: e, c: c, spec: c.Spec(), sb: netdriver.Sandbox{ID: c.ID[:12], Path: st.SandboxPath},
+		before: st.Endpoints, now: slices.Clone(st.Endpoints),
+	}
+	defer func() {
+		if err != nil {
+			r.undo.Run(ctx)
+		}
+	}()
+
+	plans, err := e.plan(ctx, &r.spec, r.before)
+	if err != nil {
+		return err
+	}
+
+	replan := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.gatewayUnknown() })
+	r.undo.Add(func(context.Context) {
+		r.now = r.before
+		r.save()
+		r.e.cfg.Names.Invalidate(r.fresh)
+	})
+
+	if err := r.createMissing(ctx, plans); err != nil {
+		return err
+	}
+
+	if replan {
+		if plans, err = e.plan(ctx, &r.spec, r.now); err != nil {
+			return err
+		}
+		if err := r.createMissing(ctx, plans); err != nil {
+			return err
+		}
+	}
+
+	if err := r.moveGateway(ctx, plans); err != nil {
+		return err
+	}
+	if err := errors.Join(e.cfg.Names.Update(ctx, c, r.before, r.after(), &r.undo), failpoint.Step("tell")); err != nil {
+		return err
+	}
+
+	r.finish(ctx)
+	return nil
+}
+
+// save stores the endpoints in the container's status, and updates its names and balancing rules.
+func (r *change) save() {
+	r.c.Update(func(s *state.Status) { s.Endpoints = slices.Clone(r.now) })
+	r.e.cfg.Names.Invalidate(r.now)
+	if err := r.e.cfg.Backends.Update(r.e.cfg.Background.Context(), r.c); err != nil {
+		r.e.cfg.Log.Error("write a container's rules for services", "container", r.c.ID, "err", err)
+	}
+}
+
+func (r *change) index(p *endpointPlan) int {
+	return slices.IndexFunc(r.now, func(ep state.Endpoint) bool {
+		return ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "")
+	})
+}
+
+// createMissing creates the endpoints that are missing, without default routes.
+func (r *change) createMissing(ctx context.Context, plans []endpointPlan) error {
+	r.gone = slices.Clone(r.now)
+	for i := range plans {
+		p := &plans[i]
+		if at := r.index(p); at >= 0 {
+			id := r.now[at].ID
+			r.gone = slices.DeleteFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == id })
+			continue
+		}
+
+		ep, err := r.e.allocate(ctx, &r.spec, *p, &r.undo)
+		if err != nil {
+			return err
+		}
+
+		ep.Default, ep.Default6 = false, false
+		r.now = append(r.now, ep)
+		r.fresh = append(r.fresh, ep)
+		r.save()
+		failpoint.Reach("endpoint-kept")
+		if err := r.e.join(ctx, p.network, &ep, r.sb, &r.undo); err != nil {
+			return err
+		}
+
+		if p.byPlugin || p.network.CNI() { // the plugin has filled in the endpoint
+			r.now[len(r.now)-1], r.fresh[len(r.fresh)-1] = ep, ep
+			r.save()
+		}
+	}
+	return nil
+}
+
+// moveGateway moves the default routes and the published ports to the endpoints that the plans name.
+func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
+	was := slices.Clone(r.now)
+	var ports []netdriver.PortMapping
+	reserved := false // the container already holds its host ports
+	for i := range r.now {
+		ep := &r.now[i]
+		if r.e.cfg.Ports.Reserved(ep) {
+			ports, reserved = append(ports, ep.Ports...), reserved || ep.LeadsOutside()
+		}
+		ep.Default, ep.Default6, ep.Ports = false, false, nil
+	}
+
+	for i := range plans {
+		p := &plans[i]
+		ep := &r.now[r.index(p)]
+		ep.Default, ep.Default6 = p.gateway, p.gateway6
+		if !p.publishes {
+			continue
+		}
+		if !reserved {
+			var err error
+			if ports, err = r.e.cfg.Ports.Reserve(ctx, &r.spec, *ep, p.ports, &r.undo); err != nil {
+				r.now = was
+				return err
+			}
+		}
+		ep.Ports = ports
+	}
+
+	changed := gatewayChanges(was, r.now)
+	if len(changed) == 0 {
+		return nil
+	}
+
+	r.save()
+	for _, i := range changed {
+		n := r.e.cfg.Networks.Of(ctx, was[i])
+		r.undo.Add(func(ctx context.Context) {
+			if err := r.e.cfg.Networks.Join(ctx, n, &was[i], r.sb, nil); err != nil {
+				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
+			}
+		})
+		if err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Join(ctx, n, &r.now[i], r.sb, nil)); err != nil {
+			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)
+		}
+	}
+	return nil
+}
+
+// gatewayChanges returns the indexes of the endpoints whose default routes or ports differ, in the order to apply them.
+func gatewayChanges(was, is []state.Endpoint) []int {
+	var changed []int
+	for _, loses := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
+		for i := range is {
+			now, then := &is[i], &was[i]
+			less := then.Default && !now.Default || then.Default6 && !now.Default6 || len(then.Ports) > len(now.Ports)
+			more := !then.Default && now.Default || !then.Default6 && now.Default6 || len(then.Ports) < len(now.Ports)
+			if loses && less || !loses && !less && more {
+				changed = append(changed, i)
+			}
+		}
+	}
+	return changed
+}
+
+// after returns the endpoints that remain when the change is finished.
+func (r *change) after() []state.Endpoint { return state.Without(r.now, r.gone) }
+
+// finish runs the steps that cannot fail.
+// Other hosts learn of the change before old endpoints are removed and their addresses become free.
+func (r *change) finish(ctx context.Context) {
+	e, c := r.e, r.c
+	after := r.after()
+	e.cfg.Announcer.Publish(ctx, e.cfg.Announcer.Records(&r.spec, after, c.Status().Serves), announce.IDs(e.cfg.Announcer.Records(&r.spec, r.gone, nil)))
+	failpoint.Reach("reshape-told")
+
+	for _, ep := range r.fresh {
+		e.cfg.Networks.EndpointEvent(e.cfg.Networks.Of(ctx, ep), events.ActionConnect, c.ID)
+	}
+
+	if !e.cfg.Names.NeedsResolver(&r.spec, after) {
+		e.cfg.Names.Stop(c)
+	}
+
+	for _, ep := range r.gone {
+		e.cfg.Networks.Leave(ctx, e.cfg.Networks.Of(ctx, ep), ep)
+	}
+
+	failpoint.Reach("reshape-left")
+	r.now = after
+	r.save()
+	failpoint.Reach("reshape-kept")
+
+	if networks := c.Status().Serves.NetworkIDs(); len(networks) > 0 {
+		if err := e.cfg.Backends.UpdateNetworks(ctx, networks); err != nil {
+			e.cfg.Log.Error("write containers' rules for services", "err", err)
+		}
+	}
+
+	e.cfg.Names.Invalidate(r.gone)
+	if !slices.ContainsFunc(after, func(ep state.Endpoint) bool { return ep.LeadsOutside() }) {
+		e.cfg.Ports.Release(r.spec.Name)
+	}
+
+	for _, ep := range r.gone {
+		n := e.cfg.Networks.Of(ctx, ep)
+		e.cfg.Networks.ReleaseAddresses(ctx, n, &ep)
+		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+	}
+}
+
+// FinishDisconnect completes a disconnect that an earlier daemon left unfinished.
+func (e *Endpoints) FinishDisconnect(ctx context.Context, c *inventory.Container) error {
+	spec, st := c.Spec(), c.Status()
+	left := func(ep state.Endpoint) bool { return ep.Key != "" && spec.Networks[ep.Key] == nil }
+	if !slices.ContainsFunc(st.Endpoints, left) {
+		return nil
+	}
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	return e.reconcile(ctx, c)
+}

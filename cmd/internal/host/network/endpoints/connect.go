@@ -1,0 +1,267 @@
+package endpoints
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// NetworkConnect adds an endpoint to a container.
+// On return a running container has it, and every live host has its record. Other containers get it at their next start.
+func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.ConnectRequest) (err error) {
+	n, err := e.cfg.Catalog.Find(ctx, ref)
+	if err != nil {
+		return err
+	}
+
+	c, err := e.cfg.Containers.Find(req.Container)
+	if err != nil {
+		return err
+	}
+
+	set := req.EndpointConfig
+	if set == nil {
+		set = &network.EndpointSettings{}
+	}
+
+	if err := checkEndpointSettings(n.Name, set); err != nil {
+		return err
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	if err := mayChange(c, req.Container); err != nil {
+		return err
+	}
+
+	old := c.Spec()
+	if err := checkConnect(&old, n); err != nil {
+		return err
+	}
+
+	key, connected := e.keyOf(ctx, &old, n)
+	running := c.Status().Running()
+	if connected && running {
+		return apierror.Forbidden("endpoint with name %s already exists in network %s", old.Name, n.Name)
+	}
+
+	next := old
+	key = cmp.Or(key, n.Name)
+	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
+	if next.Networks == nil {
+		next.Networks = map[string]*network.EndpointSettings{}
+	}
+
+	next.Networks[key] = set
+	if !connected {
+		next.NetworkOrder = append(next.NetworkOrder, key)
+	}
+	return e.changeNetworks(ctx, c, &old, &next, running, func(u *undo.Steps) error { return e.cfg.Leases.Request(ctx, &next, key, u) })
+}
+
+// mayChange refuses a container that is being removed. c.Op must be held.
+func mayChange(c *inventory.Container, ref string) error {
+	st := c.Status().State
+	switch {
+	case c.Removed():
+		return apierror.NotFound("No such container: %s", ref)
+	case st == mobycontainer.StateRemoving || st == mobycontainer.StateDead:
+		return apierror.Conflict("container %s is marked for removal and cannot be connected to or disconnected from the network", c.ID)
+	}
+	return nil
+}
+
+// checkConnect refuses, in docker's words, a container that shares a network stack or has none.
+func checkConnect(s *container.Spec, n *catalog.Network) error {
+	mode := s.HostConfig.NetworkMode
+	switch {
+	case mode.IsContainer():
+		return apierror.Invalid("container sharing network namespace with another container or host cannot be connected to any other network")
+	case n.Driver == netdriver.TypeHost:
+		return apierror.Invalid("cannot connect container to host network - container must be created in host network mode")
+	case mode.IsHost():
+		return apierror.Invalid("container sharing network namespace with another container or host cannot be connected to any other network")
+	case mode.IsNone() || n.Driver == netdriver.TypeNull:
+		return apierror.Invalid("container cannot be connected to multiple networks with one of the networks in private (none) mode")
+	}
+	return nil
+}
+
+// keyOf returns a network's key in a container's spec. The user may have given its name or its ID.
+func (e *Endpoints) keyOf(ctx context.Context, s *container.Spec, n *catalog.Network) (key string, ok bool) {
+	all, err := e.cfg.Catalog.All(ctx)
+	if err != nil {
+		return "", false
+	}
+	for key := range s.Networks {
+		if o, err := catalog.Pick(all, key); err == nil && o.ID == n.ID {
+			return key, true
+		}
+	}
+	return "", false
+}
+
+// changeNetworks replaces the networks in a container's spec, and applies the change if it is running.
+// prepare reserves what the new networks need. On error nothing has changed. c.Op must be held.
+func (e *Endpoints) changeNetworks(
+	ctx context.Context, c *inventory.Container, old, next *container.Spec, running bool, prepare func(*undo.Steps) error,
+) (err error) {
+	var u undo.Steps
+	defer func() {
+		if err != nil {
+			u.Run(ctx)
+		}
+	}()
+
+	if err := prepare(&u); err != nil {
+		return err
+	}
+	u.Add(func(context.Context) { _ = e.saveNetworks(c, old) })
+
+	if err := errors.Join(e.saveNetworks(c, next), failpoint.Step("rewish")); err != nil {
+		return err
+	}
+
+	if running {
+		if err := e.reconcile(ctx, c); err != nil {
+			return err
+		}
+	}
+
+	for key, set := range old.Networks { // release static addresses that are no longer requested
+		for _, a := range container.StaticAddresses(set) {
+			if slices.Contains(container.StaticAddresses(next.Networks[key]), a) {
+				continue
+			}
+			if n, err := e.cfg.Catalog.Find(ctx, key); err == nil {
+				e.cfg.Leases.DropRequest(ctx, n, a, c.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// saveNetworks stores the networks of s in the container's spec.
+func (e *Endpoints) saveNetworks(c *inventory.Container, s *container.Spec) error {
+	c.EditSpec(func(to *container.Spec) { to.Networks, to.NetworkOrder = s.Networks, s.NetworkOrder })
+	if err := c.Save(); err != nil {
+		return fmt.Errorf("keep container's networks: %w", err)
+	}
+	return nil
+}
+
+// NetworkDisconnect removes an endpoint. With force it also removes one whose container or network is gone.
+func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req network.DisconnectRequest) error {
+	n, nerr := e.cfg.Catalog.Find(ctx, ref)
+	if nerr != nil && (!req.Force || !errdefs.IsNotFound(nerr)) {
+		return nerr
+	}
+
+	c, err := e.cfg.Containers.Find(req.Container)
+	if errdefs.IsNotFound(err) && req.Force && nerr == nil {
+		return e.disconnectGone(ctx, n, req.Container)
+	}
+	if err != nil {
+		return err
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	if err := mayChange(c, req.Container); err != nil {
+		return err
+	}
+
+	old := c.Spec()
+	key, ok := ref, old.Networks[ref] != nil
+	if nerr == nil {
+		if old.HostConfig.NetworkMode.IsHost() && n.Driver == netdriver.TypeHost {
+			return apierror.Invalid("container cannot be disconnected from host network or connected to host network")
+		}
+		key, ok = e.keyOf(ctx, &old, n)
+	}
+	if !ok && nerr != nil {
+		return nerr
+	}
+
+	if !ok {
+		return apierror.Conflict("container %s is not connected to the network %s", c.ID, n.Name)
+	}
+
+	next := old
+	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
+	delete(next.Networks, key)
+	next.NetworkOrder = slices.DeleteFunc(next.NetworkOrder, func(k string) bool { return k == key })
+	running := c.Status().Running()
+	if err := e.changeNetworks(ctx, c, &old, &next, running, func(*undo.Steps) error { return nil }); err != nil {
+		return err
+	}
+	if !running && nerr == nil {
+		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+	}
+	return nil
+}
+
+// disconnectGone removes the lease and the record that a vanished container left on a network.
+// A container on another live host has not vanished.
+func (e *Endpoints) disconnectGone(ctx context.Context, n *catalog.Network, ref string) error {
+	fits := func(id, name string) bool {
+		return name == strings.TrimPrefix(ref, "/") || id == ref || len(ref) >= 12 && strings.HasPrefix(id, ref)
+	}
+
+	missing := apierror.NotFound("No such container: %s", ref)
+	if !n.Global() {
+		return missing // a local network's endpoints are derived from the containers
+	}
+
+	found, err := e.cfg.Leases.FreeGone(ctx, n, ref, fits)
+	if err != nil {
+		return err
+	}
+
+	var stale []string
+	for _, r := range e.cfg.Announcer.Own() {
+		if r.Network == n.ID && fits(r.Container, r.Name) {
+			stale = append(stale, r.ID)
+		}
+	}
+	if !found && len(stale) == 0 {
+		return missing
+	}
+
+	e.cfg.Announcer.Publish(ctx, nil, stale)
+	e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, ref)
+	return nil
+}
+
+// Renamed saves a renamed container, and makes its new name resolve on every host. c.Op must be held.
+func (e *Endpoints) Renamed(ctx context.Context, c *inventory.Container, old string) {
+	spec := c.Spec()
+	e.cfg.Ports.Rename(old, spec.Name)
+	c.Update(func(s *state.Status) {
+		for i := range s.Endpoints {
+			s.Endpoints[i].Names = discovery.Of(&spec, spec.Networks[s.Endpoints[i].Key])
+		}
+	})
+	e.cfg.Announcer.Republish(ctx, c)
+}

@@ -1,0 +1,158 @@
+package endpoints
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/exitcode"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// create creates one endpoint. u removes it.
+func (e *Endpoints) create(ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps) (state.Endpoint, error) {
+	ep, err := e.allocate(ctx, spec, p, u)
+	if err != nil {
+		return ep, err
+	}
+	if ep.Ports, err = e.cfg.Ports.Reserve(ctx, spec, ep, p.ports, u); err != nil {
+		return ep, err
+	}
+	if err := e.join(ctx, p.network, &ep, sb, u); err != nil {
+		return ep, err
+	}
+	failpoint.Reach("joined")
+	e.cfg.Networks.EndpointEvent(p.network, events.ActionConnect, spec.ID)
+	return ep, nil
+}
+
+// allocate chooses an endpoint's addresses, MAC and names; nothing is created yet. u releases the addresses.
+func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpointPlan, u *undo.Steps) (state.Endpoint, error) {
+	n := p.network
+	ep := state.Endpoint{
+		ID: state.NewID(), NetworkID: n.ID, NetworkName: n.Name, Driver: n.Driver, Key: p.key, Interface: p.iface,
+		Default: p.gateway, Default6: p.gateway6, Global: n.Global(),
+	}
+	if p.key != "" {
+		ep.Names = discovery.Of(spec, p.set)
+	}
+
+	if p.set != nil {
+		ep.Sysctls = p.set.DriverOpts[networks.OptionSysctls]
+		if p.byPlugin {
+			ep.Options = maps.Clone(p.set.DriverOpts)
+		}
+		if ip := p.set.IPAMConfig; ip != nil {
+			ep.LinkLocal = slices.Clone(ip.LinkLocalIPs)
+		}
+	}
+
+	if err := failpoint.Step("address"); err != nil {
+		return ep, err
+	}
+
+	if n.CNI() {
+		requestCNI(&ep, spec, container.StaticAddresses(p.set))
+	} else if err := n.CheckAddresses(container.StaticAddresses(p.set)); err != nil {
+		return ep, err
+	}
+
+	if p.set != nil && len(p.set.MacAddress) > 0 {
+		ep.MAC = net.HardwareAddr(p.set.MacAddress).String()
+	} else if err := e.cfg.Networks.ChooseMAC(ctx, n, &ep); err != nil {
+		return ep, err
+	}
+
+	for _, pool := range ipam.Pools(n.Subnets) {
+		if err := e.allocateAddress(ctx, spec, &p, pool, &ep, u); err != nil {
+			return ep, err
+		}
+	}
+
+	if all := ep.Addresses(); ep.MAC == "" && len(all) > 0 && !p.byPlugin && !n.CNI() {
+		ep.MAC = ipam.MAC(all[0].Addr()).String()
+	}
+
+	failpoint.Reach("address-taken")
+	return ep, e.cfg.Networks.FixMAC(n, &ep, p.set)
+}
+
+// allocateAddress leases the endpoint's address of one family.
+func (e *Endpoints) allocateAddress(
+	ctx context.Context, spec *container.Spec, p *endpointPlan, pool ipam.Pool, ep *state.Endpoint, u *undo.Steps,
+) error {
+	n := p.network
+	asked := container.StaticAddress(p.set, pool.Is6())
+	user := leases.User{Container: spec.ID, Name: spec.Name, Endpoint: ep.ID, Static: asked.IsValid() && n.IPAM == ""}
+	addr, err := e.cfg.Networks.TakeAddress(ctx, n, pool, asked, user, ep.MAC)
+	if err != nil {
+		return exitcode.NotCommand(err)
+	}
+
+	id := ep.ID
+	u.Add(func(ctx context.Context) { e.cfg.Networks.ReleaseAddress(ctx, n, addr.Addr(), id) })
+
+	var gateway netip.Addr
+	if s, ok := pool.Holding(addr.Addr()); ok && p.hasGateway() {
+		gateway = s.Gateway
+	}
+
+	if pool.Is6() {
+		ep.Address6, ep.Gateway6 = addr, gateway
+	} else {
+		ep.Address, ep.Gateway = addr, gateway
+	}
+	return nil
+}
+
+// join creates an endpoint in the kernel.
+func (e *Endpoints) join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error {
+	if err := errors.Join(failpoint.Step("join"), e.cfg.Networks.Join(ctx, n, ep, sb, u)); err != nil {
+		return fmt.Errorf("join network %s: %w", n.Name, exitcode.NotCommand(err))
+	}
+	return nil
+}
+
+// makeDefault gives an endpoint that a plugin has created its default routes and ports, if the plan says so.
+func (e *Endpoints) makeDefault(
+	ctx context.Context, spec *container.Spec, sb netdriver.Sandbox, p endpointPlan, u *undo.Steps,
+) (state.Endpoint, error) {
+	ep := *p.have
+	if !p.gateway && !p.gateway6 && !p.publishes {
+		return ep, nil
+	}
+	ep.Default, ep.Default6 = p.gateway, p.gateway6
+	var err error
+	if ep.Ports, err = e.cfg.Ports.Reserve(ctx, spec, ep, p.ports, u); err != nil {
+		return ep, err
+	}
+	return ep, e.join(ctx, p.network, &ep, sb, u)
+}
+
+// requestCNI fills in what is requested from CNI plugins. Addresses get no prefix length: the plugins know the subnets.
+func requestCNI(ep *state.Endpoint, spec *container.Spec, asked []netip.Addr) {
+	ep.DNS = discovery.Settings(spec, nil)
+	for _, a := range asked {
+		p := netip.PrefixFrom(a, a.BitLen())
+		if a.Is4() {
+			ep.Address = p
+		} else {
+			ep.Address6 = p
+		}
+	}
+}

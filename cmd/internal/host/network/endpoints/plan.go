@@ -1,0 +1,235 @@
+package endpoints
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/portmap"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// endpointPlan is the desired state of one endpoint.
+type endpointPlan struct {
+	network   *catalog.Network
+	key       string // of Spec.Networks; empty: the gateway bridge
+	set       *network.EndpointSettings
+	iface     string
+	gateway   bool // it provides the IPv4 default route
+	gateway6  bool // the same for IPv6
+	publishes bool // it gets the container's ports
+	ports     []portmap.Request
+	byPlugin  bool            // a libnetwork plugin chooses its gateway
+	have      *state.Endpoint // the existing endpoint, or nil
+}
+
+// gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
+func (p *endpointPlan) gatewayUnknown() bool { return p.byPlugin && p.have == nil }
+
+// plan returns the endpoints that a container should have, in order, and which of them get the default routes and the ports.
+// have are its existing endpoints, whose interfaces keep their names.
+func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state.Endpoint) ([]endpointPlan, error) {
+	var all []*catalog.Network
+	err := e.cfg.Catalog.Look(ctx, func(known []*catalog.Network) error {
+		for _, key := range spec.NetworkOrder {
+			if _, err := catalog.Pick(known, key); err != nil {
+				return err
+			}
+		}
+		all = known
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	out, err := e.requested(spec, all, have)
+	if err != nil {
+		return nil, err
+	}
+
+	if needsGatewayBridge(out) {
+		v6 := slices.ContainsFunc(out, func(p endpointPlan) bool { return !p.network.Internal && p.network.Has(true) })
+		gw, err := e.cfg.Networks.GatewayBridge(ctx, all, v6)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, endpointPlan{network: gw})
+	}
+
+	published, err := ports.Requests(spec)
+	if err != nil {
+		return nil, err
+	}
+
+	assignGateways(out, published)
+	return out, nameInterfaces(out, have)
+}
+
+// requested returns a plan for each of the spec's networks.
+func (e *Endpoints) requested(spec *container.Spec, all []*catalog.Network, have []state.Endpoint) ([]endpointPlan, error) {
+	var out []endpointPlan
+	for _, key := range spec.NetworkOrder {
+		n, err := catalog.Pick(all, key)
+		if err != nil {
+			return nil, err
+		}
+		if n.Ingress {
+			return nil, apierror.Forbidden("Could not attach to network %[1]s: rpc error: "+
+				"code = PermissionDenied desc = network %[1]s not manually attachable", n.Name)
+		}
+		if n.Driver == netdriver.TypeHost || n.Driver == netdriver.TypeNull {
+			return nil, apierror.Invalid("container cannot be connected to %s network together with others", n.Name)
+		}
+
+		p := endpointPlan{network: n, key: key, set: spec.Networks[key], byPlugin: e.cfg.Networks.IsPlugin(n.Driver)}
+		for i := range have {
+			if have[i].NetworkID == n.ID && have[i].Key != "" {
+				p.have = &have[i]
+			}
+		}
+		out = append(out, p)
+	}
+	return out, nil
+}
+
+// assignGateways chooses the endpoint of each family's default route. The ports follow IPv4's, or IPv6's if there is none.
+func assignGateways(plans []endpointPlan, published []portmap.Request) {
+	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
+	if at := slices.IndexFunc(plans, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
+		via, via6 = at, at
+	}
+	if via >= 0 {
+		plans[via].gateway = true
+	}
+	if via6 >= 0 {
+		plans[via6].gateway6 = true
+	}
+
+	if i := cmp.Or(via+1, via6+1) - 1; i >= 0 {
+		plans[i].publishes, plans[i].ports = true, published
+	}
+}
+
+// hasGateway reports whether the endpoint can provide a default route.
+func (p *endpointPlan) hasGateway() bool {
+	if p.byPlugin {
+		return !p.network.Internal && p.have != nil && (p.have.Gateway.IsValid() || p.have.Gateway6.IsValid())
+	}
+	switch p.network.Driver {
+	case netdriver.TypeBridge, netdriver.TypeMacvlan, netdriver.TypeIPvlan:
+		return !p.network.Internal
+	case netdriver.TypeCNI: // possibly: the plugins report it when the endpoint is created
+		return true
+	}
+	return false
+}
+
+// routes reports whether the endpoint can provide the default route of a family.
+func (p *endpointPlan) routes(v6 bool) bool {
+	switch {
+	case !p.hasGateway():
+		return false
+	case !p.byPlugin:
+		return p.network.Has(v6) || p.network.CNI()
+	case v6:
+		return p.have.Gateway6.IsValid()
+	}
+	return p.have.Gateway.IsValid()
+}
+
+// hasCNIPorts reports whether CNI plugins publish ports for the endpoint.
+// Such ports cannot move, and replies must leave the same way, so the endpoint keeps the default route.
+func (p *endpointPlan) hasCNIPorts() bool {
+	return p.network.CNI() && p.have != nil && len(p.have.Ports) > 0
+}
+
+// needsGatewayBridge reports whether the container may reach the outside but none of its networks has a gateway.
+// It is false on internal networks alone, and while a plugin's gateway is unknown.
+func needsGatewayBridge(plans []endpointPlan) bool {
+	outside := false
+	for i := range plans {
+		p := &plans[i]
+		if p.gatewayUnknown() || p.hasGateway() || p.have != nil && p.have.NoGateway {
+			return false
+		}
+		outside = outside || !plans[i].network.Internal
+	}
+	return outside
+}
+
+// gatewayOf returns the index of the endpoint with a family's default route, or -1. As in docker, priority decides, then the
+// name.
+func gatewayOf(plans []endpointPlan, v6 bool) int {
+	best := -1
+	for i := range plans {
+		if plans[i].routes(v6) && (best < 0 || before(&plans[i], &plans[best])) {
+			best = i
+		}
+	}
+	return best
+}
+
+func before(a, b *endpointPlan) bool {
+	if d := cmp.Compare(priority(b), priority(a)); d != 0 {
+		return d < 0
+	}
+	if a.network.CNI() != b.network.CNI() { // prefer a network that is known to have a gateway
+		return b.network.CNI()
+	}
+	return a.network.Name < b.network.Name
+}
+
+func priority(p *endpointPlan) int {
+	if p.set == nil {
+		return 0
+	}
+	return p.set.GwPriority
+}
+
+// nameInterfaces names each endpoint's interface: its current name, the requested one, or the lowest unused ethN.
+func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
+	used := map[string]string{} // interface -> network
+	for _, ep := range have {   // including endpoints about to be removed, which happens last
+		used[ep.Interface] = ep.NetworkName
+	}
+
+	for i := range plans {
+		p := &plans[i]
+		for _, ep := range have {
+			if ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "") {
+				p.iface = ep.Interface
+			}
+		}
+		if p.iface != "" || p.set == nil || p.set.DriverOpts[optionIfname] == "" {
+			continue
+		}
+		p.iface = p.set.DriverOpts[optionIfname]
+		if other, taken := used[p.iface]; taken {
+			return apierror.Conflict("interface name %s of network %s is in use on network %s: give another %s",
+				p.iface, p.network.Name, other, optionIfname)
+		}
+		used[p.iface] = p.network.Name
+	}
+
+	for i := range plans {
+		p := &plans[i]
+		prefix := cmp.Or(p.network.Options[bridge.OptionPrefix], "eth")
+		for next := 0; p.iface == ""; next++ {
+			if name := fmt.Sprintf("%s%d", prefix, next); used[name] == "" {
+				p.iface = name
+				used[name] = p.network.Name
+			}
+		}
+	}
+	return nil
+}

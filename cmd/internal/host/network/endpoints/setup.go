@@ -1,0 +1,135 @@
+package endpoints
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/ctrd"
+)
+
+// Setup is the network half of one start. The engine calls its methods in the order in which they are declared, between the
+// steps of the runtime. Each adds to u what reverts it.
+type Setup struct {
+	e         *Endpoints
+	container *inventory.Container
+	spec      container.Spec
+	plans     []endpointPlan
+	sandbox   netdriver.Sandbox
+	endpoints []state.Endpoint
+	resolver  *discovery.Sockets // nil if the container needs none
+}
+
+// Prepare plans a container's endpoints, and creates what the runtime needs first: the sandbox and the files in /etc.
+func (e *Endpoints) Prepare(ctx context.Context, c *inventory.Container, u *undo.Steps) (_ *Setup, err error) {
+	s := &Setup{e: e, container: c, spec: c.Spec()}
+	if s.plans, err = e.plan(ctx, &s.spec, nil); err != nil {
+		return nil, err
+	}
+	if s.sandbox, err = e.sandboxFor(ctx, &s.spec, u); err != nil {
+		return nil, err
+	}
+	return s, e.cfg.Names.WriteFiles(&s.spec, nil)
+}
+
+// Netns returns the path of the container's network namespace, or "" for the host's.
+func (s *Setup) Netns() string { return s.sandbox.Path }
+
+// Join creates the endpoints, and opens the resolver's sockets.
+func (s *Setup) Join(ctx context.Context, u *undo.Steps) (err error) {
+	if err := s.joinPlugins(ctx, u); err != nil {
+		return err
+	}
+
+	for _, p := range s.plans {
+		create := s.e.create
+		if p.have != nil {
+			create = s.e.makeDefault
+		}
+		ep, err := create(ctx, &s.spec, s.sandbox, p, u)
+		if err != nil {
+			return err
+		}
+		s.endpoints = append(s.endpoints, ep)
+	}
+
+	if !s.e.cfg.Names.NeedsResolver(&s.spec, s.endpoints) {
+		return nil
+	}
+	if err := failpoint.Step("resolver"); err != nil {
+		return err
+	}
+	if s.resolver, err = s.e.cfg.Names.Listen(ctx, s.sandbox.Path); err != nil {
+		return err
+	}
+	u.Add(func(context.Context) { s.resolver.Close() })
+	return nil
+}
+
+// joinPlugins creates the endpoints whose gateway only their plugin knows, and plans again with the answers.
+func (s *Setup) joinPlugins(ctx context.Context, u *undo.Steps) (err error) {
+	var have []state.Endpoint
+	for _, p := range s.plans {
+		if !p.gatewayUnknown() {
+			continue
+		}
+		ep, err := s.e.create(ctx, &s.spec, s.sandbox, p, u)
+		if err != nil {
+			return err
+		}
+		have = append(have, ep)
+	}
+
+	if len(have) > 0 {
+		s.plans, err = s.e.plan(ctx, &s.spec, have)
+	}
+	return err
+}
+
+// ServeNames writes the addresses into the container's files, and starts answering its queries.
+func (s *Setup) ServeNames(ctx context.Context, task *ctrd.Task, u *undo.Steps) error {
+	nm := s.e.cfg.Names
+	if err := nm.WriteFiles(&s.spec, s.endpoints); err != nil || s.resolver == nil {
+		return err
+	}
+
+	if err := nm.Serve(ctx, s.container, task, s.resolver); err != nil {
+		return err
+	}
+	u.Add(func(context.Context) { nm.Stop(s.container) })
+	return nil
+}
+
+// Commit saves the endpoints in the container's status, and lets it reach services. It returns warnings for the user.
+func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
+	cfg, c := &s.e.cfg, s.container
+	c.Update(func(st *state.Status) {
+		st.SandboxPath, st.Endpoints, st.Serves, st.Error = s.sandbox.Path, s.endpoints, nil, ""
+	})
+	cfg.Names.Invalidate(s.endpoints)
+	u.Add(func(context.Context) { cfg.Names.Invalidate(s.endpoints) })
+
+	if err := cfg.Backends.Update(ctx, c); err != nil {
+		cfg.Log.Error("write a container's rules for services", "container", c.ID, "err", err)
+		return []string{"the container does not reach services by their addresses: " + err.Error()}
+	}
+	return nil
+}
+
+// Publish makes the container known on every live host. It returns warnings for the user.
+func (s *Setup) Publish(ctx context.Context, u *undo.Steps) (warnings []string, err error) {
+	pub := s.e.cfg.Announcer
+	records := pub.Records(&s.spec, s.endpoints, nil)
+	u.Add(func(ctx context.Context) { pub.Publish(ctx, nil, announce.IDs(records)) })
+
+	if err := failpoint.Step("publish"); err != nil {
+		return nil, err
+	}
+	return pub.Publish(ctx, records, nil), nil
+}

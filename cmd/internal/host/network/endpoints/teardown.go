@@ -1,0 +1,75 @@
+package endpoints
+
+import (
+	"context"
+	"slices"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// Teardown takes a stopped container off its networks.
+//
+// Other hosts forget it first, then its kernel objects go, then its addresses are freed. So no host sends to an address that
+// has been reused. Addresses leased from the cluster are not freed yet: the caller passes the result to Release.
+func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left []state.Endpoint) {
+	spec, status := c.Spec(), c.Status()
+	e.cfg.Names.Stop(c)
+	failpoint.Reach("leave")
+	e.cfg.Backends.Exited(ctx, c)
+	failpoint.Reach("leave-told")
+
+	// One call removes several interfaces faster than their drivers would. But CNI plugins expect to find theirs.
+	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI }
+	if len(status.Endpoints) > 1 && !slices.ContainsFunc(status.Endpoints, byCNI) {
+		e.unplugging.RLock()
+		defer e.unplugging.RUnlock()
+		if err := e.cfg.Sandboxes.DeleteInterfaces(status.SandboxPath); err != nil {
+			e.cfg.Log.Error("unplug container", "container", c.ID, "err", err)
+		}
+	}
+
+	for _, ep := range status.Endpoints {
+		n := e.cfg.Networks.Of(ctx, ep)
+		e.cfg.Networks.Leave(ctx, n, ep)
+		failpoint.Reach("leave-unplugged")
+		if n.Global() && n.IPAM == "" {
+			left = append(left, ep)
+		} else {
+			e.cfg.Networks.ReleaseAddresses(ctx, n, &ep)
+		}
+		e.cfg.Networks.EndpointEvent(n, events.ActionDisconnect, c.ID)
+	}
+
+	e.cfg.Ports.Release(spec.Name)
+	if status.SandboxPath != "" && !spec.HostConfig.NetworkMode.IsContainer() {
+		if err := e.removeSandbox(status.SandboxPath); err != nil {
+			e.cfg.Log.Error("remove network namespace", "container", c.ID, "err", err)
+		}
+	}
+
+	// The caller saves this. Repeating the steps above after a crash is harmless.
+	c.Edit(func(s *state.Status) { s.Endpoints, s.Serves = nil, nil })
+
+	e.cfg.Names.Invalidate(status.Endpoints)
+	return left
+}
+
+// Release saves the container without its endpoints, and then frees the addresses that Teardown returned.
+//
+// A crash in between only leaks addresses, which leases.Reconcile finds. In the other order the next daemon would free them a
+// second time, when another host may have them.
+func (e *Endpoints) Release(ctx context.Context, c *inventory.Container, left []state.Endpoint) {
+	if len(left) == 0 {
+		return
+	}
+	c.Checkpoint()
+	for _, ep := range left {
+		e.cfg.Networks.ReleaseAddresses(ctx, e.cfg.Networks.Of(ctx, ep), &ep)
+		failpoint.Reach("leave-freed")
+	}
+}

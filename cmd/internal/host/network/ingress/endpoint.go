@@ -1,0 +1,213 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/guard"
+	"github.com/minictl/minictl/netdriver/ipam"
+	"github.com/minictl/minictl/netdriver/mesh"
+)
+
+// holder returns the ID that stands for this host where leases and records name a container.
+func (in *Ingress) holder() string { return "ingress-" + string(in.cfg.Cluster.Self().ID) }
+
+// findNetwork returns the ingress network, or errdefs.ErrNotFound.
+func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Network, error) {
+	all, _, err := in.cfg.Catalog.Global(ctx, fresh)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Ingress }); i >= 0 {
+		return all[i], nil
+	}
+	return nil, apierror.NotFound("network %s not found", catalog.IngressName)
+}
+
+// createNetwork creates the ingress network, unless another host is faster.
+// Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
+func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) {
+	n := &catalog.Network{
+		ID:         state.NewID(),
+		Name:       catalog.IngressName,
+		Created:    time.Now().UTC(),
+		Scope:      catalog.ScopeGlobal,
+		Driver:     netdriver.TypeOverlay,
+		EnableIPv6: true,
+		Ingress:    true,
+		Options:    map[string]string{guard.Option: "false"},
+	}
+	err := in.cfg.Networks.CreateGlobal(ctx, n)
+	if errdefs.IsConflict(err) {
+		other, ferr := in.findNetwork(ctx, true)
+		if errdefs.IsNotFound(ferr) {
+			return nil, fmt.Errorf("services' ports need a network called %s, and another one is called so: remove that one: %w",
+				catalog.IngressName, err)
+		}
+		return other, ferr
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	in.cfg.Networks.Event(n, events.ActionCreate)
+	return in.findNetwork(ctx, true)
+}
+
+// join gives this host an endpoint if it has none, and publishes it: other hosts drop packets from unknown sources.
+func (in *Ingress) join(ctx context.Context) error {
+	before := in.endpoint.Load()
+	in.mu.Lock()
+	err := in.createEndpoint(ctx)
+	in.mu.Unlock() // before publishing: other hosts wait for this one in the same way
+	if err == nil && in.endpoint.Load() != before {
+		in.cfg.Announcer.Publish(ctx, in.Record(), nil)
+	}
+	return err
+}
+
+// createEndpoint creates the endpoint. in.mu must be held.
+func (in *Ingress) createEndpoint(ctx context.Context) (err error) {
+	if in.away.Load() > 0 {
+		return nil
+	}
+
+	n, err := in.findNetwork(ctx, false)
+	if errdefs.IsNotFound(err) {
+		n, err = in.createNetwork(ctx)
+	}
+	if err != nil {
+		return err
+	}
+
+	if have := in.endpoint.Load(); have != nil {
+		if have.NetworkID == n.ID {
+			return nil
+		}
+		if err := in.leave(ctx); err != nil { // the endpoint is on an older ingress network, from before a recovery
+			return err
+		}
+	}
+
+	in.joining.Store(true)
+	defer in.joining.Store(false)
+
+	var u undo.Steps
+	defer func() {
+		if err != nil {
+			u.Run(ctx)
+		}
+	}()
+
+	ep := state.Endpoint{ID: state.NewID(), NetworkID: n.ID, NetworkName: n.Name, Driver: n.Driver, Interface: Link, Global: true}
+	for _, pool := range ipam.Pools(n.Subnets) {
+		a, err := in.cfg.Leases.Take(ctx, n, pool, netip.Addr{}, leases.User{Container: in.holder(), Name: endpointName, Endpoint: ep.ID})
+		if err != nil {
+			return fmt.Errorf("join network %s: %w", n.Name, err)
+		}
+		u.Add(func(ctx context.Context) { in.cfg.Leases.Release(ctx, n, a.Addr(), ep.ID) })
+		if a.Addr().Is4() {
+			ep.Address = a
+		} else {
+			ep.Address6 = a
+		}
+	}
+
+	ep.MAC = ipam.MAC(ep.Addresses()[0].Addr()).String()
+	if err := in.attach(ctx, n, &ep, &u); err != nil {
+		return err
+	}
+	if err := in.cfg.State.Add(state.Ingress, string(state.Ingress), ep); err != nil {
+		return err
+	}
+
+	in.endpoint.Store(&ep)
+	return nil
+}
+
+func (in *Ingress) attach(ctx context.Context, n *catalog.Network, ep *state.Endpoint, u *undo.Steps) error {
+	host, err := in.cfg.Mesh.Sandbox()
+	if err != nil {
+		return err
+	}
+	if err := in.cfg.Networks.Join(ctx, n, ep, host, u); err != nil {
+		return fmt.Errorf("join network %s: %w", n.Name, err)
+	}
+	return nil
+}
+
+// leave removes the endpoint, its routes and its rules. in.mu must be held.
+func (in *Ingress) leave(ctx context.Context) error {
+	ep := in.endpoint.Load()
+	if ep == nil {
+		return nil
+	}
+
+	in.joining.Store(true)
+	defer in.joining.Store(false)
+
+	if err := in.cfg.Mesh.Clear(ctx); err != nil {
+		return err
+	}
+
+	in.cfg.Announcer.Publish(ctx, nil, []string{ep.ID})
+	n := in.cfg.Networks.Of(ctx, *ep)
+	in.cfg.Networks.Leave(ctx, n, *ep)
+	in.endpoint.Store(nil)
+	in.cfg.Networks.ReleaseAddresses(ctx, n, ep)
+	return in.cfg.State.Delete(state.Ingress, string(state.Ingress))
+}
+
+// Restore takes over the endpoint that an earlier daemon created. It must run before unused kernel objects are swept.
+func (in *Ingress) Restore(ctx context.Context) error {
+	var errs []error
+	err := state.Each(in.cfg.State, state.Ingress, func(ep state.Endpoint) {
+		in.endpoint.Store(&ep)
+		errs = append(errs, in.attach(ctx, in.cfg.Networks.Of(ctx, ep), &ep, nil))
+	})
+	if err = errors.Join(append(errs, err)...); err != nil || in.endpoint.Load() == nil {
+		return err
+	}
+
+	if _, err := in.findNetwork(ctx, false); errdefs.IsNotFound(err) {
+		_ = in.cfg.Catalog.Refresh(ctx) // the local copy of the store may lag
+	}
+
+	wanted, err := in.servicePorts(ctx)
+	if err != nil {
+		return err
+	}
+	return in.takePorts(ctx, wanted)
+}
+
+// Record returns this host's record, if it has an endpoint: its addresses, and how many tasks it has for each port.
+func (in *Ingress) Record() []cluster.Record {
+	ep := in.endpoint.Load()
+	if ep == nil {
+		return nil
+	}
+	r := ep.Record(ep.NetworkID, in.holder(), endpointName)
+	r.Ports = in.portCounts()
+	return []cluster.Record{r}
+}
+
+// Routes reports whether a prefix is routed over the ingress network.
+func (in *Ingress) Routes(to netip.Prefix) bool {
+	ep := in.endpoint.Load()
+	return ep != nil && (mesh.TransitRange.Contains(to.Addr()) ||
+		slices.ContainsFunc(ep.Addresses(), func(p netip.Prefix) bool { return p.Contains(to.Addr()) }))
+}

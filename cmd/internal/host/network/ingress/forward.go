@@ -1,0 +1,175 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/mesh"
+	"github.com/minictl/minictl/netdriver/portmap"
+)
+
+// RecordsChanged updates the forwarding if the ingress network is among those whose records changed.
+func (in *Ingress) RecordsChanged(ctx context.Context, networks []string) error {
+	if ep := in.endpoint.Load(); ep == nil || !slices.Contains(networks, ep.NetworkID) {
+		return nil
+	}
+	return in.Forward(ctx)
+}
+
+// Forward distributes the ports over the tasks that are known now. It does nothing without an endpoint.
+func (in *Ingress) Forward(ctx context.Context) error {
+	if in.endpoint.Load() == nil {
+		return nil
+	}
+	wanted, err := in.servicePorts(ctx)
+	if err != nil {
+		return err
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.forward(ctx, wanted)
+}
+
+// forward is Forward with in.mu held.
+func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) error {
+	ep := in.endpoint.Load()
+	if ep == nil {
+		return nil
+	}
+
+	n, err := in.findNetwork(ctx, false)
+	if err != nil {
+		return err
+	}
+
+	w := mesh.Spec{Interface: ep.Interface, Self: mesh.Host{Addresses: state.Addrs(ep.Addresses()), MAC: ep.HardwareAddr()}}
+	for _, s := range n.Subnets {
+		w.Subnets = append(w.Subnets, s.Prefix)
+	}
+
+	if s, ok := in.cfg.Networks.Driver(n).(netdriver.Sizer); ok {
+		if w.MTU, err = s.MTU(n.ForDriver()); err != nil {
+			return err
+		}
+	}
+
+	here := in.portTargets(true)
+	ports := map[openPort]*mesh.Port{}
+	for p := range wanted {
+		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
+	}
+
+	for _, r := range in.cfg.Records.Records(n.ID) {
+		mac, err := net.ParseMAC(r.MAC)
+		if r.Owner == in.cfg.Cluster.Self().ID || err != nil {
+			continue
+		}
+		host := mesh.Host{Addresses: state.Addrs(r.Addresses()), MAC: mac, Own: in.addressesOf(r.Owner)}
+		w.Others = append(w.Others, host)
+		for _, c := range r.Ports {
+			if p := ports[openPort{c.Proto, c.Port}]; p != nil && r.Alive {
+				p.Others = append(p.Others, mesh.Count{Host: host.Addresses[0], Four: c.Four, Six: c.Six})
+			}
+		}
+	}
+
+	for _, p := range sortedPorts(ports) {
+		w.Ports = append(w.Ports, *ports[p])
+	}
+	return errors.Join(in.cfg.Mesh.Set(ctx, w), in.relayPorts(w.Ports))
+}
+
+// addressesOf returns the source addresses of connections from a member's programs and containers.
+func (in *Ingress) addressesOf(id cluster.NodeID) []netip.Addr {
+	for _, m := range in.cfg.Cluster.Members() {
+		if m.ID == id {
+			return slices.DeleteFunc([]netip.Addr{m.DataPath, m.Addr.Addr()}, func(a netip.Addr) bool { return !a.IsValid() })
+		}
+	}
+	return nil
+}
+
+// relayPorts proxies the connections that no rule can forward: from ::1, and over IPv6 to containers without it.
+func (in *Ingress) relayPorts(ports []mesh.Port) error {
+	if !in.cfg.Relayed {
+		return nil
+	}
+	var errs []error
+	for _, p := range ports {
+		key := openPort{p.Proto, p.Port}
+		var targets []portmap.Target
+		if !p.Taken && p.Proto != "sctp" && len(p.Here)+len(p.Others) > 0 {
+			to := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), p.Port) // the firewall forwards from there
+			targets = []portmap.Target{{Proto: p.Proto, HostPort: p.Port, To: to}}
+		}
+		errs = append(errs, in.cfg.Allocator.Relay(in.ports[key].owner(key), targets))
+	}
+	return errors.Join(errs...)
+}
+
+// portTargets returns the local containers behind each port. With draining, it includes containers that are being withdrawn.
+func (in *Ingress) portTargets(draining bool) map[openPort][]netip.AddrPort {
+	out := map[openPort][]netip.AddrPort{}
+	for _, c := range in.cfg.Containers.All() {
+		st := c.Status()
+		serves := st.Serves
+		if serves == nil && draining {
+			serves = c.Draining.Load()
+		}
+		if !st.Running() || serves == nil {
+			continue
+		}
+		for _, p := range serves.Ports {
+			key := openPort{p.Proto, p.Published}
+			for _, a := range reachedAt(st.Endpoints) {
+				out[key] = append(out[key], netip.AddrPortFrom(a, p.Target))
+			}
+		}
+	}
+
+	for _, list := range out {
+		slices.SortFunc(list, netip.AddrPort.Compare)
+	}
+	return out
+}
+
+// reachedAt returns a container's addresses on the bridges with its default routes, so that replies come back through the host.
+func reachedAt(endpoints []state.Endpoint) []netip.Addr {
+	var out []netip.Addr
+	for _, ep := range endpoints {
+		if ep.Driver != netdriver.TypeBridge {
+			continue
+		}
+		if ep.Default && ep.Address.IsValid() {
+			out = append(out, ep.Address.Addr())
+		}
+		if ep.Default6 && ep.Address6.IsValid() {
+			out = append(out, ep.Address6.Addr())
+		}
+	}
+	return out
+}
+
+// portCounts returns the number of local targets of each port, for other hosts.
+func (in *Ingress) portCounts() []cluster.Port {
+	here := in.portTargets(false)
+	var out []cluster.Port
+	for _, p := range sortedPorts(here) {
+		c := cluster.Port{Proto: p.proto, Port: p.port}
+		for _, t := range here[p] {
+			if t.Addr().Is4() {
+				c.Four++
+			} else {
+				c.Six++
+			}
+		}
+		out = append(out, c)
+	}
+	return out
+}

@@ -1,0 +1,165 @@
+package ingress
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/portmap"
+)
+
+// openPort is a port that a service publishes on every host.
+type openPort struct {
+	proto string
+	port  uint16
+}
+
+func (p openPort) String() string { return fmt.Sprintf("%d/%s", p.port, p.proto) }
+
+// heldPort names a port's service. taken is why the port could not be reserved on this host, if so.
+type heldPort struct{ service, taken string }
+
+// owner returns the name under which the port is reserved. Each port has its own, so that it can be released alone.
+func (h heldPort) owner(p openPort) string { return fmt.Sprintf("service %s (%s)", h.service, p) }
+
+// servicePorts returns the published ports, each with its service's name.
+func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]string, error) {
+	all, err := object.Services(ctx, in.cfg.Store, false)
+	if err != nil {
+		return nil, err
+	}
+	out := map[openPort]string{}
+	for _, s := range all {
+		for _, p := range s.Endpoint.Ports {
+			if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
+				out[openPort{cmp.Or(string(p.Protocol), "tcp"), uint16(p.PublishedPort)}] = s.Spec.Name
+			}
+		}
+	}
+	return out, nil
+}
+
+// portsAgain is the pause after a failure to open ports.
+const portsAgain = 5 * time.Second
+
+// Run follows the services' ports, and the hosts that have tasks for them, until ctx ends.
+func (in *Ingress) Run(ctx context.Context) {
+	services, err := in.cfg.Store.Watch(ctx, object.KeyService)
+	if err != nil {
+		return // the cluster is closed
+	}
+
+	for {
+		var again <-chan time.Time
+		if err := in.Sync(ctx); err != nil && ctx.Err() == nil {
+			in.cfg.Log.Warn("services' ports are not open on this host yet, will retry", "err", err)
+			again = time.After(portsAgain)
+		}
+
+		if records := in.Record(); records != nil {
+			in.cfg.Announcer.Publish(ctx, records, nil)
+		}
+
+		select {
+		case _, open := <-services:
+			if !open {
+				services = nil
+			}
+		case <-in.wake:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Sync opens the services' ports on this host. It joins the ingress network when the first port is published.
+func (in *Ingress) Sync(ctx context.Context) error {
+	if in.cfg.Mesh == nil {
+		return nil
+	}
+
+	wanted, err := in.servicePorts(ctx)
+	if err != nil {
+		return err
+	}
+
+	switch {
+	case !in.cfg.Cluster.Clustered():
+		return in.Leave(ctx)
+	case len(wanted) == 0 && in.endpoint.Load() == nil:
+		return nil
+	}
+
+	if err := in.join(ctx); err != nil {
+		return err
+	}
+	return in.takePorts(ctx, wanted)
+}
+
+// takePorts reserves the ports and forwards them.
+func (in *Ingress) takePorts(ctx context.Context, wanted map[openPort]string) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.holdPorts(ctx, wanted)
+	return in.forward(ctx, wanted)
+}
+
+func sortedPorts[T any](m map[openPort]T) []openPort {
+	return slices.SortedFunc(maps.Keys(m), func(a, b openPort) int { return cmp.Or(cmp.Compare(a.port, b.port), cmp.Compare(a.proto, b.proto)) })
+}
+
+// holdPorts reserves the services' ports on this host, and releases those that no service has. A port in use is retried next
+// time.
+func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]string) {
+	held := in.ports
+	for p, h := range held {
+		if wanted[p] != h.service {
+			in.cfg.Allocator.Release(h.owner(p))
+			delete(held, p)
+		}
+	}
+
+	for _, p := range sortedPorts(wanted) {
+		was, known := held[p]
+		if known && was.taken == "" {
+			continue
+		}
+		h := heldPort{service: wanted[p]}
+		if _, err := in.cfg.Allocator.Reserve(ctx, h.owner(p), []portmap.Request{{Proto: p.proto, First: p.port, Last: p.port}}); err != nil {
+			if h.taken = err.Error(); h.taken != was.taken {
+				in.cfg.Log.Warn("a service's port is taken on this host, and open on the others", "service", h.service, "port", p.String(), "err", err)
+			}
+		}
+		held[p] = h
+	}
+}
+
+// ClosedPorts returns the services' ports that another program or container holds on this host.
+func (in *Ingress) ClosedPorts() []object.ClosedPort {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	var out []object.ClosedPort
+	for _, p := range sortedPorts(in.ports) {
+		if h := in.ports[p]; h.taken != "" {
+			out = append(out, object.ClosedPort{Service: h.service, Port: p.String(), Why: h.taken})
+		}
+	}
+	return out
+}
+
+// Warnings lists the closed ports for docker info.
+func (in *Ingress) Warnings() []string {
+	var out []string
+	for _, p := range in.ClosedPorts() {
+		out = append(out, fmt.Sprintf("WARNING: port %s of service %s is not open on this host, only on the others: %s",
+			p.Port, p.Service, p.Why))
+	}
+	return out
+}

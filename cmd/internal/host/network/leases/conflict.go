@@ -1,0 +1,127 @@
+package leases
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+)
+
+// networkConflict is a conflict with its network, whose name is empty if it was removed.
+// The container keeps running, but its endpoint is hidden from the other hosts.
+type networkConflict struct {
+	networkID, network string
+	conflict
+}
+
+// conflicts are those that Reconcile found last.
+type conflicts struct {
+	mu   sync.Mutex
+	list []networkConflict
+}
+
+func (c *conflicts) all() []networkConflict {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.list)
+}
+
+func (c *conflicts) set(now []networkConflict) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = now
+}
+
+func (c *conflicts) add(one networkConflict) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.list = append(c.list, one)
+}
+
+// InConflict reports whether an endpoint's address is another holder's in the cluster.
+func (l *Leases) InConflict(endpoint string) bool { return has(l.conflicts.all(), endpoint) }
+
+func has(list []networkConflict, endpoint string) bool {
+	return endpoint != "" && slices.ContainsFunc(list, func(c networkConflict) bool { return c.mine.Endpoint == endpoint })
+}
+
+// setConflicts hides the endpoints that are newly in conflict, and shows those that no longer are.
+func (r *Reconciler) setConflicts(ctx context.Context, now []networkConflict) {
+	before := r.leases.conflicts.all()
+	r.leases.conflicts.set(now)
+
+	var hide []string
+	for _, c := range now {
+		if c.mine.Endpoint != "" && !has(before, c.mine.Endpoint) {
+			r.leases.cfg.Log.Error("an address is not this container's any more",
+				"container", c.mine.Name, "network", c.networkID, "address", c.addr, "holder", c.other.Name)
+			hide = append(hide, c.mine.Endpoint)
+		}
+	}
+	r.host.Hide(ctx, hide)
+
+	for _, c := range before {
+		if c.mine.Endpoint != "" && !has(now, c.mine.Endpoint) && !r.host.Show(ctx, c.mine.Container) {
+			r.leases.conflicts.add(c)
+			r.leases.Wake()
+		}
+	}
+}
+
+// Conflicts says what a user can do about each conflict.
+func (l *Leases) Conflicts(ctx context.Context) []string {
+	var out []string
+	for _, c := range l.conflicts.all() {
+		ep, still := l.endpoint(c.mine)
+		switch {
+		case !still:
+		case c.network == "":
+			out = append(out, l.networkGone(ctx, c.mine.Name, ep))
+		case c.other.service():
+			out = append(out, fmt.Sprintf("%s has the address %s on %s, which belongs to service %s: minictl restart %s gives it another.",
+				c.mine.Name, c.addr, c.network, c.other.Name, c.mine.Name))
+		default:
+			out = append(out, fmt.Sprintf("%s has the address %s on %s, which belongs to %s on %s: minictl restart %s gives it another.",
+				c.mine.Name, c.addr, c.network, l.holderName(c.networkID, c.other), l.nodeName(c.other.Node), c.mine.Name))
+		}
+	}
+
+	slices.Sort(out)
+	return out
+}
+
+// endpoint returns a holder's endpoint, if the container still has it: it may have been restarted since.
+func (l *Leases) endpoint(holder lease) (state.Endpoint, bool) {
+	for _, c := range l.cfg.Containers.Records() {
+		for _, ep := range c.Status.Endpoints {
+			if c.Spec.ID == holder.Container && ep.ID == holder.Endpoint {
+				return ep, true
+			}
+		}
+	}
+	return state.Endpoint{}, false
+}
+
+// networkGone returns advice for a container whose network the cluster lacks after a partition.
+// The network was removed meanwhile, or was created here and conflicts with another. A restart looks it up again by the
+// user's reference.
+func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint) string {
+	out := fmt.Sprintf("%s is on a network, %s, that the cluster does not have: "+
+		"it was removed, or made, while this host was apart from the others.",
+		name, cmp.Or(ep.NetworkName, ep.NetworkID))
+	all, err := l.cfg.Networks.All(ctx)
+	if err != nil {
+		return out
+	}
+	switch n, err := catalog.Pick(all, ep.Key); {
+	case err == nil:
+		return fmt.Sprintf("%s There is another one named %s now: minictl restart %s takes it there.", out, n.Name, name)
+	case ep.Key != "" && ep.Key == ep.NetworkName:
+		return fmt.Sprintf("%s Make one of that name and then minictl restart %s, or remove it.", out, name)
+	}
+	return fmt.Sprintf("%s Remove it, or run it anew on another.", out)
+}

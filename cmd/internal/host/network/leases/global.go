@@ -1,0 +1,350 @@
+package leases
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// takeGlobal asks the cluster for an address. If there is no leader, or all other addresses are taken, the address comes out of
+// this host's reserve.
+func (l *Leases) takeGlobal(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
+	// Not cancelled with the request: a lease committed after the client has left would never be released.
+	decided, cancel := l.cfg.Replica.WithLeader(context.WithoutCancel(ctx), cluster.ShortLeaderWait)
+	defer cancel()
+	a, err := l.takeFromStore(decided, n, pool, asked, want)
+	if ctx.Err() != nil || !errdefs.IsUnavailable(err) && !errdefs.IsResourceExhausted(err) {
+		return a, err
+	}
+
+	l.Wake() // the address may have been given, and the answer lost
+	if own, ok := l.takeReserved(ctx, n, pool, asked, want); ok {
+		return own, nil
+	}
+	if errdefs.IsUnavailable(err) {
+		return a, l.cfg.Explain(noReserve(n, asked), err)
+	}
+	return a, err
+}
+
+func noReserve(n *catalog.Network, asked netip.Addr) string {
+	if asked.IsValid() {
+		return fmt.Sprintf("take the address %s on network %s, which is not this host's to give", asked, n.Name)
+	}
+	return fmt.Sprintf("take an address on network %s, of which this host has none left in reserve", n.Name)
+}
+
+// takeFromStore claims the lowest free address by compare-and-swap: the key must not exist, and the network must.
+// The loser of a race tries the next address. So addresses are assigned in order across the cluster, and never twice.
+func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, error) {
+	var err error
+	var held map[netip.Addr]lease // nil: to be read
+	lost := false                 // held has entries for races that were lost
+	requested := l.requested(n)
+	for range attempts {
+		if held == nil {
+			if held, err = l.committed(ctx, n.ID); err != nil {
+				return asked, fmt.Errorf("take an address of network %s: %w", n.Name, err)
+			}
+		}
+
+		a := asked
+		var present store.Revision // 0: the key must not exist
+		if asked.IsValid() {
+			if h, ok := held[asked]; ok {
+				if err := l.mayTake(ctx, n, asked, h, want); err != nil {
+					return asked, err
+				}
+				present = h.rev // the address is held but unused
+			}
+		} else if a, err = l.next(pool, held, requested); err != nil && lost {
+			held, lost = nil, false // an address may have been given back meanwhile
+			continue
+		} else if err != nil {
+			return a, exhausted(n, pool, l.shares(pool, held))
+		}
+
+		want.Heir = want.heirAfter(held[a])
+		err := l.claim(ctx, n, a, want, held[a], present)
+		var race *store.ConflictError
+		switch {
+		case errors.As(err, &race) && race.Key == addressKey(n.ID, a) && !asked.IsValid():
+			held[a], lost = lease{}, true // another host was faster: try the next one
+		case errdefs.IsConflict(err):
+			held = nil
+			if err := l.stillThere(ctx, n); err != nil {
+				return a, err
+			}
+		case err != nil:
+			return a, err
+		default:
+			if asked.IsValid() {
+				l.noteAsked(ctx, n.ID, a, want)
+			}
+			return a, nil
+		}
+	}
+	return asked, apierror.Unavailable("take an address of network %s: too many others want one; try again", n.Name)
+}
+
+// claim writes an address's key, which must be at the given revision. An address of another host is claimed by that host.
+func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, present store.Revision) error {
+	value, err := want.over(old)
+	if err != nil {
+		return err
+	}
+
+	txn := store.Txn{
+		If: []store.Cond{n.Unchanged(), {Key: addressKey(n.ID, a), Rev: present}},
+		Then: []store.Op{
+			{Key: addressKey(n.ID, a), Value: value}, {Key: keyUse + n.ID, Value: []byte(want.Endpoint)},
+		},
+	}
+	if present == 0 || old.Node == want.Node {
+		if _, err = l.cfg.Replica.Store().Txn(ctx, txn); err != nil {
+			err = fmt.Errorf("take an address of network %s: %w", n.Name, err)
+		}
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
+	defer cancel()
+	_, err = l.cfg.Replica.Yield(ctx, cluster.NodeID(old.Node), txn)
+	if err != nil && !errdefs.IsConflict(err) {
+		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
+		return l.heldElsewhere(n, a, old)
+	}
+	return err
+}
+
+// stillThere returns an error if a network has been removed.
+func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) error {
+	all, _, err := l.cfg.Networks.Global(ctx, true)
+	if err != nil {
+		return nil // nothing is known
+	}
+	_, err = catalog.Pick(all, n.ID)
+	return err
+}
+
+// mayTake refuses a requested address that is in use.
+// An unused one of this host passes to the container on the local list first. Another host's is requested from it at
+// the start.
+func (l *Leases) mayTake(ctx context.Context, n *catalog.Network, asked netip.Addr, held, want lease) error {
+	if held.Node != want.Node {
+		if held.Endpoint != "" || want.Endpoint == "" || !l.alive(held.Node) {
+			return l.heldElsewhere(n, asked, held)
+		}
+		return nil
+	}
+
+	l.adoptReserve(ctx, n.ID, want.Node)
+	if holder, ok := l.reserve.claim(n.ID, asked, held, want); !ok {
+		return inUse(asked, n, l.holderName(n.ID, holder), l.nodeName(held.Node))
+	}
+	return nil
+}
+
+func (l *Leases) alive(node string) bool {
+	return slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == node && m.Alive })
+}
+
+// next returns the lowest address that is neither held nor requested.
+// In a partition it returns one that other partitions are unlikely to choose.
+func (l *Leases) next(pool ipam.Pool, held map[netip.Addr]lease, requested map[netip.Addr]bool) (netip.Addr, error) {
+	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || requested[a] }
+	if part := l.Partition(); part != "" {
+		return pool.Apart(part, used)
+	}
+	return pool.Lowest(used)
+}
+
+// Partition names this partition of a recovered cluster, or returns "" once all earlier hosts are back or removed.
+// Until then a missing host may be assigning the lowest addresses, and reserving the highest.
+func (l *Leases) Partition() string {
+	if !l.cfg.Takeover.RecoveryPending() {
+		return ""
+	}
+	return l.cfg.Cluster.Epoch()
+}
+
+// giveBack ends a use of a global network's address. It does not block for long: without a leader, Run finishes the
+// work later.
+func (l *Leases) giveBack(ctx context.Context, networkID string, a netip.Addr, end func(lease) (lease, bool)) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
+	defer cancel()
+	ctx, done := l.cfg.Replica.WithLeader(ctx, cluster.ShortLeaderWait)
+	defer done()
+
+	if l.returnReserved(ctx, networkID, a, ctx.Err() != nil, end) {
+		return
+	}
+	if err := l.change(ctx, networkID, a, end); err != nil {
+		l.cfg.Log.Warn("address is given back later", "network", networkID, "address", a, "err", err)
+		l.Wake()
+	}
+}
+
+// endpointEnds ends an endpoint's use of an address: the lease goes, unless the container has requested the address.
+func endpointEnds(endpoint string) func(lease) (lease, bool) {
+	return func(h lease) (lease, bool) {
+		mine := h.Endpoint == endpoint && endpoint != ""
+		h.Endpoint = ""
+		return h, mine
+	}
+}
+
+// change replaces an address's lease by what fn makes of it; fn reports whether the lease is concerned at all. A lease that is
+// neither used nor requested is deleted, or passes to a container that requests the address.
+func (l *Leases) change(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) error {
+	for range attempts {
+		err := l.tryChange(ctx, networkID, a, fn)
+		if !errdefs.IsConflict(err) {
+			return err
+		}
+		// Another host has changed the lease: dropped it, or become its heir.
+	}
+	return apierror.Unavailable("change the lease of %s: it keeps being changed", a)
+}
+
+// tryChange is change in one attempt. The error is errdefs.ErrConflict if another host changes the lease at the same time.
+func (l *Leases) tryChange(ctx context.Context, networkID string, a netip.Addr, fn func(lease) (lease, bool)) error {
+	p, there, err := store.Get(ctx, l.cfg.Replica.Store(), addressKey(networkID, a), true)
+	if err != nil || !there {
+		return err
+	}
+
+	old, err := readLease(p)
+	if err != nil {
+		return err
+	}
+
+	next, concerned := fn(old)
+	if !concerned {
+		return nil
+	}
+	if !next.Static && next.Endpoint == "" {
+		next = l.successor(ctx, networkID, a, old)
+	}
+
+	op := store.Op{Key: p.Key, Delete: true}
+	if next.Static || next.Endpoint != "" {
+		value, err := next.over(old)
+		if err != nil {
+			return err
+		}
+		op = store.Op{Key: p.Key, Value: value}
+	}
+	if leaves := op.Delete || next.Node != old.Node; leaves && old.Node == l.self() && !l.reserve.letGo(old.Node, networkID, a) {
+		return nil // a container was given the address while there was no leader: Reconcile tells the cluster
+	}
+	_, err = l.cfg.Replica.Store().Txn(ctx, store.Txn{If: []store.Cond{{Key: p.Key, Rev: p.Rev}}, Then: []store.Op{op}})
+	return err
+}
+
+// Clear returns the transaction that removes all leases of a network, on the condition that no address is taken meanwhile. users
+// are the containers that have one: with any, the transaction would take their addresses away.
+func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, users []Holder, err error) {
+	use, _, err := store.Get(ctx, l.cfg.Replica.Store(), keyUse+n.ID, true)
+	if err != nil {
+		return txn, nil, err
+	}
+	held, err := l.committed(ctx, n.ID)
+	if err != nil {
+		return txn, nil, err
+	}
+
+	txn.If = []store.Cond{{Key: keyUse + n.ID, Rev: use.Rev}}
+	txn.Then = []store.Op{{Key: keyUse + n.ID, Delete: true}}
+	for a, h := range held {
+		if h.Endpoint != "" && !h.service() { // a service has left the network by now
+			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint})
+			continue
+		}
+		txn.Then = append(txn.Then, store.Op{Key: addressKey(n.ID, a), Delete: true})
+	}
+	return txn, users, nil
+}
+
+// Holder is a container that holds an address.
+type Holder struct{ Name, Endpoint string }
+
+// holderName returns what the holder of a lease is called now: the container may have been renamed since.
+func (l *Leases) holderName(networkID string, h lease) string {
+	for _, r := range l.cfg.Records.Records(networkID) {
+		if r.Container == h.Container {
+			return r.Name
+		}
+	}
+	for _, c := range l.cfg.Containers.Records() {
+		if c.Spec.ID == h.Container {
+			return c.Spec.Name
+		}
+	}
+	return h.Name
+}
+
+func inUse(a netip.Addr, n *catalog.Network, holder, node string) error {
+	return apierror.Forbidden("Address already in use: %s on network %s is held by container %s on %s", a, n.Name, holder, node)
+}
+
+// heldElsewhere refuses an address that another host, or a service, has.
+func (l *Leases) heldElsewhere(n *catalog.Network, a netip.Addr, h lease) error {
+	if h.service() {
+		return apierror.Forbidden("Address already in use: %s on network %s is held by service %s", a, n.Name, h.Name)
+	}
+	if h.reserved() {
+		return apierror.Forbidden("Address already in use: %s on network %s is in the reserve of %s; "+
+			"choose one that minictl network inspect does not list there", a, n.Name, l.nodeName(h.Node))
+	}
+	return inUse(a, n, l.holderName(n.ID, h), l.nodeName(h.Node))
+}
+
+// exhausted says how many addresses a pool has, and who has them.
+func exhausted(n *catalog.Network, pool ipam.Pool, holders string) error {
+	return apierror.New(errdefs.ErrResourceExhausted, "no available %s addresses on this network's address pools: %s (%s): "+
+		"all %d are in use: %s; remove containers or make a network with a larger --subnet",
+		pool.Family(), n.Name, n.ID, pool.Total(), holders)
+}
+
+// shares lists the hosts that hold a pool's addresses, largest share first.
+func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
+	used, reserved := map[string]int{}, map[string]int{}
+	for a, h := range held {
+		if _, in := pool.Holding(a); !in {
+			continue
+		}
+		name := l.nodeName(h.Node)
+		if h.service() {
+			name = "services"
+		}
+		used[name] += 0
+		if h.reserved() {
+			reserved[name]++
+		} else {
+			used[name]++
+		}
+	}
+
+	names := slices.SortedFunc(maps.Keys(used), func(a, b string) int {
+		return cmp.Or(cmp.Compare(used[b]+reserved[b], used[a]+reserved[a]), strings.Compare(a, b))
+	})
+	var out []string
+	for _, name := range names {
+		out = append(out, fmt.Sprintf("%s %d and %d in reserve", name, used[name], reserved[name]))
+	}
+	return strings.Join(out, ", ")
+}

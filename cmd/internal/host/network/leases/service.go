@@ -1,0 +1,120 @@
+package leases
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// serviceLease returns a service's lease. It names no host, so no host frees or yields the address.
+func serviceLease(serviceID, name string) lease {
+	return lease{Endpoint: serviceID, Container: serviceID, Name: name}
+}
+
+// service reports whether a service has the address.
+func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
+
+// ServiceAddresses returns a service's virtual IP for each of a network's families, IPv4 first: its current ones, else
+// free ones.
+//
+// The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
+// so that a concurrent attempt to free them fails.
+func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, name string) (out []netip.Prefix, take store.Txn, err error) {
+	if serviceID == "" {
+		return nil, take, apierror.Invalid("an address for no service")
+	}
+
+	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	defer cancel()
+
+	all, _, err := l.cfg.Networks.Global(ctx, true)
+	if err != nil {
+		return nil, take, l.cfg.Explain("take an address for service "+name, err)
+	}
+
+	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.ID == networkID })
+	if i < 0 {
+		return nil, take, apierror.NotFound("network %s not found", networkID)
+	}
+
+	n := all[i]
+	if n.IPAM != "" {
+		return nil, take, apierror.New(errdefs.ErrNotImplemented, "network %s has its addresses from plugin %s, "+
+			"which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
+	}
+
+	held, err := l.committed(ctx, n.ID)
+	if err != nil {
+		return nil, take, l.cfg.Explain("take an address for service "+name, err)
+	}
+
+	take.If = []store.Cond{n.Unchanged()}
+	for _, pool := range ipam.Pools(n.Subnets) {
+		a, has := addressOf(held, pool, serviceID)
+		if !has {
+			if a, err = l.next(pool, held, l.requested(n)); err != nil {
+				return nil, take, exhausted(n, pool, l.shares(pool, held))
+			}
+		}
+		value, err := serviceLease(serviceID, name).over(held[a])
+		if err != nil {
+			return nil, take, err
+		}
+		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
+		take.Then = append(take.Then, store.Op{Key: addressKey(n.ID, a), Value: value})
+		s, _ := pool.Holding(a)
+		out = append(out, netip.PrefixFrom(a, s.Prefix.Bits()))
+	}
+	return out, take, nil
+}
+
+// addressOf finds a service's address in a pool.
+func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (netip.Addr, bool) {
+	for a, h := range held {
+		if _, in := pool.Holding(a); in && h.service() && h.Endpoint == serviceID {
+			return a, true
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// FreeServiceAddresses frees the virtual IPs that services no longer use. They can be reassigned at once.
+// uses is called after the leases are read, so its answer is the newer one.
+func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
+	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	defer cancel()
+
+	pairs, _, err := l.cfg.Replica.Store().Range(ctx, keyAddress, false)
+	if err != nil {
+		return err
+	}
+
+	for _, p := range pairs {
+		h, err := readLease(p)
+		if err != nil {
+			return err
+		}
+		networkID, a, err := parseAddressKey(p.Key)
+		if err != nil || !h.service() || uses(networkID, h.Endpoint) {
+			continue
+		}
+
+		ends := func(now lease) (lease, bool) {
+			same := now.rev == h.rev
+			now.Endpoint = ""
+			return now, same
+		}
+		if err := l.change(ctx, networkID, a, ends); err != nil {
+			return l.cfg.Explain("free the address "+a.String()+" of service "+h.Name, err)
+		}
+	}
+	return nil
+}

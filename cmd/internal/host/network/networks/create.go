@@ -1,0 +1,226 @@
+package networks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/wire"
+)
+
+// NetworkCreate creates a network: a local one on this host, an overlay in the whole cluster.
+func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest) (network.CreateResponse, error) {
+	n, err := ns.newNetwork(ctx, req)
+	if err != nil {
+		return network.CreateResponse{}, err
+	}
+
+	if r, ok := ns.Driver(n).(optionResolver); ok {
+		if n.Options, err = r.Resolve(ctx, n.Name, n.Options); err != nil {
+			return network.CreateResponse{}, err
+		}
+	}
+
+	switch {
+	case n.Global():
+		err = ns.CreateGlobal(ctx, n)
+	case ns.usesPlugins(n):
+		err = ns.createWithPlugins(ctx, n)
+	default:
+		err = ns.createLocal(ctx, n)
+	}
+	if err != nil {
+		return network.CreateResponse{}, err
+	}
+	ns.Event(n, events.ActionCreate)
+
+	warnings := slices.DeleteFunc([]string{ns.unknownOptions(n), ns.hidesMembers(n)}, func(s string) bool { return s == "" })
+	return network.CreateResponse{ID: n.ID, Warning: strings.Join(warnings, "; ")}, nil
+}
+
+// optionResolver is a driver whose options refer to files. Resolve replaces each reference by the current content.
+type optionResolver interface {
+	Resolve(ctx context.Context, network string, options map[string]string) (map[string]string, error)
+}
+
+// newNetwork validates a request and returns the record, without the subnets and the VNI that are still to be chosen.
+func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
+	n := &catalog.Network{
+		ID: state.NewID(), Name: req.Name, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: req.Driver, Internal: req.Internal,
+		Attachable: req.Attachable, Options: req.Options, Labels: req.Labels,
+	}
+	if strings.TrimSpace(n.Name) == "" {
+		return nil, apierror.Invalid("network name cannot be empty")
+	}
+	if n.Driver == "" || n.Driver == "default" {
+		n.Driver = netdriver.TypeBridge
+	}
+
+	switch {
+	case n.Predefined() || n.Name == network.NetworkDefault:
+		return nil, apierror.Forbidden("operation is not permitted on predefined %s network", n.Name)
+	case n.Driver == netdriver.TypeHost || n.Driver == netdriver.TypeNull:
+		return nil, apierror.Forbidden("only one instance of \"%s\" network is allowed", n.Driver)
+	case req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "":
+		return nil, apierror.Unsupported("minictl does not support --config-only and --config-from; give the network its options itself")
+	case req.Ingress:
+		return nil, apierror.Unsupported("minictl does not support --ingress: "+
+			"it makes the network %s itself, with the first service that has a port", catalog.IngressName)
+	}
+
+	ns.defaultOptions(n)
+	if n.OnWire() && n.Options[wire.OptionParent] == "" {
+		n.Internal = true // without a parent it gets a dummy link, which leads nowhere
+	}
+
+	err := familyOptions(n.Options, &req)
+	if err != nil {
+		return nil, err
+	}
+
+	if n.Scope, err = ns.findDriver(ctx, n); err != nil {
+		return nil, err
+	}
+	if n.Global() {
+		n.Attachable = true // unlike in a swarm, any container may join
+	}
+	if err := n.CheckScope(req.Scope); err != nil {
+		return nil, err
+	}
+
+	if err := n.SetIPAM(req); err != nil {
+		return nil, err
+	}
+	return n, ns.findManager(ctx, n)
+}
+
+// besideChecker is a driver whose networks can conflict with each other.
+type besideChecker interface {
+	CheckBeside(n netdriver.Network, others []netdriver.Network) error
+}
+
+// networksOf returns the networks of one driver, in the driver's form.
+func networksOf(all []*catalog.Network, driver string) []netdriver.Network {
+	var out []netdriver.Network
+	for _, n := range all {
+		if n.Driver == driver {
+			out = append(out, n.ForDriver())
+		}
+	}
+	return out
+}
+
+// Options that enable or disable an address family if the request itself does not.
+const (
+	optionIPv4 = "com.docker.network.enable_ipv4"
+	optionIPv6 = "com.docker.network.enable_ipv6"
+)
+
+// familyOptions copies the two options into the request, unless the request sets the family itself.
+func familyOptions(options map[string]string, req *network.CreateRequest) error {
+	for name, said := range map[string]**bool{optionIPv4: &req.EnableIPv4, optionIPv6: &req.EnableIPv6} {
+		text, ok := options[name]
+		if !ok {
+			continue
+		}
+		on, err := strconv.ParseBool(text)
+		if err != nil {
+			return apierror.Invalid("driver-opt %q is not a valid bool: %q", name, text)
+		}
+		if *said == nil {
+			*said = &on
+		}
+	}
+	return nil
+}
+
+func (ns *Networks) createLocal(ctx context.Context, n *catalog.Network) error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		return err
+	}
+
+	all = ns.withCreating(all)
+	if err := catalog.CheckName(all, n.Name); err != nil {
+		return err
+	}
+
+	if err := ns.chooseSubnets(n, all, ns.localBlocks(), ns.localULA()); err != nil {
+		return err
+	}
+	if err := ns.checkHostLAN(n); err != nil {
+		return err
+	}
+
+	d := ns.Driver(n)
+	if err := d.Check(n.ForDriver()); err != nil {
+		return err
+	}
+
+	if b, ok := d.(besideChecker); ok {
+		if err := b.CheckBeside(n.ForDriver(), networksOf(all, n.Driver)); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(failpoint.Step("network-ensure"), d.Ensure(ctx, n.ForDriver())); err != nil {
+		return errors.Join(fmt.Errorf("create network %s: %w", n.Name, err), d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
+	}
+
+	if err := errors.Join(failpoint.Step("network-keep"), ns.cfg.Catalog.Keep(n)); err != nil {
+		return errors.Join(err, d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
+	}
+	return nil
+}
+
+// defaultOptions adds the daemon's default driver options to a user-defined network.
+func (ns *Networks) defaultOptions(n *catalog.Network) {
+	defaults := ns.cfg.Defaults.Options[n.Driver]
+	if len(defaults) == 0 {
+		return
+	}
+	own := n.Options
+	n.Options = maps.Clone(defaults)
+	maps.Copy(n.Options, own)
+}
+
+// optionLister is a driver that can list its options.
+type optionLister interface{ Options() []string }
+
+// unknownOptions returns a warning about options that the driver ignores. They are kept, as in docker: some are the user's
+// notes.
+func (ns *Networks) unknownOptions(n *catalog.Network) string {
+	d, ok := ns.Driver(n).(optionLister)
+	if !ok {
+		return ""
+	}
+
+	known := append(d.Options(), optionIPv4, optionIPv6)
+	var unknown []string
+	for key := range n.Options {
+		if !slices.Contains(known, key) {
+			unknown = append(unknown, key)
+		}
+	}
+	if len(unknown) == 0 {
+		return ""
+	}
+
+	slices.Sort(unknown)
+	return "driver " + n.Driver + " does not know, and keeps without effect: " + strings.Join(unknown, ", ")
+}

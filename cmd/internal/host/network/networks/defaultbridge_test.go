@@ -1,0 +1,62 @@
+package networks_test
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// TestBridgeBesideDocker: the default bridge leaves its subnet to a link that had it first after a reboot, unless it was asked for.
+func TestBridgeBesideDocker(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "host1")
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Drivers = []netdriver.Driver{anyBridge{}} })
+	on := func(link string) {
+		subnet := netip.MustParsePrefix("172.17.0.0/16")
+		h.Networks.Config().Routes = func() ([]netip.Prefix, error) { return []netip.Prefix{subnet}, nil }
+		h.Networks.Config().Addresses = func() (map[string][]netip.Prefix, error) {
+			return map[string][]netip.Prefix{link: {netip.PrefixFrom(subnet.Addr().Next(), subnet.Bits())}}, nil
+		}
+	}
+
+	var id string
+	settled := func(what, want string) {
+		t.Helper()
+		if err := h.Networks.UpdateBridge(); err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		for _, n := range h.Catalog.Local() {
+			if n.Name != network.NetworkBridge {
+				continue
+			}
+			if got := n.Subnets[0].Prefix.String(); got != want || id != "" && id != n.ID {
+				t.Errorf("%s: network %s has %s, want %s of %s", what, n.ID, got, want, id)
+			}
+			id = n.ID
+		}
+	}
+
+	settled("alone", "172.17.0.0/16")
+	on(networks.DefaultBridgeLink)
+	settled("with its own link", "172.17.0.0/16")
+	on("docker0")
+	settled("beside docker", "172.18.0.0/16")
+	settled("from then on", "172.18.0.0/16")
+
+	h.Networks.Config().Defaults.Bridge = request("bridge", nil, nil, "172.17.0.0/16")
+	h.Networks.Config().Addresses = nil
+	settled("as asked", "172.17.0.0/16")
+	on("docker0")
+	settled("as asked, beside docker", "172.17.0.0/16")
+}
+
+// anyBridge is a bridge driver that accepts every network.
+type anyBridge struct{ hosttest.Overlay }
+
+func (anyBridge) Type() string { return netdriver.TypeBridge }

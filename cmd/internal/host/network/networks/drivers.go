@@ -1,0 +1,152 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/remote"
+)
+
+// Driver returns a network's driver: a built-in one, or the plugin of that name, whether or not it is running.
+func (ns *Networks) Driver(n *catalog.Network) netdriver.Driver {
+	if d, ok := ns.drivers[n.Driver]; ok {
+		return d
+	}
+	if ns.cfg.Plugins == nil {
+		return nil
+	}
+	return ns.cfg.Plugins.Driver(n.Driver)
+}
+
+// plugin returns a network's libnetwork plugin, or nil if its driver is built in.
+func (ns *Networks) plugin(n *catalog.Network) *remote.Driver {
+	if ns.cfg.Plugins == nil || ns.drivers[n.Driver] != nil {
+		return nil
+	}
+	return ns.cfg.Plugins.Driver(n.Driver)
+}
+
+// findDriver checks that a new network's driver exists, and returns the network's scope.
+func (ns *Networks) findDriver(ctx context.Context, n *catalog.Network) (scope string, err error) {
+	if ns.drivers[n.Driver] != nil {
+		if n.Driver == netdriver.TypeOverlay {
+			return catalog.ScopeGlobal, nil
+		}
+		return catalog.ScopeLocal, nil
+	}
+
+	missing := fmt.Errorf("plugin %q not found: %w", n.Driver, errdefs.ErrNotFound)
+	if d := ns.plugin(n); d != nil {
+		caps, err := d.Capabilities(ctx)
+		if err == nil {
+			return caps.Scope, nil
+		}
+		if !errdefs.IsNotFound(err) {
+			return "", fmt.Errorf("create network %s: %w", n.Name, err)
+		}
+		missing = err
+	}
+	return "", apierror.NotFound("could not find plugin %s in v1 plugin registry: minictl has the drivers %s: %v",
+		n.Driver, ns.driverNames(), missing)
+}
+
+// DriverTypes lists the built-in drivers, and the plugins that have networks.
+func (ns *Networks) DriverTypes(ctx context.Context) []string {
+	names := slices.Collect(maps.Keys(ns.drivers))
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		ns.cfg.Log.Debug("list the plugins of networks", "err", err)
+	}
+	for _, n := range all {
+		names = append(names, n.Driver)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// driverNames lists the drivers that users may choose, for an error message.
+func (ns *Networks) driverNames() string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(ns.drivers)), func(n string) bool { return n == netdriver.TypeHost || n == netdriver.TypeNull })
+	out := ""
+	for i, n := range names {
+		switch {
+		case i > 0 && i == len(names)-1:
+			out += " and "
+		case i > 0:
+			out += ", "
+		}
+		out += n
+	}
+	return out
+}
+
+// FixMAC sets the endpoint's MAC address if its driver allows only one.
+func (ns *Networks) FixMAC(n *catalog.Network, ep *state.Endpoint, set *network.EndpointSettings) error {
+	f, ok := ns.drivers[n.Driver].(netdriver.MACFixer)
+	if !ok {
+		return nil
+	}
+
+	mac, err := f.FixedMAC(n.ForDriver())
+	switch {
+	case err != nil:
+		return fmt.Errorf("join network %s: %w", n.Name, err)
+	case mac == nil:
+		return nil
+	case set != nil && len(set.MacAddress) > 0:
+		return apierror.Invalid("join network %s: its endpoint has the MAC of the interface below, %s: leave out --mac-address", n.Name, mac)
+	}
+
+	ep.MAC = mac.String()
+	return nil
+}
+
+// spanner is a driver whose networks can span hosts although each host creates its own, as with flannel.
+// Their containers must resolve by name on all those hosts.
+type spanner interface {
+	// Span identifies the wider network that n is part of, or returns "" if n is local to this host.
+	Span(n netdriver.Network) string
+}
+
+// RecordKey returns the key of a network in the members' endpoint records, or "" if the network is local to this host.
+// Networks that each host creates share a key if they have the same name and span.
+func (ns *Networks) RecordKey(n *catalog.Network) string {
+	if n.Global() {
+		return n.ID
+	}
+	s, ok := ns.Driver(n).(spanner)
+	if !ok {
+		return ""
+	}
+	part := s.Span(n.ForDriver())
+	if part == "" {
+		return ""
+	}
+	return n.Driver + "/" + part + "/" + n.Name
+}
+
+// RecordKeyOf is RecordKey for an endpoint's network, which may have been removed.
+func (ns *Networks) RecordKeyOf(ep state.Endpoint) string {
+	if ep.OnCluster() {
+		return ep.NetworkID
+	}
+	n := ns.cfg.Catalog.LocalByID(ep.NetworkID)
+	if n == nil {
+		return ""
+	}
+	return ns.RecordKey(n)
+}
+
+// IsPlugin reports whether a driver is a libnetwork plugin.
+func (ns *Networks) IsPlugin(driver string) bool {
+	return ns.plugin(&catalog.Network{Driver: driver}) != nil
+}

@@ -1,0 +1,183 @@
+package networks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// The range of VXLAN identifiers that are chosen automatically.
+const (
+	firstVNI = 256
+	lastVNI  = 1<<24 - 1
+)
+
+// casAttempts bounds how often a transaction is retried because another host wrote first.
+const casAttempts = 100
+
+// CreateGlobal commits name, VNI and subnets in one transaction, and returns when every live host knows the network.
+func (ns *Networks) CreateGlobal(ctx context.Context, n *catalog.Network) (err error) {
+	var u, attempt undo.Steps // what plugins allocated once, and what they allocated for this attempt
+	defer func() {
+		if err != nil {
+			attempt.Run(ctx)
+			u.Run(ctx)
+		}
+	}()
+
+	if n.IPAM != "" {
+		skip4, skip6, err := ns.skipGateway(ctx, n)
+		if err == nil {
+			err = ns.requestPools(ctx, n, skip4, skip6, &u)
+		}
+		if err != nil {
+			return fmt.Errorf("create network %s: %w", n.Name, err)
+		}
+	}
+
+	asked := slices.Clone(n.Subnets)
+	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	defer cancel()
+
+	for range casAttempts {
+		n.Subnets = slices.Clone(asked)
+		cond, err := ns.cfg.Catalog.Generation(ctx)
+		if err != nil {
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+		}
+
+		others, _, err := ns.cfg.Catalog.Global(ctx, true)
+		if err != nil {
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+		}
+
+		if err := ns.fillGlobal(ctx, n, others); err != nil {
+			return err
+		}
+		if err := ns.allocateGlobal(ctx, n, &attempt); err != nil {
+			return err
+		}
+
+		ops, err := ns.creationOps(n)
+		if err != nil {
+			return err
+		}
+
+		if err := failpoint.Step("network-decide"); err != nil {
+			return err
+		}
+
+		_, err = ns.cfg.Store.Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
+		failpoint.Reach("network-decided")
+		if errdefs.IsConflict(err) { // another host created or removed a network meanwhile: choose again
+			attempt.Run(ctx)
+			continue
+		}
+		if err != nil {
+			return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+		}
+		return ns.cfg.Quorum.Synced(ctx)
+	}
+	return apierror.Unavailable("create network %s: the cluster's networks keep changing; try again", n.Name)
+}
+
+// creationOps returns what the creating transaction writes: the network's record, and every host's reserved addresses.
+func (ns *Networks) creationOps(n *catalog.Network) ([]store.Op, error) {
+	value, err := json.Marshal(n)
+	if err != nil {
+		return nil, err
+	}
+	ops := []store.Op{{Key: catalog.KeyNetwork + n.ID, Value: value}, {Key: catalog.KeyNetworks, Value: []byte(n.ID)}}
+	reserves, err := ns.cfg.Leases.SetAside(n)
+	return append(ops, reserves...), err
+}
+
+// fillGlobal chooses a VNI and subnets that no other network has.
+func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others []*catalog.Network) error {
+	local := ns.cfg.Catalog.Local()
+	if err := catalog.CheckName(append(local, others...), n.Name); err != nil {
+		return err
+	}
+
+	partition := ns.cfg.Leases.Partition() // another partition may have created networks unknown here
+	blocks, ula, err := ns.overlayBlocks(ctx)
+	if err != nil {
+		return ns.cfg.Quorum.Explain("create network "+n.Name, err)
+	}
+	if partition != "" {
+		blocks, ula = ipam.BlocksApart(blocks, partition), ipam.BlocksApart(ula, partition)
+	}
+
+	if n.Driver == netdriver.TypeOverlay {
+		if n.VNI, err = ns.chooseVNI(n, others, partition); err != nil {
+			return err
+		}
+	}
+
+	if n.IPAM == "" {
+		if err := ns.chooseSubnets(n, append(others, local...), blocks, ula); err != nil {
+			return err
+		}
+	}
+	return ns.Driver(n).Check(n.ForDriver())
+}
+
+// chooseVNI returns the requested VXLAN identifier if it is free, or a free one if none was requested.
+func (ns *Networks) chooseVNI(n *catalog.Network, others []*catalog.Network, partition string) (uint32, error) {
+	asked, err := ns.cfg.Overlay.AskedVNI(n.ForDriver())
+	if err != nil {
+		return 0, err
+	}
+
+	used := map[uint32]bool{}
+	for _, o := range others {
+		if o.VNI == asked && asked != 0 {
+			return 0, apierror.Conflict("create network: network %s has the VXLAN identifier %d; choose another one", o.Name, asked)
+		}
+		used[o.VNI] = true
+	}
+
+	if asked != 0 {
+		return asked, nil
+	}
+
+	vni := freeVNI(used, partition)
+	if vni == 0 {
+		return 0, errdefs.ErrResourceExhausted.WithMessage("create network: every VXLAN identifier is in use")
+	}
+	return vni, nil
+}
+
+// freeVNI returns the lowest unused identifier, or 0 if there is none.
+// A partition searches the upper half first, from a hash of its name, so that other partitions are unlikely to choose the same.
+func freeVNI(used map[uint32]bool, partition string) uint32 {
+	const half = (lastVNI - firstVNI + 1) / 2
+	if partition != "" {
+		h := fnv.New32a()
+		h.Write([]byte(partition))
+		for i := range uint32(half) {
+			if vni := lastVNI - half + 1 + (h.Sum32()%half+i)%half; !used[vni] {
+				return vni
+			}
+		}
+	}
+
+	for vni := uint32(firstVNI); vni <= lastVNI; vni++ {
+		if !used[vni] {
+			return vni
+		}
+	}
+	return 0
+}

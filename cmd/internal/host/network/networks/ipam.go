@@ -1,0 +1,319 @@
+package networks
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+	"github.com/minictl/minictl/netdriver/remote"
+)
+
+// poolTries bounds how often an address manager is asked for another pool because its choice overlaps a route.
+const poolTries = 64
+
+// manager returns a network's address manager, a libnetwork IPAM plugin.
+func (ns *Networks) manager(n *catalog.Network) (*remote.Allocator, error) {
+	if ns.cfg.Plugins == nil {
+		return nil, apierror.NotFound("plugin %q not found", n.IPAM)
+	}
+	return ns.cfg.Plugins.Allocator(n.IPAM), nil
+}
+
+// findManager checks that a new network's address manager is running and supported.
+func (ns *Networks) findManager(ctx context.Context, n *catalog.Network) error {
+	if n.IPAM == "" {
+		return nil
+	}
+
+	a, err := ns.manager(n)
+	forgets := false
+	if err == nil {
+		forgets, err = a.NeedsReplay(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("create network %s: IPAM driver: %w", n.Name, err)
+	}
+
+	if forgets {
+		return apierror.Unsupported("minictl does not support IPAM drivers that want their requests again after each start "+
+			"(RequiresRequestReplay), as %s does: it has to keep its own books", n.IPAM)
+	}
+	return nil
+}
+
+// requestPools has the address manager choose the subnets and gateways that the user left open. u releases them.
+func (ns *Networks) requestPools(ctx context.Context, n *catalog.Network, skip4, skip6 bool, u *undo.Steps) error {
+	a, err := ns.manager(n)
+	if err != nil {
+		return err
+	}
+
+	for _, v6 := range []bool{false, true} {
+		if n.Wants(v6) && !n.Has(v6) {
+			n.Subnets = append(n.Subnets, netdriver.Subnet{Prefix: catalog.AnySize(v6)})
+		}
+	}
+
+	n.SortSubnets()
+	n.DropGateways(true, true)
+	space, err := a.Space(ctx, n.Global())
+	if err != nil {
+		return err
+	}
+
+	var got []netdriver.Subnet
+	for _, s := range n.Subnets {
+		skip := skip4
+		if s.Prefix.Addr().Is6() {
+			skip = skip6
+		}
+		if s, err = ns.requestPool(ctx, a, n, s, space, skip, u); err != nil {
+			return err
+		}
+		got = append(got, s)
+	}
+
+	n.Subnets = got
+	return nil
+}
+
+func (ns *Networks) requestPool(
+	ctx context.Context, a *remote.Allocator, n *catalog.Network, s netdriver.Subnet, space string, skip bool, u *undo.Steps,
+) (netdriver.Subnet, error) {
+	req := remote.PoolRequest{Space: space, Range: s.Range, Options: n.IPAMOptions, V6: s.Prefix.Addr().Is6()}
+	var routes []hostRoute
+	if s.Prefix.Bits() > 0 {
+		req.Prefix = s.Prefix
+	} else if !n.Global() {
+		var err error
+		if routes, err = ns.clusterRoutes(); err != nil {
+			return s, err
+		}
+	}
+
+	p, err := ns.freePool(ctx, a, n, req, routes)
+	if err != nil {
+		return s, err
+	}
+
+	s.Prefix, s.Pool, s.Space = p.Prefix, p.ID, space
+	u.Add(func(ctx context.Context) { ns.returnPool(ctx, n, p.ID) })
+
+	if !s.Gateway.IsValid() && p.Gateway.IsValid() {
+		s.Gateway = p.Gateway
+	} else if s.Gateway.IsValid() || !skip {
+		gw, err := a.RequestGateway(ctx, p.ID, s.Gateway)
+		if err != nil {
+			return s, fmt.Errorf("gateway of %s: %w", s.Prefix, err)
+		}
+		s.Gateway = gw.Addr()
+		u.Add(func(ctx context.Context) { ns.returnTo(ctx, n, p.ID, gw.Addr()) })
+	}
+
+	for name, aux := range s.Aux {
+		if _, err := a.RequestAddress(ctx, p.ID, aux, nil); err != nil {
+			return s, fmt.Errorf("auxiliary address %s: %w", name, err)
+		}
+		u.Add(func(ctx context.Context) { ns.returnTo(ctx, n, p.ID, aux) })
+	}
+	return s, nil
+}
+
+// freePool requests a pool that overlaps no route.
+//
+// Overlapping pools are held until a better one is found, or the manager would offer them again. Failing that, the first pool
+// that lies only inside wider routes is used. A manager that offers the same pool twice has just one for all networks, as
+// weave's and Calico's do, and the route is probably its own.
+func (ns *Networks) freePool(
+	ctx context.Context, a *remote.Allocator, n *catalog.Network, req remote.PoolRequest, routes []hostRoute,
+) (remote.Pool, error) {
+	var held []remote.Pool
+	release := func() {
+		for _, p := range held {
+			ns.returnPool(context.WithoutCancel(ctx), n, p.ID)
+		}
+		held = nil
+	}
+	defer release()
+
+	for range poolTries {
+		p, err := a.RequestPool(ctx, req)
+		if err != nil && len(held) == 0 {
+			return p, err
+		}
+		if err != nil {
+			break
+		}
+		if !slices.ContainsFunc(routes, func(r hostRoute) bool { return r.Overlaps(p.Prefix) }) {
+			return p, nil
+		}
+
+		single := slices.ContainsFunc(held, func(h remote.Pool) bool { return h.ID == p.ID })
+		held = append(held, p)
+		if single {
+			release() // first: a plugin without reference counts would otherwise drop the pool that is kept
+			return a.RequestPool(ctx, req)
+		}
+	}
+
+	for i, p := range held {
+		if !slices.ContainsFunc(routes, func(r hostRoute) bool { return r.Overlaps(p.Prefix) && r.Bits() >= p.Prefix.Bits() }) {
+			held = slices.Delete(held, i, i+1)
+			return p, nil
+		}
+	}
+	return remote.Pool{}, fmt.Errorf("%d pools that plugin %s chose overlap routes%s: give --subnet: %w", len(held), n.IPAM,
+		describeRoutes([]ipam.Block{{Base: held[0].Prefix, Size: held[0].Prefix.Bits()}}, routes), errdefs.ErrResourceExhausted)
+}
+
+// returnPools releases a removed network's pools in docker's order: gateway, auxiliary addresses, pool.
+func (ns *Networks) returnPools(ctx context.Context, n *catalog.Network) {
+	if n.IPAM == "" {
+		return
+	}
+	for _, s := range n.Subnets {
+		if s.Gateway.IsValid() {
+			ns.returnTo(ctx, n, s.Pool, s.Gateway)
+		}
+		for _, aux := range s.Aux {
+			ns.returnTo(ctx, n, s.Pool, aux)
+		}
+		ns.returnPool(ctx, n, s.Pool)
+	}
+}
+
+func (ns *Networks) returnPool(ctx context.Context, n *catalog.Network, pool string) {
+	a, err := ns.manager(n)
+	if err == nil {
+		err = a.ReleasePool(ctx, pool)
+	}
+	if err != nil {
+		ns.deleteLater(pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool}, err)
+	}
+}
+
+func (ns *Networks) returnTo(ctx context.Context, n *catalog.Network, pool string, addr netip.Addr) {
+	err := errStarting
+	if a, merr := ns.manager(n); merr != nil {
+		err = merr
+	} else if ns.restored.Load() {
+		err = a.ReleaseAddress(ctx, pool, addr)
+	}
+	if err != nil {
+		ns.deleteLater(pendingDelete{Plugin: n.IPAM, Network: n.ID, NetworkName: n.Name, Pool: pool, Address: addr}, err)
+	}
+}
+
+// returnAddress releases an endpoint's address to the network's manager.
+func (ns *Networks) returnAddress(ctx context.Context, n *catalog.Network, addr netip.Addr) {
+	for _, s := range n.Subnets {
+		if s.Prefix.Contains(addr) && s.Pool != "" {
+			ns.returnTo(ctx, n, s.Pool, addr)
+			return
+		}
+	}
+}
+
+// TakeAddress leases the requested address to an endpoint, or one that minictl or the network's manager chooses.
+// Some managers need the endpoint's MAC address.
+func (ns *Networks) TakeAddress(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
+) (netip.Prefix, error) {
+	if n.IPAM == "" {
+		return ns.cfg.Leases.Take(ctx, n, pool, asked, user)
+	}
+	if asked.IsValid() {
+		if err := pool.Check(asked); err != nil {
+			return netip.Prefix{}, err
+		}
+	}
+	return ns.requestAddress(ctx, n, pool, asked, user, mac)
+}
+
+// ReleaseAddresses releases all of an endpoint's addresses.
+func (ns *Networks) ReleaseAddresses(ctx context.Context, n *catalog.Network, ep *state.Endpoint) {
+	for _, p := range ep.Addresses() {
+		ns.ReleaseAddress(ctx, n, p.Addr(), ep.ID)
+	}
+}
+
+// ReleaseAddress ends a lease, and notifies the network's manager if it has one.
+func (ns *Networks) ReleaseAddress(ctx context.Context, n *catalog.Network, a netip.Addr, endpoint string) {
+	ns.cfg.Leases.Release(ctx, n, a, endpoint)
+	if n.IPAM != "" {
+		ns.returnAddress(ctx, n, a)
+	}
+}
+
+// requestAddress has the network's manager choose an endpoint's address. On a global network the cluster must record it, too.
+func (ns *Networks) requestAddress(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, user leases.User, mac string,
+) (netip.Prefix, error) {
+	a, err := ns.manager(n)
+	if err != nil {
+		return netip.Prefix{}, err
+	}
+	options := map[string]string{remote.OptionEndpointName: user.Name}
+	if mac != "" {
+		options[remote.OptionMAC] = mac
+	}
+
+	var errs []error
+	for _, s := range pool {
+		if asked.IsValid() && !s.Prefix.Contains(asked) {
+			continue
+		}
+
+		got, err := a.RequestAddress(ctx, s.Pool, asked, options)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		if !s.Prefix.Contains(got.Addr()) {
+			ns.returnTo(ctx, n, s.Pool, got.Addr())
+			return got, fmt.Errorf("plugin %s gave %s, which is not of its pool %s", n.IPAM, got, s.Prefix)
+		}
+
+		if err := ns.cfg.Leases.Note(ctx, n, pool, got.Addr(), user); err != nil {
+			ns.returnTo(ctx, n, s.Pool, got.Addr())
+			return got, err
+		}
+		return got, nil // with the plugin's prefix length: Calico's pool is 0.0.0.0/0, its addresses are /32
+	}
+	return netip.Prefix{}, fmt.Errorf("take an address of network %s: %w", n.Name, errors.Join(errs...))
+}
+
+// ChooseMAC gives an endpoint a random MAC address if the network's manager needs one before it chooses addresses.
+func (ns *Networks) ChooseMAC(ctx context.Context, n *catalog.Network, ep *state.Endpoint) error {
+	if n.IPAM == "" {
+		return nil
+	}
+
+	a, err := ns.manager(n)
+	if err != nil {
+		return err
+	}
+
+	needed, err := a.NeedsMAC(ctx)
+	if err != nil || !needed {
+		return err
+	}
+
+	mac := net.HardwareAddr{0x02, 0x42, 0, 0, 0, 0} // locally administered
+	rand.Read(mac[2:])                              // never fails (crypto/rand)
+	ep.MAC = mac.String()
+	return nil
+}

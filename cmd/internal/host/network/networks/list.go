@@ -1,0 +1,198 @@
+package networks
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// NetworkList implements docker network ls.
+func (ns *Networks) NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error) {
+	if err := f.Only("id", "name", "driver", "scope", "type", "label", "dangling"); err != nil {
+		return nil, err
+	}
+
+	for t := range f["type"] {
+		if t != "builtin" && t != "custom" {
+			return nil, apierror.Invalid("invalid filter: 'type'='%s'", t)
+		}
+	}
+
+	dangling, err := f.Bool("dangling")
+	if err != nil {
+		return nil, err
+	}
+
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	out := []network.Summary{}
+	for _, n := range all {
+		if matchNetwork(f, n) && (dangling == nil || !n.Predefined() && *dangling == ns.isEmpty(n)) {
+			out = append(out, network.Summary{Network: n.View()})
+		}
+	}
+	return out, nil
+}
+
+// isEmpty reports whether a network has no endpoints.
+func (ns *Networks) isEmpty(n *catalog.Network) bool {
+	return len(ns.cfg.Containers.EndpointsOn(n.ID)) == 0 && len(ns.cfg.Records.Records(n.ID)) == 0
+}
+
+func matchNetwork(f api.Filters, n *catalog.Network) bool {
+	return f.Labels("label", n.Labels) &&
+		f.Named("id", n.ID) &&
+		f.Named("name", n.Name) &&
+		f.Is("driver", n.Driver) &&
+		f.Any("scope", func(v string) bool { return n.Scope == v || v == catalog.ScopeSwarm && n.Global() }) &&
+		f.Any("type", func(v string) bool { return (v == "builtin") == n.Predefined() })
+}
+
+// NetworkInspect describes a network, with its containers on every live host.
+func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error) {
+	var n *catalog.Network
+	err := ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) (err error) {
+		if scope != "" {
+			all = slices.DeleteFunc(all, func(n *catalog.Network) bool {
+				// "swarm" is docker's newer word for global. Clients also look for "host" in that scope, for services.
+				return n.Scope != scope && !(scope == catalog.ScopeSwarm && (n.Global() || n.Name == network.NetworkHost))
+			})
+		}
+		n, err = catalog.Pick(all, ref)
+		return err
+	})
+	if err != nil {
+		return api.NetworkInspect{}, err
+	}
+
+	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
+	r.VNI = n.VNI
+	if s, ok := ns.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
+		if r.MTU, err = s.MTU(n.ForDriver()); err != nil {
+			return r, err
+		}
+	}
+
+	if n.Global() {
+		ns.globalEndpoints(n, &r.Inspect)
+	} else {
+		for _, u := range ns.cfg.Containers.EndpointsOn(n.ID) {
+			r.Containers[u.ContainerID] = network.EndpointResource{
+				Name: u.Name, EndpointID: u.Endpoint.ID, MacAddress: network.HardwareAddr(u.Endpoint.HardwareAddr()),
+				IPv4Address: u.Endpoint.Address, IPv6Address: u.Endpoint.Address6,
+			}
+		}
+	}
+
+	if verbose {
+		r.Services = map[string]network.ServiceInfo{"": {Tasks: ns.tasks(ctx, n, &r.Inspect)}}
+	}
+
+	if len(n.Subnets) > 0 {
+		var shown []netip.Addr
+		for _, c := range r.Containers {
+			for _, p := range []netip.Prefix{c.IPv4Address, c.IPv6Address} {
+				if p.IsValid() {
+					shown = append(shown, p.Addr())
+				}
+			}
+		}
+		used, reserves, err := ns.cfg.Leases.Used(ctx, n, shown)
+		if err != nil {
+			return api.NetworkInspect{}, err
+		}
+		r.Reserves = reserves
+		r.Status = &network.Status{IPAM: network.IPAMStatus{Subnets: usage(n.Subnets, used)}}
+	}
+	return r, nil
+}
+
+// usage counts the used and the free addresses of each subnet.
+func usage(subnets []netdriver.Subnet, used []netip.Addr) network.SubnetStatuses {
+	out := network.SubnetStatuses{}
+	for _, s := range subnets {
+		in := 0
+		for _, a := range used {
+			if s.Prefix.Contains(a) {
+				in++
+			}
+		}
+		_, free := ipam.Usage(s, in)
+		out[s.Prefix] = network.SubnetStatus{IPsInUse: uint64(in), DynamicIPsAvailable: uint64(free)}
+	}
+	return out
+}
+
+func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
+	peers := map[netip.Addr]string{}
+	for _, rec := range ns.cfg.Records.Records(n.ID) {
+		if !rec.Alive {
+			continue
+		}
+
+		mac, err := net.ParseMAC(rec.MAC)
+		if err != nil {
+			continue
+		}
+
+		c := network.EndpointResource{Name: rec.Name, EndpointID: rec.ID, MacAddress: network.HardwareAddr(mac)}
+		for _, p := range rec.Addresses() {
+			if p.Addr().Is4() {
+				c.IPv4Address = p
+			} else {
+				c.IPv6Address = p
+			}
+		}
+
+		r.Containers[rec.Container] = c
+		if rec.VTEP.IsValid() {
+			peers[rec.VTEP] = cluster.NameOf(ns.cfg.Cluster.Members(), string(rec.Owner))
+		}
+	}
+
+	for ip, name := range peers {
+		r.Peers = append(r.Peers, network.PeerInfo{Name: name, IP: ip})
+	}
+	slices.SortFunc(r.Peers, func(a, b network.PeerInfo) int { return a.IP.Compare(b.IP) })
+}
+
+// tasks returns the endpoints as a verbose inspect shows them: with their hosts, and with the plugin's information on local
+// ones.
+func (ns *Networks) tasks(ctx context.Context, n *catalog.Network, r *network.Inspect) []network.Task {
+	hosts := map[string]netip.Addr{}
+	for _, rec := range ns.cfg.Records.Records(n.ID) {
+		hosts[rec.ID] = rec.VTEP
+	}
+
+	local := ns.pluginInfo(ctx, n)
+	var out []network.Task
+	for _, c := range r.Containers {
+		ip := c.IPv4Address
+		if !ip.IsValid() {
+			ip = c.IPv6Address
+		}
+		t := network.Task{Name: c.Name, EndpointID: c.EndpointID, EndpointIP: ip.Addr(), Info: map[string]string{}}
+		maps.Copy(t.Info, local[c.EndpointID])
+		if ip := hosts[c.EndpointID]; ip.IsValid() {
+			t.Info["Host IP"] = ip.String()
+		}
+		out = append(out, t)
+	}
+
+	slices.SortFunc(out, func(a, b network.Task) int { return a.EndpointIP.Compare(b.EndpointIP) })
+	return out
+}

@@ -1,0 +1,130 @@
+package networks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// keyPools is the store's key for the ranges that overlays' subnets are cut from, if cluster init was given any.
+const keyPools = keyspace.Pools
+
+// Pools are the ranges stored at keyPools.
+type Pools struct {
+	Bases []netip.Prefix `json:"bases"`
+	Bits  int            `json:"bits"` // prefix length of each subnet; see ipam.Blocks
+}
+
+// ChosenPools reads the cluster's pools. ok is false if none were configured.
+func ChosenPools(ctx context.Context, s store.Store, fresh bool) (p Pools, ok bool, err error) {
+	pair, ok, err := store.Get(ctx, s, keyPools, fresh)
+	if err != nil || !ok {
+		return p, false, err
+	}
+	if err := json.Unmarshal(pair.Value, &p); err != nil {
+		return p, false, fmt.Errorf("read %s: %w", keyPools, err)
+	}
+	return p, true, nil
+}
+
+// overlayBlocks returns the ranges for overlays' subnets, by family.
+func (ns *Networks) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err error) {
+	p, _, err := ChosenPools(ctx, ns.cfg.Store, true)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	chosen, err := ipam.Blocks(p.Bases, p.Bits)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, b := range chosen {
+		if b.Base.Addr().Is4() {
+			v4 = append(v4, b)
+		} else {
+			v6 = append(v6, b)
+		}
+	}
+
+	if len(v4) == 0 {
+		v4 = ipam.DefaultOverlay()
+	}
+	if len(v6) == 0 {
+		v6 = []ipam.Block{ns.clusterULA()}
+	}
+	return v4, v6, nil
+}
+
+// SetPools stores the pools of a cluster that is about to be created, and returns a function that removes them again.
+func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int) (forget func(), err error) {
+	if len(bases) == 0 {
+		return func() {}, nil
+	}
+	if bits == 0 {
+		bits = ipam.DefaultSize(bases)
+	}
+	if _, err := ipam.Blocks(bases, bits); err != nil {
+		return nil, err
+	}
+
+	value, err := json.Marshal(Pools{bases, bits})
+	if err != nil {
+		return nil, err
+	}
+
+	if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Value: value}}}); err != nil {
+		return nil, ns.cfg.Quorum.Explain("choose address pools", err)
+	}
+
+	return func() {
+		ctx, cancel := undo.Detach(ctx)
+		defer cancel()
+		if _, err := ns.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: keyPools, Delete: true}}}); err != nil {
+			ns.cfg.Log.Error("forget address pools", "err", err)
+		}
+	}, nil
+}
+
+// clusterULA returns the range for the IPv6 subnets of global networks. It differs from every host's own.
+func (ns *Networks) clusterULA() ipam.Block { return ipam.ULA("cluster " + ns.cfg.Cluster.ID()) }
+
+// localBlocks returns the ranges for local networks' IPv4 subnets: the configured ones, or docker's from 172.18.0.0/16 on.
+func (ns *Networks) localBlocks() []ipam.Block {
+	if chosen := ns.chosenBlocks(false); len(chosen) > 0 {
+		return chosen
+	}
+	return ipam.DefaultLocal()
+}
+
+// localULA returns the ranges for their IPv6 subnets: the configured ones, or this host's unique local range.
+func (ns *Networks) localULA() []ipam.Block {
+	if chosen := ns.chosenBlocks(true); len(chosen) > 0 {
+		return chosen
+	}
+	return []ipam.Block{ipam.ULA(ns.cfg.HostID)}
+}
+
+func (ns *Networks) chosenBlocks(v6 bool) []ipam.Block {
+	var out []ipam.Block
+	for _, b := range ns.cfg.Defaults.AddressPools {
+		if b.Base.Addr().Is6() == v6 {
+			out = append(out, b)
+		}
+	}
+	return out
+}
+
+// bridgeBlocks returns the ranges for the default bridge's subnet: the configured ones, or docker's from 172.17.0.0/16 on.
+func (ns *Networks) bridgeBlocks() []ipam.Block {
+	if chosen := ns.chosenBlocks(false); len(chosen) > 0 {
+		return chosen
+	}
+	return append([]ipam.Block{{Base: netip.MustParsePrefix("172.17.0.0/16"), Size: 16}}, ipam.DefaultLocal()...)
+}

@@ -1,0 +1,95 @@
+package networks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+)
+
+// MergeOwn adds the networks that this host created while the cluster recovered without it: a user was told that they exist.
+// A network that conflicts with one of the cluster's is logged and left out. Its containers keep running, isolated.
+func (ns *Networks) MergeOwn(ctx context.Context) error {
+	pairs, err := ns.cfg.Recovery.Before(ctx)
+	if err != nil || len(pairs) == 0 {
+		return err
+	}
+
+	for _, p := range pairs {
+		n := &catalog.Network{}
+		if err := json.Unmarshal(p.Value, n); err != nil {
+			ns.cfg.Log.Warn("a network from before a takeover cannot be read", "key", p.Key, "err", err)
+			continue
+		}
+		err := ns.merge(ctx, n)
+		if errdefs.IsUnavailable(err) || ctx.Err() != nil {
+			return errors.Join(err, ctx.Err()) // the caller retries
+		}
+		if err != nil {
+			ns.cfg.Log.Error("cannot add a network created during a partition to the cluster", "network", n.Name, "id", n.ID, "err", err)
+			continue
+		}
+		ns.cfg.Log.Info("added a network created during a partition to the cluster", "network", n.Name, "id", n.ID)
+	}
+	return ns.cfg.Recovery.ForgetBefore(ctx, pairs)
+}
+
+// merge adds a network to the cluster unchanged, because its VNI and subnets are in the kernel already.
+func (ns *Networks) merge(ctx context.Context, n *catalog.Network) error {
+	for range casAttempts {
+		cond, err := ns.cfg.Catalog.Generation(ctx)
+		if err != nil {
+			return err
+		}
+
+		others, _, err := ns.cfg.Catalog.Global(ctx, true)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(others, func(o *catalog.Network) bool { return o.ID == n.ID }) {
+			return nil
+		}
+
+		if err := checkConflicts(n, others); err != nil {
+			return err
+		}
+
+		ops, err := ns.creationOps(n)
+		if err != nil {
+			return err
+		}
+
+		_, err = ns.cfg.Store.Txn(ctx, store.Txn{If: []store.Cond{cond}, Then: ops})
+		if !errdefs.IsConflict(err) {
+			return err
+		}
+	}
+	return apierror.Unavailable("keep network %s: the cluster's networks keep changing", n.Name)
+}
+
+// checkConflicts refuses a network whose name, VNI or subnet another network has.
+func checkConflicts(n *catalog.Network, others []*catalog.Network) error {
+	if err := catalog.CheckName(others, n.Name); err != nil {
+		return err
+	}
+
+	for _, o := range others {
+		if o.VNI == n.VNI {
+			return apierror.Conflict("network %s has its VXLAN identifier, %d", o.Name, n.VNI)
+		}
+		for _, s := range o.Subnets {
+			for _, mine := range n.Subnets {
+				if s.Prefix.Overlaps(mine.Prefix) {
+					return apierror.Conflict("network %s has %s, which overlaps %s", o.Name, s.Prefix, mine.Prefix)
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,187 @@
+package networks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+)
+
+// NetworkRemove removes a network that no container uses.
+func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
+	n, err := ns.cfg.Catalog.Find(ctx, ref)
+	if u := (*catalog.Unconfirmed)(nil); errors.As(err, &u) {
+		return u.Cause // a "not found" would pass for success
+	}
+	if err != nil {
+		return err
+	}
+	if n.Predefined() {
+		return apierror.Forbidden("%s is a pre-defined network and cannot be removed", n.Name)
+	}
+
+	switch {
+	case n.Global():
+		err = ns.removeGlobal(ctx, n)
+	case ns.usesPlugins(n):
+		err = ns.removeWithPlugins(ctx, n)
+	default:
+		err = ns.removeLocal(ctx, n)
+	}
+	if err != nil {
+		return err
+	}
+
+	ns.Event(n, events.ActionDestroy)
+	return nil
+}
+
+// inTransition describes an endpoint that is in the kernel but in no container's status.
+const inTransition = "of a container that starts or stops just now"
+
+func activeEndpoints(n *catalog.Network, holders []string) error {
+	return apierror.Forbidden("error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(holders, ", "))
+}
+
+func (ns *Networks) removeLocal(ctx context.Context, n *catalog.Network) error {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if err := ns.checkUnused(n); err != nil {
+		return err
+	}
+	if n.CNI() && len(ns.attached[n.ID]) > 0 {
+		return activeEndpoints(n, []string{inTransition})
+	}
+	if err := errors.Join(failpoint.Step("network-unmake"), ns.Driver(n).Remove(ctx, n.ForDriver())); err != nil {
+		return fmt.Errorf("remove network %s: %w", n.Name, err)
+	}
+	failpoint.Reach("network-unmade")
+	return ns.forget(n)
+}
+
+// checkUnused refuses a local network that has endpoints.
+func (ns *Networks) checkUnused(n *catalog.Network) error {
+	var holders []string
+	for _, use := range ns.cfg.Containers.EndpointsOn(n.ID) {
+		holders = append(holders, fmt.Sprintf("name:%q id:%q", use.Name, state.ShortID(use.Endpoint.ID)))
+	}
+	if len(holders) > 0 {
+		return activeEndpoints(n, holders)
+	}
+	return nil
+}
+
+// forget removes a local network's record and its leases.
+func (ns *Networks) forget(n *catalog.Network) error {
+	if err := ns.cfg.Catalog.Forget(n); err != nil {
+		return err
+	}
+	ns.cfg.Leases.Forget(n)
+	return nil
+}
+
+func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error {
+	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	defer cancel()
+
+	for range casAttempts {
+		services, err := ns.leftByServices(ctx, n)
+		if err != nil {
+			return err
+		}
+
+		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
+		if err != nil {
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+		}
+		if !there { // removed by another host
+			return apierror.NotFound("network %s not found", n.Name)
+		}
+
+		txn, users, err := ns.cfg.Leases.Clear(ctx, n)
+		if err != nil {
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+		}
+
+		if len(users) > 0 {
+			var holders []string
+			for _, u := range users {
+				holders = append(holders, fmt.Sprintf("name:%q id:%q", u.Name, state.ShortID(u.Endpoint)))
+			}
+			slices.Sort(holders)
+			return activeEndpoints(n, holders)
+		}
+
+		if err := failpoint.Step("network-remove"); err != nil {
+			return err
+		}
+
+		txn.If = append(txn.If, store.Cond{Key: catalog.KeyNetwork + n.ID, Rev: record.Rev}, services)
+		txn.Then = append(txn.Then,
+			store.Op{Key: catalog.KeyNetwork + n.ID, Delete: true},
+			store.Op{Key: catalog.KeyNetworks, Value: []byte(n.ID)})
+		_, err = ns.cfg.Store.Txn(ctx, txn)
+		failpoint.Reach("network-removed")
+		if errdefs.IsConflict(err) {
+			continue // a container has taken an address meanwhile, or the network is gone: look again
+		}
+		if err != nil {
+			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
+		}
+
+		ns.freeGlobal(ctx, n)
+		return ns.cfg.Quorum.Synced(ctx)
+	}
+	return apierror.Unavailable("remove network %s: it keeps being used; try again", n.Name)
+}
+
+// NetworkPrune removes the unused networks that match the filters. A failure, such as a missing leader, does not stop the
+// others' removal.
+func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.PruneReport, error) {
+	p, err := filters.NewPrune(f)
+	if err != nil {
+		return network.PruneReport{}, err
+	}
+
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		return network.PruneReport{}, err
+	}
+
+	var failed []error
+	report := network.PruneReport{NetworksDeleted: []string{}}
+	for _, n := range all {
+		if n.Predefined() || n.Ingress || n.Name == ns.cfg.Defaults.GatewayBridge || !p.Takes(n.Labels, n.Created) {
+			continue
+		}
+		if len(ns.cfg.Containers.EndpointsOn(n.ID)) > 0 || ns.hasServices(ctx, n) { // known locally, so no leader is needed
+			continue
+		}
+		switch err := ns.NetworkRemove(ctx, n.ID); {
+		case err == nil:
+			report.NetworksDeleted = append(report.NetworksDeleted, n.Name)
+		case errdefs.IsPermissionDenied(err), errdefs.IsNotFound(err): // used, or another host was faster
+		default:
+			failed = append(failed, err)
+		}
+	}
+
+	err = errors.Join(failed...)
+	if err != nil && len(report.NetworksDeleted) > 0 {
+		err = fmt.Errorf("removed %s, and not all others: %w", strings.Join(report.NetworksDeleted, ", "), err)
+	}
+	return report, err
+}

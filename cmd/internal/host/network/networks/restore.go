@@ -1,0 +1,169 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+)
+
+// Restore prepares the networks for the containers that an earlier daemon left. Networks and containers must be loaded.
+func (ns *Networks) Restore(ctx context.Context) error {
+	if err := ns.updateBridge(); err != nil {
+		return fmt.Errorf("set up the default bridge: %w", err)
+	}
+	if err := ns.adoptPlugins(); err != nil {
+		return err
+	}
+
+	ns.awaitNetworks(ctx)
+	return nil
+}
+
+// Restored marks the end of the daemon's start. Until then no plugin is waited for.
+func (ns *Networks) Restored() { ns.restored.Store(true) }
+
+// Load reads the local networks, and creates host and none if they are missing.
+func (ns *Networks) Load() error {
+	if err := ns.cfg.Catalog.Restore(); err != nil {
+		return err
+	}
+
+	have := map[string]bool{}
+	for _, n := range ns.cfg.Catalog.Local() {
+		have[n.Name] = true
+		if n.Predefined() && n.Driver == netdriver.TypeBridge {
+			n.Options[bridge.OptionDefault] = "true" // older records do not have it
+		}
+	}
+
+	for name, driver := range map[string]string{network.NetworkHost: netdriver.TypeHost, network.NetworkNone: netdriver.TypeNull} {
+		if have[name] {
+			continue
+		}
+		n := &catalog.Network{ID: state.NewID(), Name: name, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: driver}
+		if err := ns.cfg.Catalog.Keep(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitNetworks waits for the global networks that running containers are on. Their endpoints cannot be repaired without them.
+func (ns *Networks) awaitNetworks(ctx context.Context) {
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		return
+	}
+	for _, c := range ns.cfg.Containers.All() {
+		for _, ep := range c.Status().Endpoints {
+			known := slices.ContainsFunc(all, func(n *catalog.Network) bool { return n.ID == ep.NetworkID })
+			if ep.OnCluster() && !known {
+				_ = ns.cfg.Catalog.Refresh(ctx) // endpoints on networks that are still missing are not repaired
+				return
+			}
+		}
+	}
+}
+
+// pruner is a driver that can tell its own kernel objects from others'.
+type pruner interface {
+	Prune(ctx context.Context, keep []netdriver.NetworkID) error
+}
+
+// Sweep repairs user-defined local networks, and removes the kernel objects of networks that are not used here.
+func (ns *Networks) Sweep(ctx context.Context) {
+	all, err := ns.cfg.Catalog.All(ctx)
+	if err != nil {
+		ns.cfg.Log.Error("list networks", "err", err)
+		return
+	}
+
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+
+	var keep []netdriver.NetworkID
+	for id := range ns.attached {
+		keep = append(keep, netdriver.NetworkID(id))
+	}
+
+	for _, n := range all {
+		if ns.lazy(n) {
+			continue
+		}
+		keep = append(keep, netdriver.NetworkID(n.ID))
+		if err := ns.Driver(n).Ensure(ctx, n.ForDriver()); err != nil {
+			ns.cfg.Log.Error("repair network", "network", n.Name, "err", err)
+		}
+	}
+
+	for _, d := range ns.drivers {
+		if p, ok := d.(pruner); ok {
+			if err := p.Prune(ctx, keep); err != nil {
+				ns.cfg.Log.Error("remove what no network uses", "driver", d.Type(), "err", err)
+			}
+		}
+	}
+}
+
+// bookkeeper is a driver that keeps a list of its endpoints, because the kernel cannot list them.
+type bookkeeper interface {
+	Endpoints(n netdriver.Network) ([]netdriver.EndpointID, error)
+	// Verify returns an error that says how an endpoint has changed since it was created.
+	Verify(ctx context.Context, n netdriver.Network, id netdriver.EndpointID) error
+	// Collect removes what plugins keep for endpoints that are not on the list.
+	Collect(ctx context.Context, n netdriver.Network) error
+}
+
+// SweepEndpoints removes the endpoints of CNI networks that no container has. The others are checked in the background, since
+// that may take a while.
+func (ns *Networks) SweepEndpoints(ctx context.Context) {
+	for _, n := range ns.cfg.Catalog.Local() {
+		if !n.CNI() {
+			continue
+		}
+		books, ok := ns.drivers[n.Driver].(bookkeeper)
+		if !ok {
+			continue
+		}
+
+		var valid []netdriver.EndpointID
+		for _, u := range ns.cfg.Containers.EndpointsOn(n.ID) {
+			valid = append(valid, netdriver.EndpointID(u.Endpoint.ID))
+		}
+		listed, err := books.Endpoints(n.ForDriver())
+		if err != nil {
+			ns.cfg.Log.Error("list endpoints", "network", n.Name, "err", err)
+			continue
+		}
+
+		for _, id := range listed {
+			if !slices.Contains(valid, id) {
+				ns.cfg.Log.Info("remove an endpoint that no container has", "network", n.Name, "endpoint", string(id))
+				ns.Leave(ctx, n, state.Endpoint{ID: string(id)})
+			}
+		}
+		ns.cfg.Background.Go(func() { ns.checkEndpoints(ns.cfg.Background.Context(), n, books, valid) })
+	}
+}
+
+// checkEndpoints logs how a CNI network's endpoints changed while no daemon ran, and runs the plugins' garbage collection.
+// It never repairs: only the plugins know how.
+func (ns *Networks) checkEndpoints(ctx context.Context, n *catalog.Network, books bookkeeper, valid []netdriver.EndpointID) {
+	for _, id := range valid {
+		if err := books.Verify(ctx, n.ForDriver(), id); err != nil && ctx.Err() == nil {
+			ns.cfg.Log.Warn("CNI check of an endpoint failed: restart its container if it is unreachable",
+				"network", n.Name, "endpoint", string(id), "err", err)
+		}
+	}
+	if err := books.Collect(ctx, n.ForDriver()); err != nil && ctx.Err() == nil {
+		ns.cfg.Log.Error("run CNI garbage collection", "network", n.Name, "err", err)
+	}
+}

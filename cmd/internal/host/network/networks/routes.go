@@ -1,0 +1,142 @@
+package networks
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// hostRoute is a prefix that a host routes somewhere.
+type hostRoute struct {
+	netip.Prefix
+	host string
+}
+
+// clusterRoutes returns every host's routes and addresses: this host's current ones, the others' as last announced.
+func (ns *Networks) clusterRoutes() ([]hostRoute, error) {
+	own, err := ns.cfg.Routes()
+	if err != nil {
+		return nil, fmt.Errorf("list this host's routes: %w", err)
+	}
+
+	var out []hostRoute
+	add := func(host string, routes []netip.Prefix) {
+		for _, r := range routes {
+			out = append(out, hostRoute{r, host})
+		}
+	}
+	add(ns.cfg.NodeName, own)
+
+	if ns.cfg.Addresses != nil {
+		links, err := ns.cfg.Addresses()
+		if err != nil {
+			return nil, fmt.Errorf("list this host's addresses: %w", err)
+		}
+		for _, addrs := range links {
+			for _, p := range addrs {
+				add(ns.cfg.NodeName, []netip.Prefix{netip.PrefixFrom(p.Addr(), p.Addr().BitLen())})
+			}
+		}
+	}
+
+	for _, m := range ns.cfg.Cluster.Members() {
+		add(m.Name, m.Routes)
+		if a := m.Addr.Addr(); a.IsValid() {
+			add(m.Name, []netip.Prefix{netip.PrefixFrom(a, a.BitLen())})
+		}
+	}
+	return out, nil
+}
+
+// describeRoutes lists the routes that take subnets of blocks, for an error message. It returns "" if none does.
+func describeRoutes(blocks []ipam.Block, routes []hostRoute) string {
+	var out []string
+	for _, r := range routes {
+		for _, b := range blocks {
+			if word := fmt.Sprintf("%s routes %s", r.host, r.Prefix); r.Bits() >= b.Size && r.Overlaps(b.Base) && !slices.Contains(out, word) {
+				out = append(out, word)
+			}
+		}
+	}
+
+	if len(out) == 0 {
+		return ""
+	}
+	if more := len(out) - 3; more > 0 {
+		out = append(out[:3], fmt.Sprintf("and %d more", more))
+	}
+	return " (" + strings.Join(out, ", ") + ")"
+}
+
+// checkHostLAN refuses a bridge whose subnet the host is on itself.
+// The host's packets to its gateway and its name servers would go to the containers.
+func (ns *Networks) checkHostLAN(n *catalog.Network) error {
+	if n.Driver != netdriver.TypeBridge || n.Options[bridge.OptionNoAddress] == "true" || ns.cfg.Addresses == nil {
+		return nil
+	}
+	links, err := ns.cfg.Addresses()
+	if err != nil {
+		return fmt.Errorf("list this host's addresses: %w", err)
+	}
+	delete(links, n.Options[bridge.OptionName]) // an existing bridge, which may hold the LAN's interface
+
+	around, err := ns.cfg.Routes()
+	if err != nil {
+		return fmt.Errorf("list this host's routes: %w", err)
+	}
+
+	hint := "choose another --subnet, or --driver macvlan to put containers on that network"
+	if n.Name == network.NetworkBridge {
+		hint = "choose another --bip"
+	}
+	for _, s := range n.Subnets {
+		if link, on := hiddenBy(s.Prefix, links, around); link != "" {
+			return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: "+
+				"this host is on %s itself, by %s, and %s would take it from there; %s",
+				on.Masked(), link, s.Prefix, hint)
+		}
+	}
+	return nil
+}
+
+// hiddenBy returns the link and address whose network a subnet would shadow: all of it, or a part with the host's address or
+// one of around.
+// A wider subnet shadows nothing, because the narrower route wins.
+func hiddenBy(subnet netip.Prefix, links map[string][]netip.Prefix, around []netip.Prefix) (link string, on netip.Prefix) {
+	needed := func(p netip.Prefix) bool { return p.IsSingleIP() && subnet.Contains(p.Addr()) }
+	for _, link := range slices.Sorted(maps.Keys(links)) {
+		for _, on := range links[link] {
+			if on.Bits() <= subnet.Bits() && on.Overlaps(subnet) && (subnet.Contains(on.Addr()) || slices.ContainsFunc(around, needed)) {
+				return link, on
+			}
+		}
+	}
+	return "", netip.Prefix{}
+}
+
+// hidesMembers returns a warning if an overlay's subnet contains a member's address, which its containers then cannot reach.
+func (ns *Networks) hidesMembers(n *catalog.Network) string {
+	if !n.Global() {
+		return ""
+	}
+	for _, m := range ns.cfg.Cluster.Members() {
+		for _, s := range n.Subnets {
+			if a := m.Addr.Addr(); s.Prefix.Contains(a) {
+				return fmt.Sprintf("%s has the address %s, which is in %s: containers on %s reach neither it nor others of its network there; "+
+					"another --subnet avoids that",
+					m.Name, a, s.Prefix, n.Name)
+			}
+		}
+	}
+	return ""
+}

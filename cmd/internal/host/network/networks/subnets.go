@@ -1,0 +1,93 @@
+package networks
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/ipam"
+)
+
+// chooseSubnets checks that the requested subnets overlap no other network, and chooses the missing ones.
+// A chosen subnet is the next of blocks, or of ula for IPv6, that also avoids every host's routes.
+func (ns *Networks) chooseSubnets(n *catalog.Network, others []*catalog.Network, blocks []ipam.Block, ula []ipam.Block) error {
+	var taken []netip.Prefix
+	for _, o := range others {
+		if o.ID == n.ID {
+			continue
+		}
+		for _, s := range o.Subnets {
+			for _, mine := range n.Subnets {
+				if !catalog.OnlySize(mine.Prefix) && s.Prefix.Overlaps(mine.Prefix) {
+					return apierror.Forbidden("invalid pool request: Pool overlaps with other one on this address space: network %s has %s; "+
+						"choose another --subnet", o.Name, s.Prefix)
+				}
+			}
+			taken = append(taken, s.Prefix)
+		}
+	}
+
+	for _, v6 := range []bool{false, true} {
+		if n.Wants(v6) && !n.Has(v6) {
+			n.Subnets = append(n.Subnets, netdriver.Subnet{Prefix: catalog.AnySize(v6)})
+		}
+	}
+
+	if !slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return catalog.OnlySize(s.Prefix) || s.Prefix.Bits() == 0 }) {
+		return nil
+	}
+
+	for _, s := range n.Subnets {
+		if !catalog.OnlySize(s.Prefix) && s.Prefix.Bits() > 0 {
+			taken = append(taken, s.Prefix)
+		}
+	}
+
+	routes, err := ns.clusterRoutes()
+	if err != nil {
+		return err
+	}
+
+	for i, s := range n.Subnets {
+		if !catalog.OnlySize(s.Prefix) && s.Prefix.Bits() > 0 {
+			continue
+		}
+		from := blocks
+		if s.Prefix.Addr().Is6() {
+			from = ula
+		}
+		if n.Subnets[i], err = nextSubnet(s.Prefix, from, taken, routes); err != nil {
+			return err
+		}
+		taken = append(taken, n.Subnets[i].Prefix)
+	}
+
+	n.SortSubnets()
+	return nil
+}
+
+// nextSubnet chooses a subnet, of the requested size if there is one.
+func nextSubnet(asked netip.Prefix, blocks []ipam.Block, taken []netip.Prefix, routes []hostRoute) (netdriver.Subnet, error) {
+	if asked.Bits() > 0 {
+		blocks = slices.Clone(blocks)
+		for i := range blocks {
+			blocks[i].Size = asked.Bits()
+		}
+	}
+	var routed []netip.Prefix
+	for _, r := range routes {
+		routed = append(routed, r.Prefix)
+	}
+
+	p, err := ipam.NextPool(blocks, taken, routed)
+	if err != nil {
+		family := ipam.Pool{{Prefix: asked}}.Family()
+		return netdriver.Subnet{}, fmt.Errorf("could not find an available, "+
+			"non-overlapping %s address pool among the defaults to assign to the network%s; give one with --subnet: %w",
+			family, describeRoutes(blocks, routes), err)
+	}
+	return ipam.Validate(netdriver.Subnet{Prefix: p})
+}

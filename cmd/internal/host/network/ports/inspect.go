@@ -1,0 +1,63 @@
+package ports
+
+import (
+	"net/netip"
+	"os"
+	"strconv"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// Map returns a container's exposed and published ports in docker's form.
+func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
+	out := network.PortMap{}
+	for p := range s.Config.ExposedPorts {
+		out[p] = nil
+	}
+
+	for _, ep := range st.Endpoints {
+		for _, m := range ep.Ports {
+			p, _ := network.PortFrom(m.ContainerPort, network.IPProtocol(m.Proto))
+			if m.HostPort == 0 { // open at the container's own address: the host has no part in it
+				out[p] = append(out[p], network.PortBinding{})
+				continue
+			}
+			for _, ip := range ps.bindings(&ep, m) {
+				out[p] = append(out[p], network.PortBinding{HostIP: ip, HostPort: strconv.Itoa(int(m.HostPort))})
+			}
+		}
+	}
+	return out
+}
+
+// bindings returns the host addresses that docker shows for a mapping. A port on all addresses has one for each family that
+// reaches it.
+func (ps *Ports) bindings(ep *state.Endpoint, m netdriver.PortMapping) []netip.Addr {
+	if m.HostIP.IsValid() {
+		return []netip.Addr{m.HostIP}
+	}
+	var out []netip.Addr
+	if ep.Address.IsValid() {
+		out = append(out, netip.IPv4Unspecified())
+	}
+	if ps.reachedByIPv6(ep, m) {
+		out = append(out, netip.IPv6Unspecified())
+	}
+	return out
+}
+
+// reachedByIPv6 reports whether a port published on all addresses answers over IPv6.
+// It does if the endpoint has an IPv6 address, or through the daemon's relay for a bridge on a host with IPv6.
+func (ps *Ports) reachedByIPv6(ep *state.Endpoint, m netdriver.PortMapping) bool {
+	return ep.Address6.IsValid() || ep.Driver == netdriver.TypeBridge && ps.cfg.Relayed && m.Proto != "sctp" && hostHasIPv6()
+}
+
+// hostHasIPv6 reports whether any interface of the host, loopback included, has an IPv6 address.
+func hostHasIPv6() bool {
+	b, err := os.ReadFile("/proc/net/if_inet6")
+	return err == nil && len(b) > 0
+}

@@ -1,0 +1,227 @@
+// Package repair keeps the host's network working beside other programs. It restores the rules, links and rows that they
+// remove, reports their rules that block containers, and keeps containers from exhausting connection tracking.
+package repair
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/firewall"
+)
+
+// Part restores its own kernel objects, and returns how many were wrong.
+type Part interface {
+	Repair(ctx context.Context) (int, error)
+}
+
+// Networks has drivers recreate endpoints.
+type Networks interface {
+	Driver(n *catalog.Network) netdriver.Driver
+	Join(ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps) error
+}
+
+// Config is what a [Repairer] is built from.
+type Config struct {
+	Log        *slog.Logger
+	Catalog    *catalog.Catalog
+	Containers *inventory.Inventory
+	Networks   Networks
+	Firewall   *firewall.Firewall
+	Overlay    netdriver.Driver
+	Balancer   Part
+	Ingress    Part
+
+	// UnlessTearingDown calls fn unless a container's links are being removed.
+	UnlessTearingDown func(fn func())
+
+	WatchRules background.Watch // the host's packet rules, whoever writes them
+	WatchLinks background.Watch
+}
+
+// Repairer compares the kernel with the desired state.
+type Repairer struct {
+	cfg   Config
+	drift drift
+}
+
+// New returns the Repairer of a host.
+func New(cfg Config) *Repairer { return &Repairer{cfg: cfg} }
+
+// Counts returns the number of repairs by kind; see [Kinds].
+func (rp *Repairer) Counts() map[string]int { return rp.drift.counts() }
+
+// Summary says what has been repaired, or returns "".
+func (rp *Repairer) Summary() string { return rp.drift.summary() }
+
+// Warnings returns the lines for docker info.
+func (rp *Repairer) Warnings() []string { return append(rp.drift.warnings(), rp.shareWarnings()...) }
+
+// Run repairs periodically, and soon after the kernel reports a change, until ctx ends.
+func (rp *Repairer) Run(ctx context.Context) {
+	var watches sync.WaitGroup
+	defer watches.Wait()
+
+	wake := background.NewWakeup()
+	watches.Go(func() { rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", wake.Send) })
+	watches.Go(func() { rp.cfg.WatchLinks.Follow(ctx, rp.cfg.Log, "links", wake.Send) })
+
+	tick := time.NewTicker(repairEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-wake:
+		case <-ctx.Done():
+			return
+		}
+		rp.repair(ctx)
+	}
+}
+
+// repairEvery is how often the kernel is checked without a notification of a change.
+const repairEvery = 30 * time.Second
+
+// repair compares rules, links and rows with the kernel's listing, and restores what differs.
+func (rp *Repairer) repair(ctx context.Context) {
+	rp.repairRules(ctx)
+	rp.cfg.UnlessTearingDown(func() { rp.repairOverlays(ctx) }) // else the next round does it
+	rp.repairBridges(ctx)
+	rp.repairServices(ctx)
+	rp.repairPorts(ctx)
+	rp.findBlocks(ctx)
+}
+
+func (rp *Repairer) repairRules(ctx context.Context) {
+	wrong, err := rp.cfg.Firewall.Repair(ctx)
+	if wrong != "" {
+		rp.drift.add("nft", 1, wrong)
+		rp.cfg.Log.Warn("repaired the packet rules: another program has changed them", "found", wrong)
+	}
+	rp.repairFailed(ctx, "packet rules", err)
+}
+
+func (rp *Repairer) repairOverlays(ctx context.Context) {
+	overlay, ok := rp.cfg.Overlay.(selfRepairer)
+	if !ok {
+		return
+	}
+
+	found, err := overlay.Repair(ctx)
+	for kind, n := range found {
+		if n > 0 {
+			rp.drift.add(kind, n, fmt.Sprintf("overlays: %s, %d", kind, n))
+			rp.cfg.Log.Warn("repaired the overlays: another program has changed them", "kind", kind, "count", n)
+		}
+	}
+	rp.repairFailed(ctx, "overlays", err)
+}
+
+// findBlocks logs other programs' rules that drop containers' packets, each once. Those are the operator's to change.
+func (rp *Repairer) findBlocks(ctx context.Context) {
+	blocks, err := rp.cfg.Firewall.Blocks(ctx)
+	if err != nil {
+		rp.repairFailed(ctx, "others' rules", err)
+		return
+	}
+
+	for _, b := range rp.drift.block(blocks) {
+		rp.cfg.Log.Warn("another program's rules drop the packets of containers",
+			"bridge", b.Bridge, "table", b.Family+" "+b.Table, "chain", b.Chain, "help", b.Help())
+	}
+}
+
+// repairServices restores the balancing rules that programs in containers have changed.
+func (rp *Repairer) repairServices(ctx context.Context) {
+	n, err := rp.cfg.Balancer.Repair(ctx)
+	if n > 0 {
+		rp.drift.add("nft", n, fmt.Sprintf("the rules that lead to services, in %d containers", n))
+		rp.cfg.Log.Warn("repaired the rules that lead to services: programs in containers have changed them", "count", n)
+	}
+	rp.repairFailed(ctx, "services' rules", err)
+}
+
+func (rp *Repairer) repairFailed(ctx context.Context, what string, err error) {
+	if err != nil && ctx.Err() == nil {
+		rp.cfg.Log.Error("compare the kernel with the desired state", "what", what, "err", err)
+	}
+}
+
+// repairPorts restores the ingress routes.
+func (rp *Repairer) repairPorts(ctx context.Context) {
+	n, err := rp.cfg.Ingress.Repair(ctx)
+	if n > 0 {
+		rp.drift.add("link", n, fmt.Sprintf("%d routes of %s were wrong", n, ingress.Link))
+		rp.cfg.Log.Warn("repaired the way to other hosts' ports: another program has changed its routes", "count", n)
+	}
+	rp.repairFailed(ctx, "routes of "+ingress.Link, err)
+}
+
+// selfRepairer is a driver that knows all its endpoints, and so can repair them itself.
+type selfRepairer interface {
+	Repair(ctx context.Context) (drift map[string]int, err error)
+}
+
+// linkChecker is a driver that counts a network's missing links.
+type linkChecker interface {
+	Missing(ctx context.Context, n netdriver.Network, endpoints []netdriver.EndpointID) (int, error)
+}
+
+// repairBridges recreates the links that were removed from bridges.
+func (rp *Repairer) repairBridges(ctx context.Context) {
+	for _, n := range rp.cfg.Catalog.Local() {
+		if m, ok := rp.cfg.Networks.Driver(n).(linkChecker); ok {
+			rp.repairFailed(ctx, "network "+n.Name, rp.repairBridge(ctx, n, m))
+		}
+	}
+}
+
+func (rp *Repairer) repairBridge(ctx context.Context, n *catalog.Network, m linkChecker) error {
+	type joined struct {
+		endpoint state.Endpoint
+		sandbox  netdriver.Sandbox
+	}
+
+	var here []joined
+	var ids []netdriver.EndpointID
+	for _, c := range rp.cfg.Containers.All() {
+		if !c.Op.TryLock() {
+			continue // in the middle of a life-cycle step: the next round checks it
+		}
+		defer c.Op.Unlock()
+		st := c.Status()
+		for _, ep := range st.Endpoints {
+			if ep.NetworkID == n.ID && st.Running() {
+				here = append(here, joined{ep, netdriver.Sandbox{ID: c.ID[:12], Path: st.SandboxPath}})
+				ids = append(ids, netdriver.EndpointID(ep.ID))
+			}
+		}
+	}
+
+	if len(here) == 0 {
+		return nil // an empty bridge is created again with its first container
+	}
+
+	missing, err := m.Missing(ctx, n.ForDriver(), ids)
+	if err != nil || missing == 0 {
+		return err
+	}
+
+	rp.drift.add("link", missing, fmt.Sprintf("%d links of network %s were missing", missing, n.Name))
+	rp.cfg.Log.Warn("repaired a bridge: another program has removed links of it", "network", n.Name, "count", missing)
+	for _, p := range here {
+		if err := rp.cfg.Networks.Join(ctx, n, &p.endpoint, p.sandbox, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}

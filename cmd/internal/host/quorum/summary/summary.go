@@ -1,0 +1,232 @@
+// Package summary describes a cluster's state in sentences: who votes, what happens if a host fails, who is missing,
+// and what to type. It is pure: every sentence follows from a View.
+package summary
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+)
+
+// View is what this host knows of its cluster at one moment.
+type View struct {
+	Clustered bool
+	Self      cluster.Node
+	Members   []cluster.Member
+	Status    cluster.Status
+	Lags      map[cluster.NodeID]uint64
+	Reserves  string // the addresses that this host can still assign, by network; empty while there is a leader
+	Now       time.Time
+	Stopped   error  // why this host's replica has stopped applying the log
+	Refused   string // why the other members reject this host, if they do
+}
+
+func (v View) nameOf(id string) string { return cluster.NameOf(v.Members, id) }
+
+// Summary returns the sentences of cluster status.
+func (v View) Summary() []string {
+	if !v.Clustered {
+		return []string{aloneWords(v.Self)}
+	}
+	if v.Refused != "" { // its view of the others is stale
+		return append([]string{upper(refusedWords(v.Refused)) + ". Containers here go on."}, v.stoppedWords()...)
+	}
+
+	voters := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.Voter })
+	out := []string{v.describeVoters(voters)}
+	switch {
+	case !v.Status.HasLeader:
+		out = append(out, v.noLeaderWords()...)
+	case len(cluster.Hosts(v.Members)) > 1:
+		out = append(out, v.ifOneDies(voters)...)
+	}
+	out = append(out, v.lagWords()...)
+
+	down := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.Alive || m.Witness })
+	out = append(out, Down(down, v.Status.Shown)...)
+	for _, m := range v.Members {
+		if m.Witness && !m.Alive {
+			out = append(out, fmt.Sprintf("The witness %s is down.", m.Name))
+		}
+	}
+	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Status.HasLeader {
+		out = append(out, "minictl witness, on any third machine, lets either host die without losing the quorum.")
+	}
+
+	if away := v.Status.Missing; len(away) > 0 {
+		var who []string
+		for _, id := range away {
+			who = append(who, v.nameOf(string(id)))
+		}
+		slices.Sort(who)
+		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm removes %s, %s, "+
+			"and new ones are given from the middle of each network.",
+			strings.Join(who, ", "), plural(who, "it is", "they are"), plural(who, "it", "them"),
+			plural(who, "its addresses stay its own", "their addresses stay theirs")))
+	}
+
+	others := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.ID == v.Self.ID })
+	heard := slices.ContainsFunc(others, func(m cluster.Member) bool { return m.Alive }) || len(v.Status.OtherEpochs) > 0
+	if len(others) > 0 && !heard {
+		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: "+
+			"minictl cluster find NODE ADDRESS.")
+	}
+	out = append(out, v.stoppedWords()...)
+	return append(out, estrangedWords(v.Status.OtherEpochs, v.nameOf)...)
+}
+
+func (v View) stoppedWords() []string {
+	if v.Stopped == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("This host no longer replicates the cluster's state: %v. Its containers go on.", v.Stopped)}
+}
+
+// aloneWords describes a host that is in no cluster with others.
+func aloneWords(self cluster.Node) string {
+	if self.Witness {
+		return fmt.Sprintf("%s is a witness of no cluster: minictl cluster token, on a host of one, prints what to type here.", self.Name)
+	}
+	return fmt.Sprintf("%s is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it.",
+		self.Name)
+}
+
+// Down says what happens to the names on hosts that are down.
+// They stay if only the daemon is missing, and a host that has just failed looks like that for a moment.
+func Down(down []cluster.Member, shown []cluster.NodeID) []string {
+	there := func(m cluster.Member) bool { return slices.Contains(shown, m.ID) }
+	hidden := slices.DeleteFunc(slices.Clone(down), there)
+	stay := slices.DeleteFunc(slices.Clone(down), func(m cluster.Member) bool { return !there(m) })
+	var out []string
+	if len(hidden) > 0 {
+		out = append(out, fmt.Sprintf("Down: %s. %s containers' names are hidden until %s.", strings.Join(Names(hidden), ", "),
+			plural(hidden, "Its", "Their"), plural(hidden, "it returns", "they return")))
+	}
+	if len(stay) > 0 {
+		out = append(out, fmt.Sprintf("Down: %s. %s containers' names stay while the host answers, and are hidden then until %s.",
+			strings.Join(Names(stay), ", "),
+			plural(stay, "Its", "Their"), plural(stay, "it returns", "they return")))
+	}
+	return out
+}
+
+func (v View) describeVoters(voters []cluster.Member) string {
+	switch who := strings.Join(Names(voters), ", "); {
+	case len(v.Members) == 1 && !v.Self.Witness:
+		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
+	case len(voters) == 1:
+		return fmt.Sprintf("%s; %s is the only voter.", v.howMany(), who)
+	case len(voters) == 0:
+		return fmt.Sprintf("%s; the voters are not known here yet.", v.howMany())
+	default:
+		return fmt.Sprintf("%s; %s are the voters: %d of them must be up.", v.howMany(), who, len(voters)/2+1)
+	}
+}
+
+// howMany counts the hosts that run containers, and names the witnesses.
+func (v View) howMany() string {
+	var witnesses []cluster.Member
+	for _, m := range v.Members {
+		if m.Witness {
+			witnesses = append(witnesses, m)
+		}
+	}
+
+	hosts := len(cluster.Hosts(v.Members))
+	s := fmt.Sprintf("%d hosts", hosts)
+	if hosts == 1 {
+		s = "1 host"
+	}
+	if len(witnesses) > 0 {
+		s += fmt.Sprintf(" and the %s %s", plural(witnesses, "witness", "witnesses"), strings.Join(Names(witnesses), ", "))
+	}
+	return s
+}
+
+// afterDeath says what works while there is no leader.
+const afterDeath = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
+	"networks cannot be made or removed until %s back or " + recoverHint + " is run"
+
+func (v View) ifOneDies(voters []cluster.Member) []string {
+	up := 0
+	mine := false
+	for _, m := range voters {
+		if m.Alive {
+			up++
+		}
+		mine = mine || m.ID == v.Self.ID
+	}
+
+	majority := len(voters)/2 + 1
+	switch {
+	case len(voters) == 0:
+		return nil
+	case len(voters) == 1 && mine:
+		return []string{"If this host dies, " + fmt.Sprintf(afterDeath, "it is") + " on another."}
+	case len(voters) == 1:
+		return []string{fmt.Sprintf("If %s dies, %s here. If this host dies, the others go on as they are.",
+			voters[0].Name, fmt.Sprintf(afterDeath, "it is"))}
+	}
+
+	then := fmt.Sprintf(afterDeath, "they are")
+	next := "If this host dies now, the others go on as they are."
+	if mine {
+		next = "If this host dies now, the others choose a leader within seconds."
+	}
+
+	switch spare := up - majority; {
+	case spare < 0: // a daemon that has just started
+		return []string{fmt.Sprintf("Of these, %s heard here until now.", heardNames(voters))}
+	case len(voters) == majority: // two, until a third one votes
+		return []string{fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is"))}
+	case spare == 0:
+		return []string{fmt.Sprintf("Only %d of them are up: none of these may die now. With more gone, %s.", up, then)}
+	case spare == 1:
+		return []string{fmt.Sprintf("Any one of them may die; with more gone, %s.", then), next}
+	default:
+		return []string{fmt.Sprintf("Any %d of them may die; with more gone, %s.", spare, then), next}
+	}
+}
+
+// heardNames names the members of a list that are up: "only a is", "only a, b are", "none is".
+func heardNames(list []cluster.Member) string {
+	up := slices.DeleteFunc(slices.Clone(list), func(m cluster.Member) bool { return !m.Alive })
+	if len(up) == 0 {
+		return "none is"
+	}
+	return fmt.Sprintf("only %s %s", strings.Join(Names(up), ", "), plural(up, "is", "are"))
+}
+
+// noLeaderWords say why there is no leader, what works without one, and what to do.
+func (v View) noLeaderWords() []string {
+	o := v.findOutage()
+	if o.soon || v.Reserves == "" || v.Self.Witness {
+		return o.says
+	}
+	return slices.Insert(o.says, 1, fmt.Sprintf("Containers go on, and new ones can be started here with the addresses in reserve: "+
+		"%s. Networks cannot be made or removed.", v.Reserves))
+}
+
+// lagWords list lagging members. They say that all are up to date only if every member has reported.
+func (v View) lagWords() []string {
+	var out []string
+	known := v.Status.HasLeader && len(v.Members) > 1
+	for _, m := range v.Members {
+		behind, told := v.Lags[m.ID]
+		known = known && m.Alive && told
+		switch {
+		case behind == 1:
+			out = append(out, fmt.Sprintf("%s is 1 entry behind.", m.Name))
+		case behind > 1:
+			out = append(out, fmt.Sprintf("%s is %d entries behind.", m.Name, behind))
+		}
+	}
+
+	if len(out) == 0 && known {
+		out = append(out, "All hosts are up to date.")
+	}
+	return out
+}

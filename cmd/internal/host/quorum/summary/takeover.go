@@ -1,0 +1,68 @@
+package summary
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// Recovery describes what a recovery would do: which hosts are missing, which are up, and what happens to both.
+func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Member, since, now time.Time) []string {
+	var out []string
+	if len(r.Missing) > 0 {
+		out = append(out, fmt.Sprintf("Not heard for %s: %s, which %s in this cluster.",
+			lengthOf(since, now), addressedNames(r.Missing), plural(r.Missing, "votes", "vote")))
+	}
+
+	up := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Alive || m.ID == self.ID })
+	if len(up) > 0 {
+		out = append(out, fmt.Sprintf("Up, and heard here: %s. %s by %s, containers running.", addressedNames(up),
+			plural(up, "It follows", "They follow"), plural(up, "itself", "themselves")))
+	} else {
+		out = append(out, "No other host is heard here.")
+	}
+
+	out = append(out, fmt.Sprintf("From now on %s is the only voter. Changes that have not reached it are lost.", self.Name))
+	switch {
+	case r.Lag == 1:
+		out = append(out, "The last entry that it has heard of may not have been committed; it will count.")
+	case r.Lag > 1:
+		out = append(out, fmt.Sprintf("The last %d entries that it has heard of may not have been committed; they will count.", r.Lag))
+	}
+	if away := Names(slices.Concat(r.Missing, r.Others)); len(away) > 0 {
+		slices.Sort(away)
+		out = append(out, fmt.Sprintf("Until minictl node rm, the addresses and reserves of %s stay %s. "+
+			"A host that returns rejoins automatically, and its containers keep running.",
+			strings.Join(away, ", "), plural(away, "its own", "theirs")))
+	}
+	return out
+}
+
+// estrangedWords name the hosts that are up and take no part in this cluster.
+func estrangedWords(list []cluster.OtherEpoch, name func(node string) string) []string {
+	var out []string
+	var split []string
+	for _, x := range list {
+		who := name(string(x.ID))
+		switch x.How {
+		case transport.Split:
+			split = append(split, fmt.Sprintf("%s (epoch %s)", who, x.Epoch))
+		case transport.Behind:
+			out = append(out, fmt.Sprintf("This cluster has gone on without %s, which is up: it rejoins automatically.", who))
+		case transport.Ahead:
+			out = append(out, fmt.Sprintf("This cluster has gone on without this host, on %s: this host rejoins automatically.", who))
+		}
+	}
+
+	if len(split) > 0 {
+		slices.Sort(split)
+		out = append(out, fmt.Sprintf("This cluster has gone on apart: here, and on %s. Nothing passes between these partitions. "+
+			"Choose the one whose state to keep, and run on the hosts of each other one: minictl cluster rejoin. Their containers go on.",
+			strings.Join(split, ", ")))
+	}
+	return out
+}

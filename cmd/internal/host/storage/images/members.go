@@ -1,0 +1,191 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// Names of the streams over which members request images from each other.
+const (
+	StreamImage = "image" // resolves a reference to an offer
+	StreamBlob  = "image-blob"
+)
+
+// offerTimeout bounds the wait for members' offers.
+const offerTimeout = 3 * time.Second
+
+type blobRequest struct {
+	Digest digest.Digest `json:"digest"`
+	Offset int64         `json:"offset,omitempty"`
+}
+
+// ServeImage handles a member's StreamImage request.
+func (i *Images) ServeImage(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var ref string
+	if err := json.Unmarshal(request, &ref); err != nil {
+		return nil, apierror.Invalid("read the name of an image: %v", err)
+	}
+	o, err := i.cfg.Exchange.Offer(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	r, w := io.Pipe()
+	go func() { w.CloseWithError(json.NewEncoder(w).Encode(o)) }()
+	return r, nil
+}
+
+// ServeBlob handles a member's StreamBlob request.
+func (i *Images) ServeBlob(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var r blobRequest
+	if err := json.Unmarshal(request, &r); err != nil {
+		return nil, apierror.Invalid("read the digest of a blob: %v", err)
+	}
+	if err := r.Digest.Validate(); err != nil {
+		return nil, apierror.Invalid("digest %q: %v", r.Digest, err)
+	}
+	return i.cfg.Exchange.Blob(ctx, r.Digest, r.Offset)
+}
+
+// offer is an image offer and the member that made it.
+type offer struct {
+	image.Offer
+	node cluster.Node
+}
+
+// offers asks all live members, including this host, for an image. This host's offer comes first. The rest are shuffled
+// to spread the load.
+func (i *Images) offers(ctx context.Context, ref string) []offer {
+	all, _ := i.survey(ctx, ref)
+	return all
+}
+
+// survey is offers, and also reports whether every host has answered.
+func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
+	defer cancel()
+
+	self := i.cfg.Members.Self().ID
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	var unknown atomic.Bool
+	for _, m := range i.cfg.Members.Members() {
+		if m.Witness {
+			continue
+		}
+		if !m.Alive {
+			unknown.Store(true)
+			continue
+		}
+
+		wg.Go(func() {
+			o, err := i.requestOffer(ctx, m.Node, ref)
+			if errdefs.IsNotFound(err) {
+				return
+			}
+			if err != nil {
+				unknown.Store(true)
+				i.cfg.Log.Debug("a member offers no image", "node", m.ID, "image", ref, "err", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			out = append(out, o)
+		})
+	}
+	wg.Wait()
+
+	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
+	if own := slices.IndexFunc(out, func(o offer) bool { return o.node.ID == self }); own > 0 {
+		out[0], out[own] = out[own], out[0]
+	}
+	return out, !unknown.Load()
+}
+
+func (i *Images) requestOffer(ctx context.Context, n cluster.Node, ref string) (offer, error) {
+	r, err := i.cfg.Peers.Stream(ctx, n.ID, StreamImage, ref)
+	if err != nil {
+		return offer{}, err
+	}
+	defer r.Close()
+	o := offer{node: n}
+	err = json.NewDecoder(io.LimitReader(r, 64<<10)).Decode(&o.Offer)
+	return o, err
+}
+
+// latest returns the most recently tagged offer, which defines what the tag means in the cluster.
+func latest(all []offer) (offer, bool) {
+	if len(all) == 0 {
+		return offer{}, false
+	}
+	return slices.MaxFunc(all, func(a, b offer) int { return a.Tagged.Compare(b.Tagged) }), true
+}
+
+// Holders returns the IDs of the live hosts that have an image.
+func (i *Images) Holders(ctx context.Context, ref string) []string {
+	var ids []string
+	for _, o := range i.offers(ctx, ref) {
+		ids = append(ids, string(o.node.ID))
+	}
+	return ids
+}
+
+// PullFromMembers fetches the missing layers of an image from a member, and reports whether it succeeded. The error is
+// nil if no member has the image.
+func (i *Images) PullFromMembers(ctx context.Context, ref string, p api.Progress) (found bool, err error) {
+	all := i.offers(ctx, ref)
+	if newest, ok := latest(all); ok { // hosts may have different images under one tag
+		all = slices.DeleteFunc(all, func(o offer) bool { return o.Root.Digest != newest.Root.Digest })
+	}
+
+	var errs []error
+	for _, o := range all {
+		err := i.cfg.Exchange.PullFrom(ctx, ref, i.source(o), p)
+		if err == nil {
+			i.publishPull(ctx, ref)
+			return true, nil
+		}
+		errs = append(errs, fmt.Errorf("from %s: %w", o.node.Name, err))
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return false, errors.Join(errs...)
+}
+
+func (i *Images) source(o offer) image.Source {
+	return image.Source{
+		Name: cmp.Or(o.node.Name, string(o.node.ID)), Root: o.Root, Local: o.Local, Tagged: o.Tagged,
+		Open: func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error) {
+			return i.cfg.Peers.Stream(ctx, o.node.ID, StreamBlob, blobRequest{blob, offset})
+		},
+	}
+}
+
+// fallBackToMembers tries the members after a registry pull has failed. It never replaces a local image.
+func (i *Images) fallBackToMembers(ctx context.Context, ref string, failed error, p api.Progress) error {
+	if _, err := i.cfg.Store.Image(ctx, ref); !errdefs.IsNotFound(err) || ctx.Err() != nil {
+		return failed
+	}
+	found, err := i.PullFromMembers(ctx, ref, p)
+	if found {
+		return nil
+	}
+	return errors.Join(failed, err)
+}

@@ -1,0 +1,115 @@
+package volumes
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/tree"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// VolumeExport writes a volume's contents as a tar archive. It is not a snapshot.
+func (v *Volumes) VolumeExport(ctx context.Context, name string, w io.Writer) error {
+	done, err := v.borrow(name, true)
+	if err != nil {
+		return err
+	}
+	defer done()
+
+	e := v.find(name) // a borrowed volume stays
+	v.countExport(e, 1)
+	defer v.countExport(e, -1)
+
+	root, err := tree.Open(v.Path(name))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	out := bufio.NewWriterSize(w, 64<<10)
+	if err := root.Pack(ctx, out, "/", tree.PackOptions{Name: ".", Exact: true}); err != nil {
+		return fmt.Errorf("export volume %s: %w", name, err)
+	}
+	return out.Flush()
+}
+
+func (v *Volumes) countExport(e *entry, n int) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.exports += n
+}
+
+// VolumeImport fills a new or empty volume from a tar archive. Unless the volume is a mount, a failure changes nothing.
+func (v *Volumes) VolumeImport(ctx context.Context, name string, archive io.Reader) (err error) {
+	a := &Arrival{v: v, id: state.NewID()}
+	defer func() { err = errors.Join(err, a.Close()) }()
+
+	if err := a.add(volume.Volume{Name: name, Created: time.Now().UTC()}, importing); err != nil {
+		return err
+	}
+	v.publish(name, events.ActionImport, nil)
+
+	if e := v.find(name); e != nil {
+		done, err := v.takeEmpty(e)
+		if err != nil {
+			return err
+		}
+		defer done()
+
+		if len(e.record().Options) > 0 || !v.local.Installable(name) { // a rename cannot reach another file system
+			return unpack(ctx, archive, v.local, name)
+		}
+		a.claimed[0] = e.essence()
+	}
+
+	if err := unpack(ctx, archive, a.place(), name); err != nil {
+		return err
+	}
+	return a.Commit()
+}
+
+// takeEmpty mounts and freezes a claimed volume, provided that an import would overwrite nothing.
+func (v *Volumes) takeEmpty(e *entry) (done func(), err error) {
+	if o := e.record().Options; volume.Portable(o) && !volume.Shared(o) {
+		return nil, apierror.Invalid("volume %s is in memory, and would lose its contents at once: import under another name", e.Name)
+	}
+	if done, err = v.borrow(e.Name, false); err != nil {
+		return nil, err
+	}
+
+	mounts, _ := v.freeze(e)
+	switch empty, failed := v.local.Empty(e.Name); {
+	case failed != nil:
+		err = failed
+	case !empty:
+		err = apierror.Conflict("volume %s is not empty: import under another name, or first remove it with minictl volume rm %[1]s", e.Name)
+	case mounts > 1:
+		err = apierror.Conflict("volume %s is in use: stop what minictl ps --filter volume=%[1]s lists", e.Name)
+	default:
+		return done, nil
+	}
+
+	done()
+	return nil, err
+}
+
+func unpack(ctx context.Context, archive io.Reader, to *volume.Local, name string) error {
+	root, err := tree.Open(to.Path(name))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	if err := root.Unpack(ctx, archive, "/", tree.UnpackOptions{Exact: true}); err != nil {
+		return fmt.Errorf("import volume %s: %w", name, err)
+	}
+	return root.Sync()
+}

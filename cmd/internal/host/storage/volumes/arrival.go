@@ -1,0 +1,243 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/runtime/mirror"
+	"github.com/minictl/minictl/runtime/room"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// receipt records that this host has taken the volumes of a transfer. Writing it is the commit point. It outlives the
+// volumes, because their former host may ask at any later time.
+type receipt struct {
+	ID      string          `json:"id"`
+	Pending []volume.Volume `json:"pending,omitempty"` // still to be installed
+}
+
+// Arrival assembles volumes out of sight, until Commit makes them this host's all at once.
+type Arrival struct {
+	v  *Volumes
+	id string
+
+	mu        sync.Mutex      // held for each whole step
+	claimed   []volume.Volume // empty once it has ended
+	committed bool
+}
+
+var errEnded = apierror.Conflict("the transfer was given up")
+
+// Expect begins the arrival of volumes of the given total size from the named host.
+func (v *Volumes) Expect(id, host string, records []volume.Volume, size int64) (*Arrival, error) {
+	a := &Arrival{v: v, id: id}
+	if err := volume.CheckName(id); err != nil { // it names a directory
+		return nil, err
+	}
+
+	for _, r := range records {
+		err := a.add(r, "is arriving from "+host)
+		if err == nil {
+			err = cmp.Or(v.replaceable(r), v.installable(r.Name))
+		}
+		if err != nil {
+			return nil, errors.Join(err, a.Close())
+		}
+	}
+
+	if err := room.Fits(room.At(v.cfg.Dir), size); err != nil {
+		return nil, errors.Join(apierror.Conflict("%v", err), a.Close())
+	}
+	return a, nil
+}
+
+// replaceable allows a volume to take the place of nothing but the copy that it once left here.
+func (v *Volumes) replaceable(r volume.Volume) error {
+	e := v.find(r.Name)
+	if e == nil {
+		return nil
+	}
+
+	switch old := e.record(); {
+	case old.MovedTo == "" || old.Identity() != r.Identity():
+		return apierror.Conflict("it has another volume named %s: if that is not needed, remove it there with minictl volume rm %[1]s", r.Name)
+	case old.Handover.Move != "":
+		return unresolved(old)
+	}
+
+	if mounts, _ := v.freeze(e); mounts > 0 {
+		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists there", r.Name)
+	}
+	return nil
+}
+
+// installable returns an error if installing a volume would fail, or would replace files that no record knows of.
+func (v *Volumes) installable(name string) error {
+	if !v.local.Installable(name) {
+		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced: remove that first", v.Path(name))
+	}
+	if empty, err := v.local.Empty(name); err == nil && !empty && v.find(name) == nil {
+		return apierror.Conflict("%s has files that belong to no volume: move them away first", v.Path(name))
+	}
+	return nil
+}
+
+func (a *Arrival) add(r volume.Volume, why string) error {
+	if err := volume.CheckName(r.Name); err != nil {
+		return err
+	}
+	if err := a.v.claim(r.Name, why); err != nil {
+		return err
+	}
+	a.claimed = append(a.claimed, volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.ID})
+
+	if _, err := a.place().Ensure(r.Name); err != nil {
+		return err
+	}
+	return a.place().Sync(r.Name)
+}
+
+func (a *Arrival) place() *volume.Local { return a.v.local.Incoming(a.id) }
+
+// Receive applies one pass of a Departure. It stops before the disk is full.
+func (a *Arrival) Receive(ctx context.Context, name string, open func(context.Context) (io.ReadCloser, error)) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.committed || !slices.ContainsFunc(a.claimed, func(r volume.Volume) bool { return r.Name == name }) {
+		return errEnded
+	}
+
+	return room.Keep(ctx, room.At(a.v.cfg.Dir), func(ctx context.Context) error {
+		pass, err := open(ctx)
+		if err != nil {
+			return err
+		}
+		defer pass.Close()
+		return mirror.Receive(pass, a.place().Path(name))
+	})
+}
+
+// Commit takes the volumes, whose contents must be on disk. After an error, End tells whether it did.
+func (a *Arrival) Commit() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.claimed) == 0 {
+		return errEnded
+	}
+
+	for _, r := range a.claimed {
+		if err := a.v.installable(r.Name); err != nil {
+			return err
+		}
+	}
+
+	if err := a.v.cfg.State.Add(state.Arrivals, a.id, receipt{a.id, a.claimed}); err != nil {
+		return err
+	}
+	a.committed = true
+
+	failpoint.Reach("move-committed")
+	return a.end()
+}
+
+// End makes the answer of Arrived final: it completes a Commit, or rules one out. It can be repeated.
+func (a *Arrival) End() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.end()
+}
+
+func (a *Arrival) end() error {
+	if a.committed && len(a.claimed) > 0 {
+		if err := a.v.install(receipt{a.id, a.claimed}); err != nil {
+			return err
+		}
+	}
+
+	for _, r := range a.claimed {
+		if a.committed {
+			a.v.reveal(r)
+		} else {
+			a.v.unclaim(r.Name)
+		}
+	}
+	a.claimed = nil
+	return nil
+}
+
+// Close ends the arrival, and frees the space of what it did not commit or has replaced.
+func (a *Arrival) Close() error {
+	if err := a.End(); err != nil {
+		return err
+	}
+	return a.v.local.RemoveIncoming(a.id)
+}
+
+// install gives committed volumes their directories and records. It can be repeated.
+func (v *Volumes) install(c receipt) error {
+	for _, r := range c.Pending {
+		err := v.local.Install(c.ID, r.Name)
+		if err == nil {
+			failpoint.Reach("move-installed")
+			err = v.cfg.State.Put(state.Volumes, r.Name, r)
+		}
+		if err != nil {
+			return fmt.Errorf("install volume %s: %w", r.Name, err)
+		}
+	}
+	return v.cfg.State.Put(state.Arrivals, c.ID, receipt{ID: c.ID})
+}
+
+// reveal makes an installed volume visible and usable in one step.
+func (v *Volumes) reveal(r volume.Volume) {
+	action := events.ActionUpdate
+
+	v.mu.Lock()
+	if e := v.byName[r.Name]; e != nil {
+		e.stored.Store(&r)
+	} else {
+		v.byName[r.Name], action = newEntry(r), events.ActionCreate
+	}
+	delete(v.claims, r.Name)
+	v.mu.Unlock()
+
+	v.publish(r.Name, action, nil)
+}
+
+// Arrived reports whether this host has ever taken the volumes of a transfer.
+func (v *Volumes) Arrived(id string) (found bool, err error) {
+	err = state.Each(v.cfg.State, state.Arrivals, func(c receipt) { found = found || c.ID == id })
+	return found, err
+}
+
+// finishArrivals installs what an earlier daemon has committed, and discards the rest.
+func (v *Volumes) finishArrivals() error {
+	var all []receipt
+	if err := state.Each(v.cfg.State, state.Arrivals, func(c receipt) { all = append(all, c) }); err != nil {
+		return err
+	}
+
+	for _, c := range all {
+		if len(c.Pending) == 0 {
+			continue
+		}
+		if err := v.install(c); err != nil {
+			return err
+		}
+	}
+
+	if err := v.local.RemoveIncoming(""); err != nil {
+		v.cfg.Log.Error("remove partly received volumes", "err", err)
+	}
+	return nil
+}

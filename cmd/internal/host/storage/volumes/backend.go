@@ -1,0 +1,190 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// VolumeCreate creates a volume. As in docker, it returns an existing volume of that name.
+func (v *Volumes) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest) (mobyvolume.Volume, error) {
+	if req.ClusterVolumeSpec != nil {
+		return mobyvolume.Volume{}, apierror.Unsupported("minictl does not support cluster volumes; a volume belongs to one host")
+	}
+
+	want := volume.Volume{Name: req.Name, Created: time.Now().UTC(), Labels: req.Labels, Options: req.DriverOpts}
+	if want.Name == "" {
+		want.Name, want.Labels = state.NewID(), anonymousLabels(req.Labels)
+	}
+	if req.Driver != "" && req.Driver != volume.Driver {
+		return mobyvolume.Volume{}, apierror.NotFound("create %s: error looking up volume plugin %s: plugin %q not found",
+			want.Name, req.Driver, req.Driver)
+	}
+	if err := Check(want.Name, want.Options); err != nil {
+		return mobyvolume.Volume{}, err
+	}
+
+	e, _, err := v.obtain(want, "")
+	if err != nil {
+		return mobyvolume.Volume{}, err
+	}
+	return v.view(e), nil
+}
+
+// Check validates a volume's name and options.
+func Check(name string, options map[string]string) error {
+	if err := volume.CheckName(name); err != nil {
+		return err
+	}
+	if err := volume.CheckOptions(options); err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	return nil
+}
+
+func anonymousLabels(more map[string]string) map[string]string {
+	out := map[string]string{volume.AnonymousLabel: ""}
+	maps.Copy(out, more)
+	return out
+}
+
+// view returns the volume in docker's form.
+func (v *Volumes) view(e *entry) mobyvolume.Volume {
+	r := e.record()
+	view := mobyvolume.Volume{
+		Name: e.Name, Driver: volume.Driver, Mountpoint: v.local.Path(e.Name), CreatedAt: r.Created.Format(time.RFC3339),
+		Labels: r.Labels, Options: r.Options, Scope: "local",
+	}
+	if r.MovedTo != "" {
+		view.Status = map[string]any{api.VolumeMovedTo: r.MovedTo}
+	}
+	return view
+}
+
+// VolumeInspect returns a volume by its exact name.
+func (v *Volumes) VolumeInspect(_ context.Context, name string) (mobyvolume.Volume, error) {
+	e := v.find(name)
+	if e == nil {
+		return mobyvolume.Volume{}, notFound(name)
+	}
+	return v.view(e), nil
+}
+
+// VolumeList lists the volumes that match f.
+func (v *Volumes) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Volume, error) {
+	if err := f.Only("name", "driver", "label", "dangling"); err != nil {
+		return nil, err
+	}
+	dangling, err := f.Bool("dangling")
+	if err != nil {
+		return nil, err
+	}
+
+	out := []mobyvolume.Volume{}
+	for _, e := range v.all() {
+		if f.Labels("label", e.record().Labels) &&
+			f.Is("driver", volume.Driver) &&
+			f.Named("name", e.Name) &&
+			(dangling == nil || *dangling == (len(v.usersOf(e)) == 0)) {
+			out = append(out, v.view(e))
+		}
+	}
+	return out, nil
+}
+
+// VolumeUsage lists all volumes with their disk usage, or -1 where that is unknown.
+func (v *Volumes) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
+	out := []mobyvolume.Volume{}
+	for _, e := range v.all() {
+		view := v.view(e)
+		size, err := v.local.Usage(e.record())
+		if err != nil {
+			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
+			size = -1 // unknown
+		}
+		view.UsageData = &mobyvolume.UsageData{RefCount: int64(len(v.usersOf(e))), Size: size}
+		out = append(out, view)
+	}
+	return out, nil
+}
+
+// VolumeRemove deletes an unused volume and its contents. With force, a missing volume is not an error.
+func (v *Volumes) VolumeRemove(_ context.Context, name string, force bool) error {
+	e := v.find(name)
+	if e == nil {
+		if force {
+			return nil
+		}
+		return notFound(name)
+	}
+
+	// Check before locking, so that the error does not wait for a running copy.
+	if users := v.usersOf(e); len(users) > 0 {
+		return inUse(name, users)
+	}
+
+	e.op.Lock()
+	defer e.op.Unlock()
+	return v.remove(e)
+}
+
+// VolumePrune removes unused anonymous volumes, or all unused volumes with the filter all. A service uses its volumes
+// even while it has no container.
+func (v *Volumes) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.PruneReport, error) {
+	r := mobyvolume.PruneReport{VolumesDeleted: []string{}}
+	if err := f.Only("all", "label", "label!"); err != nil {
+		return r, err
+	}
+	all, err := f.Truth("all", false)
+	if err != nil {
+		return r, err
+	}
+
+	var bound []string
+	if v.cfg.Bound != nil {
+		if bound, err = v.cfg.Bound(ctx, v.Copies()); err != nil {
+			return r, fmt.Errorf("find the volumes of services: %w", err)
+		}
+	}
+
+	for _, e := range v.all() {
+		if ctx.Err() != nil {
+			return r, ctx.Err()
+		}
+		if e.record().MovedTo != "" {
+			continue // the last copy, if its new host is lost
+		}
+		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || slices.Contains(bound, e.Name) || len(v.usersOf(e)) > 0 {
+			continue
+		}
+
+		size, err := v.local.Usage(e.record())
+		if err != nil {
+			v.cfg.Log.Warn("measure a volume", "volume", e.Name, "err", err)
+		}
+
+		if err := v.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) {
+			continue // a container started using it
+		} else if err != nil {
+			return r, err
+		}
+
+		r.VolumesDeleted = append(r.VolumesDeleted, e.Name)
+		r.SpaceReclaimed += uint64(max(size, 0))
+	}
+
+	v.cfg.Events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
+	return r, nil
+}

@@ -1,0 +1,262 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// mountsOf returns the container's mounts that are volumes.
+func mountsOf(s *container.Spec) []container.Mount {
+	return slices.DeleteFunc(slices.Clone(s.Mounts), func(m container.Mount) bool { return m.Type != mount.TypeVolume })
+}
+
+// Take registers a new container as a user of its volumes, creating those that do not exist.
+func (v *Volumes) Take(s *container.Spec, u *undo.Steps) error {
+	for _, m := range mountsOf(s) {
+		want := volume.Volume{Name: m.Name, Created: time.Now().UTC(), Labels: m.Labels, Options: m.Options}
+		if m.Anonymous {
+			want.Labels = anonymousLabels(m.Labels)
+		}
+		want.For = s.ID
+
+		e, made, err := v.obtain(want, s.ID)
+		if err != nil {
+			return err
+		}
+		u.Add(func(context.Context) {
+			v.release(e, s.ID)
+			if made && e.record().For == s.ID {
+				v.discard(e)
+				v.clearCreator(e, s.ID) // in case another container uses it by now
+			}
+		})
+	}
+	return nil
+}
+
+// Drop unregisters a removed container from its volumes. If anonymous is set, it removes the container's anonymous
+// volumes that have no other user.
+func (v *Volumes) Drop(s *container.Spec, anonymous bool) {
+	for _, m := range mountsOf(s) {
+		e := v.find(m.Name)
+		if e == nil {
+			continue
+		}
+		v.release(e, s.ID)
+		if anonymous && m.Anonymous {
+			v.discard(e)
+			continue
+		}
+		v.clearCreator(e, s.ID)
+	}
+}
+
+func (v *Volumes) release(e *entry, user string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(e.users, user)
+	delete(e.mounted, user)
+}
+
+// discard removes a volume unless it is in use.
+func (v *Volumes) discard(e *entry) {
+	e.op.Lock()
+	defer e.op.Unlock()
+	if err := v.remove(e); err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
+		v.cfg.Log.Error("remove volume", "volume", e.Name, "err", err)
+	}
+}
+
+// clearCreator clears a volume's For field, so that Sweep keeps the volume after that container is gone.
+func (v *Volumes) clearCreator(e *entry, container string) {
+	e.op.Lock()
+	defer e.op.Unlock()
+	if container == "" || e.record().For != container {
+		return
+	}
+
+	if err := v.keep(e); err != nil {
+		v.cfg.Log.Error("keep a volume without its first container", "volume", e.Name, "err", err)
+	}
+}
+
+// keep makes a volume independent of the container that it was created for. e.op must be held.
+func (v *Volumes) keep(e *entry) error {
+	if e.gone || e.record().For == "" {
+		return nil
+	}
+	return v.update(e, func(r *volume.Volume) { r.For = "" })
+}
+
+// Fill populates a new container's empty volumes from its image.
+func (v *Volumes) Fill(ctx context.Context, s *container.Spec) error {
+	// Check first, because mounting the container's root is expensive.
+	empty := slices.DeleteFunc(mountsOf(s), func(m container.Mount) bool { return m.NoCopy || !v.fillable(m.Name) })
+	if len(empty) == 0 {
+		return nil
+	}
+	return v.cfg.RootFS(ctx, s.ID, func(root string) error {
+		for _, m := range empty {
+			if err := v.fill(ctx, root, m); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (v *Volumes) fillable(name string) bool {
+	e := v.find(name)
+	if e == nil || !e.record().Fillable() {
+		return false
+	}
+	empty, err := v.local.Empty(name)
+	return err != nil || empty || len(e.record().Options) > 0 // a volume with options must be mounted to find out
+}
+
+func (v *Volumes) fill(ctx context.Context, root string, m container.Mount) error {
+	e := v.find(m.Name)
+	if e == nil {
+		return notFound(m.Name)
+	}
+	e.op.Lock()
+	defer e.op.Unlock()
+	if v.admit(e, false) != nil {
+		return nil // the container's start says why
+	}
+	if err := v.checkPresent(e); err != nil {
+		return err
+	}
+
+	if err := v.local.Mount(e.record()); err != nil {
+		return err
+	}
+	err := v.local.Fill(ctx, e.record(), root, m.Target)
+	return errors.Join(err, v.unmountUnused(e))
+}
+
+// Mount mounts a container's volumes for a run. Call Unmount afterwards, even if Mount fails.
+func (v *Volumes) Mount(s *container.Spec) error {
+	for _, m := range mountsOf(s) {
+		e := v.find(m.Name)
+		if e == nil {
+			return fmt.Errorf("mount volume %s at %s: its record is gone: %w", m.Name, m.Target, errdefs.ErrInternal)
+		}
+		if err := v.mount(e, s.ID, m.ReadOnly); err != nil {
+			return err
+		}
+		v.publish(m.Name, events.ActionMount, map[string]string{
+			"container": s.ID, "destination": m.Target, "read/write": strconv.FormatBool(!m.ReadOnly), "propagation": m.Propagation,
+		})
+	}
+	return nil
+}
+
+// Borrow admits a write to a container's volumes from outside, as by cp. They do not move until done is called.
+func (v *Volumes) Borrow(s *container.Spec) (done func(), err error) {
+	var borrowed []func()
+	done = func() {
+		for _, giveBack := range borrowed {
+			giveBack()
+		}
+	}
+
+	for _, m := range mountsOf(s) {
+		giveBack, err := v.borrow(m.Name, m.ReadOnly)
+		if err != nil {
+			done()
+			return nil, err
+		}
+		borrowed = append(borrowed, giveBack)
+	}
+	return done, nil
+}
+
+// borrow mounts a volume for the daemon itself.
+func (v *Volumes) borrow(name string, readOnly bool) (done func(), err error) {
+	e, borrower := v.find(name), state.NewID()
+	if e == nil {
+		return nil, notFound(name)
+	}
+	if err := v.mount(e, borrower, readOnly); err != nil {
+		return nil, err
+	}
+	return func() { v.unmount(e, borrower) }, nil
+}
+
+func (v *Volumes) mount(e *entry, container string, readOnly bool) error {
+	e.op.Lock()
+	defer e.op.Unlock()
+	if err := v.admit(e, readOnly); err != nil {
+		return err
+	}
+	if err := v.checkPresent(e); err != nil {
+		return err
+	}
+
+	// From now on it may hold data, which must not depend on the record of one container.
+	if !e.record().Anonymous() {
+		if err := v.keep(e); err != nil {
+			return err
+		}
+	}
+
+	if err := v.local.Mount(e.record()); err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.mounted[container] = true
+	return nil
+}
+
+// Unmount ends a run's use of the container's volumes.
+func (v *Volumes) Unmount(s *container.Spec) {
+	for _, m := range mountsOf(s) {
+		if e := v.find(m.Name); e != nil && v.unmount(e, s.ID) {
+			v.publish(e.Name, events.ActionUnmount, map[string]string{"container": s.ID})
+		}
+	}
+}
+
+// unmount reports whether the container had the volume mounted.
+func (v *Volumes) unmount(e *entry, container string) bool {
+	e.op.Lock()
+	defer e.op.Unlock()
+	v.mu.Lock()
+	was := e.mounted[container]
+	delete(e.mounted, container)
+	v.mu.Unlock()
+	if !was {
+		return false
+	}
+
+	if err := v.unmountUnused(e); err != nil {
+		v.cfg.Log.Error("unmount volume", "volume", e.Name, "err", err)
+	}
+	return true
+}
+
+// unmountUnused unmounts a volume if no running container uses it. e.op must be held.
+func (v *Volumes) unmountUnused(e *entry) error {
+	v.mu.Lock()
+	used := len(e.mounted) > 0
+	v.mu.Unlock()
+	if used {
+		return nil
+	}
+	return v.local.Unmount(e.record())
+}

@@ -1,0 +1,121 @@
+package volumes
+
+import (
+	"errors"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/mirror"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Departure is a volume that is being copied to another host. It cannot be removed until Close.
+type Departure struct {
+	*mirror.Sender
+	v *Volumes
+	e *entry
+}
+
+// Depart begins a volume's move to the named host.
+func (v *Volumes) Depart(name, host string) (*Departure, error) {
+	if err := v.claim(name, "is moving to "+host); err != nil {
+		return nil, err
+	}
+
+	e := v.find(name)
+	if err := movable(name, e); err != nil {
+		v.unclaim(name)
+		return nil, err
+	}
+	return &Departure{Sender: mirror.NewSender(v.Path(name), v.cfg.Dir), v: v, e: e}, nil
+}
+
+func movable(name string, e *entry) error {
+	if e == nil {
+		return notFound(name)
+	}
+
+	switch r := e.record(); {
+	case r.MovedTo != "":
+		return retired(r)
+	case volume.Portable(r.Options):
+		return apierror.Invalid("volume %s is of type %s and keeps nothing on a host's disks: create it on the other host with the same options",
+			name, r.Options["type"])
+	case len(r.Options) > 0:
+		return apierror.Invalid("volume %s only refers to %s on its host: copy that with minictl volume export and import, "+
+			"then use minictl service bind", name, r.Options["device"])
+	}
+	return nil
+}
+
+func retired(r *volume.Volume) error {
+	return apierror.Conflict("volume %s has moved to %s, and the copy here is out of date: mount it read-only, "+
+		"bring it back with minictl volume move %[1]s self, or remove it with minictl volume rm %[1]s", r.Name, r.MovedTo)
+}
+
+func unresolved(r *volume.Volume) error {
+	return apierror.Conflict("volume %s may be the only copy, because %s has not confirmed its move: "+
+		"bring that host back, or give it up with minictl node rm %[2]s", r.Name, r.MovedTo)
+}
+
+// Record returns the record that the volume gets on its new host.
+func (d *Departure) Record() volume.Volume { return d.e.essence() }
+
+// Size returns the disk space that the volume takes, in bytes.
+func (d *Departure) Size() (int64, error) { return d.v.local.Allocated(d.e.Name) }
+
+// Freeze refuses all further mounts until Close, and reports whether the last one has ended. Exports may go on.
+func (d *Departure) Freeze() (idle bool) {
+	mounts, exports := d.v.freeze(d.e)
+	return mounts == exports
+}
+
+// Retire durably gives the volume up. It cannot be removed until Resolve tells whether the other host has taken it.
+func (d *Departure) Retire(host string, h volume.Handover) error {
+	return d.v.amend(d.e, func(r *volume.Volume) { r.MovedTo, r.Handover, r.For = host, h, "" })
+}
+
+// Close ends the departure. Unless the volume is retired, it can be used as before.
+func (d *Departure) Close() {
+	d.Sender.Close()
+	d.v.unclaim(d.e.Name)
+}
+
+// Unresolved returns the handovers that await Resolve.
+func (v *Volumes) Unresolved() map[volume.Handover]bool {
+	open := map[volume.Handover]bool{}
+	for _, e := range v.all() {
+		if h := e.record().Handover; h.Move != "" {
+			open[h] = true
+		}
+	}
+	return open
+}
+
+// Resolve ends a handover. If the other host has not taken the volumes, and never will, they are this host's again.
+func (v *Volumes) Resolve(h volume.Handover, taken bool) (err error) {
+	for _, e := range v.all() {
+		if e.record().Handover != h {
+			continue
+		}
+		err = errors.Join(err, v.amend(e, func(r *volume.Volume) {
+			if r.Handover = (volume.Handover{}); !taken {
+				r.MovedTo = ""
+			}
+		}))
+	}
+	return err
+}
+
+// amend changes a volume's record, and announces that.
+func (v *Volumes) amend(e *entry, change func(*volume.Volume)) error {
+	e.op.Lock()
+	defer e.op.Unlock()
+
+	if err := v.update(e, change); err != nil {
+		return err
+	}
+	v.publish(e.Name, events.ActionUpdate, nil)
+	return nil
+}

@@ -1,0 +1,199 @@
+// Package move moves volumes between hosts, together with the replicas that are bound to them.
+//
+// The host that has the volumes, the source, leads:
+//
+//  1. It copies them to the target while they are in use, until little is left.
+//  2. It writes holds, which stop the replicas, and freezes the volumes.
+//  3. It copies the rest. The target verifies it and writes it to disk.
+//  4. It retires its copies, on disk.
+//  5. The target commits its copies, on disk. This decides the move.
+//  6. Either host rebinds the replicas and deletes the holds, in one transaction.
+//
+// Before step 4, a failure or a restart of either daemon ends the move, and the target can no longer commit. From then on
+// the source asks the target for the outcome until it gets one, and takes its copies back if step 5 did not happen. So
+// two copies are never writable at once. The decision is not kept in the cluster's store, which a recovery can set back.
+package move
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// callTimeout bounds a request that copies no data.
+const callTimeout = 15 * time.Second
+
+// Cluster identifies this host.
+type Cluster interface {
+	Self() cluster.Node
+}
+
+// Peers reaches the other members.
+type Peers interface {
+	Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error)
+}
+
+// Nodes describes the cluster's hosts.
+type Nodes interface {
+	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
+	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
+}
+
+// Containers are this host's containers.
+type Containers interface {
+	ContainerList(ctx context.Context, o api.ListOptions) ([]container.Summary, error)
+}
+
+// Config holds the dependencies of a [Mover].
+type Config struct {
+	Log        *slog.Logger
+	Cluster    Cluster
+	Store      store.Store
+	Peers      Peers
+	Nodes      Nodes
+	Containers Containers
+	Volumes    *volumes.Volumes
+	// Explain turns an error of the store into one for the user.
+	Explain func(what string, err error) error
+}
+
+// Mover plays this host's part in moves. Call Run, so that interrupted ones are resolved.
+type Mover struct {
+	cfg      Config
+	outgoing table[source]
+	incoming table[target]
+}
+
+// New returns a Mover.
+func New(cfg Config) *Mover { return &Mover{cfg: cfg} }
+
+func (m *Mover) self() string { return string(m.cfg.Cluster.Self().ID) }
+
+// VolumeMove finds the host that has the volumes, and has it move them. If ctx ends before the handover, they stay.
+func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api.Progress) error {
+	names := slices.Compact(slices.Sorted(slices.Values(req.Volumes)))
+	if len(names) == 0 || req.To == "" {
+		return apierror.Invalid("a move needs at least one volume and a host")
+	}
+
+	to, err := m.cfg.Nodes.NodeInspect(ctx, req.To)
+	if err != nil {
+		return err
+	}
+	from, err := m.locate(ctx, names, req.From, to)
+	if err != nil {
+		return err
+	}
+	if from.ID == to.ID {
+		p.Stream(fmt.Sprintf("%s already has %s.\n", hostname(to), list(names)))
+		return nil
+	}
+
+	lines, err := m.open(ctx, from.ID, request{Op: opMove, Names: names, Node: to.ID})
+	if err != nil {
+		return err
+	}
+	defer lines.Close()
+
+	for dec := json.NewDecoder(lines); ; {
+		var l line
+		switch err := dec.Decode(&l); {
+		case err != nil:
+			return apierror.Unavailable("lost contact with %s, which completes or undoes the move by itself; "+
+				"repeat the command when it is back", hostname(from))
+		case l.Done:
+			return l.err()
+		case l.Volume != "":
+			p.Status(l.Text, l.Volume, l.Current, l.Total)
+		default:
+			p.Stream(l.Text + "\n")
+		}
+	}
+}
+
+// locate returns the one host that has all the volumes.
+func (m *Mover) locate(ctx context.Context, names []string, from string, to swarm.Node) (source swarm.Node, err error) {
+	v, err := m.look(ctx, true)
+	if err != nil {
+		return source, err
+	}
+	m.refreshCopies(ctx, v, names)
+
+	home := v.home
+	if from != "" {
+		chosen, err := m.cfg.Nodes.NodeInspect(ctx, from)
+		if err != nil {
+			return source, err
+		}
+		home = func(name string) (swarm.Node, error) { return v.chosen(name, chosen, to) }
+	}
+
+	for i, name := range names {
+		n, err := home(name)
+		if err != nil {
+			return source, err
+		}
+		if i > 0 && n.ID != source.ID {
+			return source, apierror.Invalid("volume %s is on %s, but %s is on %s: move them separately",
+				names[0], hostname(source), name, hostname(n))
+		}
+		source = n
+	}
+	return source, nil
+}
+
+// refreshCopies replaces the reports of the hosts that answer, because a report lags behind a volume's creation.
+func (m *Mover) refreshCopies(ctx context.Context, v *view, names []string) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, n := range v.nodes {
+		wg.Go(func() {
+			if !ready(n) {
+				return
+			}
+			if a, err := m.ask(ctx, n.ID, request{Op: opCopies, Names: names}); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				v.copies[n.ID] = a.Copies
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (m *Mover) copies(names []string) (found []volume.Copy) {
+	for _, name := range names {
+		if c, err := m.cfg.Volumes.Copy(name); err == nil {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// NodeVolumes returns the volumes that tie replicas to a host.
+func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes, error) {
+	n, err := m.cfg.Nodes.NodeInspect(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	v, err := m.look(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return v.groups(n.ID), nil
+}

@@ -1,0 +1,291 @@
+package move
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/docker/go-units"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+const (
+	// The replicas are stopped after a pass of less than smallPass bytes, or one that was not half of the one before.
+	smallPass = 8 << 20
+
+	progressInterval = 200 * time.Millisecond
+	// backlog is how many lines wait for a slow client. More are dropped, so that it cannot prolong the downtime.
+	backlog = 256
+)
+
+// source is a move as the host that has the volumes sees it.
+type source struct {
+	*Mover
+	volume.Handover
+	names    []string
+	from, to string // the hosts' names
+
+	departures map[string]*volumes.Departure
+	sizes      map[string]int64
+	passes     chan io.ReadCloser // the pass that the target is about to read
+	lines      chan line
+
+	plan    plan
+	stopped time.Time
+}
+
+// lead carries out a move, and writes its progress and result to w.
+func (m *Mover) lead(ctx context.Context, r request, w io.Writer) error {
+	s := &source{
+		Mover: m, Handover: volume.Handover{Move: state.NewID(), Node: r.Node},
+		names: r.Names, from: m.cfg.Cluster.Self().Name, to: m.nameOf(ctx, r.Node),
+		departures: map[string]*volumes.Departure{}, sizes: map[string]int64{},
+		passes: make(chan io.ReadCloser, 1), lines: make(chan line, backlog),
+	}
+
+	go func() {
+		defer close(s.lines)
+		s.lines <- result(s.run(ctx))
+	}()
+
+	var err error
+	for l := range s.lines {
+		err = json.NewEncoder(w).Encode(l)
+	}
+	return err
+}
+
+func (s *source) show(l line) {
+	select {
+	case s.lines <- l:
+	default:
+	}
+}
+
+func (s *source) say(format string, a ...any) { s.show(line{Text: fmt.Sprintf(format, a...)}) }
+
+func (s *source) run(ctx context.Context) error {
+	if err := s.move(ctx); err != nil {
+		return err
+	}
+	s.cfg.Log.Info("moved volumes", "volume", list(s.names), "node", s.Node)
+
+	s.awaitReplicas(ctx)
+	s.say("Moved %s to %s. The old copy stays on %s until you run there: minictl volume rm %s", list(s.names), s.to, s.from, words(s.names))
+	return nil
+}
+
+func (s *source) move(ctx context.Context) error {
+	s.outgoing.put(s.Move, s)
+	defer s.outgoing.delete(s.Move)
+
+	session, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	if err := s.prepare(session, cancel); err != nil {
+		s.thaw()
+		return fmt.Errorf("cannot move %s to %s: %w", list(s.names), s.to, err)
+	}
+
+	failed := s.transfer(session)
+	failed = cmp.Or(context.Cause(session), failed)
+	s.thaw()
+
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), 2*callTimeout)
+	defer stop()
+	return s.conclude(ctx, failed)
+}
+
+// prepare checks the move on both hosts. From then on, lost is called if the target fails.
+func (s *source) prepare(ctx context.Context, lost context.CancelCauseFunc) error {
+	expect := request{Op: opExpect, Move: s.Move, Node: s.self()}
+	for _, name := range s.names {
+		d, err := s.cfg.Volumes.Depart(name, s.to)
+		if err != nil {
+			return err
+		}
+		s.departures[name] = d
+
+		if s.sizes[name], err = d.Size(); err != nil {
+			return err
+		}
+		expect.Records, expect.Size = append(expect.Records, d.Record()), expect.Size+s.sizes[name]
+	}
+
+	if err := s.check(ctx); err != nil {
+		return err
+	}
+
+	go s.watchTarget(ctx, lost)
+	session, err := s.open(ctx, s.Node, expect)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+
+	go func() {
+		defer session.Close()
+		_, _ = io.Copy(io.Discard, session)
+		lost(apierror.Unavailable("lost contact with %s", s.to))
+	}()
+	return nil
+}
+
+// watchTarget notices a daemon that hangs, whose connections stay open.
+func (s *source) watchTarget(ctx context.Context, lost context.CancelCauseFunc) {
+	lost(poll(ctx, time.Second, func() (bool, error) {
+		if n, err := s.cfg.Nodes.NodeInspect(ctx, s.Node); err != nil || !ready(n) {
+			return false, apierror.Unavailable("%s is down", s.to)
+		}
+		return false, nil
+	}))
+}
+
+func (s *source) check(ctx context.Context) error {
+	v, err := s.look(ctx, true)
+	if err != nil {
+		return err
+	}
+	users, err := s.users(ctx, s.names...)
+	if err != nil {
+		return err
+	}
+
+	s.plan, err = v.plan(s.names, s.self(), s.Node, users)
+	return err
+}
+
+func (s *source) thaw() {
+	for _, d := range s.departures {
+		d.Close()
+	}
+}
+
+// transfer takes the move as far as the target's commit.
+func (s *source) transfer(ctx context.Context) error {
+	for _, warning := range s.plan.warnings {
+		s.say("Warning: %s.", warning)
+	}
+
+	s.say("Copying %s from %s to %s", list(s.names), s.from, s.to)
+	for before := int64(math.MaxInt64); ; {
+		sent, err := s.pass(ctx)
+		if err != nil {
+			return err
+		}
+		if sent < smallPass || sent > before/2 {
+			break
+		}
+		before = sent
+	}
+
+	if err := s.check(ctx); err != nil { // hours may have passed
+		return err
+	}
+	if err := s.stopReplicas(ctx); err != nil {
+		return err
+	}
+
+	failpoint.Reach("move-frozen")
+	if _, err := s.pass(ctx); err != nil {
+		return err
+	}
+
+	for _, d := range s.departures {
+		if err := d.Retire(s.to, s.Handover); err != nil {
+			return err
+		}
+		failpoint.Reach("move-retired")
+	}
+
+	_, err := s.ask(ctx, s.Node, request{Op: opCommit, Move: s.Move})
+	failpoint.Reach("move-handed")
+	return err
+}
+
+// conclude lets the replicas start on whichever host has the volumes now. What it cannot do is left to Run.
+func (s *source) conclude(ctx context.Context, failed error) error {
+	stays := fmt.Errorf("move %s to %s: %w; the data stays on %s", list(s.names), s.to, failed, s.from)
+	if !s.cfg.Volumes.Unresolved()[s.Handover] {
+		_ = s.release(ctx, s.Move)
+		return stays
+	}
+
+	switch taken, err := s.resolve(ctx, s.Handover); {
+	case taken && err != nil:
+		return apierror.Unavailable("%s has taken %s, and replicas follow once the cluster can record that: %v", s.to, list(s.names), err)
+	case err != nil:
+		return apierror.Unavailable("the handover of %s was interrupted: %v. It is completed or undone when %s answers; "+
+			"if that host is lost, minictl node rm %[3]s returns the data to %s", list(s.names), err, s.to, s.from)
+	case !taken:
+		return stays
+	}
+	return nil
+}
+
+// pass brings the target's copies up to date, and returns how many bytes that took.
+func (s *source) pass(ctx context.Context) (total int64, err error) {
+	for _, name := range s.names {
+		sent, err := s.send(ctx, name)
+		if err != nil {
+			return 0, err
+		}
+		total += sent
+
+		what := "Copied and verified " + units.HumanSize(float64(sent))
+		if _, first := s.sizes[name]; !first {
+			what += " of changes"
+		}
+		s.show(line{Volume: name, Text: what})
+		delete(s.sizes, name) // the size of later passes is unknown
+	}
+	return total, nil
+}
+
+// send has the target fetch one pass, because streams carry data only towards the caller.
+func (s *source) send(ctx context.Context, name string) (sent int64, err error) {
+	var shown time.Time
+	count := func(bytes int) {
+		if sent += int64(bytes); time.Since(shown) >= progressInterval {
+			shown = time.Now()
+			s.show(line{Volume: name, Text: "Copying", Current: sent, Total: s.sizes[name]})
+		}
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	r, w := io.Pipe()
+	s.passes <- r
+
+	var g errgroup.Group
+	g.Go(func() error {
+		err := s.departures[name].Send(ctx, w, count)
+		return errors.Join(err, w.CloseWithError(err))
+	})
+
+	_, err = s.call(ctx, s.Node, request{Op: opFetch, Move: s.Move, Volume: name})
+	cancel()
+	err = cmp.Or(err, r.Close(), g.Wait())
+	return sent, err
+}
+
+// read hands the target the pass that it was told to fetch.
+func (m *Mover) read(r request) (io.ReadCloser, error) {
+	if s := m.outgoing.get(r.Move); s != nil {
+		select {
+		case pass := <-s.passes:
+			return pass, nil
+		default:
+		}
+	}
+	return nil, errUnknownMove
+}

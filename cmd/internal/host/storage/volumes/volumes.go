@@ -1,0 +1,259 @@
+// Package volumes implements docker's volume commands, and tracks which containers use which volumes.
+//
+// A volume is used by every container that references it, running or not, and cannot be removed while in use. It is
+// mounted only for running containers.
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// Config holds the dependencies of [Volumes].
+type Config struct {
+	Log    *slog.Logger
+	Events *eventlog.Feed
+	State  *state.DB
+	Dir    string // parent directory of the volumes
+	// RootFS calls fn with the root of a container that does not run.
+	RootFS func(ctx context.Context, container string, fn func(root string) error) error
+	// Bound returns the names of the volumes that hold a service's data. Optional.
+	Bound func(ctx context.Context, here []volume.Copy) ([]string, error)
+}
+
+// Volumes manages this host's volumes. The lock order is entry.op, then Volumes.mu.
+type Volumes struct {
+	cfg   Config
+	local *volume.Local
+
+	mu     sync.Mutex // guards what follows, and every entry's maps
+	byName map[string]*entry
+	claims map[string]*claim
+}
+
+// entry is one volume with its users.
+type entry struct {
+	Name   string
+	stored atomic.Pointer[volume.Volume] // see record and update
+
+	op      sync.Mutex      // serializes create, fill, mount, unmount and remove
+	users   map[string]bool // containers that reference it
+	mounted map[string]bool // users that are running, and borrowers
+	exports int             // borrowers that only read; guarded like the maps
+	gone    bool            // removed, being removed, or never made; written with both locks held
+}
+
+// New returns an empty Volumes. Call Restore to load the existing ones.
+func New(cfg Config) *Volumes {
+	return &Volumes{cfg: cfg, local: volume.NewLocal(cfg.Dir), byName: map[string]*entry{}, claims: map[string]*claim{}}
+}
+
+func newEntry(v volume.Volume) *entry {
+	e := &entry{Name: v.Name, users: map[string]bool{}, mounted: map[string]bool{}}
+	e.stored.Store(&v)
+	return e
+}
+
+// record returns the volume's record, which must not be modified.
+func (e *entry) record() *volume.Volume { return e.stored.Load() }
+
+// essence returns the part of the record that goes with the data.
+func (e *entry) essence() volume.Volume {
+	r := e.record()
+	return volume.Volume{Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity()}
+}
+
+// update changes a volume's record, on disk first. e.op must be held.
+func (v *Volumes) update(e *entry, change func(*volume.Volume)) error {
+	r := *e.record()
+	change(&r)
+	if err := v.cfg.State.Put(state.Volumes, e.Name, r); err != nil {
+		return fmt.Errorf("record volume %s: %w", e.Name, err)
+	}
+
+	e.stored.Store(&r)
+	return nil
+}
+
+// Path returns the directory that holds a volume's contents.
+func (v *Volumes) Path(name string) string { return v.local.Path(name) }
+
+// find returns a volume by its whole name; nil if there is none.
+func (v *Volumes) find(name string) *entry {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if e := v.byName[name]; e != nil && !e.gone {
+		return e
+	}
+	return nil
+}
+
+// all returns the volumes, sorted by name.
+func (v *Volumes) all() []*entry {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var out []*entry
+	for _, e := range v.byName {
+		if !e.gone {
+			out = append(out, e)
+		}
+	}
+	slices.SortFunc(out, func(a, b *entry) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+// usersOf lists the containers that name a volume.
+func (v *Volumes) usersOf(e *entry) []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	out := make([]string, 0, len(e.users))
+	for id := range e.users {
+		out = append(out, id)
+	}
+	slices.Sort(out)
+	return out
+}
+
+// obtain returns the named volume, creating it if necessary. It atomically adds user, unless empty, so that the volume
+// cannot be removed in between.
+func (v *Volumes) obtain(want volume.Volume, user string) (e *entry, made bool, err error) {
+	for {
+		v.mu.Lock()
+		e := v.byName[want.Name]
+		if c := v.claims[want.Name]; c != nil && e == nil {
+			v.mu.Unlock()
+			return nil, false, c.refuse(want.Name)
+		}
+		if made = e == nil; made {
+			e = newEntry(want)
+			e.op.Lock() // cannot block: e is not shared yet
+			v.byName[want.Name] = e
+		}
+		if user != "" {
+			e.users[user] = true // harmless if the volume is being removed
+		}
+		v.mu.Unlock()
+
+		if made {
+			err := v.make(e)
+			e.op.Unlock()
+			return e, true, err
+		}
+
+		e.op.Lock() // wait for a concurrent create or remove
+		gone := e.gone
+		e.op.Unlock()
+		if !gone {
+			if creator := e.record().For; creator != user {
+				v.clearCreator(e, creator) // somebody else wants it too
+			}
+			return e, false, nil
+		}
+	}
+}
+
+// make writes the record before it creates the directory, so that a crash leaves no orphaned directory. e.op must be
+// held.
+func (v *Volumes) make(e *entry) error {
+	err := v.cfg.State.Add(state.Volumes, e.Name, e.record())
+	if err == nil {
+		if _, err = v.local.Ensure(e.Name); err == nil && !e.record().Anonymous() {
+			err = v.local.Sync(e.Name) // or a power cut would look like a loss of data
+		}
+		if err == nil {
+			v.publish(e.Name, events.ActionCreate, nil)
+			return nil
+		}
+		_ = v.cfg.State.Delete(state.Volumes, e.Name)
+	}
+	v.forget(e)
+	return fmt.Errorf("create %s: %w", e.Name, err)
+}
+
+// forget takes a volume out of the table. e.op must be held.
+func (v *Volumes) forget(e *entry) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.gone = true
+	delete(v.byName, e.Name)
+}
+
+// remove marks the record first, so that the next daemon finishes a removal that this one could not. e.op must be held.
+func (v *Volumes) remove(e *entry) error {
+	if err := v.condemn(e); err != nil {
+		return err
+	}
+
+	record := *e.record()
+	record.Removing = true
+	err := v.cfg.State.Put(state.Volumes, e.Name, record)
+	if err == nil {
+		err = v.local.Remove(e.record())
+	}
+	if err == nil {
+		err = v.cfg.State.Delete(state.Volumes, e.Name)
+	}
+	if err != nil {
+		// What is left of it can still be used, and removed again.
+		record.Removing = false
+		_ = v.cfg.State.Put(state.Volumes, e.Name, record)
+		v.mu.Lock()
+		e.gone = false
+		v.mu.Unlock()
+		return err
+	}
+
+	v.forget(e)
+	v.publish(e.Name, events.ActionDestroy, nil)
+	return nil
+}
+
+// condemn marks a volume as gone if it may be removed. From then on obtain waits for the outcome. e.op must be held.
+func (v *Volumes) condemn(e *entry) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	switch c := v.claims[e.Name]; {
+	case e.gone:
+		return notFound(e.Name)
+	case len(e.users) > 0:
+		return inUse(e.Name, slices.Sorted(maps.Keys(e.users)))
+	case c != nil:
+		return c.refuse(e.Name)
+	case e.record().Handover.Move != "":
+		return unresolved(e.record())
+	case len(e.mounted) > 0:
+		return apierror.Conflict("remove %s: volume is being exported", e.Name)
+	}
+
+	e.gone = true
+	return nil
+}
+
+func notFound(name string) error { return apierror.NotFound("get %s: no such volume", name) }
+
+func inUse(name string, users []string) error {
+	return apierror.Conflict("remove %s: volume is in use - [%s]", name, strings.Join(users, ", "))
+}
+
+// publish publishes a volume event. It takes ownership of attrs, which may be nil.
+func (v *Volumes) publish(name string, action events.Action, attrs map[string]string) {
+	if attrs == nil {
+		attrs = map[string]string{}
+	}
+	attrs["driver"] = volume.Driver
+	v.cfg.Events.Publish(events.Message{Type: events.VolumeEventType, Action: action, Actor: events.Actor{ID: name, Attributes: attrs}})
+}

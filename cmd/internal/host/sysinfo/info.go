@@ -1,0 +1,203 @@
+package sysinfo
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"net/url"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/system"
+
+	"github.com/minictl/minictl/cmd/internal/api/compat"
+	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/oci"
+)
+
+// Version returns the server's half of docker version.
+func (sys *System) Version(ctx context.Context) (system.VersionResponse, error) {
+	commit, built := built()
+	v := system.VersionResponse{
+		Platform: system.PlatformInfo{Name: "minictl"}, Version: sys.cfg.Version, APIVersion: compat.MaxVersion, MinAPIVersion: compat.MinVersion,
+		Os: runtime.GOOS, Arch: runtime.GOARCH, GoVersion: runtime.Version(), KernelVersion: kernelVersion(),
+		GitCommit: commit, BuildTime: built,
+		Components: []system.ComponentVersion{
+			{Name: "Engine", Version: sys.cfg.Version, Details: map[string]string{
+				"ApiVersion": compat.MaxVersion, "MinAPIVersion": compat.MinVersion, "Os": runtime.GOOS, "Arch": runtime.GOARCH,
+				"GoVersion": runtime.Version(), "KernelVersion": kernelVersion(), "Experimental": "false",
+				"GitCommit": commit, "BuildTime": built,
+			}},
+		},
+	}
+
+	if sys.cfg.Witness {
+		return v, nil
+	}
+
+	v.Components = append(v.Components, system.ComponentVersion{Name: "containerd", Version: sys.cfg.Runtime.Version()})
+	if o := sys.cfg.Engine.DefaultRuntime(sys.cfg.Runtime.OCIRuntimes(ctx)); o.Version != "" {
+		v.Components = append(v.Components, system.ComponentVersion{Name: o.Name, Version: o.Version})
+	}
+	return v, nil
+}
+
+// built returns the commit that this program was built from and its time (RFC 3339), if the build recorded them.
+func built() (commit, at string) {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "", ""
+	}
+	for _, s := range info.Settings {
+		switch s.Key {
+		case "vcs.revision":
+			commit = s.Value
+		case "vcs.time":
+			at = s.Value
+		}
+	}
+	return commit, at
+}
+
+// securityOptions lists the protections that containers get by default.
+func securityOptions(h oci.Host) []string {
+	out := []string{"name=seccomp,profile=builtin"}
+	if h.AppArmor != "" {
+		out = []string{"name=apparmor", out[0]}
+	}
+	if h.CgroupV2 {
+		out = append(out, "name=cgroupns")
+	}
+	return out
+}
+
+// Info implements docker info.
+func (sys *System) Info(ctx context.Context) (system.Info, error) {
+	cfg := &sys.cfg
+	i := system.Info{
+		ID:              cfg.ID,
+		Name:            cfg.NodeName,
+		ServerVersion:   cfg.Version,
+		DockerRootDir:   cfg.Root,
+		NGoroutines:     runtime.NumGoroutine(),
+		SystemTime:      time.Now().Format(time.RFC3339Nano),
+		KernelVersion:   kernelVersion(),
+		OSType:          runtime.GOOS,
+		OperatingSystem: operatingSystem(),
+		Architecture:    machine(),
+		NCPU:            runtime.NumCPU(),
+		MemTotal:        engine.MemoryTotal(),
+		Swarm:           cfg.Members.SwarmInfo(ctx),
+	}
+	if cfg.Witness {
+		i.Warnings = []string{cfg.Members.WitnessNotice()}
+		return i, nil
+	}
+
+	images, err := cfg.Images.Images(ctx)
+	if err != nil {
+		return system.Info{}, err
+	}
+	i.Images = len(images)
+	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
+	i.Warnings = slices.Concat(cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.Networks.Warnings(ctx))
+
+	addKernel(&i, cfg.Host)
+	sys.addSettings(&i)
+	sys.addRuntime(ctx, &i)
+	sys.countContainers(&i)
+	return i, nil
+}
+
+// addKernel fills in which limits and protections the kernel offers.
+func addKernel(i *system.Info, h oci.Host) {
+	i.CgroupDriver, i.CgroupVersion = "cgroupfs", "1"
+	if h.CgroupV2 {
+		i.CgroupVersion = "2"
+	}
+
+	i.MemoryLimit, i.PidsLimit = true, true
+	i.CPUCfsPeriod, i.CPUCfsQuota, i.CPUShares, i.CPUSet = true, true, true, true
+	i.SwapLimit = !slices.Contains(h.Missing, oci.FlagMemorySwap)
+	i.OomKillDisable = !slices.Contains(h.Missing, oci.FlagOomKillDisable)
+
+	i.SecurityOptions = securityOptions(h)
+	i.IPv4Forwarding, i.FirewallBackend = true, &system.FirewallInfo{Driver: "nftables"}
+}
+
+func (sys *System) addSettings(i *system.Info) {
+	live := sys.cfg.Live()
+	i.Debug, i.Labels = live.Debug, append([]string{}, live.Labels...)
+	i.IndexServerAddress, i.RegistryConfig = "https://index.docker.io/v1/", registryConfig(live.Registries)
+	i.HTTPProxy, i.HTTPSProxy, i.NoProxy = proxy("HTTP_PROXY"), proxy("HTTPS_PROXY"), proxy("NO_PROXY")
+	i.LoggingDriver, i.LiveRestoreEnabled, i.CDISpecDirs = sys.cfg.LogDriver, true, []string{}
+}
+
+// addRuntime fills in containerd and the OCI runtimes. Docker has commits where this has versions; clients show either.
+func (sys *System) addRuntime(ctx context.Context, i *system.Info) {
+	rt := sys.cfg.Runtime
+	i.Driver, i.DriverStatus = rt.Snapshotter(), [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}}
+	i.InitBinary, i.InitCommit.ID, i.ContainerdCommit.ID = "minictl-init", sys.cfg.Version, rt.Version()
+
+	installed := rt.OCIRuntimes(ctx)
+	usual := sys.cfg.Engine.DefaultRuntime(installed)
+	i.DefaultRuntime, i.RuncCommit.ID = usual.Name, usual.Version // docker's client calls it runc's, whichever it is
+
+	i.Runtimes = map[string]system.RuntimeWithStatus{}
+	for _, o := range installed {
+		i.Runtimes[o.Name] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: o.Path}}
+		if w := o.Warning(); w != "" {
+			i.Warnings = append(i.Warnings, "WARNING: "+w)
+		}
+	}
+}
+
+func (sys *System) countContainers(i *system.Info) {
+	for _, c := range sys.cfg.Containers.All() {
+		i.Containers++
+		switch st := c.Status(); {
+		case st.State == mobycontainer.StatePaused:
+			i.ContainersPaused++
+		case st.Running():
+			i.ContainersRunning++
+		default:
+			i.ContainersStopped++
+		}
+	}
+}
+
+// proxy returns a proxy variable of the environment without its credentials.
+func proxy(name string) string {
+	value := cmp.Or(os.Getenv(name), os.Getenv(strings.ToLower(name)))
+	if u, err := url.Parse(value); err == nil && u.User != nil {
+		u.User = url.UserPassword("xxxxx", "xxxxx") // docker's
+		return u.String()
+	}
+	return value
+}
+
+// registryConfig returns the registry settings in docker info's form.
+func registryConfig(r image.Registries) *registry.ServiceConfig {
+	mirrors := append([]string{}, r.Mirrors...) // never null, as docker shows it
+	s := &registry.ServiceConfig{
+		InsecureRegistryCIDRs: []netip.Prefix{netip.MustParsePrefix("::1/128"), netip.MustParsePrefix("127.0.0.0/8")},
+		IndexConfigs:          map[string]*registry.IndexInfo{"docker.io": {Name: "docker.io", Mirrors: mirrors, Secure: true, Official: true}},
+		Mirrors:               mirrors,
+	}
+	for _, e := range r.Insecure {
+		if network, err := netip.ParsePrefix(e); err == nil {
+			s.InsecureRegistryCIDRs = append(s.InsecureRegistryCIDRs, network)
+			continue
+		}
+		s.IndexConfigs[e] = &registry.IndexInfo{Name: e, Mirrors: []string{}}
+	}
+	return s
+}

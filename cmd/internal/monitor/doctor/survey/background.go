@@ -1,0 +1,178 @@
+package survey
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// Mean intervals of the background checks: normally, and while something is wrong.
+const (
+	checkInterval   = 3 * time.Minute
+	recheckInterval = 20 * time.Second
+)
+
+// findingsTimeout bounds the wait for the other hosts' findings.
+const findingsTimeout = 300 * time.Millisecond
+
+// Run checks in the background until ctx ends. Each problem is logged once when it begins and once when it ends.
+func (s *Survey) Run(ctx context.Context) {
+	wait := recheckInterval
+	for {
+		select {
+		case <-time.After(wait/2 + rand.N(wait)): // jitter spreads out hosts that started together
+		case <-ctx.Done():
+			return
+		}
+		wait = checkInterval
+		if _, err := s.surveyLocal(ctx); err != nil {
+			continue // ctx has ended
+		}
+		if s.found.troubled() {
+			wait = recheckInterval
+		}
+	}
+}
+
+// note records the result of a survey and logs what changed.
+func (s *Survey) note(f doctor.Facts) {
+	begun, over := s.found.record(f, s.now())
+	for _, x := range begun {
+		s.log.Warn("connectivity problem found", "kind", x.Kind, "found", x.Cause, "help", strings.TrimSpace(x.Cure+" "+x.Advice), "on", x.On)
+	}
+	for _, x := range over {
+		s.log.Info("connectivity problem resolved", "kind", x.Kind, "found", x.Cause)
+	}
+}
+
+// Findings implements server.DoctorBackend. It merges the background results of all live hosts and sends no probes.
+func (s *Survey) Findings(ctx context.Context) []api.Finding {
+	self := s.cluster.Self().ID
+	own := s.found.snapshot()
+	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
+	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
+	defer cancel()
+
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, m := range s.cluster.Members() {
+		if m.ID == self || !m.Alive {
+			continue
+		}
+
+		wg.Go(func() {
+			a, err := call[confirmed](ctx, s, m.ID, streamFound, struct{}{})
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			surveys[m.ID] = a.Facts
+			for key, at := range a.Since {
+				if have, ok := since[key]; !ok || at.Before(have) {
+					since[key] = at
+				}
+			}
+		})
+	}
+	wg.Wait()
+
+	out := lasting(join(self, surveys))
+	for i := range out {
+		out[i].Since = since[keyOf(out[i])]
+	}
+	return out
+}
+
+func (s *Survey) serveFound(ctx context.Context, _ json.RawMessage) (io.ReadCloser, error) {
+	return answer(ctx, func(_ context.Context, emit func(any) error) error { return emit(s.found.snapshot()) }), nil
+}
+
+// tracker holds a host's background results. A problem may be transient, so it counts only once two surveys in a row
+// have found it.
+type tracker struct {
+	mu       sync.Mutex
+	suspects map[string]bool // findings of the last survey, by key
+	confirmed
+}
+
+// confirmed holds the last confirmed survey, in the form sent to other hosts.
+type confirmed struct {
+	Facts doctor.Facts         `json:"facts"`
+	Since map[string]time.Time `json:"since"` // by finding
+}
+
+// record adds a survey and returns the findings that began and those that ended.
+func (l *tracker) record(f doctor.Facts, now time.Time) (begun, over []api.Finding) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	was, is := lasting(l.Facts), lasting(f)
+	known, sure := l.suspects, true
+	l.suspects = map[string]bool{}
+	for _, x := range is {
+		l.suspects[keyOf(x)] = true
+		sure = sure && known[keyOf(x)]
+	}
+	if !sure {
+		return nil, nil
+	}
+
+	since := map[string]time.Time{}
+	for _, x := range is {
+		key := keyOf(x)
+		if at, ok := l.Since[key]; ok {
+			since[key] = at
+			continue
+		}
+		since[key] = now
+		begun = append(begun, x)
+	}
+
+	for _, x := range was {
+		if _, still := since[keyOf(x)]; !still {
+			over = append(over, x)
+		}
+	}
+
+	l.Facts, l.Since = f, since
+	return begun, over
+}
+
+// troubled reports whether the last survey found anything, confirmed or not.
+func (l *tracker) troubled() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.suspects) > 0
+}
+
+func (l *tracker) snapshot() confirmed {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	since := maps.Clone(l.Since)
+	if since == nil {
+		since = map[string]time.Time{}
+	}
+	return confirmed{l.Facts, since}
+}
+
+// keyOf identifies a finding across surveys.
+func keyOf(f api.Finding) string { return f.Kind + " " + f.On }
+
+// lasting returns the findings to track. It omits those that the daemon reports without probes, such as a host that is
+// down.
+func lasting(f doctor.Facts) []api.Finding {
+	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
+		return slices.Contains([]string{doctor.KindDown, doctor.KindNoLeader, doctor.KindOld}, x.Kind)
+	})
+}

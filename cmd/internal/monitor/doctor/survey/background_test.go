@@ -1,0 +1,43 @@
+package survey
+
+import (
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// TestTracker checks that a problem seen twice is reported once when it begins and once when it ends.
+func TestTracker(t *testing.T) {
+	healthy := doctor.Facts{Hosts: []doctor.Host{{Name: "host1", Responded: true}}}
+	broken := doctor.Facts{Hosts: []doctor.Host{{Name: "host1", Responded: true, NoForward: true}}}
+	start := time.Unix(1e9, 0)
+	var l tracker
+	for i, c := range []struct {
+		look        doctor.Facts
+		begun, over int
+		open        int
+	}{
+		{healthy, 0, 0, 0},
+		{broken, 0, 0, 0}, // may be transient
+		{healthy, 0, 0, 0},
+		{broken, 0, 0, 0},
+		{broken, 1, 0, 1},
+		{broken, 0, 0, 1},
+		{healthy, 0, 1, 0},
+		{healthy, 0, 0, 0},
+	} {
+		begun, over := l.record(c.look, start.Add(time.Duration(i)*time.Minute))
+		if len(begun) != c.begun || len(over) != c.over || len(l.snapshot().Since) != c.open {
+			t.Errorf("look %d: %v begin, %v are over, %v are open", i, begun, over, l.snapshot().Since)
+		}
+		for key, since := range l.snapshot().Since {
+			if want := start.Add(4 * time.Minute); !since.Equal(want) {
+				t.Errorf("look %d: %s since %s, want %s", i, key, since, want)
+			}
+		}
+		if l.troubled() != c.look.Hosts[0].NoForward {
+			t.Errorf("look %d: troubled is %t", i, l.troubled())
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package survey
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// Containers gives access to this host's containers and networks.
+type Containers interface {
+	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
+	NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error)
+	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
+}
+
+// containerRequest asks a host to describe one of its containers.
+type containerRequest struct {
+	Name string `json:"name"`
+}
+
+func (s *Survey) serveContainer(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var req containerRequest
+	if err := readRequest(request, &req); err != nil {
+		return nil, err
+	}
+	b, _, err := s.inspect(ctx, req.Name)
+	if err != nil {
+		return nil, err
+	}
+	return answer(ctx, func(_ context.Context, emit func(any) error) error { return emit(b) }), nil
+}
+
+// inspect describes a local container and returns the path of its sandbox.
+func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, string, error) {
+	containers := s.containers
+	if containers == nil {
+		return doctor.Container{}, "", fmt.Errorf("no container %s: this host has none: %w", name, errdefs.ErrNotFound)
+	}
+
+	c, err := containers.ContainerInspect(ctx, name, false)
+	if err != nil {
+		return doctor.Container{}, "", err
+	}
+
+	b := doctor.Container{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster.Self().Name, Running: c.State.Running}
+	for key, ep := range c.NetworkSettings.Networks {
+		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress}
+		if !p.Addr.IsValid() {
+			p.Addr = ep.GlobalIPv6Address
+		}
+		if n, err := containers.NetworkInspect(ctx, ep.NetworkID, "", false); err == nil {
+			p.Network, p.Global = n.Name, n.Scope != "local"
+			if icc, err := strconv.ParseBool(n.Options[optionICC]); err == nil && n.Driver == "bridge" {
+				p.NoICC = !icc
+			}
+			for _, pool := range n.IPAM.Config {
+				if n.Driver == "macvlan" && pool.Subnet.Contains(p.Addr) {
+					p.LAN = pool.Subnet
+				}
+			}
+		}
+		b.Endpoints = append(b.Endpoints, p)
+	}
+
+	slices.SortFunc(b.Endpoints, func(a, b doctor.Endpoint) int { return strings.Compare(a.Network, b.Network) })
+	if c.State.Pid > 0 {
+		b.Listens = listeners(c.State.Pid)
+		if c.ResolvConfPath != "" {
+			b.Nameserver = foreignNameserver(fmt.Sprintf("/proc/%d/root", c.State.Pid))
+		}
+	}
+	return b, c.NetworkSettings.SandboxKey, nil
+}
+
+// optionICC is the bridge option that allows traffic between containers.
+const optionICC = "com.docker.network.bridge.enable_icc"
+
+// listeners returns the listening TCP sockets in a process's network namespace (proc(5), /proc/net/tcp).
+func listeners(pid int) []netip.AddrPort {
+	var out []netip.AddrPort
+	for _, file := range []string{"tcp", "tcp6"} {
+		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, file))
+		if err != nil {
+			continue // the process has exited, or IPv6 is disabled
+		}
+		for line := range strings.Lines(string(b)) {
+			const listening = "0A"
+			if f := strings.Fields(line); len(f) > 3 && f[3] == listening {
+				if a, ok := socketAddr(f[1]); ok && a.Addr().String() != resolver {
+					out = append(out, a)
+				}
+			}
+		}
+	}
+	return out
+}
+
+// socketAddr parses an address from /proc/net/tcp: 32-bit words in host byte order, a colon and the port.
+func socketAddr(s string) (netip.AddrPort, bool) {
+	addr, port, _ := strings.Cut(s, ":")
+	a, err := hex.DecodeString(addr)
+	p, err2 := hex.DecodeString(port)
+	if err != nil || err2 != nil || len(a)%4 != 0 || len(p) != 2 {
+		return netip.AddrPort{}, false
+	}
+	for i := 0; i < len(a); i += 4 {
+		binary.NativeEndian.PutUint32(a[i:], binary.BigEndian.Uint32(a[i:]))
+	}
+	out, ok := netip.AddrFromSlice(a)
+	return netip.AddrPortFrom(out.Unmap(), binary.BigEndian.Uint16(p)), ok
+}
+
+// find searches all hosts for a container. It also returns the hosts that did not respond.
+func (s *Survey) find(ctx context.Context, name string) (found doctor.Container, unanswered []string) {
+	found = doctor.Container{Name: name}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, m := range s.cluster.Members() {
+		if m.Witness {
+			continue
+		}
+
+		wg.Go(func() {
+			b, err := call[doctor.Container](ctx, s, m.ID, streamContainer, containerRequest{name})
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case errdefs.IsNotFound(err), errdefs.IsInvalidArgument(err): // an invalid name matches no container
+			case err != nil:
+				unanswered = append(unanswered, m.Name)
+			case found.Host == "" || !found.Running && b.Running:
+				found = b
+			}
+		})
+	}
+	wg.Wait()
+	slices.Sort(unanswered)
+	return found, unanswered
+}

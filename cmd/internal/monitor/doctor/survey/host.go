@@ -1,0 +1,148 @@
+package survey
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// host returns this host's report about itself.
+func (s *Survey) host(ctx context.Context) doctor.Host {
+	return s.hostAmong(ctx, s.cluster.Self(), s.others())
+}
+
+// hostAmong returns the report for this host as the node self, with peers at the addresses in others.
+func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
+	h := identity(self)
+	h.Responded = true
+	h.NoLeader = !s.cluster.Status().HasLeader
+	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
+		h.MTU = self.MTU
+	}
+
+	if refusals, err := s.rules.Refusals(ctx, others, wanted(self)); err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	} else {
+		for _, r := range refusals {
+			h.Refusals = append(h.Refusals, refusal(r))
+		}
+	}
+	if self.Witness {
+		return h // a witness runs no containers
+	}
+
+	if forward, err := nl.Sysctl(nl.Forwarding); err == nil && forward == "0" && bridged() {
+		h.NoForward = true
+	}
+	h.Overlaps = s.overlaps(ctx, self.Routes)
+
+	blocks, err := s.rules.Blocks(ctx)
+	if err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	}
+	for _, b := range blocks {
+		if b.Port == 0 { // blocked ports are in Refusals
+			h.Obstacles = append(h.Obstacles, doctor.Obstacle{Cause: b.Cause(), Cure: b.Help()})
+		}
+	}
+	return h
+}
+
+// tunnelFailure returns the kind of finding for an error from creating a VXLAN device, or "" if there is none.
+func tunnelFailure(err error) string {
+	switch {
+	case errors.Is(err, unix.EADDRINUSE):
+		return doctor.KindPortInUse
+	case errors.Is(err, unix.EOPNOTSUPP):
+		return doctor.KindModule
+	}
+	return ""
+}
+
+// overlaps returns the cluster-wide networks that cover one of this host's routes. A route wider than the network does
+// not count: the subnet was presumably cut from it on purpose.
+func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.Overlap {
+	containers := s.containers
+	if containers == nil {
+		return nil
+	}
+
+	networks, err := containers.NetworkList(ctx, nil)
+	if err != nil {
+		return nil // the networks are not known yet
+	}
+
+	var out []doctor.Overlap
+	for _, n := range networks {
+		for _, c := range n.IPAM.Config {
+			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return r.Bits() >= c.Subnet.Bits() && r.Overlaps(c.Subnet) })
+			if n.Scope != "local" && i >= 0 {
+				out = append(out, doctor.Overlap{Network: n.Name, Subnet: c.Subnet, Route: routes[i]})
+			}
+		}
+	}
+	return out
+}
+
+// identity returns what every member knows about a node without asking it.
+func identity(n cluster.Node) doctor.Host {
+	return doctor.Host{Name: n.Name, Addr: n.Addr, DataPath: netip.AddrPortFrom(n.DataPath, n.DataPathPort), Witness: n.Witness, MTU: n.MTU}
+}
+
+// others returns the control and data path addresses of the other members.
+func (s *Survey) others() []netip.Addr {
+	var out []netip.Addr
+	for _, m := range s.cluster.Members() {
+		if m.ID == s.cluster.Self().ID {
+			continue
+		}
+		for _, a := range []netip.Addr{m.Addr.Addr(), m.DataPath} {
+			if a.IsValid() && !slices.Contains(out, a) {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+// wanted returns the ports that must be open between members.
+func wanted(n cluster.Node) []firewall.Wanted {
+	return []firewall.Wanted{{TCP: true, Port: n.Addr.Port()}, {Port: n.Addr.Port()}, {Port: n.DataPathPort, Untracked: true}}
+}
+
+func refusal(r firewall.Refusal) doctor.Refusal {
+	p := doctor.Port{Proto: "udp", Number: r.Wanted.Port}
+	if r.Wanted.TCP {
+		p.Proto = "tcp"
+	}
+	return doctor.Refusal{Firewall: r.Owner, Family: r.Family, Table: r.Table, Chain: r.Chain, Out: r.Out, Port: p}
+}
+
+// deviceOf returns the name and MTU of the interface that has an address.
+func deviceOf(a netip.Addr) (name string, mtu int) {
+	all, _ := net.Interfaces()
+	for _, i := range all {
+		addrs, _ := i.Addrs() // fails only if the interface was just removed
+		for _, x := range addrs {
+			if p, err := netip.ParsePrefix(x.String()); err == nil && p.Addr().Unmap() == a {
+				return i.Name, i.MTU
+			}
+		}
+	}
+	return "", 0
+}
+
+// bridged reports whether the host has a bridge, whose containers need IP forwarding.
+func bridged() bool {
+	links, err := nl.LinksHere()
+	return err == nil && slices.ContainsFunc(links, func(l nl.Link) bool { return l.Kind == "bridge" && l.Up })
+}

@@ -1,0 +1,258 @@
+package survey
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/transport"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver/probe"
+)
+
+// A path counts as blocked only if nothing arrives in any round. The times are generous because a busy host answers
+// late.
+const (
+	rounds    = 5
+	roundTime = 500 * time.Millisecond
+	callTime  = 2500 * time.Millisecond // TCP connect timeout; allows for one retransmitted SYN
+)
+
+// probePath probes the path to a member. It also returns the member's report, or its last one if it does not respond.
+// Offloads are probed only if sender is not nil.
+func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Member, sender *probe.Sender) (doctor.Path, doctor.Host) {
+	w := doctor.Path{From: self.Name, To: to.Name}
+	pinged := make(chan bool, 1)
+	go func() { pinged <- len(ping(ctx, self.Addr.Addr(), to.Addr.Addr(), []int{0})) > 0 }()
+	if w.Control = contact(ctx, self.Addr.Addr(), to.Addr); w.Control != doctor.Answered {
+		w.Pings = <-pinged
+	}
+
+	t := prober{s: s, path: &w, self: self, to: to, sender: sender, events: make(chan watchEvent), intact: map[probe.Offload]int{}}
+	rand.Read(t.token[:])
+	watching, cancel := context.WithTimeout(ctx, watchTime)
+	defer cancel()
+
+	if w.Control != doctor.Answered { // an existing connection still works if the firewall blocks only new ones
+		timeout := callTime
+		if !w.Pings {
+			timeout = roundTime // the host is probably off
+		}
+		dead := time.AfterFunc(timeout, cancel)
+		t.alive = func() { dead.Stop() }
+	}
+
+	r, err := s.peers.Stream(watching, to.ID, streamWatch, watchRequest{t.token, self})
+	switch {
+	case err == nil:
+		defer r.Close()
+		go t.listen(watching, r)
+		t.run(watching)
+	case errdefs.IsNotImplemented(err):
+		w.Old = true
+	case w.Control == doctor.Answered && errdefs.IsPermissionDenied(err):
+		w.Refused = err.Error()
+		w.Clone = strings.Contains(w.Refused, transport.ErrCopy.Error()) // only the text crosses the wire
+	case w.Control == doctor.Answered:
+		w.WatchError = err.Error()
+		if errors.Is(err, context.DeadlineExceeded) { // the TLS handshake may exceed the path MTU
+			w.MTU = min(self.MTU, to.MTU)
+			w.PathMTU = searchMTU(w.MTU, func(sizes []int) []int { return ping(ctx, self.Addr.Addr(), to.Addr.Addr(), sizes) })
+		}
+	}
+
+	if t.peer.Responded {
+		s.remember(t.peer)
+		return w, t.peer
+	}
+	return w, s.recall(identity(to.Node))
+}
+
+func (s *Survey) remember(h doctor.Host) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.known[h.Name] = h
+}
+
+// recall returns the last report of a host that does not respond now, or h if there is none.
+func (s *Survey) recall(h doctor.Host) doctor.Host {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known, ok := s.known[h.Name]; ok && known.Addr == h.Addr {
+		known.Responded, known.ClockOffset, known.NoLeader, known.NoTunnel = false, 0, false, ""
+		return known
+	}
+	return h
+}
+
+// prober holds the state of the probes on one path.
+type prober struct {
+	s      *Survey
+	path   *doctor.Path
+	self   doctor.Host
+	to     cluster.Member
+	token  probe.Token
+	events chan watchEvent
+	peer   doctor.Host
+	alive  func() // called when the peer first responds; may be nil
+
+	sender *probe.Sender
+	intact map[probe.Offload]int // number of VXLAN probes that the peer accepted
+}
+
+// listen forwards the peer's events until the stream ends.
+func (t *prober) listen(ctx context.Context, r io.Reader) {
+	defer close(t.events)
+	from := json.NewDecoder(io.LimitReader(r, maxAnswer))
+	for {
+		var n watchEvent
+		if from.Decode(&n) != nil {
+			return
+		}
+		select {
+		case t.events <- n:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// run sends probes until every kind has arrived or the rounds are used up.
+func (t *prober) run(ctx context.Context) {
+	asked := t.s.now()
+	hello, ok := <-t.events
+	if !ok || hello.Host == nil {
+		t.path.WatchError = "no response in time"
+		return
+	}
+
+	if t.alive != nil {
+		t.alive()
+	}
+
+	t.peer = *hello.Host
+	t.peer.Responded = true
+	t.peer.ClockOffset = hello.Time.Sub(asked.Add(t.s.now().Sub(asked) / 2))
+
+	w := t.path
+	w.MTU = min(t.self.MTU, t.peer.MTU)
+	w.Gossip.Tried, w.WatchError = true, hello.WatchError
+	w.Tunnel.Tried = hello.WatchError == "" && !t.self.Witness && !t.peer.Witness && t.peer.DataPath.IsValid()
+
+	done := func() bool { return w.Gossip.Accepted && (!w.Tunnel.Tried || w.Tunnel.Accepted && w.PathMTU >= w.MTU) }
+	for i := 0; i < rounds && !done() && ctx.Err() == nil; i++ {
+		if !w.Gossip.Accepted {
+			err := t.s.peers.SendProbe(t.to.ID, transport.ProbeToken(t.token))
+			w.Gossip.BlockedOut = errors.Is(err, unix.EPERM)
+		}
+		if w.Tunnel.Tried && (!w.Tunnel.Accepted || w.PathMTU < w.MTU) {
+			t.send([]int{0, w.MTU})
+		}
+		t.await(ctx, roundTime, done)
+	}
+
+	switch {
+	case !w.Tunnel.Accepted || ctx.Err() != nil:
+	case w.PathMTU < w.MTU:
+		w.PathMTU = searchMTU(w.MTU, t.trySizes(ctx))
+	case hello.Offloads && t.sender != nil:
+		t.checkOffloads(ctx)
+	}
+}
+
+func (t *prober) send(sizes []int) {
+	left, err := probe.Send(t.self.DataPath.Addr(), t.peer.DataPath, t.token, sizes)
+	t.path.Tunnel.BlockedOut = err == nil && !slices.Contains(left, true)
+}
+
+// await processes the peer's events until enough reports true or d has passed.
+func (t *prober) await(ctx context.Context, d time.Duration, enough func() bool) {
+	over := time.NewTimer(d)
+	defer over.Stop()
+
+	for !enough() {
+		select {
+		case n, ok := <-t.events:
+			if !ok {
+				return
+			}
+			t.record(n)
+		case <-over.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (t *prober) record(n watchEvent) {
+	w := t.path
+	w.Gossip.Accepted = w.Gossip.Accepted || n.Gossip
+	w.Tunnel.RPFiltered = w.Tunnel.RPFiltered || n.RPFiltered
+	if a := n.Tunnel; a != nil && a.Accepted {
+		w.Tunnel.Accepted, w.PathMTU = true, max(w.PathMTU, a.Size)
+		t.intact[a.Offload]++
+	} else if a != nil {
+		w.Tunnel.Arrived, w.Tunnel.Source = true, a.From
+	}
+}
+
+// trySizes returns a function for searchMTU that sends VXLAN probes and returns the largest size that arrived.
+func (t *prober) trySizes(ctx context.Context) func(sizes []int) []int {
+	return func(sizes []int) []int {
+		t.path.PathMTU = 0
+		t.send(sizes)
+		t.await(ctx, roundTime, func() bool { return t.path.PathMTU == slices.Max(sizes) })
+		return []int{t.path.PathMTU}
+	}
+}
+
+// searchMTU returns the size of the largest packet that arrives, or 0 if none does. Each step tries a batch of sizes
+// and narrows the range. It needs no ICMP errors, so it also finds MTU black holes.
+func searchMTU(mtu int, trySizes func(sizes []int) []int) int {
+	low, high := 0, mtu+1 // low arrived, high did not
+	for high-low > 1 {
+		step := max(1, (high-low+probe.MaxPackets-1)/probe.MaxPackets)
+		var sizes []int
+		for size := high - 1; size > low && len(sizes) < probe.MaxPackets; size -= step {
+			sizes = append(sizes, size)
+		}
+		came := slices.Max(append(trySizes(sizes), low))
+		if came == low && low == 0 {
+			return 0
+		}
+		low, high = came, min(high, came+step)
+	}
+	return low
+}
+
+// contact tries a TCP connection, from the given address if it is valid. The kernel accepts even if the daemon is busy.
+func contact(ctx context.Context, from netip.Addr, to netip.AddrPort) doctor.Contact {
+	d := net.Dialer{Timeout: callTime}
+	if from.IsValid() {
+		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+	}
+
+	c, err := d.DialContext(ctx, "tcp", to.String())
+	switch {
+	case err == nil:
+		c.Close()
+		return doctor.Answered
+	case errors.Is(err, unix.ECONNREFUSED):
+		return doctor.Closed
+	case errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.ENETUNREACH):
+		return doctor.Unreachable
+	}
+	return doctor.Silent
+}

@@ -1,0 +1,156 @@
+package survey
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver/probe"
+)
+
+const (
+	watchTime  = surveyTime // maximum duration of a watch
+	maxWatches = 64         // maximum number of concurrent watches
+)
+
+// watchRequest asks a host to report which probes arrive.
+type watchRequest struct {
+	Token probe.Token `json:"token"`
+	// Caller is the asking host's own report. It is sent along because connections in the other direction may be
+	// blocked.
+	Caller doctor.Host `json:"caller"`
+}
+
+// watchEvent is one message from the watching host. The first one has Host set and means that the watch has begun.
+type watchEvent struct {
+	Host       *doctor.Host   `json:"host,omitempty"`
+	WatchError string         `json:"blind,omitempty"`    // with Host: why it cannot watch the VXLAN port
+	Time       time.Time      `json:"time,omitzero"`      // with Host
+	Offloads   bool           `json:"offloads,omitempty"` // with Host: this version recognises offload probes
+	Gossip     bool           `json:"gossip,omitempty"`
+	Tunnel     *probe.Arrival `json:"tunnel,omitempty"`
+	RPFiltered bool           `json:"astray,omitempty"` // rp_filter has dropped packets during the watch
+}
+
+func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var req watchRequest
+	if err := readRequest(request, &req); err != nil {
+		return nil, err
+	}
+
+	if i := slices.IndexFunc(s.cluster.Members(), func(m cluster.Member) bool { return m.Name == req.Caller.Name }); i >= 0 {
+		s.remember(req.Caller)
+	}
+	if !s.enter() {
+		return nil, fmt.Errorf("watch for probes: %d watches are running already: %w", maxWatches, errdefs.ErrResourceExhausted)
+	}
+
+	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
+		defer s.leave()
+		ctx, cancel := context.WithTimeout(ctx, watchTime)
+		defer cancel()
+		s.watch(ctx, req.Token, emit)
+		return nil
+	}), nil
+}
+
+func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) error) {
+	var mu sync.Mutex
+	report := func(n watchEvent) { // a caller that has gone closes the stream, which ends ctx
+		mu.Lock()
+		defer mu.Unlock()
+		_ = emit(n)
+	}
+
+	heard := make(chan struct{}, 1)
+	defer s.peers.HearProbes([16]byte(token), func() {
+		select {
+		case heard <- struct{}{}:
+		default:
+		}
+	})()
+
+	host := s.host(ctx)
+	hello := watchEvent{Host: &host, Time: s.now(), Offloads: true}
+	var w *probe.Watch
+	if at := host.DataPath; at.IsValid() && !host.Witness {
+		var err error
+		if w, err = s.port.Listen(at, token); err != nil {
+			hello.WatchError, host.NoTunnel = err.Error(), tunnelFailure(err)
+		}
+	}
+	if w != nil {
+		defer w.Close()
+	}
+
+	before := rpFilterDrops()
+	report(hello)
+
+	var wg sync.WaitGroup
+	if w != nil {
+		wg.Go(func() {
+			w.Run(ctx, func(a probe.Arrival) {
+				report(watchEvent{Tunnel: &a})
+				if !a.Accepted && rpFilterDrops() > before {
+					report(watchEvent{RPFiltered: true})
+				}
+			})
+		})
+	}
+
+	for done := false; !done; {
+		select {
+		case <-heard:
+			report(watchEvent{Gossip: true})
+		case <-ctx.Done():
+			done = true
+		}
+	}
+	wg.Wait()
+}
+
+func (s *Survey) enter() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.watches == maxWatches {
+		return false
+	}
+	s.watches++
+	return true
+}
+
+func (s *Survey) leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watches--
+}
+
+// rpFilterDrops returns the number of packets that the kernel's reverse path filter has dropped.
+func rpFilterDrops() (n int) {
+	b, _ := os.ReadFile("/proc/thread-self/net/netstat")
+	var names []string
+	for line := range strings.Lines(string(b)) {
+		f := strings.Fields(line)
+		if names == nil || len(f) == 0 || f[0] != names[0] {
+			names = f
+			continue
+		}
+		for i, name := range names {
+			if name == "IPReversePathFilter" && i < len(f) {
+				_, _ = fmt.Sscan(f[i], &n)
+			}
+		}
+		names = nil
+	}
+	return n
+}

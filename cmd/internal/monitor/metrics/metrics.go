@@ -1,0 +1,224 @@
+// Package metrics serves the daemon's metrics to Prometheus and follows its naming conventions. Label values are hosts,
+// services or fixed words. They are never containers, whose number over time is unbounded.
+//
+// Each host exports its own state and its view of the cluster, so cluster alerts fire even if only one host is scraped.
+package metrics
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/dnsd"
+)
+
+// Config holds the sources of the metrics.
+type Config struct {
+	Version string
+	Commit  string
+	Engine  Engine
+	Look    func(context.Context) overview.View
+	Term    func() uint64                  // the Raft term
+	DNS     func() map[dnsd.Outcome]uint64 // queries by outcome, except those for container names
+	Dropped func() uint64                  // frames that containers sent with a spoofed source
+	Counts  *Counts
+
+	FirewallDrops func() (map[string]uint64, error) // packets by reason
+	RecordAges    func() map[string]time.Duration   // by host name
+}
+
+// Engine provides the metrics that the engine keeps itself.
+type Engine interface{ Metrics() []api.Metric }
+
+// Handler serves GET /metrics and nothing else.
+func Handler(cfg Config) http.Handler {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collector{cfg}, cfg.Counts, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(r, promhttp.HandlerOpts{}))
+	return mux
+}
+
+// desc describes a metric with the given label names.
+func desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("minictl_"+name, help, labels, nil)
+}
+
+var (
+	buildInfo = desc("build_info", "Always 1, labelled with the daemon's version.", "version", "commit")
+
+	hostUp      = desc("host_up", "Whether a host of the cluster is reachable from this one.", "host")
+	hostHeard   = desc("host_last_heard_timestamp_seconds", "When a host was last known to be up.", "host")
+	leaderHeard = desc("leader_last_heard_timestamp_seconds", "When this host last heard from the leader.")
+	elections   = desc("elections_total", "Leader elections known to this host.")
+	behind      = desc("decisions_behind", "Log entries by which a host's replica lags.", "host")
+	recordsAge  = desc("records_age_seconds", "Age of this host's oldest endpoint change that a live host has not acknowledged.", "host")
+
+	findings = desc("findings", "Problems listed by cluster status, by severity.", "severity")
+	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
+	running  = desc("service_replicas_running", "Replicas of a service that serve, or of a job that have completed.", "service")
+
+	containers = desc("containers", "Containers on this host, by state.", "state")
+	health     = desc("containers_health", "Running containers on this host with a health check, by status.", "health")
+	diskFree   = desc("disk_free_bytes", "Free space on the file system of the data root.")
+	diskSize   = desc("disk_size_bytes", "Size of the file system of the data root.")
+
+	answers       = desc("dns_answers_total", "Answered DNS queries of this host's containers, by source of the answer.", "from")
+	failures      = desc("dns_errors_total", "Failed DNS queries of this host's containers, by reason.", "reason")
+	drops         = desc("guard_drops_total", "Packets dropped at the bridge ports of containers, by reason.", "reason")
+	firewallDrops = desc("firewall_drops_total", "Packets dropped by minictl's nftables rules, by reason.", "reason")
+)
+
+// These label values are always exported, so that their series start at zero.
+func states() []string {
+	return []string{"created", "running", "paused", "restarting", "exited", "dead"}
+}
+func healths() []string { return []string{"starting", "healthy", "unhealthy"} }
+func severities() []string {
+	return []string{api.SeverityError, api.SeverityWarning, api.SeverityNote}
+}
+
+func reasons() map[dnsd.Outcome]string {
+	return map[dnsd.Outcome]string{
+		dnsd.Refused: "too_many", dnsd.NoUpstream: "no_upstream", dnsd.Unanswered: "upstream_silent", dnsd.Malformed: "malformed",
+	}
+}
+
+// scrapeTimeout bounds how long a scrape waits for other hosts.
+const scrapeTimeout = 5 * time.Second
+
+// collector reads all sources on each scrape.
+type collector struct{ Config }
+
+// Describe implements prometheus.Collector. The engine's own metrics are not known beforehand.
+func (c collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c collector) Collect(out chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	counter := func(d *prometheus.Desc, v uint64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
+	}
+
+	gauge(buildInfo, 1, c.Version, c.Commit)
+	counter(elections, c.Term())
+	counter(drops, c.Dropped(), "forged_source")
+	c.dns(counter, c.collectEngine(out))
+
+	byReason, _ := c.FirewallDrops() // on failure, a gap in these series is better than a failed scrape
+	for reason, n := range byReason {
+		counter(firewallDrops, n, reason)
+	}
+	for host, age := range c.RecordAges() {
+		gauge(recordsAge, age.Seconds(), host)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
+	defer cancel()
+	collectView(c.Look(ctx), gauge)
+}
+
+// gaugeFunc exports one sample of a gauge.
+type gaugeFunc func(d *prometheus.Desc, v float64, labels ...string)
+
+// collectView exports this host's view of the cluster.
+func collectView(v overview.View, gauge gaugeFunc) {
+	n := map[string]int{}
+	for _, f := range v.Findings {
+		n[f.Severity]++
+	}
+	for _, s := range severities() {
+		gauge(findings, float64(n[s]), s)
+	}
+
+	for _, s := range v.Services {
+		gauge(wanted, float64(s.Wanted), s.Name)
+		gauge(running, float64(s.Serving+s.Completed), s.Name)
+	}
+
+	if t := v.Status.LastContact; !t.IsZero() {
+		gauge(leaderHeard, stamp(t))
+	}
+
+	for _, h := range v.Hosts {
+		up := 0.
+		if h.Up() {
+			up = 1
+		}
+		gauge(hostUp, up, h.Name)
+		if !h.Heard.IsZero() {
+			gauge(hostHeard, stamp(h.Heard), h.Name)
+		}
+		if h.Behind != nil {
+			gauge(behind, float64(*h.Behind), h.Name)
+		}
+		if h.ID == v.Status.Self && h.Report != nil {
+			collectSelf(*h.Report, gauge)
+		}
+	}
+}
+
+func stamp(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
+
+// collectSelf exports this host's own report.
+func collectSelf(f overview.Report, gauge gaugeFunc) {
+	in, checked := map[string]int{}, map[string]int{}
+	for _, c := range f.Containers {
+		in[c.State]++
+		checked[c.Health]++
+	}
+
+	for _, s := range states() {
+		gauge(containers, float64(in[s]), s)
+	}
+	for _, h := range healths() {
+		gauge(health, float64(checked[h]), h)
+	}
+	gauge(diskFree, float64(f.Disk.Free))
+	gauge(diskSize, float64(f.Disk.Size))
+}
+
+// collectEngine exports the engine's metrics and returns the total of DNS queries among them.
+func (c collector) collectEngine(out chan<- prometheus.Metric) (queries uint64) {
+	for _, m := range c.Engine.Metrics() {
+		kind := prometheus.GaugeValue
+		if m.Counter {
+			kind = prometheus.CounterValue
+		}
+		for _, s := range m.Samples {
+			if m.Name == "minictl_dns_queries_total" {
+				queries = s.Value
+			}
+			var names, values []string
+			if s.Label != "" {
+				names, values = []string{s.Label}, []string{s.Of}
+			}
+			out <- prometheus.MustNewConstMetric(prometheus.NewDesc(m.Name, m.Help, names, nil), kind, float64(s.Value), values...)
+		}
+	}
+	return queries
+}
+
+// dns exports the queries by outcome. Those without a recorded outcome were for container names.
+func (c collector) dns(counter func(d *prometheus.Desc, v uint64, labels ...string), queries uint64) {
+	n := c.DNS()
+	for o, reason := range reasons() {
+		counter(failures, n[o], reason)
+	}
+
+	var others uint64
+	for _, k := range n {
+		others += k
+	}
+	counter(answers, queries-min(queries, others), "containers")
+	counter(answers, n[dnsd.Forwarded], "upstream")
+	counter(answers, n[dnsd.Missing], "nobody")
+}

@@ -1,0 +1,204 @@
+package metrics
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
+	"github.com/minictl/minictl/dnsd"
+)
+
+// daemon is a fake whose events come from a channel. A container's name selects how it exited.
+type daemon struct{ events chan events.Message }
+
+func (daemon) Metrics() []api.Metric {
+	return []api.Metric{
+		{Name: "minictl_drift_repaired_total", Help: "Repairs.", Counter: true, Samples: []api.Sample{{Label: "kind", Of: "nft", Value: 2}}},
+		{Name: "minictl_leader_known", Help: "Whether somebody decides.", Samples: []api.Sample{{Value: 1}}},
+		{Name: "minictl_dns_queries_total", Help: "Queries.", Counter: true, Samples: []api.Sample{{Value: 10}}},
+	}
+}
+
+func (d daemon) Events(context.Context, string, string, api.Filters) (<-chan events.Message, error) {
+	return d.events, nil
+}
+
+func (daemon) ContainerInspect(_ context.Context, ref string, _ bool) (container.InspectResponse, error) {
+	r := container.InspectResponse{State: &container.State{OOMKilled: ref == "oom"}}
+	if ref == "again" {
+		r.RestartCount = 1
+	}
+	return r, nil
+}
+
+func (daemon) IsRestart(_ context.Context, task string) bool { return task == "after a crash" }
+
+// scrape returns the metrics of a cluster of two hosts.
+func scrape(t *testing.T) string {
+	t.Helper()
+	d := daemon{make(chan events.Message, 16)}
+	happened := func(kind events.Type, action events.Action, id, code string) {
+		d.events <- events.Message{Type: kind, Action: action, Actor: events.Actor{ID: id, Attributes: map[string]string{"exitCode": code}}}
+	}
+	happened(events.ContainerEventType, events.ActionDie, "a", "0")
+	happened(events.ContainerEventType, events.ActionDie, "a", "1")
+	happened(events.ContainerEventType, events.ActionDie, "oom", "137")
+	happened(events.ContainerEventType, events.ActionStart, "a", "")
+	happened(events.ContainerEventType, events.ActionStart, "again", "")
+	happened(events.ImageEventType, events.ActionPull, "busybox", "")
+
+	replica := func(action events.Action, task string) {
+		labels := map[string]string{object.LabelTaskID: task, "exitCode": "0"}
+		d.events <- events.Message{Type: events.ContainerEventType, Action: action, Actor: events.Actor{ID: task, Attributes: labels}}
+	}
+	replica(events.ActionStart, "after a crash")
+	replica(events.ActionStart, "first")
+	replica(events.ActionDie, "first")
+	replica(events.ActionStart, "first") // without a leader
+	close(d.events)
+
+	counts := NewCounts(d)
+	if err := counts.Run(t.Context(), d); err != nil {
+		t.Fatal(err)
+	}
+
+	three := uint64(3)
+	heard := time.Unix(1700000000, 0)
+	v := overview.View{
+		Status: api.ClusterStatus{Self: "1", LastContact: heard},
+		Hosts: []overview.Host{
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "1", Name: "host1", Status: "Ready"}, Heard: heard, Report: &overview.Report{
+				Disk:       overview.Capacity{Free: 1, Size: 4},
+				Containers: []overview.Container{{State: "running", Health: "unhealthy"}, {State: "running"}, {State: "exited"}},
+			}},
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
+		},
+		Services: []overview.Service{{Name: "web", Count: tally.Count{Wanted: 3, Serving: 2}}},
+		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
+	}
+
+	h := Handler(Config{
+		Version: "1.0", Commit: "abc", Engine: d, Look: func(context.Context) overview.View { return v }, Term: func() uint64 { return 7 }, Dropped: func() uint64 { return 8 },
+		FirewallDrops: func() (map[string]uint64, error) { return map[string]uint64{"non_member": 5}, nil },
+		RecordAges:    func() map[string]time.Duration { return map[string]time.Duration{"host2": 1500 * time.Millisecond} },
+		DNS:           func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Unanswered: 2} }, Counts: counts,
+	})
+
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	b, err := io.ReadAll(w.Body)
+	if err != nil || w.Code != 200 {
+		t.Fatal(w.Code, err)
+	}
+
+	other := httptest.NewRecorder()
+	if h.ServeHTTP(other, httptest.NewRequest("GET", "/containers/json", nil)); other.Code != 404 {
+		t.Error("more than figures is served:", other.Code)
+	}
+	return string(b)
+}
+
+func TestFigures(t *testing.T) {
+	got := scrape(t)
+	for _, want := range []string{
+		`minictl_build_info{commit="abc",version="1.0"} 1`, `minictl_drift_repaired_total{kind="nft"} 2`, `minictl_leader_known 1`, `minictl_elections_total 7`, `minictl_guard_drops_total{reason="forged_source"} 8`,
+		`minictl_host_up{host="host1"} 1`, `minictl_host_up{host="host2"} 0`, `minictl_host_last_heard_timestamp_seconds{host="host1"} 1.7e+09`,
+		`minictl_leader_last_heard_timestamp_seconds 1.7e+09`, `minictl_decisions_behind{host="host2"} 3`,
+		`minictl_findings{severity="error"} 2`, `minictl_findings{severity="warning"} 0`,
+		`minictl_service_replicas_wanted{service="web"} 3`, `minictl_service_replicas_running{service="web"} 2`,
+		`minictl_containers{state="running"} 2`, `minictl_containers{state="dead"} 0`, `minictl_containers_health{health="unhealthy"} 1`,
+		`minictl_disk_free_bytes 1`, `minictl_disk_size_bytes 4`,
+		`minictl_dns_answers_total{from="containers"} 5`, `minictl_dns_answers_total{from="upstream"} 3`, `minictl_dns_errors_total{reason="upstream_silent"} 2`,
+		`minictl_container_exits_total{how="ok"} 2`, `minictl_container_exits_total{how="error"} 1`, `minictl_container_exits_total{how="out_of_memory"} 1`,
+		`minictl_container_restarts_total 3`, `minictl_image_pulls_total 1`,
+		`minictl_firewall_drops_total{reason="non_member"} 5`, `minictl_records_age_seconds{host="host2"} 1.5`,
+	} {
+		if !strings.Contains(got, "\n"+want+"\n") {
+			t.Errorf("no %s", want)
+		}
+	}
+
+	if !strings.Contains(got, "\ngo_goroutines ") || !strings.Contains(got, "\nprocess_open_fds ") {
+		t.Error("nothing of the process itself")
+	}
+}
+
+// TestPackaged checks that the alerts and the dashboard use only metrics that exist.
+func TestPackaged(t *testing.T) {
+	figures := scrape(t)
+	metric := regexp.MustCompile(`\b(minictl|process|go)_[a-z_]+`)
+	for _, file := range []string{"minictl.rules.yml", "grafana.json"} {
+		b, err := os.ReadFile(filepath.Join("../../../packaging", file))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		n := 0
+		for line := range strings.Lines(string(b)) {
+			_, expression, found := strings.Cut(line, "expr")
+			if !found {
+				continue
+			}
+			n++
+			for _, name := range metric.FindAllString(expression, -1) {
+				if !strings.Contains(figures, "\n# TYPE "+name+" ") {
+					t.Errorf("%s: there is no %s", file, name)
+				}
+			}
+		}
+
+		if n < 5 {
+			t.Errorf("%s: %d expressions", file, n)
+		}
+		if strings.HasSuffix(file, ".json") && !json.Valid(b) {
+			t.Errorf("%s is no JSON", file)
+		}
+	}
+}
+
+// TestPromtool has promtool lint the metrics, test the alerts and evaluate the dashboard's queries.
+func TestPromtool(t *testing.T) {
+	tool, err := filepath.Abs("../../../../bin/promtool")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := os.Stat(tool); err != nil {
+		if os.Getenv("CI") != "" {
+			t.Fatal("no promtool: run 'make test-deps'")
+		}
+		t.Skip("no promtool: run 'make test-deps'")
+	}
+
+	for _, tt := range []struct {
+		in   string
+		args []string
+	}{
+		{scrape(t), []string{"check", "metrics"}},
+		{"", []string{"check", "rules", "../../../packaging/minictl.rules.yml"}},
+		{"", []string{"test", "rules", "testdata/alerts.yml"}},
+		{"", []string{"test", "rules", dashboardTest(t)}},
+	} {
+		cmd := exec.Command(tool, tt.args...)
+		cmd.Stdin = strings.NewReader(tt.in)
+		out, err := cmd.CombinedOutput()
+		if err != nil || tt.in != "" && len(out) > 0 {
+			t.Errorf("promtool %s: %v\n%s", strings.Join(tt.args, " "), err, out)
+		}
+	}
+}

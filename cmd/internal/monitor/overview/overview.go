@@ -1,0 +1,337 @@
+// Package overview assembles one host's view of the cluster: its hosts, what they run and what is wrong. It polls the
+// hosts every minute and on demand, so it still knows what a host was running after that host dies.
+//
+// It reports the problems that need no probing: hosts that are down, unhealthy containers, missing replicas and full
+// disks. Deeper diagnoses come in through Config.Found.
+package overview
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
+)
+
+// Report is a host's description of itself.
+type Report struct {
+	Disk       Capacity    `json:"disk"` // of the data root
+	Memory     Capacity    `json:"memory"`
+	Warnings   []string    `json:"warnings,omitempty"` // from info
+	Containers []Container `json:"containers,omitempty"`
+}
+
+// Capacity is the size and free space of a disk or of memory, in bytes. A Size of 0 means unknown.
+type Capacity struct {
+	Free uint64 `json:"free"`
+	Size uint64 `json:"size"`
+}
+
+// Used returns the used percentage.
+func (r Capacity) Used() int {
+	if r.Size == 0 || r.Free > r.Size {
+		return 0
+	}
+	return int(100 - r.Free*100/r.Size)
+}
+
+// String returns the size in human-readable form.
+func (r Capacity) String() string { return bytes(r.Size) }
+
+// Container is one container of a host.
+type Container struct {
+	ID       string     `json:"id"`
+	Name     string     `json:"name"`
+	Image    string     `json:"image"`
+	State    string     `json:"state"`            // as in the Docker API
+	Health   string     `json:"health,omitempty"` // as in the Docker API; empty without a health check
+	Since    time.Time  `json:"since,omitzero"`   // when it entered State, or became unhealthy
+	Restarts int        `json:"restarts,omitempty"`
+	ExitCode int        `json:"exitCode,omitempty"`
+	Why      string     `json:"why,omitempty"` // the runtime's error or the health check's output
+	Ports    []string   `json:"ports,omitempty"`
+	Networks []Endpoint `json:"networks,omitempty"`
+}
+
+// minPrefix is the shortest ID prefix that is matched. A shorter one is more likely a mistyped name.
+const minPrefix = 6
+
+// named reports whether ref is the container's name or a prefix of its ID.
+func (c Container) named(ref string) bool {
+	return strings.TrimPrefix(ref, "/") == c.Name || len(ref) >= minPrefix && strings.HasPrefix(c.ID, ref)
+}
+
+// Endpoint is a container's attachment to a network.
+type Endpoint struct {
+	Network string     `json:"network"` // ID
+	Name    string     `json:"name"`    // of the network
+	Address netip.Addr `json:"address,omitzero"`
+}
+
+// Host is a member with its last report.
+type Host struct {
+	api.ClusterNodeStatus
+	Report *Report   // nil if it has never reported
+	Heard  time.Time // when it was last known to be up; zero: not since this daemon started
+	Silent string    // why Report is stale or missing although the host is up
+}
+
+// Up reports whether the host is reachable.
+func (h Host) Up() bool { return h.Status == statusReady }
+
+// Containers returns the containers in the host's last report.
+func (h Host) Containers() []Container {
+	if h.Report == nil {
+		return nil
+	}
+	return h.Report.Containers
+}
+
+// Witness reports whether the host only votes and runs no containers.
+func (h Host) Witness() bool { return strings.HasPrefix(h.Role, "witness") }
+
+// View is a snapshot of the cluster.
+type View struct {
+	At       time.Time
+	Status   api.ClusterStatus
+	Hosts    []Host
+	Services []Service
+	Networks []network.Summary // those that this host knows
+	Findings []api.Finding     // the worst first
+	Verdict  string            // one line
+}
+
+// Self returns the name of the host that took the snapshot.
+func (v View) Self() string {
+	for _, h := range v.Hosts {
+		if h.ID == v.Status.Self {
+			return h.Name
+		}
+	}
+	return ""
+}
+
+// Worst returns the highest severity among the findings, or "" if there are only notes.
+func (v View) Worst() string {
+	for _, f := range v.Findings {
+		if f.Severity != api.SeverityNote {
+			return f.Severity
+		}
+	}
+	return ""
+}
+
+// Cluster provides the cluster-wide state.
+type Cluster interface {
+	ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
+	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
+}
+
+// Services counts the services' replicas.
+type Services interface {
+	Tally(ctx context.Context) ([]tally.Service, error)
+}
+
+// Config is what an Overview needs.
+type Config struct {
+	Cluster  Cluster
+	Services Services
+	// Ask fetches the Report of a member, which may be this host.
+	Ask func(ctx context.Context, node string) (Report, error)
+	// Tail fetches the last n lines of a task's output from its host.
+	Tail func(ctx context.Context, task string, n int) string
+	// Changed receives a value when a host joins, leaves or dies.
+	Changed <-chan struct{}
+	// Found returns findings from other sources. It may be nil.
+	Found func(ctx context.Context) []api.Finding
+}
+
+const (
+	statusReady  = "Ready"
+	maxAge       = 2 * time.Second        // of a cached View
+	pollInterval = time.Minute            // between background refreshes
+	askTimeout   = 500 * time.Millisecond // for the hosts' reports
+)
+
+// Overview builds Views and caches the last one.
+type Overview struct {
+	cfg Config
+
+	mu    sync.Mutex // held during a refresh, so concurrent callers share its result
+	last  View
+	hosts map[string]Host      // by node ID
+	since map[string]time.Time // when each fault was first seen; zero if it predates the first View
+}
+
+// New returns an Overview with an empty cache.
+func New(cfg Config) *Overview { return &Overview{cfg: cfg, hosts: map[string]Host{}} }
+
+// Run refreshes the view until ctx ends, so that a recent report exists of any host that dies.
+func (o *Overview) Run(ctx context.Context) {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
+		o.look(ctx, 0)
+		select {
+		case <-tick.C:
+		case <-o.cfg.Changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Look returns a view that is at most maxAge old. It ignores the cancellation of ctx, because other callers may be
+// waiting for the same refresh.
+func (o *Overview) Look(ctx context.Context) View { return o.look(context.WithoutCancel(ctx), maxAge) }
+
+// Judge implements server.OverviewBackend.
+func (o *Overview) Judge(ctx context.Context) (string, []api.Finding) {
+	v := o.Look(ctx)
+	return v.Verdict, o.withLogs(ctx, v.Findings)
+}
+
+// Everywhere implements server.OverviewBackend.
+func (o *Overview) Everywhere(ctx context.Context) []api.ClusterContainer {
+	var out []api.ClusterContainer
+	for _, h := range o.Look(ctx).Hosts {
+		for _, c := range h.Containers() {
+			r := api.ClusterContainer{
+				Host: h.Name, HostDown: !h.Up(), ID: c.ID, Name: c.Name, Image: c.Image, State: c.State, Health: c.Health, Since: c.Since,
+				Restarts: c.Restarts, ExitCode: c.ExitCode, Ports: c.Ports,
+			}
+			for _, e := range c.Networks {
+				r.Networks = append(r.Networks, e.Name)
+			}
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// Elsewhere implements server.OverviewBackend.
+func (o *Overview) Elsewhere(ctx context.Context, ref string) []string {
+	var out []string
+	v := o.Look(ctx)
+	for _, h := range v.Hosts {
+		if h.ID == v.Status.Self {
+			continue
+		}
+		if slices.ContainsFunc(h.Containers(), func(c Container) bool { return c.named(ref) }) {
+			out = append(out, h.Name)
+		}
+	}
+	return out
+}
+
+func (o *Overview) look(ctx context.Context, old time.Duration) View {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.last.At.IsZero() && time.Since(o.last.At) < old {
+		return o.last
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
+	defer cancel()
+
+	v := View{}
+	var problems []api.Finding
+	failed := func(err error) {
+		if err != nil && !errdefs.IsUnavailable(err) { // a missing leader has its own finding
+			problems = append(problems, api.Finding{Severity: api.SeverityError, Cause: sentence(apierror.Sentence(err))})
+		}
+	}
+
+	var err error
+	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
+	failed(err)
+	v.Hosts = o.ask(ctx, v.Status.Nodes)
+	v.Services, err = readServices(ctx, o.cfg.Services)
+	failed(err)
+	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
+	failed(err)
+	if o.cfg.Found != nil {
+		problems = append(problems, o.cfg.Found(ctx)...)
+	}
+
+	v.At = time.Now()
+	faults := findFaults(v)
+	o.date(faults, v.At)
+	problems = explain(faults, problems)
+	v.Verdict = verdict(v, faults, problems)
+	v.Findings = findings(faults, problems)
+	o.last = v
+	return v
+}
+
+// ask fetches the reports of all live hosts concurrently. The other hosts keep their last report.
+func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Host {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+
+	if len(nodes) == 0 { // the status query failed; keep the cached reports
+		return nil
+	}
+
+	out := make([]Host, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		h := o.hosts[n.ID]
+		h.ClusterNodeStatus, h.Silent = n, ""
+		out[i] = h
+		if !h.Up() {
+			continue
+		}
+
+		out[i].Heard = time.Now()
+		if h.Witness() {
+			continue
+		}
+
+		wg.Go(func() {
+			f, err := o.cfg.Ask(ctx, n.ID)
+			if err != nil {
+				out[i].Silent = apierror.Sentence(err)
+				return
+			}
+			out[i].Report = &f
+		})
+	}
+	wg.Wait()
+
+	o.hosts = map[string]Host{}
+	for _, h := range out {
+		o.hosts[h.ID] = h
+	}
+	slices.SortFunc(out, func(a, b Host) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+// date sets each fault's Since to the earliest known time, and forgets the faults that have ended.
+func (o *Overview) date(faults []fault, now time.Time) {
+	first := o.since == nil
+	before := o.since
+	o.since = map[string]time.Time{}
+	for i, f := range faults {
+		key := fmt.Sprint(f.kind, " ", f.subject)
+		at, known := before[key]
+		switch {
+		case !known && first: // its start is unknown
+		case !known:
+			at = now
+		}
+		o.since[key] = at
+		if f.Since.IsZero() || !at.IsZero() && at.Before(f.Since) {
+			faults[i].Since = at
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package webui
+
+import (
+	"context"
+	"flag"
+	"log/slog"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/testing/browser"
+)
+
+var (
+	docs   = flag.String("docs", "", "write the manual's picture of the page to this file")
+	folder = flag.String("pictures", "", "write a picture of each case to this folder")
+)
+
+// serve shows what view holds at the moment.
+func serve(t *testing.T, view *atomic.Pointer[overview.View]) string {
+	t.Helper()
+	s := httptest.NewServer(New(Config{
+		Log: slog.New(slog.DiscardHandler), Version: "1.0", Look: func(context.Context) overview.View { return *view.Load() },
+		BuiltIn: func(n network.Summary) bool { return n.Name == "bridge" },
+	}))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+// TestBrowser checks in a real browser that the page fits every screen and that names cannot inject markup.
+func TestBrowser(t *testing.T) {
+	b := browser.Start(t)
+	phone, wide := browser.Screen{Width: 360, Height: 740, Scale: 2}, browser.Screen{Width: 1280, Height: 900}
+	dark, plain := wide, phone
+	dark.Dark, plain.NoScript = true, true
+
+	for _, tt := range []struct {
+		name   string
+		made   func(time.Time) *cluster
+		later  func(*cluster)
+		screen browser.Screen
+		title  string // not checked if empty
+	}{
+		{"down", shop, host3Dies, wide, "✗ 1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas · host1"},
+		{"dark", shop, host3Dies, dark, ""},
+		{"phone", shop, host3Dies, phone, "✗ 1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas · host1"},
+		{"plain", shop, host3Dies, plain, ""},
+		{"empty", empty, nil, wide, "✓ All is well: no containers running · host1"},
+		{"nasty", nasty, nil, wide, ""},
+		{"nasty-phone", nasty, nil, phone, ""},
+		{"crowded", crowded, nil, wide, "✓ All is well: 50 hosts up, 500 containers running · host01"},
+		{"crowded-phone", crowded, nil, phone, ""},
+	} {
+		if seen := tt.screen.Dark || tt.screen.NoScript || tt.name == "crowded-phone"; seen && *folder == "" {
+			continue
+		}
+
+		t.Run(tt.name, func(t *testing.T) {
+			v := look(t, tt.made, 12*time.Minute, tt.later)
+			var view atomic.Pointer[overview.View]
+			view.Store(&v)
+			p := b.Open(t, serve(t, &view), tt.screen)
+			if *folder != "" {
+				write(t, filepath.Join(*folder, tt.name+".png"), p.Picture(!strings.HasPrefix(tt.name, "crowded")))
+			}
+			if *docs != "" && tt.name == "down" {
+				write(t, *docs, p.Picture(true))
+			}
+
+			if tt.screen.NoScript {
+				return
+			}
+			if *folder != "" && strings.HasPrefix(tt.name, "crowded") {
+				p.Eval(`document.getElementById("networks").scrollIntoView()`, nil)
+				write(t, filepath.Join(*folder, tt.name+"-networks.png"), p.Picture(false))
+			}
+
+			var width int
+			p.Eval("document.documentElement.scrollWidth", &width)
+			if width > tt.screen.Width {
+				t.Errorf("the page is %d wide, the screen %d", width, tt.screen.Width)
+			}
+
+			var title string
+			p.Eval("document.title", &title)
+			if title == "owned" || tt.title != "" && title != tt.title {
+				t.Errorf("title %q, want %q", title, tt.title)
+			}
+		})
+	}
+}
+
+// TestLive checks that the page updates without a reload and keeps expanded sections open.
+func TestLive(t *testing.T) {
+	before, after := look(t, shop, 0, nil), look(t, shop, time.Minute, host3Dies)
+	var view atomic.Pointer[overview.View]
+	view.Store(&before)
+	p := browser.Start(t).Open(t, serve(t, &view), browser.Screen{Width: 1280, Height: 900})
+	p.Eval(`window.mark = true; document.getElementById("built-in").open = true`, nil)
+	view.Store(&after)
+
+	var seen struct {
+		Verdict, Live string
+		Mark, Open    bool
+	}
+
+	p.Eval(`new Promise(done => {
+		const look = () => document.title.includes("hosts down") && done({
+			verdict: document.querySelector("h1").textContent, live: document.getElementById("live").textContent,
+			mark: window.mark, open: document.getElementById("built-in").open });
+		new MutationObserver(look).observe(document, {subtree: true, childList: true, characterData: true});
+		look();
+	})`, &seen)
+
+	if seen.Verdict != after.Verdict || !seen.Mark || !seen.Open {
+		t.Errorf("%+v", seen)
+	}
+}
+
+func write(t *testing.T, path string, b []byte) {
+	t.Helper()
+	if err := os.WriteFile(path, b, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}

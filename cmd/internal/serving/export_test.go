@@ -1,3 +1,0 @@
-package serving
-
-var Served = served
