@@ -265,8 +265,12 @@ func (s *Store) setName(
 	is := s.client.ImageService()
 	if old.Name != "" && old.Target.Digest != target.Digest {
 		displaced = old.id
-		// It keeps its registry digest, to which a service may be pinned.
-		if err := s.keepDangling(ctx, recs, old, old.Labels); err != nil {
+		// It keeps its registry digest, to which a service may be pinned, unless that now means another platform's part.
+		kept := old.Labels
+		if kept[labelRepoDigest] == labels[labelRepoDigest] {
+			kept = nil
+		}
+		if err := s.keepDangling(ctx, recs, old, kept); err != nil {
 			return "", err
 		}
 	}
