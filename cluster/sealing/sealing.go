@@ -61,6 +61,12 @@ func (s *Sealer) Seal(ctx context.Context, plain []byte) ([]byte, error) {
 	return key.Seal(plain)
 }
 
+// A member that has just rejoined, or is busy, may miss an exchange.
+const (
+	openTries = 3
+	openPause = 500 * time.Millisecond
+)
+
 // Open decrypts the result of Seal. If this host lacks the key, it asks the live members.
 func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
 	id, err := keyring.KeyOf(sealed)
@@ -69,7 +75,12 @@ func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
 	}
 
 	key, ok := s.ring.Key(id)
-	if !ok {
+	for try := 0; !ok && try < openTries; try++ {
+		select {
+		case <-time.After(time.Duration(try) * openPause):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 		s.Exchange(ctx)
 		key, ok = s.ring.Key(id)
 	}
