@@ -166,9 +166,11 @@ vet:
 
 # The timers of a synctest bubble share one context of the race detector, which crashes if two threads use it at once
 # (go.dev/issue/76691). Hence -cpu 1; the detector goes by the ordering of accesses, not by their overlap.
+# scrypt shares nothing, and would take half a minute for each backup.
 race: test-deps build images ## the tests of the packages with locks, under the race detector
 	packages=$$(GO=$(GO) testing/packages.sh race -tags $(TAGS)) && \
-	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call gotest,race) -race -cpu 1 -p $$(($$(nproc) + 1)) $$packages
+	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call gotest,race) -race -gcflags=golang.org/x/crypto/scrypt=-race=false \
+	  -cpu 1 -p $$(($$(nproc) + 1)) $$packages
 
 # The longest package begins first.
 norace: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the tests of all other packages, end-to-end tests included

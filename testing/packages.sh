@@ -19,8 +19,8 @@ format+=' {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports "
       kind = "norace"
       for (f = 3; f <= NF; f++) if ($f in locks) kind = "race"
 
-      # This test binary also runs inside containers, so it must be static. TestDataRaces covers the daemon.
-      if ($1 ~ /\/testing\/e2e$/) kind = "norace"
+      # These drive whole daemons, which TestDataRaces covers. The first also runs in containers, so it must be static.
+      if ($1 ~ /\/testing\/(e2e|chaos|proof)$/) kind = "norace"
       if (kind == wanted) print $1
     }
   }'

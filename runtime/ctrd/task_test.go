@@ -160,7 +160,8 @@ func TestStdin(t *testing.T) {
 			}
 
 			if !tc.once {
-				// The next client goes on where the first stopped.
+				// The next client goes on where the first stopped. Nothing else orders two connections.
+				eventually(t, "the first input comes out", func() bool { return logText(t, logDir, "") == "first\n" })
 				s2, err := task.Attach(t.Context(), AttachOptions{Stdin: true})
 				if err != nil {
 					t.Fatal(err)

@@ -76,7 +76,7 @@ func TestParseRollup(t *testing.T) {
 
 func TestChoose(t *testing.T) {
 	for only, want := range map[string]string{"": "", "run,names": "", "services": "", "serv": `no part "serv"`, "run,walk": `no part "walk"`} {
-		b := &bench{n: 1}
+		b := &bench{n: 1, cuts: 1}
 		if err := b.choose(only); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("-only %q: %v", only, err)
 		}

@@ -252,7 +252,7 @@ func TestBadRequestsOnEveryRoute(t *testing.T) {
 		tried[r.method+" "+path] = true
 	}
 
-	files, err := filepath.Glob("../../cmd/internal/api/*.go")
+	files, err := filepath.Glob("../../cmd/internal/api/server/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}

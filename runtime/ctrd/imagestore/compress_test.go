@@ -5,11 +5,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,25 +21,23 @@ import (
 	"github.com/minictl/minictl/testing/images/bake"
 )
 
-// zeros never ends.
-type zeros struct{}
-
-func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
-
 // bomb is a layer of a few hundred kilobytes with a file of so many MiB in it, whose header says that it is so large.
-func bomb(t testing.TB, mib int64) []byte {
+func bomb(t testing.TB, name string, mib int) []byte {
 	t.Helper()
-	var b bytes.Buffer
-	g := gzip.NewWriter(&b)
-	w := tar.NewWriter(g)
-	err := w.WriteHeader(&tar.Header{Name: "zeros", Mode: 0o644, Size: mib << 20})
-	if err == nil {
-		_, err = io.CopyN(w, zeros{}, mib<<20)
+	member := func(data []byte) []byte { // gzip streams can be concatenated, so one MiB is compressed only once
+		var b bytes.Buffer
+		g := gzip.NewWriter(&b)
+		if _, err := g.Write(data); errors.Join(err, g.Close()) != nil {
+			t.Fatal("compress:", err)
+		}
+		return b.Bytes()
 	}
-	if err := errors.Join(err, w.Close(), g.Close()); err != nil {
+
+	var header bytes.Buffer
+	if err := tar.NewWriter(&header).WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: int64(mib) << 20}); err != nil {
 		t.Fatal(err)
 	}
-	return b.Bytes()
+	return slices.Concat(member(header.Bytes()), bytes.Repeat(member(make([]byte, 1<<20)), mib), member(make([]byte, 1024)))
 }
 
 // small makes a store believe that its disk has so many MiB beside what is there now.
@@ -67,23 +65,11 @@ func small(r *fixture, mib uint64) (used func() uint64) {
 func TestBombs(t *testing.T) {
 	r := newHost(t).start(t)
 	const disk, size = 64, 2048 // MiB
-	layer := bomb(t, size)
+	layer := bomb(t, "zeros", size)
 	used := small(r, disk)
 	before := used()
 	img := bake.Image{Names: []string{"bomb:1"}, Arch: runtime.GOARCH, Layers: [][]byte{layer}}
-	var packed bytes.Buffer
-	g := gzip.NewWriter(&packed)
-
-	// In an image's archive the layer may be plain and the archive compressed.
-	plainBomb := tar.NewWriter(g)
-	err := plainBomb.WriteHeader(&tar.Header{Name: "layer.tar", Mode: 0o644, Size: size << 20})
-	if err == nil {
-		_, err = io.CopyN(plainBomb, zeros{}, size<<20)
-	}
-
-	if err := errors.Join(err, plainBomb.Close(), g.Close()); err != nil {
-		t.Fatal(err)
-	}
+	packed := bomb(t, "layer.tar", size) // in an image's archive the layer may be plain and the archive compressed
 
 	for name, do := range map[string]func(context.Context) error{
 		"load": func(ctx context.Context) error {
@@ -91,7 +77,7 @@ func TestBombs(t *testing.T) {
 			return err
 		},
 		"load, the archive compressed": func(ctx context.Context) error {
-			_, err := r.Load(ctx, bytes.NewReader(packed.Bytes()), "", new(lines))
+			_, err := r.Load(ctx, bytes.NewReader(packed), "", new(lines))
 			return err
 		},
 		"import": func(ctx context.Context) error {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,11 +50,11 @@ func TestRepairTick(t *testing.T) {
 		o := &driftingOverlay{}
 
 		// This firewall has written nothing, so there is nothing of it to compare.
-		log, tearingDown := slog.New(slog.DiscardHandler), false
+		log, tearingDown := slog.New(slog.DiscardHandler), new(atomic.Bool)
 		e := New(Config{
 			Log: log, Catalog: catalog.New(catalog.Config{}), Overlay: o, Firewall: firewall.New(log), Balancer: intact{}, Ingress: intact{},
 			UnlessTearingDown: func(fn func()) {
-				if !tearingDown {
+				if !tearingDown.Load() {
 					fn()
 				}
 			},
@@ -94,16 +95,18 @@ func TestRepairTick(t *testing.T) {
 			t.Errorf("%d looks at news", n)
 		}
 
+		o.mu.Lock()
 		o.find = map[string]int{"fdb": 2, "link": 1}
+		o.mu.Unlock()
 		pass(repairEvery)
 		if words, want := e.Summary(), "link 1, fdb 2; last at "+time.Now().Add(-time.Second).Format("2006-01-02T15:04"); !strings.Contains(words, want) {
 			t.Errorf("%q, want %q in it", words, want)
 		}
 
 		o.took()
-		tearingDown = true // a container ends, and its links have gone before its overlay was told
+		tearingDown.Store(true) // a container ends, and its links have gone before its overlay was told
 		pass(repairEvery)
-		tearingDown = false
+		tearingDown.Store(false)
 
 		if n := o.took(); n != 0 {
 			t.Errorf("%d looks while a container's links go", n)

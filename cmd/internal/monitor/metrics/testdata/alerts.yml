@@ -1,5 +1,5 @@
 # What fires which alert, for promtool test rules. Three hosts are asked; h3 dies.
-rule_files: [../../../packaging/minictl.rules.yml]
+rule_files: [../../../../packaging/minictl.rules.yml]
 evaluation_interval: 1m
 tests:
   - interval: 1m

@@ -107,7 +107,6 @@ type host struct {
 }
 
 func (h host) Self() cluster.Node { return cluster.Node{ID: h.id, Name: string(h.id)} }
-func (h host) Store() store.Store { return h.world }
 
 type silent struct{}
 
@@ -132,7 +131,8 @@ func newWorld(t *testing.T, f fault) *world {
 
 		log := slog.New(slog.DiscardHandler)
 		w.movers[id] = New(Config{
-			Log: log, Cluster: host{w, id}, Nodes: w, Containers: w, Explain: func(_ string, err error) error { return err },
+			Log: log, Cluster: host{w, id}, Store: w, Peers: w, Nodes: w, Containers: w,
+			Explain: func(_ string, err error) error { return err },
 			Volumes: volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: t.TempDir()}),
 		})
 	}
