@@ -40,7 +40,8 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	return r.a.stopContainer(ctx, r.container)
 }
 
-// prolongsOutage reports whether no replica of t's service serves, while one waits to.
+// prolongsOutage reports whether no replica of t's service serves, while something waits for t to end: a successor, or
+// whoever stops a database to get at its files.
 func (a *Agent) prolongsOutage(t *object.Task) (waits bool) {
 	var serving []string
 	a.mu.Lock()
@@ -56,7 +57,7 @@ func (a *Agent) prolongsOutage(t *object.Task) (waits bool) {
 	}
 	a.mu.Unlock()
 
-	return (waits || t.Displaced) && !slices.ContainsFunc(serving, a.cfg.Alive)
+	return (waits || t.SoleWriter || len(t.Volumes) > 0) && !slices.ContainsFunc(serving, a.cfg.Alive)
 }
 
 // stopContainer gives a container its stop signal and grace period.
