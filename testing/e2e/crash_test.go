@@ -239,8 +239,8 @@ func TestKilledAtEachStep(t *testing.T) {
 	} {
 		m.run(t, d)
 	}
-	for _, pkg := range []string{"engine", "endpoints", "names", "networks"} {
-		m.wantAll(t, "cmd/internal/"+pkg)
+	for _, pkg := range []string{"engine", "network/endpoints", "network/discovery", "network/networks"} {
+		m.wantAll(t, "cmd/internal/host/"+pkg)
 	}
 }
 
