@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/gob"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -62,7 +63,7 @@ func (x *index) add(r row) { x.err = cmp.Or(x.err, x.enc.Encode(r)) }
 // rewind ends writing and begins reading.
 func (x *index) rewind() error {
 	if err := cmp.Or(x.err, x.buf.Flush()); err != nil {
-		return err
+		return fmt.Errorf("keep the list of files on the sending host: %w", err)
 	}
 	if _, err := x.file.Seek(0, io.SeekStart); err != nil {
 		return err

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/docker/go-units"
@@ -22,7 +23,7 @@ func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 	for _, f := range st.Findings {
 		since := ""
 		if !f.Since.IsZero() {
-			since = " For " + units.HumanDuration(max(0, now.Sub(f.Since))) + "."
+			since = " For " + strings.ToLower(units.HumanDuration(max(0, now.Sub(f.Since)))) + "."
 		}
 		c.Say(c.Paint(colors[f.Severity], "-") + " " + f.Cause + since)
 		for _, line := range f.Log {

@@ -48,7 +48,7 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 	}
 
 	r := own.compare(tag + "@" + own.Root.Digest.String())
-	if !own.needsNoRegistry(tag) {
+	if !own.needsNoRegistry(tag) || pins(current, tag) && i.lost(ctx, current) {
 		r.Warning = failure + fmt.Sprintf("The service runs the image that has had this tag on %s since %s, which may be out of date.",
 			own.node.Name, own.Tagged.UTC().Format(time.RFC3339))
 	}
@@ -101,7 +101,7 @@ func (i *Images) standsIn(ctx context.Context, o offer, tag string) bool {
 	}
 
 	for ref := range needed {
-		if pins(ref, tag) && !i.supersedes(ctx, o, ref) {
+		if pins(ref, tag) && (!i.supersedes(ctx, o, ref) || i.lost(ctx, ref)) {
 			return false
 		}
 	}
@@ -123,6 +123,11 @@ func (i *Images) supersedes(ctx context.Context, o offer, pinned string) bool {
 
 	older := func(c offer) bool { return !c.Stored.IsZero() && c.Stored.Before(o.Tagged) } // earlier releases give no time
 	return o.Root.Digest == image.DigestOf(pinned) || slices.ContainsFunc(copies, older)
+}
+
+// lost reports whether no live host has an image, so that nothing can be known to be newer.
+func (i *Images) lost(ctx context.Context, pinned string) bool {
+	return len(i.offers(ctx, pinned)) == 0
 }
 
 // pins reports whether ref is tag with a digest.

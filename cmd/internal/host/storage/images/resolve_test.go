@@ -84,7 +84,7 @@ func TestResolve(t *testing.T) {
 		"nowhere":                {warning: "No host has it"},
 		"unchanged build":        {hosts: hosts{built(v1, 1)}, runs: v1, want: v1},
 		"rebuilt":                {hosts: hosts{built(v1, 1), built(v2, 2), copied(v1, 3)}, runs: v1, want: v2},
-		"rebuilt after its loss": {hosts: hosts{built(v2, 2)}, runs: v1, want: v2},
+		"rebuilt after its loss": {hosts: hosts{built(v2, 2)}, runs: v1, want: v2, warning: "out of date"},
 		"its builder is down":    {hosts: hosts{built(v1, 1), built(v2, 2)}, down: true, runs: v2, want: v2, warning: "keeps"},
 		"its builder is mute":    {hosts: hosts{built(v1, 1), built(v2, 2)}, mute: true, runs: v2, want: v2, warning: "keeps"},
 		"on an earlier release":  {hosts: hosts{built(v1, 1), {Root: ocispec.Descriptor{Digest: v2}}}, runs: v2, want: v2, warning: "keeps"},
