@@ -183,6 +183,6 @@ func backOff(d, maxPause time.Duration, fn func() error) error {
 		if waited >= d {
 			return fmt.Errorf("gave up after %v: %w", d, err)
 		}
-		time.Sleep(min(max(waited/8, shortPause), maxPause))
+		time.Sleep(min(max(waited/8, shortPause), maxPause)) //nolint:forbidigo // this is the wait for a condition
 	}
 }

@@ -17,7 +17,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "volume COMMAND", Short: "Manage volumes",
 		Example: "  minictl volume create data\n  minictl run -d -v data:/var/lib/db --name db busybox sleep 600"}
 	cmd.AddCommand(newCreateCommand(c), newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newPruneCommand(c),
-newMoveCommand(c), newExportCommand(c), newImportCommand(c))
+		newMoveCommand(c), newExportCommand(c), newImportCommand(c))
 	return cmd
 }
 
