@@ -111,6 +111,8 @@ func remoteAddr(remote string) string {
 func (ms *Membership) awaitAdmission(
 	ctx context.Context, addr string, tok identity.Token, self Node,
 ) (reply admitReply, cred *identity.Credentials, err error) {
+	ctx, end := ms.ops.withTimeout(ctx, joinTimeout) // for a member that stalls; the last try outlasts the retries
+	defer end()
 	retries, cancel := ms.ops.withTimeout(ctx, opTimeout)
 	defer cancel()
 
