@@ -76,7 +76,7 @@ func execOnce(args, env []string) error {
 
 // unusableDir reports whether err means that a directory cannot be written to or executed from.
 func unusableDir(err error) bool {
-	for _, e := range []error{fs.ErrPermission, unix.EROFS, unix.ENOSPC, unix.EDQUOT} {
+	for _, e := range []error{fs.ErrPermission, fs.ErrNotExist, unix.EROFS, unix.ENOSPC, unix.EDQUOT} { // another build may evict ours
 		if errors.Is(err, e) {
 			return true
 		}
