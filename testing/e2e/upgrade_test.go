@@ -249,7 +249,11 @@ func (w *upgrade) joins(t *testing.T, by *lab.Host, bin string) {
 
 	wantUniqueAddresses(t, w.l, 7, append(slices.Clone(w.hosts), h)...)
 	h.MustMinictl("rm", "-f", "guest")
-	h.MustMinictl("cluster", "leave")
+	_, errOut, code := h.Minictl("cluster", "leave")
+	known := bin == w.old && strings.Contains(errOut, "network ingress not found") // 333ba21 may say so after it has left
+	if code != 0 && !known {
+		t.Fatalf("%s leaves: code %d: %s", h.Name(), code, errOut)
+	}
 	oneCluster(t, w.l, w.hosts...)
 	h.Halt()
 }
