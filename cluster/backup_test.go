@@ -32,7 +32,6 @@ func backedUp(t *testing.T, h *host) Backup {
 // TestRestore loses the leader's disk and restores a backup on another machine at another address. The surviving member
 // loses nothing until an operator has it rejoin.
 func TestRestore(t *testing.T) {
-	t.Parallel()
 	a, b := pair(t)
 	put(t, a, "network/known", `{"Name":"known"}`)
 	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
@@ -128,7 +127,6 @@ func TestRestore(t *testing.T) {
 
 // TestRestoreFails leaves a host alone that can be restored again, after an error and after a crash half way.
 func TestRestoreFails(t *testing.T) {
-	t.Parallel()
 	a := newHost(t, "a")
 	if _, err := a.Recovery.Backup(t.Context()); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 		t.Fatalf("back up a host alone: %v", err)

@@ -13,7 +13,6 @@ import (
 
 // Hosts that join at once outlast a time without a leader, such as busy voters cause.
 func TestJoinsOutlastElections(t *testing.T) {
-	t.Parallel()
 	for step, outage := range map[string]time.Duration{"admit": 12 * time.Second, "join-settle": 25 * time.Second} {
 		t.Run(step, func(t *testing.T) {
 			dir := memDir(t)

@@ -13,7 +13,6 @@ import (
 // TestLearnerHasIt: the learner has every write that the sole voter has acknowledged, and is not waited for once it is
 // gone.
 func TestLearnerHasIt(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}

@@ -12,7 +12,6 @@ import (
 
 // A leaving host whose successor has left first is the leader again. It must keep the store for the members that are down.
 func TestLeaderDoesNotConfirmItsOwnLeave(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}

@@ -17,7 +17,6 @@ import (
 // TestDaemonAway: a host's records stay while only its daemon is down, even if the observer restarts. A silent host's
 // records go within five seconds and return only with its daemon.
 func TestDaemonAway(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
@@ -162,7 +161,6 @@ func TestDaemonAway(t *testing.T) {
 // TestDeadBeforeJoining: a joining host fetches a dead member's records, and gossip never reports that member. The
 // records must be suspended until it returns, and an event from an earlier session must not restore them.
 func TestDeadBeforeJoining(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}

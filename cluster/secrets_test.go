@@ -107,7 +107,6 @@ func TestMissedKeyIsFetched(t *testing.T) {
 
 // TestSecretsOutliveTheCluster: after a recovery, and on another machine from a backup.
 func TestSecretsOutliveTheCluster(t *testing.T) {
-	t.Parallel()
 	a, b := estranged(t)
 	ofA := seal(t, a, "a")
 	backup := backedUp(t, a)

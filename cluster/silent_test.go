@@ -35,7 +35,6 @@ func (s *simulation) addVoters(dir string, hosts int) {
 // TestRolesAreNews: hosts become voters some time after they have joined, when nothing else changes; every host's daemon hears
 // of it.
 func TestRolesAreNews(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex

@@ -35,7 +35,8 @@ import (
 // MINICTL_SIM_SEED takes another seed than 1. The plan of faults is the same again; how goroutines interleave is not.
 // MINICTL_SIM_HOSTS makes it one cluster of that size; 50 hosts keep a processor busy for minutes.
 func TestSimulation(t *testing.T) {
-	// Not parallel: under the race detector it would starve the tests that run in real time.
+	// Tests in a bubble, and those that encrypt a backup, are not parallel. Under the race detector they would starve the
+	// hosts that run in real time.
 	seed, err := strconv.ParseUint(os.Getenv("MINICTL_SIM_SEED"), 10, 64)
 	if err != nil {
 		seed = 1

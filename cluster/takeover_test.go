@@ -92,7 +92,6 @@ func TestRecoverRefused(t *testing.T) {
 
 // TestRecoverBesideALeader: a host that cannot reach the leader, but reaches members that can, must not take over.
 func TestRecoverBesideALeader(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}

@@ -11,7 +11,6 @@ import (
 // TestStatusOfFormerLeader: a leader that loses its quorum reports when it stepped down, rather than that it never heard a
 // leader.
 func TestStatusOfFormerLeader(t *testing.T) {
-	t.Parallel()
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}

@@ -206,12 +206,12 @@ func TestSnapshot(t *testing.T) {
 	}
 
 	put(t, s, "big", big)
-	deadline := time.Now().Add(20 * time.Second)
-	for len(r.All()) > 2*5+12 {
-		if time.Now().After(deadline) {
+	for pause := time.Millisecond; len(r.All()) > 2*5+12; pause *= 2 { // writes make a snapshot due, but must not outrun it
+		if pause > time.Minute {
 			t.Fatalf("the journal is not shortened: %d keys", len(r.All()))
 		}
 		put(t, s, "again", "v")
+		<-time.After(pause)
 	}
 
 	late := open(t, r, "c", often)
