@@ -35,6 +35,7 @@ func (Overlay) AskedVNI(n netdriver.Network) (uint32, error) { return new(overla
 // Balancer records the rules of each sandbox.
 type Balancer struct {
 	host.Balancer
+	Err error // what Set returns
 
 	mu    sync.Mutex
 	rules map[string]balance.Spec // by the sandbox's path
@@ -44,7 +45,7 @@ func (b *Balancer) Set(_ context.Context, path string, rules balance.Spec) error
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.rules[path] = rules
-	return nil
+	return b.Err
 }
 
 // Rules returns what was last set for a sandbox.

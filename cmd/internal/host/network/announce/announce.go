@@ -61,10 +61,10 @@ type Announcer struct{ cfg Config }
 func New(cfg Config) *Announcer { return &Announcer{cfg: cfg} }
 
 // Records returns the records of a container's endpoints, with the service that it serves on each.
-func (pub *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, serves *state.Service) []cluster.Record {
+func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, serves *state.Service) []cluster.Record {
 	var out []cluster.Record
 	for _, ep := range endpoints {
-		key := pub.cfg.RecordKeyOf(ep)
+		key := an.cfg.RecordKeyOf(ep)
 		if key == "" || len(ep.Addresses()) == 0 { // plugins may assign no address
 			continue
 		}
@@ -89,8 +89,8 @@ func IDs(records []cluster.Record) []string {
 
 // Publish sends new and deleted records to every live host, and waits briefly for confirmation. It returns warnings for the
 // user.
-func (pub *Announcer) Publish(ctx context.Context, put []cluster.Record, del []string) []string {
-	put = slices.DeleteFunc(put, func(r cluster.Record) bool { return pub.cfg.InConflict(r.ID) })
+func (an *Announcer) Publish(ctx context.Context, put []cluster.Record, del []string) []string {
+	put = slices.DeleteFunc(put, func(r cluster.Record) bool { return an.cfg.InConflict(r.ID) })
 	if len(put)+len(del) == 0 {
 		return nil
 	}
@@ -99,13 +99,13 @@ func (pub *Announcer) Publish(ctx context.Context, put []cluster.Record, del []s
 	defer cancel()
 
 	var warnings []string
-	if missing := pub.Send(ctx, put, del); len(missing) > 0 {
-		pub.cfg.Log.Warn("some hosts do not have the endpoint's record yet", "nodes", strings.Join(missing, ","))
+	if missing := an.Send(ctx, put, del); len(missing) > 0 {
+		an.cfg.Log.Warn("some hosts do not have the endpoint's record yet", "nodes", strings.Join(missing, ","))
 		warnings = append(warnings, fmt.Sprintf("%s did not confirm the container's address within %s; names may resolve there a moment later",
 			strings.Join(missing, ", "), publishTimeout))
 	}
 
-	if names := pub.Unattended(put); len(names) > 0 {
+	if names := an.Unattended(put); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("minictl's daemon is not running on %s: the containers there may not reach this one until it is",
 			strings.Join(names, ", ")))
 	}
@@ -113,34 +113,34 @@ func (pub *Announcer) Publish(ctx context.Context, put []cluster.Record, del []s
 }
 
 // Send is Publish with the caller's deadline. It returns the hosts that have not confirmed.
-func (pub *Announcer) Send(ctx context.Context, put []cluster.Record, del []string) (missing []string) {
-	put = slices.DeleteFunc(slices.Clone(put), func(r cluster.Record) bool { return pub.cfg.InConflict(r.ID) })
+func (an *Announcer) Send(ctx context.Context, put []cluster.Record, del []string) (missing []string) {
+	put = slices.DeleteFunc(slices.Clone(put), func(r cluster.Record) bool { return an.cfg.InConflict(r.ID) })
 	var networks []string
-	for _, r := range slices.Concat(put, pub.cfg.Records.Own()) {
+	for _, r := range slices.Concat(put, an.cfg.Records.Own()) {
 		if slices.Contains(del, r.ID) || slices.ContainsFunc(put, func(p cluster.Record) bool { return p.ID == r.ID }) {
 			networks = append(networks, r.Network)
 		}
 	}
-	missing, err := pub.cfg.Records.Publish(ctx, put, del)
-	pub.cfg.Names.RecordsChanged(networks) // a query may have cached a zone without the new records
+	missing, err := an.cfg.Records.Publish(ctx, put, del)
+	an.cfg.Names.RecordsChanged(networks) // a query may have cached a zone without the new records
 	if err != nil {
-		pub.cfg.Log.Warn("publish endpoints", "err", err)
+		an.cfg.Log.Warn("publish endpoints", "err", err)
 	}
 	return missing
 }
 
 // Unattended returns the hosts that have containers on the records' networks but no running daemon.
 // Nothing writes forwarding rows for new endpoints there.
-func (pub *Announcer) Unattended(put []cluster.Record) []string {
+func (an *Announcer) Unattended(put []cluster.Record) []string {
 	if len(put) == 0 {
 		return nil
 	}
 	var names []string
-	for _, m := range pub.cfg.Cluster.Members() {
+	for _, m := range an.cfg.Cluster.Members() {
 		here := func(r cluster.Record) bool {
-			return slices.ContainsFunc(pub.cfg.Records.Records(r.Network), func(o cluster.Owned) bool { return o.Owner == m.ID && o.Alive })
+			return slices.ContainsFunc(an.cfg.Records.Records(r.Network), func(o cluster.Owned) bool { return o.Owner == m.ID && o.Alive })
 		}
-		if !m.Alive && m.ID != pub.cfg.Cluster.Self().ID && slices.ContainsFunc(put, here) {
+		if !m.Alive && m.ID != an.cfg.Cluster.Self().ID && slices.ContainsFunc(put, here) {
 			names = append(names, m.Name)
 		}
 	}
@@ -148,46 +148,46 @@ func (pub *Announcer) Unattended(put []cluster.Record) []string {
 }
 
 // Republish publishes a container's current records. c.Op must be held.
-func (pub *Announcer) Republish(ctx context.Context, c *inventory.Container) {
+func (an *Announcer) Republish(ctx context.Context, c *inventory.Container) {
 	spec, status := c.Spec(), c.Status()
-	pub.cfg.Names.Invalidate(status.Endpoints)
-	pub.Publish(ctx, pub.Records(&spec, status.Endpoints, status.Serves), nil)
+	an.cfg.Names.Invalidate(status.Endpoints)
+	an.Publish(ctx, an.Records(&spec, status.Endpoints, status.Serves), nil)
 }
 
 // RepublishAll publishes every container's records in the background, for a cluster that this host has just entered.
-func (pub *Announcer) RepublishAll() {
-	for _, c := range pub.cfg.Containers.All() {
-		pub.cfg.Background.Go(func() {
+func (an *Announcer) RepublishAll() {
+	for _, c := range an.cfg.Containers.All() {
+		an.cfg.Background.Go(func() {
 			c.Op.Lock() // a start in progress may have published before there were members
 			defer c.Op.Unlock()
-			pub.Republish(pub.cfg.Background.Context(), c)
+			an.Republish(an.cfg.Background.Context(), c)
 		})
 	}
 }
 
 // WithdrawStale deletes the records that an earlier daemon published for endpoints that no longer exist.
 // The host's own endpoint, if not nil, is kept as well as the containers'.
-func (pub *Announcer) WithdrawStale(ctx context.Context, own *state.Endpoint) {
+func (an *Announcer) WithdrawStale(ctx context.Context, own *state.Endpoint) {
 	live := map[string]bool{}
 	if own != nil {
 		live[own.ID] = true
 	}
 
-	for _, c := range pub.cfg.Containers.All() {
+	for _, c := range an.cfg.Containers.All() {
 		for _, ep := range c.Status().Endpoints {
 			live[ep.ID] = true
 		}
 	}
 
 	var gone []string
-	for _, r := range pub.cfg.Records.Own() {
+	for _, r := range an.cfg.Records.Own() {
 		if !live[r.ID] {
-			pub.cfg.Log.Info("withdraw a stale endpoint record", "endpoint", r.ID, "container", r.Container)
+			an.cfg.Log.Info("withdraw a stale endpoint record", "endpoint", r.ID, "container", r.Container)
 			gone = append(gone, r.ID)
 		}
 	}
-	pub.Publish(ctx, nil, gone)
+	an.Publish(ctx, nil, gone)
 }
 
 // Own returns the records that this host has published.
-func (pub *Announcer) Own() []cluster.Record { return pub.cfg.Records.Own() }
+func (an *Announcer) Own() []cluster.Record { return an.cfg.Records.Own() }

@@ -152,9 +152,8 @@ func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networ
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
 
-	if err := bs.UpdateNetworks(context.WithoutCancel(ctx), networks); err != nil {
-		return nil, err
-	}
+	// One client here whose rules cannot be written, perhaps because it is exiting, must not keep the news from all others.
+	err = bs.UpdateNetworks(context.WithoutCancel(ctx), networks)
 
 	spec, st := c.Spec(), c.Status()
 	records := append(bs.cfg.Announcer.Records(&spec, st.Endpoints, st.Serves), bs.cfg.Ingress.Record()...)
@@ -162,14 +161,14 @@ func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networ
 		// A host whose daemon is down keeps its old rules.
 		missing = append(bs.cfg.Announcer.Send(ctx, records, nil), bs.cfg.Announcer.Unattended(records)...)
 		if len(missing) == 0 {
-			return nil, nil
+			return nil, err
 		}
 		select {
 		case <-time.After(serveAgain):
 		case <-ctx.Done():
 			slices.Sort(missing)
 			bs.cfg.Log.Warn("some hosts have not confirmed a change of a service's tasks", "container", c.ID, "nodes", missing)
-			return slices.Compact(missing), nil
+			return slices.Compact(missing), err
 		}
 	}
 }

@@ -3,6 +3,7 @@ package backends_test
 import (
 	"fmt"
 	"net/netip"
+	"syscall"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -142,5 +143,20 @@ func TestServiceNames(t *testing.T) {
 	rr.Endpoint.Spec.Mode = swarm.ResolutionModeDNSRR
 	if got, want := words(rr), "[[web www] [10.0.0.5] true [tasks.web tasks.www] [10.0.0.5] true]"; got != want {
 		t.Errorf("%s, not %s", got, want)
+	}
+}
+
+// Other hosts hear of a task even if the rules of a container here cannot be written.
+func TestServeBesideABrokenSandbox(t *testing.T) {
+	for failure, reported := range map[error]bool{syscall.ENOMEM: true, syscall.EINVAL: false} {
+		h := hosttest.New(t, memstore.New(), "a")
+		ctr := h.AddContainer(t, "web.1")
+		runs(ctr, "10.0.0.5")
+
+		h.Balancer.Err = failure
+		_, err := h.Backends.Serve(t.Context(), ctr.ID, webTask())
+		if own := h.Cluster.Own(); len(own) != 1 || own[0].Service == nil || (err != nil) != reported {
+			t.Errorf("%v: others hear %v; error %v", failure, own, err)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -71,6 +72,11 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 
 // lost reports whether err says that a sandbox no longer exists, as after a reboot. Such a one needs no rules.
 func lost(sandbox string, err error) bool {
+	if errors.Is(err, unix.EINVAL) { // one that is being removed is a plain file for a moment
+		var st unix.Statfs_t
+		return unix.Statfs(sandbox, &st) != nil || st.Type != unix.NSFS_MAGIC
+	}
+
 	var open *fs.PathError
 	return errors.As(err, &open) && open.Path == sandbox && errors.Is(open, fs.ErrNotExist)
 }
