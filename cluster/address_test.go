@@ -324,7 +324,6 @@ func TestCopiedBeforeJoining(t *testing.T) {
 
 // TestJoinsAtOnce has five hosts join concurrently through different members.
 func TestJoinsAtOnce(t *testing.T) {
-	t.Parallel()
 	a, b := pair(t)
 	token := a.token(t)
 	var wg sync.WaitGroup

@@ -81,6 +81,8 @@ func apiRoutes() []apiRoute {
 		{"GET", "/volumes", false, nil, ""},
 		{"POST", "/volumes/create", true, nil, ""},
 		{"GET", "/volumes/ID", false, nil, vol},
+		{"GET", "/volumes/ID/export", false, nil, ""},
+		{"POST", "/volumes/ID/import", false, nil, ""},
 		{"DELETE", "/volumes/ID", false, nil, ""},
 		{"POST", "/volumes/prune?filters={%22label%22:[%22none%22]}", false, nil, ""},
 		{"POST", "/swarm/join", true, nil, ""},

@@ -14,9 +14,9 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// TestCautious: after a takeover the missing hosts may still be giving addresses, and another one may have taken over, too: what
+// TestRecoveryPending: after a takeover the missing hosts may still be giving addresses, and another one may have taken over, too: what
 // each part gives, and sets aside for a host that joins it, the others do not.
-func TestCautious(t *testing.T) {
+func TestRecoveryPending(t *testing.T) {
 	ctx := t.Context()
 	addrs := map[netip.Addr]string{}
 	for _, part := range []struct {
@@ -65,9 +65,9 @@ func TestCautious(t *testing.T) {
 	}
 }
 
-// TestCautiousReserves: a network that a host brings from another part of the cluster has containers there, which may have addresses from
+// TestRecoveryPendingReserves: a network that a host brings from another part of the cluster has containers there, which may have addresses from
 // either end of it, and have those that are known: nobody's reserve is set aside there.
-func TestCautiousReserves(t *testing.T) {
+func TestRecoveryPendingReserves(t *testing.T) {
 	hosts, _ := newHosts(t, 2)
 	h := hosts[1]
 	h.fake.epoch, h.fake.cautious = "2.12345678", true

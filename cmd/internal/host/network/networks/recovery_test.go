@@ -19,9 +19,9 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// TestCautious: after a takeover the missing hosts may still be making networks, and another one may have taken over, too: what each
+// TestRecoveryPending: after a takeover the missing hosts may still be making networks, and another one may have taken over, too: what each
 // part chooses, the others do not.
-func TestCautious(t *testing.T) {
+func TestRecoveryPending(t *testing.T) {
 	nets, vnis := map[netip.Prefix]string{}, map[uint32]string{}
 	for _, part := range []struct {
 		epoch    string
