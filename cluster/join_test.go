@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/testing/memnet"
@@ -16,7 +15,7 @@ func TestJoinsOutlastElections(t *testing.T) {
 	for step, outage := range map[string]time.Duration{"admit": 12 * time.Second, "join-settle": 25 * time.Second} {
 		t.Run(step, func(t *testing.T) {
 			dir := memDir(t)
-			synctest.Test(t, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
 				s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 				defer s.closeAll()
 

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -14,7 +13,7 @@ import (
 // gone.
 func TestLearnerHasIt(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 		s.add(dir, 1, 0)

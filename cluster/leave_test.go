@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -13,7 +12,7 @@ import (
 // A leaving host whose successor has left first is the leader again. It must keep the store for the members that are down.
 func TestLeaderDoesNotConfirmItsOwnLeave(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 		s.add(dir, 1, 0)

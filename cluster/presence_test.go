@@ -18,7 +18,7 @@ import (
 // records go within five seconds and return only with its daemon.
 func TestDaemonAway(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 
@@ -162,7 +162,7 @@ func TestDaemonAway(t *testing.T) {
 // records must be suspended until it returns, and an event from an earlier session must not restore them.
 func TestDeadBeforeJoining(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -35,8 +34,6 @@ import (
 // MINICTL_SIM_SEED takes another seed than 1. The plan of faults is the same again; how goroutines interleave is not.
 // MINICTL_SIM_HOSTS makes it one cluster of that size; 50 hosts keep a processor busy for minutes.
 func TestSimulation(t *testing.T) {
-	// Tests in a bubble, and those that encrypt a backup, are not parallel. Under the race detector they would starve the
-	// hosts that run in real time.
 	seed, err := strconv.ParseUint(os.Getenv("MINICTL_SIM_SEED"), 10, 64)
 	if err != nil {
 		seed = 1
@@ -52,7 +49,7 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprintf("%d hosts, seed %d", nodes, seed), func(t *testing.T) {
 			dir := memDir(t)
 			var s *simulation
-			synctest.Test(t, func(t *testing.T) { s = simulate(t, dir, seed, nodes) })
+			bubble(t, func(t *testing.T) { s = simulate(t, dir, seed, nodes) })
 			s.linear(t) // outside: the search has a time limit, and in there time stands still
 		})
 	}
@@ -104,7 +101,7 @@ func simulate(t *testing.T, dir string, seed uint64, nodes int) *simulation {
 	}
 
 	faults.Go(func() { s.harm(ctx, rand.New(rand.NewPCG(seed, 1<<32))) })
-	time.Sleep(2 * time.Minute) //nolint:forbidigo // of the bubble
+	pass(2 * time.Minute)
 	cancel()
 	users.Wait()
 	faults.Wait()
@@ -189,7 +186,7 @@ func (s *simulation) closeAll() {
 		})
 	}
 	wg.Wait()
-	time.Sleep(time.Minute) //nolint:forbidigo // of the bubble: what waits for a timer ends
+	pass(time.Minute) // what waits for a timer ends
 }
 
 func (s *simulation) healNet() {

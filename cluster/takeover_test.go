@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -93,7 +92,7 @@ func TestRecoverRefused(t *testing.T) {
 // TestRecoverBesideALeader: a host that cannot reach the leader, but reaches members that can, must not take over.
 func TestRecoverBesideALeader(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/testing/memnet"
@@ -12,7 +11,7 @@ import (
 // leader.
 func TestStatusOfFormerLeader(t *testing.T) {
 	dir := memDir(t)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 
