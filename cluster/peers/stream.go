@@ -29,6 +29,12 @@ func (ps *Peers) serveStream(ctx context.Context, name string, request json.RawM
 		return nil, rpc.ErrStarting
 	}
 
+	if caller := node.ID(rpc.Peer(ctx)); caller != "" { // a removed node's connections are closed one after another
+		if _, member := ps.local.Node(caller); !member {
+			return nil, fmt.Errorf("node %s is no member: %w", caller, errdefs.ErrPermissionDenied)
+		}
+	}
+
 	serve, ok := streams[name]
 	if !ok {
 		return nil, fmt.Errorf("%s: no such stream: %w", name, errdefs.ErrNotImplemented)
