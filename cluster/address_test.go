@@ -204,7 +204,9 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 
 	for _, h := range hosts {
-		eventually(t, h.cfg.Name+" is where it is, alone", func() bool { return h.View.Self().Addr == h.addr && h.alive() == h.cfg.Name })
+		eventually(t, h.cfg.Name+" is where it is, alone", func() bool {
+			return h.View.Self().Addr == h.addr && h.Peers.Session() != nil && h.alive() == h.cfg.Name
+		})
 	}
 
 	for _, bad := range []struct {
