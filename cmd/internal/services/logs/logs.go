@@ -14,9 +14,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
@@ -24,7 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// retryDelay is the pause before a follower reconnects to an unavailable host.
+// retryDelay is the pause before a follower asks again for a log that broke off before its task ended.
 const retryDelay = time.Second
 
 // Members asks any host of the cluster, this one included, for a stream.
@@ -49,14 +52,20 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 		return fmt.Errorf("find the tasks: %w", err)
 	}
 
-	q := &query{Logs: l, o: o, begun: map[string]bool{}, out: &clientWriter{w: w, raw: raw, stamps: o.Timestamps, failed: cancel}}
+	q := &query{Logs: l, o: o, begun: map[string]*atomic.Bool{}, out: &clientWriter{w: w, raw: raw, stamps: o.Timestamps, failed: cancel}}
 	view := object.NewView()
+	tail := o.Tail
 	for batch := range tasks {
 		if _, err := view.Apply(batch); err != nil {
 			return err
 		}
 		mine := selected(view, service, task)
-		q.begin(ctx, mine)
+		q.begin(ctx, mine, tail)
+		tail = "all" // every line of a later task is new
+
+		for id, ended := range q.begun {
+			ended.Store(view.Tasks[id] == nil || view.Tasks[id].Ended())
+		}
 		if !o.Follow || l.over(ctx, mine, service) {
 			break
 		}
@@ -99,7 +108,7 @@ type query struct {
 	*Logs
 	o     api.LogsOptions
 	out   *clientWriter
-	begun map[string]bool // tasks whose logs have been requested
+	begun map[string]*atomic.Bool // the tasks whose logs have been requested, and whether they have ended
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex
@@ -108,23 +117,30 @@ type query struct {
 }
 
 // begin requests the logs of the tasks that have a container, once each.
-func (q *query) begin(ctx context.Context, tasks []*object.Task) {
+func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 	for _, t := range tasks {
 		switch {
-		case q.begun[t.ID]:
+		case q.begun[t.ID] != nil:
+		case q.o.Follow && object.Rank(t.State()) < object.Rank(swarm.TaskStateStarting):
 		case t.Status.Container != "":
-			q.begun[t.ID] = true
-			q.wg.Go(func() { q.fetch(ctx, t) })
+			ended := new(atomic.Bool)
+			ended.Store(t.Ended())
+			q.begun[t.ID] = ended
+			q.wg.Go(func() { q.fetch(ctx, t, tail, ended) })
 		case !q.o.Follow && t.Node == "":
 			q.miss(fmt.Sprintf("task %s has not been scheduled", t.ID))
 		}
 	}
 }
 
-func (q *query) fetch(ctx context.Context, t *object.Task) {
+// fetch reads a task's log. A follower reads until the task has ended: the log also stops while the container has yet to start,
+// or to be restarted by its host.
+func (q *query) fetch(ctx context.Context, t *object.Task, tail string, ended *atomic.Bool) {
 	o := q.o
+	o.Tail = tail
 	o.Timestamps = true // needed for merging and for resuming
 	for {
+		last := ended.Load() || !o.Follow
 		s, err := q.open(ctx, t, o)
 		if err == nil && !q.o.Follow {
 			q.mu.Lock()
@@ -141,6 +157,7 @@ func (q *query) fetch(ctx context.Context, t *object.Task) {
 		}
 
 		switch {
+		case errors.Is(err, io.EOF) && !last:
 		case errors.Is(err, io.EOF) || errdefs.IsNotFound(err) || ctx.Err() != nil: // complete, or the container was removed
 			return
 		case !q.o.Follow || !errdefs.IsUnavailable(err):

@@ -175,3 +175,38 @@ func TestFollow(t *testing.T) {
 		s.Close()
 	})
 }
+
+// late is a host whose containers start at a given time. Until then their logs are empty.
+type late struct {
+	lines
+	start time.Time
+}
+
+func (l late) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
+	if time.Now().Before(l.start) || o.Tail == "0" {
+		return nil
+	}
+	return l.lines.TaskLogs(ctx, id, o, w)
+}
+
+// A follower gets every line of a replica that starts after it, once, whatever --tail says.
+func TestFollowAReplicaFromItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memstore.New()
+		defer s.Close()
+		report := func(state swarm.TaskState) {
+			put(t, s, object.KeyStatus+"1", object.Status{Node: "a", State: state, Container: "c1"})
+		}
+		run(t, s, "1", "a")
+		report(swarm.TaskStateReady)
+
+		l := &Logs{Store: s, Members: hosts{"a": late{lines{"c1": {"1 a", "2 b"}}, time.Now().Add(time.Minute)}}}
+		time.AfterFunc(time.Second, func() { report(swarm.TaskStateStarting) })
+		time.AfterFunc(2*time.Minute, func() { report(swarm.TaskStateFailed) })
+
+		var out strings.Builder
+		if err := l.Write(t.Context(), "", "1", api.LogsOptions{Follow: true, Tail: "0"}, true, &out); err != nil || out.String() != "a\nb\n" {
+			t.Errorf("%q, %v", &out, err)
+		}
+	})
+}
