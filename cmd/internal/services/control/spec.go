@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // normalise applies the defaults that docker's engine stores, and rejects unknown enum values. Everything else stays as
@@ -115,6 +117,8 @@ func normaliseEndpoint(s *swarm.ServiceSpec) error {
 			return invalid("invalid port: %d to %d: ports are 1 to %d", p.PublishedPort, p.TargetPort, maxPort)
 		}
 	}
+
+	object.SortRanges(e.Ports)
 	return nil
 }
 
