@@ -25,7 +25,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Spec maps each service address to its backends, which must be of the same IP family.
+// Spec maps each service address to its backends, which must be of the same IP family. An address without backends refuses
+// TCP connections, so that its clients need not wait for a timeout.
 type Spec map[netip.Addr][]netip.Addr
 
 func (w Spec) equal(o Spec) bool { return maps.EqualFunc(w, o, slices.Equal) }
@@ -88,10 +89,9 @@ func (b *Balancer) Adopt(_ context.Context, path string) error {
 	return nil
 }
 
-// Set replaces all services of a sandbox. No table is created until a service has a backend.
+// Set replaces all services of a sandbox. No table is created until there is a service.
 func (b *Balancer) Set(_ context.Context, path string, w Spec) error {
 	w = maps.Clone(w)
-	maps.DeleteFunc(w, func(_ netip.Addr, backends []netip.Addr) bool { return len(backends) == 0 })
 	s := b.find(path, len(w) > 0)
 	if s == nil {
 		return nil

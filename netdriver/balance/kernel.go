@@ -174,7 +174,7 @@ func (k *kernel) queue(s change, sandbox string) error {
 	t, f := table(), nft.FamilyOf(s.address)
 	c := &nftables.Chain{Name: chainOf(s.address), Table: t}
 	element := []nftables.SetElement{{Key: s.address.AsSlice(), VerdictData: &expr.Verdict{Kind: expr.VerdictGoto, Chain: c.Name}}}
-	if len(s.backends) == 0 {
+	if s.gone {
 		if err := k.conn.SetDeleteElements(k.set(f), element); err != nil {
 			return err
 		}
@@ -189,17 +189,31 @@ func (k *kernel) queue(s change, sandbox string) error {
 		k.conn.FlushChain(c)
 	}
 
-	choose, err := k.choose(t, f, rotated(s.backends, filepath.Base(sandbox)))
+	rule, err := k.rule(t, f, s.backends, sandbox)
 	if err != nil {
 		return err
 	}
-	dnat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.NFProto), RegAddrMin: reg1}
-	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: append(choose, dnat)})
+	k.conn.AddRule(&nftables.Rule{Table: t, Chain: c, Exprs: rule})
 
 	if !s.fresh {
 		return nil
 	}
 	return k.conn.SetAddElements(k.set(f), element)
+}
+
+// rule returns the only rule of an address's chain.
+func (k *kernel) rule(t *nftables.Table, f nft.Family, backends []netip.Addr, sandbox string) ([]expr.Any, error) {
+	if len(backends) == 0 {
+		// Only TCP: a rejected datagram fails its sendto with EPERM, which senders of logs and metrics do not expect.
+		return []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg1},
+			&expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: []byte{unix.IPPROTO_TCP}},
+			&expr.Reject{Type: unix.NFT_REJECT_TCP_RST},
+		}, nil
+	}
+
+	choose, err := k.choose(t, f, rotated(backends, filepath.Base(sandbox)))
+	return append(choose, &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.NFProto), RegAddrMin: reg1}), err
 }
 
 // choose returns expressions that load the next backend's address, round robin.

@@ -14,20 +14,21 @@ const maxBackends = 1000
 // change is an update to the chain of one service address.
 type change struct {
 	address  netip.Addr
-	backends []netip.Addr // empty to remove the chain
-	fresh    bool         // there is no chain yet
+	backends []netip.Addr
+	fresh    bool // there is no chain yet
+	gone     bool // the chain is to be removed
 }
 
 // plan returns the changes that turn have into want: removals first, then updates, each ordered by address.
 func plan(have, want Spec) (steps []change) {
 	for _, a := range slices.SortedFunc(maps.Keys(have), netip.Addr.Compare) {
-		if len(have[a]) > 0 && len(want[a]) == 0 {
-			steps = append(steps, change{address: a})
+		if _, stays := want[a]; !stays {
+			steps = append(steps, change{address: a, gone: true})
 		}
 	}
 	for _, a := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
-		if len(want[a]) > 0 && !slices.Equal(have[a], want[a]) {
-			steps = append(steps, change{a, want[a], len(have[a]) == 0})
+		if old, had := have[a]; !had || !slices.Equal(old, want[a]) {
+			steps = append(steps, change{address: a, backends: want[a], fresh: !had})
 		}
 	}
 	return steps
@@ -39,7 +40,7 @@ func unsettled(have, want Spec) Spec {
 	out := Spec{}
 	for _, c := range plan(have, want) {
 		lost := func(b netip.Addr) bool { return !slices.Contains(c.backends, b) }
-		if c.fresh || slices.ContainsFunc(have[c.address], lost) {
+		if len(have[c.address]) == 0 || slices.ContainsFunc(have[c.address], lost) {
 			out[c.address] = c.backends
 		}
 	}

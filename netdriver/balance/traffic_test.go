@@ -2,6 +2,7 @@ package balance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -322,4 +323,30 @@ func TestNoneIsLostWhileBackendsChange(t *testing.T) {
 		t.Errorf("after %d changes: %v", changes, err)
 	}
 	t.Log(strings.TrimSpace(fmt.Sprintln(changes, "changes")))
+}
+
+// A service without backends refuses new connections, keeps the open ones, and lets a UDP sender go on until it has one again.
+func TestServiceWithoutBackends(t *testing.T) {
+	l := newLab(t)
+	client := l.hosts[0]
+	for _, vip := range []netip.Addr{l.v4, l.v6} {
+		l.lead(client, l.replicas[0])
+		open := l.dial(client, "tcp", vip)
+		set(t, l.b, client.Path, Spec{vip: nil})
+
+		client.Do(t, func() error {
+			if _, err := net.DialTimeout("tcp", netip.AddrPortFrom(vip, 80).String(), time.Minute); !errors.Is(err, unix.ECONNREFUSED) {
+				t.Errorf("a new connection: %v", err)
+			}
+			return nil
+		})
+		ask(t, open)
+
+		sender := l.dial(client, "udp", vip)
+		if _, err := sender.Write([]byte("?")); err != nil {
+			t.Error(err)
+		}
+		l.lead(client, l.replicas[0])
+		ask(t, sender)
+	}
 }
