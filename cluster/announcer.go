@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,25 @@ func (an *Announcer) SetMTU(mtu int) {
 	})
 	if err != nil {
 		an.log.Warn("cannot save this host's MTU", "err", err)
+	}
+
+	if changed {
+		an.ops.spawn(an.writeSelf)
+		an.presence.NotifyMembers()
+	}
+}
+
+// SetLabels announces the daemon's labels, each KEY=VALUE. It does not wait for the store.
+func (an *Announcer) SetLabels(pairs []string) {
+	labels := map[string]string{}
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		labels[key] = value
+	}
+
+	changed, err := an.local.SetLabels(labels)
+	if err != nil {
+		an.log.Warn("cannot save this host's labels", "err", err)
 	}
 
 	if changed {

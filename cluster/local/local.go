@@ -4,6 +4,7 @@ package local
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
 	"sync"
 	"time"
@@ -19,7 +20,7 @@ import (
 type Host struct {
 	dir      statedir.Dir
 	log      *slog.Logger
-	template node.Node // this daemon's name, version and role
+	template node.Node // this daemon's name, version, role and labels
 
 	mu           sync.Mutex
 	st           statedir.State
@@ -59,7 +60,9 @@ func (h *Host) incarnate(st statedir.State) error {
 
 	st.Incarnation = statedir.NextIncarnation(st.Incarnation, time.Now())
 	if !st.Clustered {
+		h.mu.Lock()
 		st.Self = node.Describe(h.template)
+		h.mu.Unlock()
 		st.Self.ID = node.ID(key.ID)
 	}
 	if st.Self.ID != node.ID(key.ID) {
@@ -123,6 +126,19 @@ func (h *Host) SetSelf(change func(*node.Node)) (changed bool) {
 	was := h.st.Self
 	change(&h.st.Self)
 	return !was.Equal(h.st.Self)
+}
+
+// SetLabels records the daemon's labels, for this cluster and any later one. It reports whether they have changed.
+func (h *Host) SetLabels(labels map[string]string) (changed bool, err error) {
+	if len(labels) == 0 {
+		labels = nil // as it reads back from JSON
+	}
+
+	err = h.Update(func(st *statedir.State) {
+		changed = !maps.Equal(st.Self.Labels, labels)
+		st.Self.Labels, h.template.Labels = labels, labels
+	})
+	return changed, err
 }
 
 // Save writes the state to cluster.json.

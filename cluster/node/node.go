@@ -33,6 +33,8 @@ type Node struct {
 	Arch         string         `json:"arch,omitempty"`
 	CPUs         int            `json:"cpus,omitempty"`
 	Memory       int64          `json:"memory,omitempty"` // bytes
+	// Labels are the daemon's own, from its configuration.
+	Labels map[string]string `json:"labels,omitempty"`
 	// Routes are the prefixes that the host routes elsewhere, sorted. No network may use them.
 	Routes []netip.Prefix `json:"routes,omitempty"`
 }

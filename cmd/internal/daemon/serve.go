@@ -49,6 +49,7 @@ func (d *daemon) serve(ctx context.Context) error {
 		return errors.Join(err, closeAll(listeners))
 	}
 
+	d.cluster.Announcer.SetLabels(d.cfg.Labels)
 	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
 	g, gctx := errgroup.WithContext(ctx)
 	d.services.Events(gctx, h.Events.Publish)
@@ -57,7 +58,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 
 	g.Go(func() error {
-		reloadOnHangup(gctx, d.log, d.hangup, d.reload, func(l config.Live) { d.live.Store(&l) })
+		reloadOnHangup(gctx, d.log, d.hangup, d.reload, func(l config.Live) {
+			d.live.Store(&l)
+			d.cluster.Announcer.SetLabels(l.Labels)
+		})
 		return nil
 	})
 

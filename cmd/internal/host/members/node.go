@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // NodeList implements docker node ls.
@@ -55,7 +56,7 @@ func checkNodeFilters(f api.Filters) error {
 	return nil
 }
 
-// matchNode reports whether a node passes the filters. Every member counts as accepted, and none has engine labels.
+// matchNode reports whether a node passes the filters. Every member counts as accepted.
 func matchNode(f api.Filters, n swarm.Node) bool {
 	return f.Begins("id", n.ID) &&
 		f.Begins("name", n.Description.Hostname) &&
@@ -135,9 +136,9 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 			Role:        swarm.NodeRoleManager, Availability: swarm.NodeAvailabilityActive,
 		},
 		Description: swarm.NodeDescription{
-			Hostname: m.Name, Platform: swarm.Platform{Architecture: m.Arch, OS: m.OS},
+			Hostname: m.Name, Platform: swarm.Platform{Architecture: object.Machine(m.Arch), OS: m.OS},
 			Resources: swarm.Resources{NanoCPUs: int64(m.CPUs) * 1e9, MemoryBytes: m.Memory},
-			Engine:    swarm.EngineDescription{EngineVersion: m.Version},
+			Engine:    swarm.EngineDescription{EngineVersion: m.Version, Labels: m.Labels},
 		},
 		Status: swarm.NodeStatus{State: swarm.NodeStateDown},
 	}

@@ -177,21 +177,10 @@ func expand(m mount.Mount, t *object.Task, n object.Node) string {
 	}
 
 	p := n.Description.Platform
-	name, err := template.New(&there, n.Description.Hostname, template.Platform{Architecture: machine(p.Architecture), OS: p.OS}).
+	name, err := template.New(&there, n.Description.Hostname, template.Platform{Architecture: object.Machine(p.Architecture), OS: p.OS}).
 		Expand(m.Source)
 	if err != nil {
 		return m.Source
 	}
 	return name
-}
-
-// machine returns an architecture as uname has it, which is what the task's host puts into templates.
-func machine(arch string) string {
-	switch arch {
-	case "amd64":
-		return "x86_64"
-	case "arm64":
-		return "aarch64"
-	}
-	return arch
 }

@@ -45,3 +45,14 @@ func (v *View) Nodes(hosts []swarm.Node) []Node {
 	}
 	return out
 }
+
+// Machine returns an architecture by uname's name for it, which docker uses for nodes. Images and Go have other names.
+func Machine(arch string) string {
+	switch arch {
+	case "amd64":
+		return "x86_64"
+	case "arm64":
+		return "aarch64"
+	}
+	return arch
+}

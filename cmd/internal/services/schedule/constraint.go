@@ -90,7 +90,8 @@ func (c Constraint) met(n object.Node) bool {
 	case "node.platform.os":
 		return c.is(n.Description.Platform.OS)
 	case "node.platform.arch":
-		return c.is(n.Description.Platform.Architecture)
+		c.value = object.Machine(strings.ToLower(c.value))
+		return c.is(object.Machine(n.Description.Platform.Architecture))
 	}
 	return false // as in docker, an unknown key matches no node
 }

@@ -157,19 +157,8 @@ func hostPorts(t *object.Task) []port {
 // runs reports whether a platform matches want. Empty values match anything.
 func runs(has swarm.Platform, want []swarm.Platform) bool {
 	return len(want) == 0 || slices.ContainsFunc(want, func(p swarm.Platform) bool {
-		return (p.OS == "" || p.OS == has.OS) && (p.Architecture == "" || arch(p.Architecture) == arch(has.Architecture))
+		return (p.OS == "" || p.OS == has.OS) && (p.Architecture == "" || object.Machine(p.Architecture) == object.Machine(has.Architecture))
 	})
-}
-
-// arch maps a kernel's architecture name to the one used by images.
-func arch(name string) string {
-	switch name {
-	case "x86_64":
-		return "amd64"
-	case "aarch64":
-		return "arm64"
-	}
-	return name
 }
 
 // hasPlugins reports whether the node has the task's volume and log drivers. A node that lists no log drivers is

@@ -198,7 +198,7 @@ func TestConstraints(t *testing.T) {
 		"node.hostname==host-a1": true, "node.hostname!=host-b": true,
 		"node.ip==192.168.66.11": true, "node.ip!=192.168.66.0/24": false, "node.ip==10.0.0.0/8": false, "node.ip==x.y": false, "node.ip!=x.y": false,
 		"node.role==manager": true, "NODE.ROLE==worker": false,
-		"node.platform.os==linux": true, "node.platform.arch==x86_64": true, "node.platform.arch==amd64": false,
+		"node.platform.os==linux": true, "node.platform.arch==x86_64": true, "node.platform.arch==amd64": true,
 		"node.labels.disk==ssd": true, "node.labels.Disk==ssd": false, "node.labels.zone!=b": true, "node.labels.zone==b": false,
 		"engine.labels.rack==7": true, "engine.labels.rack!=7": false,
 		"node.colour==red": false, "node.colour!=red": false,
