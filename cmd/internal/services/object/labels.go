@@ -9,3 +9,6 @@ const (
 	LabelService     = "com.docker.swarm.service.id"
 	LabelServiceName = "com.docker.swarm.service.name"
 )
+
+// LabelStack names the stack that a service or its container belongs to.
+const LabelStack = "com.docker.stack.namespace"

@@ -16,6 +16,7 @@
 package object
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -75,6 +76,16 @@ func (s *Service) setRev(rev store.Revision) {
 
 // SameSpecAt reports whether a client that read the service at rev saw its current spec.
 func (s *Service) SameSpecAt(rev store.Revision) bool { return s.Since.Rev <= rev && rev <= s.Rev }
+
+// Addresses returns the service's virtual addresses on a network, IPv4 first.
+func (s *Service) Addresses(networkID string) (out []netip.Addr) {
+	for _, vip := range s.Endpoint.VirtualIPs {
+		if vip.NetworkID == networkID {
+			out = append(out, vip.Addr.Addr())
+		}
+	}
+	return out
+}
 
 // Task is one container of a service, as planned by the leader.
 type Task struct {

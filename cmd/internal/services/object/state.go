@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -49,6 +50,14 @@ func (t *Task) Place() string {
 
 // ContainerName returns web.1.TASK, or web.NODE.TASK for a global service.
 func (t *Task) ContainerName() string { return t.Name + "." + t.Place() + "." + t.ID }
+
+// TaskOf returns the task ID in a ContainerName, or "" for a name of another form.
+func TaskOf(containerName string) string {
+	if parts := strings.Split(containerName, "."); len(parts) == 3 && len(parts[2]) == idLength {
+		return parts[2]
+	}
+	return ""
+}
 
 // Older orders tasks by creation time.
 func Older(a, b *Task) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) }

@@ -122,7 +122,11 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongLeaderWait)
 	defer cancel()
-	_, err = l.cfg.Replica.Yield(ctx, cluster.NodeID(old.Node), txn)
+	if old.Node == l.self() { // to a service
+		_, err = l.Yield(ctx, txn)
+	} else {
+		_, err = l.cfg.Replica.Yield(ctx, cluster.NodeID(old.Node), txn)
+	}
 	if err != nil && !errdefs.IsConflict(err) {
 		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
 		return l.heldElsewhere(n, a, old)
@@ -271,8 +275,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	txn.Then = []store.Op{{Key: keyUse + n.ID, Delete: true}}
 	for a, h := range held {
 		if h.Endpoint != "" && !h.service() { // a service has left the network by now
-			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint})
-			continue
+			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint, Node: h.Node})
 		}
 		txn.Then = append(txn.Then, store.Op{Key: addressKey(n.ID, a), Delete: true})
 	}
@@ -280,7 +283,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 }
 
 // Holder is a container that holds an address.
-type Holder struct{ Name, Endpoint string }
+type Holder struct{ Name, Endpoint, Node string }
 
 // holderName returns what the holder of a lease is called now: the container may have been renamed since.
 func (l *Leases) holderName(networkID string, h lease) string {

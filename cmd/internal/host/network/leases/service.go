@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -60,10 +61,14 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {
-			if a, err = l.next(pool, held, l.requested(n)); err != nil {
-				return nil, take, exhausted(n, pool, l.shares(pool, held))
+			a, err = l.next(pool, held, l.requested(n))
+		}
+		if err != nil {
+			if a, err = l.fromReserves(ctx, n, pool, held, serviceLease(serviceID, name)); err != nil {
+				return nil, take, err
 			}
 		}
+
 		value, err := serviceLease(serviceID, name).over(held[a])
 		if err != nil {
 			return nil, take, err
@@ -74,6 +79,33 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		out = append(out, netip.PrefixFrom(a, s.Prefix.Bits()))
 	}
 	return out, take, nil
+}
+
+// fromReserves has a live host give a reserved address to a service, and notes that in held. The largest reserve gives way first.
+// Only its owner can commit that, so the lease precedes the service. The leader frees it if the service never comes.
+func (l *Leases) fromReserves(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, want lease,
+) (netip.Addr, error) {
+	var spare []netip.Addr
+	size := map[string]int{}
+	for a, h := range held {
+		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) {
+			spare = append(spare, a)
+			size[h.Node]++
+		}
+	}
+	slices.SortFunc(spare, func(a, b netip.Addr) int { return cmp.Or(size[held[b].Node]-size[held[a].Node], a.Compare(b)) })
+
+	for _, a := range spare {
+		if l.claim(ctx, n, a, want, held[a], held[a].rev) != nil {
+			continue // its host has just used it
+		}
+		if now, ok := l.knownAt(ctx, n.ID, a); ok && now.same(want) {
+			held[a] = now
+			return a, nil
+		}
+	}
+	return netip.Addr{}, exhausted(n, pool, l.shares(pool, held))
 }
 
 // addressOf finds a service's address in a pool.

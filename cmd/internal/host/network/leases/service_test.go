@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 	"testing"
 
@@ -114,5 +115,29 @@ func TestServiceAddresses(t *testing.T) {
 	b.fake.sever(t)
 	if _, err := b.serviceTakes(ctx, both.ID, "s3", "web"); !errdefs.IsUnavailable(err) {
 		t.Errorf("cut off: %v", err)
+	}
+}
+
+// Services can have every address of a network, and no host keeps one of them on its list.
+func TestReservesGiveWayToServices(t *testing.T) {
+	hosts, _ := newHosts(t, 3)
+	n := hosts[0].create(t, "small", "10.0.1.0/26")
+
+	given := map[netip.Prefix]bool{}
+	for i := range 61 {
+		addrs, err := hosts[0].serviceTakes(t.Context(), n.ID, fmt.Sprint("s", i), "web")
+		if err != nil || given[addrs[0]] {
+			t.Fatalf("service %d: %v, %v", i, addrs, err)
+		}
+		given[addrs[0]] = true
+	}
+
+	if _, err := hosts[0].serviceTakes(t.Context(), n.ID, "more", "web"); !errdefs.IsResourceExhausted(err) {
+		t.Errorf("on a full network: %v", err)
+	}
+	for _, h := range hosts {
+		if left := h.Left(t.Context()); !strings.Contains(left, "small (0)") {
+			t.Errorf("%s has in reserve: %s", h.self(), left)
+		}
 	}
 }

@@ -99,7 +99,9 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 	}
 
 	if verbose {
-		r.Services = map[string]network.ServiceInfo{"": {Tasks: ns.tasks(ctx, n, &r.Inspect)}}
+		if r.Services, err = ns.byService(ctx, n, ns.tasks(ctx, n, &r.Inspect)); err != nil {
+			return api.NetworkInspect{}, err
+		}
 	}
 
 	if len(n.Subnets) > 0 {

@@ -16,8 +16,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // NetworkRemove removes a network that no container uses.
@@ -116,6 +118,8 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 			return ns.cfg.Quorum.Explain("remove network "+n.Name, err)
 		}
 
+		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
+		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return object.TaskOf(u.Name) != "" && ns.down(n, u.Node) })
 		if len(users) > 0 {
 			var holders []string
 			for _, u := range users {

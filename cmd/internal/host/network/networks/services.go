@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -15,15 +17,24 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// lateEnd is how long a task may take to end beyond its grace period.
-const lateEnd = 5 * time.Second
+const (
+	// lateEnd is how long a task may take to end, beyond one grace period for its connections and one for its program.
+	lateEnd = 15 * time.Second
+	// hostsAgain is the interval at which a removal looks whether the hosts that it waits for have gone down.
+	hostsAgain = time.Second
+)
 
 // leftByServices refuses to remove a network that services use, or waits until their last tasks have left.
 // The returned condition holds while no service is created.
 func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (store.Cond, error) {
 	names, _, err := store.Get(ctx, ns.cfg.Store, object.KeyNames, true)
+	var stuck *object.Task
 	if err == nil {
-		err = awaitTasks(ctx, ns.cfg.Store, n.ID)
+		stuck, err = awaitTasks(ctx, ns.cfg.Store, n.ID, func(node string) bool { return ns.down(n, node) })
+	}
+	if stuck != nil {
+		err = apierror.Invalid("%s, which %s has not stopped yet: see minictl cluster status, and try again",
+			keptBy(n.ID, "task", stuck.ID), cluster.NameOf(ns.cfg.Cluster.Members(), stuck.Node))
 	}
 	if errdefs.IsInvalidArgument(err) { // a refusal, in docker's words
 		return store.Cond{}, err
@@ -34,47 +45,52 @@ func (ns *Networks) leftByServices(ctx context.Context, n *catalog.Network) (sto
 	return store.Cond{Key: object.KeyNames, Rev: names.Rev}, nil
 }
 
-// awaitTasks returns when no task is left on a network.
-// It waits for tasks that are shutting down, because docker stack rm removes networks right after their services.
-func awaitTasks(ctx context.Context, s store.Store, network string) error {
+// down reports whether a host is gone from a network. One that lacks only its daemon is not: its containers still send.
+func (ns *Networks) down(n *catalog.Network, node string) bool {
+	id := cluster.NodeID(node)
+	return id != ns.cfg.Cluster.Self().ID &&
+		!slices.ContainsFunc(ns.cfg.Cluster.Members(), func(m cluster.Member) bool { return m.ID == id && m.Alive }) &&
+		!slices.ContainsFunc(ns.cfg.Records.Records(n.ID), func(r cluster.Owned) bool { return r.Owner == id && r.Alive })
+}
+
+// awaitTasks waits for a network's tasks to shut down, because docker stack rm removes networks right after their services. It
+// returns a task that has not in time. A host that is down stops its tasks when it returns, and is not waited for.
+func awaitTasks(ctx context.Context, s store.Store, network string, down func(node string) bool) (stuck *object.Task, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	ending, err := usersOf(ctx, s, network, true)
-	if ending == nil || err != nil {
-		return err
-	}
-
 	changes, err := s.Watch(ctx, object.PrefixTasks)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	limit := time.After(ending.Grace() + lateEnd)
-	for {
+	began := time.Now()
+	for fresh := true; ; fresh = false {
+		ending, err := usersOf(ctx, s, network, fresh)
+		ending = slices.DeleteFunc(ending, func(t *object.Task) bool { return down(t.Node) })
+		if len(ending) == 0 {
+			return nil, err
+		}
+
+		slowest := slices.MaxFunc(ending, func(a, b *object.Task) int { return cmp.Compare(a.Grace(), b.Grace()) })
+		if time.Since(began) > 2*slowest.Grace()+lateEnd {
+			return slowest, nil
+		}
+
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
-		case <-limit:
-			return keptBy(network, "task", ending.ID)
+			return nil, ctx.Err()
+		case <-time.After(hostsAgain):
 		case _, open := <-changes:
 			if !open {
-				return store.ErrClosed
+				return nil, cmp.Or(ctx.Err(), store.ErrClosed)
 			}
-		}
-		if ending, err = usersOf(ctx, s, network, false); ending == nil || err != nil {
-			return err
 		}
 	}
 }
 
-// usersOf refuses a network that a service or a wanted task uses. Otherwise it returns a task that is still shutting down, or
-// nil.
-func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (ending *object.Task, err error) {
-	on := func(t *swarm.TaskSpec) bool {
-		return slices.ContainsFunc(t.Networks, func(a swarm.NetworkAttachmentConfig) bool { return a.Target == network })
-	}
-
+// usersOf refuses a network that a service or a wanted task uses. Otherwise it returns the tasks that are shutting down.
+func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (ending []*object.Task, err error) {
 	services, err := object.Services(ctx, s, fresh)
 	if err != nil {
 		return nil, err
@@ -83,7 +99,7 @@ func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (en
 	there := map[string]bool{}
 	for _, v := range services {
 		there[v.ID] = true
-		if on(&v.Spec.TaskTemplate) {
+		if attached(&v.Spec.TaskTemplate, network) {
 			return nil, keptBy(network, "service", v.ID)
 		}
 	}
@@ -95,14 +111,18 @@ func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (en
 
 	for _, t := range tasks {
 		switch {
-		case !on(&t.Spec) || t.Ended():
+		case !attached(&t.Spec, network) || t.Ended():
 		case t.Wanted() && there[t.Service]:
 			return nil, keptBy(network, "task", t.ID)
 		default:
-			ending = t
+			ending = append(ending, t)
 		}
 	}
 	return ending, nil
+}
+
+func attached(t *swarm.TaskSpec, network string) bool {
+	return slices.ContainsFunc(t.Networks, func(a swarm.NetworkAttachmentConfig) bool { return a.Target == network })
 }
 
 // hasServices reports whether services or tasks use a network, by this host's copy of the store.

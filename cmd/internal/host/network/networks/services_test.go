@@ -3,6 +3,7 @@ package networks
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -38,7 +39,13 @@ func TestNetworkOfServices(t *testing.T) {
 		put(object.KeyService+"web", object.Service{ID: "web", Spec: swarm.ServiceSpec{TaskTemplate: spec}})
 		put(object.KeyTask+"task1", task)
 
-		left := func() error { return awaitTasks(t.Context(), st, "net1") }
+		left := func() error {
+			stuck, err := awaitTasks(t.Context(), st, "net1", func(node string) bool { return node == "down" })
+			if stuck != nil {
+				return keptBy("net1", "task", stuck.ID)
+			}
+			return err
+		}
 		const refused = "rpc error: code = FailedPrecondition desc = network net1 is in use by "
 		if err := left(); !errdefs.IsInvalidArgument(err) || err.Error() != refused+"service web" {
 			t.Error(err)
@@ -53,20 +60,26 @@ func TestNetworkOfServices(t *testing.T) {
 			t.Errorf("a task that does not end: %v", err)
 		}
 
+		// The longest grace period counts, and a host that is down does not.
+		put(object.KeyTask+"task2", object.Task{ID: "task2", Node: "a", Spec: spec})
+		put(object.KeyTask+"task3", object.Task{ID: "task3", Node: "down", Spec: spec})
+		task.Spec.ContainerSpec = &swarm.ContainerSpec{StopGracePeriod: new(time.Hour)}
+		put(object.KeyTask+"task1", task)
+
 		done := make(chan error, 1)
 		go func() { done <- left() }()
-		synctest.Wait()
 		select {
 		case err := <-done:
-			t.Errorf("before the task has ended: %v", err)
-		default:
+			t.Fatalf("before the task has ended: %v", err)
+		case <-time.After(time.Hour):
 		}
 
+		remove(object.KeyTask + "task2")
 		put(object.KeyStatus+"task1", object.Status{Node: "a", State: swarm.TaskStateShutdown})
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if err := awaitTasks(t.Context(), st, "net2"); err != nil {
+		if stuck, err := awaitTasks(t.Context(), st, "net2", nil); stuck != nil || err != nil {
 			t.Error(err)
 		}
 		st.Close()

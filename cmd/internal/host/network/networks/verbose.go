@@ -1,0 +1,54 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// byService returns a network's services by name, each with its endpoints. As in docker, other containers are under "".
+func (ns *Networks) byService(ctx context.Context, n *catalog.Network, endpoints []network.Task) (map[string]network.ServiceInfo, error) {
+	services, err := object.Services(ctx, ns.cfg.Store, false)
+	if err != nil {
+		return nil, ns.cfg.Quorum.Explain("list the services of network "+n.Name, err)
+	}
+
+	out := map[string]network.ServiceInfo{}
+	for _, s := range services {
+		if attached(&s.Spec.TaskTemplate, n.ID) {
+			out[s.Spec.Name] = serviceInfo(s, n.ID)
+		}
+	}
+
+	for _, ep := range endpoints {
+		var name string
+		if object.TaskOf(ep.Name) != "" {
+			name, _, _ = strings.Cut(ep.Name, ".")
+		}
+
+		info := out[name]
+		info.Tasks = append(info.Tasks, ep)
+		out[name] = info
+	}
+	return out, nil
+}
+
+func serviceInfo(s *object.Service, networkID string) network.ServiceInfo {
+	info := network.ServiceInfo{Ports: []string{}, Tasks: []network.Task{}}
+	if addrs := s.Addresses(networkID); len(addrs) > 0 {
+		info.VIP = addrs[0]
+	}
+
+	for _, p := range s.Endpoint.Ports {
+		if p.PublishMode != swarm.PortConfigPublishModeHost {
+			info.Ports = append(info.Ports, fmt.Sprintf("Target: %d, Publish: %d", p.TargetPort, p.PublishedPort))
+		}
+	}
+	return info
+}
