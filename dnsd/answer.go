@@ -28,10 +28,20 @@ type View struct {
 	// Suffix, if set, is a domain that may be appended to every name. Such a view is for a client that has other
 	// resolvers, so unknown names are never forwarded.
 	Suffix string
+	// Rewrite, if set, returns the name to look up in the zones in place of a queried one. Both are lower case, without the last dot.
+	Rewrite func(name string) string
 	// LoadUpstreams, if set, supplies Upstreams and Ndots. It is called only for names in no zone, so that most queries need
 	// not read resolv.conf.
 	LoadUpstreams func() (upstreams []netip.AddrPort, ndots int)
 	Ndots         int // the user's ndots option, or -1
+}
+
+// lookup returns a name's entry in the view's zones.
+func (v View) lookup(name string) (entry, bool) {
+	if v.Rewrite != nil {
+		name = v.Rewrite(trimDot(lower(name)))
+	}
+	return lookup(v.Zones, name)
 }
 
 // local answers a question from the zones. ok is false if the name is not ours.
@@ -50,7 +60,7 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 	}
 
 	name, below := v.strip(q.Name)
-	e, known := lookup(v.Zones, name)
+	e, known := v.lookup(name)
 	if !known && below {
 		return nil, false // see rcodeForUnknown
 	}
@@ -86,7 +96,7 @@ func (v View) knowsServiceHost(name string) bool {
 	if len(labels) < 3 || !strings.HasPrefix(labels[0], "_") || !strings.HasPrefix(labels[1], "_") {
 		return false
 	}
-	_, known := lookup(v.Zones, strings.Join(labels[2:], "."))
+	_, known := v.lookup(strings.Join(labels[2:], "."))
 	return known
 }
 

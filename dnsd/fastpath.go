@@ -139,7 +139,7 @@ func simpleName(b []byte, from int) (name string, end int, ok bool) {
 // response is too large.
 func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bool) {
 	name, _ := v.strip(q.name)
-	e, known := lookup(v.Zones, name)
+	e, known := v.lookup(name)
 	addrs := e.v4
 	if q.qtype == dns.TypeAAAA {
 		addrs = e.v6

@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
@@ -28,6 +29,7 @@ func (h *Host) buildRecords() (err error) {
 	h.Containers = inventory.New(inventory.Config{Log: h.log("inventory"), State: cfg.State, Root: cfg.Root})
 	h.Quorum = quorum.New(h.log("quorum"), cfg.View, cfg.Replica)
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
+	h.Directory = &directory.Directory{}
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),
@@ -87,6 +89,7 @@ func (h *Host) buildNetworks() {
 		Background:     h.background,
 		Catalog:        h.Catalog,
 		Containers:     h.Containers,
+		Directory:      h.Directory,
 		Networks:       h.Networks,
 		Cluster:        cfg.View,
 		Records:        cfg.Records,
@@ -128,6 +131,7 @@ func (h *Host) buildEndpoints() {
 
 	h.Backends = backends.New(backends.Config{
 		Log:        h.log("backends"),
+		Directory:  h.Directory,
 		Containers: h.Containers,
 		Announcer:  h.Announcer,
 		Ingress:    h.Ingress,

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/datapath"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
@@ -36,6 +37,7 @@ type Host struct {
 	Containers *inventory.Inventory
 	Quorum     *quorum.Quorum
 	Catalog    *catalog.Catalog
+	Directory  *directory.Directory
 	Leases     *leases.Leases
 	Networks   *networks.Networks
 	Ports      *ports.Ports
@@ -99,6 +101,9 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
+	h.background.Loop(func(ctx context.Context) {
+		h.Directory.Follow(ctx, h.log("directory"), h.cfg.Replica.Store(), h.Backends.UpdateNetworks)
+	})
 
 	h.Networks.Restored()
 	h.Engine.StartAtBoot()

@@ -503,3 +503,5 @@ func sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+func (h *host) List(string, *object.Task) {}

@@ -71,6 +71,8 @@ type Status struct {
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
 	// Serves is the service whose traffic the container receives, or nil. It ends with the run.
 	Serves *Service `json:"serves,omitempty"`
+	// Listed holds, by network ID, the names of its service that lead to the container until it serves.
+	Listed map[string][]string `json:"listed,omitempty"`
 }
 
 // DB is an open state.db.

@@ -50,9 +50,11 @@ type Images interface {
 	ImagePull(ctx context.Context, ref, platform, registryAuth string, p api.Progress) error
 }
 
-// Balancer adds a container to, or removes it from, its service's names, addresses and ports on all hosts. Both methods
-// wait for the live hosts, and return those that did not acknowledge.
+// Balancer adds a container to, or removes it from, its service's names, addresses and ports on all hosts. Serve and
+// Withdraw wait for the live hosts, and return those that did not acknowledge.
 type Balancer interface {
+	// List lets the peers of a container that is about to start find it before it serves.
+	List(containerID string, t *object.Task)
 	Serve(ctx context.Context, containerID string, t *object.Task) (missing []string, err error)
 	Withdraw(ctx context.Context, containerID string) (missing []string, err error)
 }

@@ -488,3 +488,5 @@ func TestToldBeforeATakeover(t *testing.T) {
 		r.is(swarm.TaskStateShutdown)
 	})
 }
+
+func (h *host) List(string, *object.Task) {}

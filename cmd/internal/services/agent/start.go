@@ -56,6 +56,7 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 	}
 
 	r.served, r.why = false, ""
+	r.a.cfg.Balancer.List(r.container, t)
 	if _, err := r.a.cfg.Containers.ContainerStart(ctx, r.container); err != nil {
 		return fmt.Errorf("starting container failed: %w", err)
 	}

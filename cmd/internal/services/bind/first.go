@@ -19,8 +19,6 @@ const (
 	stackPause = 2 * time.Second
 	// stackWait bounds the wait for that, whatever the clock of the host that created them says.
 	stackWait = 30 * time.Second
-
-	stackLabel = "com.docker.stack.namespace"
 )
 
 // first limits a task by those of its volumes that are not bound yet.
@@ -186,12 +184,12 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 
 // stackPause returns how long to wait for more services of the stack that s is in.
 func (tb *Table) stackPause(s *object.Service) (wait time.Duration) {
-	stack := s.Spec.Labels[stackLabel]
+	stack := s.Spec.Labels[object.LabelStack]
 	if stack == "" || len(filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
 		return 0
 	}
 	for _, o := range tb.given.Services {
-		if o.Spec.Labels[stackLabel] == stack {
+		if o.Spec.Labels[object.LabelStack] == stack {
 			wait = max(wait, stackPause-tb.given.Now.Sub(o.Created))
 		}
 	}

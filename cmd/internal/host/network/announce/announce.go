@@ -62,6 +62,11 @@ func New(cfg Config) *Announcer { return &Announcer{cfg: cfg} }
 
 // Records returns the records of a container's endpoints, with the service that it serves on each.
 func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, serves *state.Service) []cluster.Record {
+	var listed map[string][]string
+	if c, err := an.cfg.Containers.Find(spec.ID); err == nil {
+		listed = c.Status().Listed
+	}
+
 	var out []cluster.Record
 	for _, ep := range endpoints {
 		key := an.cfg.RecordKeyOf(ep)
@@ -72,6 +77,7 @@ func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, s
 		r := ep.Record(key, spec.ID, spec.Name)
 		if ep.Key != "" {
 			r.Service = serves.Record(ep.NetworkID)
+			r.Names = slices.Concat(r.Names, listed[ep.NetworkID]) // as plain names, which every release resolves
 		}
 		out = append(out, r)
 	}

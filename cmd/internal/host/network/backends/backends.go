@@ -20,10 +20,12 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // Cluster identifies this host.
@@ -42,6 +44,7 @@ type Config struct {
 	Containers *inventory.Inventory
 	Announcer  *announce.Announcer
 	Ingress    *ingress.Ingress
+	Directory  *directory.Directory
 	Cluster    Cluster
 	Records    Records
 	Balancer   Balancer
@@ -66,6 +69,28 @@ const (
 	serveAgain = 100 * time.Millisecond
 )
 
+// List makes the names that resolve to a service's replicas include a task's container from its next start. Clustered programs
+// look for their peers, and for themselves, before they listen. As in docker, a container with a health check must pass it first.
+func (bs *Backends) List(containerID string, t *object.Task) {
+	c, err := bs.cfg.Containers.Find(containerID)
+	if err != nil || container.NewCheck(c.Spec().Config) != nil {
+		return
+	}
+
+	listed := map[string][]string{}
+	for _, n := range t.Spec.Networks {
+		names := append([]string{t.Name}, n.Aliases...)
+		listed[n.Target] = directory.TaskNames(names)
+		if t.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR {
+			listed[n.Target] = append(listed[n.Target], names...)
+		}
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	c.Edit(func(s *state.Status) { s.Listed = listed }) // the start saves it
+}
+
 // Serve adds a task's container to its service's names, addresses and ports on all hosts. It may be called again.
 // It returns when all live hosts have confirmed; missing lists those that did not in time.
 func (bs *Backends) Serve(ctx context.Context, containerID string, t *object.Task) (missing []string, err error) {
@@ -80,13 +105,13 @@ func (bs *Backends) Serve(ctx context.Context, containerID string, t *object.Tas
 		return nil, apierror.Conflict("container %s is not running, so it cannot serve", c.ID)
 	}
 
-	c.Update(func(s *state.Status) { s.Serves = served(t, st.Endpoints) })
+	c.Update(func(s *state.Status) { s.Serves, s.Listed = served(t, st.Endpoints), nil })
 	opened := bs.openPorts(ctx, c) // before other hosts forward connections here
 	missing, err = bs.announce(ctx, c, c.Status().Serves.NetworkIDs())
 	return missing, errors.Join(opened, err)
 }
 
-// Withdraw undoes Serve. It returns when no live host sends new connections to the container; open ones go on.
+// Withdraw undoes List and Serve. It returns when no live host sends new connections to the container; open ones go on.
 // It does nothing for a container that has exited. ctx ends only the wait for other hosts.
 func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing []string, err error) {
 	c, err := bs.cfg.Containers.Find(containerID)
@@ -103,7 +128,7 @@ func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing [
 	// Until all hosts have confirmed, connections that they still forward must be accepted here. Forwarded back, they
 	// would loop.
 	c.Draining.Store(st.Serves)
-	c.Update(func(s *state.Status) { s.Serves = nil })
+	c.Update(func(s *state.Status) { s.Serves, s.Listed = nil, nil })
 	missing, err = bs.announce(ctx, c, st.Serves.NetworkIDs())
 	c.Draining.Store(nil)
 	if st.Serves.OpensPorts() { // now that other hosts forward nothing here
@@ -191,7 +216,7 @@ func portsOf(t *object.Task) []state.ServicePort {
 // Exited stops all traffic to a container that has exited, and deletes its records. The caller saves the container.
 func (bs *Backends) Exited(ctx context.Context, c *inventory.Container) {
 	spec, st := c.Spec(), c.Status()
-	c.Edit(func(s *state.Status) { s.Serves = nil })
+	c.Edit(func(s *state.Status) { s.Serves, s.Listed = nil, nil })
 	if networks := st.Serves.NetworkIDs(); len(networks) > 0 {
 		if err := bs.UpdateNetworks(ctx, networks); err != nil {
 			bs.cfg.Log.Error("remove an exited container from its service", "container", c.ID, "err", err)

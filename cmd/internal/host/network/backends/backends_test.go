@@ -3,6 +3,7 @@ package backends_test
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -157,6 +158,34 @@ func TestServeBesideABrokenSandbox(t *testing.T) {
 		_, err := h.Backends.Serve(t.Context(), ctr.ID, webTask())
 		if own := h.Cluster.Own(); len(own) != 1 || own[0].Service == nil || (err != nil) != reported {
 			t.Errorf("%v: others hear %v; error %v", failure, own, err)
+		}
+	}
+}
+
+// A replica without a health check is listed from its start until it is withdrawn, and that gives it no connections.
+func TestListedBeforeReady(t *testing.T) {
+	for _, c := range []struct {
+		mode        swarm.ResolutionMode
+		check, want string
+	}{
+		{swarm.ResolutionModeVIP, "NONE", "[web.1 tasks.web tasks.www]"},
+		{swarm.ResolutionModeDNSRR, "NONE", "[web.1 tasks.web tasks.www web www]"},
+		{swarm.ResolutionModeDNSRR, "CMD true", "[web.1]"},
+	} {
+		h := hosttest.New(t, memstore.New(), "a")
+		ctr, task := h.AddContainer(t, "web.1"), webTask()
+		ctr.Spec().Config.Healthcheck = &mobycontainer.HealthConfig{Test: strings.Fields(c.check)}
+		task.Spec.Networks[0].Target, task.Endpoint.Spec.Mode = "n1", c.mode
+
+		h.Backends.List(ctr.ID, task)
+		runs(ctr, "10.0.0.5")
+		h.Announcer.Republish(t.Context(), ctr)
+		if r := h.Cluster.Own()[0]; fmt.Sprint(r.Names) != c.want || r.Service != nil {
+			t.Errorf("%v: others hear %v, service %v", c, r.Names, r.Service)
+		}
+
+		if _, err := h.Backends.Withdraw(t.Context(), ctr.ID); err != nil || len(h.Cluster.Own()[0].Names) != 1 {
+			t.Errorf("%v: withdrawn: %v, %v", c, h.Cluster.Own(), err)
 		}
 	}
 }

@@ -81,10 +81,16 @@ func lost(sandbox string, err error) bool {
 	return errors.As(err, &open) && open.Path == sandbox && errors.Is(open, fs.ErrNotExist)
 }
 
-// servicesOn returns the virtual IPs of a network's services, each with its ready tasks.
+// servicesOn returns the virtual IPs of a network's services, each with its ready tasks, if any.
 // Local tasks are read from their containers, because their records are written only afterwards.
 func (bs *Backends) servicesOn(networkID string) balance.Spec {
 	w := balance.Spec{}
+	for _, s := range bs.cfg.Directory.On(networkID) {
+		for _, vip := range s.Addrs {
+			w[vip] = nil
+		}
+	}
+
 	add := func(vip, backend netip.Addr) {
 		if vip.IsValid() && backend.IsValid() && !slices.Contains(w[vip], backend) {
 			w[vip] = append(w[vip], backend)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
@@ -59,6 +60,7 @@ type Config struct {
 	Background *background.Group
 	Catalog    *catalog.Catalog
 	Containers *inventory.Inventory
+	Directory  *directory.Directory
 	Networks   Networks
 	Cluster    Cluster
 	Records    Records
@@ -103,13 +105,10 @@ func OfService(s *cluster.Service, own []netip.Addr) []dnsd.Host {
 	if s == nil {
 		return nil
 	}
-	var tasks []string
-	for _, name := range s.Names {
-		tasks = append(tasks, "tasks."+name)
-	}
+
 	addrs := own
 	if s.VIP.IsValid() || s.VIP6.IsValid() {
 		addrs = []netip.Addr{s.VIP, s.VIP6}
 	}
-	return []dnsd.Host{{Names: s.Names, Addrs: addrs, OneWay: true}, {Names: tasks, Addrs: own, OneWay: true}}
+	return []dnsd.Host{{Names: s.Names, Addrs: addrs, OneWay: true}, {Names: directory.TaskNames(s.Names), Addrs: own, OneWay: true}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -104,6 +105,8 @@ func (nm *Names) view(c *inventory.Container) dnsd.View {
 		}
 	}
 
+	nm.addServices(&v, spec.Config.Labels[object.LabelStack], status.Endpoints)
+
 	for _, ep := range status.Endpoints {
 		// Only a container with a default route gets external names resolved.
 		v.Internal = v.Internal && !ep.LeadsOutside()
@@ -121,4 +124,19 @@ func (nm *Names) view(c *inventory.Container) dnsd.View {
 		return set.Upstreams(), set.Ndots()
 	}
 	return v
+}
+
+// addServices lets a view resolve services that have no ready replica. They come last, so that an alias that several services
+// share leads to those that answer.
+func (nm *Names) addServices(v *dnsd.View, stack string, endpoints []state.Endpoint) {
+	var networks []string
+	for _, ep := range endpoints {
+		if zone := nm.cfg.Directory.Zone(ep.NetworkID, ep.NetworkName); zone != nil {
+			v.Zones, networks = append(v.Zones, zone), append(networks, ep.NetworkID)
+		}
+	}
+
+	if stack != "" {
+		v.Rewrite = func(name string) string { return nm.cfg.Directory.InStack(stack, networks, name) }
+	}
 }

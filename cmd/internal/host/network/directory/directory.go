@@ -1,0 +1,92 @@
+// Package directory knows the names and addresses of the services on each network, whether or not they have a replica.
+// It reads them from the store. Which replicas are ready is not here but in the endpoints' records, which need no leader.
+package directory
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/dnsd"
+)
+
+// Service is a service as it appears on one network.
+type Service struct {
+	Stack string
+	Names []string     // its own, then its aliases; lower case
+	Addrs []netip.Addr // virtual; none with dnsrr
+}
+
+// Directory is this host's index of the services. The zero Directory is empty.
+type Directory struct {
+	mu       sync.Mutex
+	services map[string][]Service  // by network ID
+	zones    map[string]*dnsd.Zone // by network ID; built on demand
+}
+
+// Follow keeps the directory up to date until ctx ends, and passes the networks whose services have changed to apply.
+func (d *Directory) Follow(ctx context.Context, log *slog.Logger, st store.Store, apply func(context.Context, []string) error) {
+	changes, err := st.Watch(ctx, object.PrefixServices)
+	if err != nil {
+		return // the cluster is closed
+	}
+
+	view := object.NewView()
+	for batch := range changes {
+		if _, err := view.Apply(batch); err != nil {
+			log.Error("read services", "err", err)
+		}
+		if err := apply(ctx, d.set(byNetwork(view.Services))); err != nil && ctx.Err() == nil {
+			log.Warn("apply services' addresses", "err", err)
+		}
+	}
+}
+
+func byNetwork(services map[string]*object.Service) map[string][]Service {
+	out := map[string][]Service{}
+	for _, id := range slices.Sorted(maps.Keys(services)) {
+		s := services[id]
+		for _, n := range s.Spec.TaskTemplate.Networks {
+			here := Service{Stack: s.Spec.Labels[object.LabelStack], Addrs: s.Addresses(n.Target)}
+			for _, name := range append([]string{s.Spec.Name}, n.Aliases...) {
+				here.Names = append(here.Names, strings.ToLower(name))
+			}
+			out[n.Target] = append(out[n.Target], here)
+		}
+	}
+	return out
+}
+
+// set replaces the index, and returns the networks on which it differs.
+func (d *Directory) set(services map[string][]Service) (changed []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	for id := range d.services {
+		if services[id] == nil {
+			changed = append(changed, id)
+		}
+	}
+	for id, now := range services {
+		if !reflect.DeepEqual(d.services[id], now) {
+			changed = append(changed, id)
+		}
+	}
+
+	d.services, d.zones = services, map[string]*dnsd.Zone{}
+	return changed
+}
+
+// On returns the services on a network. The caller must not change them.
+func (d *Directory) On(networkID string) []Service {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.services[networkID]
+}

@@ -1,0 +1,60 @@
+package directory
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/dnsd"
+)
+
+// tasksPrefix turns a service's name into the one that lists its replicas.
+const tasksPrefix = "tasks."
+
+// TaskNames returns the names that list the replicas of a service with the given names.
+func TaskNames(names []string) (out []string) {
+	for _, name := range names {
+		out = append(out, tasksPrefix+name)
+	}
+	return out
+}
+
+// Zone returns the names of the virtual addresses on a network, or nil if it has no services.
+func (d *Directory) Zone(networkID, networkName string) *dnsd.Zone {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if zone := d.zones[networkID]; zone != nil || d.services[networkID] == nil {
+		return zone
+	}
+
+	var hosts []dnsd.Host
+	for _, s := range d.services[networkID] {
+		if len(s.Addrs) > 0 {
+			hosts = append(hosts, dnsd.Host{Names: s.Names, Addrs: s.Addrs, OneWay: true})
+		}
+	}
+
+	d.zones[networkID] = dnsd.NewZone(networkName, hosts)
+	return d.zones[networkID]
+}
+
+// InStack returns what a lower-case name means to a container of a stack, on the given networks. Every stack calls its database
+// "db". Where another stack's is in sight too, "db" means "STACK_db", even while that has no replica.
+func (d *Directory) InStack(stack string, networks []string, name string) string {
+	short := strings.TrimPrefix(name, tasksPrefix)
+	full := strings.ToLower(stack) + "_" + short
+
+	var own, foreign bool
+	for _, id := range networks {
+		for _, s := range d.On(id) {
+			if slices.Contains(s.Names, short) {
+				own = own || s.Names[0] == full
+				foreign = foreign || s.Stack != stack
+			}
+		}
+	}
+
+	if !own || !foreign {
+		return name
+	}
+	return strings.TrimSuffix(name, short) + full
+}
