@@ -73,7 +73,14 @@ func TestSwarmCommands(t *testing.T) {
 	refused(h1, `the cluster itself chooses its voters`, "node", "promote", "host2")
 	refused(h1, `the cluster itself chooses its voters`, "node", "demote", "host1")
 	refused(h1, `(?i)invalid role filter`, "node", "ls", "--filter", "role=king")
-	refused(h1, `settings is not supported`, "swarm", "update", "--task-history-limit", "3")
+	h2.MustDocker("swarm", "update", "--task-history-limit", "3", "--dispatcher-heartbeat", "20s")
+	l.Eventually(soon, func() error {
+		got := h1.MustDocker("info", "--format", "{{json .Swarm.Cluster.Spec.Orchestration}} {{.Warnings}}")
+		if !strings.Contains(got, `"TaskHistoryRetentionLimit":3`) || !strings.Contains(got, "--dispatcher-heartbeat") {
+			return errf("the settings and their warning: %s", got)
+		}
+		return nil
+	})
 	refused(h1, `locking the cluster is not supported`, "swarm", "unlock-key")
 	refused(h1, `swarm is not locked`, "swarm", "unlock")
 	ca := h1.MustDocker("swarm", "ca")

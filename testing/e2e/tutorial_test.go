@@ -143,7 +143,7 @@ func (w *walk) network() {
 		}
 
 		n := inspect[inspected](t, w.c.must(h, "network", "inspect", "ov_net1"))
-		if n.Name != "ov_net1" || n.ID != w.id || n.Scope != "global" || n.Driver != "overlay" || n.IPAM.Driver != "default" ||
+		if n.Name != "ov_net1" || n.ID != w.id || n.Scope != "swarm" || n.Driver != "overlay" || n.IPAM.Driver != "default" ||
 			len(n.IPAM.Config) != 1 || n.IPAM.Config[0].Subnet != "10.0.0.0/24" || n.IPAM.Config[0].Gateway != "10.0.0.1" || n.Created == "" {
 			t.Errorf("%s: network inspect: %+v", h.Name(), n)
 		}

@@ -3,18 +3,23 @@ package api
 import (
 	"net/netip"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // ClusterInitRequest is the body of POST /cluster/init. Addresses may be an IP address or an interface's name; empty
 // means the address that routes to the outside.
 type ClusterInitRequest struct {
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
+	ListenAddr    string `json:"ListenAddr,omitempty"`   // docker's; completes AdvertiseAddr
 	DataPathAddr  string `json:"DataPathAddr,omitempty"` // default: AdvertiseAddr
 	DataPathPort  uint16 `json:"DataPathPort,omitempty"` // UDP; default 4789
 	// AddrPools are the ranges for overlay subnets (default 10.0.0.0/8). AddrPoolBits is the prefix length of each
 	// subnet (default 24).
 	AddrPools    []netip.Prefix `json:"AddrPools,omitempty"`
 	AddrPoolBits int            `json:"AddrPoolBits,omitempty"`
+
+	Settings swarm.Spec `json:"Settings,omitzero"`
 }
 
 // ClusterInitResponse is the response of POST /cluster/init.
@@ -30,6 +35,7 @@ type ClusterJoinRequest struct {
 	Token         string `json:"Token"`
 	Remote        string `json:"Remote"` // HOST or HOST:PORT of any member
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
+	ListenAddr    string `json:"ListenAddr,omitempty"` // docker's; completes AdvertiseAddr
 	DataPathAddr  string `json:"DataPathAddr,omitempty"`
 }
 

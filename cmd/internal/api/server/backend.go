@@ -141,6 +141,8 @@ type ClusterBackend interface {
 	// for lagging hosts.
 	ClusterRotateCA(ctx context.Context, finish bool) error
 	ClusterRotation(ctx context.Context) (api.ClusterRotation, error)
+	// SwarmUpdate replaces the cluster's settings if version is still current, or is 0.
+	SwarmUpdate(ctx context.Context, version uint64, spec swarm.Spec) error
 	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	NodeRemove(ctx context.Context, ref string, force bool) error

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -20,12 +19,12 @@ func TestClientSwarm(t *testing.T) {
 	var calls []string
 	note := func(format string, args ...any) { calls = append(calls, fmt.Sprintf(format, args...)) }
 	f.cl.init = func(r api.ClusterInitRequest) (api.ClusterInitResponse, error) {
-		note("init %+v", r)
+		note("init %s %s %s:%d %v/%d", r.AdvertiseAddr, r.ListenAddr, r.DataPathAddr, r.DataPathPort, r.AddrPools, r.AddrPoolBits)
 		return api.ClusterInitResponse{NodeID: "node1"}, nil
 	}
 
 	f.cl.join = func(r api.ClusterJoinRequest) (api.ClusterJoinResponse, error) {
-		note("join %+v", r)
+		note("join %s %s", r.Token, r.Remote)
 		switch r.Remote {
 		case "dead":
 			return api.ClusterJoinResponse{}, errdefs.ErrUnavailable.WithMessage("no answer")
@@ -57,8 +56,7 @@ func TestClientSwarm(t *testing.T) {
 
 	f.s.state = "active/manager"
 	f.s.info.Swarm.Cluster = &swarm.ClusterInfo{ID: "cl"}
-	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || s.Swarm.JoinTokens.Worker != "T" || s.Swarm.JoinTokens.Manager != "T" || s.Swarm.ID != "cl" ||
-		*s.Swarm.Spec.Orchestration.TaskHistoryRetentionLimit != 5 || s.Swarm.Spec.Dispatcher.HeartbeatPeriod != 5*time.Second {
+	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || s.Swarm.JoinTokens.Worker != "T" || s.Swarm.JoinTokens.Manager != "T" || s.Swarm.ID != "cl" {
 		t.Error(s, err)
 	}
 	if _, err := c.SwarmUpdate(ctx, client.SwarmUpdateOptions{Spec: swarm.Spec{CAConfig: swarm.CAConfig{ForceRotate: 1}}}); err != nil {
@@ -67,15 +65,6 @@ func TestClientSwarm(t *testing.T) {
 
 	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || !s.Swarm.RootRotationInProgress {
 		t.Error(s, err)
-	}
-
-	for _, spec := range []swarm.Spec{
-		{CAConfig: swarm.CAConfig{ForceRotate: 1, SigningCACert: "x"}}, {CAConfig: swarm.CAConfig{ExternalCAs: []*swarm.ExternalCA{{}}}},
-		{CAConfig: swarm.CAConfig{NodeCertExpiry: 1}}, {EncryptionConfig: swarm.EncryptionConfig{AutoLockManagers: true}}, {},
-	} {
-		if _, err := c.SwarmUpdate(ctx, client.SwarmUpdateOptions{Spec: spec}); !errdefs.IsNotImplemented(err) {
-			t.Errorf("%+v: %v", spec, err)
-		}
 	}
 
 	if nodes, err := c.NodeList(ctx, client.NodeListOptions{}); err != nil || len(nodes.Items) != 1 {
@@ -91,6 +80,11 @@ func TestClientSwarm(t *testing.T) {
 	join := func(remotes ...string) error {
 		return second(c.SwarmJoin(ctx, client.SwarmJoinOptions{JoinToken: "T", RemoteAddrs: remotes}))
 	}
+	if err := join("127.0.0.1"); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "This node is already part of a swarm.") {
+		t.Error(err)
+	}
+
+	f.s.state = "inactive"
 	if err := join("dead:2377", "10.0.0.1:2377"); err != nil {
 		t.Error(err)
 	}
@@ -98,6 +92,8 @@ func TestClientSwarm(t *testing.T) {
 	if err := join("twice:1", "never"); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "in a cluster already") {
 		t.Error(err)
 	}
+
+	f.s.state = "active/manager"
 	if _, err := c.SwarmLeave(ctx, client.SwarmLeaveOptions{Force: true}); err != nil {
 		t.Error(err)
 	}
@@ -128,9 +124,8 @@ func TestClientSwarm(t *testing.T) {
 	}
 
 	want := []string{
-		"init {AdvertiseAddr:eth0 DataPathAddr:10.1.1.1 DataPathPort:4790 AddrPools:[10.20.0.0/16] AddrPoolBits:26}", "token false", "token false",
-		"join {Token:T Remote:dead AdvertiseAddr: DataPathAddr:}", "join {Token:T Remote:10.0.0.1 AdvertiseAddr: DataPathAddr:}",
-		"join {Token:T Remote:twice:1 AdvertiseAddr: DataPathAddr:}", "leave true", "token true", "recover false", "recover false",
+		"init eth0 0.0.0.0 10.1.1.1:4790 [10.20.0.0/16]/26", "token false", "token false",
+		"join T dead", "join T 10.0.0.1", "join T twice:1", "leave true", "token true", "recover false", "recover false",
 	}
 	if !slices.Equal(calls, want) {
 		t.Errorf("calls\n%s\nwant\n%s", strings.Join(calls, "\n"), strings.Join(want, "\n"))

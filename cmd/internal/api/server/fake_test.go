@@ -240,6 +240,10 @@ func (f *fakeCluster) ClusterRotateCA(context.Context, bool) error {
 	f.rotation.UnderWay = true
 	return nil
 }
+func (f *fakeCluster) SwarmUpdate(_ context.Context, _ uint64, spec swarm.Spec) error {
+	f.rotation.UnderWay = spec.CAConfig.ForceRotate > 0
+	return nil
+}
 func (f *fakeCluster) ClusterRotation(context.Context) (api.ClusterRotation, error) {
 	return f.rotation, nil
 }

@@ -47,9 +47,6 @@ func (s *server) networkInspect(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	if info.Scope == "global" && c.stackClient(false) {
-		info.Scope = "swarm"
-	}
 	if info.Containers == nil {
 		info.Containers = map[string]network.EndpointResource{}
 	}

@@ -198,7 +198,6 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		BaseContext: func(net.Listener) context.Context {
 			return context.WithValue(context.WithValue(soft, softStop{}, soft), hardStop{}, hard)
 		},
-		ConnContext:       func(ctx context.Context, _ net.Conn) context.Context { return withSwarmAsked(ctx) },
 		ReadHeaderTimeout: 30 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}

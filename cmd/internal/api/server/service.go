@@ -34,7 +34,7 @@ func (s *server) serviceRoutes() []route {
 // inSwarm wraps a handler that requires cluster membership.
 func (s *server) inSwarm(serve handler) handler {
 	return func(w http.ResponseWriter, c *call) error {
-		if s.System.SwarmState(c.Context()) == string(swarm.LocalNodeStateInactive) {
+		if !s.isMember(c) {
 			return errNoManager()
 		}
 		return serve(w, c)

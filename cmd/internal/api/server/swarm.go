@@ -1,14 +1,15 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"net"
 	"net/http"
+	"reflect"
 	"strconv"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -24,8 +25,8 @@ func (s *server) swarmRoutes() []route {
 		{"POST", "/swarm/init", s.swarmInit},
 		{"POST", "/swarm/join", s.swarmJoin},
 		{"POST", "/swarm/leave", s.swarmLeave},
-		{"POST", "/swarm/update", s.swarmUpdate},
-		{"GET", "/swarm", s.swarmInspect},
+		{"POST", "/swarm/update", s.inSwarm(s.swarmUpdate)},
+		{"GET", "/swarm", s.inSwarm(s.swarmInspect)},
 		{"GET", "/nodes", s.nodeList},
 		{"GET", "/nodes/{id}", s.nodeInspect},
 		{"DELETE", "/nodes/{id}", s.nodeRemove},
@@ -42,7 +43,7 @@ func swarmError(err error) error {
 	return err
 }
 
-// swarmInit rejects options that it cannot honour. It ignores ListenAddr, because the cluster port is fixed.
+// swarmInit is clusterInit with docker's request.
 func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	var req swarm.InitRequest
 	if err := c.body(w, &req); err != nil {
@@ -50,10 +51,8 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 	}
 
 	switch {
-	case req.ForceNewCluster:
-		return s.swarmRecover(w, c)
-	case req.AutoLockManagers || req.Spec.EncryptionConfig.AutoLockManagers:
-		return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
+	case req.AutoLockManagers:
+		return errAutolock()
 	case req.DataPathPort > math.MaxUint16:
 		return apierror.Invalid("invalid data path port %d: must be below 65536", req.DataPathPort)
 	}
@@ -62,12 +61,20 @@ func (s *server) swarmInit(w http.ResponseWriter, c *call) error {
 		return err
 	}
 
+	if req.ForceNewCluster {
+		return s.swarmRecover(w, c, req)
+	}
+	if s.isMember(c) {
+		return errInSwarm()
+	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
 
 	res, err := s.Cluster.ClusterInit(ctx, api.ClusterInitRequest{
-		AdvertiseAddr: hostOf(req.AdvertiseAddr), DataPathAddr: hostOf(req.DataPathAddr), DataPathPort: uint16(req.DataPathPort),
-		AddrPools: req.DefaultAddrPool, AddrPoolBits: int(req.SubnetSize),
+		AdvertiseAddr: controlAddr(req.AdvertiseAddr), ListenAddr: controlAddr(req.ListenAddr),
+		DataPathAddr: hostOf(req.DataPathAddr), DataPathPort: uint16(req.DataPathPort),
+		AddrPools: req.DefaultAddrPool, AddrPoolBits: int(req.SubnetSize), Settings: req.Spec,
 	})
 	if err == nil {
 		err = s.setAvailability(ctx, req.Availability)
@@ -95,10 +102,22 @@ func (s *server) setAvailability(ctx context.Context, a swarm.NodeAvailability) 
 }
 
 // swarmRecover serves docker swarm init --force-new-cluster, a recovery without confirmation.
-func (s *server) swarmRecover(w http.ResponseWriter, c *call) error {
+func (s *server) swarmRecover(w http.ResponseWriter, c *call, req swarm.InitRequest) error {
+	if len(req.DefaultAddrPool) > 0 || req.DataPathPort != 0 || !reflect.ValueOf(req.Spec).IsZero() ||
+		req.AdvertiseAddr != "" || req.DataPathAddr != "" {
+		// Not refused: docker's manual gives --advertise-addr with this command, and it is typed in an outage.
+		const text = "--force-new-cluster keeps this host's addresses and the cluster's pools and settings; those given are ignored"
+		w.Header().Add(api.WarningHeader, text)
+		s.Log.Warn(text)
+	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
+
 	res, err := s.Cluster.ClusterRecover(ctx, false)
+	if err == nil {
+		err = s.setAvailability(ctx, req.Availability)
+	}
 	if err != nil {
 		return swarmError(err)
 	}
@@ -117,6 +136,9 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	}
 	if len(req.RemoteAddrs) == 0 {
 		return apierror.Invalid("at least 1 RemoteAddr is required to join")
+	}
+	if s.isMember(c) {
+		return errInSwarm()
 	}
 
 	ctx, cancel := c.detached()
@@ -138,8 +160,8 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error) {
 	for _, remote := range req.RemoteAddrs {
 		_, err = s.Cluster.ClusterJoin(ctx, api.ClusterJoinRequest{
-			Token: req.JoinToken, Remote: remoteOf(remote),
-			AdvertiseAddr: hostOf(req.AdvertiseAddr), DataPathAddr: hostOf(req.DataPathAddr),
+			Token: req.JoinToken, Remote: controlAddr(remote),
+			AdvertiseAddr: controlAddr(req.AdvertiseAddr), ListenAddr: controlAddr(req.ListenAddr), DataPathAddr: hostOf(req.DataPathAddr),
 		})
 		if err == nil || !errdefs.IsUnavailable(err) {
 			return err
@@ -148,7 +170,6 @@ func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error)
 	return err
 }
 
-// swarmLeave is clusterLeave with docker's statuses.
 // swarmLeave follows docker, whose last manager needs force even if the swarm is empty.
 func (s *server) swarmLeave(w http.ResponseWriter, c *call) error {
 	force := c.flag("force")
@@ -165,52 +186,32 @@ func (s *server) lastHost(ctx context.Context) bool {
 	return err == nil && st.State == "cluster" && st.Store == "" && len(st.Nodes) == 1
 }
 
-// swarmUpdate rotates the token; there is no swarm-wide setting to change.
+// swarmUpdate replaces the cluster's settings, and rotates the token if asked to.
 func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	var spec swarm.Spec
 	if err := c.body(w, &spec); err != nil {
 		return err
 	}
 
-	ca := spec.CAConfig
+	version, err := strconv.ParseUint(cmp.Or(c.text("version"), "0"), 10, 64)
 	switch {
-	case ca.SigningCACert != "" || ca.SigningCAKey != "" || len(ca.ExternalCAs) > 0:
-		return apierror.Unsupported("a certificate authority of your own (--ca-cert, --ca-key, --external-ca) is not supported; " +
-			"leave these out and the cluster makes a new one")
-	case ca.NodeCertExpiry != 0:
-		return apierror.Unsupported("--cert-expiry is not supported; certificates are renewed automatically")
-	case spec.EncryptionConfig.AutoLockManagers || c.flag("rotateManagerUnlockKey"):
-		return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
-	case ca.ForceRotate > 0:
-		return s.swarmRotateCA(c)
-	case !c.flag("rotateWorkerToken") && !c.flag("rotateManagerToken"):
-		return apierror.Unsupported("updating the swarm's settings is not supported; a cluster has none")
+	case err != nil:
+		return apierror.Invalid("invalid swarm version %s: %v", quoted(c.text("version")), errors.Unwrap(err))
+	case c.flag("rotateManagerUnlockKey"):
+		return errAutolock()
 	}
 
-	ctx, cancel := c.detached()
-	defer cancel()
-
-	if _, err := s.Cluster.ClusterToken(ctx, true); err != nil {
-		return swarmError(err)
-	}
-
-	w.WriteHeader(http.StatusOK)
-	return nil
-}
-
-// swarmRotateCA starts the rotation for docker swarm ca --rotate, which then polls for progress.
-func (s *server) swarmRotateCA(c *call) error {
-	ctx, cancel := c.detached()
-	defer cancel()
-	return swarmError(s.Cluster.ClusterRotateCA(ctx, false))
+	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error {
+		err := s.Cluster.SwarmUpdate(ctx, version, spec)
+		if err == nil && (c.flag("rotateWorkerToken") || c.flag("rotateManagerToken")) {
+			_, err = s.Cluster.ClusterToken(ctx, true)
+		}
+		return err
+	}))
 }
 
 // swarmInspect is where docker swarm init and join-token read the token.
 func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
-	if s.System.SwarmState(c.Context()) == string(swarm.LocalNodeStateInactive) {
-		return errNoManager()
-	}
-
 	info, err := s.System.Info(c.Context())
 	if err != nil {
 		return err
@@ -226,9 +227,6 @@ func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
 		out.ClusterInfo = *info.Swarm.Cluster
 	}
 
-	// The orchestration settings are fixed at docker's defaults.
-	out.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(5))
-	out.Spec.Dispatcher.HeartbeatPeriod = 5 * time.Second
 	r, err := s.Cluster.ClusterRotation(c.Context())
 	if err != nil {
 		return swarmError(err)
@@ -290,6 +288,20 @@ func (s *server) nodeUpdate(w http.ResponseWriter, c *call) error {
 	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.NodeUpdate(ctx, c.name, version, spec) }))
 }
 
+func (s *server) isMember(c *call) bool {
+	return s.System.SwarmState(c.Context()) != string(swarm.LocalNodeStateInactive)
+}
+
+// errInSwarm returns docker's error for init or join on a member. Scripts look for its text.
+func errInSwarm() error {
+	return errdefs.ErrUnavailable.WithMessage("This node is already part of a swarm. " +
+		"Use \"docker swarm leave\" to leave this swarm and join another one.")
+}
+
+func errAutolock() error {
+	return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
+}
+
 // errNoManager returns docker's error for a swarm request to a host outside a swarm.
 func errNoManager() error {
 	return errdefs.ErrUnavailable.WithMessage("This node is not a swarm manager. Use \"docker swarm init\" or " +
@@ -305,7 +317,7 @@ func checkAvailability(a swarm.NodeAvailability) error {
 	return apierror.Invalid("invalid Availability: %s", quoted(string(a)))
 }
 
-// hostOf strips the optional port, because the cluster port is fixed.
+// hostOf strips the optional port, which docker ignores in a data path address.
 func hostOf(addr string) string {
 	if host, _, err := net.SplitHostPort(addr); err == nil {
 		return host
@@ -313,8 +325,8 @@ func hostOf(addr string) string {
 	return addr
 }
 
-// remoteOf strips docker's default port 2377, which minictl does not use. It keeps any other port.
-func remoteOf(addr string) string {
+// controlAddr strips docker's default port 2377, which minictl does not use. It keeps any other port.
+func controlAddr(addr string) string {
 	if host, port, err := net.SplitHostPort(addr); err == nil && port == "2377" {
 		return host
 	}

@@ -72,7 +72,7 @@ func (s *server) info(w http.ResponseWriter, c *call) error {
 	if s.Doctor != nil {
 		info.Warnings = warnings(info.Warnings, s.Doctor.Findings(c.Context()))
 	}
-	c.stackClient(true)
+	info.Warnings = append(info.Warnings, info.Swarm.Warnings...)
 	return writeJSON(w, http.StatusOK, info)
 }
 

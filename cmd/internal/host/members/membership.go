@@ -24,7 +24,16 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 			"run minictl cluster init on a host that runs containers")
 	}
 
-	o, err := advertise.Options(req.AdvertiseAddr, req.DataPathAddr, req.DataPathPort)
+	if err := checkSettings(req.Settings); err != nil {
+		return r, err
+	}
+
+	address, err := advertise.WithListen(req.AdvertiseAddr, req.ListenAddr, "")
+	if err != nil {
+		return r, err
+	}
+
+	o, err := advertise.Options(address, req.DataPathAddr, req.DataPathPort)
 	if err != nil {
 		return r, err
 	}
@@ -46,6 +55,10 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 	}
 	ms.cfg.Announcer.RepublishAll()
 
+	if err := ms.initSettings(ctx, req.Settings); err != nil {
+		return r, err
+	}
+
 	token, err := ms.ClusterToken(ctx, false)
 	if err != nil {
 		return r, err
@@ -64,9 +77,9 @@ func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) 
 		return r, apierror.Invalid("no member's address given: minictl cluster token, on a member, prints the whole command")
 	}
 
-	address := req.AdvertiseAddr
-	if address == "" {
-		address = advertise.AddressTo(req.Remote)
+	address, err := advertise.WithListen(req.AdvertiseAddr, req.ListenAddr, advertise.AddressTo(req.Remote))
+	if err != nil {
+		return r, err
 	}
 
 	o, err := advertise.Options(address, req.DataPathAddr, 0)

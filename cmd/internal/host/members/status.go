@@ -122,6 +122,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 		}
 	}
 
+	ms.showSettings(ctx, &s)
 	s.Cluster.DataPathPort = uint32(self.DataPathPort)
 	for _, m := range ms.cfg.Cluster.Members() {
 		s.Nodes++

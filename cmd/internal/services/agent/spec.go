@@ -59,7 +59,7 @@ func hostConfig(t *object.Task, spec *swarm.ContainerSpec) *container.HostConfig
 	}
 
 	if d := t.Spec.LogDriver; d != nil {
-		h.LogConfig = container.LogConfig{Type: d.Name, Config: d.Options}
+		h.LogConfig = container.LogConfig{Type: d.Name, Config: maps.Clone(d.Options)}
 	}
 
 	for i, m := range h.Mounts {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -26,13 +27,23 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 		return err
 	}
 
-	c, err := r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, request(filled))
+	c, err := r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, request(r.a.withDefaults(filled)))
 	if err != nil {
 		r.a.removeFiles(t.ID)
 		return err
 	}
 	r.container, r.filled = c.ID, true
 	return nil
+}
+
+// withDefaults gives a task the cluster's log driver, unless it has its own.
+func (a *Agent) withDefaults(t *object.Task) *object.Task {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	out := *t
+	out.Spec.LogDriver = cmp.Or(t.Spec.LogDriver, a.view.Settings.Spec.TaskDefaults.LogDriver)
+	return &out
 }
 
 // start starts the container, if it has its data to itself.

@@ -39,7 +39,7 @@ func (nets) NetworkInspect(_ context.Context, ref, _ string, _ bool) (api.Networ
 	if ref != "shop" && ref != "net1" {
 		return api.NetworkInspect{}, notFound("network", ref)
 	}
-	return api.NetworkInspect{Inspect: network.Inspect{Network: network.Network{ID: "net1", Name: "shop", Scope: "global", Driver: "overlay"}}}, nil
+	return api.NetworkInspect{Inspect: network.Inspect{Network: network.Network{ID: "net1", Name: "shop", Scope: "swarm", Driver: "overlay"}}}, nil
 }
 func (nets) NetworkList(context.Context, api.Filters) ([]network.Summary, error) { return nil, nil }
 
@@ -169,7 +169,6 @@ func TestDockerClient(t *testing.T) {
 
 		{"stack deploy --detach --resolve-image never -c - shop", stack, 0, `Creating service shop_web`},
 		{"stack ls", "", 0, `(?m)^shop +1`},
-		{"network inspect -f {{.Scope}} shop", "", 0, `^global\n$`},
 		{"stack services shop --format {{.Name}}:{{.Replicas}}", "", 0, `^shop_web:0/2\n$`},
 		{"stack deploy --detach --resolve-image never -c - shop", stack, 0, `Updating service shop_web`},
 		{"secret rm key", "", 1, `secret 'key' is in use by the following service: shop_web`},

@@ -210,7 +210,7 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 	l.observe(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
 		Services: slices.Collect(maps.Values(l.view.Services)), Tasks: slices.Collect(maps.Values(l.view.Tasks)), Nodes: nodes,
-		Bindings: slices.Collect(maps.Values(l.view.Bindings)), Holds: slices.Collect(maps.Values(l.view.Holds)),
+		Bindings: slices.Collect(maps.Values(l.view.Bindings)), Holds: slices.Collect(maps.Values(l.view.Holds)), Settings: l.view.Settings,
 		Now: now.UTC(), Since: func(t *object.Task) time.Duration { return now.Sub(l.seen[t.ID].at) }, NewID: object.NewID,
 	})
 	all, err := l.transactions(changes, nodes)

@@ -27,6 +27,7 @@ type View struct {
 	Storages map[string]*Storage // by node
 	Volumes  map[string][]string // names, by node
 	Ports    map[string]bool     // nodes that have closed ports
+	Settings Settings
 
 	statuses map[string]Status // by task ID, including tasks not seen yet
 }
@@ -80,6 +81,10 @@ func (v *View) Apply(batch []store.Event) (tasks []string, err error) {
 			id := key[len(KeyStatus):]
 			tasks = append(tasks, id)
 			err = v.applyStatus(id, ev)
+		case key == KeySettings && ev.Deleted:
+			v.Settings = Settings{}
+		case key == KeySettings:
+			v.Settings, err = decodeSettings(ev.Pair)
 		case strings.HasPrefix(key, KeyBinding):
 			err = applyTo(v.Bindings, key, ev, func(b *Binding) { b.Rev = ev.Pair.Rev })
 		case strings.HasPrefix(key, KeyHold):

@@ -43,7 +43,7 @@ func (p *plan) currentTasks(s *object.Service, tasks []*object.Task) []*object.T
 		case t.Desired == swarm.TaskStateRemove:
 		case current(s, t):
 			now = append(now, t)
-		case !t.Ended(), t.Iteration == nil, t.Iteration.Index+history <= iteration(s):
+		case !t.Ended(), t.Iteration == nil, t.Iteration.Index+uint64(p.Settings.History()) <= iteration(s):
 			p.remove(t)
 		}
 	}

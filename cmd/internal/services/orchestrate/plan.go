@@ -20,6 +20,7 @@ type State struct {
 	Tasks    []*object.Task
 	Bindings []*object.Binding
 	Holds    []*object.Hold
+	Settings object.Settings
 	// Nodes lists all members, including those that are down. Tasks on other nodes are lost. If it is empty, Plan does
 	// nothing. A host that is up without its daemon has the state unknown.
 	Nodes []object.Node

@@ -86,12 +86,12 @@ func exhausted(sl *slot, last *object.Task) bool {
 	return starts >= limit
 }
 
-// history is the number of tasks that docker retains per slot.
-const history = 5
-
 // pruneHistory deletes the slot's oldest ended tasks beyond the limit.
 func (p *plan) pruneHistory(s *object.Service, sl *slot) {
-	limit := history
+	limit := p.Settings.History()
+	if u := s.Update; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+		limit = max(limit, object.DefaultHistory) // an update counts its failures from the history
+	}
 	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
 		limit = n + 1 // exhausted counts attempts from the history
 	}

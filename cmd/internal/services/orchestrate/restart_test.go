@@ -96,3 +96,16 @@ func TestRejectedAgain(t *testing.T) {
 		t.Errorf("%d tasks in a minute, want one in 5 s\n%s", w.ids, w)
 	}
 }
+
+func TestHistoryLimit(t *testing.T) {
+	for limit, want := range map[int64]int{0: 1, 1: 1, 2: 2, 9: 9} {
+		w := newSim(t, 1)
+		w.settings.Spec.Orchestration.TaskHistoryRetentionLimit = &limit
+		w.create("web", 1)
+		w.breaks = running
+		w.run(5 * time.Minute)
+		if len(w.tasks) != want {
+			t.Errorf("limit %d: %d tasks are remembered, want %d", limit, len(w.tasks), want)
+		}
+	}
+}

@@ -24,6 +24,8 @@ type testingT interface {
 // sim is a cluster in virtual time: a store, a leader that plans after every change, and hosts that do what tasks' Desired
 // says, one step a second.
 type sim struct {
+	settings object.Settings
+
 	testingT
 	now      time.Time
 	services map[string]*object.Service
@@ -132,8 +134,9 @@ func (w *sim) state() State {
 	return State{
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
-		Since: func(t *object.Task) time.Duration { return w.now.Sub(w.seen[t.ID].since) },
-		NewID: func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },
+		Settings: w.settings,
+		Since:    func(t *object.Task) time.Duration { return w.now.Sub(w.seen[t.ID].since) },
+		NewID:    func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },
 	}
 }
 

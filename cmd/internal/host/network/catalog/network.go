@@ -16,13 +16,6 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// Scopes of networks. Records have docker's words of before swarm.
-const (
-	ScopeLocal  = "local"
-	ScopeGlobal = "global"
-	ScopeSwarm  = "swarm" // docker's present word for global
-)
-
 // IngressName is docker's name for the network over which hosts forward connections to services' ports.
 const IngressName = "ingress"
 
@@ -32,6 +25,7 @@ type Network struct {
 	Name        string             `json:"name"`
 	Created     time.Time          `json:"created"`
 	Scope       string             `json:"scope"`
+	AskedScope  string             `json:"askedScope,omitempty"` // the request's word for it
 	Driver      string             `json:"driver"`
 	EnableIPv6  bool               `json:"enableIPv6,omitempty"`
 	DisableIPv4 bool               `json:"disableIPv4,omitempty"`
@@ -104,7 +98,7 @@ func (n *Network) View() network.Network {
 		Name:       n.Name,
 		ID:         n.ID,
 		Created:    n.Created,
-		Scope:      n.Scope,
+		Scope:      n.listedScope(),
 		Driver:     n.Driver,
 		EnableIPv4: !n.DisableIPv4,
 		EnableIPv6: n.EnableIPv6,

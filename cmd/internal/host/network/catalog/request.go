@@ -12,15 +12,6 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
-// CheckScope refuses a scope other than the driver's.
-func (n *Network) CheckScope(asked string) error {
-	if asked == "" || asked == n.Scope || asked == ScopeSwarm && n.Global() {
-		return nil
-	}
-	return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: "+
-		"leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
-}
-
 // SetIPAM copies the requested families and subnets. An IPv6 subnet enables IPv6, and is an error if IPv6 was disabled
 // explicitly.
 func (n *Network) SetIPAM(req network.CreateRequest) error {

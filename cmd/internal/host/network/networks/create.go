@@ -97,7 +97,7 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	if n.Global() {
 		n.Attachable = true // unlike in a swarm, any container may join
 	}
-	if err := n.CheckScope(req.Scope); err != nil {
+	if err := n.AskScope(req.Scope); err != nil {
 		return nil, err
 	}
 

@@ -80,7 +80,7 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 	}
 
 	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
-	r.VNI = n.VNI
+	r.Scope, r.VNI = n.InspectedScope(), n.VNI
 	if s, ok := ns.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
 		if r.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return r, err

@@ -65,7 +65,11 @@ func (ns *Networks) overlayBlocks(ctx context.Context) (v4, v6 []ipam.Block, err
 // SetPools stores the pools of a cluster that is about to be created, and returns a function that removes them again.
 func (ns *Networks) SetPools(ctx context.Context, bases []netip.Prefix, bits int) (forget func(), err error) {
 	if len(bases) == 0 {
-		return func() {}, nil
+		usual := ipam.DefaultOverlay()[0]
+		if bits == 0 || bits == usual.Size {
+			return func() {}, nil
+		}
+		bases = []netip.Prefix{usual.Base}
 	}
 	if bits == 0 {
 		bits = ipam.DefaultSize(bases)

@@ -1,0 +1,45 @@
+package catalog
+
+import (
+	"cmp"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// Scopes of networks. Docker has two words for a network that all hosts share, and records have the older one.
+const (
+	ScopeLocal  = "local"
+	ScopeGlobal = "global"
+	ScopeSwarm  = "swarm"
+)
+
+// labelStack marks what stack deploy has created.
+const labelStack = "com.docker.stack.namespace"
+
+// AskScope records the scope that a request names. It refuses one other than the driver's.
+func (n *Network) AskScope(asked string) error {
+	if asked != "" && asked != n.Scope && !(asked == ScopeSwarm && n.Global()) {
+		return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: "+
+			"leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
+	}
+	n.AskedScope = asked
+	return nil
+}
+
+// listedScope returns the scope in lists of networks.
+func (n *Network) listedScope() string {
+	if n.Global() && (n.Ingress || n.Labels[labelStack] != "") {
+		return cmp.Or(n.AskedScope, ScopeSwarm)
+	}
+	return cmp.Or(n.AskedScope, n.Scope)
+}
+
+// InspectedScope returns the scope in a network's description. Stack deploy and Portainer's agent look there, and take no
+// word but "swarm" for a network that services can use.
+func (n *Network) InspectedScope() string {
+	if n.Driver == netdriver.TypeOverlay {
+		return cmp.Or(n.AskedScope, ScopeSwarm)
+	}
+	return n.listedScope()
+}

@@ -1,0 +1,58 @@
+package object
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// KeySettings holds the Settings. It starts with PrefixTasks, so that a View follows it.
+const KeySettings = "task-settings"
+
+// DefaultHistory is the number of tasks that docker retains per slot.
+const DefaultHistory = 5
+
+// Settings are what docker swarm init and update have chosen for the whole cluster. The zero value stands for docker's defaults.
+type Settings struct {
+	Spec    swarm.Spec `json:"spec"`
+	Created time.Time  `json:"created"`
+	Updated time.Time  `json:"updated"`
+
+	Rev store.Revision `json:"-"` // 0 if they were never written
+}
+
+// ReadSettings returns the settings from the local replica, or from the leader if fresh is set.
+func ReadSettings(ctx context.Context, s store.Store, fresh bool) (Settings, error) {
+	p, ok, err := store.Get(ctx, s, KeySettings, fresh)
+	if err != nil || !ok {
+		return Settings{}, err
+	}
+	return decodeSettings(p)
+}
+
+func decodeSettings(p store.Pair) (Settings, error) {
+	s := Settings{Rev: p.Rev}
+	if err := json.Unmarshal(p.Value, &s); err != nil {
+		return Settings{}, fmt.Errorf("read %s: %w: %w", p.Key, err, errdefs.ErrDataLoss)
+	}
+	return s, nil
+}
+
+// History returns the number of tasks to retain per slot.
+func (s *Settings) History() int {
+	switch limit := s.Spec.Orchestration.TaskHistoryRetentionLimit; {
+	case limit == nil:
+		return DefaultHistory
+	case *limit < 0:
+		return math.MaxInt32
+	default:
+		return int(min(*limit, math.MaxInt32))
+	}
+}
