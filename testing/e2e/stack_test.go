@@ -71,6 +71,16 @@ func TestFirstService(t *testing.T) {
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` 5/5 `)
 	h3.MustDocker("service", "rollback", "web")
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` \d/3 `) // stopping replicas still count
+
+	const stack = "services: {idle: {image: busybox, tmpfs: /run, networks: [shop], deploy: {replicas: 0}}}\nnetworks: {shop: {external: true}}"
+	bin, err := lab.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, said, code = h2.RunInput(deadline(), stack, bin, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "more")
+	if code != 0 || !strings.Contains(said, "WARNING: services.idle.tmpfs") {
+		t.Errorf("a stack on an external network: code %d: %s", code, said)
+	}
 }
 
 // TestVotingStack deploys docker's example of a stack, changes it, removes it, and has it back at once.

@@ -1,127 +1,138 @@
-// Package fields checks that no field of an API request is silently ignored. Each field must either be honoured and
-// covered by a test, or be rejected. A field added by a newer API version fails the check until it is classified.
+// Package fields checks that no field of a request is accepted and ignored.
+//
+// [Walk] finds the fields by reflection, at any depth, and makes the request twice for each: without it and with it. The field
+// must change the request's effect, unless a [Rule] expects something else. So a field that a newer version of the API adds fails
+// the test until it is dealt with.
 package fields
 
 import (
-	"net/netip"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/containerd/errdefs"
 )
 
-// Walk checks the fields of a set of types.
-type Walk struct {
-	t     *testing.T
-	known map[string]string
-	texts map[string]string
+// Outcome is what a request led to.
+type Outcome struct {
+	Err      error
+	Warnings []string
+	Effect   any // compared as JSON; it must not be a mere copy of the request
 }
 
-// New starts a Walk. known maps each honoured field, such as "Config.User", to WHERE:TEXT, and TEXT must occur in a
-// test file in the directory where[WHERE]. A value without a known WHERE is a free-form justification.
-func New(t *testing.T, known, where map[string]string) *Walk {
+// Rules are keyed by the end of a field's path, such as "Raft.ElectionTick". The longest key applies.
+type Rules map[string]Rule
+
+// Rule says how to set a field and what must follow. A struct with a Value or an expectation counts as one field.
+type Rule struct {
+	With  string // JSON for the enclosing struct: what the field needs beside it
+	Value string // JSON, if not just any value is valid
+
+	Refused string // the error calls the field this
+	Warned  string // a warning calls the field this
+	Tested  string // DIR:TEXT: the effect is beyond the Outcome, and a test in DIR, from the module's root, has TEXT
+	Inert   string // why the field means nothing to a daemon
+}
+
+// Walk tries every field of T on top of base, which is a valid request in JSON.
+func Walk[T any](t *testing.T, base string, rules Rules, try func(*T) Outcome) {
 	t.Helper()
-	w := &Walk{t: t, known: known, texts: map[string]string{}}
-	for name, dir := range where {
-		files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	used := map[string]bool{}
+
+	for _, f := range rules.fields(reflect.TypeFor[T](), nil, used) {
+		run := func(set bool) Outcome {
+			req := new(T)
+			if err := f.build(reflect.ValueOf(req).Elem(), base, set); err != nil {
+				t.Fatalf("%s: %v", f, err)
+			}
+			return try(req)
+		}
+		if err := f[len(f)-1].rule.judge(run); err != nil {
+			t.Errorf("%s: %v", f, err)
+		}
+	}
+
+	for key := range rules {
+		if !used[key] {
+			t.Errorf("the rule for %s applies to no field", key)
+		}
+	}
+}
+
+func (r Rule) judge(run func(set bool) Outcome) error {
+	switch {
+	case r.Inert != "":
+		return nil
+	case r.Tested != "":
+		return findTest(r.Tested)
+	}
+
+	without, with := run(false), run(true)
+	added := func(before, after any, text string) bool {
+		return !strings.Contains(fmt.Sprint(before), text) && strings.Contains(fmt.Sprint(after), text)
+	}
+
+	switch {
+	case r.Refused != "":
+		if !added(without.Err, with.Err, r.Refused) {
+			return fmt.Errorf("not refused as %q: %s", r.Refused, fmt.Sprint(with.Err))
+		}
+	case with.Err != nil:
+		return fmt.Errorf("refused unexpectedly: %w", with.Err)
+	case r.Warned != "":
+		if !added(without.Warnings, with.Warnings, r.Warned) {
+			return fmt.Errorf("no warning of %q: %q", r.Warned, with.Warnings)
+		}
+	case without.Err != nil:
+		return fmt.Errorf("nothing to compare with: %w", without.Err)
+	default:
+		return differ(without.Effect, with.Effect, run(false).Effect)
+	}
+	return nil
+}
+
+// differ checks that a field changes the effect, and that chance does not.
+func differ(without, with, withoutAgain any) error {
+	var texts []string
+	for _, effect := range []any{without, with, withoutAgain} {
+		b, err := json.Marshal(effect)
 		if err != nil {
-			t.Fatal(err)
+			return err
 		}
-		for _, f := range files {
-			if filepath.Base(f) == "fields_test.go" {
-				continue
-			}
-			b, err := os.ReadFile(f)
-			if err != nil {
-				t.Fatal(err)
-			}
-			w.texts[name] += string(b)
-		}
+		texts = append(texts, string(b))
 	}
-	return w
+
+	switch {
+	case texts[0] != texts[2]:
+		return fmt.Errorf("the same request has two effects:\n%s\n%s", texts[0], texts[2])
+	case texts[0] == texts[1]:
+		return errors.New("accepted and ignored")
+	}
+	return nil
 }
 
-// Each checks all fields of a type except skip. For a field that is not known, it calls refused with a pointer to a
-// value that has only that field set, and expects a rejection.
-func (w *Walk) Each(of any, refused func(set any) error, skip ...string) {
-	w.t.Helper()
-	typ := reflect.TypeOf(of)
-	for i := range typ.NumField() {
-		f := typ.Field(i)
-		if slices.Contains(skip, f.Name) {
-			continue
-		}
-
-		name := typ.Name() + "." + f.Name
-		test, ok := w.known[name]
-		delete(w.known, name)
-		if ok {
-			where, text, found := strings.Cut(test, ":")
-			if found && w.texts[where] != "" && !strings.Contains(w.texts[where], text) {
-				w.t.Errorf("%s: no test in %s says %q", name, where, text)
-			}
-			continue
-		}
-
-		p := reflect.New(typ)
-		Fill(p.Elem().Field(i))
-		if err := refused(p.Interface()); !errdefs.IsNotImplemented(err) && !errdefs.IsInvalidArgument(err) {
-			w.t.Errorf("%s is neither honoured nor refused: %v", name, err)
+func findTest(ref string) error {
+	root, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	for ; root != filepath.Dir(root); root = filepath.Dir(root) {
+		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
+			break
 		}
 	}
-}
 
-// Done reports the known fields that no type has.
-func (w *Walk) Done() {
-	w.t.Helper()
-	for name := range w.known {
-		w.t.Errorf("%s is in the list and not in the API", name)
+	dir, text, _ := strings.Cut(ref, ":")
+	files, _ := filepath.Glob(filepath.Join(root, dir, "*_test.go"))
+	if !slices.ContainsFunc(files, func(file string) bool {
+		b, err := os.ReadFile(file)
+		return err == nil && filepath.Base(file) != "fields_test.go" && strings.Contains(string(b), text)
+	}) {
+		return fmt.Errorf("no test in %s has %q", dir, text)
 	}
-}
-
-// Fill sets v to a nonzero value.
-func Fill(v reflect.Value) {
-	switch v.Interface().(type) { // types with only unexported fields
-	case netip.Addr:
-		v.Set(reflect.ValueOf(netip.MustParseAddr("2001:db8::1")))
-		return
-	case netip.Prefix:
-		v.Set(reflect.ValueOf(netip.MustParsePrefix("2001:db8::/64")))
-		return
-	}
-
-	switch v.Kind() {
-	case reflect.String:
-		v.SetString("x")
-	case reflect.Bool:
-		v.SetBool(true)
-	case reflect.Int, reflect.Int64:
-		v.SetInt(1)
-	case reflect.Uint, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		v.SetUint(1)
-	case reflect.Pointer:
-		v.Set(reflect.New(v.Type().Elem()))
-		Fill(v.Elem())
-	case reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		Fill(v.Index(0))
-	case reflect.Array:
-		Fill(v.Index(0))
-	case reflect.Map:
-		k, e := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-		Fill(k)
-		Fill(e)
-		v.Set(reflect.MakeMap(v.Type()))
-		v.SetMapIndex(k, e)
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if v.Field(i).CanSet() {
-				Fill(v.Field(i))
-			}
-		}
-	}
+	return nil
 }

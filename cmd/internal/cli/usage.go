@@ -40,6 +40,12 @@ func refuseUnknown(cmd *cobra.Command) {
 	}
 }
 
+// counterparts says what stands for the docker commands that minictl lacks.
+var counterparts = map[string]string{
+	"minictl swarm":   "use 'minictl cluster', which has init, join, token and leave",
+	"minictl compose": "use 'minictl stack deploy -c FILE NAME', or docker compose with DOCKER_HOST set to minictl's socket",
+}
+
 // unknownCommand returns a one-line error that suggests a similar command.
 func unknownCommand(cmd *cobra.Command, name string) error {
 	instead := fmt.Sprintf("see '%s --help'", cmd.CommandPath())
@@ -51,11 +57,17 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 		path := cmd.CommandPath() + " "
 		instead = fmt.Sprintf("did you mean '%s'?", path+strings.Join(s, "' or '"+path))
 	}
+
+	instead = cmp.Or(counterparts[cmd.CommandPath()+" "+name], instead)
 	return fmt.Errorf("unknown command %q: %s", strings.TrimPrefix(cmd.CommandPath()+" "+name, "minictl "), instead)
 }
 
 // flagError adds a suggestion and docker's exit code to a flag error.
 func flagError(cmd *cobra.Command, err error) error {
+	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag is that of a command which does not exist
+		return unknownCommand(cmd, cmd.Flags().Arg(0))
+	}
+
 	instead := fmt.Sprintf("see '%s --help'", cmd.CommandPath())
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
 		if near := nearestFlag(cmd, name); near != "" {

@@ -1,114 +1,93 @@
 package host_test
 
 import (
-	"cmp"
 	"testing"
+	"time"
 
-	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
-	mobyvolume "github.com/moby/moby/api/types/volume"
+	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
-	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
-	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/testing/fields"
 )
 
-// TestEveryField goes over every field that networks, endpoints, volumes and execs can be asked for with; those of containers
-// are runtime/oci's.
-func TestEveryField(t *testing.T) {
-	const (
-		output = "output only, as in docker"
-		told   = "it is kept and shown, and changes nothing, as with docker"
-	)
+const e2e = "testing/e2e:"
 
-	w := fields.New(t, map[string]string{
-		"CreateRequest.Name":       "e2e:TestNames",
-		"CreateRequest.Driver":     "e2e:\"-d\", \"overlay\"",
-		"CreateRequest.DriverOpts": "e2e:TestVolumeOptions",
-		"CreateRequest.Labels":     "e2e:--label",
-		"CreateRequest.Internal":   "e2e:--internal",
-		"CreateRequest.Attachable": told,
-		"CreateRequest.EnableIPv4": "e2e:--ipv4=false",
-		"CreateRequest.EnableIPv6": "e2e:--ipv6",
-		"CreateRequest.Options":    "e2e:com.docker.network",
-
-		"IPAM.Driver":           "its default: another is refused, below",
-		"IPAM.Options":          told,
-		"IPAMConfig.Subnet":     "e2e:--subnet",
-		"IPAMConfig.IPRange":    "e2e:--ip-range",
-		"IPAMConfig.Gateway":    "e2e:--gateway",
-		"IPAMConfig.AuxAddress": "e2e:--aux-address",
-
-		"EndpointSettings.IPAMConfig":          "walked below",
-		"EndpointSettings.Links":               "e2e:TestLinks",
-		"EndpointSettings.Aliases":             "e2e:--network-alias",
-		"EndpointSettings.MacAddress":          "e2e:--mac-address",
-		"EndpointSettings.DriverOpts":          "endpoints:optionIfname",
-		"EndpointSettings.GwPriority":          "endpoints:GwPriority",
-		"EndpointSettings.NetworkID":           output,
-		"EndpointSettings.EndpointID":          output,
-		"EndpointSettings.Gateway":             output,
-		"EndpointSettings.IPAddress":           output,
-		"EndpointSettings.IPPrefixLen":         output,
-		"EndpointSettings.IPv6Gateway":         output,
-		"EndpointSettings.GlobalIPv6Address":   output,
-		"EndpointSettings.GlobalIPv6PrefixLen": output,
-		"EndpointSettings.DNSNames":            output,
-		"EndpointIPAMConfig.IPv4Address":       "e2e:TestStaticAddress",
-		"EndpointIPAMConfig.IPv6Address":       "e2e:--ip6",
-
-		"ExecCreateRequest.User":         "e2e:\"-u\"",
-		"ExecCreateRequest.Privileged":   "e2e:--privileged",
-		"ExecCreateRequest.Tty":          "e2e:TestTerminals",
-		"ExecCreateRequest.ConsoleSize":  "e2e:stty size",
-		"ExecCreateRequest.AttachStdin":  "e2e:TestHalfClose",
-		"ExecCreateRequest.AttachStderr": "e2e:TestStreams",
-		"ExecCreateRequest.AttachStdout": "e2e:TestStreams",
-		"ExecCreateRequest.DetachKeys":   "e2e:--detach-keys",
-		"ExecCreateRequest.Env":          "e2e:\"exec\", \"-e\"",
-		"ExecCreateRequest.WorkingDir":   "e2e:\"exec\", \"-w\"",
-		"ExecCreateRequest.Cmd":          "e2e:TestManyExecs",
-	}, map[string]string{"e2e": "../../../testing/e2e", "endpoints": "../endpoints"})
-
-	h := hosttest.New(t, memstore.New(), "host1")
-	v := volumes.New(volumes.Config{Events: eventlog.New(), State: h.State, Dir: t.TempDir()})
-	wanted := func(req network.CreateRequest) error {
-		req.Name, req.Driver = cmp.Or(req.Name, "n"), cmp.Or(req.Driver, "overlay")
-		_, err := hosttest.New(t, memstore.New(), "host1").Networks.NetworkCreate(t.Context(), req)
-		return err
-	}
-	w.Each(network.CreateRequest{}, func(r any) error { return wanted(*r.(*network.CreateRequest)) }, "IPAM")
-	w.Each(network.IPAM{}, func(i any) error { return wanted(network.CreateRequest{IPAM: i.(*network.IPAM)}) }, "Config")
-
-	w.Each(network.IPAMConfig{}, func(c any) error {
-		return wanted(network.CreateRequest{IPAM: &network.IPAM{Config: []network.IPAMConfig{*c.(*network.IPAMConfig)}}})
-	})
-
-	connect := func(set *network.EndpointSettings) error {
-		spec := &container.Spec{HostConfig: &mobycontainer.HostConfig{NetworkMode: "n"}}
-		return endpoints.SetNetworks(spec, &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"n": set}}, nil)
-	}
-	w.Each(network.EndpointSettings{}, func(s any) error { return connect(s.(*network.EndpointSettings)) })
-	w.Each(network.EndpointIPAMConfig{}, func(c any) error {
-		return connect(&network.EndpointSettings{IPAMConfig: c.(*network.EndpointIPAMConfig)})
-	})
-
-	w.Each(mobyvolume.CreateRequest{}, func(r any) error {
-		_, err := v.VolumeCreate(t.Context(), *r.(*mobyvolume.CreateRequest))
-		return err
-	}, "Name", "Driver", "Labels") // as networks have them
-
-	w.Each(mobycontainer.ExecCreateRequest{}, func(any) error { return nil })
-	w.Done()
-	for name, req := range map[string]network.CreateRequest{
-		"IPAM driver": {IPAM: &network.IPAM{Driver: "dhcp"}}, "neither IPv4 nor IPv6": {EnableIPv4: new(bool)},
-	} {
-		if err := wanted(req); err == nil {
-			t.Errorf("%s is not refused", name)
+func TestEveryFieldOfNetworks(t *testing.T) {
+	fields.Walk(t, `{"Name": "n", "Driver": "overlay"}`, fields.Rules{
+		"Driver":      {Tested: e2e + `"-d", "overlay"`},
+		"Scope":       {Refused: "--scope"},
+		"EnableIPv4":  {Value: "false", Refused: "IPv4 or IPv6"},
+		"Attachable":  {Inert: "every network is"},
+		"Ingress":     {Refused: "--ingress"},
+		"ConfigOnly":  {Refused: "--config-only"},
+		"ConfigFrom":  {Refused: "--config-from"},
+		"IPAM.Driver": {Value: `"null"`, Refused: "--ipam-driver"},
+		"IPAM.Config": {With: `{"Config": [{"Subnet": "192.0.2.0/24"}]}`},
+		"IPRange":     {Value: `"192.0.2.128/25"`},
+	}, func(req *network.CreateRequest) fields.Outcome {
+		ns := hosttest.New(t, memstore.New(), "host1").Networks
+		r, err := ns.NetworkCreate(t.Context(), *req)
+		if err != nil {
+			return fields.Outcome{Err: err}
 		}
-	}
+
+		n, err := ns.NetworkInspect(t.Context(), r.ID, "", false)
+		n.ID, n.Created = "", time.Time{}
+		return fields.Outcome{Err: err, Effect: n.Network}
+	})
+}
+
+func TestEveryFieldOfVolumes(t *testing.T) {
+	fields.Walk(t, `{"Name": "data"}`, fields.Rules{
+		"Driver":            {Refused: "volume plugin xx"},
+		"DriverOpts":        {Tested: e2e + "TestVolumeOptions"},
+		"ClusterVolumeSpec": {Refused: "cluster volume"},
+	}, func(req *volume.CreateRequest) fields.Outcome {
+		h := hosttest.New(t, memstore.New(), "host1")
+		v, err := volumes.New(volumes.Config{Events: eventlog.New(), State: h.State, Dir: t.TempDir()}).VolumeCreate(t.Context(), *req)
+		return fields.Outcome{Err: err, Effect: []any{v.Name, v.Labels}}
+	})
+}
+
+// These take effect only in a running container, so each must name its test.
+func TestEveryFieldOfEndpointsAndExecs(t *testing.T) {
+	const output = "output only, as in docker"
+	fields.Walk(t, "", fields.Rules{
+		"Links":               {Tested: e2e + "TestLinks"},
+		"Aliases":             {Tested: e2e + "--network-alias"},
+		"MacAddress":          {Tested: e2e + "--mac-address"},
+		"DriverOpts":          {Tested: "cmd/internal/host/network/endpoints:optionIfname"},
+		"GwPriority":          {Tested: "cmd/internal/host/network/endpoints:GwPriority"},
+		"NetworkID":           {Inert: output},
+		"EndpointID":          {Inert: output},
+		"Gateway":             {Inert: output},
+		"IPAddress":           {Inert: output},
+		"IPPrefixLen":         {Inert: output},
+		"IPv6Gateway":         {Inert: output},
+		"GlobalIPv6Address":   {Inert: output},
+		"GlobalIPv6PrefixLen": {Inert: output},
+		"DNSNames":            {Inert: output},
+		"IPv4Address":         {Tested: e2e + "TestStaticAddress"},
+		"IPv6Address":         {Tested: e2e + "--ip6"},
+		"LinkLocalIPs":        {Tested: e2e + "--link-local-ip"},
+	}, func(*network.EndpointSettings) fields.Outcome { return fields.Outcome{} })
+
+	fields.Walk(t, "", fields.Rules{
+		"User":         {Tested: e2e + "\"-u\""},
+		"Privileged":   {Tested: e2e + "--privileged"},
+		"Tty":          {Tested: e2e + "TestTerminals"},
+		"ConsoleSize":  {Tested: e2e + "stty size"},
+		"AttachStdin":  {Tested: e2e + "TestHalfClose"},
+		"AttachStderr": {Tested: e2e + "TestStreams"},
+		"AttachStdout": {Tested: e2e + "TestStreams"},
+		"DetachKeys":   {Tested: e2e + "--detach-keys"},
+		"Env":          {Tested: e2e + "\"exec\", \"-e\""},
+		"WorkingDir":   {Tested: e2e + "\"exec\", \"-w\""},
+		"Cmd":          {Tested: e2e + "TestManyExecs"},
+	}, func(*container.ExecCreateRequest) fields.Outcome { return fields.Outcome{} })
 }

@@ -74,7 +74,9 @@ func (v Version) downgradeMount(m *mount.Mount) error {
 func (v Version) DowngradeService(s *swarm.ServiceSpec) {
 	t := &s.TaskTemplate
 	if r := t.Resources; r != nil {
-		r.SwapBytes, r.MemorySwappiness = nil, nil // added in API 1.52
+		if !v.Since(51) { // added in API 1.52, but minictl's own client has the flags
+			r.SwapBytes, r.MemorySwappiness = nil, nil
+		}
 		if r.Limits != nil && !v.Since(41) {
 			r.Limits.Pids = 0
 		}

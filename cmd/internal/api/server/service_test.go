@@ -58,7 +58,7 @@ func TestServiceSpecOfOlderClients(t *testing.T) {
 	h := New(cfg)
 
 	has := map[string]func(s *swarm.ServiceSpec) bool{
-		"1.52 swap": func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.Resources.SwapBytes != nil },
+		"1.51 swap": func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.Resources.SwapBytes != nil },
 		"1.46 oom":  func(s *swarm.ServiceSpec) bool { return s.TaskTemplate.ContainerSpec.OomScoreAdj != 0 },
 		"1.46 tmpfs options": func(s *swarm.ServiceSpec) bool {
 			return s.TaskTemplate.ContainerSpec.Mounts[0].TmpfsOptions.Options != nil

@@ -33,6 +33,9 @@ func (c serviceClient) ServiceUpdate(ctx context.Context, id string, o client.Se
 	if skip, err := c.cmd.Flags().GetBool("no-resolve-image"); err == nil && c.cmd.Flags().Changed("image") {
 		o.QueryRegistry = !skip
 	}
+	if err := applyForgotten(c.cmd.Flags(), &o.Spec); err != nil {
+		return client.ServiceUpdateResult{}, err
+	}
 
 	r, err := c.APIClient.ServiceUpdate(ctx, id, o)
 	r.Warnings = withoutGuess(r.Warnings)

@@ -77,12 +77,16 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 				return err
 			}
 			s.cmd = cmd
+			if err := s.checkStack(cmd, args); err != nil {
+				return err
+			}
+
 			if detach, err := cmd.Flags().GetBool("detach"); err == nil && !detach {
 				quiet, _ := cmd.Flags().GetBool("quiet")
 				s.watcher = newWatcher(s.Client(), s.c.Err, s.c.Out.IsTerminal() && !quiet)
 				defer s.watcher.finish(cmd.Context())
 			}
-			return exit(run(cmd, args))
+			return exit(nameForbidden(run(cmd, args)))
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (c *Control) ConfigInspect(ctx context.Context, ref string) (swarm.Config, 
 
 // ConfigCreate stores a new config.
 func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
-	if err := checkObject(spec.Annotations); err != nil {
+	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
 	if len(spec.Data) == 0 || len(spec.Data) >= maxConfig {
@@ -75,8 +75,9 @@ func (c *Control) ConfigUpdate(ctx context.Context, ref string, version uint64, 
 	if err != nil {
 		return err
 	}
-	if s.Spec.Name != spec.Name || spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
-		return rpcError(invalidArgument, "only updates to Labels are allowed")
+	if s.Spec.Name != spec.Name || retemplated(s.Spec.Templating, spec.Templating) ||
+		spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
+		return immutable("config", s.Spec.Name)
 	}
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	s.Spec.Data = nil // stored under its own key

@@ -238,8 +238,10 @@ func TestObjectRefusals(t *testing.T) {
 		{made("a", 1_024_000, "config"), is400, "InvalidArgument desc = config data must be larger than 0 and less than 1024000 bytes"},
 		{c.SecretRemove(ctx, "key"), is400, "InvalidArgument desc = secret 'key' is in use by the following service: web"},
 		{c.ConfigRemove(ctx, configID[:5]), is400, "InvalidArgument desc = config 'key' is in use by the following service: web"},
-		{c.SecretUpdate(ctx, "key", 1, other), is400, "InvalidArgument desc = only updates to Labels are allowed"},
-		{c.ConfigUpdate(ctx, "key", 1, otherConfig), is400, "InvalidArgument desc = only updates to Labels are allowed"},
+		{c.SecretUpdate(ctx, "key", 1, other), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of secret key cannot change; " +
+			"create one under a new name (in a stack file, set its name: key)"},
+		{c.ConfigUpdate(ctx, "key", 1, otherConfig), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of config key cannot change; " +
+			"create one under a new name (in a stack file, set its name: key)"},
 		{c.SecretUpdate(ctx, "key", 99, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}}), is500, "Unknown desc = update out of sequence"},
 	} {
 		if want := "rpc error: code = " + tt.text; tt.err == nil || tt.err.Error() != want || !tt.status(tt.err) {

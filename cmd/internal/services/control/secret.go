@@ -70,7 +70,7 @@ func (c *Control) SecretInspect(ctx context.Context, ref string) (swarm.Secret, 
 
 // SecretCreate encrypts and stores a new secret.
 func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
-	if err := checkObject(spec.Annotations); err != nil {
+	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
 	if spec.Driver != nil {
@@ -104,7 +104,7 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 		return err
 	}
 
-	same := s.Spec.Name == spec.Name
+	same := s.Spec.Name == spec.Name && !retemplated(s.Spec.Templating, spec.Templating)
 	if same && spec.Data != nil {
 		data, err := c.Sealer.Open(s.Sealed)
 		if err != nil {
@@ -114,7 +114,7 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	}
 
 	if !same {
-		return rpcError(invalidArgument, "only updates to Labels are allowed")
+		return immutable("secret", s.Spec.Name)
 	}
 
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
@@ -200,7 +200,10 @@ func usersOf(services []*object.Service, tasks []*object.Task, uses func(*swarm.
 	return users
 }
 
-func checkObject(a swarm.Annotations) error {
+func checkObject(a swarm.Annotations, templating *swarm.Driver) error {
+	if name := driverName(templating); name != "" && name != "golang" {
+		return unsupported("--template-driver %s is not supported; the only one is golang", name)
+	}
 	if a.Name == "" {
 		return rpcError(invalidArgument, "name must be provided")
 	}
@@ -209,6 +212,22 @@ func checkObject(a swarm.Annotations) error {
 			"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
 	}
 	return nil
+}
+
+func driverName(d *swarm.Driver) string {
+	if d == nil {
+		return ""
+	}
+	return d.Name
+}
+
+// retemplated reports whether an update asks for another template driver.
+func retemplated(was, now *swarm.Driver) bool { return now != nil && now.Name != driverName(was) }
+
+// immutable is docker's error for a change to a secret or config, with what to do about it.
+func immutable(noun, name string) error {
+	return rpcError(invalidArgument, "only updates to Labels are allowed: the content of %s %s cannot change; "+
+		"create one under a new name (in a stack file, set its name: key)", noun, name)
 }
 
 func secretView(s *object.Secret) swarm.Secret {

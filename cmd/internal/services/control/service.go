@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -24,7 +25,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		err = check(&spec)
 	}
 	if err == nil {
-		err = checkVolumes(&spec)
+		err = checkRunnable(&spec, nil)
 	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
@@ -43,6 +44,17 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		return swarm.ServiceCreateResponse{}, err
 	}
 	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: append(pinned.warnings, c.warnings(ctx, nil, &spec, true)...)}, nil
+}
+
+// checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
+func checkRunnable(s *swarm.ServiceSpec, was *object.Service) error {
+	if was != nil && sameJSON(was.Spec.TaskTemplate, s.TaskTemplate) {
+		return nil
+	}
+	if err := agent.Check(s.TaskTemplate); err != nil {
+		return fmt.Errorf("service %s: %w", s.Name, err)
+	}
+	return checkVolumes(s)
 }
 
 // add stores a new service unless it conflicts with another.
@@ -93,7 +105,7 @@ func (c *Control) ServiceUpdate(
 
 	var pinned pinning
 	if o.Rollback != "previous" {
-		if err := checkVolumes(&spec); err != nil {
+		if err := checkRunnable(&spec, was); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
 		pinned = c.pin(ctx, &spec, was, auth)

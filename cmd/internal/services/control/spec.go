@@ -142,13 +142,15 @@ func normaliseUpdate(u *swarm.UpdateConfig) error {
 
 // The mount types and propagation modes that swarm accepts.
 var (
-	mountTypes   = []mount.Type{"", mount.TypeBind, mount.TypeVolume, mount.TypeTmpfs, mount.TypeNamedPipe, mount.TypeCluster}
+	mountTypes   = []mount.Type{mount.TypeBind, mount.TypeVolume, mount.TypeTmpfs, mount.TypeNamedPipe, mount.TypeCluster}
 	propagations = []mount.Propagation{"", mount.PropagationRPrivate, mount.PropagationPrivate, mount.PropagationRShared,
 		mount.PropagationShared, mount.PropagationRSlave, mount.PropagationSlave}
 )
 
 func normaliseContainer(c *swarm.ContainerSpec) error {
-	for _, m := range c.Mounts {
+	for i := range c.Mounts {
+		m := &c.Mounts[i]
+		m.Type = cmp.Or(mount.Type(strings.ToLower(string(m.Type))), mount.TypeBind)
 		if !slices.Contains(mountTypes, m.Type) {
 			return invalid("invalid MountType: %q", m.Type)
 		}

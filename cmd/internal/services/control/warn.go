@@ -12,8 +12,9 @@ import (
 
 // warnings returns advice on a service that was just written. was is nil for a new one.
 func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, replaces bool) (out []string) {
+	out = c.inert(ctx, now)
 	if replaces {
-		out = downtime(now)
+		out = append(out, downtime(now)...)
 	}
 	if len(now.TaskTemplate.ContainerSpec.Mounts) == 0 {
 		return out

@@ -1,0 +1,82 @@
+package service
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/loader"
+	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
+)
+
+// checkStack warns of what stack deploy or stack config is about to drop from its files.
+func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
+	names, _ := cmd.Flags().GetStringSlice("compose-file")
+	if raw, _ := cmd.Flags().GetBool("skip-interpolation"); raw || len(names) == 0 {
+		return nil
+	}
+
+	stack, err := s.readStack(names)
+	if err != nil {
+		return err
+	}
+
+	if cmd.Name() == "deploy" {
+		if err := stack.CheckPorts(); err != nil {
+			return err
+		}
+		if existing, err := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}); err == nil { // else the deploy says why
+			s.c.Warn(stack.ChangedNetworks(args[0], existing.Items))
+		}
+	}
+	s.c.Warn(stack.Warnings())
+	return nil
+}
+
+// readStack reads the files of a stack, and leaves their content for docker's command to read again.
+func (s *dockerCLI) readStack(names []string) (*stackfile.Stack, error) {
+	dir, err := filepath.Abs(filepath.Dir(names[0]))
+	if err != nil {
+		return nil, err
+	}
+
+	stack := &stackfile.Stack{Dir: dir, LookupEnv: os.LookupEnv}
+	for _, name := range names {
+		if name != "-" {
+			stack.AddFile(name)
+			continue
+		}
+
+		text, err := io.ReadAll(s.c.In)
+		if err != nil {
+			return nil, fmt.Errorf("read the stack file: %w", err)
+		}
+		s.c.In = streams.NewIn(io.NopCloser(bytes.NewReader(text)))
+		stack.Add("standard input", text)
+	}
+	return stack, nil
+}
+
+// nameForbidden adds the keys to the error of stack config, which only says that some are forbidden.
+func nameForbidden(err error) error {
+	forbidden, ok := errors.AsType[*loader.ForbiddenPropertiesError](err)
+	if !ok {
+		return err
+	}
+
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(forbidden.Properties)) {
+		lines = append(lines, key+": "+forbidden.Properties[key])
+	}
+	return fmt.Errorf("%w:\n%s", err, strings.Join(lines, "\n"))
+}

@@ -1,0 +1,126 @@
+package stackfile
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-connections/nat"
+)
+
+// drop describes keys that pass docker's schema and then have no effect.
+type drop struct {
+	pattern string
+	when    func(node) bool
+	advice  string
+}
+
+// drops leaves out what docker names itself ("Ignoring unsupported options"), unless the consequence is a surprise.
+var drops = []drop{
+	{"services.*.depends_on", always, "services start in any order, so each must retry until the others answer"},
+	{"services.*.tmpfs", always, "the files go to disk; use an entry under volumes with type: tmpfs"},
+	{"services.*.networks.*.ipv4_address|ipv6_address", always, "replicas get any free address; use the service's name"},
+	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
+	{"services.*.ports.*", hasHostIP, "a port cannot be bound to one address, and opens on all addresses of all hosts"},
+	{"services.*.dns", notAddresses, "name servers must be IP addresses"},
+	{"services.*.extra_hosts.*", notHostEntry, "write NAME:ADDRESS"},
+	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
+	{"services.*.volumes.*.bind.*", except("propagation"), "stacks know only propagation here"},
+	{"services.*.volumes.*.volume.*", except("nocopy", "subpath"), "stacks know only nocopy here"},
+	{"services.*.volumes.*.tmpfs.*", except("size"), "stacks know only size here"},
+	{"services.*.volumes.*.volume", without("source"), "only a named volume takes options"},
+	{"services.*.volumes.*", hasUnknownMode, "stacks know only ro, rw, nocopy and propagation modes after the target"},
+	{"networks.*.ipam.config.*.subnet", notSubnet, "write a subnet such as 10.1.0.0/24"},
+	{"networks|secrets|configs.*.*", besideExternal, "what is external stays as it was created"},
+	{"secrets.*.driver_opts", without("driver"), "the secret has no driver"},
+	{"volumes.*.x-cluster-spec", always, "there are no cluster volumes"},
+}
+
+func (s *Stack) droppedKeys() (out []string) {
+	for _, d := range append(slices.Clone(drops), drop{"networks.*", s.unusedNetwork, "a network is created only if a service is on it"}) {
+		var paths []string
+		for _, n := range s.find(d.pattern) {
+			if d.when(n) && !slices.Contains(paths, n.path) {
+				paths = append(paths, n.path)
+			}
+		}
+		if len(paths) > 0 {
+			out = append(out, fmt.Sprintf("%s: not applied as written: %s", strings.Join(paths, ", "), d.advice))
+		}
+	}
+	return out
+}
+
+// CheckPorts refuses ports that are meant for the host alone. Docker opens them to everybody, so a warning comes too late.
+func (s *Stack) CheckPorts() error {
+	var errs []error
+	for _, n := range s.find("services.*.ports.*") {
+		if hostIP(n).IsLoopback() {
+			errs = append(errs, fmt.Errorf("%s: %s would be open on all addresses of all hosts: "+
+				"remove the port, which other services do not need, or remove the address to publish it", n.parent.path, n.text()))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Stack) unusedNetwork(n node) bool {
+	return n.key != "default" && !n.has("external") &&
+		!slices.ContainsFunc(s.find("services.*.networks.*"), func(on node) bool { return on.key == n.key || on.text() == n.key })
+}
+
+func always(node) bool { return true }
+
+func except(known ...string) func(node) bool {
+	return func(n node) bool { return !slices.Contains(known, n.key) && !strings.HasPrefix(n.key, "x-") }
+}
+
+func without(sibling string) func(node) bool {
+	return func(n node) bool { return !n.parent.has(sibling) }
+}
+
+func runsOnce(n node) bool {
+	return n.text() == "no" && !n.parent.has("deploy.restart_policy.condition")
+}
+
+func besideExternal(n node) bool { return n.parent.has("external") && except("external", "name")(n) }
+
+func hostIP(n node) (ip netip.Addr) {
+	if ports, err := nat.ParsePortSpec(n.text()); err == nil && len(ports) > 0 {
+		ip, _ = netip.ParseAddr(ports[0].Binding.HostIP)
+	}
+	return ip
+}
+
+func hasHostIP(n node) bool {
+	ip := hostIP(n)
+	return ip.IsValid() && !ip.IsUnspecified()
+}
+
+func notAddresses(n node) bool {
+	return slices.ContainsFunc(n.texts(), func(server node) bool {
+		_, err := netip.ParseAddr(server.text())
+		return err != nil
+	})
+}
+
+func notSubnet(n node) bool {
+	_, err := netip.ParsePrefix(n.text())
+	return err != nil
+}
+
+func notHostEntry(n node) bool {
+	return n.value == nil || n.listed() && !strings.ContainsAny(n.text(), ":=")
+}
+
+// hasUnknownMode looks at SOURCE:TARGET:MODES, where a misspelt ro gives a writable mount.
+func hasUnknownMode(n node) bool {
+	parts := strings.Split(n.text(), ":")
+	if len(parts) != 3 || !strings.HasPrefix(parts[1], "/") {
+		return false
+	}
+
+	known := []string{"ro", "rw", "nocopy", "private", "rprivate", "shared", "rshared", "slave", "rslave"}
+	return slices.ContainsFunc(strings.Split(parts[2], ","), func(mode string) bool { return !slices.Contains(known, mode) })
+}

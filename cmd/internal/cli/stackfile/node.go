@@ -1,0 +1,78 @@
+package stackfile
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// node is a place in a YAML document.
+type node struct {
+	path   string // services.web.ports.0
+	key    string // the last part of path
+	value  any
+	parent *node
+}
+
+// children returns the entries of a mapping or a list, in a stable order.
+func (n node) children() (out []node) {
+	add := func(key string, value any) {
+		out = append(out, node{strings.TrimPrefix(n.path+"."+key, "."), key, value, &n})
+	}
+
+	switch v := n.value.(type) {
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			add(key, v[key])
+		}
+	case []any:
+		for i, item := range v {
+			add(strconv.Itoa(i), item)
+		}
+	}
+	return out
+}
+
+// find returns the nodes below n that match a dotted pattern. Each part is * or a list of keys such as a|b.
+func (n node) find(pattern string) (found []node) {
+	if pattern == "" {
+		return []node{n}
+	}
+
+	first, rest, _ := strings.Cut(pattern, ".")
+	for _, c := range n.children() {
+		if first == "*" || slices.Contains(strings.Split(first, "|"), c.key) {
+			found = append(found, c.find(rest)...)
+		}
+	}
+	return found
+}
+
+// has reports whether something other than false matches the pattern.
+func (n node) has(pattern string) bool {
+	return slices.ContainsFunc(n.find(pattern), func(c node) bool { return c.value != false && c.value != "false" })
+}
+
+// text returns the value if it is a string.
+func (n node) text() string {
+	s, _ := n.value.(string)
+	return s
+}
+
+// texts returns all strings at and below n.
+func (n node) texts() (out []node) {
+	if n.text() != "" {
+		return []node{n}
+	}
+	for _, c := range n.children() {
+		out = append(out, c.texts()...)
+	}
+	return out
+}
+
+// listed reports whether n is an item of a list.
+func (n node) listed() bool {
+	_, ok := n.parent.value.([]any)
+	return ok
+}

@@ -1,0 +1,79 @@
+// Package stackfile finds where docker's loader changes the meaning of a stack file without saying so.
+//
+// It only reports. The loader still decides what is deployed, so a file means the same from every client. Malformed input is
+// passed over here, because the loader refuses it with its own messages.
+package stackfile
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/docker/cli/cli/compose/interpolation"
+	"github.com/docker/cli/cli/compose/loader"
+	"go.yaml.in/yaml/v3"
+)
+
+// Stack is the files of one stack.
+type Stack struct {
+	Dir       string // that relative paths start from
+	LookupEnv func(name string) (string, bool)
+
+	files  []file
+	unread []string // warnings
+}
+
+type file struct {
+	name     string
+	text     []byte
+	written  node
+	expanded node // with variables replaced
+}
+
+// AddFile adds a file by its name.
+func (s *Stack) AddFile(name string) {
+	if info, err := os.Stat(name); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
+		s.unread = append(s.unread, name+" is a pipe, and is not checked for keys that stacks drop: use -c - instead")
+	}
+	s.Add(name, readAgain(name))
+}
+
+// Add adds a file's content.
+func (s *Stack) Add(name string, text []byte) {
+	written, err := loader.ParseYAML(text)
+	if err != nil {
+		return
+	}
+
+	expanded, err := interpolation.Interpolate(written, interpolation.Options{LookupValue: s.LookupEnv})
+	if err != nil {
+		expanded = nil
+	}
+	s.files = append(s.files, file{name, text, node{value: written}, node{value: expanded}})
+}
+
+// Warnings says what the loader will drop, or read differently from compose. They never contain a variable's value.
+func (s *Stack) Warnings() []string {
+	return slices.Concat(s.unread, s.extraDocuments(), s.unsetVariables(), s.droppedKeys(), s.envFiles())
+}
+
+// find returns what matches a pattern of [node.find] in any of the files.
+func (s *Stack) find(pattern string) (found []node) {
+	for _, f := range s.files {
+		found = append(found, f.expanded.find(pattern)...)
+	}
+	return found
+}
+
+func (s *Stack) extraDocuments() (out []string) {
+	for _, f := range s.files {
+		var first, second map[string]yaml.Node
+		d := yaml.NewDecoder(bytes.NewReader(f.text))
+		if d.Decode(&first) == nil && d.Decode(&second) == nil && len(second) > 0 {
+			out = append(out, fmt.Sprintf("%s: only the first YAML document is read: put the others into files of their own", f.name))
+		}
+	}
+	return out
+}

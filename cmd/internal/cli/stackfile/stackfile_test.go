@@ -1,0 +1,126 @@
+package stackfile
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/network"
+)
+
+func stack(dir string, files ...string) *Stack {
+	s := &Stack{Dir: dir, LookupEnv: func(name string) (string, bool) { return "127.0.0.1", name == "SET" }}
+	for _, text := range files {
+		s.Add("stack.yml", []byte(text))
+	}
+	return s
+}
+
+func web(keys string) string { return "services: {web: {image: shop, " + keys + "}}\n" }
+
+// wantOne expects one warning that contains want, or none if want is empty.
+func wantOne(t *testing.T, input string, got []string, want string) {
+	t.Helper()
+	all := strings.Join(got, "\n")
+	if len(got) != min(len(want), 1) || !strings.Contains(all, want) || strings.Contains(all, "s3cret") {
+		t.Errorf("%q: got %q, want %q", input, got, want)
+	}
+}
+
+var samples = map[string]string{
+	web(`depends_on: [db]`):                          "services.web.depends_on",
+	web(`tmpfs: /run`):                               "services.web.tmpfs",
+	web(`networks: {a.b: {ipv4_address: 10.0.0.9}}`): "services.web.networks.a.b.ipv4_address",
+	web(`restart: "no"`):                             "restart_policy.condition: none",
+	web(`restart: "no", deploy: {restart_policy: {condition: none}}`): "",
+	web(`ports: [80, "0.0.0.0:81:80", {target: 80}]`):                 "",
+	web(`ports: [80, "192.0.2.1:81:80"]`):                             "services.web.ports.1",
+	web(`dns: [192.0.2.1, resolver]`):                                 "services.web.dns",
+	web(`dns: $SET, extra_hosts: {db: 10.0.0.1}`):                     "",
+	web(`extra_hosts: ["db 10.0.0.1"]`):                               "services.web.extra_hosts.0",
+	web(`secrets: [a, {source: b, traget: c, x-note: d}]`):            "services.web.secrets.1.traget: ",
+	web(`volumes: ["/a:/b:ro,rslave", "data:/c", /d]`):                "",
+	web(`volumes: ["/a:/b:readonly"]`):                                "services.web.volumes.0",
+	web(`volumes: [{type: tmpfs, tmpfs: {size: 1, mode: 1}}]`):        "volumes.0.tmpfs.mode",
+	web(`volumes: [{type: bind, bind: {create_host_path: true}}]`):    "bind.create_host_path",
+	web(`volumes: [{type: volume, volume: {nocopy: true}}]`):          "only a named volume",
+
+	`networks: {proxy: {}}`: "networks.proxy",
+	`networks: {proxy: {external: true, name: p, internal: true}}`: "networks.proxy.internal: ",
+	`networks: {default: {external: false, internal: true}}`:       "",
+	`networks: {default: {ipam: {config: [{subnet: 10.0.0.0}]}}}`:  "ipam.config.0.subnet",
+
+	"---\n" + web("") + "---\n":               "",
+	web("") + "---\n" + web(""):               "only the first YAML document",
+	web(`command: "$B ${A} $B $$C ${SET}"`):   "become empty: A, B.",
+	web(`command: "${A:-} ${B-x} ${C:?why}"`): "",
+	web(`command: "${A:-${SET}}"`):            "in the default of A",
+	web(`environment: [A]`) + "# $B\nx-c: $C": "",
+}
+
+func TestWarnings(t *testing.T) {
+	for text, want := range samples {
+		wantOne(t, text, stack(t.TempDir(), text).Warnings(), want)
+	}
+	wantOne(t, "a network of another file", stack(t.TempDir(), web("networks: [a]"), "networks: {a: }").Warnings(), "")
+}
+
+func TestEnvFiles(t *testing.T) {
+	const unread = "do not read .env, so these variables are empty or have their defaults: PW."
+	for _, c := range []struct{ keys, env, want string }{
+		{`command: $PW $SET`, "SET=1\nPW=s3cret\nUNUSED=1", unread},
+		{`command: "${PW:-x}"`, "\ufeffexport PW = s3cret\r\n", unread},
+		{`command: "${PW:?}"`, "# caf\xe9\rPW=s3cret", unread},
+		{`environment: [PW]`, "\xff\xfeP\x00W\x00=\x00", unread},
+		{`environment: {PW: }`, "PW=s3cret", unread},
+		{`command: $PW`, "#PW=s3cret", "become empty: PW."},
+
+		{`env_file: .env`, "# 'a'\r\nPW=s3cret#1 it's\r\nEMPTY=\r\n", ""},
+		{`env_file: [.env, ./.env]`, `PW="s3cret"`, "quotes are part of the value of PW"},
+		{`env_file: .env`, "PW=s3cret # new", "comments are part"},
+		{`env_file: .env`, "PW=s3cret \n", "spaces at either end"},
+		{`env_file: .env`, "URL=db:${PW}", "unexpanded variables"},
+		{`env_file: .env`, "# all\rPW=s3cret\r", "carriage return"},
+	} {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, ".env"), []byte(c.env), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		wantOne(t, c.keys+" with "+c.env, stack(dir, web(c.keys)).Warnings(), c.want)
+	}
+}
+
+func TestLoopbackPorts(t *testing.T) {
+	for port, refused := range map[string]bool{"${SET}:5432:5432": true, "[::1]:53:53/udp": true, "192.0.2.1:80:80": false, "80": false} {
+		if err := stack("", web(`ports: ["`+port+`"]`)).CheckPorts(); (err != nil) != refused {
+			t.Errorf("%s: %v", port, err)
+		}
+	}
+}
+
+func TestChangedNetworks(t *testing.T) {
+	existing := []network.Summary{{Network: network.Network{Name: "shop_back", Driver: "overlay"}}}
+	for text, want := range map[string]string{
+		`back: {driver: overlay}, new: {internal: true}, bare: `:        "",
+		`back: {internal: true, driver_opts: {encrypted: ""}}`:          "changes to driver_opts, internal are not applied",
+		`b: {name: shop_back, ipam: {config: [{subnet: 10.1.0.0/24}]}}`: "changes to ipam",
+	} {
+		wantOne(t, text, stack("", "networks: {"+text+"}").ChangedNetworks("shop", existing), want)
+	}
+}
+
+func FuzzStack(f *testing.F) {
+	for text := range samples {
+		f.Add(text)
+	}
+	f.Add(`networks: {a: {labels: 1}, b: {labels: [1]}, c: {ipam: {config: [null]}}}`)
+
+	dir := f.TempDir()
+	f.Fuzz(func(_ *testing.T, text string) {
+		s := stack(dir, text)
+		s.Warnings()
+		s.ChangedNetworks("s", []network.Summary{{Network: network.Network{Name: "s_a"}}, {Network: network.Network{Name: "s_c"}}})
+		_ = s.CheckPorts()
+	})
+}

@@ -1,0 +1,103 @@
+package stackfile
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/runtime/textfile"
+)
+
+var (
+	// variable matches $$, $NAME and ${NAME}. Its groups are the name, and a default or error text with its operator.
+	variable = regexp.MustCompile(`\$(?:\$|\{?([_a-zA-Z]\w*)(:?[-?][^}]*)?)`)
+	// assignment matches a line of .env that sets a variable, as compose reads it.
+	assignment = regexp.MustCompile(`(?:^|[\r\n])[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:]`)
+)
+
+// unsetVariables warns of variables that become empty, and of those that compose would take from .env.
+func (s *Stack) unsetVariables() (out []string) {
+	dotEnv := filepath.Join(s.Dir, ".env")
+	defined := namesIn(dotEnv)
+
+	var unread, empty []string
+	for _, u := range s.uses() {
+		if variable.MatchString(u.fallback) {
+			out = append(out, fmt.Sprintf("%s: stacks do not expand variables in the default of %s", u.path, u.name))
+		}
+
+		switch _, set := s.LookupEnv(u.name); {
+		case set:
+		case defined[u.name]:
+			unread = append(unread, u.name)
+		case !u.optional:
+			empty = append(empty, u.name)
+		}
+	}
+
+	if len(unread) > 0 {
+		out = append(out, fmt.Sprintf("stacks do not read .env, so these variables are empty or have their defaults: %s. "+
+			"Export them first: set -a; . %q; set +a", list(unread), dotEnv))
+	}
+	if len(empty) > 0 {
+		out = append(out, fmt.Sprintf("these variables are not set, and become empty: %s. Export them, or write $$ for a dollar sign",
+			list(empty)))
+	}
+	return out
+}
+
+// use is a place that takes a value from the client's environment.
+type use struct {
+	path, name string
+	fallback   string // such as :-8080
+	optional   bool   // the file says what happens if it is not set
+}
+
+func (s *Stack) uses() (out []use) {
+	for _, f := range s.files {
+		for _, section := range f.written.find("services|networks|volumes|secrets|configs") {
+			for _, n := range section.texts() {
+				out = append(out, usesIn(n)...)
+			}
+		}
+	}
+
+	for _, n := range s.find("services.*.environment.*") { // a name without a value is passed through
+		if n.value == nil {
+			out = append(out, use{path: n.path, name: n.key, optional: true})
+		} else if n.listed() && !strings.Contains(n.text(), "=") {
+			out = append(out, use{path: n.path, name: n.text(), optional: true})
+		}
+	}
+	return out
+}
+
+func usesIn(n node) (out []use) {
+	for _, m := range variable.FindAllStringSubmatch(n.text(), -1) {
+		if m[1] != "" {
+			out = append(out, use{path: n.path, name: m[1], fallback: m[2], optional: m[2] != ""})
+		}
+	}
+	return out
+}
+
+// namesIn returns the variables that a .env file sets.
+func namesIn(path string) map[string]bool {
+	text := readAgain(path)
+	if decoded, err := textfile.Decode(text); err == nil {
+		text = decoded
+	}
+
+	names := map[string]bool{}
+	for _, m := range assignment.FindAllSubmatch(text, -1) {
+		names[string(m[1])] = true
+	}
+	return names
+}
+
+func list(names []string) string {
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
+}

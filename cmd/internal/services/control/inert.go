@@ -1,0 +1,101 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// inert warns of the parts of a spec that are stored and do not do what they say. Swarm accepts them too.
+func (c *Control) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
+	n, t := notes{service: s.Name}, &s.TaskTemplate
+	n.add(t.PluginSpec != nil, "PluginSpec is ignored: tasks are containers")
+	n.add(t.NetworkAttachmentSpec != nil, "NetworkAttachmentSpec is ignored: tasks are containers")
+	n.add(isJob(s) && s.RollbackConfig != nil, "RollbackConfig is ignored: a job is not rolled back")
+	n.add(s.EndpointSpec != nil && len(s.EndpointSpec.Ports) > 0 && c.onlyInternal(ctx, s),
+		"its published ports stay closed, because all its networks are internal: add a network that is not")
+
+	for _, on := range t.Networks {
+		n.add(on.Target == network.NetworkHost && len(on.Aliases)+len(on.DriverOpts) > 0,
+			"aliases and driver options are ignored on the host's network")
+	}
+	if r := t.Resources; r != nil && r.Reservations != nil {
+		n.add(len(r.Reservations.GenericResources) > 0, "no host offers a --generic-resource, so no replica will start: leave it out")
+	}
+
+	n.container(t.ContainerSpec)
+	n.privileges(t.ContainerSpec.Privileges)
+	n.placement(t.Placement)
+	return n.all
+}
+
+// onlyInternal reports whether a service has networks, and none that leads outside.
+func (c *Control) onlyInternal(ctx context.Context, s *swarm.ServiceSpec) (only bool) {
+	ids := networksOf(s)
+	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+		only = !slices.ContainsFunc(all, func(n object.Network) bool { return slices.Contains(ids, n.ID) && !n.Spec.Internal })
+		return nil
+	})
+	return err == nil && len(ids) > 0 && only
+}
+
+// notes collects the warnings about one service.
+type notes struct {
+	service string
+	all     []string
+}
+
+func (n *notes) add(applies bool, format string, args ...any) {
+	if applies {
+		n.all = append(n.all, "service "+n.service+": "+fmt.Sprintf(format, args...))
+	}
+}
+
+func (n *notes) container(c *swarm.ContainerSpec) {
+	for _, line := range c.Hosts {
+		n.add(len(strings.Fields(line)) < 2, "the Hosts entry %q is ignored: write ADDRESS NAME", line)
+	}
+	for _, r := range c.Configs {
+		n.add(r.Runtime != nil, "config %s is not mounted: a Runtime target is for Windows", r.ConfigName)
+	}
+}
+
+func (n *notes) privileges(p *swarm.Privileges) {
+	if p == nil {
+		return
+	}
+	n.add(p.CredentialSpec != nil && *p.CredentialSpec != swarm.CredentialSpec{}, "--credential-spec is ignored: it is for Windows")
+
+	if s := p.Seccomp; s != nil && s.Mode != swarm.SeccompModeCustom {
+		n.add(len(s.Profile) > 0, "Seccomp.Profile is ignored unless Seccomp.Mode is custom")
+		n.add(s.Mode != "" && s.Mode != swarm.SeccompModeDefault && s.Mode != swarm.SeccompModeUnconfined,
+			"Seccomp.Mode %q is ignored: choose default, unconfined or custom", s.Mode)
+	}
+	if a := p.AppArmor; a != nil {
+		n.add(a.Mode != "" && a.Mode != swarm.AppArmorModeDefault && a.Mode != swarm.AppArmorModeDisabled,
+			"AppArmor.Mode %q is ignored: choose default or disabled", a.Mode)
+	}
+}
+
+func (n *notes) placement(p *swarm.Placement) {
+	if p == nil {
+		return
+	}
+	begins := func(s, prefix string) bool { return strings.HasPrefix(strings.ToLower(strings.TrimSpace(s)), prefix) }
+
+	for _, c := range p.Constraints {
+		n.add(begins(c, "engine.labels."), "--constraint %s sees no label on any host: use node.labels and minictl node update --label-add", c)
+	}
+	for _, pref := range p.Preferences {
+		if s := pref.Spread; s != nil {
+			n.add(!begins(s.SpreadDescriptor, "node.labels."),
+				"--placement-pref spread=%s is ignored: replicas can be spread only over node.labels.NAME", s.SpreadDescriptor)
+		}
+	}
+}
