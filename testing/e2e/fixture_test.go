@@ -154,7 +154,7 @@ func built(t *testing.T, name string) string {
 func breakable(t *testing.T) *lab.Lab {
 	t.Helper()
 	l := lab.New(t)
-	l.Use(built(t, "minictl-failpoint"))
+	l.UseDaemon(built(t, "minictl-failpoint"))
 	return l
 }
 

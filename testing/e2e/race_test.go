@@ -15,6 +15,7 @@ var raceReport = regexp.MustCompile(`(?s)WARNING: DATA RACE.*?(={18}|$)`)
 func TestDataRaces(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
+	l.UseDaemon(built(t, "minictl-race"))
 	h1, h2 := startWithDetector(t, l, "host1"), startWithDetector(t, l, "host2")
 	loadImages(t, h1) // host2 fetches them from host1
 	join(t, h1, h2)
@@ -74,7 +75,6 @@ func TestDataRaces(t *testing.T) {
 func startWithDetector(t *testing.T, l *lab.Lab, name string) *lab.Host {
 	t.Helper()
 	h := l.Host(name)
-	h.UseDaemon(built(t, "minictl-race"))
 	daemon := h.Daemon()
 
 	t.Cleanup(func() {

@@ -66,15 +66,15 @@ func (l *Lab) binary() string {
 	return l.bin
 }
 
+// UseDaemon is like Use, but leaves the clients as they are.
+func (l *Lab) UseDaemon(bin string) { l.daemonBin = bin }
+
 // Use makes this host run bin from now on. A running daemon is unaffected until it restarts.
 func (h *Host) Use(bin string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.bin = bin
 }
-
-// UseDaemon is like Use, but leaves the host's clients as they are. Call it before starting the daemon.
-func (h *Host) UseDaemon(bin string) { h.daemonBin = bin }
 
 func (h *Host) binary() string {
 	h.lab.tb.Helper()
@@ -90,8 +90,8 @@ func (h *Host) binary() string {
 // half a second per host.
 func (h *Host) daemonBinary() string {
 	h.lab.tb.Helper()
-	if h.daemonBin != "" {
-		return h.daemonBin
+	if h.lab.daemonBin != "" {
+		return h.lab.daemonBin
 	}
 
 	b := h.binary()
@@ -101,6 +101,20 @@ func (h *Host) daemonBinary() string {
 		}
 	}
 	return b
+}
+
+// linkUnpacked puts the build's unpacked daemon where a packed one leaves its copy. The service commands run from there;
+// without it they still work, but each spends a third of a second on unpacking.
+func (h *Host) linkUnpacked() {
+	b := h.binary()
+	facts, err := os.ReadFile(filepath.Join(filepath.Dir(b), "daemon.facts"))
+	if err != nil || h.daemonBinary() == b {
+		return
+	}
+
+	dir := h.Path(fmt.Sprintf("/var/lib/minictl/programs/%.16s", facts))
+	_ = os.MkdirAll(dir, 0o700) // the test may have filled the disk
+	_ = os.Symlink(b+"-daemon", filepath.Join(dir, "minictl"))
 }
 
 // Daemon starts "minictl daemon" with the given flags and waits until its socket answers. Its log goes to daemon.log in
@@ -118,6 +132,7 @@ func (h *Host) Witness(flags ...string) *Process {
 
 func (h *Host) serve(verb string, flags []string) *Process {
 	h.lab.tb.Helper()
+	h.linkUnpacked()
 	bin := h.daemonBinary()
 	p, err := h.start("daemon", append([]string{bin, verb}, flags...))
 	if err != nil {

@@ -18,8 +18,6 @@ type Host struct {
 	addr netip.Addr
 	dir  string
 
-	daemonBin string // overrides bin for the daemon if set
-
 	mu     sync.Mutex
 	init   *holder // nil while the host is down
 	procs  []*Process

@@ -30,8 +30,10 @@ type Lab struct {
 	tb  TB
 	id  string // six hex digits, unique on this machine
 	dir string // state on disk: one directory per host
-	bin string // the minictl binary under test
 	cg  []hierarchy
+
+	bin       string // the minictl binary under test
+	daemonBin string // overrides bin for daemons if set
 
 	underlay *underlay
 	hosts    []*Host
