@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	nfnl "github.com/vishvananda/netlink/nl"
@@ -126,6 +127,15 @@ func DeleteFlows(ctx context.Context, match func(Flow) bool) (int, error) {
 		}
 	}
 	return int(n), nil
+}
+
+// HasFlow reports whether any conntrack entry in the calling thread's network namespace matches.
+func HasFlow(match func(Flow) bool) (bool, error) {
+	flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, unix.AF_UNSPEC)
+	if err != nil {
+		return false, fmt.Errorf("list tracked connections: %w", err)
+	}
+	return slices.ContainsFunc(flows, flowFilter(match).MatchConntrackFlow), nil
 }
 
 // flowFilter adapts a function to netlink.CustomConntrackFilter.

@@ -33,8 +33,8 @@ type Finding struct {
 
 // DoctorRequest is the body of POST /cluster/doctor. An empty request checks all hosts and the paths between them.
 type DoctorRequest struct {
-	From string `json:"From,omitempty"` // container whose packet to follow
-	To   string `json:"To,omitempty"`   // container, or container and port: bbox1:5432
+	From string `json:"From,omitempty"` // container or service whose packet to follow; empty: a client of To's published ports
+	To   string `json:"To,omitempty"`   // container or service, with or without a port: bbox1:5432
 	Host string `json:"Host,omitempty"` // address of a host outside this cluster
 }
 

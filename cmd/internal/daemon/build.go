@@ -67,13 +67,14 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 	d.buildImages(rt.ImageStore())
 	d.mover = d.newMover()
-	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, doctorHost{d.host.Engine, d.host.Networks})
+	d.services = d.newServices()
+	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers,
+		doctorHost{d.host.Engine, d.host.Networks}, d.reporter())
 
 	d.cluster.Start(d.handlers())
 	d.host.Names.Release()
 
 	rt.WarnOfEscapes()
-	d.services = d.newServices()
 	return nil
 }
 

@@ -1,4 +1,4 @@
-// Package doctor implements minictl doctor, which explains why hosts or containers cannot reach each other.
+// Package doctor implements minictl doctor, which explains why hosts, containers or services cannot reach each other.
 package doctor
 
 import (
@@ -33,27 +33,29 @@ func NewCommand(c *console.Console) *cobra.Command {
 	var bundle string
 	var req api.DoctorRequest
 	cmd := &cobra.Command{
-		Use:   "doctor [OPTIONS] [CONTAINER CONTAINER[:PORT]]",
+		Use:   "doctor [OPTIONS] [[FROM] TO[:PORT]]",
 		Short: "Diagnose why hosts or containers cannot reach each other",
 		Long: `Every host probes every other on the ports that the cluster uses. Each problem
-is reported with its cause and the command that cures it. Given two containers,
-doctor traces a packet from the first to the second, or to one of its ports.
+is reported with its cause and the command that cures it. Given two containers
+or services, doctor traces a packet from the first to the second, or to one of
+its ports. Given one service, it connects to its published ports on every host.
 
 Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 1 if there are warnings, and 2 if something is broken.`,
 		Example: `  minictl doctor
   minictl doctor bbox2 bbox1
   minictl doctor bbox2 bbox1:5432
+  minictl doctor web:8080
   minictl doctor --host 192.168.66.12`,
 		Args:                  console.Between(0, 2),
 		ValidArgsFunction:     complete.First(2, complete.Containers(c, false)),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 			switch {
-			case len(args) == 1:
-				return console.Exit(exitError, fmt.Errorf("from %s to where? name a second container", args[0]))
-			case len(args) == 2 && req.Host != "":
+			case len(args) > 0 && req.Host != "":
 				return console.Exit(exitError, errors.New("--host cannot be combined with container names"))
+			case len(args) == 1:
+				req.To = args[0]
 			case len(args) == 2:
 				req.From, req.To = args[0], args[1]
 			}

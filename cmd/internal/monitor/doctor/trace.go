@@ -37,6 +37,11 @@ type Container struct {
 	Nameserver netip.Addr `json:"nameserver,omitzero"`
 }
 
+// Accepts reports whether the container listens on a port for connections from outside.
+func (c Container) Accepts(port uint16) bool {
+	return slices.ContainsFunc(c.Listens, func(l netip.AddrPort) bool { return l.Port() == port && !l.Addr().IsLoopback() })
+}
+
 // Endpoint is a container's attachment to a network.
 type Endpoint struct {
 	Network string       `json:"network"`

@@ -2,6 +2,8 @@ package survey
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -10,18 +12,62 @@ import (
 
 // Examine implements server.DoctorBackend.
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
-	switch {
-	case req.Host != "":
+	if req.Host != "" {
 		return s.preflight(ctx, req.Host)
-	case req.From != "":
-		return s.follow(ctx, req)
 	}
 
-	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
-	facts, err := s.surveyAll(ctx)
-	if err != nil {
-		return report, err
+	t := &tracer{
+		s: s, req: req, report: api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name},
+		hosts: sync.OnceValues(func() (doctor.Facts, error) { return s.surveyAll(ctx) }),
 	}
-	report.Steps, report.Findings = doctor.Steps(facts), doctor.Diagnose(facts)
-	return report, nil
+	if req.From != "" || req.To != "" {
+		err := t.follow(ctx)
+		return t.report, err
+	}
+
+	facts, err := t.hosts()
+	if err != nil {
+		return t.report, err
+	}
+	t.report.Steps = doctor.Steps(facts)
+	if len(broken(facts)) == 0 {
+		t.checkMesh(ctx)
+	}
+	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)
+	return t.report, nil
+}
+
+// tracer writes the report for one request.
+type tracer struct {
+	s      *Survey
+	req    api.DoctorRequest
+	report api.DoctorReport
+	hosts  func() (doctor.Facts, error) // surveys all hosts, once
+}
+
+// step adds a check to the report, less what that says already, and reports whether it passed.
+func (t *tracer) step(what, detail string, findings []api.Finding) bool {
+	step := api.DoctorStep{What: what, Result: api.StepOK, Detail: detail}
+	if len(findings) > 0 {
+		step.Result, step.Detail = api.StepFailed, findings[0].Kind
+	}
+	if !slices.Contains(t.report.Steps, step) {
+		t.report.Steps = append(t.report.Steps, step)
+	}
+
+	for _, f := range findings {
+		if !slices.ContainsFunc(t.report.Findings, func(o api.Finding) bool { return o.Cause == f.Cause }) {
+			t.report.Findings = append(t.report.Findings, f)
+		}
+	}
+	return len(findings) == 0
+}
+
+func (t *tracer) skip(what, why string) {
+	t.report.Steps = append(t.report.Steps, api.DoctorStep{What: what, Result: api.StepSkipped, Detail: why})
+}
+
+// broken returns the findings that are more than warnings.
+func broken(facts doctor.Facts) []api.Finding {
+	return slices.DeleteFunc(doctor.Diagnose(facts), func(f api.Finding) bool { return f.Severity != api.SeverityError })
 }

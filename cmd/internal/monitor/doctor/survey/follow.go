@@ -3,71 +3,74 @@ package survey
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
 
-// follow traces a packet from one container to another, or to one of its ports.
-func (s *Survey) follow(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
-	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
-	to, port, err := target(req.To)
-	if err != nil {
-		return report, err
-	}
-	if to == "" {
-		return report, fmt.Errorf("from %s to where? name a second container: %w", req.From, errdefs.ErrInvalidArgument)
+// follow traces a packet to a container or a service. Without a source, it traces to the service's published ports.
+func (t *tracer) follow(ctx context.Context) error {
+	to, port, err := target(t.req.To)
+	switch {
+	case err != nil:
+		return err
+	case to == "":
+		return fmt.Errorf("from %s to where? name a second container or a service: %w", t.req.From, errdefs.ErrInvalidArgument)
+	case t.req.From == "":
+		return t.toPublished(ctx, to, port)
 	}
 
 	tr := doctor.Trace{Port: port}
-	tr.From, tr.Unanswered = s.find(ctx, req.From)
-	tr.To, _ = s.find(ctx, to)
-
-	step := func(what, detail string, findings []api.Finding) bool {
-		result := api.StepOK
-		if len(findings) > 0 {
-			result, detail = api.StepFailed, findings[0].Kind
+	if tr.From, tr.Unanswered = t.s.find(ctx, t.req.From); tr.From.Host == "" {
+		if service, ok := t.s.findService(ctx, t.req.From, doctor.Container{}); ok {
+			if !t.checkReplicas(service) {
+				return nil
+			}
+			if tr.From, err = t.s.inspectReplica(ctx, service.Replicas[0]); err != nil {
+				return err
+			}
 		}
-		report.Steps, report.Findings = append(report.Steps, api.DoctorStep{What: what, Result: result, Detail: detail}), findings
-		return len(findings) == 0
 	}
 
+	// The service comes first, because a name like db is also the start of some containers' IDs.
+	if service, ok := t.s.findService(ctx, to, tr.From); ok {
+		tr.To.Name = to
+		return t.toService(ctx, tr, service)
+	}
+	tr.To, _ = t.s.find(ctx, to)
+	return t.toContainer(ctx, tr, t.req.To)
+}
+
+// toContainer traces a packet from one container to another, which the report calls name.
+func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) (err error) {
 	dst, _ := tr.Destination()
-	if !step("shared network", dst.Network, tr.CheckSetup()) {
-		return report, nil
+	if !t.step("shared network", dst.Network, tr.CheckSetup()) {
+		return nil
 	}
 
 	if tr.From.Host != tr.To.Host {
-		facts, err := s.surveyAll(ctx)
-		if err != nil {
-			return report, err
-		}
-		between := doctor.Diagnose(facts.Between(tr.From.Host, tr.To.Host))
-		between = slices.DeleteFunc(between, func(f api.Finding) bool { return f.Severity != api.SeverityError })
-		if !step("from "+tr.From.Host+" to "+tr.To.Host, "", between) {
-			return report, nil
+		facts, err := t.hosts()
+		if err != nil || !t.step("from "+tr.From.Host+" to "+tr.To.Host, "", broken(facts.Between(tr.From.Host, tr.To.Host))) {
+			return err
 		}
 	}
 
-	if tr.Attempt, err = s.requestAttempt(ctx, tr); err != nil {
-		return report, err
+	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
+		return err
 	}
 	if !tr.Attempt.Pings && tr.Attempt.Row == "" && dst.Global && tr.From.Host != tr.To.Host {
 		// The requests may arrive while the replies are lost.
-		if back, err := s.requestAttempt(ctx, doctor.Trace{From: tr.To, To: tr.From}); err == nil {
+		if back, err := t.s.requestAttempt(ctx, doctor.Trace{From: tr.To, To: tr.From}); err == nil {
 			tr.ReturnRow = back.Row
 		}
 	}
 
-	step("from "+req.From+" to "+req.To, dst.Addr.String(), tr.CheckDelivery())
-	return report, nil
+	t.step("from "+t.req.From+" to "+name, dst.Addr.String(), tr.CheckDelivery())
+	return nil
 }
 
 // requestAttempt asks the host of the source container to probe the destination.

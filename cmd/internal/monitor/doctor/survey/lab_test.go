@@ -52,7 +52,7 @@ func member(args []string) error {
 		return err
 	}
 
-	s := New(log, fw, c.View, c.Peers, nil)
+	s := New(log, fw, c.View, c.Peers, nil, nil)
 	s.now = func() time.Time {
 		if _, err := os.Stat(lateFile); err == nil {
 			return time.Now().Add(-time.Hour)
@@ -189,14 +189,14 @@ func members(t testing.TB, l *lab.Lab, n int) []*host {
 		h.args = []string{name, h.Addr().String()}
 		h.MustRun("sh", "-c", "sysctl -qw net.ipv4.ip_forward=1; ip link add "+bridge+" type bridge; ip link set "+bridge+" up")
 		if len(hosts) > 0 {
-			var token []byte
-			l.Eventually(time.Minute, func() (err error) {
-				token, err = os.ReadFile(hosts[0].Path(tokenFile))
-				return err
-			})
+			token, err := os.ReadFile(hosts[0].Path(tokenFile))
+			if err != nil {
+				t.Fatal(err)
+			}
 			h.args = append(h.args, hosts[0].Addr().String(), string(token))
 		}
 		h.start()
+		h.findings(l) // it answers once it has joined
 		hosts = append(hosts, h)
 	}
 	return hosts
@@ -315,9 +315,13 @@ func TestBackground(t *testing.T) {
 	hosts[0].examine(l)
 
 	for _, h := range hosts {
-		if f := h.findings(l); len(f) != 1 || f[0].Kind != doctor.KindTunnel || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
-			t.Errorf("%s tells %s", h.Name(), text(f))
-		}
+		l.Eventually(time.Minute, func() error { // the findings of a host that answers late are left out
+			f := h.findings(l)
+			if len(f) != 1 || f[0].Kind != doctor.KindTunnel || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
+				return fmt.Errorf("%s tells %s", h.Name(), text(f))
+			}
+			return nil
+		})
 	}
 
 	hosts[1].MustRun("iptables", "-F")

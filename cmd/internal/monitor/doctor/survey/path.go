@@ -239,9 +239,13 @@ func searchMTU(mtu int, trySizes func(sizes []int) []int) int {
 
 // contact tries a TCP connection, from the given address if it is valid. The kernel accepts even if the daemon is busy.
 func contact(ctx context.Context, from netip.Addr, to netip.AddrPort) doctor.Contact {
+	return contactFrom(ctx, netip.AddrPortFrom(from, 0), to)
+}
+
+func contactFrom(ctx context.Context, from, to netip.AddrPort) doctor.Contact {
 	d := net.Dialer{Timeout: callTime}
 	if from.IsValid() {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+		d.LocalAddr = net.TCPAddrFromAddrPort(from)
 	}
 
 	c, err := d.DialContext(ctx, "tcp", to.String())

@@ -33,6 +33,9 @@ const (
 
 	streamContainer = "doctor-container" // describe a container
 	streamAttempt   = "doctor-attempt"   // probe from one container to another
+
+	streamConnect = "doctor-connect" // connect to a published port
+	streamPassed  = "doctor-passed"  // report whether that connection came through
 )
 
 // Cluster knows this host and the other members.
@@ -63,6 +66,7 @@ type Survey struct {
 	cluster    Cluster
 	peers      Peers
 	containers Containers
+	services   Services
 	port       probe.Port
 
 	now     func() time.Time
@@ -74,9 +78,12 @@ type Survey struct {
 	known   map[string]doctor.Host // each host's last report, which may explain why it is silent now
 }
 
-// New returns a Survey. containers is nil on a witness.
-func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, containers Containers) *Survey {
-	return &Survey{log: log, rules: rules, cluster: c, peers: peers, containers: containers, now: time.Now, known: map[string]doctor.Host{}}
+// New returns a Survey. containers and services are nil on a witness.
+func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, containers Containers, services Services) *Survey {
+	return &Survey{
+		log: log, rules: rules, cluster: c, peers: peers, containers: containers, services: services,
+		now: time.Now, known: map[string]doctor.Host{},
+	}
 }
 
 // readRequest decodes a member's request.
@@ -95,6 +102,8 @@ func (s *Survey) Streams() map[string]cluster.StreamFunc {
 		streamFound:     s.serveFound,
 		streamContainer: s.serveContainer,
 		streamAttempt:   s.serveAttempt,
+		streamConnect:   s.serveConnect,
+		streamPassed:    s.servePassed,
 	}
 }
 

@@ -1,0 +1,154 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Kinds of findings about a service.
+const (
+	KindNoService      = "no-service"
+	KindNoReplica      = "no-replica"
+	KindServiceAddress = "service-address"
+	KindNotPublished   = "not-published"
+	KindPortClosed     = "port-closed"
+	KindPortBlocked    = "port-blocked"
+	KindPortForwarding = "port-forwarding"
+	KindReturnPath     = "return-path"
+)
+
+// Service is a service as its clients see it.
+type Service struct {
+	Name     string
+	VIPs     []Endpoint // none with --endpoint-mode dnsrr
+	Replicas []Replica  // those that run
+	Ports    []PublishedPort
+}
+
+// Replica is a running task.
+type Replica struct {
+	Container, Host string
+	Problem         string // a port that some host could not open, as service ps words it
+}
+
+// PublishedPort is a TCP port of a service.
+type PublishedPort struct {
+	Published, Target uint16
+	Host              string // the one host that has it; empty: all
+}
+
+// RunsOn reports whether the host has a replica.
+func (s Service) RunsOn(host string) bool {
+	return slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Host == host })
+}
+
+// Publishes reports whether any host has the port.
+func (s Service) Publishes(port uint16) bool {
+	return slices.ContainsFunc(s.Ports, func(p PublishedPort) bool { return p.Published == port })
+}
+
+// NoService is the finding for a name that is no service's.
+func NoService(name string) []api.Finding {
+	return []api.Finding{{
+		Kind: KindNoService, Severity: api.SeverityError, Cure: "minictl service ls",
+		Cause: fmt.Sprintf("There is no service named %s.", name), Advice: "To trace from a container, name a second container or a service.",
+	}}
+}
+
+// CheckReplicas returns a finding unless a replica runs.
+func (s Service) CheckReplicas() []api.Finding {
+	if len(s.Replicas) > 0 {
+		return nil
+	}
+	return []api.Finding{{
+		Kind: KindNoReplica, Severity: api.SeverityError, Cure: "minictl service ps --no-trunc " + s.Name,
+		Cause: fmt.Sprintf("No replica of %s is ready.", s.Name),
+	}}
+}
+
+// CheckPublished returns a finding if the service does not publish the port, or a host could not open one of its ports.
+// Port 0 is any.
+func (s Service) CheckPublished(port uint16) (out []api.Finding) {
+	if port != 0 && !s.Publishes(port) {
+		return []api.Finding{{
+			Kind: KindNotPublished, Severity: api.SeverityError, Cure: "minictl service inspect --pretty " + s.Name,
+			Cause: fmt.Sprintf("%s does not publish TCP port %d.", s.Name, port),
+		}}
+	}
+
+	for _, r := range s.Replicas {
+		if r.Problem != "" {
+			out = append(out, api.Finding{
+				Kind: KindPortClosed, Severity: api.SeverityError, Cause: sentence(r.Problem), Advice: "Free the port there, or publish another.",
+			})
+		}
+	}
+	return out
+}
+
+// CheckAddress explains a failed attempt on a service's address, which is the trace's destination. It assumes that From
+// reaches every replica.
+func (tr Trace) CheckAddress() []api.Finding {
+	vip, _ := tr.Destination()
+	f := api.Finding{Severity: api.SeverityError, Hosts: []string{tr.From.Host}}
+	switch a := tr.Attempt; {
+	case !slices.Contains(a.Found, vip.Addr):
+		f.Kind = KindNoName
+		f.Cause = fmt.Sprintf("%s does not resolve %s to the service's address, %s.", tr.From.Name, tr.To.Name, vip.Addr)
+		f.Advice = "Look for a container or an alias of that name on its networks."
+	case tr.Port == 0 && a.Pings, a.Contact == Answered:
+		return nil
+	default:
+		f.Kind = KindServiceAddress
+		f.Cause = fmt.Sprintf("%s reaches the replicas of %s, but not the service's address, %s.", tr.From.Name, tr.To.Name, vip.Addr)
+		f.Advice = fmt.Sprintf("The nftables table minictl_services in %s translates that address. "+
+			"Look there for a firewall or a VPN client that removes the table or drops the packets.", tr.From.Name)
+	}
+	return []api.Finding{f}
+}
+
+// PortTrace follows a connection from the host Client to a published port of the host Entry.
+type PortTrace struct {
+	Service       Service
+	Port          PublishedPort
+	Client, Entry string
+	Contact       Contact
+
+	// The rest is known only if there was no answer.
+	Passed  []string  // hosts that translated the connection and sent it on
+	Replica Container // the one that it reached, if any
+}
+
+// Check explains how far the connection came.
+func (tr PortTrace) Check() []api.Finding {
+	if tr.Contact == Answered {
+		return nil
+	}
+
+	name, last := tr.Service.Name, tr.Replica.Host
+	where := fmt.Sprintf("port %d of %s", tr.Port.Published, tr.Entry)
+	f := api.Finding{Severity: api.SeverityError, Hosts: concerned(tr.Entry, tr.Passed)}
+	switch {
+	case len(tr.Passed) == 0 && last == "":
+		f.Kind = KindPortBlocked
+		f.Cause = fmt.Sprintf("%s cannot connect to %s: the connection is stopped before %s sends it on to %s.", tr.Client, where, tr.Entry, name)
+		f.Advice = fmt.Sprintf("Open TCP port %d in the provider's firewall, and in the FORWARD rules of %s.", tr.Port.Published, tr.Entry)
+	case last == "":
+		f.Kind = KindPortForwarding
+		f.Cause = fmt.Sprintf("Connections to %s are forwarded, but reach no replica of %s.", where, name)
+		f.Advice = "On the replicas' hosts, allow forwarding from the interface mc-ingress."
+	case tr.Contact == Closed:
+		f.Kind, f.Cause, f.Advice = Trace{From: Container{Name: "a client"}, To: tr.Replica, Port: tr.Port.Target}.explainRefusal()
+	case last == tr.Entry:
+		f.Kind, f.On, f.Cure = KindInside, last, "minictl logs "+tr.Replica.Name
+		f.Cause = fmt.Sprintf("Connections to %s reach %s, but no reply comes back: the program is not accepting connections, "+
+			"or a firewall or a VPN takes the replies.", where, tr.Replica.Name)
+	default:
+		f.Kind, f.On, f.Cure = KindReturnPath, last, "ip rule; nft list ruleset | grep mark"
+		f.Cause = fmt.Sprintf("Connections to %s reach %s on %s, but the replies do not return through %s.", where, name, last, tr.Entry)
+		f.Advice = "Replies are routed by a packet mark. Look for a VPN or a firewall that changes marks, or whose routing rule comes first."
+	}
+	return []api.Finding{f}
+}

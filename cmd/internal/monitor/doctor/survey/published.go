@@ -1,0 +1,246 @@
+package survey
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// maxPorts bounds the ports of a service that are traced when none is named: a range may have thousands.
+const maxPorts = 8
+
+// toPublished traces connections to a service's published port on every host. Port 0 is all.
+func (t *tracer) toPublished(ctx context.Context, name string, port uint16) error {
+	found, err := t.s.listServices(ctx, knownAs(name, doctor.Container{}))
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 {
+		t.step("service "+name, "", doctor.NoService(name))
+		return nil
+	}
+
+	service := found[0]
+	if !t.checkReplicas(service) || !t.step("published TCP ports", strconv.Itoa(len(service.Ports)), service.CheckPublished(port)) {
+		return nil
+	}
+
+	facts, err := t.hosts()
+	if err != nil || !t.step("hosts", "", broken(facts)) {
+		return err
+	}
+
+	ports := slices.DeleteFunc(slices.Clone(service.Ports), func(p doctor.PublishedPort) bool { return port != 0 && p.Published != port })
+	if port == 0 && len(ports) > maxPorts {
+		t.skip(fmt.Sprintf("%d more ports", len(ports)-maxPorts), "name one as "+name+":PORT")
+		ports = ports[:maxPorts]
+	}
+
+	traces := planPorts(service, ports, t.s.cluster.Members())
+	for i, err := range t.s.tracePorts(ctx, traces) {
+		what := fmt.Sprintf("from %s to %s:%d", traces[i].Client, traces[i].Entry, traces[i].Port.Published)
+		if err != nil {
+			t.skip(what, err.Error())
+			continue
+		}
+		t.step(what, "", traces[i].Check())
+	}
+	return nil
+}
+
+// checkMesh traces one forwarded connection through each host, and one to each host with replicas. It reports only
+// faults of the forwarding, because a port may be firewalled on purpose.
+func (t *tracer) checkMesh(ctx context.Context) {
+	const what = "forwarded ports"
+	services, err := t.s.listServices(ctx, func(swarm.Service) bool { return true })
+	if err != nil {
+		t.skip(what, err.Error())
+		return
+	}
+
+	var traces []doctor.PortTrace
+	through, to := map[string]bool{}, map[string]bool{}
+	for _, service := range services {
+		if len(service.Replicas) == 0 || len(service.Ports) == 0 || service.Ports[0].Host != "" {
+			continue
+		}
+		for _, tr := range planPorts(service, service.Ports[:1], t.s.cluster.Members()) {
+			if last := service.Replicas[0].Host; !service.RunsOn(tr.Entry) && !(through[tr.Entry] && to[last]) {
+				traces, through[tr.Entry], to[last] = append(traces, tr), true, true
+			}
+		}
+	}
+	if len(traces) == 0 {
+		return
+	}
+
+	if err := cmp.Or(t.s.tracePorts(ctx, traces)...); err != nil {
+		t.skip(what, err.Error())
+		return
+	}
+
+	var findings []api.Finding
+	for _, tr := range traces {
+		findings = append(findings, tr.Check()...)
+	}
+	if !slices.ContainsFunc(traces, func(tr doctor.PortTrace) bool { return tr.Contact == doctor.Answered || len(tr.Passed) > 0 }) {
+		t.skip(what, "the hosts cannot connect to each other's published ports")
+		return
+	}
+	t.step(what, "", slices.DeleteFunc(findings, func(f api.Finding) bool {
+		return f.Kind != doctor.KindPortForwarding && f.Kind != doctor.KindReturnPath
+	}))
+}
+
+// planPorts returns a trace for each port on each host that has it. The client is a host without a replica if possible,
+// since only its connections are treated like an outside client's.
+func planPorts(service doctor.Service, ports []doctor.PublishedPort, members []cluster.Member) (out []doctor.PortTrace) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Witness || !m.Alive })
+	for _, entry := range members {
+		client := entry.Name
+		for _, m := range members {
+			if m.ID != entry.ID && (client == entry.Name || !service.RunsOn(m.Name)) {
+				client = m.Name
+			}
+		}
+
+		for _, p := range ports {
+			if p.Host == "" || p.Host == entry.Name {
+				out = append(out, doctor.PortTrace{Service: service, Port: p, Client: client, Entry: entry.Name})
+			}
+		}
+	}
+	return out
+}
+
+// tracePorts fills in the traces, and returns an error or nil for each.
+func (s *Survey) tracePorts(ctx context.Context, traces []doctor.PortTrace) []error {
+	errs := make([]error, len(traces))
+	var g errgroup.Group
+	g.SetLimit(32)
+	for i := range traces {
+		g.Go(func() error {
+			errs[i] = s.tracePort(ctx, &traces[i])
+			return nil
+		})
+	}
+	_ = g.Wait()
+	return errs
+}
+
+// tracePort has the client connect. If that fails, the hosts' connection tracking tells how far the connection came.
+func (s *Survey) tracePort(ctx context.Context, tr *doctor.PortTrace) error {
+	conn, err := call[connection](ctx, s, s.member(tr.Client).ID, streamConnect, connectRequest{tr.Service.Name, tr.Entry, tr.Port.Published})
+	if err != nil {
+		return fmt.Errorf("ask %s: %w", tr.Client, err)
+	}
+	if tr.Contact = conn.Contact; tr.Contact == doctor.Answered {
+		return nil
+	}
+
+	for _, m := range s.cluster.Members() {
+		if m.Name != tr.Entry && !tr.Service.RunsOn(m.Name) {
+			continue
+		}
+		passed, err := call[bool](ctx, s, m.ID, streamPassed, conn)
+		if err != nil {
+			return fmt.Errorf("ask %s: %w", m.Name, err)
+		}
+		if passed {
+			tr.Passed = append(tr.Passed, m.Name)
+		}
+	}
+
+	for _, r := range tr.Service.Replicas {
+		// A reset deletes the connection's entries, so after one the replica's sockets are the only evidence.
+		refused := tr.Contact == doctor.Closed
+		if !refused && !slices.Contains(tr.Passed, r.Host) {
+			continue
+		}
+
+		c, err := s.inspectReplica(ctx, r)
+		if err != nil || !refused || !c.Accepts(tr.Port.Target) {
+			tr.Replica = c
+			return err
+		}
+	}
+	return nil
+}
+
+// connectRequest asks a host to connect to a service's published port on a member.
+type connectRequest struct {
+	Service string `json:"service"`
+	Host    string `json:"host"`
+	Port    uint16 `json:"port"`
+}
+
+// connection is the outcome of a connectRequest. Its ports identify it, since its addresses are translated on the way.
+type connection struct {
+	Contact doctor.Contact `json:"contact"`
+	From    uint16         `json:"from"`
+	To      uint16         `json:"to"`
+}
+
+func (s *Survey) serveConnect(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var req connectRequest
+	if err := readRequest(request, &req); err != nil {
+		return nil, err
+	}
+
+	found, err := s.listServices(ctx, knownAs(req.Service, doctor.Container{}))
+	if err != nil {
+		return nil, err
+	}
+	to := netip.AddrPortFrom(s.member(req.Host).Addr.Addr(), req.Port)
+	if len(found) == 0 || !found[0].Publishes(req.Port) || !to.IsValid() {
+		return nil, fmt.Errorf("%s does not publish port %d on %s: %w", req.Service, req.Port, req.Host, errdefs.ErrPermissionDenied)
+	}
+
+	from, err := freePort(s.cluster.Self().Addr.Addr())
+	if err != nil {
+		return nil, err
+	}
+	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
+		return emit(connection{contactFrom(ctx, from, to), from.Port(), to.Port()})
+	}), nil
+}
+
+// freePort has the kernel choose a source port. A connection that fails does not tell which one it had.
+func freePort(a netip.Addr) (netip.AddrPort, error) {
+	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0)))
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	return l.Addr().(*net.TCPAddr).AddrPort(), l.Close()
+}
+
+// servePassed reports whether this host translated a connection and sent it on. One that it dropped leaves no entry.
+func (s *Survey) servePassed(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
+	var conn connection
+	if err := readRequest(request, &conn); err != nil {
+		return nil, err
+	}
+
+	passed, err := nl.HasFlow(func(f nl.Flow) bool {
+		return f.Orig.Src.Port() == conn.From && f.Orig.Dst.Port() == conn.To && f.Reply.Src != f.Orig.Dst
+	})
+	if err != nil {
+		return nil, err
+	}
+	return answer(ctx, func(_ context.Context, emit func(any) error) error { return emit(passed) }), nil
+}

@@ -1,0 +1,136 @@
+package survey
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+)
+
+// Services gives access to the cluster's services.
+type Services interface {
+	ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error)
+	TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, error)
+}
+
+// listServices describes the services that match.
+func (s *Survey) listServices(ctx context.Context, match func(swarm.Service) bool) (out []doctor.Service, err error) {
+	if s.services == nil || !s.cluster.Self().Addr.IsValid() {
+		return nil, nil
+	}
+
+	services, err := s.services.ServiceList(ctx, nil, false)
+	if err != nil {
+		return nil, err
+	}
+	tasks, err := s.services.TaskList(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, service := range services {
+		if match(service) {
+			out = append(out, describe(service, tasks, s.cluster.Members()))
+		}
+	}
+	return out, nil
+}
+
+// findService returns the service that a container knows by a name. Containers can be traced even if services cannot be read.
+func (s *Survey) findService(ctx context.Context, name string, from doctor.Container) (doctor.Service, bool) {
+	found, err := s.listServices(ctx, knownAs(name, from))
+	if err != nil || len(found) == 0 {
+		return doctor.Service{}, false
+	}
+
+	// Stacks that share a network may use the same alias. The container's own service has the stack's name as a prefix.
+	own := slices.IndexFunc(found, func(s doctor.Service) bool { return strings.HasPrefix(from.Name, strings.TrimSuffix(s.Name, name)) })
+	return found[max(own, 0)], true
+}
+
+// knownAs matches the services that have the name, or have it as an alias on one of a container's networks.
+func knownAs(name string, to doctor.Container) func(swarm.Service) bool {
+	return func(s swarm.Service) bool {
+		return s.Spec.Name == name || slices.ContainsFunc(s.Spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool {
+			return slices.Contains(n.Aliases, name) && slices.ContainsFunc(to.Endpoints, func(e doctor.Endpoint) bool { return e.ID == n.Target })
+		})
+	}
+}
+
+func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Member) doctor.Service {
+	out := doctor.Service{Name: service.Spec.Name, Ports: tcpPorts(service.Endpoint.Ports, "")}
+	for _, vip := range service.Endpoint.VirtualIPs {
+		out.VIPs = append(out.VIPs, doctor.Endpoint{ID: vip.NetworkID, Addr: vip.Addr.Addr()})
+	}
+
+	for _, t := range tasks {
+		running := t.DesiredState == swarm.TaskStateRunning && t.Status.State == swarm.TaskStateRunning
+		if t.ServiceID != service.ID || !running || t.Status.ContainerStatus == nil {
+			continue
+		}
+
+		host := cluster.NameOf(members, t.NodeID)
+		out.Replicas = append(out.Replicas, doctor.Replica{Container: t.Status.ContainerStatus.ContainerID, Host: host, Problem: t.Status.Err})
+		out.Ports = append(out.Ports, tcpPorts(t.Status.PortStatus.Ports, host)...)
+	}
+	return out
+}
+
+// tcpPorts selects the ports that are published on one host, or on all if host is empty.
+func tcpPorts(ports []swarm.PortConfig, host string) (out []doctor.PublishedPort) {
+	for _, p := range ports {
+		if p.Protocol == network.TCP && (p.PublishMode == swarm.PortConfigPublishModeHost) == (host != "") {
+			out = append(out, doctor.PublishedPort{Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort), Host: host})
+		}
+	}
+	return out
+}
+
+// inspectReplica asks a replica's host to describe its container.
+func (s *Survey) inspectReplica(ctx context.Context, r doctor.Replica) (doctor.Container, error) {
+	c, err := call[doctor.Container](ctx, s, s.member(r.Host).ID, streamContainer, containerRequest{r.Container})
+	if err != nil {
+		return c, fmt.Errorf("inspect the replica on %s: %w; minictl doctor checks the hosts", r.Host, err)
+	}
+	return c, nil
+}
+
+// toService traces to each replica of a service, and then to its address under the name in tr.To.
+func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.Service) (err error) {
+	if !t.checkReplicas(service) {
+		return nil
+	}
+
+	for _, r := range service.Replicas {
+		direct := tr
+		if direct.To, err = t.s.inspectReplica(ctx, r); err != nil {
+			return err
+		}
+		if err := t.toContainer(ctx, direct, direct.To.Name); err != nil || len(t.report.Findings) > 0 {
+			return err
+		}
+	}
+
+	tr.To.Host, tr.To.Endpoints = tr.From.Host, service.VIPs // the address is translated in the client
+	vip, ok := tr.Destination()
+	if !ok {
+		return nil
+	}
+	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
+		return err
+	}
+	t.step("from "+t.req.From+" to "+t.req.To, vip.Addr.String(), tr.CheckAddress())
+	return nil
+}
+
+func (t *tracer) checkReplicas(service doctor.Service) bool {
+	return t.step("replicas of "+service.Name, strconv.Itoa(len(service.Replicas)), service.CheckReplicas())
+}

@@ -1,0 +1,56 @@
+package e2e
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// TestDoctorServices breaks the way to a service at each of its stages, and checks that doctor names the stage.
+func TestDoctorServices(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h3 := start(t, l, "host3")
+	h3.MustMinictl(append(joinArgs(t, h1), h1.Addr().String())...)
+
+	h1.MustMinictl("network", "create", "-d", "overlay", "shop")
+	h2.MustMinictl(strings.Fields("run -d --name client --network shop -p 8090:80 busybox sleep 6000")...)
+	createReplicas(t, h1, "--name web --network name=shop,alias=www -p 8080:80 -p 8081:81 --constraint node.hostname==host1", "httpd -f")
+	createReplicas(t, h1, "--name none --replicas 0", "true")
+
+	for _, c := range [][2]string{
+		{"web:8080", `(?s)to host1:8080 +ok.*to host2:8080 +ok.*to host3:8080 +ok.*Nothing is wrong`},
+		{"", `(?s)forwarded ports +ok.*Nothing is wrong`},
+		{"client www:80", `(?s)from client to web\.1\.\w+ +ok.*from client to www:80 +ok.*Nothing is wrong`},
+		{"web client", `from web to client +ok`},
+		{"web", `Nothing in web\S+ listens on port 81; it listens on 80`},
+		{"web:80", "failed: not-published"},
+		{"client none", "failed: no-replica"},
+		{"client", "failed: no-service"},
+	} {
+		awaitPrinted(l, h2, "doctor "+c[0], c[1])
+	}
+
+	sandbox := strings.TrimSpace(h2.MustMinictl("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "client"))
+	for _, c := range []struct {
+		host              *lab.Host
+		netns, hook, rule string
+		args, want        string
+	}{
+		{h2, "", "forward", "tcp dport 8080 drop", "web:8080", `to host2:8080 +failed: port-blocked\n.*host3:8080 +ok`},
+		{h1, "", "postrouting", "iifname mc-ingress drop", "web:8080", `host1:8080 +ok\n.*failed: port-forwarding`},
+		{h1, "", "prerouting", "meta mark set 0", "", `(?s)failed: return-path.*reach web on host1.*Type on host1`},
+		{h2, sandbox, "output", "tcp dport 80 ct status dnat drop", "client web:80", "failed: service-address"},
+	} {
+		nft := []string{"nsenter", "--net=" + cmp.Or(c.netns, "/proc/self/ns/net"), "nft"}
+		c.host.MustRun(append(nft, "table ip fault { chain c { type filter hook "+c.hook+" priority 1000; "+c.rule+"; }; }")...)
+		awaitPrinted(l, h2, "doctor "+c.args, c.want)
+		c.host.MustRun(append(nft, "delete table ip fault")...)
+	}
+
+	createReplicas(t, h1, "--name late -p 8090:80 --constraint node.hostname==host1", "httpd -f")
+	awaitPrinted(l, h1, "doctor late", `(?s)failed: port-closed.*not open on host2`)
+}
