@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -61,9 +62,18 @@ func (n *notes) container(c *swarm.ContainerSpec) {
 	for _, line := range c.Hosts {
 		n.add(len(strings.Fields(line)) < 2, "the Hosts entry %q is ignored: write ADDRESS NAME", line)
 	}
+	for _, m := range c.Mounts {
+		n.add(needsPlugin(m), "no host has the volume-driver of %s, so no replica will start: use the local driver, which also mounts NFS",
+			m.Target)
+	}
 	for _, r := range c.Configs {
 		n.add(r.Runtime != nil, "config %s is not mounted: a Runtime target is for Windows", r.ConfigName)
 	}
+}
+
+func needsPlugin(m mount.Mount) bool {
+	o := m.VolumeOptions
+	return o != nil && o.DriverConfig != nil && o.DriverConfig.Name != "" && o.DriverConfig.Name != "local"
 }
 
 func (n *notes) privileges(p *swarm.Privileges) {
@@ -87,15 +97,12 @@ func (n *notes) placement(p *swarm.Placement) {
 	if p == nil {
 		return
 	}
-	begins := func(s, prefix string) bool { return strings.HasPrefix(strings.ToLower(strings.TrimSpace(s)), prefix) }
 
-	for _, c := range p.Constraints {
-		n.add(begins(c, "engine.labels."), "--constraint %s sees no label on any host: use node.labels and minictl node update --label-add", c)
-	}
 	for _, pref := range p.Preferences {
 		if s := pref.Spread; s != nil {
-			n.add(!begins(s.SpreadDescriptor, "node.labels."),
-				"--placement-pref spread=%s is ignored: replicas can be spread only over node.labels.NAME", s.SpreadDescriptor)
+			over := strings.ToLower(s.SpreadDescriptor)
+			n.add(!strings.HasPrefix(over, "node.labels.") && !strings.HasPrefix(over, "engine.labels."),
+				"--placement-pref spread=%s is ignored: spread over node.labels.NAME or engine.labels.NAME", s.SpreadDescriptor)
 		}
 	}
 }

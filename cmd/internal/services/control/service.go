@@ -51,7 +51,13 @@ func checkRunnable(s *swarm.ServiceSpec, was *object.Service) error {
 	if was != nil && sameJSON(was.Spec.TaskTemplate, s.TaskTemplate) {
 		return nil
 	}
-	if err := agent.Check(s.TaskTemplate); err != nil {
+
+	// A missing volume plugin only gets a warning, so that the rest of a stack deploys, as on a Swarm without the plugin.
+	task := s.TaskTemplate
+	task.ContainerSpec = new(*task.ContainerSpec)
+	task.ContainerSpec.Mounts = slices.DeleteFunc(slices.Clone(task.ContainerSpec.Mounts), needsPlugin)
+
+	if err := agent.Check(task); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	return checkVolumes(s)
