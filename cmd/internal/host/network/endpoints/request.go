@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -16,8 +17,19 @@ import (
 // optionIfname is docker's endpoint option for the name of the interface.
 const optionIfname = "com.docker.network.endpoint.ifname"
 
+// InferMode sets a missing network mode to none if that is a requested endpoint: that network exists only as a mode.
+func InferMode(h *mobycontainer.HostConfig, nc *network.NetworkingConfig) {
+	if nc == nil || h.NetworkMode != "" && !h.NetworkMode.IsDefault() {
+		return
+	}
+	if _, ok := nc.EndpointsConfig[network.NetworkNone]; ok {
+		h.NetworkMode = network.NetworkNone
+	}
+}
+
 // SetNetworks validates the requested endpoints and stores them in the spec.
-// The network mode's comes first, then those in order, then the rest by name: docker's API carries no order.
+// The network mode adds its network only if none is requested, or a container that asks for an internal one would get a way out.
+// The mode's comes first, then those in order, then the rest by name: docker's API carries no order.
 func SetNetworks(s *container.Spec, nc *network.NetworkingConfig, order []string) error {
 	mode := s.HostConfig.NetworkMode
 	if mode.IsContainer() || mode.IsHost() || mode.IsNone() {
@@ -47,20 +59,18 @@ func SetNetworks(s *container.Spec, nc *network.NetworkingConfig, order []string
 		}
 	}
 
-	first := string(mode)
-	if _, ok := s.Networks[first]; !ok {
-		s.Networks[first] = &network.EndpointSettings{}
+	if len(s.Networks) == 0 {
+		s.Networks[string(mode)] = &network.EndpointSettings{}
 	}
 
 	for key, set := range s.Networks {
 		if err := checkEndpointSettings(key, set); err != nil {
 			return err
 		}
-		if key != first {
-			s.NetworkOrder = append(s.NetworkOrder, key)
-		}
+		s.NetworkOrder = append(s.NetworkOrder, key)
 	}
 
+	order = append([]string{string(mode)}, order...)
 	place := func(key string) int {
 		if i := slices.Index(order, key); i >= 0 {
 			return i
@@ -68,7 +78,6 @@ func SetNetworks(s *container.Spec, nc *network.NetworkingConfig, order []string
 		return len(order)
 	}
 	slices.SortFunc(s.NetworkOrder, func(a, b string) int { return cmp.Or(cmp.Compare(place(a), place(b)), strings.Compare(a, b)) })
-	s.NetworkOrder = slices.Insert(s.NetworkOrder, 0, first)
 	return nil
 }
 

@@ -42,7 +42,7 @@ func TestSetNetworks(t *testing.T) {
 		return &container.Spec{HostConfig: &mobycontainer.HostConfig{NetworkMode: mobycontainer.NetworkMode(mode)}}
 	}
 	s := spec("b")
-	nc := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"c": nil, "a": {}}}
+	nc := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{"c": nil, "b": nil, "a": {}}}
 	if err := SetNetworks(s, nc, nil); err != nil || !slices.Equal(s.NetworkOrder, []string{"b", "a", "c"}) {
 		t.Errorf("%v, %v", s.NetworkOrder, err)
 	}
@@ -50,6 +50,11 @@ func TestSetNetworks(t *testing.T) {
 	s, nc.EndpointsConfig["d"] = spec("b"), nil
 	if err := SetNetworks(s, nc, []string{"b", "d", "nosuch", "c"}); err != nil || !slices.Equal(s.NetworkOrder, []string{"b", "d", "c", "a"}) {
 		t.Errorf("as the client said: %v, %v", s.NetworkOrder, err)
+	}
+
+	s = spec("bridge")
+	if err := SetNetworks(s, nc, nil); err != nil || !slices.Equal(s.NetworkOrder, []string{"a", "b", "c", "d"}) || len(s.Networks) != 4 {
+		t.Errorf("a network that was not asked for: %v, %v", s.NetworkOrder, err)
 	}
 
 	s = spec("none")
