@@ -17,9 +17,7 @@ func User(requested string, passwd, group []byte, extra []string) (specs.User, s
 	defaults := &user.ExecUser{Home: "/"}
 	u, err := user.GetExecUser(requested, defaults, bytes.NewReader(passwd), bytes.NewReader(group))
 	if err != nil {
-		name, _, _ := strings.Cut(requested, ":")
-		return specs.User{}, "", fmt.Errorf("unable to find user %s: no matching entries in passwd file: %w",
-			name, errdefs.ErrInvalidArgument)
+		return specs.User{}, "", errdefs.ErrInvalidArgument.WithMessage(err.Error())
 	}
 
 	out := specs.User{UID: uint32(u.Uid), GID: uint32(u.Gid)}

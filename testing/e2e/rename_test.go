@@ -140,7 +140,8 @@ func TestExecRefusals(t *testing.T) {
 		}{
 			{"web nosuch", `^OCI runtime exec failed: exec failed: .*"nosuch": executable file not found`, 127},
 			{"web /etc", `^OCI runtime exec failed: exec failed: .*"/etc": (permission denied|is a directory)`, 126},
-			{"-u nosuch web id", `^unable to find user nosuch: no matching entries in passwd file`, 126},
+			{"-u nosuch web id", `^Error response from daemon: unable to find user nosuch: no matching entries in passwd file`, 1},
+			{"-u 1:nosuch web id", `^Error response from daemon: unable to find group nosuch: no matching entries in group file`, 1},
 			{"-w /nope web pwd", `^OCI runtime exec failed: exec failed: .*chdir to cwd`, 127},
 			{"still true", `^Error response from daemon: container [0-9a-f]{64} is not running`, 1},
 			{"nope true", `^Error response from daemon: No such container: nope`, 1},

@@ -66,10 +66,13 @@ func (e *Engine) liveStream(ctx context.Context, c *inventory.Container, o ctrd.
 	}
 
 	s, err := task.Attach(ctx, o)
-	if err != nil && (errdefs.IsNotFound(err) || task.Exited()) {
-		return e.endedStream(ctx, c, opts), nil
+	if err != nil {
+		if !errdefs.IsNotFound(err) && !task.Exited() {
+			return nil, err
+		}
+		s = e.endedStream(ctx, c, opts)
 	}
-	return s, err
+	return c.UntilExit(task, s), nil
 }
 
 // endedStream replays from the log the output of a run that has just ended, together with its shim.

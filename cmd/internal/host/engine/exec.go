@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,12 @@ func (e *Engine) ExecCreate(_ context.Context, ref string, req mobycontainer.Exe
 		return "", apierror.Conflict("container %s is not running", c.ID)
 	}
 
+	if req.User != "" { // the start could report this only as output
+		if _, _, err := execUser(c, req.User); err != nil {
+			return "", err
+		}
+	}
+
 	x := &execution{id: state.NewID(), containerID: c.ID, req: req, keys: keys}
 	e.mu.Lock()
 	maps.DeleteFunc(e.execs, func(_ string, old *execution) bool { return old.endedBefore(time.Now().Add(-execKept)) })
@@ -89,20 +96,16 @@ func (e *Engine) findExec(id string) (*execution, error) {
 	return nil, apierror.NotFound("No such exec instance: %s", id)
 }
 
-// dropExecs forgets the execs of a container that has ended.
+// dropExecs forgets the execs that never started in a container that has ended. Clients still ask for the others' exit codes.
 func (e *Engine) dropExecs(containerID string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for id, x := range e.execs {
-		if x.containerID == containerID {
-			x.mu.Lock()
-			live := x.running
-			x.mu.Unlock()
-			if !live {
-				delete(e.execs, id)
-			}
-		}
-	}
+
+	maps.DeleteFunc(e.execs, func(_ string, x *execution) bool {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		return x.containerID == containerID && !x.started
+	})
 }
 
 // ExecStart runs a created exec.
@@ -173,7 +176,7 @@ func (e *Engine) ExecStart(ctx context.Context, id string, req mobycontainer.Exe
 	}
 
 	left := func() { e.event(c, events.ActionExecDetach, "execID", id) }
-	return escapable(&execStream{Stream: proc.Stream(), ended: ended, closed: make(chan struct{})}, x.req.Tty, x.keys, left), nil
+	return escapable(inventory.HoldEOF(proc.Stream(), ended), x.req.Tty, x.keys, left), nil
 }
 
 // execError returns docker's error for a failed exec. A bad command is the client's fault.
@@ -212,55 +215,30 @@ func (e *Engine) watchExec(ctx context.Context, c *inventory.Container, x *execu
 	}
 }
 
-// execStream delays EOF until the exit code is known, because clients ask for it as soon as the stream closes.
-type execStream struct {
-	ctrd.Stream
-	ended  <-chan struct{}
-	closed chan struct{}
-	once   sync.Once
-}
+// execUser looks up the user of an exec, by default the container's, in the files of the running container.
+func execUser(c *inventory.Container, asked string) (_ specs.User, home string, err error) {
+	spec, status := c.Spec(), c.Status()
+	asked = cmp.Or(asked, spec.Config.User)
 
-// Read reads the command's output.
-func (s *execStream) Read(p []byte) (int, error) {
-	n, err := s.Stream.Read(p)
-	if err != nil && n == 0 {
-		select {
-		case <-s.ended:
-		case <-s.closed:
+	var files userFiles
+	if oci.NeedsFiles(asked, spec.HostConfig.GroupAdd) || asked == "" {
+		if files, err = readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root")); errors.Is(err, fs.ErrNotExist) {
+			return specs.User{}, "", apierror.Conflict("container %s is not running", c.ID) // it has just exited
+		} else if err != nil {
+			return specs.User{}, "", fmt.Errorf("look up user: %w", err)
 		}
 	}
-	return n, err
-}
-
-// Close detaches; the command goes on.
-func (s *execStream) Close() error {
-	s.once.Do(func() { close(s.closed) })
-	return s.Stream.Close()
+	return oci.User(asked, files.passwd, files.group, spec.HostConfig.GroupAdd)
 }
 
 // process returns the OCI process of an exec.
 func (e *Engine) process(c *inventory.Container, x *execution, req mobycontainer.ExecStartRequest) (*specs.Process, error) {
-	spec, status := c.Spec(), c.Status()
-	var files userFiles
-	asked := x.req.User
-	if asked == "" {
-		asked = spec.Config.User
-	}
-
-	if oci.NeedsFiles(asked, spec.HostConfig.GroupAdd) || asked == "" {
-		var err error
-		if files, err = readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root")); errors.Is(err, fs.ErrNotExist) {
-			return nil, apierror.Conflict("container %s is not running", c.ID) // it has just exited
-		} else if err != nil {
-			return nil, fmt.Errorf("look up user: %w", err)
-		}
-	}
-
-	user, home, err := oci.User(asked, files.passwd, files.group, spec.HostConfig.GroupAdd)
+	user, home, err := execUser(c, x.req.User)
 	if err != nil {
 		return nil, err
 	}
 
+	spec := c.Spec()
 	linked, err := e.cfg.Names.WithLinkEnv(&spec)
 	if err != nil {
 		linked = &spec // a linked container has stopped since
@@ -307,10 +285,14 @@ func (e *Engine) ExecResize(ctx context.Context, id string, height, width uint32
 	if err != nil {
 		return err
 	}
+	if c, err := e.cfg.Containers.Find(x.containerID); err != nil || !c.Status().Running() {
+		return apierror.Conflict("container %s is not running", x.containerID)
+	}
+
 	x.mu.Lock()
-	proc := x.proc
+	proc, running := x.proc, x.running
 	x.mu.Unlock()
-	if proc == nil {
+	if !running {
 		return apierror.Conflict("exec %s is not running", id)
 	}
 	if err := proc.Resize(ctx, height, width); !errdefs.IsNotFound(err) {

@@ -42,7 +42,13 @@ func (c *Container) ConnectEarly(ctx context.Context, task *ctrd.Task, u *undo.S
 		defer c.mu.Unlock()
 		c.starting = nil
 	})
-	return connectAll(early, func(o ctrd.AttachOptions) (ctrd.Stream, error) { return task.Attach(ctx, o) })
+	return connectAll(early, func(o ctrd.AttachOptions) (ctrd.Stream, error) {
+		s, err := task.Attach(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		return c.UntilExit(task, s), nil
+	})
 }
 
 // EarlyClients returns how many clients have attached for the next start.

@@ -29,6 +29,7 @@ type Container struct {
 	removed  bool
 	task     *ctrd.Task
 	gone     chan struct{} // closed when the current run has ended and is cleaned up; nil without a run
+	exited   chan struct{} // closed when the status has the current run's exit code; nil until a client attaches
 	waits    []waiter
 	early    []*earlyStream // clients that attached before the start
 	starting *ctrd.Task     // about to run: clients attach to it directly

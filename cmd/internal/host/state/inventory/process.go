@@ -37,6 +37,7 @@ func (c *Container) Exited() {
 
 	c.task, c.gone = nil, nil
 	c.answerWaits(false)
+	c.endStreams()
 }
 
 // StartFailed releases the clients that waited for a run that did not begin.
@@ -46,6 +47,7 @@ func (c *Container) StartFailed(err error) {
 
 	c.answerWaits(false)
 	c.failEarly(err)
+	c.endStreams()
 }
 
 // MarkStopping notes that docker stop is ending the current run.
