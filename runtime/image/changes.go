@@ -8,20 +8,19 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/containerd/errdefs"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Change applies "docker import --change" lines, which are Dockerfile instructions, to an image's configuration. It knows
-// those that only change the configuration: CMD, ENTRYPOINT, ENV, EXPOSE, LABEL, STOPSIGNAL, USER, VOLUME, WORKDIR.
-func Change(c *ocispec.ImageConfig, changes []string) error {
-	for _, line := range changes {
-		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		word, rest = strings.ToUpper(word), strings.TrimSpace(rest)
-		if word == "" {
-			continue
-		}
+// Change applies the --change values of commit and import to an image's configuration.
+// They are Dockerfile instructions, of those that touch no files.
+func Change(c *dockerspec.DockerOCIImageConfig, changes []string) error {
+	for _, line := range instructions(strings.Join(changes, "\n")) {
+		word, rest := cutWord(line)
+		word = strings.ToUpper(word)
 		if rest == "" {
 			return fmt.Errorf("%s requires at least one argument: %w", word, errdefs.ErrInvalidArgument)
 		}
@@ -32,14 +31,45 @@ func Change(c *ocispec.ImageConfig, changes []string) error {
 	return nil
 }
 
-// change applies one instruction. All expand variables except CMD and ENTRYPOINT, which leave that to the shell.
-func change(c *ocispec.ImageConfig, word, rest string) (err error) {
+// instructions splits Dockerfile text, without its comments and empty lines. A backslash continues a line.
+func instructions(text string) (out []string) {
+	continued := false
+	for line := range strings.Lines(text) {
+		if bare := strings.TrimSpace(line); bare == "" || bare[0] == '#' {
+			continue
+		}
+		if !continued {
+			out = append(out, "")
+		}
+
+		line, continued = strings.CutSuffix(strings.TrimRightFunc(line, unicode.IsSpace), `\`)
+		out[len(out)-1] += line
+	}
+	return out
+}
+
+// cutWord splits text after its first word.
+func cutWord(text string) (word, rest string) {
+	text = strings.TrimSpace(text)
+	if i := strings.IndexFunc(text, unicode.IsSpace); i >= 0 {
+		return text[:i], strings.TrimSpace(text[i:])
+	}
+	return text, ""
+}
+
+// change applies one instruction. Variables are expanded, except in commands, which leave that to the shell.
+func change(c *dockerspec.DockerOCIImageConfig, word, rest string) (err error) {
 	env := environment(c.Env)
 	switch word {
 	case "CMD":
 		c.Cmd = command(rest)
 	case "ENTRYPOINT":
 		c.Entrypoint = command(rest)
+	case "HEALTHCHECK":
+		c.Healthcheck, err = healthcheck(rest)
+		return err
+	case "ONBUILD":
+		c.OnBuild = append(slices.Clip(c.OnBuild), rest)
 	case "USER":
 		c.User, err = env.expand(rest)
 		return err
@@ -71,7 +101,7 @@ func change(c *ocispec.ImageConfig, word, rest string) (err error) {
 		if err != nil {
 			return err
 		}
-		return expose(c, ports)
+		return expose(&c.ImageConfig, ports)
 	case "VOLUME":
 		if c.Volumes == nil {
 			c.Volumes = map[string]struct{}{}

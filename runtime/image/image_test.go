@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
@@ -158,6 +159,12 @@ func TestChange(t *testing.T) {
 		{`ENV OLD the rest`, `Env:[OLD=the rest]`},
 		{`LABEL a.b='c d'`, `Labels:map[a.b:c d]`},
 		{`EXPOSE 80 53/UDP 8000-8002/sctp`, `ExposedPorts:map[53/udp:{} 80/tcp:{} 8000/sctp:{} 8001/sctp:{} 8002/sctp:{}]`},
+		{"CMD [\"a\"]\r\n\n# why\nLABEL\tk=v", `Cmd:[a] Volumes:map[] WorkingDir: Labels:map[k:v]`},
+		{"ENV A=1 \\\n # why\n B=2", `Env:[OLD=1 A=1 B=2]`},
+		{`ONBUILD RUN make $OLD`, `OnBuild:[RUN make $OLD]`},
+		{`HEALTHCHECK NONE`, `&{[NONE] `},
+		{`HEALTHCHECK CMD ["a","b"]`, `&{[CMD a b] `},
+		{`HEALTHCHECK --interval=1s --timeout=2s --start-period=3s --start-interval=4s --retries=5 CMD a`, `&{[CMD-SHELL a] 1s 2s 3s 4s 5}`},
 		{`USER 1:2`, `User:1:2`},
 		{`WORKDIR /w`, `WorkingDir:/w`},
 		{`VOLUME ["/a b"]`, `Volumes:map[/a b:{}]`},
@@ -174,17 +181,21 @@ func TestChange(t *testing.T) {
 		{`VOLUME ["/v$OLD"]`, `Volumes:map[/v1:{}]`},
 		{`STOPSIGNAL $OLD`, `StopSignal:1`},
 	} {
-		conf := ocispec.ImageConfig{Env: []string{"OLD=1"}}
+		conf := dockerspec.DockerOCIImageConfig{ImageConfig: ocispec.ImageConfig{Env: []string{"OLD=1"}}}
 		if err := Change(&conf, []string{"", c.line}); err != nil {
 			t.Errorf("%s: %v", c.line, err)
 		}
-		if got := fmt.Sprintf("%+v", conf); !strings.Contains(got, c.want) {
+		if got := fmt.Sprintf("%+v %v", conf, conf.Healthcheck); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", c.line, got, c.want)
 		}
 	}
 
-	for _, bad := range []string{"RUN x", "CMD", "ENV A", `ENV A="x`, "ENV A=1 B", "EXPOSE 0", "EXPOSE x", "EXPOSE 2-1", "EXPOSE 80/ip", "LABEL =x", "ENV A=${", "ENV A=${B", "ENV A=${B-", "ENV A=${B?none}", "ENV A=${B#x}"} {
-		if err := Change(&ocispec.ImageConfig{}, []string{bad}); !errdefs.IsInvalidArgument(err) {
+	for _, bad := range []string{
+		"HEALTHCHECK CMD", "HEALTHCHECK CMD []", "HEALTHCHECK --x=1s NONE", "HEALTHCHECK --timeout=1 CMD a", "HEALTHCHECK --retries=-1 CMD a",
+		"CMD a\nRUN x", "RUN x", "CMD", "ENV A", `ENV A="x`, "ENV A=1 B", "EXPOSE 0", "EXPOSE x", "EXPOSE 2-1", "EXPOSE 80/ip", "LABEL =x",
+		"ENV A=${", "ENV A=${B", "ENV A=${B-", "ENV A=${B?none}", "ENV A=${B#x}",
+	} {
+		if err := Change(&dockerspec.DockerOCIImageConfig{}, []string{bad}); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}
@@ -304,7 +315,7 @@ func FuzzChange(f *testing.F) {
 	for _, s := range []string{`ENV A="b c" D=\`, "EXPOSE 1-65535", `CMD ["a"`, "LABEL '"} {
 		f.Add(s)
 	}
-	f.Fuzz(func(_ *testing.T, s string) { _ = Change(&ocispec.ImageConfig{}, []string{s}) })
+	f.Fuzz(func(_ *testing.T, s string) { _ = Change(&dockerspec.DockerOCIImageConfig{}, []string{s}) })
 }
 
 func FuzzParseAuth(f *testing.F) {
@@ -329,4 +340,22 @@ func FuzzCopyArchive(f *testing.F) {
 			t.Errorf("second reading: %v", err)
 		}
 	})
+}
+
+func TestSpareTags(t *testing.T) {
+	img := Image{RepoTags: []string{"web:z", "box:latest", "box:1"}}
+	sum := "sha256:" + strings.Repeat("a", 64)
+
+	for ref, want := range map[string]string{
+		"box":                     "[box:1 web:z]",
+		"docker.io/library/box:1": "[box:latest web:z]",
+		"box@" + sum:              "[web:z]",
+		"box:1@" + sum:            "[web:z]",
+		"moved:on":                "[box:1 box:latest]",
+		sum:                       "[box:1 box:latest]",
+	} {
+		if got := fmt.Sprint(SpareTags(img, []User{{Ref: ref}})); got != want {
+			t.Errorf("used as %s: %s, want %s", ref, got, want)
+		}
+	}
 }

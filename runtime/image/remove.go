@@ -30,7 +30,8 @@ func (r Removal) Steps() []Removed {
 // User is a container that was made from an image.
 type User struct {
 	ID      string
-	Running bool // or paused, or about to be started again
+	Ref     string // the name or ID by which it asked for the image
+	Running bool   // or paused, or about to be started again
 }
 
 // running returns the first running container.
@@ -117,4 +118,26 @@ func oneReference(img Image) bool {
 		repos[Repository(n)] = true
 	}
 	return len(repos) <= 1
+}
+
+// SpareTags returns the tags by which none of an image's users asked for it. If that is all of them, the last one stays.
+func SpareTags(img Image, users []User) []string {
+	spare := slices.DeleteFunc(slices.Sorted(slices.Values(img.RepoTags)), func(tag string) bool {
+		return slices.ContainsFunc(users, func(u User) bool { return u.needs(tag) })
+	})
+	if n := len(spare); n > 0 && n == len(img.RepoTags) {
+		return spare[:n-1]
+	}
+	return spare
+}
+
+// needs reports whether u.Ref depends on a tag. A digest does, since it goes with its repository's last tag.
+func (u User) needs(tag string) bool {
+	n, err := ParseName(u.Ref)
+	if err != nil {
+		return false
+	}
+
+	name := Familiar(n.String())
+	return name == tag || strings.Contains(name, "@") && Repository(name) == Repository(tag)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -38,7 +39,9 @@ func (s *Store) Import(
 	}
 
 	now := time.Now().UTC()
-	c := ocispec.Image{Created: &now, Platform: plat, History: []ocispec.History{{Created: &now, Comment: message}}}
+	c := dockerspec.DockerOCIImage{
+		Image: ocispec.Image{Created: &now, Platform: plat, History: []ocispec.History{{Created: &now, Comment: message}}},
+	}
 	if err := image.Change(&c.Config, changes); err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
@@ -63,7 +66,7 @@ func (s *Store) Import(
 }
 
 // importLayer stores layer, configuration and manifest, unpacks and names the image.
-func (s *Store) importLayer(ctx context.Context, in io.Reader, name string, c ocispec.Image) (string, error) {
+func (s *Store) importLayer(ctx context.Context, in io.Reader, name string, c dockerspec.DockerOCIImage) (string, error) {
 	b := bufio.NewReader(in)
 	if _, err := b.Peek(1); errors.Is(err, io.EOF) {
 		b = bufio.NewReader(bytes.NewReader(make([]byte, 1024))) // empty input means an image without files: an empty tar

@@ -55,11 +55,8 @@ func (s *Store) load(ctx context.Context, in io.Reader, match platforms.MatchCom
 		return nil, fmt.Errorf("read index: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
-	for _, m := range idx.Manifests {
-		if isAttestation(m) {
-			continue
-		}
-		ref, err := s.loadOne(ctx, m, match, p)
+	for _, entries := range byName(idx.Manifests) {
+		ref, err := s.loadOne(ctx, entries, match, p)
 		if err != nil {
 			return loaded, err
 		}
@@ -106,9 +103,9 @@ func isAttestation(d ocispec.Descriptor) bool {
 
 // loadOne loads one image and returns its name in the archive, or else its ID.
 func (s *Store) loadOne(
-	ctx context.Context, d ocispec.Descriptor, match platforms.MatchComparer, p image.Progress,
+	ctx context.Context, entries []ocispec.Descriptor, match platforms.MatchComparer, p image.Progress,
 ) (ref string, err error) {
-	m, err := resolveManifest(ctx, s.client.ContentStore(), d, match)
+	m, skipped, err := choosePlatform(ctx, s.client.ContentStore(), entries, match)
 	if err != nil {
 		return "", err
 	}
@@ -124,7 +121,10 @@ func (s *Store) loadOne(
 		return "", err
 	}
 
-	name := archiveName(d.Annotations)
+	name := archiveName(entries[0].Annotations)
+	if len(skipped) > 0 {
+		p.Stream(fmt.Sprintf("Skipped %s: an image has one platform here; choose it with --platform\n", strings.Join(skipped, ", ")))
+	}
 	if name == "" {
 		if err := s.nameDangling(ctx, id, m); err != nil {
 			return "", err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
@@ -270,23 +269,6 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 	return !asked, nil
 }
 
-// resolveManifest follows stored indexes from d down to a manifest.
-func resolveManifest(
-	ctx context.Context, cs content.Provider, d ocispec.Descriptor, match platforms.MatchComparer,
-) (ocispec.Descriptor, error) {
-	for range 3 {
-		if !images.IsIndexType(d.MediaType) {
-			return bare(d), nil
-		}
-		next, err := bestManifest(ctx, cs, d, match)
-		if err != nil {
-			return d, err
-		}
-		d = next
-	}
-	return d, fmt.Errorf("index %s: nested too deep: %w", d.Digest, errdefs.ErrInvalidArgument)
-}
-
 // bestManifest returns the entry of an index that best matches a platform.
 func bestManifest(
 	ctx context.Context, cs content.Provider, index ocispec.Descriptor, match platforms.MatchComparer,
@@ -296,24 +278,10 @@ func bestManifest(
 		return ocispec.Descriptor{}, fmt.Errorf("read index: %w", err)
 	}
 
-	found := slices.DeleteFunc(idx.Manifests, func(d ocispec.Descriptor) bool {
-		return isAttestation(d) || d.Platform != nil && !match.Match(*d.Platform)
-	})
+	found := rank(idx.Manifests, match)
 	if len(found) == 0 {
 		return ocispec.Descriptor{}, fmt.Errorf("index %s: no manifest for the platform: %w", index.Digest, errdefs.ErrNotFound)
 	}
-
-	slices.SortStableFunc(found, func(a, b ocispec.Descriptor) int {
-		switch {
-		case a.Platform == nil || b.Platform == nil:
-			return 0
-		case match.Less(*a.Platform, *b.Platform):
-			return -1
-		case match.Less(*b.Platform, *a.Platform):
-			return 1
-		}
-		return 0
-	})
 	return bare(found[0]), nil
 }
 

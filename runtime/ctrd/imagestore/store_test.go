@@ -409,3 +409,36 @@ func TestPullWithCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadSeveralPlatforms(t *testing.T) {
+	r := newHost(t).start(t)
+	native, foreign := tiny(t, runtime.GOARCH, nil, "native"), tiny(t, "s390x", nil, "foreign")
+	both, err := bake.Index(foreign, native)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	load := func(platform string, want bake.Image, warns bool) {
+		t.Helper()
+		var archive bytes.Buffer
+		if err := bake.Layout(&archive, "docker.io/library/a:1", both); err != nil {
+			t.Fatal(err)
+		}
+
+		var out lines
+		_, err := r.Load(t.Context(), &archive, platform, &out)
+		if err != nil || shown(t, r)[imageID(t, want)] != "a:1" || strings.Contains(fmt.Sprint(out), "Skipped linux/") != warns {
+			t.Errorf("platform %q: %q, %v", platform, out, err)
+		}
+	}
+	load("", native, true)
+	load("linux/s390x", foreign, false)
+
+	// docker saves the whole index of an image of which it has pulled one platform.
+	absent := tiny(t, runtime.GOARCH, nil, "absent")
+	if both, err = bake.Index(foreign, absent); err != nil {
+		t.Fatal(err)
+	}
+	delete(both.ByDigest, blobs(t, absent).Manifest.Digest)
+	load("", foreign, false)
+}

@@ -122,7 +122,7 @@ func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspe
 		base = filled
 	}
 
-	if err := image.Change(&base.ImageConfig, changes); err != nil {
+	if err := image.Change(&base, changes); err != nil {
 		return base, err
 	}
 	return base, nil
