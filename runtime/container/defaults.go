@@ -37,15 +37,20 @@ func (d Defaults) Fill(c *container.Config, h *container.HostConfig) {
 	orElse(&h.CgroupnsMode, d.Cgroupns)
 	orElse(&h.CgroupParent, d.CgroupParent)
 	orElse(&h.Runtime, d.Runtime)
-	if h.Init == nil && d.Init {
-		h.Init = new(true)
-	}
 	if c.StopTimeout == nil {
 		c.StopTimeout = d.StopTimeout
 	}
 
 	d.fillSecurity(h)
 	h.ExtraHosts = d.Hosts(h.ExtraHosts)
+}
+
+// UsesInit reports whether a container starts with an init. One that does not say follows the daemon's setting at each start.
+func (d Defaults) UsesInit(h *container.HostConfig) bool {
+	if h.Init == nil {
+		return d.Init
+	}
+	return *h.Init
 }
 
 func orElse[T comparable](own *T, def T) {

@@ -33,7 +33,7 @@ func TestDefaults(t *testing.T) {
 		d.Fill(&c.config, &c.host)
 		h := c.host
 
-		got := fmt.Sprintf("%v %d %s %s %s %t %v %d %v", h.Ulimits, h.ShmSize, h.IpcMode, h.CgroupnsMode, h.CgroupParent, *h.Init, h.SecurityOpt, *c.config.StopTimeout, h.ExtraHosts)
+		got := fmt.Sprintf("%v %d %s %s %s %t %v %d %v", h.Ulimits, h.ShmSize, h.IpcMode, h.CgroupnsMode, h.CgroupParent, d.UsesInit(&h), h.SecurityOpt, *c.config.StopTimeout, h.ExtraHosts)
 		if got != c.want {
 			t.Errorf("%s:\n%s, want\n%s", name, got, c.want)
 		}

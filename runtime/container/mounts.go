@@ -75,11 +75,21 @@ func Mounts(h *container.HostConfig, dirs ...string) ([]Mount, error) {
 
 // Overlaps reports whether a bind's source contains one of dirs, or lies inside one.
 func (m *Mount) Overlaps(dirs ...string) bool {
-	within := func(inner, outer string) bool {
-		return inner == outer || strings.HasPrefix(inner, strings.TrimSuffix(outer, "/")+"/")
-	}
 	source := path.Clean(m.Source)
 	return slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, source) || within(source, dir) })
+}
+
+// CheckDataRoot refuses a bind from the daemon's data directory that would not see the host unmount what is below it.
+func (m *Mount) CheckDataRoot(root string) error {
+	if m.Type != mount.TypeBind || !within(path.Clean(m.Source), root) || m.Propagation == "rslave" || m.Propagation == "rshared" {
+		return nil
+	}
+	return invalidf(`invalid mount config: must use either propagation mode "rslave" or "rshared" when mount source is within `+
+		"the daemon root: %s is bound %s", m.Source, m.Propagation)
+}
+
+func within(inner, outer string) bool {
+	return inner == outer || strings.HasPrefix(inner, strings.TrimSuffix(outer, "/")+"/")
 }
 
 // tmpfsTargets returns the container's tmpfs mount points.

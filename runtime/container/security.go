@@ -26,9 +26,8 @@ type Security struct {
 func NewSecurity(opts []string) (Security, error) {
 	var s Security
 	for _, o := range opts {
-		if o == "no-new-privileges" {
-			s.NoNewPrivileges = true
-			continue
+		if o == "no-new-privileges" || o == "writable-cgroups" {
+			o += "=true"
 		}
 		kind, value, ok := cutSecurityOpt(o)
 		if !ok {

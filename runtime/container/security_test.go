@@ -19,6 +19,7 @@ func TestNewSecurity(t *testing.T) {
 		{"no-new-privileges:true", Security{NoNewPrivileges: true}, ""},
 		{"no-new-privileges=false", Security{}, ""},
 		{"no-new-privileges=yes", Security{}, "invalid --security-opt 2"},
+		{"writable-cgroups", Security{WritableCgroups: true}, ""},
 		{"seccomp=unconfined apparmor:mine writable-cgroups=true label=disable", Security{Seccomp: Unconfined, AppArmor: "mine", WritableCgroups: true}, ""},
 		{"seccomp=builtin", Security{}, ""},
 		{`seccomp={"a":"b=c"}`, Security{Seccomp: `{"a":"b=c"}`}, ""},

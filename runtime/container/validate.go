@@ -1,9 +1,9 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -48,12 +48,22 @@ func Validate(c *container.Config, h *container.HostConfig) error {
 	if err := validateValues(c, h); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(c.Env, func(kv string) bool { return kv == "" || strings.HasPrefix(kv, "=") }); i >= 0 {
-		return fmt.Errorf("invalid environment variable: %q: %w", c.Env[i], errdefs.ErrInvalidArgument)
+	if err := ValidateEnv(c.Env); err != nil {
+		return err
 	}
 
 	if bad := Unsupported(c, h); len(bad) > 0 {
 		return fmt.Errorf("minictl does not support %s yet; leave it out: %w", strings.Join(bad, ", "), errdefs.ErrNotImplemented)
+	}
+	return nil
+}
+
+// ValidateEnv rejects variables without a name.
+func ValidateEnv(env []string) error {
+	for _, kv := range env {
+		if kv == "" || strings.HasPrefix(kv, "=") {
+			return invalidf("invalid environment variable: %s: want NAME=VALUE", cmp.Or(kv, `""`))
+		}
 	}
 	return nil
 }

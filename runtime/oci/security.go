@@ -127,8 +127,8 @@ func defaultProfile(s *specs.Spec, host Host) (*specs.LinuxSeccomp, error) {
 // maskedPaths and readonlyPaths are docker's.
 func maskedPaths() []string {
 	return append([]string{
-		"/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug",
-		"/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/devices/virtual/powercap", "/sys/firmware",
+		"/proc/asound", "/proc/acpi", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
+		"/proc/timer_stats", "/proc/sched_debug", "/proc/scsi", "/sys/firmware", "/sys/devices/virtual/powercap",
 	}, thermalPaths("/sys/devices/system/cpu")...)
 }
 

@@ -259,7 +259,7 @@ func (r *Root) directory(top, dir string) (int, error) {
 func Clean(p string) string {
 	clean := path.Clean("/" + p)
 	switch {
-	case p == "." || strings.HasSuffix(p, "/."):
+	case p != "" && path.Base(p) == ".":
 		return strings.TrimSuffix(clean, "/") + "/."
 	case strings.HasSuffix(p, "/") && clean != "/":
 		return clean + "/"

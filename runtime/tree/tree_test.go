@@ -352,6 +352,7 @@ func TestUnpackOntoMountPoint(t *testing.T) {
 
 func TestClean(t *testing.T) {
 	for in, want := range map[string]string{
+		"./": "/.", "/./": "/.", "a/./": "/a/.",
 		"": "/", "/": "/", ".": "/.", "/.": "/.", "a": "/a", "a/": "/a/", "/a/.": "/a/.", "a/../..": "/", "../x/./y//": "/x/y/", "..": "/", "/a/b/..": "/a",
 	} {
 		if got := Clean(in); got != want {

@@ -38,7 +38,7 @@ func TestImageRules(t *testing.T) {
 				c.must(h, "tag", "busybox", name)
 			}
 
-			if _, errs, code := c.try(h, "rmi", "--platform", "linux/s390x", "one:2"); code != 1 || !strings.Contains(errs, "does not provide the specified platform") {
+			if _, errs, code := c.try(h, "rmi", "--platform", "linux/s390x", "one:2"); code != 1 || !strings.Contains(errs, "does not match the specified platform") {
 				t.Errorf("%s rmi for another platform: %d %s", c.name, code, errs)
 			}
 

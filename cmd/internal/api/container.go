@@ -57,6 +57,8 @@ type CreateOptions struct {
 	Platform string
 	// FlatReadOnly leaves the submounts of a read-only bind writable, as before API 1.44.
 	FlatReadOnly bool
+	// HostCgroupns makes the host's cgroup namespace the default on cgroup v1, as before API 1.41.
+	HostCgroupns bool
 	// NetworkOrder lists the body's networks in the user's order. It is empty unless the client sent NetworkOrderHeader.
 	NetworkOrder []string
 }

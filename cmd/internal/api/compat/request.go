@@ -31,7 +31,8 @@ func (v Version) DowngradeContainer(req container.CreateRequest) error {
 			req.Healthcheck.StartInterval = 0
 		}
 		if ends := req.NetworkingConfig.EndpointsConfig; len(ends) > 1 {
-			return apierror.Invalid("Container cannot be connected to network endpoints: %s", strings.Join(slices.Sorted(maps.Keys(ends)), ", "))
+			names := strings.Join(slices.Sorted(maps.Keys(ends)), ", ")
+			return apierror.Invalid("Container cannot be created with multiple network endpoints: %s", names)
 		}
 	}
 
@@ -68,6 +69,19 @@ func (v Version) downgradeMount(m *mount.Mount) error {
 		return apierror.Invalid("BindOptions.ReadOnlyForceRecursive needs API v1.44 or newer")
 	}
 	return nil
+}
+
+// DowngradeUpdate clears the fields of a container's update that are newer than v, and warns of those that were set.
+func (v Version) DowngradeUpdate(u *container.UpdateConfig) (warnings []string) {
+	if v.Since(40) {
+		return nil
+	}
+
+	if u.PidsLimit != nil && *u.PidsLimit != 0 { // such clients could not omit the field
+		warnings = append(warnings, "PidsLimit is ignored: changing it needs API v1.40 or newer")
+	}
+	u.PidsLimit = nil
+	return warnings
 }
 
 // DowngradeService clears the fields of a service spec that are newer than v.

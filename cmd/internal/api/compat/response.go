@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/system"
 )
 
 // moby's Go types are newer than the API version that minictl announces. This file adds back the fields that API 1.51
@@ -23,7 +24,13 @@ import (
 type Container struct {
 	container.InspectResponse
 	GraphDriver     graphDriver
+	Config          *legacyConfig
 	NetworkSettings *legacyNetworkSettings
+}
+
+type legacyConfig struct {
+	*container.Config
+	MacAddress network.HardwareAddr `json:",omitempty"`
 }
 
 // graphDriver describes layer storage, as docker does for containerd's image store.
@@ -70,12 +77,15 @@ func addLegacyAliases(info container.InspectResponse) {
 }
 
 // Container adds the legacy fields to an inspect response. The network fields describe the default bridge.
-func (v Version) Container(info container.InspectResponse) Container {
+func (v Version) Container(info container.InspectResponse, requestedMAC network.HardwareAddr) Container {
 	if !v.Since(45) {
 		addLegacyAliases(info)
 	}
 
 	out := Container{InspectResponse: info, GraphDriver: graphDriver{Name: info.Driver}}
+	if info.Config != nil {
+		out.Config = &legacyConfig{info.Config, requestedMAC}
+	}
 	if info.NetworkSettings == nil {
 		return out
 	}
@@ -193,6 +203,35 @@ func (v Version) Images(list []image.Summary, manifests bool) []ImageSummary {
 			one.VirtualSize = i.Size
 		}
 		out = append(out, one)
+	}
+	return out
+}
+
+// Info is the daemon's description with the fields of older versions.
+type Info struct {
+	system.Info
+	ContainerdCommit, RuncCommit, InitCommit commit
+	BridgeNfIptables, BridgeNfIp6tables      *bool `json:",omitempty"` // until 1.49, and always false
+}
+
+type commit struct {
+	ID       string
+	Expected string `json:",omitempty"` // until 1.48
+}
+
+// Info adds the legacy fields that v has to the daemon's description.
+func (v Version) Info(info system.Info) Info {
+	show := func(c system.Commit) commit {
+		if v.Since(49) {
+			return commit{ID: c.ID}
+		}
+		return commit{ID: c.ID, Expected: c.ID}
+	}
+
+	out := Info{Info: info}
+	out.ContainerdCommit, out.RuncCommit, out.InitCommit = show(info.ContainerdCommit), show(info.RuncCommit), show(info.InitCommit)
+	if !v.Since(50) {
+		out.BridgeNfIptables, out.BridgeNfIp6tables = new(false), new(false)
 	}
 	return out
 }

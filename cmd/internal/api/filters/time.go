@@ -56,3 +56,17 @@ type Span struct{ After, Before time.Time }
 func (s Span) Contains(t time.Time) bool {
 	return (s.After.IsZero() || t.After(s.After)) && (s.Before.IsZero() || t.Before(s.Before))
 }
+
+// StartAt narrows the span to the times after t.
+func (s *Span) StartAt(t time.Time) {
+	if t.After(s.After) {
+		s.After = t
+	}
+}
+
+// EndAt narrows the span to the times before t.
+func (s *Span) EndAt(t time.Time) {
+	if s.Before.IsZero() || t.Before(s.Before) {
+		s.Before = t
+	}
+}

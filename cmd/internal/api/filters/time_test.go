@@ -28,3 +28,14 @@ func FuzzTime(f *testing.F) {
 	f.Add("1700000000.000000001")
 	f.Fuzz(func(t *testing.T, s string) { _, _ = Time(s) })
 }
+
+func TestSpanOnlyNarrows(t *testing.T) {
+	var s Span
+	for _, n := range []int64{2, 3, 1} {
+		s.StartAt(time.Unix(n, 0))
+		s.EndAt(time.Unix(10-n, 0))
+	}
+	if s.After.Unix() != 3 || s.Before.Unix() != 7 {
+		t.Errorf("%v", s)
+	}
+}

@@ -20,6 +20,8 @@ type ContainerBackend interface {
 	ContainerCreate(ctx context.Context, name string, o api.CreateOptions, req container.CreateRequest) (container.CreateResponse, error)
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
+	// ContainerMAC returns the MAC address that was requested on the container's first network, or nil.
+	ContainerMAC(id string) network.HardwareAddr
 	// ContainerStart returns warnings for the user, or an errdefs.ErrNotModified if the container is already running.
 	ContainerStart(ctx context.Context, ref string) ([]string, error)
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error

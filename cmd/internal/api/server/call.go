@@ -2,11 +2,13 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"mime"
 	"net/http"
 	"net/url"
@@ -58,9 +60,9 @@ func (c *call) number(key string) (*int, error) {
 
 // size parses a terminal dimension, in characters.
 func (c *call) size(key, what string) (uint32, error) {
-	n, err := strconv.ParseUint(c.query.Get(key), 10, 32)
-	if err != nil {
-		return 0, apierror.Invalid("invalid resize %s %s: %v", what, quoted(c.query.Get(key)), errors.Unwrap(err))
+	n, err := strconv.ParseInt(c.text(key), 10, 64)
+	if err != nil || n < 0 || n > math.MaxUint32 {
+		return 0, apierror.Invalid("invalid resize %s %s: %v", what, quoted(c.text(key)), cmp.Or(errors.Unwrap(err), strconv.ErrRange))
 	}
 	return uint32(n), nil
 }
@@ -128,10 +130,10 @@ func (c *call) checkJSON() error {
 	}
 	kind, _, err := mime.ParseMediaType(ct)
 	if err != nil {
-		return apierror.Invalid("malformed Content-Type header (%s): %v", quoted(ct), err)
+		return apierror.Invalid("malformed Content-Type header (%s): %v", clip(ct), err)
 	}
 	if kind != "application/json" {
-		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", quoted(ct))
+		return apierror.Invalid("unsupported Content-Type header (%s): must be 'application/json'", clip(ct))
 	}
 	return nil
 }

@@ -6,11 +6,9 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
 // containerRoutes cover a container's life cycle and streams.
@@ -78,49 +76,6 @@ func networkOrder(h http.Header) (names []string) {
 	return names
 }
 
-// createBody extends the create request with the container-wide MAC address of API versions before 1.44.
-type createBody struct {
-	container.CreateRequest
-	MacAddress network.HardwareAddr
-}
-
-// request converts the body to the current form, with no nil parts.
-func (b *createBody) request() (container.CreateRequest, error) {
-	req := b.CreateRequest
-	if req.Config == nil {
-		return req, apierror.Invalid("config cannot be empty in order to create a container")
-	}
-	if req.HostConfig == nil {
-		req.HostConfig = &container.HostConfig{}
-	}
-	if req.NetworkingConfig == nil {
-		req.NetworkingConfig = &network.NetworkingConfig{}
-	}
-
-	if req.NetworkingConfig.EndpointsConfig == nil {
-		req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{}
-	}
-	if len(b.MacAddress) > 0 {
-		b.moveMAC(req)
-	}
-	return req, nil
-}
-
-// moveMAC puts the container's MAC address on the network that NetworkMode names, unless that has one of its own.
-func (b *createBody) moveMAC(req container.CreateRequest) {
-	mode := req.HostConfig.NetworkMode
-	if mode == "" {
-		mode = network.NetworkDefault
-	}
-	ends := req.NetworkingConfig.EndpointsConfig
-	if ends[string(mode)] == nil {
-		ends[string(mode)] = &network.EndpointSettings{}
-	}
-	if len(ends[string(mode)].MacAddress) == 0 {
-		ends[string(mode)].MacAddress = b.MacAddress
-	}
-}
-
 // containerCreate must answer 404 only for a missing image, because docker run responds to any 404 with a pull.
 func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 	name := c.text("name")
@@ -137,17 +92,19 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 		return apierror.Invalid("invalid JSON: got EOF while reading request body")
 	}
 
-	var body createBody
+	var body compat.CreateBody
 	if err := c.body(w, &body); err != nil {
 		return err
 	}
 
-	req, err := body.request()
+	req, err := body.Request()
 	if err != nil {
 		return err
 	}
 
-	o := api.CreateOptions{Platform: c.text("platform"), NetworkOrder: networkOrder(c.Header), FlatReadOnly: !c.since(44)}
+	o := api.CreateOptions{
+		Platform: c.text("platform"), NetworkOrder: networkOrder(c.Header), FlatReadOnly: !c.since(44), HostCgroupns: !c.since(41),
+	}
 	if err := c.version.DowngradeContainer(req); err != nil {
 		return err
 	}
@@ -170,7 +127,7 @@ func (s *server) containerInspect(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, c.version.Container(info))
+	return writeJSON(w, http.StatusOK, c.version.Container(info, s.Container.ContainerMAC(info.ID)))
 }
 
 // containerStart answers 204, or 304 when it runs already. The text of a failure decides docker run's exit code.

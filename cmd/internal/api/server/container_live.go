@@ -26,9 +26,7 @@ func (s *server) containerUpdate(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &u); err != nil {
 		return err
 	}
-	if u.PidsLimit != nil && *u.PidsLimit == 0 && !c.since(40) {
-		u.PidsLimit = nil // before API 1.40, clients could not omit the field
-	}
+	ignored := c.version.DowngradeUpdate(&u)
 
 	ctx, cancel := c.detached()
 	defer cancel()
@@ -38,7 +36,7 @@ func (s *server) containerUpdate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 
-	resp.Warnings = orEmpty(resp.Warnings)
+	resp.Warnings = orEmpty(append(resp.Warnings, ignored...))
 	return writeJSON(w, http.StatusOK, resp)
 }
 

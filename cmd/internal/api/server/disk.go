@@ -61,8 +61,12 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 	return writeJSON(w, http.StatusOK, out)
 }
 
+// measure leaves the kinds that are not wanted nil, which clients tell from empty.
 func (s *server) measure(ctx context.Context, wanted func(kind string) bool) (du diskUsage, err error) {
-	du = diskUsage{Volumes: []volume.Volume{}, BuildCache: []struct{}{}}
+	if wanted("build-cache") {
+		du.BuildCache = []struct{}{}
+	}
+
 	if wanted("image") {
 		if du.LayersSize, err = s.Image.LayersSize(ctx); err != nil {
 			return du, err
@@ -79,6 +83,7 @@ func (s *server) measure(ctx context.Context, wanted func(kind string) bool) (du
 	}
 	if wanted("volume") {
 		du.Volumes, err = s.Volume.VolumeUsage(ctx)
+		du.Volumes = orEmpty(du.Volumes)
 	}
 	return du, err
 }

@@ -57,7 +57,7 @@ func TestDowngrade(t *testing.T) {
 
 	for body, want := range map[string]string{
 		`{"Image":"box","HostConfig":{"Mounts":[{"Type":"bind","BindOptions":{"ReadOnlyForceRecursive":true}}]}}`: "ReadOnlyForceRecursive needs API v1.44 or newer",
-		`{"Image":"box","NetworkingConfig":{"EndpointsConfig":{"b":{},"a":null}}}`:                                "Container cannot be connected to network endpoints: a, b",
+		`{"Image":"box","NetworkingConfig":{"EndpointsConfig":{"b":{},"a":null}}}`:                                "Container cannot be created with multiple network endpoints: a, b",
 	} {
 		if w := create(43, body); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("1.43 %s: %d %s", body, w.Code, w.Body)

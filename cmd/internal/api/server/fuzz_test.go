@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
 // reachedBackend reports from a panic's stack whether a back end was called: a fake without an answer of its own panics, or
@@ -69,7 +70,7 @@ func FuzzRequest(f *testing.F) {
 // bodies are what each route's JSON is decoded into.
 func bodies() []any {
 	return []any{
-		&createBody{}, &container.ExecCreateRequest{}, &container.ExecStartRequest{}, &container.UpdateConfig{}, &container.Config{},
+		&compat.CreateBody{}, &container.ExecCreateRequest{}, &container.ExecStartRequest{}, &container.UpdateConfig{}, &container.Config{},
 		&network.CreateRequest{}, &network.ConnectRequest{}, &network.DisconnectRequest{}, &volume.CreateRequest{}, &registry.AuthConfig{},
 		&swarm.InitRequest{}, &swarm.JoinRequest{}, &swarm.NodeSpec{}, &api.ClusterInitRequest{}, &api.ClusterJoinRequest{},
 	}

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
@@ -215,8 +214,8 @@ func (s *server) checkPlatform(c *call, key, ref string) error {
 
 	has := ocispec.Platform{OS: info.Os, Architecture: info.Architecture, Variant: info.Variant, OSVersion: info.OsVersion}
 	if !platforms.Only(want).Match(has) {
-		return errdefs.ErrNotFound.WithMessage("image with reference " + ref +
-			" was found but does not provide the specified platform (" + platforms.Format(want) + ")")
+		return apierror.NotFound("image with reference %s was found but its platform (%s) does not match the specified platform (%s)",
+			ref, platforms.Format(has), platforms.Format(want))
 	}
 	return nil
 }

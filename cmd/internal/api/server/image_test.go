@@ -31,7 +31,7 @@ func TestImagePlatform(t *testing.T) {
 	}{
 		{"", http.StatusOK, "sha256:00"},
 		{`{"os":"linux","architecture":"arm64"}`, http.StatusOK, "sha256:00"},
-		{`{"os":"linux","architecture":"s390x"}`, http.StatusNotFound, "image with reference box was found but does not provide the specified platform (linux/s390x)"},
+		{`{"os":"linux","architecture":"s390x"}`, http.StatusNotFound, ") does not match the specified platform (linux/s390x)"},
 		{`linux/arm64`, http.StatusBadRequest, "invalid platform"}, {`{}`, http.StatusBadRequest, "invalid platform"},
 		{`{"os":"` + strings.Repeat("x", 1<<16) + `"}`, http.StatusBadRequest, "invalid platform"},
 		{`{"os":"../x","architecture":"y"}`, http.StatusBadRequest, "invalid platform"},

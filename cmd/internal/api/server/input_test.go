@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
 
 // newRequest makes a request without a network; a body is JSON.
@@ -70,7 +71,7 @@ func TestBadInput(t *testing.T) {
 		"blank body":        {"POST", "/containers/create", js, "  ", 400, "invalid JSON: got EOF while reading request body"},
 		"trailing":          {"POST", "/networks/create", js, `{"Name":"ab"} {}`, 400, "unexpected content after JSON"},
 		"trailing brace":    {"POST", "/networks/create", js, `{"Name":"ab"}}`, 400, "unexpected content after JSON"},
-		"text":              {"POST", "/networks/create", "text/plain", `{}`, 400, `unsupported Content-Type header ("text/plain"): must be 'application/json'`},
+		"text":              {"POST", "/networks/create", "text/plain", `{}`, 400, `unsupported Content-Type header (text/plain): must be 'application/json'`},
 		"form":              {"POST", "/containers/x/exec", "application/x-www-form-urlencoded", `{}`, 400, "unsupported Content-Type header"},
 		"no type":           {"POST", "/networks/create", "", `{}`, 400, "malformed Content-Type header"},
 		"bad type":          {"POST", "/networks/create", "a/b/c", `{}`, 400, "malformed Content-Type header"},
@@ -106,6 +107,7 @@ func TestBadInput(t *testing.T) {
 		"restart timeout": {"POST", "/containers/x/restart?t=x", "", "", 400, `invalid value "x" for "t"`},
 		"resize":          {"POST", "/containers/x/resize?h=a&w=1", "", "", 400, `invalid resize height "a": invalid syntax`},
 		"resize, missing": {"POST", "/exec/x/resize?h=1", "", "", 400, `invalid resize width "": invalid syntax`},
+		"resize, below 0": {"POST", "/exec/x/resize?h=-1&w=1", "", "", 400, `invalid resize height "-1": value out of range`},
 		"resize, range":   {"POST", "/exec/x/resize?h=1&w=4294967296", "", "", 400, `invalid resize width "4294967296": value out of range`},
 		"condition":       {"POST", "/containers/x/wait?condition=soon", "", "", 400, `invalid condition: "soon"`},
 		"no stream":       {"GET", "/containers/x/logs", "", "", 400, "Bad parameters: you must choose at least one stream"},
@@ -315,8 +317,8 @@ func FuzzBodies(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, v := range bodies() {
 			err := decodeJSON(io.LimitReader(strings.NewReader(string(b)), maxJSONBody), v)
-			if body, ok := v.(*createBody); ok && err == nil {
-				_, err = body.request()
+			if body, ok := v.(*compat.CreateBody); ok && err == nil {
+				_, err = body.Request()
 			}
 			if err != nil && httpStatus(err) != 400 {
 				t.Fatalf("%T: %d for %q: %v", v, httpStatus(err), b, err)

@@ -73,7 +73,7 @@ func (s *server) info(w http.ResponseWriter, c *call) error {
 		info.Warnings = warnings(info.Warnings, s.Doctor.Findings(c.Context()))
 	}
 	info.Warnings = append(info.Warnings, info.Swarm.Warnings...)
-	return writeJSON(w, http.StatusOK, info)
+	return writeJSON(w, http.StatusOK, c.version.Info(info))
 }
 
 // events streams until the back end closes its channel or the client disconnects. The back end must stop sending when

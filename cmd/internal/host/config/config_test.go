@@ -156,6 +156,7 @@ func TestRefusals(t *testing.T) {
 		{"no address", "", "-H tcp://", "want tcp://ADDRESS:PORT"},
 		{"plain to all", "", "-H tcp://0.0.0.0:2375", "whoever reaches it is root on this host: add --tlsverify with"},
 		{"plain to all, no address", "", "-H tcp://:2375", "whoever reaches it is root"},
+		{"plain to all, no scheme", "", "-H 0.0.0.0:2375", "--host tcp://0.0.0.0:2375: whoever reaches it is root"},
 		{"plain by name", "", "-H tcp://host1:2375", "whoever reaches it is root"},
 		{"plain, 6", "", "-H tcp://[::]:2375", "whoever reaches it is root"},
 		{"unverified", "", "-H tcp://0.0.0.0:2376 --tls", "add --tlsverify, or say --tlsverify=false"},

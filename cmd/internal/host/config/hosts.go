@@ -91,6 +91,10 @@ func (c Config) Listeners() ([]Host, error) {
 
 func parseHost(text string, secured bool) (Host, error) {
 	proto, addr, ok := strings.Cut(text, "://")
+	if !ok && listenable(text) { // dockerd's short form
+		proto, addr, ok = "tcp", text, true
+	}
+
 	h := Host{proto, addr}
 	switch {
 	case ok && proto == "unix":

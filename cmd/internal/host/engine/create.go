@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"strings"
 	"time"
 
@@ -123,6 +125,10 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		h = &mobycontainer.HostConfig{}
 	}
 
+	if h.CgroupnsMode == "" && !e.cfg.Host.CgroupV2 && (h.Privileged || o.HostCgroupns) {
+		h.CgroupnsMode = mobycontainer.CgroupnsModeHost // whatever the daemon's default: such containers expect to see the host's cgroups
+	}
+
 	warnings, err := e.completeConfig(c, h, img)
 	if err != nil {
 		return nil, nil, err
@@ -132,6 +138,7 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,
 	}
+	endpoints.InferMode(h, req.NetworkingConfig)
 	if err := e.resolveNamespaces(s); err != nil {
 		return nil, nil, err
 	}
@@ -156,8 +163,12 @@ func (e *Engine) newSpec(name string, o api.CreateOptions, req mobycontainer.Cre
 
 // completeConfig merges the image's and the daemon's defaults into a request, and validates the result.
 func (e *Engine) completeConfig(c *mobycontainer.Config, h *mobycontainer.HostConfig, img image.Image) ([]string, error) {
-	if err := container.ValidateShared(c, h); err != nil { // before the image's settings are merged in
+	if err := cmp.Or(container.ValidateShared(c, h), container.ValidateEnv(c.Env)); err != nil { // before the image's settings are merged in
 		return nil, err
+	}
+
+	if path.IsAbs(c.WorkingDir) {
+		c.WorkingDir = path.Clean(c.WorkingDir)
 	}
 
 	defaults := img.Config.Config

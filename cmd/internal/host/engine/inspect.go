@@ -78,6 +78,21 @@ func (e *Engine) ContainerInspect(ctx context.Context, ref string, size bool) (m
 	return r, nil
 }
 
+// ContainerMAC returns the MAC address that was requested on a container's first network, or nil.
+// A generated one does not count: a tool that recreates the container would pin it.
+func (e *Engine) ContainerMAC(id string) network.HardwareAddr {
+	c, err := e.cfg.Containers.Find(id)
+	if err != nil {
+		return nil
+	}
+
+	s := c.Spec()
+	if len(s.NetworkOrder) == 0 || s.Networks[s.NetworkOrder[0]] == nil {
+		return nil
+	}
+	return s.Networks[s.NetworkOrder[0]].MacAddress
+}
+
 // logPath returns the current log file, which docker shows only for the json-file driver.
 func (e *Engine) logPath(s *container.Spec) string {
 	if s.HostConfig.LogConfig.Type != container.LogJSON {

@@ -18,6 +18,9 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
+// labelTask marks the containers of services.
+const labelTask = "com.docker.swarm.task.id"
+
 // ContainerList implements docker ps.
 func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobycontainer.Summary, error) {
 	f := o.Filters
@@ -35,6 +38,10 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 		if err := mobycontainer.ValidateHealthStatus(mobycontainer.HealthStatus(s)); err != nil {
 			return nil, apierror.Invalid("invalid filter 'health=%s': %v", s, err)
 		}
+	}
+
+	if _, err := f.Bool("is-task"); err != nil {
+		return nil, err
 	}
 
 	bounds, err := e.listBounds(f)
@@ -67,7 +74,7 @@ func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
 		if err != nil {
 			return s, err
 		}
-		s.Before = c.Spec().Created
+		s.EndAt(c.Spec().Created)
 	}
 
 	for ref := range f["since"] {
@@ -75,15 +82,20 @@ func (e *Engine) listBounds(f api.Filters) (s filters.Span, err error) {
 		if err != nil {
 			return s, err
 		}
-		s.After = c.Spec().Created
+		s.StartAt(c.Spec().Created)
 	}
 	return s, nil
 }
 
 func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) bool {
 	ports := func(want string, have map[network.Port]bool) bool {
-		p, err := network.ParsePort(want)
-		return err == nil && have[p]
+		r, _ := network.ParsePortRange(want) // an invalid one has no protocol
+		for p := range have {
+			if p.Proto() == r.Proto() && r.Start() <= p.Num() && p.Num() <= r.End() {
+				return true
+			}
+		}
+		return false
 	}
 
 	published, exposed := map[network.Port]bool{}, map[network.Port]bool{}
@@ -122,12 +134,12 @@ func (e *Engine) matches(f api.Filters, s *container.Spec, st *state.Status) boo
 		f.Any("publish", func(v string) bool { return ports(v, published) }) &&
 		f.Any("expose", func(v string) bool { return ports(v, exposed) }) &&
 		f.Is("health", string(healthSummary(st).Status)) &&
-		f.Any("is-task", func(v string) bool { return v == "false" || v == "0" })
+		f.Any("is-task", func(v string) bool { return (v == "true" || v == "1") == (s.Config.Labels[labelTask] != "") })
 }
 
 func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summary {
 	r := mobycontainer.Summary{
-		ID: s.ID, Names: []string{"/" + s.Name}, Image: s.Image, ImageID: s.ImageID, Command: strings.Join(s.Args(), " "),
+		ID: s.ID, Names: []string{"/" + s.Name}, Image: s.Image, ImageID: s.ImageID, Command: commandLine(s.Args()),
 		Created: s.Created.Unix(), Labels: s.Config.Labels, State: st.State, Status: st.Text(time.Now()), Ports: []mobycontainer.PortSummary{},
 		NetworkSettings: &mobycontainer.NetworkSettingsSummary{Networks: endpointSettings(s, st)}, Mounts: e.mountPoints(s),
 		Health: healthSummary(st),
@@ -151,4 +163,15 @@ func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summ
 		return cmp.Or(cmp.Compare(a.PrivatePort, b.PrivatePort), cmp.Compare(a.PublicPort, b.PublicPort), a.IP.Compare(b.IP))
 	})
 	return r
+}
+
+// commandLine shows a command as docker ps does, with quotes round the arguments that have a space.
+func commandLine(args []string) string {
+	words := slices.Clone(args)
+	for i, w := range words {
+		if i > 0 && strings.Contains(w, " ") {
+			words[i] = "'" + w + "'"
+		}
+	}
+	return strings.Join(words, " ")
 }

@@ -80,7 +80,7 @@ func (e *Engine) addShared(s *container.Spec, w *oci.Input) (err error) {
 	}
 
 	// Only a pid 1 inherits orphans.
-	if h.Init != nil && *h.Init && (h.PidMode == "" || h.PidMode.IsPrivate()) {
+	if e.cfg.Defaults().UsesInit(h) && (h.PidMode == "" || h.PidMode.IsPrivate()) {
 		if w.Init, err = e.cfg.Init(filepath.Join(e.cfg.Root, "init")); err != nil {
 			return err
 		}
@@ -97,9 +97,9 @@ func (e *Engine) donor(what, ref string) (state.Status, container.Spec, error) {
 	st := c.Status()
 	switch {
 	case st.State == mobycontainer.StateRestarting:
-		err = apierror.Conflict("cannot join %s of a container %s: it is restarting, wait until the container is running", what, ref)
+		err = apierror.Conflict("failed to join %s namespace: container %s is restarting, wait until the container is running", what, c.ID)
 	case !st.Running():
-		err = apierror.Conflict("cannot join %s of a non running container: %s", what, ref)
+		err = apierror.Conflict("failed to join %s namespace: container %s is not running: start %s first", what, c.ID, c.Spec().Name)
 	}
 	return st, c.Spec(), err
 }

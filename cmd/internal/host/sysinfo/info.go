@@ -87,6 +87,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		Name:            cfg.NodeName,
 		ServerVersion:   cfg.Version,
 		DockerRootDir:   cfg.Root,
+		NFd:             openFiles(),
 		NGoroutines:     runtime.NumGoroutine(),
 		SystemTime:      time.Now().Format(time.RFC3339Nano),
 		KernelVersion:   kernelVersion(),
@@ -115,6 +116,12 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	sys.addRuntime(ctx, &i)
 	sys.countContainers(&i)
 	return i, nil
+}
+
+// openFiles counts the daemon's file descriptors.
+func openFiles() int {
+	open, _ := os.ReadDir("/proc/self/fd") // 0 says "unknown"
+	return len(open)
 }
 
 // addKernel fills in which limits and protections the kernel offers.

@@ -85,20 +85,22 @@ func (i *Images) span(ctx context.Context, f filters.Set) (s filters.Span, err e
 		if err != nil {
 			return s, err
 		}
-		s.Before = img.Created
+		s.EndAt(img.Created)
 	}
 	for ref := range f["since"] {
 		img, err := i.cfg.Store.Image(ctx, ref)
 		if err != nil {
 			return s, err
 		}
-		s.After = img.Created
+		s.StartAt(img.Created)
 	}
 
 	for u := range f["until"] {
-		if s.Before, err = filters.Until(u); err != nil {
+		until, err := filters.Until(u)
+		if err != nil {
 			return s, err
 		}
+		s.EndAt(until)
 	}
 	return s, nil
 }

@@ -1,0 +1,84 @@
+package compat
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+)
+
+// CreateBody is a request to create a container, with the forms that moby's types have dropped.
+type CreateBody struct {
+	container.CreateRequest
+	MacAddress   network.HardwareAddr
+	ExposedPorts map[network.PortRange]struct{}
+}
+
+// Request converts the body to the current form, with no nil parts.
+func (b *CreateBody) Request() (req container.CreateRequest, err error) {
+	req = b.CreateRequest
+	if req.Config == nil {
+		return req, apierror.Invalid("config cannot be empty in order to create a container")
+	}
+
+	req.HostConfig = cmp.Or(req.HostConfig, &container.HostConfig{})
+	req.NetworkingConfig = cmp.Or(req.NetworkingConfig, &network.NetworkingConfig{})
+	if req.NetworkingConfig.EndpointsConfig == nil {
+		req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{}
+	}
+
+	if req.ExposedPorts, err = singlePorts(b.ExposedPorts); err != nil {
+		return req, err
+	}
+	return req, moveMAC(b.MacAddress, req.HostConfig.NetworkMode, req.NetworkingConfig.EndpointsConfig)
+}
+
+// maxExposed is every port of TCP, UDP and SCTP. It bounds the work that a small request can cause.
+const maxExposed = 3 * (math.MaxUint16 + 1)
+
+func singlePorts(ranges map[network.PortRange]struct{}) (network.PortSet, error) {
+	if ranges == nil {
+		return nil, nil
+	}
+
+	ports, count := network.PortSet{}, 0
+	for r := range ranges {
+		if !r.IsValid() {
+			return nil, apierror.Invalid("invalid ExposedPorts: a port is empty")
+		}
+		for p := range r.All() {
+			if count++; count > maxExposed {
+				return nil, apierror.Invalid("invalid ExposedPorts: more than %d ports", maxExposed)
+			}
+			ports[p] = struct{}{}
+		}
+	}
+	return ports, nil
+}
+
+// moveMAC puts a container-wide MAC address on the only endpoint, or on the network mode's, unless that has one of its own.
+func moveMAC(mac network.HardwareAddr, mode container.NetworkMode, ends map[string]*network.EndpointSettings) error {
+	if len(mac) == 0 {
+		return nil
+	}
+
+	mode = cmp.Or(mode, network.NetworkDefault)
+	if len(ends) == 0 {
+		ends[string(mode)] = nil
+	}
+
+	bridge := func(m container.NetworkMode) bool { return m == network.NetworkDefault || m == network.NetworkBridge }
+	for key, set := range ends {
+		if on := container.NetworkMode(key); len(ends) == 1 || on == mode || bridge(on) && bridge(mode) {
+			ends[key] = cmp.Or(set, &network.EndpointSettings{})
+			if len(ends[key].MacAddress) == 0 {
+				ends[key].MacAddress = mac
+			}
+			return nil
+		}
+	}
+	return apierror.Invalid("cannot tell which network MacAddress is for: set it on an entry of EndpointsConfig")
+}
