@@ -20,7 +20,7 @@ import (
 // ProcessFiles calls fn with the root that a container's process sees, including volumes and tmpfs mounts. It returns
 // errdefs.ErrUnavailable if the process has exited.
 func (r *Runtime) ProcessFiles(id string, pid int, fn func(*tree.Root) error) error {
-	dir, err := processRoot(id, pid)
+	dir, err := processFile(id, pid, "root", unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return fmt.Errorf("open the container's root: %w: %w", err, errdefs.ErrUnavailable)
 	}
@@ -29,9 +29,9 @@ func (r *Runtime) ProcessFiles(id string, pid int, fn func(*tree.Root) error) er
 	return fn(root)
 }
 
-// processRoot opens /proc/PID/root. It first pins /proc/PID and checks its cgroup, because the PID may have been reused
+// processFile opens /proc/PID/name. It first pins /proc/PID and checks its cgroup, because the PID may have been reused
 // by a process whose root is the host's.
-func processRoot(id string, pid int) (*os.File, error) {
+func processFile(id string, pid int, name string, flags int) (*os.File, error) {
 	proc, err := os.Open("/proc/" + strconv.Itoa(pid))
 	if err != nil {
 		return nil, err
@@ -53,11 +53,11 @@ func processRoot(id string, pid int) (*os.File, error) {
 		return nil, fmt.Errorf("process %d is not the container's", pid)
 	}
 
-	root, err := unix.Openat(int(proc.Fd()), "root", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	fd, err = unix.Openat(int(proc.Fd()), name, flags|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	return os.NewFile(uintptr(root), "root"), nil
+	return os.NewFile(uintptr(fd), name), nil
 }
 
 // StoppedFiles calls fn with the root of a container that has no task, with binds mounted on top. The binds live in a

@@ -87,8 +87,7 @@ func TestFirstService(t *testing.T) {
 func TestVotingStack(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
-	const dockerSocket = "/var/run/docker.sock" // where the visualizer looks
-	hosts := three(t, l, "-H", "unix://"+lab.Socket, "-H", "unix://"+dockerSocket)
+	hosts := three(t, l)
 	client := l.Host("client")
 	file, err := os.ReadFile("testdata/docker-stack.yml")
 	if err != nil {

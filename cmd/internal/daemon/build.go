@@ -162,6 +162,7 @@ func (d *daemon) hostConfig() host.Config {
 		Relayed:    n.Proxy,
 		DefaultLog: cfg.Log,
 		Live:       func() config.Live { return *d.live.Load() },
+		Sockets:    socketPaths(d.api),
 		Halting:    d.halting,
 		Events:     eventlog.New(),
 		Init:       embedded.UnpackInit,

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"sync/atomic"
@@ -51,6 +52,12 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	d.live.Store(new(live(cfg)))
 	defer func() { err = errors.Join(err, d.close()) }()
 
+	// Containers that mount a socket need it when they are restored. Clients wait in its queue until then.
+	if d.api, err = listen(cfg, log); err != nil {
+		return err
+	}
+	defer func() { _ = closeAll(d.api) }() // unless serve has closed them
+
 	if err := d.build(ctx); err != nil {
 		return err
 	}
@@ -74,6 +81,7 @@ type daemon struct {
 	reload   func() (config.Live, error)
 	hangup   <-chan os.Signal
 	live     atomic.Pointer[config.Live]
+	api      []net.Listener
 	cluster  *cluster.Cluster
 	host     *host.Host
 	images   *images.Images

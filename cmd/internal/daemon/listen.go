@@ -41,6 +41,16 @@ func listen(cfg config.Config, log *slog.Logger) ([]net.Listener, error) {
 	return out, nil
 }
 
+// socketPaths returns the files of the unix sockets among listeners.
+func socketPaths(listeners []net.Listener) (paths []string) {
+	for _, l := range listeners {
+		if path := l.Addr().String(); filepath.IsAbs(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 func closeAll(listeners []net.Listener) error {
 	var errs []error
 	for _, l := range listeners {

@@ -26,11 +26,6 @@ func (d *daemon) serve(ctx context.Context) error {
 
 	handler := d.newAPI(o, webPage, keeper)
 
-	listeners, err := listen(d.cfg, d.log)
-	if err != nil {
-		return err
-	}
-
 	web := d.serveWeb(webPage)
 	if web != nil {
 		defer web.Close()
@@ -39,21 +34,21 @@ func (d *daemon) serve(ctx context.Context) error {
 	counts := metrics.NewCounts(d.reporter())
 	figures, err := d.serveMetrics(o, counts)
 	if err != nil {
-		return errors.Join(err, closeAll(listeners))
+		return err
 	}
 	if figures != nil {
 		defer figures.Close()
 	}
 
 	if err := writePidfile(d.cfg.Pidfile); err != nil {
-		return errors.Join(err, closeAll(listeners))
+		return err
 	}
 
 	d.cluster.Announcer.SetLabels(d.cfg.Labels)
 	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
 	g, gctx := errgroup.WithContext(ctx)
 	d.services.Events(gctx, h.Events.Publish)
-	for _, l := range listeners {
+	for _, l := range d.api {
 		g.Go(func() error { return server.Serve(gctx, d.log.With("component", "api"), l, handler) })
 	}
 
@@ -75,7 +70,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 
 	if err := lead(gctx, g, d.cluster, h, d.members, d.log); err != nil {
-		return errors.Join(err, closeAll(listeners))
+		return err
 	}
 
 	d.runTasks(gctx, g)

@@ -203,6 +203,7 @@ func (h *Host) buildCommands() {
 		Root:       cfg.Root,
 		ExecRoot:   cfg.ExecRoot,
 		NodeName:   cfg.NodeName,
+		Sockets:    cfg.Sockets,
 		Host:       cfg.Kernel,
 		DefaultLog: cfg.DefaultLog,
 		Defaults:   h.containerDefaults,

@@ -66,6 +66,7 @@ type Config struct {
 	Files   engine.Files
 	Images  Images
 	Volumes *volumes.Volumes
+	Sockets []string
 	Kernel  oci.Host
 	Init    func(dir string) (string, error)
 

@@ -50,7 +50,8 @@ step 'doctor finds nothing' soon minictl doctor
 
 page() { minictl exec "bbox$host" wget -qO- "http://10.9.9.$other:8080/" | grep 'It works'; }
 as_asked() { [ "$(minictl exec "bbox$host" cat /proc/1/oom_score_adj)" = 0 ]; }
-step 'run -p, --restart always' minictl run -d --restart always --stop-timeout 0 --name site -p 8080:80 --network ov_net1 httpd
+step 'run -p, --restart always' minictl run -d --restart always --stop-timeout 0 --name site -p 8080:80 --network ov_net1 \
+  -v /var/run/docker.sock:/docker.sock:ro httpd
 meet web
 step "the other host's page" soon page
 step 'oom_score_adj is 0' as_asked

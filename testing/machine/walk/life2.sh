@@ -2,6 +2,7 @@
 # by hand, and host 2 is a witness.
 restarted() { [ "$(running)" = site ]; }
 step 'restart policies hold' soon restarted
+step "docker's socket after a boot" has_api site
 signalled() { minictl inspect -f '{{.State.ExitCode}}' last | grep -x 5 && minictl run --rm -v seen:/seen busybox grep ' 0% packet loss' /seen/ping; }
 step 'its STOPSIGNAL came while there was a network' signalled
 
@@ -28,6 +29,7 @@ went_on() { [ "$(started)" = "$since" ]; }
 meet since
 step 'upgrade' dpkg -i minictl.deb
 step 'containers ran on' went_on
+step "docker's socket after the upgrade" has_api site
 step 'ping by name after the upgrade' soon minictl exec "bbox$host" ping -c 2 "bbox$other"
 step 'the service answers after the upgrade' soon serves shop:2
 meet upgraded

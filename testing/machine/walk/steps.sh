@@ -56,6 +56,9 @@ name_host() {
 has_address() { ip -o -4 addr show eth0 | grep -q 10.9.9; }
 load() { minictl load -q -i busybox.tar && minictl load -q -i httpd.tar; }
 
+# has_api CONTAINER asks the daemon through the container's /docker.sock.
+has_api() { minictl -H "unix:///proc/$(minictl inspect -f '{{.State.Pid}}' "$1")/root/docker.sock" ps; }
+
 # go_down reboot|poweroff ends a script.
 go_down() {
   finished=yes

@@ -49,6 +49,7 @@ type Files interface {
 	RootFS(ctx context.Context, id string, fn func(root string) error) error
 	ProcessFiles(id string, pid int, fn func(*tree.Root) error) error
 	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*tree.Root) error) error
+	RebindSocket(id string, pid int, source, target string, readOnly bool) error
 	Export(ctx context.Context, id string, w io.Writer) error
 	Changes(ctx context.Context, id string, hide func(path string) bool) ([]ctrd.Change, error)
 	Commit(ctx context.Context, id, imageID string, o imagestore.CommitOptions) (string, error)
@@ -63,8 +64,9 @@ type Images interface {
 // Config is what an [Engine] is built from.
 type Config struct {
 	Log        *slog.Logger
-	Root       string // the data directory
-	ExecRoot   string // a directory that a reboot empties
+	Root       string   // the data directory
+	ExecRoot   string   // a directory that a reboot empties
+	Sockets    []string // the paths at which the API is served
 	NodeName   string
 	Host       oci.Host
 	DefaultLog mobycontainer.LogConfig

@@ -31,7 +31,7 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 	}
 
 	for _, m := range requested {
-		if m.Type == mount.TypeBind && !m.Create {
+		if m := e.standIn(m); m.Type == mount.TypeBind && !m.Create {
 			if err := missingSource(m); err != nil {
 				return err
 			}
@@ -82,6 +82,7 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	}
 
 	for _, m := range s.Mounts {
+		m = e.standIn(m)
 		source := m.Source
 		if m.Type == mount.TypeVolume {
 			source = e.cfg.Volumes.Path(m.Name)

@@ -98,6 +98,7 @@ func (e *Engine) restoreRunning(ctx context.Context, c *inventory.Container) err
 		return nil
 	}
 
+	e.renewSockets(c.Spec(), c.Status().Pid)
 	e.cfg.Background.Go(func() { e.watch(c, task, exit, gone) })
 	return nil
 }
