@@ -75,7 +75,13 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 	if err != nil {
 		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
 	}
-	return ms.swarmNode(m, specs[m.ID], ms.tlsInfo(ctx)), nil
+
+	n := ms.swarmNode(m, specs[m.ID], ms.tlsInfo(ctx))
+	if n.ManagerStatus == nil && m.ID == ms.cfg.Cluster.Self().ID {
+		// Even without a vote this host takes a manager's commands, and its info says so. Clients then rely on this field.
+		n.ManagerStatus = &swarm.ManagerStatus{Reachability: swarm.ReachabilityReachable, Addr: m.Addr.String()}
+	}
+	return n, nil
 }
 
 // NodeUpdate changes a node's labels and availability, the only parts of its spec that users choose.
