@@ -15,6 +15,9 @@ import (
 // It lets requests in flight finish. A pool's connections would never close.
 const lastCall = time.Second
 
+// lingerPause is the interval at which linger looks at the service and the container.
+const lingerPause = 500 * time.Millisecond
+
 // stop withdraws the container from load balancing, drains its connections and stops it. It skips the drain if the
 // service was removed or the container is unhealthy.
 func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
@@ -31,13 +34,39 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	if missing, err := r.a.cfg.Balancer.Withdraw(patience, r.container); err != nil || len(missing) > 0 {
 		r.a.log.Warn("stopping a task that some hosts may still route to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
 	}
+	if r.reported.State == swarm.TaskStateRunning && r.why == "" {
+		r.linger(patience, t)
+	}
 	if r.served && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
 		drain(patience, o.pid, t.Grace())
 	}
 	cancel()
+	if err := ctx.Err(); err != nil {
+		return err // the next daemon goes on
+	}
 
 	r.served = false
 	return r.a.stopContainer(ctx, r.container)
+}
+
+// linger keeps a withdrawn container running for its service's stop delay, which a user may change meanwhile.
+func (r *runner) linger(ctx context.Context, t *object.Task) {
+	for began := time.Now(); time.Since(began) < r.a.stopDelay(ctx, t) && pause(ctx, lingerPause); {
+		if o, err := r.observe(ctx); err != nil || !o.alive() {
+			return
+		}
+	}
+}
+
+// stopDelay returns how long proxies may go on sending requests to a withdrawn task.
+func (a *Agent) stopDelay(ctx context.Context, t *object.Task) time.Duration {
+	s, err := a.service(ctx, t.Service)
+	if err != nil || s == nil {
+		return 0
+	}
+
+	delay, _ := object.StopDelay(s.Spec.Labels) // the API refuses invalid ones
+	return delay
 }
 
 // prolongsOutage reports whether no replica of t's service serves, while something waits for t to end: a successor, or

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 	"github.com/minictl/minictl/runtime/volume"
@@ -40,6 +41,10 @@ func check(s *swarm.ServiceSpec) error {
 		if err := part(s); err != nil {
 			return err
 		}
+	}
+
+	if _, err := object.StopDelay(s.Labels); err != nil {
+		return rpcError(invalidArgument, "%v", err)
 	}
 	return nil
 }

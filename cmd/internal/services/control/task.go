@@ -34,12 +34,7 @@ func (c Reporter) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 		return nil, err
 	}
 
-	tasks, err := taskKind.all(ctx, c.Control, false)
-	if err != nil {
-		return nil, err
-	}
-
-	details, err := c.details(ctx, tasks)
+	tasks, details, err := c.currentTasks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +47,32 @@ func (c Reporter) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 	}
 	slices.SortFunc(out, func(a, b swarm.Task) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
+}
+
+// catchUp is how long a list of tasks waits for the leader.
+const catchUp = time.Second
+
+// currentTasks reads the local replica, or asks the leader if that lags behind the routes. Otherwise a proxy that polls during
+// an update could see a replica gone and its successor not yet there, and have no server until its next poll.
+func (c Reporter) currentTasks(ctx context.Context) ([]*object.Task, taskDetails, error) {
+	tasks, err := taskKind.all(ctx, c.Control, false)
+	if err != nil {
+		return nil, taskDetails{}, err
+	}
+
+	details, err := c.details(ctx, tasks)
+	if err != nil || !slices.ContainsFunc(tasks, details.facts.Overtaken) {
+		return tasks, details, err
+	}
+
+	brief, cancel := context.WithTimeout(ctx, catchUp)
+	defer cancel()
+	if fresh, err := taskKind.all(brief, c.Control, true); err == nil {
+		tasks = fresh
+	}
+
+	details, err = c.details(ctx, tasks)
+	return tasks, details, err
 }
 
 // TaskInspect returns a task by ID, container name or ID prefix.
@@ -208,6 +229,9 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}
 	}
 
+	if len(t.Spec.Networks) == 0 {
+		return v // its address on the default bridge would lead to another container on every other host
+	}
 	for _, a := range st.Networks {
 		n, known := s.networks[a.Network]
 		if !known {

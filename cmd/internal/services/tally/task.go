@@ -57,6 +57,11 @@ func (f Facts) Outage(t *object.Task) string {
 	return ""
 }
 
+// Overtaken reports whether a task was withdrawn after its record was read, so that the leader may know of a successor.
+func (f Facts) Overtaken(t *object.Task) bool {
+	return !f.Leaderless && !f.hostDown(t) && t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == "" && f.unrouted(t)
+}
+
 // hostDown reports whether the task's host is dead, cut off or removed.
 func (f Facts) hostDown(t *object.Task) bool {
 	n, member := f.Nodes[t.Node]
