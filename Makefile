@@ -32,7 +32,7 @@ CARRIED := $(OUT)/carried.json
 BUILD   := GOARCH=$(GOARCH) $(GO) build -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := all
-.PHONY: all build toolchain shim daemon man completion install uninstall deb rpm release deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-traefik test-systems check fmt clean help
+.PHONY: all build toolchain shim daemon man completion install uninstall deb rpm release deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-apps test-systems check fmt clean help
 
 all: build man completion unit ## build, vet, and the tests that need no root
 
@@ -198,12 +198,10 @@ $(BUILDKIT):
 test-buildkit: test-deps build images bin/minictl-failpoint bin/cli-plugins/docker-compose $(BUILDKIT) ## builds by a real BuildKit, which is compiled first
 	PATH=$(CURDIR)/$(dir $(BUILDKIT)):$$PATH CI=true $(GO) test -tags $(TAGS) -run 'TestBuild$$' ./testing/e2e
 
-# Traefik's provider with its hundreds of packages, in a module of its own.
-TRAEFIK := bin/traefik/minictl-traefik
-$(TRAEFIK): ; $(GO) build -C testing/traefik -o $(CURDIR)/$@ .
-
-test-traefik: test-deps build images $(TRAEFIK) ## what Traefik's own swarm provider makes of services, compiled first
-	PATH=$(CURDIR)/$(dir $(TRAEFIK)):$$PATH CI=true $(GO) test -tags $(TAGS),traefik -count=1 -run 'TestTraefik' ./testing/e2e
+test-apps: deps build images server-images ## the real Traefik, Prometheus, etcd and Ansible on a cluster
+	@testing/deps.sh apps
+	for a in traefik prometheus etcd; do $(GO) run ./testing/images -program bin/apps/$$a -o bin/images/apps || exit 1; done
+	CI=true $(GO) test -tags $(TAGS),apps -count=1 -timeout 30m -v ./testing/apps
 
 unit: ## what needs no root
 	$(GO) vet -tags $(TAGS) ./...

@@ -19,6 +19,7 @@
 #   promtool        judges figures and alerts; unpacked
 #   java            ZooKeeper runs on it (the headless one; the longest of all if it is not there, 60 MB)
 # With the word systems: mmdebstrap and qemu, which make and run whole Debians.
+# With the word apps: Ansible, and unpacked into bin/apps its community.docker, Prometheus, etcd and conda-forge's Traefik.
 # With the word lists: apt's lists of packages, for those that testing/images downloads.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -45,6 +46,10 @@ if [ "${1:-}" = test ]; then
   need qemu-system-x86_64 qemu-system-x86
   [ -x /usr/lib/cni/bridge ] || missing+=(containernetworking-plugins)
 fi
+if [ "${1:-}" = apps ]; then
+  need ansible-playbook ansible-core
+  for module in docker jsondiff; do /usr/bin/python3 -c "import $module" 2>/dev/null || missing+=("python3-$module"); done
+fi
 if [ "${1:-}" = systems ]; then
   need mmdebstrap mmdebstrap
   need mke2fs e2fsprogs
@@ -65,7 +70,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 
 [ "${1:-}" != lists ] || [ "$(id -u)" != 0 ] || update
-[ "${1:-}" = test ] || exit 0
+[ "${1:-}" = test ] || [ "${1:-}" = apps ] || exit 0
 
 if ! command -v docker >/dev/null 2>&1 && [ ! -x bin/docker ]; then
   echo "unpacking the docker CLI"
@@ -82,6 +87,26 @@ unpack() {
   tmp=$(mktemp -d)
   (cd "$tmp" && apt -o APT::Sandbox::User=root "${archive[@]}" download "$@" >/dev/null && for deb in *.deb; do dpkg-deb -x "$deb" .; done)
 }
+
+if [ "$1" = apps ]; then
+  mkdir -p bin/apps/ansible_collections/community
+  if [ ! -d bin/apps/ansible_collections/community/docker ]; then
+    echo "unpacking Prometheus, etcd and community.docker"
+    unpack prometheus etcd-server ansible
+    cp "$tmp"/usr/bin/{prometheus,etcd} bin/apps/
+    mv "$tmp/usr/lib/python3/dist-packages/ansible_collections/community/docker" bin/apps/ansible_collections/community/
+    rm -rf "$tmp"
+  fi
+  if [ ! -x bin/apps/traefik ]; then
+    command -v micromamba >/dev/null || { echo "Debian has no Traefik: install micromamba, or copy Traefik 3 to bin/apps/traefik" >&2; exit 1; }
+    echo "unpacking Traefik"
+    tmp=$(mktemp -d)
+    micromamba create -q -y -p "$tmp/env" -c conda-forge 'traefik=3'
+    cp "$tmp/env/bin/traefik" bin/apps/
+    rm -rf "$tmp"
+  fi
+  exit 0
+fi
 
 # After "archive_of SUITE" unpack takes another release of Debian than this machine's, whose own lists stay as they are.
 archive=()

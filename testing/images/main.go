@@ -1,6 +1,6 @@
 // Command images writes busybox.tar and httpd.tar, the images of the tests and the tutorial, made from Debian's static
 // busybox. "docker load" and "minictl load" take them. With -servers it writes postgres.tar and nginx.tar instead, for
-// which it downloads Debian's packages.
+// which it downloads Debian's packages. With -program it writes an image of that program.
 package main
 
 import (
@@ -18,16 +18,17 @@ import (
 func main() {
 	dir := flag.String("o", "bin/images", "directory to write the images to")
 	servers := flag.Bool("servers", false, "write the images of PostgreSQL and nginx")
+	program := flag.String("program", "", "write an image of this `file`")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, *dir, *servers); err != nil {
+	if err := run(ctx, *dir, *program, *servers); err != nil {
 		fmt.Fprintln(os.Stderr, "images:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, dir string, servers bool) error {
+func run(ctx context.Context, dir, program string, servers bool) error {
 	bin, err := bake.FindBusybox(ctx, filepath.Join(dir, "busybox-static"))
 	if err != nil {
 		return err
@@ -41,6 +42,9 @@ func run(ctx context.Context, dir string, servers bool) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	if program != "" {
+		return saveProgram(ctx, dir, program, busybox)
+	}
 	if servers {
 		return saveServers(ctx, dir, busybox)
 	}
@@ -51,6 +55,14 @@ func run(ctx context.Context, dir string, servers bool) error {
 	}
 
 	return errors.Join(save(filepath.Join(dir, "busybox.tar"), busybox), save(filepath.Join(dir, "httpd.tar"), httpd))
+}
+
+func saveProgram(ctx context.Context, dir, file string, base bake.Image) error {
+	img, err := bake.Program(ctx, base, file)
+	if err != nil {
+		return err
+	}
+	return save(filepath.Join(dir, filepath.Base(file)+".tar"), img)
 }
 
 func saveServers(ctx context.Context, dir string, base bake.Image) error {

@@ -115,7 +115,9 @@ func fromDebian(ctx context.Context, pkg string, patterns []string, extra ...Fil
 	}
 
 	for _, f := range extra {
-		s.add(f)
+		if err := s.include(f); err != nil {
+			return nil, err
+		}
 	}
 	return Layer(slices.SortedFunc(maps.Values(s.files), func(a, b File) int { return strings.Compare(a.Path, b.Path) }))
 }
@@ -133,7 +135,7 @@ func (s selection) add(f File) {
 	s.files[f.Path] = f
 }
 
-// copy adds an unpacked file and whatever it loads.
+// copy includes an unpacked file.
 func (s selection) copy(from, to string) error {
 	if _, done := s.files[to]; done {
 		return nil
@@ -143,17 +145,22 @@ func (s selection) copy(from, to string) error {
 	if err != nil {
 		return err
 	}
-	s.add(File{Path: to, Mode: 0o755, Body: body})
+	return s.include(File{Path: to, Mode: 0o755, Body: body})
+}
 
-	libraries, err := loads(body)
+// include adds a file and whatever it loads.
+func (s selection) include(f File) error {
+	s.add(f)
+
+	libraries, err := loads(f.Body)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", to, err)
+		return fmt.Errorf("read %s: %w", f.Path, err)
 	}
 	for _, library := range libraries {
 		pattern := "lib/*-linux-*/" + path.Base(library)
 		found := append(s.glob(pattern), s.glob("usr/"+pattern)...)
 		if len(found) == 0 {
-			return fmt.Errorf("%s loads %s, which is in none of the packages", to, library)
+			return fmt.Errorf("%s loads %s, which is in none of the packages", f.Path, library)
 		}
 		if err := s.copy(found[0], library); err != nil {
 			return err
@@ -170,6 +177,10 @@ func loads(body []byte) ([]string, error) {
 	f, err := elf.NewFile(bytes.NewReader(body))
 	if err != nil {
 		return nil, err
+	}
+
+	if len(f.Sections) > 0 {
+		f.Sections[0].Type = elf.SHT_NULL // as it must be; in conda-forge's Traefik it poses as the dynamic section
 	}
 
 	paths, err := f.ImportedLibraries()

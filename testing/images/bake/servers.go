@@ -3,6 +3,8 @@ package bake
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 )
 
@@ -67,6 +69,24 @@ func Nginx(ctx context.Context, base Image) (Image, error) {
 
 	img := server(base, "nginx", layer)
 	img.Config.StopSignal = "SIGQUIT"
+	return img, nil
+}
+
+// Program builds an image that is named after a program, and has it as its entry point. The program may need only the C library.
+func Program(ctx context.Context, base Image, file string) (Image, error) {
+	body, err := os.ReadFile(file)
+	if err != nil {
+		return Image{}, err
+	}
+
+	name := filepath.Base(file)
+	layer, err := fromDebian(ctx, "libc6", nil, File{Path: "usr/bin/" + name, Mode: 0o755, Body: body})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake %s: %w", name, err)
+	}
+
+	img := server(base, name, layer)
+	img.Config.Entrypoint, img.Config.Cmd = img.Config.Cmd, nil
 	return img, nil
 }
 
