@@ -52,19 +52,25 @@ func (s *dockerCLI) readStack(names []string) (*stackfile.Stack, error) {
 
 	stack := &stackfile.Stack{Dir: dir, LookupEnv: os.LookupEnv}
 	for _, name := range names {
-		if name != "-" {
-			stack.AddFile(name)
-			continue
+		if name == "-" {
+			err = s.addInput(stack)
+		} else {
+			err = stack.AddFile(name)
 		}
-
-		text, err := io.ReadAll(s.c.In)
 		if err != nil {
-			return nil, fmt.Errorf("read the stack file: %w", err)
+			return nil, err
 		}
-		s.c.In = streams.NewIn(io.NopCloser(bytes.NewReader(text)))
-		stack.Add("standard input", text)
 	}
 	return stack, nil
+}
+
+func (s *dockerCLI) addInput(stack *stackfile.Stack) error {
+	text, err := io.ReadAll(s.c.In)
+	if err != nil {
+		return fmt.Errorf("read the stack file: %w", err)
+	}
+	s.c.In = streams.NewIn(io.NopCloser(bytes.NewReader(text)))
+	return stack.Add("standard input", text)
 }
 
 // nameForbidden adds the keys to the error of stack config, which only says that some are forbidden.

@@ -1,13 +1,12 @@
 // Package stackfile finds where docker's loader changes the meaning of a stack file without saying so.
 //
-// It only reports. The loader still decides what is deployed, so a file means the same from every client. Malformed input is
-// passed over here, because the loader refuses it with its own messages.
+// It only reports. The loader still decides what is deployed, so a file means the same from every client. Invalid keys are
+// passed over here, because the loader refuses them with its own messages.
 package stackfile
 
 import (
 	"bytes"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 
@@ -33,18 +32,24 @@ type file struct {
 }
 
 // AddFile adds a file by its name.
-func (s *Stack) AddFile(name string) {
-	if info, err := os.Stat(name); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
-		s.unread = append(s.unread, name+" is a pipe, and is not checked for keys that stacks drop: use -c - instead")
+func (s *Stack) AddFile(name string) error {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() && !info.IsDir() { // it can be read only once
+		s.unread = append(s.unread, name+" is not a regular file, and is not checked for keys that stacks drop: use -c - instead")
+		return nil
 	}
-	s.Add(name, readAgain(name))
+
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	return s.Add(name, text)
 }
 
 // Add adds a file's content.
-func (s *Stack) Add(name string, text []byte) {
+func (s *Stack) Add(name string, text []byte) error {
 	written, err := loader.ParseYAML(text)
 	if err != nil {
-		return
+		return fmt.Errorf("%s: %w", name, err)
 	}
 
 	expanded, err := interpolation.Interpolate(written, interpolation.Options{LookupValue: s.LookupEnv})
@@ -52,6 +57,7 @@ func (s *Stack) Add(name string, text []byte) {
 		expanded = nil
 	}
 	s.files = append(s.files, file{name, text, node{value: written}, node{value: expanded}})
+	return nil
 }
 
 // Warnings says what the loader will drop, or read differently from compose. They never contain a variable's value.

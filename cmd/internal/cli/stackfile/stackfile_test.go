@@ -12,7 +12,7 @@ import (
 func stack(dir string, files ...string) *Stack {
 	s := &Stack{Dir: dir, LookupEnv: func(name string) (string, bool) { return "127.0.0.1", name == "SET" }}
 	for _, text := range files {
-		s.Add("stack.yml", []byte(text))
+		_ = s.Add("stack.yml", []byte(text)) // the fuzzer's are not all YAML
 	}
 	return s
 }
@@ -55,7 +55,7 @@ var samples = map[string]string{
 	web("") + "---\n" + web(""):               "only the first YAML document",
 	web(`command: "$B ${A} $B $$C ${SET}"`):   "become empty: A, B.",
 	web(`command: "${A:-} ${B-x} ${C:?why}"`): "",
-	web(`command: "${A:-${SET}}"`):            "in the default of A",
+	web(`command: "${A:-${SET}}"`):            "the default of A is taken literally",
 	web(`environment: [A]`) + "# $B\nx-c: $C": "",
 }
 

@@ -24,8 +24,8 @@ func (s *Stack) unsetVariables() (out []string) {
 
 	var unread, empty []string
 	for _, u := range s.uses() {
-		if variable.MatchString(u.fallback) {
-			out = append(out, fmt.Sprintf("%s: stacks do not expand variables in the default of %s", u.path, u.name))
+		if strings.Contains(u.fallback, "$") {
+			out = append(out, fmt.Sprintf("%s: the default of %s is taken literally: stacks expand neither variables nor $$ there", u.path, u.name))
 		}
 
 		switch _, set := s.LookupEnv(u.name); {
