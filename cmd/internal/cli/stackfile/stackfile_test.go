@@ -51,12 +51,12 @@ var samples = map[string]string{
 	`networks: {default: {external: false, internal: true}}`:       "",
 	`networks: {default: {ipam: {config: [{subnet: 10.0.0.0}]}}}`:  "ipam.config.0.subnet",
 
-	"---\n" + web("") + "---\n":               "",
-	web("") + "---\n" + web(""):               "only the first YAML document",
-	web(`command: "$B ${A} $B $$C ${SET}"`):   "become empty: A, B.",
-	web(`command: "${A:-} ${B-x} ${C:?why}"`): "",
-	web(`command: "${A:-${SET}}"`):            "the default of A is taken literally",
-	web(`environment: [A]`) + "# $B\nx-c: $C": "",
+	"---\n" + web("") + "---\n":                         "",
+	web("") + "---\n" + web(""):                         "only the first YAML document",
+	web(`command: "$B ${A} $B $$C ${SET}"`):             "become empty: A, B.",
+	web(`command: "${A:-} ${B-$2y$05$hash} ${C:?why}"`): "",
+	web(`command: "${A:-${SET}}"`):                      "the default of A is taken literally",
+	web(`environment: [A]`) + "# $B\nx-c: $C":           "",
 }
 
 func TestWarnings(t *testing.T) {

@@ -24,7 +24,7 @@ func (s *Stack) unsetVariables() (out []string) {
 
 	var unread, empty []string
 	for _, u := range s.uses() {
-		if strings.Contains(u.fallback, "$") {
+		if strings.Contains(u.fallback, "${") || strings.Contains(u.fallback, "$$") {
 			out = append(out, fmt.Sprintf("%s: the default of %s is taken literally: stacks expand neither variables nor $$ there", u.path, u.name))
 		}
 

@@ -16,6 +16,7 @@ import (
 // pinning is the outcome of pin.
 type pinning struct {
 	resolved string // see object.Service.Resolved
+	inferred []swarm.Platform
 	warnings []string
 }
 
@@ -26,9 +27,10 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 	r, follows := c.chooseImage(ctx, spec, was, auth)
 	task.ContainerSpec.Image = r.Ref
 
+	asked := placementOf(task).Platforms
 	if r.Ref == imageOf(was) {
 		// Stack files carry no platforms. An unchanged one must not count as an update.
-		if p := was.Spec.TaskTemplate.Placement; p != nil && len(placementOf(task).Platforms) == 0 {
+		if p := was.Spec.TaskTemplate.Placement; p != nil && len(asked) == 0 {
 			restrict(task, p.Platforms)
 		}
 	} else {
@@ -36,6 +38,9 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 	}
 
 	var out pinning
+	if len(asked) == 0 {
+		out.inferred = placementOf(task).Platforms
+	}
 	if follows {
 		out.resolved = r.Ref
 	}
@@ -88,6 +93,16 @@ func placementOf(task *swarm.TaskSpec) swarm.Placement {
 		return swarm.Placement{}
 	}
 	return *task.Placement
+}
+
+// asSent returns a service's spec without the platforms that pin has added.
+func asSent(s *object.Service) swarm.ServiceSpec {
+	spec := s.Spec
+	if p := placementOf(&spec.TaskTemplate); len(s.Inferred) > 0 && slices.Equal(p.Platforms, s.Inferred) {
+		p.Platforms = nil
+		spec.TaskTemplate.Placement = &p
+	}
+	return spec
 }
 
 // restrict keeps a task off the platforms that its image lacks. If none of its own remain, it gets the image's.

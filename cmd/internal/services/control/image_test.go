@@ -100,7 +100,15 @@ func TestPlatformsFollowTheImage(t *testing.T) {
 		if _, err := c.ServiceUpdate(t.Context(), "web", inspect(t, c, "web").Version.Index, s, api.ServiceOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(inspect(t, c, "web").Spec.TaskTemplate.Placement.Platforms); got != step.want {
+		if shown := inspect(t, c, "web").Spec.TaskTemplate.Placement.Platforms; (shown == nil) != (step.asked == "") {
+			t.Errorf("%+v: the API shows %v", step, shown)
+		}
+
+		stored, err := serviceKind.one(t.Context(), c, "web")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(stored.Spec.TaskTemplate.Placement.Platforms); got != step.want {
 			t.Errorf("%+v: %s", step, got)
 		}
 	}

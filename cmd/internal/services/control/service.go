@@ -34,7 +34,8 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	pinned := c.pin(ctx, &spec, nil, o.RegistryAuth)
 	now := time.Now().UTC()
 	s := &object.Service{
-		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth, Resolved: pinned.resolved,
+		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Version: 1, Auth: o.RegistryAuth,
+		Resolved: pinned.resolved, Inferred: pinned.inferred,
 	}
 	if isJob(&spec) {
 		s.Job = &swarm.JobStatus{LastExecution: now}
@@ -48,7 +49,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 
 // checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
 func checkRunnable(s *swarm.ServiceSpec, was *object.Service) error {
-	if was != nil && sameJSON(was.Spec.TaskTemplate, s.TaskTemplate) {
+	if was != nil && sameJSON(asSent(was).TaskTemplate, s.TaskTemplate) {
 		return nil
 	}
 
@@ -131,12 +132,12 @@ func (c *Control) ServiceUpdate(
 		was = others[i]
 		others = slices.Delete(others, i, i+1)
 
-		requested := change{spec: spec, auth: auth, resolved: pinned.resolved}
+		requested := change{spec: spec, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred}
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, rollback: true}
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.Inferred, rollback: true}
 			if conds, err = c.networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
 			}
@@ -167,6 +168,7 @@ type change struct {
 	spec     swarm.ServiceSpec
 	auth     string
 	resolved string
+	inferred []swarm.Platform
 	rollback bool // spec is the previous spec
 }
 
@@ -174,7 +176,7 @@ type change struct {
 // write, so that a waiting client does not mistake the previous update's completion for this one's.
 func (c change) apply(was *object.Service, now time.Time) (next *object.Service, replaces bool) {
 	s := *was
-	s.Spec, s.Auth, s.Resolved = c.spec, c.auth, c.resolved
+	s.Spec, s.Auth, s.Resolved, s.Inferred = c.spec, c.auth, c.resolved, c.inferred
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.Version, s.Updated = was.Version+1, now
 	if was.Job != nil {

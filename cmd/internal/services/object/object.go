@@ -50,6 +50,9 @@ type Service struct {
 	// Resolved is the last image reference that the daemon pinned from a tag. While the spec has it, a forced update
 	// resolves the tag again.
 	Resolved string `json:"resolved,omitempty"`
+	// Inferred are the platforms that the daemon added to a spec that had none. The API leaves them out, because tools compare
+	// a service with what they sent.
+	Inferred []swarm.Platform `json:"inferred,omitempty"`
 
 	// Auth is the X-Registry-Auth value for pulling the image. The API never returns it.
 	Auth         string `json:"auth,omitempty"`
