@@ -15,6 +15,18 @@ type CreateBody struct {
 	container.CreateRequest
 	MacAddress   network.HardwareAddr
 	ExposedPorts map[network.PortRange]struct{}
+	HostConfig   struct {
+		container.HostConfig
+		KernelMemory, KernelMemoryTCP int64
+	}
+}
+
+// Warnings names the settings that Request leaves out.
+func (b *CreateBody) Warnings() []string {
+	if b.HostConfig.KernelMemory <= 0 && b.HostConfig.KernelMemoryTCP <= 0 {
+		return nil
+	}
+	return []string{"KernelMemory and KernelMemoryTCP are ignored, because Linux has deprecated these limits: use --memory"}
 }
 
 // Request converts the body to the current form, with no nil parts.
@@ -24,7 +36,7 @@ func (b *CreateBody) Request() (req container.CreateRequest, err error) {
 		return req, apierror.Invalid("config cannot be empty in order to create a container")
 	}
 
-	req.HostConfig = cmp.Or(req.HostConfig, &container.HostConfig{})
+	req.HostConfig = &b.HostConfig.HostConfig
 	req.NetworkingConfig = cmp.Or(req.NetworkingConfig, &network.NetworkingConfig{})
 	if req.NetworkingConfig.EndpointsConfig == nil {
 		req.NetworkingConfig.EndpointsConfig = map[string]*network.EndpointSettings{}

@@ -117,7 +117,7 @@ func (s *server) containerCreate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 
-	res.Warnings = orEmpty(res.Warnings)
+	res.Warnings = orEmpty(append(res.Warnings, body.Warnings()...))
 	return writeJSON(w, http.StatusCreated, res)
 }
 
