@@ -157,10 +157,10 @@ gotest = CI=true $(GO) run gotest.tools/gotestsum@v1.13.0 --format pkgname-and-t
   --post-run-command 'testing/durations.sh bin/test/$(1)' -- -tags $(TAGS) -vet=off -count=1 -timeout 45m -parallel 5
 
 # One after the other: on two cores, the race detector would starve the labs.
-test: ## vet, test-cluster, race and norace, as root; durations are left in bin/test
-	$(MAKE) -j1 --keep-going vet test-cluster race norace
+test: ## vet, race and norace, as root; durations are left in bin/test
+	$(MAKE) -j1 --keep-going vet race norace
 
-.PHONY: vet norace test-cluster
+.PHONY: vet norace
 vet:
 	for a in amd64 arm64; do GOARCH=$$a $(GO) vet -tags $(TAGS) ./... || exit 1; done
 
@@ -171,11 +171,6 @@ race: test-deps build images ## the tests of the packages with locks, under the 
 	packages=$$(GO=$(GO) testing/packages.sh race -tags $(TAGS)) && \
 	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(call gotest,race) -race -gcflags=golang.org/x/crypto/scrypt=-race=false \
 	  -cpu 1 -p $$(($$(nproc) + 1)) $$packages
-
-# Most of these tests run hosts in real time, which take each other for dead when the detector or other tests slow them.
-test-cluster: test-deps ## package cluster by itself, and its simulation again under the race detector
-	$(call gotest,cluster) ./cluster
-	CGO_ENABLED=1 $(call gotest,cluster-race) -race -cpu 1 -run 'TestSimulation$$' ./cluster
 
 # The longest package begins first.
 norace: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the tests of all other packages, end-to-end tests included

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"slices"
@@ -18,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// host is a daemon's cluster in a test, on an address of its own of the loopback interface.
+// host is a daemon's cluster in a test, on an address of its own. It lives in a bubble.
 type host struct {
 	*Cluster
 	cfg  Config
@@ -31,8 +30,8 @@ type host struct {
 
 func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 	t.Helper()
-	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name)}
+	h := &host{addr: freeAddr(), applied: map[string]int{}, members: make(chan struct{}, 1)}
+	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}}
 	for _, f := range configure {
 		f(&h.cfg)
 	}
@@ -122,13 +121,6 @@ func (h *host) alive() string {
 	return strings.Join(names, " ")
 }
 
-// freePort is the control port on one of the 16 million loopback addresses: a port number that was free a moment ago may
-// be taken, for TCP or UDP, by whatever else runs here.
-func freePort(t *testing.T) netip.AddrPort {
-	t.Helper()
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(1 + rand.N(254)), byte(rand.N(256)), byte(1 + rand.N(254))}), ControlPort)
-}
-
 func testLog(t *testing.T, name string) *slog.Logger {
 	if os.Getenv("CLUSTER_TEST_LOG") == "" {
 		return slog.New(slog.DiscardHandler)
@@ -146,7 +138,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 func within(t *testing.T, bound time.Duration, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.After(bound)
-	tick := time.NewTicker(5 * time.Millisecond)
+	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		select {
@@ -162,115 +154,111 @@ func record(id, network string, last byte) Record {
 }
 
 func TestAloneNothingListensAndTheStoreWorks(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, "alone")
-	if h.View.Clustered() || h.Peers.Session() != nil {
-		t.Fatal("a fresh host is in a cluster")
-	}
+	bubble(t, func(t *testing.T) {
+		h := newHost(t, "alone")
+		if h.View.Clustered() || h.Peers.Session() != nil {
+			t.Fatal("a fresh host is in a cluster")
+		}
 
-	if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
-		t.Fatal(err)
-	}
-	if missing, err := h.Endpoints.Publish(t.Context(), []Record{record("e1", "a", 2)}, nil); err != nil || missing != nil {
-		t.Fatalf("publish alone: %v, %v", missing, err)
-	}
-	if m := h.View.Members(); len(m) != 1 || !m[0].Alive || !m[0].Voter || m[0].Name != "alone" || m[0].Endpoints != 1 || m[0].CPUs == 0 {
-		t.Errorf("members: %+v", m)
-	}
+		if _, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/a", Value: []byte(`{}`)}}}); err != nil {
+			t.Fatal(err)
+		}
+		if missing, err := h.Endpoints.Publish(t.Context(), []Record{record("e1", "a", 2)}, nil); err != nil || missing != nil {
+			t.Fatalf("publish alone: %v, %v", missing, err)
+		}
+		if m := h.View.Members(); len(m) != 1 || !m[0].Alive || !m[0].Voter || m[0].Name != "alone" || m[0].Endpoints != 1 || m[0].CPUs == 0 {
+			t.Errorf("members: %+v", m)
+		}
 
-	id, cluster := h.View.Self().ID, h.View.ID()
-	if err := h.Close(); err != nil {
-		t.Fatal(err)
-	}
+		id, cluster := h.View.Self().ID, h.View.ID()
+		if err := h.Close(); err != nil {
+			t.Fatal(err)
+		}
 
-	h.open(t)
-	if h.View.Self().ID != id || h.View.ID() != cluster {
-		t.Error("another identity after a restart")
-	}
-	if p, ok, err := store.Get(t.Context(), h.Replica.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
-		t.Errorf("after a restart: %+v, %v, %v", p, ok, err)
-	}
-	if got := h.Endpoints.Records("a"); len(got) != 1 || got[0].ID != "e1" || !got[0].Alive {
-		t.Errorf("own records after a restart: %+v", got)
-	}
+		h.open(t)
+		if h.View.Self().ID != id || h.View.ID() != cluster {
+			t.Error("another identity after a restart")
+		}
+		if p, ok, err := store.Get(t.Context(), h.Replica.Store(), "network/a", true); err != nil || !ok || string(p.Value) != "{}" {
+			t.Errorf("after a restart: %+v, %v, %v", p, ok, err)
+		}
+		if got := h.Endpoints.Records("a"); len(got) != 1 || got[0].ID != "e1" || !got[0].Alive {
+			t.Errorf("own records after a restart: %+v", got)
+		}
+	})
 }
 
 func TestInitJoinPublish(t *testing.T) {
-	t.Parallel()
-	a, b := newHost(t, "a"), newHost(t, "b")
-	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	a.init(t)
-	watch, err := b.Replica.Store().Watch(t.Context(), "network/")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	if first := <-watch; len(first) != 0 {
-		t.Fatalf("b begins with %v", first)
-	}
-	if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
-		t.Fatal(err)
-	}
-
-	start := time.Now()
-	b.join(t, a)
-	t.Logf("joined in %v", time.Since(start))
-	for _, h := range []*host{a, b} {
-		if got := h.alive(); got != "a b" {
-			t.Errorf("%s sees %q alive", h.cfg.Name, got)
+	bubble(t, func(t *testing.T) {
+		a, b := newHost(t, "a"), newHost(t, "b")
+		if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n1", Value: []byte(`{"name":"n1"}`)}}}); err != nil {
+			t.Fatal(err)
 		}
-		if l, ok := h.Replica.Leader(); !ok || l != a.View.Self().ID {
-			t.Errorf("%s: leader %s, %v", h.cfg.Name, l, ok)
+
+		a.init(t)
+		watch, err := b.Replica.Store().Watch(t.Context(), "network/")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
 
-	if got := b.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != a.addr.Addr() || got[0].Owner != a.View.Self().ID {
-		t.Errorf("b's records after joining: %+v", got)
-	}
-	if batch := <-watch; len(batch) != 1 || batch[0].Pair.Key != "network/n1" {
-		t.Errorf("b's watcher: %v", batch)
-	}
+		if first := <-watch; len(first) != 0 {
+			t.Fatalf("b begins with %v", first)
+		}
+		if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
+			t.Fatal(err)
+		}
 
-	start = time.Now()
-	missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", 3)}, nil)
-	if err != nil || len(missing) > 0 {
-		t.Fatalf("publish: %v, %v", missing, err)
-	}
+		b.join(t, a)
+		for _, h := range []*host{a, b} {
+			if got := h.alive(); got != "a b" {
+				t.Errorf("%s sees %q alive", h.cfg.Name, got)
+			}
+			if l, ok := h.Replica.Leader(); !ok || l != a.View.Self().ID {
+				t.Errorf("%s: leader %s, %v", h.cfg.Name, l, ok)
+			}
+		}
 
-	t.Logf("first publish in %v", time.Since(start))
-	start = time.Now()
-	const rounds = 50
-	for i := range rounds {
-		if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", byte(4+i))}, nil); err != nil || missing != nil {
+		if got := b.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != a.addr.Addr() || got[0].Owner != a.View.Self().ID {
+			t.Errorf("b's records after joining: %+v", got)
+		}
+		if batch := <-watch; len(batch) != 1 || batch[0].Pair.Key != "network/n1" {
+			t.Errorf("b's watcher: %v", batch)
+		}
+
+		missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", 3)}, nil)
+		if err != nil || len(missing) > 0 {
 			t.Fatalf("publish: %v, %v", missing, err)
 		}
-		if got := a.Endpoints.Records("n1"); len(got) != 2 || got[1].Address.As4()[3] != byte(4+i) {
-			t.Fatalf("a's records when b's publish returned: %+v", got)
+
+		const rounds = 50
+		for i := range rounds {
+			if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e2", "n1", byte(4+i))}, nil); err != nil || missing != nil {
+				t.Fatalf("publish: %v, %v", missing, err)
+			}
+			if got := a.Endpoints.Records("n1"); len(got) != 2 || got[1].Address.As4()[3] != byte(4+i) {
+				t.Fatalf("a's records when b's publish returned: %+v", got)
+			}
 		}
-	}
 
-	t.Logf("publish in %v", time.Since(start)/rounds)
-	if a.appliedCount("n1") != rounds+1 {
-		t.Errorf("a applied n1 %d times", a.appliedCount("n1"))
-	}
-	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+		if a.appliedCount("n1") != rounds+1 {
+			t.Errorf("a applied n1 %d times", a.appliedCount("n1"))
+		}
+		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
-	_, err = b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
-	if !errdefs.IsConflict(err) || !strings.Contains(fmt.Sprint(err), `"x"`) {
-		t.Errorf("conflict across hosts: %v", err)
-	}
+		_, err = b.Replica.Store().Txn(t.Context(), store.Txn{If: []store.Cond{{Key: "x"}}, Then: []store.Op{{Key: "x"}}})
+		if !errdefs.IsConflict(err) || !strings.Contains(fmt.Sprint(err), `"x"`) {
+			t.Errorf("conflict across hosts: %v", err)
+		}
 
-	if !slices.Equal([]string{"a", "b"}, names(a.View.Members())) {
-		t.Errorf("members %v", names(a.View.Members()))
-	}
+		if !slices.Equal([]string{"a", "b"}, names(a.View.Members())) {
+			t.Errorf("members %v", names(a.View.Members()))
+		}
+	})
 }
 
 func names(ms []Member) []string {

@@ -43,8 +43,8 @@ const storeName = "etcd://192.0.2.1:2379/minictl"
 // externalHost is a host whose daemon will be given an external store; open starts it.
 func externalHost(t *testing.T, name string, r *journaltest.Remote) *host {
 	t.Helper()
-	h := &host{addr: freePort(t), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: t.TempDir(), Name: name, Version: "test", Log: testLog(t, name)}
+	h := &host{addr: freeAddr(), applied: map[string]int{}, members: make(chan struct{}, 1)}
+	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}}
 	h.cfg.External = h.external(storeName, r)
 	return h
 }
@@ -76,289 +76,298 @@ func (h *host) reopen(t *testing.T) {
 
 // TestExternalFoundsOnce: hosts that start concurrently end up in one cluster with one store.
 func TestExternalFoundsOnce(t *testing.T) {
-	t.Parallel()
-	r := &journaltest.Remote{}
-	var hosts []*host
-	var wg, ready sync.WaitGroup
-	ready.Add(3)
+	bubble(t, func(t *testing.T) {
+		r := &journaltest.Remote{}
+		var hosts []*host
+		var wg, ready sync.WaitGroup
+		ready.Add(3)
 
-	for _, name := range []string{"a", "b", "c"} {
-		h := externalHost(t, name, r)
-		h.cfg.External.Dial = func() (external.Remote, error) { return &together{remote: remote{r}, ready: &ready}, nil }
-		hosts = append(hosts, h)
-		wg.Go(func() { h.open(t) })
-	}
-	wg.Wait()
-
-	for _, h := range hosts {
-		if !h.View.Clustered() || h.View.ID() != hosts[0].View.ID() || h.View.Epoch() != hosts[0].View.Epoch() {
-			t.Fatalf("%s is in cluster %s, a in %s", h.cfg.Name, h.View.ID(), hosts[0].View.ID())
+		for _, name := range []string{"a", "b", "c"} {
+			h := externalHost(t, name, r)
+			h.cfg.External.Dial = func() (external.Remote, error) { return &together{remote: remote{r}, ready: &ready}, nil }
+			hosts = append(hosts, h)
+			wg.Go(func() { h.open(t) })
 		}
-		if h.View.ExternalStore() != storeName {
-			t.Errorf("store is %q", h.View.ExternalStore())
+		wg.Wait()
+
+		for _, h := range hosts {
+			if !h.View.Clustered() || h.View.ID() != hosts[0].View.ID() || h.View.Epoch() != hosts[0].View.Epoch() {
+				t.Fatalf("%s is in cluster %s, a in %s", h.cfg.Name, h.View.ID(), hosts[0].View.ID())
+			}
+			if h.View.ExternalStore() != storeName {
+				t.Errorf("store is %q", h.View.ExternalStore())
+			}
+			eventually(t, h.cfg.Name+" sees all alive", func() bool { return h.alive() == "a b c" })
 		}
-		eventually(t, h.cfg.Name+" sees all alive", func() bool { return h.alive() == "a b c" })
-	}
 
-	a, b, c := hosts[0], hosts[1], hosts[2]
-	if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
-		t.Fatalf("publish: %v, %v", missing, err)
-	}
-
-	if got := c.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != b.addr.Addr() {
-		t.Errorf("c's records: %+v", got)
-	}
-
-	put(t, a, "network/n1", `{"name":"n1"}`)
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	for _, h := range hosts {
-		if !has(t, h, "network/n1", false) {
-			t.Errorf("%s has not got the network when a's Synced returned", h.cfg.Name)
+		a, b, c := hosts[0], hosts[1], hosts[2]
+		if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
+			t.Fatalf("publish: %v, %v", missing, err)
 		}
-	}
 
-	late := externalHost(t, "late", r)
-	late.open(t)
-	eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Endpoints.Records("n1")) == 1 })
+		if got := c.Endpoints.Records("n1"); len(got) != 1 || got[0].VTEP != b.addr.Addr() {
+			t.Errorf("c's records: %+v", got)
+		}
+
+		put(t, a, "network/n1", `{"name":"n1"}`)
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, h := range hosts {
+			if !has(t, h, "network/n1", false) {
+				t.Errorf("%s has not got the network when a's Synced returned", h.cfg.Name)
+			}
+		}
+
+		late := externalHost(t, "late", r)
+		late.open(t)
+		eventually(t, "late sees all alive and knows their endpoints", func() bool { return late.alive() == "a b c late" && len(late.Endpoints.Records("n1")) == 1 })
+	})
 }
 
 // TestExternalAway: without the store, a host keeps its replica, even across a restart, and commits nothing.
 func TestExternalAway(t *testing.T) {
-	t.Parallel()
-	a, b, r := externalPair(t)
-	put(t, a, "network/n1", "{}")
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b, r := externalPair(t)
+		put(t, a, "network/n1", "{}")
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
-	r.Down(true)
-	b.reopen(t)
-	if !has(t, b, "network/n1", false) {
-		t.Error("the replica is lost with the store")
-	}
+		r.Down(true)
+		b.reopen(t)
+		if !has(t, b, "network/n1", false) {
+			t.Error("the replica is lost with the store")
+		}
 
-	_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
-	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
-		t.Errorf("txn without the store: %v", err)
-	}
+		_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n2"}}})
+		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
+			t.Errorf("txn without the store: %v", err)
+		}
 
-	if err := b.Replica.StoreError(); !errdefs.IsUnavailable(err) {
-		t.Errorf("store error: %v", err)
-	}
+		if err := b.Replica.StoreError(); !errdefs.IsUnavailable(err) {
+			t.Errorf("store error: %v", err)
+		}
 
-	eventually(t, "the hosts see each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
-	if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
-		t.Errorf("publish without the store: %v, %v", missing, err)
-	}
+		eventually(t, "the hosts see each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
+		if missing, err := b.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil || missing != nil {
+			t.Errorf("publish without the store: %v, %v", missing, err)
+		}
 
-	r.Down(false)
-	eventually(t, "the store answers again", func() bool { return b.Replica.StoreError() == nil })
-	put(t, b, "network/n2", "{}")
+		r.Down(false)
+		eventually(t, "the store answers again", func() bool { return b.Replica.StoreError() == nil })
+		put(t, b, "network/n2", "{}")
+	})
 }
 
 // TestExternalComesLate: a host may start before the store, and before its own address.
 func TestExternalComesLate(t *testing.T) {
-	t.Parallel()
-	r := &journaltest.Remote{}
-	r.Down(true)
-	h := externalHost(t, "h", r)
-	h.open(t)
-	if h.View.Clustered() {
-		t.Fatal("a member of what is not there")
-	}
+	bubble(t, func(t *testing.T) {
+		r := &journaltest.Remote{}
+		r.Down(true)
+		h := externalHost(t, "h", r)
+		h.open(t)
+		if h.View.Clustered() {
+			t.Fatal("a member of what is not there")
+		}
 
-	_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
-	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
-		t.Errorf("txn before the store is there: %v", err)
-	}
+		_, err := h.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/n"}}})
+		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), storeName) {
+			t.Errorf("txn before the store is there: %v", err)
+		}
 
-	<-h.members // from Start
-	r.Down(false)
-	select {
-	case <-h.members:
-	case <-time.After(20 * time.Second):
-		t.Fatal("it never came in")
-	}
+		<-h.members // from Start
+		r.Down(false)
+		select {
+		case <-h.members:
+		case <-time.After(20 * time.Second):
+			t.Fatal("it never came in")
+		}
 
-	if !h.View.Clustered() || h.alive() != "h" {
-		t.Errorf("clustered %v, alive %q", h.View.Clustered(), h.alive())
-	}
+		if !h.View.Clustered() || h.alive() != "h" {
+			t.Errorf("clustered %v, alive %q", h.View.Clustered(), h.alive())
+		}
+	})
 }
 
 // TestExternalCloseWhileComingIn: a host that is still trying ends when it is told to.
 func TestExternalCloseWhileComingIn(t *testing.T) {
-	t.Parallel()
-	h := externalHost(t, "h", &journaltest.Remote{})
-	calls, trying := 0, make(chan struct{})
-	h.cfg.External.Advertise = func() (InitOptions, error) {
-		if calls++; calls == 2 {
-			close(trying)
+	bubble(t, func(t *testing.T) {
+		h := externalHost(t, "h", &journaltest.Remote{})
+		calls, trying := 0, make(chan struct{})
+		h.cfg.External.Advertise = func() (InitOptions, error) {
+			if calls++; calls == 2 {
+				close(trying)
+			}
+			if calls > 1 { // the next try is due before the end can be seen
+				<-time.After(enlistPause + enlistPause/2)
+			}
+			return InitOptions{}, errdefs.ErrUnavailable
 		}
-		if calls > 1 { // the next try is due before the end can be seen
-			<-time.After(enlistPause + enlistPause/2)
-		}
-		return InitOptions{}, errdefs.ErrUnavailable
-	}
 
-	c, err := Open(t.Context(), h.cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	<-trying
-	closed := make(chan error, 1)
-	go func() { closed <- c.Close() }()
-	select {
-	case err := <-closed:
+		c, err := Open(t.Context(), h.cfg)
 		if err != nil {
-			t.Error(err)
+			t.Fatal(err)
 		}
-	case <-time.After(20 * time.Second):
-		t.Fatal("it does not end")
-	}
+
+		<-trying
+		closed := make(chan error, 1)
+		go func() { closed <- c.Close() }()
+		select {
+		case err := <-closed:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatal("it does not end")
+		}
+	})
 }
 
 // TestExternalNeedsNoJoin: the commands for a cluster of raft's say what to do instead.
 func TestExternalNeedsNoJoin(t *testing.T) {
-	t.Parallel()
-	h, _, _ := externalPair(t)
-	_, _, token := h.Trust.Token(t.Context(), false)
-	for name, err := range map[string]error{"init": h.Membership.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Membership.Join(t.Context(), JoinOptions{}), "token": token} {
-		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--cluster-store "+storeName) {
-			t.Errorf("%s: %v", name, err)
+	bubble(t, func(t *testing.T) {
+		h, _, _ := externalPair(t)
+		_, _, token := h.Trust.Token(t.Context(), false)
+		for name, err := range map[string]error{"init": h.Membership.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Membership.Join(t.Context(), JoinOptions{}), "token": token} {
+			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--cluster-store "+storeName) {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
+	})
 }
 
 // TestExternalLeaveAndRemove: both delete all of a host's keys, and a host that left returns with a new identity.
 func TestExternalLeaveAndRemove(t *testing.T) {
-	t.Parallel()
-	a, b, r := externalPair(t)
-	c := externalHost(t, "c", r)
-	c.open(t)
+	bubble(t, func(t *testing.T) {
+		a, b, r := externalPair(t)
+		c := externalHost(t, "c", r)
+		c.open(t)
 
-	for _, h := range []*host{b, c} {
-		put(t, h, "address/n1/"+h.cfg.Name, `{"node":"`+string(h.View.Self().ID)+`"}`)
-	}
+		for _, h := range []*host{b, c} {
+			put(t, h, "address/n1/"+h.cfg.Name, `{"node":"`+string(h.View.Self().ID)+`"}`)
+		}
 
-	left := b.View.Self().ID
-	if err := b.Membership.Leave(t.Context(), false); err != nil {
-		t.Fatal(err)
-	}
-	if b.View.Clustered() || b.View.ExternalStore() != "" || b.View.Self().ID == left {
-		t.Errorf("after leaving: clustered %v, store %q", b.View.Clustered(), b.View.ExternalStore())
-	}
+		left := b.View.Self().ID
+		if err := b.Membership.Leave(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+		if b.View.Clustered() || b.View.ExternalStore() != "" || b.View.Self().ID == left {
+			t.Errorf("after leaving: clustered %v, store %q", b.View.Clustered(), b.View.ExternalStore())
+		}
 
-	put(t, b, "x", "alone")
-	eventually(t, "a sees b gone", func() bool { return a.alive() == "a c" && !has(t, a, node.Key(left), true) })
-	if has(t, a, "address/n1/b", true) || has(t, a, node.NameKey("b"), true) || has(t, a, "x", true) {
-		t.Error("b is still in the store, or has written to it")
-	}
-	if err := b.Membership.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("init between leaving and the next start: %v", err)
-	}
+		put(t, b, "x", "alone")
+		eventually(t, "a sees b gone", func() bool { return a.alive() == "a c" && !has(t, a, node.Key(left), true) })
+		if has(t, a, "address/n1/b", true) || has(t, a, node.NameKey("b"), true) || has(t, a, "x", true) {
+			t.Error("b is still in the store, or has written to it")
+		}
+		if err := b.Membership.Init(t.Context(), InitOptions{Advertise: b.addr}); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("init between leaving and the next start: %v", err)
+		}
 
-	b.reopen(t)
-	if got := b.alive(); !strings.Contains(got, "b") || b.View.ID() != a.View.ID() || has(t, b, "x", true) {
-		t.Errorf("b came again, sees %q", got)
-	}
+		b.reopen(t)
+		if got := b.alive(); !strings.Contains(got, "b") || b.View.ID() != a.View.ID() || has(t, b, "x", true) {
+			t.Errorf("b came again, sees %q", got)
+		}
 
-	gone := c.View.Self().ID
-	if err := a.Membership.Remove(t.Context(), "c", false); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("a live node was removed: %v", err)
-	}
+		gone := c.View.Self().ID
+		if err := a.Membership.Remove(t.Context(), "c", false); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("a live node was removed: %v", err)
+		}
 
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
+		if err := c.Close(); err != nil {
+			t.Fatal(err)
+		}
 
-	eventually(t, "c is seen dead", func() bool { return a.alive() == "a b" })
-	if err := a.Membership.Remove(t.Context(), "c", false); err != nil {
-		t.Fatal(err)
-	}
-	if has(t, a, node.Key(gone), true) || has(t, a, "address/n1/c", true) {
-		t.Error("c is still in the store")
-	}
+		eventually(t, "c is seen dead", func() bool { return a.alive() == "a b" })
+		if err := a.Membership.Remove(t.Context(), "c", false); err != nil {
+			t.Fatal(err)
+		}
+		if has(t, a, node.Key(gone), true) || has(t, a, "address/n1/c", true) {
+			t.Error("c is still in the store")
+		}
+	})
 }
 
 // TestExternalLeaveWhileAway needs force.
 func TestExternalLeaveWhileAway(t *testing.T) {
-	t.Parallel()
-	a, _, r := externalPair(t)
-	r.Down(true)
-	if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !a.View.Clustered() {
-		t.Errorf("leave: %v, clustered %v", err, a.View.Clustered())
-	}
-	if err := a.Membership.Leave(t.Context(), true); err != nil || a.View.Clustered() {
-		t.Errorf("leave by force: %v, clustered %v", err, a.View.Clustered())
-	}
+	bubble(t, func(t *testing.T) {
+		a, _, r := externalPair(t)
+		r.Down(true)
+		if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "--force") || !a.View.Clustered() {
+			t.Errorf("leave: %v, clustered %v", err, a.View.Clustered())
+		}
+		if err := a.Membership.Leave(t.Context(), true); err != nil || a.View.Clustered() {
+			t.Errorf("leave by force: %v, clustered %v", err, a.View.Clustered())
+		}
+	})
 }
 
 // TestExternalNameTaken: the second host of a name does not start, and is told what to do.
 func TestExternalNameTaken(t *testing.T) {
-	t.Parallel()
-	a, _, r := externalPair(t)
-	twin := externalHost(t, "a", r)
-	_, err := Open(t.Context(), twin.cfg)
-	if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "--node-name") {
-		t.Errorf("open: %v", err)
-	}
-	if got := a.alive(); got != "a b" {
-		t.Errorf("a sees %q", got)
-	}
+	bubble(t, func(t *testing.T) {
+		a, _, r := externalPair(t)
+		twin := externalHost(t, "a", r)
+		_, err := Open(t.Context(), twin.cfg)
+		if !errdefs.IsAlreadyExists(err) || !strings.Contains(err.Error(), "--node-name") {
+			t.Errorf("open: %v", err)
+		}
+		if got := a.alive(); got != "a b" {
+			t.Errorf("a sees %q", got)
+		}
+	})
 }
 
 // TestExternalNewAddress: a host that comes back with another address is found there.
 func TestExternalNewAddress(t *testing.T) {
-	t.Parallel()
-	a, b, _ := externalPair(t)
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
-	b.addr = freePort(t)
-	b.open(t)
-	eventually(t, "a knows b's new address", func() bool { return a.local.Known()[b.View.Self().ID].Addr == b.addr })
-	eventually(t, "both are alive", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
+	bubble(t, func(t *testing.T) {
+		a, b, _ := externalPair(t)
+		if err := b.Close(); err != nil {
+			t.Fatal(err)
+		}
+		b.addr = freeAddr()
+		b.open(t)
+		eventually(t, "a knows b's new address", func() bool { return a.local.Known()[b.View.Self().ID].Addr == b.addr })
+		eventually(t, "both are alive", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
+	})
 }
 
 // TestExternalChange: from one kind of store to another a host goes only when nothing gets lost, and is told the way.
 func TestExternalChange(t *testing.T) {
-	t.Parallel()
-	r, other := &journaltest.Remote{}, &journaltest.Remote{}
-	founded := externalHost(t, "other", other)
-	founded.open(t)
-	raft := newHost(t, "raft")
-	raft.init(t)
-	networks := newHost(t, "networks")
-	put(t, networks, "network/n1", `{"name":"n1"}`)
-	alone := newHost(t, "alone")
-	member := externalHost(t, "member", r)
-	member.open(t)
-	moved := externalHost(t, "moved", r)
-	moved.open(t)
-	never := externalHost(t, "never", &journaltest.Remote{})
-	never.cfg.External.Advertise = func() (InitOptions, error) { return InitOptions{}, errdefs.ErrUnavailable }
-	never.open(t)
+	bubble(t, func(t *testing.T) {
+		r, other := &journaltest.Remote{}, &journaltest.Remote{}
+		founded := externalHost(t, "other", other)
+		founded.open(t)
+		raft := newHost(t, "raft")
+		raft.init(t)
+		networks := newHost(t, "networks")
+		put(t, networks, "network/n1", `{"name":"n1"}`)
+		alone := newHost(t, "alone")
+		member := externalHost(t, "member", r)
+		member.open(t)
+		moved := externalHost(t, "moved", r)
+		moved.open(t)
+		never := externalHost(t, "never", &journaltest.Remote{})
+		never.cfg.External.Advertise = func() (InitOptions, error) { return InitOptions{}, errdefs.ErrUnavailable }
+		never.open(t)
 
-	for _, c := range []struct {
-		name  string
-		host  *host
-		store *External
-		want  string // of the error; empty: it starts
-	}{
-		{"from raft", raft, raft.external(storeName, r), "without --cluster-store, run `minictl cluster leave`"},
-		{"from a cluster of one with networks", networks, networks.external(storeName, r), "minictl network rm n1"},
-		{"from a cluster of one", alone, alone.external(storeName, r), ""},
-		{"to raft", member, nil, "start the daemon with --cluster-store"},
-		{"to another store", member, member.external("etcd://192.0.2.2:2379/minictl", other), "not certain that etcd://192.0.2.2:2379/minictl is the same store"},
-		{"to an empty store", member, member.external("etcd://192.0.2.2:2379/minictl", &journaltest.Remote{}), "not certain"},
-		{"to another address of the store", moved, moved.external("etcd://192.0.2.3:2379/minictl", r), ""},
-		{"to raft, never having been a member", never, nil, ""},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+		for _, c := range []struct {
+			name  string
+			host  *host
+			store *External
+			want  string // of the error; empty: it starts
+		}{
+			{"from raft", raft, raft.external(storeName, r), "without --cluster-store, run `minictl cluster leave`"},
+			{"from a cluster of one with networks", networks, networks.external(storeName, r), "minictl network rm n1"},
+			{"from a cluster of one", alone, alone.external(storeName, r), ""},
+			{"to raft", member, nil, "start the daemon with --cluster-store"},
+			{"to another store", member, member.external("etcd://192.0.2.2:2379/minictl", other), "not certain that etcd://192.0.2.2:2379/minictl is the same store"},
+			{"to an empty store", member, member.external("etcd://192.0.2.2:2379/minictl", &journaltest.Remote{}), "not certain"},
+			{"to another address of the store", moved, moved.external("etcd://192.0.2.3:2379/minictl", r), ""},
+			{"to raft, never having been a member", never, nil, ""},
+		} {
+			t.Log(c.name)
 			if err := c.host.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -371,7 +380,7 @@ func TestExternalChange(t *testing.T) {
 					t.Fatalf("open: %v, want %q", err, c.want)
 				}
 				c.host.open(t) // as before nothing is lost
-				return
+				continue
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -385,8 +394,8 @@ func TestExternalChange(t *testing.T) {
 			if cl.View.ExternalStore() != name || cl.View.Clustered() != (c.store != nil) {
 				t.Errorf("store %q, clustered %v", cl.View.ExternalStore(), cl.View.Clustered())
 			}
-		})
-	}
+		}
+	})
 }
 
 func FuzzDecodeClusterRecord(f *testing.F) {
@@ -400,11 +409,12 @@ func FuzzDecodeClusterRecord(f *testing.F) {
 
 // TestExternalNeedsNoRaftPeer: an address change runs ensureMember, which must not wait for a raft that does not exist.
 func TestExternalNeedsNoRaftPeer(t *testing.T) {
-	t.Parallel()
-	a, _, _ := externalPair(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	if a.roster.ensureMember(ctx); ctx.Err() != nil {
-		t.Error("still asking to become a raft peer")
-	}
+	bubble(t, func(t *testing.T) {
+		a, _, _ := externalPair(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		if a.roster.ensureMember(ctx); ctx.Err() != nil {
+			t.Error("still asking to become a raft peer")
+		}
+	})
 }

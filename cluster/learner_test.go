@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -13,7 +14,7 @@ import (
 // gone.
 func TestLearnerHasIt(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 		s.add(dir, 1, 0)

@@ -18,7 +18,7 @@ import (
 // records go within five seconds and return only with its daemon.
 func TestDaemonAway(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 
@@ -162,7 +162,7 @@ func TestDaemonAway(t *testing.T) {
 // records must be suspended until it returns, and an event from an earlier session must not restore them.
 func TestDeadBeforeJoining(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 
@@ -199,25 +199,26 @@ func TestDeadBeforeJoining(t *testing.T) {
 
 // TestFasterThanTheSession: a member is heard before this host's session is complete.
 func TestFasterThanTheSession(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	if missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
-		t.Fatal(missing, err)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		if missing, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "n", 2)}, nil); err != nil || missing != nil {
+			t.Fatal(missing, err)
+		}
 
-	s := b.Peers.SetSession(nil)
+		s := b.Peers.SetSession(nil)
 
-	b.Endpoints.SuspendRemote(t.Context())
-	b.Endpoints.MemberUp(string(a.View.Self().ID))
+		b.Endpoints.SuspendRemote(t.Context())
+		b.Endpoints.MemberUp(string(a.View.Self().ID))
 
-	// Wait until the event is handled. One signal may be buffered, and another may come from a batch in progress.
-	for range 3 {
-		b.Endpoints.NotifyMembers()
-		<-b.members
-	}
+		// Wait until the event is handled. One signal may be buffered, and another may come from a batch in progress.
+		for range 3 {
+			b.Endpoints.NotifyMembers()
+			<-b.members
+		}
 
-	b.lifecycle.server.setSession(s)
-	eventually(t, "a's records are shown", func() bool { r := b.Endpoints.Records("n"); return len(r) == 1 && r[0].Alive })
+		b.lifecycle.server.setSession(s)
+		eventually(t, "a's records are shown", func() bool { r := b.Endpoints.Records("n"); return len(r) == 1 && r[0].Alive })
+	})
 }
 
 // stop ends a daemon in good order, on a host that lives on.

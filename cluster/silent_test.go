@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cluster/raft"
@@ -35,7 +36,7 @@ func (s *simulation) addVoters(dir string, hosts int) {
 // of it.
 func TestRolesAreNews(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		told := map[string]int{} // how many voted when a host's daemon was told last
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}, changed: func(h *simHost) {
@@ -72,7 +73,7 @@ func TestRolesAreNews(t *testing.T) {
 // over to another and leaves.
 func TestLeaveSkipsSilentSuccessor(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 
@@ -100,7 +101,7 @@ func TestLeaveSkipsSilentSuccessor(t *testing.T) {
 // quorum.
 func TestLeaveBesideADead(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 		s.addVoters(dir, 3)
@@ -120,7 +121,7 @@ func TestLeaveBesideADead(t *testing.T) {
 // TestMemberSilentDuringJoin: the member that admits a host is not heard again. The host is alone as before, with a store.
 func TestMemberSilentDuringJoin(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -49,7 +50,7 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprintf("%d hosts, seed %d", nodes, seed), func(t *testing.T) {
 			dir := memDir(t)
 			var s *simulation
-			bubble(t, func(t *testing.T) { s = simulate(t, dir, seed, nodes) })
+			synctest.Test(t, func(t *testing.T) { s = simulate(t, dir, seed, nodes) })
 			s.linear(t) // outside: the search has a time limit, and in there time stands still
 		})
 	}

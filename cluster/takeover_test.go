@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -59,40 +60,41 @@ func agree(t *testing.T, hosts ...*host) {
 }
 
 func TestRecoverRefused(t *testing.T) {
-	t.Parallel()
-	a, b := newHost(t, "a"), newHost(t, "b")
-	says := func(h *host, want string) {
-		t.Helper()
-		_, err := h.Recovery.Recoverable(t.Context())
-		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", h.cfg.Name, err, want)
+	bubble(t, func(t *testing.T) {
+		a, b := newHost(t, "a"), newHost(t, "b")
+		says := func(h *host, want string) {
+			t.Helper()
+			_, err := h.Recovery.Recoverable(t.Context())
+			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v, want %q", h.cfg.Name, err, want)
+			}
+			if err := h.Recovery.Recover(t.Context()); !errdefs.IsFailedPrecondition(err) {
+				t.Errorf("%s recovers: %v", h.cfg.Name, err)
+			}
 		}
-		if err := h.Recovery.Recover(t.Context()); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("%s recovers: %v", h.cfg.Name, err)
+
+		says(a, "a cluster of its own")
+		a.init(t)
+		b.join(t, a)
+		epoch := a.View.Epoch()
+		says(a, "is the leader already")
+		says(b, "a is the leader and answers")
+		a.close(t)
+		says(b, "a") // it may be restarting
+		if b.View.Epoch() != epoch {
+			t.Errorf("epoch %s, was %s", b.View.Epoch(), epoch)
 		}
-	}
 
-	says(a, "a cluster of its own")
-	a.init(t)
-	b.join(t, a)
-	epoch := a.View.Epoch()
-	says(a, "is the leader already")
-	says(b, "a is the leader and answers")
-	a.close(t)
-	says(b, "a") // it may be restarting
-	if b.View.Epoch() != epoch {
-		t.Errorf("epoch %s, was %s", b.View.Epoch(), epoch)
-	}
-
-	if err := b.Recovery.Rejoin(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("rejoin nothing: %v", err)
-	}
+		if err := b.Recovery.Rejoin(t.Context(), ""); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("rejoin nothing: %v", err)
+		}
+	})
 }
 
 // TestRecoverBesideALeader: a host that cannot reach the leader, but reaches members that can, must not take over.
 func TestRecoverBesideALeader(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now(), did: map[string]int{}}
 		defer s.closeAll()
 
@@ -130,600 +132,425 @@ func TestRecoverBesideALeader(t *testing.T) {
 // TestLeavingDuringATakeover: a daemon dies before it has announced its Leave, and another host takes over. The host
 // rejoins and then leaves, so it is not left missing.
 func TestLeavingDuringATakeover(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
-	if err := a.Membership.setLeaving(true); err != nil {
-		t.Fatal(err)
-	}
+		if err := a.Membership.setLeaving(true); err != nil {
+			t.Fatal(err)
+		}
 
-	a.close(t)
-	b.recover(t)
-	a.open(t)
-	if hasForgotten(fmt.Errorf("dial b: %w: %w", transport.ErrFenced, errdefs.ErrPermissionDenied)) || !hasForgotten(errdefs.ErrPermissionDenied) {
-		t.Error("who waits for a after a takeover is taken for one that does not know it")
-	}
+		a.close(t)
+		b.recover(t)
+		a.open(t)
+		if hasForgotten(fmt.Errorf("dial b: %w: %w", transport.ErrFenced, errdefs.ErrPermissionDenied)) || !hasForgotten(errdefs.ErrPermissionDenied) {
+			t.Error("who waits for a after a takeover is taken for one that does not know it")
+		}
 
-	eventually(t, "a has left", func() bool { return !a.View.Clustered() })
-	eventually(t, "b has heard of it", func() bool { return len(b.View.Members()) == 1 && len(b.View.Status().Missing) == 0 })
+		eventually(t, "a has left", func() bool { return !a.View.Clustered() })
+		eventually(t, "b has heard of it", func() bool { return len(b.View.Members()) == 1 && len(b.View.Status().Missing) == 0 })
+	})
 }
 
 // TestTakeover is failure mode 4: the learner takes over, and the old leader returns with commits of its own. It is
 // fenced off and rejoins automatically with its records. None of its commits is merged unchecked.
 func TestTakeover(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	put(t, a, "network/known", "{}")
-	put(t, a, "network/removed", "{}")
-	put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		put(t, a, "network/known", "{}")
+		put(t, a, "network/removed", "{}")
+		put(t, a, "address/known/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
-	b.close(t)
-	put(t, a, "network/solo", `{"Name":"solo"}`)
-	if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "known", 2)}, nil); err != nil {
-		t.Fatal(err)
-	}
+		b.close(t)
+		put(t, a, "network/solo", `{"Name":"solo"}`)
+		if _, err := a.Endpoints.Publish(t.Context(), []Record{record("e1", "known", 2)}, nil); err != nil {
+			t.Fatal(err)
+		}
 
-	id, epoch := a.View.Self().ID, a.View.Epoch()
-	a.close(t)
-	b.open(t)
-	b.recover(t)
-	if got := b.View.Epoch(); !strings.HasPrefix(got, "2.") || !b.Partitions.RecoveryPending() {
-		t.Errorf("epoch %s, cautious %v", got, b.Partitions.RecoveryPending())
-	}
+		id, epoch := a.View.Self().ID, a.View.Epoch()
+		a.close(t)
+		b.open(t)
+		b.recover(t)
+		if got := b.View.Epoch(); !strings.HasPrefix(got, "2.") || !b.Partitions.RecoveryPending() {
+			t.Errorf("epoch %s, cautious %v", got, b.Partitions.RecoveryPending())
+		}
 
-	put(t, b, "network/later", "{}")
-	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
-		t.Fatal(err)
-	}
-	if !has(t, b, "address/known/10.0.0.2", true) || len(b.View.Members()) != 2 {
-		t.Error("what the missing host has must stay its own")
-	}
-	if st := b.View.Status(); !slices.Equal(st.Missing, []NodeID{id}) {
-		t.Errorf("missing %v", st.Missing)
-	}
+		put(t, b, "network/later", "{}")
+		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
+			t.Fatal(err)
+		}
+		if !has(t, b, "address/known/10.0.0.2", true) || len(b.View.Members()) != 2 {
+			t.Error("what the missing host has must stay its own")
+		}
+		if st := b.View.Status(); !slices.Equal(st.Missing, []NodeID{id}) {
+			t.Errorf("missing %v", st.Missing)
+		}
 
-	a.open(t)
-	agree(t, a, b)
+		a.open(t)
+		agree(t, a, b)
 
-	// A refusal that b hears of late says nothing of a any more.
-	tr := a.Peers.Session().Transport
-	tr.SetFence(transport.Fence{Cluster: b.View.ID(), Epoch: epoch})
-	if _, err := tr.Dial(t.Context(), string(b.View.Self().ID), transport.RPC); !errors.Is(err, transport.ErrFenced) {
-		t.Errorf("a connection from the earlier epoch: %v", err)
-	}
-	tr.SetFence(a.local.State().Fence())
-	if e := b.Peers.OtherEpochs(); len(e) > 0 {
-		t.Errorf("a takes part, and b still says that it does not: %v", e)
-	}
-	if a.View.Epoch() == epoch || a.View.Self().ID != id {
-		t.Errorf("a is %s in epoch %s", a.View.Self().ID, a.View.Epoch())
-	}
+		// A refusal that b hears of late says nothing of a any more.
+		tr := a.Peers.Session().Transport
+		tr.SetFence(transport.Fence{Cluster: b.View.ID(), Epoch: epoch})
+		if _, err := tr.Dial(t.Context(), string(b.View.Self().ID), transport.RPC); !errors.Is(err, transport.ErrFenced) {
+			t.Errorf("a connection from the earlier epoch: %v", err)
+		}
+		tr.SetFence(a.local.State().Fence())
+		if e := b.Peers.OtherEpochs(); len(e) > 0 {
+			t.Errorf("a takes part, and b still says that it does not: %v", e)
+		}
+		if a.View.Epoch() == epoch || a.View.Self().ID != id {
+			t.Errorf("a is %s in epoch %s", a.View.Self().ID, a.View.Epoch())
+		}
 
-	if leader, _ := a.Replica.Leader(); leader != b.View.Self().ID {
-		t.Errorf("%s leads", leader)
-	}
+		if leader, _ := a.Replica.Leader(); leader != b.View.Self().ID {
+			t.Errorf("%s leads", leader)
+		}
 
-	eventually(t, "a follows", func() bool { return has(t, a, "network/later", false) && !has(t, a, "network/removed", false) })
-	if has(t, b, "network/solo", true) {
-		t.Error("what a decided alone was merged")
-	}
+		eventually(t, "a follows", func() bool { return has(t, a, "network/later", false) && !has(t, a, "network/removed", false) })
+		if has(t, b, "network/solo", true) {
+			t.Error("what a decided alone was merged")
+		}
 
-	pairs, err := a.Partitions.Before(t.Context())
-	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
-		t.Errorf("before: %v, %v", pairs, err)
-	}
+		pairs, err := a.Partitions.Before(t.Context())
+		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/solo" {
+			t.Errorf("before: %v, %v", pairs, err)
+		}
 
-	eventually(t, "a's records are back", func() bool { r := b.Endpoints.Records("known"); return len(r) == 1 && r[0].Alive })
-	if len(b.View.Status().Missing) > 0 {
-		t.Error("nobody is missing any more")
-	}
-	if !b.Partitions.RecoveryPending() {
-		t.Error("what a was given by itself is not in the Store yet")
-	}
-	if err := errors.Join(a.Partitions.Settled(t.Context(), a.View.Epoch()), b.Partitions.Settled(t.Context(), b.View.Epoch())); err != nil {
-		t.Fatal(err)
-	}
+		eventually(t, "a's records are back", func() bool { r := b.Endpoints.Records("known"); return len(r) == 1 && r[0].Alive })
+		if len(b.View.Status().Missing) > 0 {
+			t.Error("nobody is missing any more")
+		}
+		if !b.Partitions.RecoveryPending() {
+			t.Error("what a was given by itself is not in the Store yet")
+		}
+		if err := errors.Join(a.Partitions.Settled(t.Context(), a.View.Epoch()), b.Partitions.Settled(t.Context(), b.View.Epoch())); err != nil {
+			t.Fatal(err)
+		}
 
-	eventually(t, "b hears that a has settled", func() bool { return !b.Partitions.RecoveryPending() })
-	put(t, a, "x", "1")
+		eventually(t, "b hears that a has settled", func() bool { return !b.Partitions.RecoveryPending() })
+		put(t, a, "x", "1")
 
-	// The same again after restarts of both: it is one cluster.
-	a.close(t)
-	b.close(t)
-	b.open(t)
-	a.open(t)
-	agree(t, a, b)
-	later := Leftover{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
-	if err := errors.Join(a.Recovery.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
-		t.Fatal(err)
-	}
+		// The same again after restarts of both: it is one cluster.
+		a.close(t)
+		b.close(t)
+		b.open(t)
+		a.open(t)
+		agree(t, a, b)
+		later := Leftover{Pair: store.Pair{Key: "network/again", Value: []byte("{}")}} // of another takeover, while the daemon looked at the first's
+		if err := errors.Join(a.Recovery.stash.Update(func(list []Leftover) []Leftover { return append(list, later) }), a.Partitions.ForgetBefore(t.Context(), pairs)); err != nil {
+			t.Fatal(err)
+		}
 
-	if pairs, err = a.Partitions.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
-		t.Errorf("one forgotten, one new: %v, %v", pairs, err)
-	}
-	if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
-		t.Fatal(err)
-	}
-	if pairs, err := a.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
-		t.Errorf("forgotten: %v, %v", pairs, err)
-	}
+		if pairs, err = a.Partitions.Before(t.Context()); err != nil || len(pairs) != 1 || pairs[0].Key != later.Key {
+			t.Errorf("one forgotten, one new: %v, %v", pairs, err)
+		}
+		if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
+			t.Fatal(err)
+		}
+		if pairs, err := a.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
+			t.Errorf("forgotten: %v, %v", pairs, err)
+		}
+	})
 }
 
 // TestBothRecovered is failure mode 5: two hosts take over independently, and both report the split. The one on which
 // an operator runs rejoin joins the other, as does its follower.
 func TestBothRecovered(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	c := newHost(t, "c")
-	c.join(t, a)
-	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(b.View.Self().ID) && a.Replica.IsVoter(c.View.Self().ID) })
-	put(t, a, "network/known", "{}")
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	for _, h := range []*host{a, b, c} {
-		h.close(t)
-	}
-
-	b.open(t)
-	b.recover(t)
-	put(t, b, "network/b", "{}")
-	b.close(t)
-	c.open(t)
-	c.recover(t)
-	put(t, c, "network/c", "{}")
-	if b.View.Epoch() == c.View.Epoch() || b.View.Epoch()[:2] != c.View.Epoch()[:2] {
-		t.Fatalf("epochs %s and %s", b.View.Epoch(), c.View.Epoch())
-	}
-
-	b.open(t)
-	for _, h := range []*host{b, c} {
-		eventually(t, h.cfg.Name+" sees the split", func() bool {
-			e := h.Peers.OtherEpochs()
-			return len(e) == 1 && e[0].How == transport.Split
-		})
-		if h.alive() != h.cfg.Name {
-			t.Errorf("%s sees %s", h.cfg.Name, h.alive())
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		c := newHost(t, "c")
+		c.join(t, a)
+		eventually(t, "three vote", func() bool { return a.Replica.IsVoter(b.View.Self().ID) && a.Replica.IsVoter(c.View.Self().ID) })
+		put(t, a, "network/known", "{}")
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
 
-	if has(t, b, "network/c", true) || has(t, c, "network/b", true) {
-		t.Error("merged in silence")
-	}
+		for _, h := range []*host{a, b, c} {
+			h.close(t)
+		}
 
-	a.open(t) // it follows whom it meets first
-	eventually(t, "a follows one of them", func() bool { return a.View.Epoch() == b.View.Epoch() || a.View.Epoch() == c.View.Epoch() })
-	if err := c.Recovery.Rejoin(t.Context(), "nobody"); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("rejoin nobody: %v", err)
-	}
-	if err := c.Recovery.Rejoin(t.Context(), "b"); err != nil {
-		t.Fatal(err)
-	}
+		b.open(t)
+		b.recover(t)
+		put(t, b, "network/b", "{}")
+		b.close(t)
+		c.open(t)
+		c.recover(t)
+		put(t, c, "network/c", "{}")
+		if b.View.Epoch() == c.View.Epoch() || b.View.Epoch()[:2] != c.View.Epoch()[:2] {
+			t.Fatalf("epochs %s and %s", b.View.Epoch(), c.View.Epoch())
+		}
 
-	agree(t, a, b, c)
-	eventually(t, "c follows b", func() bool { return has(t, c, "network/b", false) && !has(t, c, "network/c", false) })
-	pairs, err := c.Partitions.Before(t.Context())
-	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/c" {
-		t.Errorf("before: %v, %v", pairs, err)
-	}
+		b.open(t)
+		for _, h := range []*host{b, c} {
+			eventually(t, h.cfg.Name+" sees the split", func() bool {
+				e := h.Peers.OtherEpochs()
+				return len(e) == 1 && e[0].How == transport.Split
+			})
+			if h.alive() != h.cfg.Name {
+				t.Errorf("%s sees %s", h.cfg.Name, h.alive())
+			}
+		}
+
+		if has(t, b, "network/c", true) || has(t, c, "network/b", true) {
+			t.Error("merged in silence")
+		}
+
+		a.open(t) // it follows whom it meets first
+		eventually(t, "a follows one of them", func() bool { return a.View.Epoch() == b.View.Epoch() || a.View.Epoch() == c.View.Epoch() })
+		if err := c.Recovery.Rejoin(t.Context(), "nobody"); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("rejoin nobody: %v", err)
+		}
+		if err := c.Recovery.Rejoin(t.Context(), "b"); err != nil {
+			t.Fatal(err)
+		}
+
+		agree(t, a, b, c)
+		eventually(t, "c follows b", func() bool { return has(t, c, "network/b", false) && !has(t, c, "network/c", false) })
+		pairs, err := c.Partitions.Before(t.Context())
+		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/c" {
+			t.Errorf("before: %v, %v", pairs, err)
+		}
+	})
 }
 
 // TestTakeoverCrash ends a takeover, and a rejoining, that a daemon did not live to finish.
 func TestTakeoverCrash(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	put(t, a, "kept", "1")
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		put(t, a, "kept", "1")
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
-	a.close(t)
-	b.close(t)
-	st, err := b.local.Dir().Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+		a.close(t)
+		b.close(t)
+		st, err := b.local.Dir().Load()
+		if err != nil {
+			t.Fatal(err)
+		}
 
-	st = st.NextEpoch()
-	st.Recovering, st.Unrecorded = true, true
-	if err := b.local.Dir().Save(st); err != nil {
-		t.Fatal(err)
-	}
+		st = st.NextEpoch()
+		st.Recovering, st.Unrecorded = true, true
+		if err := b.local.Dir().Save(st); err != nil {
+			t.Fatal(err)
+		}
 
-	b.open(t)
-	if !b.Partitions.RecoveryPending() {
-		t.Error("b gives out what a may have given")
-	}
+		b.open(t)
+		if !b.Partitions.RecoveryPending() {
+			t.Error("b gives out what a may have given")
+		}
 
-	put(t, b, "x", "1")
-	eventually(t, "the takeover is noted", func() bool { return slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID}) })
-	if !has(t, b, "kept", true) || b.View.Epoch() != st.Epoch {
-		t.Errorf("epoch %s, want %s", b.View.Epoch(), st.Epoch)
-	}
+		put(t, b, "x", "1")
+		eventually(t, "the takeover is noted", func() bool { return slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID}) })
+		if !has(t, b, "kept", true) || b.View.Epoch() != st.Epoch {
+			t.Errorf("epoch %s, want %s", b.View.Epoch(), st.Epoch)
+		}
 
-	a.open(t)
-	agree(t, a, b)
-	a.close(t)
-	st, err = a.local.Dir().Load()
-	if err != nil {
-		t.Fatal(err)
-	}
+		a.open(t)
+		agree(t, a, b)
+		a.close(t)
+		st, err = a.local.Dir().Load()
+		if err != nil {
+			t.Fatal(err)
+		}
 
-	st.Rejoining = true // it has said so, and its replica is there still
-	if err := a.local.Dir().Save(st); err != nil {
-		t.Fatal(err)
-	}
+		st.Rejoining = true // it has said so, and its replica is there still
+		if err := a.local.Dir().Save(st); err != nil {
+			t.Fatal(err)
+		}
 
-	a.open(t)
-	agree(t, a, b)
-	eventually(t, "a has everything", func() bool { return has(t, a, "x", false) })
+		a.open(t)
+		agree(t, a, b)
+		eventually(t, "a has everything", func() bool { return has(t, a, "x", false) })
 
-	// Nothing of it comes back with the next start.
-	if st, err := b.local.Dir().Load(); err != nil || st.Recovering || st.Rejoining || st.Unrecorded {
-		t.Errorf("%+v, %v", st, err)
-	}
-	if _, err := os.Stat(b.local.Dir().Stash()); err == nil {
-		t.Error("b has decided nothing alone")
-	}
-	if peers := a.Replica.Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.View.Self().ID)}) {
-		t.Errorf("a is none of %v", peers)
-	}
+		// Nothing of it comes back with the next start.
+		if st, err := b.local.Dir().Load(); err != nil || st.Recovering || st.Rejoining || st.Unrecorded {
+			t.Errorf("%+v, %v", st, err)
+		}
+		if _, err := os.Stat(b.local.Dir().Stash()); err == nil {
+			t.Error("b has decided nothing alone")
+		}
+		if peers := a.Replica.Configuration(); !slices.Contains(peers, raft.Peer{ID: string(a.View.Self().ID)}) {
+			t.Errorf("a is none of %v", peers)
+		}
+	})
 }
 
 // TestWithLeader: a pending request is canceled when the leader falls silent, and a later one at once. With a leader,
 // neither is.
 func TestWithLeader(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
-	defer cancel()
-
-	put(t, b, "x", "1")
-	if ctx.Err() != nil || !b.View.Status().HasLeader {
-		t.Error("called off while a decides")
-	}
-
-	a.close(t)
-	eventually(t, "called off", func() bool { return ctx.Err() != nil })
-	if !errdefs.IsUnavailable(context.Cause(ctx)) {
-		t.Errorf("cause %v", context.Cause(ctx))
-	}
-
-	eventually(t, "called off at once", func() bool {
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
 		ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		return ctx.Err() != nil
+
+		put(t, b, "x", "1")
+		if ctx.Err() != nil || !b.View.Status().HasLeader {
+			t.Error("called off while a decides")
+		}
+
+		a.close(t)
+		eventually(t, "called off", func() bool { return ctx.Err() != nil })
+		if !errdefs.IsUnavailable(context.Cause(ctx)) {
+			t.Errorf("cause %v", context.Cause(ctx))
+		}
+
+		eventually(t, "called off at once", func() bool {
+			ctx, cancel := b.Replica.WithLeader(t.Context(), 100*time.Millisecond)
+			defer cancel()
+			return ctx.Err() != nil
+		})
+
+		if b.View.Status().HasLeader {
+			t.Error("no leader")
+		}
+
+		a.open(t)
+		eventually(t, "a decides again", func() bool { return b.View.Status().HasLeader })
 	})
-
-	if b.View.Status().HasLeader {
-		t.Error("no leader")
-	}
-
-	a.open(t)
-	eventually(t, "a decides again", func() bool { return b.View.Status().HasLeader })
-}
-
-// TestRemoveAfterTakeover: what a host that never comes back had is free once it is removed.
-func TestRemoveAfterTakeover(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	put(t, a, "address/n/10.0.0.2", `{"node":"`+string(a.View.Self().ID)+`"}`)
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	a.close(t)
-	b.recover(t)
-	if err := b.Membership.Remove(t.Context(), "a", false); err != nil {
-		t.Fatal(err)
-	}
-	if has(t, b, "address/n/10.0.0.2", true) {
-		t.Error("its address is not free")
-	}
-
-	if err := b.Partitions.Settled(t.Context(), b.View.Epoch()); err != nil {
-		t.Fatal(err)
-	}
-
-	eventually(t, "b has forgotten it", func() bool { return len(b.View.Members()) == 1 && !b.Partitions.RecoveryPending() })
-	a.open(t) // it is told that it was removed, and changes nothing
-	c := newHost(t, "c")
-	c.join(t, b)
-	agree(t, b, c)
-	if a.View.Epoch() == b.View.Epoch() {
-		t.Error("a removed host joined again")
-	}
 }
 
 // TestTakeoverGoesForward: a takeover that fails after the others are fenced off is finished as soon as it can be. The replica
 // may belong to this host alone already: to go back would make two leaders of one epoch.
 func TestTakeoverGoesForward(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	put(t, a, "kept", "1")
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	a.close(t)
-	eventually(t, "b may take over", func() bool {
-		_, err := b.Recovery.Recoverable(t.Context())
-		return err == nil
-	})
-
-	snapshots := b.local.Dir().Raft() + "/snapshots"
-	if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-
-	if err := b.Recovery.Recover(t.Context()); err == nil {
-		t.Error("taken over without a place for the replica")
-	}
-	if !strings.HasPrefix(b.View.Epoch(), "2.") || !b.Partitions.RecoveryPending() {
-		t.Errorf("epoch %s, cautious %v", b.View.Epoch(), b.Partitions.RecoveryPending())
-	}
-	if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
-		t.Fatal(err)
-	}
-
-	eventually(t, "the takeover is finished and noted", func() bool {
-		leader, led := b.Replica.Leader()
-		return led && leader == b.View.Self().ID && slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID})
-	})
-
-	if !has(t, b, "kept", true) {
-		t.Error("b has lost what it had")
-	}
-
-	a.open(t)
-	agree(t, a, b)
-}
-
-// TestLeaveOnAFullDisk: a host that cannot set up a store of its own after it has left does so when it can.
-func TestLeaveOnAFullDisk(t *testing.T) {
-	t.Parallel()
-	a, b := newHost(t, "a"), newHost(t, "b")
-	a.init(t)
-	b.close(t)
-	var raft string
-	b.cfg.Step = func(step string) error {
-		if step == "leave-afresh" && raft == "" {
-			raft = b.local.Dir().Raft()
-			return os.WriteFile(raft, nil, 0o600)
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		put(t, a, "kept", "1")
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	}
 
-	b.open(t)
-	b.join(t, a)
-	if err := b.Membership.Leave(t.Context(), false); err == nil {
-		t.Error("left without a place for the replica")
-	}
-	if err := os.Remove(raft); err != nil {
-		t.Fatal(err)
-	}
+		a.close(t)
+		eventually(t, "b may take over", func() bool {
+			_, err := b.Recovery.Recoverable(t.Context())
+			return err == nil
+		})
 
-	eventually(t, "b is alone and decides", func() bool {
-		_, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "x", Value: []byte("1")}}})
-		return err == nil && !b.View.Clustered()
+		snapshots := b.local.Dir().Raft() + "/snapshots"
+		if err := errors.Join(os.Rename(snapshots, snapshots+".away"), os.WriteFile(snapshots, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+
+		if err := b.Recovery.Recover(t.Context()); err == nil {
+			t.Error("taken over without a place for the replica")
+		}
+		if !strings.HasPrefix(b.View.Epoch(), "2.") || !b.Partitions.RecoveryPending() {
+			t.Errorf("epoch %s, cautious %v", b.View.Epoch(), b.Partitions.RecoveryPending())
+		}
+		if err := errors.Join(os.Remove(snapshots), os.Rename(snapshots+".away", snapshots)); err != nil {
+			t.Fatal(err)
+		}
+
+		eventually(t, "the takeover is finished and noted", func() bool {
+			leader, led := b.Replica.Leader()
+			return led && leader == b.View.Self().ID && slices.Equal(b.View.Status().Missing, []NodeID{a.View.Self().ID})
+		})
+
+		if !has(t, b, "kept", true) {
+			t.Error("b has lost what it had")
+		}
+
+		a.open(t)
+		agree(t, a, b)
 	})
-
-	b.join(t, a)
-	agree(t, a, b)
 }
 
 // TestJoinedWhileAway: hosts that joined while the recovering host was away are unknown to it until a host that knew
 // them rejoins. They then count as missing and rejoin in turn. Once removed, they are not introduced again.
 func TestJoinedWhileAway(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	b.close(t)
-	c, d, e := newHost(t, "c"), newHost(t, "d"), newHost(t, "e")
-	for _, h := range []*host{c, d, e} {
-		h.join(t, a)
-	}
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		b.close(t)
+		c, d, e := newHost(t, "c"), newHost(t, "d"), newHost(t, "e")
+		for _, h := range []*host{c, d, e} {
+			h.join(t, a)
+		}
 
-	put(t, a, "network/made", `{"Name":"made"}`)
-	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
-	for _, h := range []*host{a, c, d, e} {
-		h.close(t)
-	}
+		put(t, a, "network/made", `{"Name":"made"}`)
+		eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
+		for _, h := range []*host{a, c, d, e} {
+			h.close(t)
+		}
 
-	gone := d.View.Self().ID
-	b.open(t)
-	b.recover(t)
-	c.open(t)
+		gone := d.View.Self().ID
+		b.open(t)
+		b.recover(t)
+		c.open(t)
 
-	eventually(t, "c is told what it waits for", func() bool {
-		return strings.Contains(c.Peers.Refused(), "admitted once a host that knows it has rejoined; else this host is not a member")
-	})
-
-	c.close(t)
-	a.open(t)
-	agree(t, a, b)
-	missing := []NodeID{c.View.Self().ID, d.View.Self().ID, e.View.Self().ID}
-	slices.Sort(missing)
-	if err := b.Partitions.Settled(t.Context(), b.View.Epoch()); err != nil {
-		t.Fatal(err)
-	}
-
-	eventually(t, "b hears of those who joined", func() bool {
-		got := b.View.Status().Missing
-		slices.Sort(got)
-		return slices.Equal(got, missing)
-	})
-
-	if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || !b.Partitions.RecoveryPending() {
-		t.Errorf("nobody has heard what these have decided: %v", err)
-	}
-	if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "1 networks created in this host's partition before a takeover are not merged yet") {
-		t.Errorf("a leaves, and only it knows of a network: %v", err)
-	}
-	if err := a.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
-		t.Errorf("what was looked at in another epoch settles: %v", err)
-	}
-
-	if st := a.local.State(); len(st.Abandoned) != 1 || st.Abandoned[0].Epoch == "" {
-		t.Errorf("a has given up %v", st.Abandoned)
-	}
-
-	pairs, err := a.Partitions.Before(t.Context())
-	if err != nil || len(pairs) != 1 || pairs[0].Key != "network/made" {
-		t.Fatalf("before: %v, %v", pairs, err)
-	}
-
-	put(t, a, pairs[0].Key, string(pairs[0].Value))
-	if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || len(a.local.State().Abandoned) > 0 {
-		t.Errorf("a has not told of %v: %v", a.local.State().Abandoned, err)
-	}
-
-	c.open(t)
-	agree(t, a, b, c)
-	if err := b.Membership.Remove(t.Context(), "d", false); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	e.open(t)
-	agree(t, a, b, c, e)
-	if err := errors.Join(c.Partitions.Settled(t.Context(), c.View.Epoch()), e.Partitions.Settled(t.Context(), e.View.Epoch())); err != nil {
-		t.Fatal(err)
-	}
-	if pairs, err := e.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
-		t.Errorf("what was removed comes again: %v, %v", pairs, err)
-	}
-
-	eventually(t, "all have settled", func() bool { return !b.Partitions.RecoveryPending() })
-	if _, known := b.local.Known()[gone]; known || len(b.View.Members()) != 4 {
-		t.Errorf("members %v", b.View.Members())
-	}
-}
-
-// TestRemovedWhileAway: what was removed before a takeover does not come again with a host that had not heard of it.
-func TestRemovedWhileAway(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	c, d := newHost(t, "c"), newHost(t, "d")
-	c.join(t, a)
-	d.join(t, a)
-	put(t, a, "network/removed", "{}")
-	if err := a.Replica.Synced(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-
-	c.close(t)
-	if err := d.Membership.Leave(t.Context(), false); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	eventually(t, "b hears of it", func() bool { return !has(t, b, "network/removed", false) && len(b.View.Members()) == 3 })
-	a.close(t)
-	b.recover(t)
-	c.open(t)
-	agree(t, b, c)
-	pairs, err := c.Partitions.Before(t.Context())
-	if err != nil || len(pairs) > 0 {
-		t.Errorf("before: %v, %v", pairs, err)
-	}
-
-	if err := c.Partitions.Settled(t.Context(), c.View.Epoch()); err != nil {
-		t.Fatal(err)
-	}
-	if list, err := c.Recovery.stash.Load(); err != nil || len(list) > 0 {
-		t.Errorf("left: %v, %v", list, err)
-	}
-	if len(b.View.Members()) != 3 || len(b.View.Status().Missing) != 1 {
-		t.Errorf("members %v, missing %v", b.View.Members(), b.View.Status().Missing)
-	}
-}
-
-// TestRemovedOnTheOtherSide: an object deleted in an abandoned partition is not resurrected by a lagging host of that
-// partition, once an up-to-date one has rejoined.
-func TestRemovedOnTheOtherSide(t *testing.T) {
-	t.Parallel()
-	for name, leaves := range map[string]bool{"and settles": false, "and leaves": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			removedOnTheOtherSide(t, leaves)
+		eventually(t, "c is told what it waits for", func() bool {
+			return strings.Contains(c.Peers.Refused(), "admitted once a host that knows it has rejoined; else this host is not a member")
 		})
-	}
-}
 
-func removedOnTheOtherSide(t *testing.T, leaves bool) {
-	a, b := pair(t)
-	b.close(t)
-	c, d := newHost(t, "c"), newHost(t, "d")
-	c.join(t, a)
-	d.join(t, a)
-	put(t, a, "network/removed", "{}")
-	eventually(t, "those who are there have all", func() bool { return a.Replica.Synced(t.Context()) == nil })
-	eventually(t, "three vote", func() bool { return a.Replica.IsVoter(c.View.Self().ID) && a.Replica.IsVoter(d.View.Self().ID) })
-	c.close(t)
-	if err := a.Recovery.ledger.StashEpoch(t.Context()); err != nil { // as a daemon does that dies before it has given its side up
-		t.Fatal(err)
-	}
-
-	if err := d.Membership.Leave(t.Context(), false); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := a.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/removed", Delete: true}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	a.close(t)
-	b.open(t)
-	b.recover(t)
-	a.open(t)
-	agree(t, a, b)
-
-	settle := func(h *host) {
-		t.Helper()
-		if pairs, err := h.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
-			t.Errorf("%s: before: %v, %v", h.cfg.Name, pairs, err)
-		}
-		if err := h.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
-			t.Errorf("%s settles what it had looked at in another epoch: %v", h.cfg.Name, err)
-		}
-		if err := h.Partitions.Settled(t.Context(), h.View.Epoch()); err != nil {
+		c.close(t)
+		a.open(t)
+		agree(t, a, b)
+		missing := []NodeID{c.View.Self().ID, d.View.Self().ID, e.View.Self().ID}
+		slices.Sort(missing)
+		if err := b.Partitions.Settled(t.Context(), b.View.Epoch()); err != nil {
 			t.Fatal(err)
 		}
-	}
 
-	settle(b)
-	there := []*host{a, b, c}
-	if leaves {
-		there = []*host{b, c}
-		if err := a.Membership.Leave(t.Context(), false); err != nil {
+		eventually(t, "b hears of those who joined", func() bool {
+			got := b.View.Status().Missing
+			slices.Sort(got)
+			return slices.Equal(got, missing)
+		})
+
+		if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || !b.Partitions.RecoveryPending() {
+			t.Errorf("nobody has heard what these have decided: %v", err)
+		}
+		if err := a.Membership.Leave(t.Context(), false); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "1 networks created in this host's partition before a takeover are not merged yet") {
+			t.Errorf("a leaves, and only it knows of a network: %v", err)
+		}
+		if err := a.Partitions.Settled(t.Context(), "1.earlier"); !errdefs.IsUnavailable(err) {
+			t.Errorf("what was looked at in another epoch settles: %v", err)
+		}
+
+		if st := a.local.State(); len(st.Abandoned) != 1 || st.Abandoned[0].Epoch == "" {
+			t.Errorf("a has given up %v", st.Abandoned)
+		}
+
+		pairs, err := a.Partitions.Before(t.Context())
+		if err != nil || len(pairs) != 1 || pairs[0].Key != "network/made" {
+			t.Fatalf("before: %v, %v", pairs, err)
+		}
+
+		put(t, a, pairs[0].Key, string(pairs[0].Value))
+		if err := a.Partitions.ForgetBefore(t.Context(), pairs); err != nil {
 			t.Fatal(err)
 		}
-	} else {
-		settle(a)
-	}
-
-	eventually(t, "only c is missing", func() bool { return slices.Equal(b.View.Status().Missing, []NodeID{c.View.Self().ID}) })
-	c.open(t)
-	agree(t, there...)
-	settle(c)
-	eventually(t, "all are back", func() bool { return len(b.View.Status().Missing) == 0 && len(b.View.Members()) == len(there) })
-
-	for _, h := range there {
-		if st := h.local.State(); len(st.Abandoned)+len(st.TakenOver) > 0 {
-			t.Errorf("%s has not told of %v, %v", h.cfg.Name, st.Abandoned, st.TakenOver)
+		if err := a.Partitions.Settled(t.Context(), a.View.Epoch()); err != nil || len(a.local.State().Abandoned) > 0 {
+			t.Errorf("a has not told of %v: %v", a.local.State().Abandoned, err)
 		}
-	}
+
+		c.open(t)
+		agree(t, a, b, c)
+		if err := b.Membership.Remove(t.Context(), "d", false); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.Replica.Store().Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "network/made", Delete: true}}}); err != nil {
+			t.Fatal(err)
+		}
+
+		e.open(t)
+		agree(t, a, b, c, e)
+		if err := errors.Join(c.Partitions.Settled(t.Context(), c.View.Epoch()), e.Partitions.Settled(t.Context(), e.View.Epoch())); err != nil {
+			t.Fatal(err)
+		}
+		if pairs, err := e.Partitions.Before(t.Context()); err != nil || len(pairs) > 0 {
+			t.Errorf("what was removed comes again: %v, %v", pairs, err)
+		}
+
+		eventually(t, "all have settled", func() bool { return !b.Partitions.RecoveryPending() })
+		if _, known := b.local.Known()[gone]; known || len(b.View.Members()) != 4 {
+			t.Errorf("members %v", b.View.Members())
+		}
+	})
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/testing/memnet"
@@ -11,7 +12,7 @@ import (
 // leader.
 func TestStatusOfFormerLeader(t *testing.T) {
 	dir := memDir(t)
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{t: t, net: memnet.New(), began: time.Now()}
 		defer s.closeAll()
 

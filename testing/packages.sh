@@ -21,7 +21,6 @@ format+=' {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports "
 
       # These drive whole daemons, which TestDataRaces covers. The first also runs in containers, so it must be static.
       if ($1 ~ /\/testing\/(e2e|chaos|proof)$/) kind = "norace"
-      if ($1 ~ /minictl\/cluster$/) kind = "apart" # make test-cluster
       if (kind == wanted) print $1
     }
   }'

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/containerd/errdefs"
 )
 
 // Net is the network. A cut link drops packets and stalls streams, which break after streamTimeout.
@@ -64,7 +66,7 @@ func (w Wire) Listen(_ context.Context, addr netip.AddrPort) (net.Listener, net.
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()
 	if w.net.listeners[addr] != nil || w.net.sockets[addr] != nil {
-		return nil, nil, fmt.Errorf("listen on %v: address in use", addr)
+		return nil, nil, fmt.Errorf("listen on %v: %w: %w", addr, syscall.EADDRINUSE, errdefs.ErrUnavailable)
 	}
 	l := &listener{net: w.net, addr: addr, conns: make(chan net.Conn, 64), done: make(chan struct{})}
 	s := &socket{net: w.net, addr: addr, packets: make(chan packet, 1024), done: make(chan struct{})}
@@ -73,7 +75,10 @@ func (w Wire) Listen(_ context.Context, addr netip.AddrPort) (net.Listener, net.
 }
 
 // Dial implements transport.Wire. It blocks while the link is cut, and is refused if nothing listens.
-func (w Wire) Dial(ctx context.Context, _ netip.Addr, to string) (net.Conn, error) {
+func (w Wire) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, error) {
+	if from.IsValid() {
+		w.addr = from
+	}
 	addr, err := netip.ParseAddrPort(to)
 	if err != nil {
 		return nil, err
