@@ -87,7 +87,10 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	}
 	wg.Wait()
 
-	out := lasting(join(self, surveys))
+	// Surveys are minutes apart, so one from before a host went down would make it look merely cut off from some.
+	out := slices.DeleteFunc(lasting(join(self, surveys)), func(f api.Finding) bool {
+		return f.Kind == doctor.KindCut && slices.ContainsFunc(f.Hosts, func(name string) bool { return !s.member(name).Alive })
+	})
 	for i := range out {
 		out[i].Since = since[keyOf(out[i])]
 	}
