@@ -59,11 +59,11 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	defer func() { _ = closeAll(d.api) }() // unless serve has closed them
 
 	if err := d.build(ctx); err != nil {
-		return err
+		return unlessStopped(ctx, err)
 	}
 
 	go endWithHost(ctx, cfg, log)
-	if err := d.serve(ctx); err != nil || !halting(ctx) {
+	if err := unlessStopped(ctx, d.serve(ctx)); err != nil || !halting(ctx) {
 		return err
 	}
 
@@ -72,6 +72,14 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 		log.Error("end all containers", "err", err)
 	}
 	return nil
+}
+
+// unlessStopped returns err, unless it only says that ctx interrupted some work: a daemon that is told to stop has not failed.
+func unlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+		return nil
+	}
+	return err
 }
 
 // daemon holds the built parts, and the functions that close them.

@@ -49,7 +49,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	d.services.Events(gctx, h.Events.Publish)
 	for _, l := range d.api {
-		g.Go(func() error { return server.Serve(gctx, d.log.With("component", "api"), l, handler) })
+		g.Go(func() error {
+			h.Engine.AwaitBoot(gctx)
+			return server.Serve(gctx, d.log.With("component", "api"), l, handler)
+		})
 	}
 
 	g.Go(func() error {

@@ -95,8 +95,9 @@ type Config struct {
 type Engine struct {
 	cfg      Config
 	users    userCache
-	restored chan struct{} // closed by StartAtBoot: nothing restarts automatically before
-	halting  atomic.Bool   // see Halt
+	restored chan struct{}     // closed by StartAtBoot: nothing restarts automatically before
+	booting  []<-chan struct{} // the starts of StartAtBoot, which alone writes it
+	halting  atomic.Bool       // see Halt
 
 	mu    sync.RWMutex // guards execs
 	execs map[string]*execution

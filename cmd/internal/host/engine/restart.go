@@ -27,10 +27,13 @@ func (e *Engine) shouldRestart(c *inventory.Container, end *state.Status) bool {
 	return true
 }
 
-// restartLater starts a container once its back-off is over. c.Op need not be held.
-func (e *Engine) restartLater(c *inventory.Container) {
+// restartLater starts a container once its back-off is over, and then closes the returned channel. c.Op need not be held.
+func (e *Engine) restartLater(c *inventory.Container) <-chan struct{} {
+	tried := make(chan struct{})
 	next := c.Backoff.Arm(e.cfg.Background.Context())
 	e.cfg.Background.Go(func() {
+		defer close(tried)
+
 		if !next.Wait(e.restored) {
 			return
 		}
@@ -41,6 +44,7 @@ func (e *Engine) restartLater(c *inventory.Container) {
 			e.startAgain(context.WithoutCancel(e.cfg.Background.Context()), c)
 		}
 	})
+	return tried
 }
 
 // startAgain is an automatic restart. c.Op must be held.
@@ -106,5 +110,21 @@ func (e *Engine) startAtBoot(c *inventory.Container) {
 			s.RestartCount = 0 // as after a user's start
 		}
 	})
-	e.restartLater(c)
+	e.booting = append(e.booting, e.restartLater(c))
+}
+
+// bootWait bounds AwaitBoot: a start may wait for a cluster that can only be repaired through the API.
+const bootWait = 5 * time.Second
+
+// AwaitBoot waits until StartAtBoot's containers have had their first try, so that a boot script finds them running.
+func (e *Engine) AwaitBoot(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, bootWait)
+	defer cancel()
+
+	for _, tried := range e.booting {
+		select {
+		case <-tried:
+		case <-ctx.Done():
+		}
+	}
 }

@@ -1,0 +1,24 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+)
+
+func TestInterruptedWorkIsNoFailure(t *testing.T) {
+	ctx, stop := context.WithCancelCause(t.Context())
+	interrupted, broken := fmt.Errorf("follow tasks: %w", context.Canceled), errors.New("disk full")
+	if unlessStopped(ctx, interrupted) == nil {
+		t.Error("a part gave up by itself, and that is no error")
+	}
+
+	stop(errors.New("terminated"))
+	if err := unlessStopped(ctx, interrupted); err != nil {
+		t.Errorf("after a signal: %v", err)
+	}
+	if unlessStopped(ctx, broken) == nil {
+		t.Error("the signal hides a failure")
+	}
+}
