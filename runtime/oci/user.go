@@ -2,7 +2,6 @@ package oci
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -25,7 +24,7 @@ func User(requested string, passwd, group []byte, extra []string) (specs.User, s
 	if len(extra) > 0 {
 		gids, err := user.GetAdditionalGroups(extra, bytes.NewReader(group))
 		if err != nil {
-			return specs.User{}, "", fmt.Errorf("unable to find group: %w: %w", err, errdefs.ErrInvalidArgument)
+			return specs.User{}, "", errdefs.ErrInvalidArgument.WithMessage(err.Error())
 		}
 		groups = append(groups, gids...)
 	}

@@ -93,6 +93,7 @@ func TestEngineAPI(t *testing.T) {
 
 	step("create", func(t *testing.T, p program) {
 		p.want("POST /containers/create", `{"Image":"busybox","Env":[""]}`, `^400 .*invalid environment variable`)
+		p.want("POST /containers/create", `{"Image":"busybox","HostConfig":{"Binds":["/var/lib/minictl:/x:rprivate"]}}`, `^400 .*rslave`)
 		p.want("POST /containers/create", `{"Image":"busybox","ExposedPorts":{"1-65535":{},"2-65535":{},"3-65535":{},"4-65535":{}}}`, `^400`)
 
 		p.create("plain", `"WorkingDir":"/tmp/","ExposedPorts":{"7000-7002/tcp":{}},"Cmd":["cat","/proc/1/cmdline"]`)
@@ -132,5 +133,12 @@ func TestEngineAPI(t *testing.T) {
 
 		p.want("GET "+exec+"/json", "", `"ExitCode":1`)
 		p.want("POST "+exec+"/resize?h=1&w=1", "", `^409 .*is not running`)
+	})
+
+	step("prune takes a spare tag", func(t *testing.T, p program) {
+		p.create("user", `"Cmd":["true"]`)
+		h.MustMinictl("tag", "busybox", "spare:1")
+		wantMatch(t, "prune", h.MustMinictl("image", "prune", "-af"), `(?i)untagged: spare:1`)
+		p.want("GET /images/busybox/json", "", `"RepoTags":\["busybox:latest"\]`)
 	})
 }

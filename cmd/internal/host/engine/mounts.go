@@ -31,6 +31,9 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 	}
 
 	for _, m := range requested {
+		if err := m.CheckDataRoot(e.cfg.Root); err != nil {
+			return err
+		}
 		if m := e.standIn(m); m.Type == mount.TypeBind && !m.Create {
 			if err := missingSource(m); err != nil {
 				return err

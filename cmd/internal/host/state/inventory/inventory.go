@@ -185,7 +185,7 @@ func (inv *Inventory) ImageUsers(id string) []image.User {
 	var out []image.User
 	for _, c := range inv.All() {
 		if c.Spec().ImageID == id {
-			out = append(out, image.User{ID: c.ID, Running: c.Status().Active()})
+			out = append(out, image.User{ID: c.ID, Ref: c.Spec().Image, Running: c.Status().Active()})
 		}
 	}
 	return out

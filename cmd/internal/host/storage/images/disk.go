@@ -131,16 +131,15 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 	}
 
 	for _, img := range all {
-		used := len(i.cfg.Users(img.ID)) > 0 || len(namesOf(img, needed)) > 0
-		if used || len(img.RepoTags) > 0 && unnamed || !p.Takes(img.Labels, img.Created) {
+		if len(namesOf(img, needed)) > 0 || len(img.RepoTags) > 0 && unnamed || !p.Takes(img.Labels, img.Created) {
 			continue
 		}
-		// Force removes all of the image's names. No container uses it.
-		removed, err := i.ImageRemove(ctx, img.ID, true, true)
-		if err != nil && !errdefs.IsNotFound(err) {
+
+		removed, err := i.prune(ctx, img)
+		report.ImagesDeleted = append(report.ImagesDeleted, removed...)
+		if err != nil {
 			return report, err
 		}
-		report.ImagesDeleted = append(report.ImagesDeleted, removed...)
 	}
 	if err := i.cfg.Registries.DropUnfinishedPulls(ctx); err != nil {
 		return report, err
@@ -153,4 +152,21 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 	report.SpaceReclaimed = uint64(max(before-after, 0))
 	i.cfg.Events.Pruned(events.ImageEventType, report.SpaceReclaimed)
 	return report, nil
+}
+
+// prune removes an image with all its names or, if containers use it, only its spare tags.
+func (i *Images) prune(ctx context.Context, img image.Image) (out []mobyimage.DeleteResponse, _ error) {
+	refs := []string{img.ID}
+	if users := i.cfg.Users(img.ID); len(users) > 0 {
+		refs = image.SpareTags(img, users)
+	}
+
+	for _, ref := range refs {
+		removed, err := i.ImageRemove(ctx, ref, true, true)
+		if err != nil && !errdefs.IsNotFound(err) {
+			return out, err
+		}
+		out = append(out, removed...)
+	}
+	return out, nil
 }
