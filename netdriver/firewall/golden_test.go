@@ -36,7 +36,7 @@ var words = []struct {
 	{regexp.MustCompile(`@nh,192,16 & 65472 == 65152`), "meta nfproto ipv6 @nh,192,16 & 0xffc0 == 0xfe80"}, // 0.9
 	{regexp.MustCompile(`(hook output priority) dstnat`), "$1 -100"},                                       // 1.1
 	{regexp.MustCompile(`(hook input priority) srcnat \+ 1`), "$1 101"},                                    // 1.1
-	{regexp.MustCompile(`mark & 0xffff0000 == (\w+)`), "mark $1/16"},                                       // 1.1
+	{regexp.MustCompile(`mark & 0xfffff000 == (\w+)`), "mark $1/20"},                                       // 1.1
 	{regexp.MustCompile(`flags & \(syn \| rst\) == syn`), "flags syn / syn,rst"},                           // 1.1
 	{regexp.MustCompile(`(counter \w+ \{)[^}]*\}`), "$1 }"},                                                // each has its own form without state
 }

@@ -18,12 +18,19 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Packet marks route replies back to the neighbour that forwarded the connection. The bits of MeshMask equal MeshMarks,
-// and the lower half identifies the neighbour.
+// Marks route replies back to the neighbour that forwarded the connection. The bits of MeshMask say that a mark is ours, and
+// the others identify the neighbour.
+//
+// Other programs act on single bits of a packet's mark, so it avoids theirs: 0xffff0000 (Calico), 0xff0000 (Tailscale),
+// 0xc000 (Kubernetes) and 0x2000 (CNI's portmap). A connection's mark outlives the daemon, and must stay the same in all releases.
 const (
-	MeshMarks = 0x6d690000
-	MeshMask  = 0xffff0000
+	MeshMarks       = 0x6d690000 // of connections
+	MeshPacketMarks = 0x00001000
+	MeshMask        = 0xfffff000
 )
+
+// PacketMark returns the mark of the packets of a connection that a neighbour forwarded.
+func PacketMark(connection uint32) uint32 { return connection&^MeshMask | MeshPacketMarks }
 
 // Mesh describes the interface over which hosts forward connections to routing-mesh ports; see netdriver/mesh. The
 // interface gives no other access to the host, and only translated packets leave through it.
@@ -138,10 +145,10 @@ type meshRules struct {
 }
 
 // planMesh adds the mesh's own chains. The source MAC of a connection's first packet identifies the neighbour that
-// forwarded it. The neighbour's mark is saved on the connection and restored on replies before they are routed.
+// forwarded it. The neighbour's mark is saved on the connection and restored on its packets before they are routed.
 //
 // Incoming packets are marked as early as possible, so that they pass other programs' reverse path filters (firewalld's
-// IPv6_rpfilter).
+// IPv6_rpfilter). VPNs overwrite marks at priority mangle, so the one that counts for routing is set after that.
 func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	if m.Interface == "" {
 		return r
@@ -151,18 +158,19 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	hosts := l.set(&nftables.Set{Table: t, Name: "mesh_hosts", KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark,
 		KeyByteOrder: binaryutil.BigEndian}, neighbourMarks(m.Neighbours))
 	l.base(t, "mesh_arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
-		rule(from, markBySender(hosts)))
+		rule(from, senderMark(hosts), setPacketMark()))
 
 	l.regular(t, "mesh_remember",
-		rule(ctState(expr.CtStateBitNEW), markIs(0), drop()),
-		rule(ctState(expr.CtStateBitNEW), []expr.Any{meta(expr.MetaKeyMARK, reg1), setConnectionMark()}),
-		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: nft.Native(0)}, setMark()}))
+		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: nft.Native(0)}, setMark()}),
+		rule(ctState(expr.CtStateBitNEW), senderMark(hosts), []expr.Any{setConnectionMark()}, verdict(expr.VerdictReturn)),
+		rule(ctState(expr.CtStateBitNEW), drop()))
 
-	l.base(t, "mesh_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityMangle,
-		rule(from, []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: "mesh_remember"}}), restoreMark())
+	afterMangle := *nftables.ChainPriorityMangle + 1
+	l.base(t, "mesh_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, afterMangle,
+		rule(from, jump("mesh_remember")), restoreMark())
 
-	// The host's own ICMP errors about a forwarded connection take the same route.
-	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityMangle, restoreMark())
+	// The host's own ICMP errors take the same route if they are for the client, but not if they are for the container.
+	l.base(t, "mesh_errors", nftables.ChainTypeRoute, nftables.ChainHookOutput, afterMangle, rule(isReply(), restoreMark()))
 	l.base(t, "mesh_size", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityMangle,
 		rule(nats[0].Match(), to, clampMSS(m.MTU-headers4)), rule(nats[1].Match(), to, clampMSS(m.MTU-headers6)))
 
@@ -265,14 +273,13 @@ func keySlot() []expr.Any {
 	return append(keyAny(), &expr.Numgen{Register: word0 + 2, Modulus: slots, Type: unix.NFT_NG_RANDOM})
 }
 
-// markBySender marks a packet according to its source MAC.
-func markBySender(hosts *nftables.Set) []expr.Any {
+// senderMark loads the mark of the neighbour with the packet's source MAC. Any other sender ends the rule.
+func senderMark(hosts *nftables.Set) []expr.Any {
 	const source, length = 6, 6 // of an Ethernet header
 	return []expr.Any{
 		meta(expr.MetaKeyIIFTYPE, reg1), equals(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...),
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseLLHeader, Offset: source, Len: length},
 		nft.MapLookup(hosts),
-		setMark(),
 	}
 }
 
@@ -284,18 +291,26 @@ func setConnectionMark() expr.Any {
 	return &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg1}
 }
 
-func markIs(mark uint32) []expr.Any {
-	return []expr.Any{meta(expr.MetaKeyMARK, reg1), equals(nft.Native(mark)...)}
+// setPacketMark marks the packet with the PacketMark of the value that was loaded.
+func setPacketMark() []expr.Any {
+	all, flip := nft.Native(^uint32(0)), nft.Native(MeshMarks^MeshPacketMarks)
+	return []expr.Any{&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: all, Xor: flip}, setMark()}
 }
 
-// restoreMark copies the connection's mark to the packet, if it is a mesh mark.
+// restoreMark marks the packet if its connection has a mesh mark.
 func restoreMark() []expr.Any {
-	return []expr.Any{
+	return append([]expr.Any{
 		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1},
 		&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: nft.Native(MeshMask), Xor: nft.Native(0)},
 		equals(nft.Native(MeshMarks)...),
-		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1}, setMark(),
-	}
+		&expr.Ct{Key: expr.CtKeyMARK, Register: reg1},
+	}, setPacketMark()...)
+}
+
+// isReply matches packets on their way to the side that opened the connection.
+func isReply() []expr.Any {
+	const reply = 1 // IP_CT_DIR_REPLY
+	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg1}, equals(reply)}
 }
 
 func sourceIsLocal() []expr.Any {

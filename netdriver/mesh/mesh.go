@@ -96,7 +96,7 @@ func (m *Mesh) Repair(ctx context.Context) (int, error) {
 	return n, err
 }
 
-// apply implements Set and returns the number of routes and rules changed.
+// apply implements Set and returns the number of routes and rules that were wrong.
 func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	c, err := nl.Here()
 	if err != nil {
@@ -118,14 +118,17 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 		return 0, err
 	}
 
-	haveRules, err := c.MarkRules()
+	haveRules, err := c.Rules()
 	if err != nil {
 		return 0, err
 	}
 
 	p := derive(spec)
+	rules := p.rules(priorityAmong(haveRules))
+	haveRules = slices.DeleteFunc(haveRules, foreign)
+
 	newRoutes, oldRoutes := diff(p.routes, haveRoutes)
-	newRules, oldRules := diff(p.rules, slices.DeleteFunc(haveRules, foreign))
+	newRules, oldRules := diff(rules, haveRules)
 	for _, route := range newRoutes {
 		if err := c.SetGatewayRoute(link.Index, route); err != nil {
 			return 0, err
@@ -133,7 +136,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	}
 
 	for _, r := range newRules {
-		if err := c.AddMarkRule(r); err != nil {
+		if err := c.AddRule(r); err != nil {
 			return 0, err
 		}
 	}
@@ -143,16 +146,18 @@ func (m *Mesh) apply(ctx context.Context, spec Spec) (changed int, err error) {
 	}
 
 	var errs []error
+	slices.Reverse(oldRules) // the neighbours' rules go before the exceptions to them
 	for _, r := range oldRules {
-		errs = append(errs, c.DeleteMarkRule(r))
+		errs = append(errs, c.DeleteRule(r))
 	}
 
 	for _, route := range oldRoutes {
-		if !slices.ContainsFunc(p.routes, func(n nl.GatewayRoute) bool { return n.To == route.To && n.Mark == route.Mark }) { // else it was replaced
+		replaces := func(n nl.GatewayRoute) bool { return n.To == route.To && n.Table == route.Table }
+		if !slices.ContainsFunc(p.routes, replaces) {
 			errs = append(errs, c.DeleteGatewayRoute(link.Index, route))
 		}
 	}
-	return len(newRoutes) + len(oldRoutes) + len(newRules) + len(oldRules), errors.Join(errs...)
+	return len(newRoutes) + len(oldRoutes) + damage(rules, haveRules), errors.Join(errs...)
 }
 
 // setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to
@@ -174,21 +179,18 @@ func Prune() error {
 	}
 	defer c.Close()
 
-	rules, err := c.MarkRules()
+	rules, err := c.Rules()
 	if err != nil {
 		return err
 	}
 
 	for _, r := range slices.DeleteFunc(rules, foreign) {
-		if err := c.DeleteMarkRule(r); err != nil && !errdefs.IsNotFound(err) {
+		if err := c.DeleteRule(r); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
 	return nil
 }
-
-// foreign reports whether a rule matches a mark that is not ours.
-func foreign(r nl.MarkRule) bool { return r.Mark&firewall.MeshMask != firewall.MeshMarks }
 
 // diff compares two lists as sets.
 func diff[T comparable](want, have []T) (missing, extra []T) {

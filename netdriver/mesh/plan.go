@@ -45,7 +45,6 @@ type Count struct {
 // plan is the desired kernel state.
 type plan struct {
 	routes []nl.GatewayRoute
-	rules  []nl.MarkRule
 	mesh   firewall.Mesh
 }
 
@@ -67,8 +66,7 @@ func derive(spec Spec) plan {
 			neighbour.Via = append(neighbour.Via, to)
 			p.routes = append(p.routes,
 				nl.GatewayRoute{To: netip.PrefixFrom(to, to.BitLen()), Via: a},
-				nl.GatewayRoute{To: nl.DefaultPrefix(a), Via: a, Mark: neighbour.Mark})
-			p.rules = append(p.rules, nl.MarkRule{Mark: neighbour.Mark, Six: a.Is6()})
+				nl.GatewayRoute{To: nl.DefaultPrefix(a), Via: a, Table: neighbour.Mark})
 		}
 
 		for _, a := range h.Addresses {

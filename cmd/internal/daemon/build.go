@@ -194,7 +194,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir})
 
 	cfg.Routes, cfg.Addresses = routes, addresses
-	cfg.WatchRoutes, cfg.WatchLinks = nl.WatchRoutes, nl.WatchLinks
+	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, nl.WatchLinks, nl.WatchRules
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
 }
 

@@ -192,6 +192,7 @@ func (h *Host) buildUpkeep() {
 		UnlessTearingDown: h.Endpoints.UnlessTearingDown,
 		WatchRules:        cfg.WatchRules,
 		WatchLinks:        cfg.WatchLinks,
+		WatchPolicy:       cfg.WatchPolicy,
 	})
 }
 

@@ -85,6 +85,7 @@ type Config struct {
 	Addresses      func() (map[string][]netip.Prefix, error)
 	WatchRoutes    background.Watch
 	WatchLinks     background.Watch
+	WatchPolicy    background.Watch
 	WatchRules     background.Watch
 	WatchResolvers background.Watch
 }

@@ -44,8 +44,9 @@ type Config struct {
 	// UnlessTearingDown calls fn unless a container's links are being removed.
 	UnlessTearingDown func(fn func())
 
-	WatchRules background.Watch // the host's packet rules, whoever writes them
-	WatchLinks background.Watch
+	WatchRules  background.Watch // the host's packet rules, whoever writes them
+	WatchLinks  background.Watch
+	WatchPolicy background.Watch // its routing rules
 }
 
 // Repairer compares the kernel with the desired state.
@@ -74,6 +75,7 @@ func (rp *Repairer) Run(ctx context.Context) {
 	wake := background.NewWakeup()
 	watches.Go(func() { rp.cfg.WatchRules.Follow(ctx, rp.cfg.Log, "packet rules", wake.Send) })
 	watches.Go(func() { rp.cfg.WatchLinks.Follow(ctx, rp.cfg.Log, "links", wake.Send) })
+	watches.Go(func() { rp.cfg.WatchPolicy.Follow(ctx, rp.cfg.Log, "routing rules", wake.Send) })
 
 	tick := time.NewTicker(repairEvery)
 	defer tick.Stop()

@@ -68,7 +68,8 @@ func TestRepairTick(t *testing.T) {
 					}
 				}
 			},
-			WatchLinks: func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
+			WatchPolicy: func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
+			WatchLinks:  func(ctx context.Context, _ func()) error { <-ctx.Done(); return ctx.Err() },
 		})
 
 		var running sync.WaitGroup

@@ -1,0 +1,73 @@
+package mesh
+
+import (
+	"slices"
+
+	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+const (
+	// usualPriority is that of the neighbours' routing rules, unless other rules come earlier.
+	usualPriority = 4789
+	// Rules below reservedPriority are never overtaken. That leaves room for those that are added without a priority.
+	reservedPriority = 16
+)
+
+// priorityAmong returns the priority that puts the mesh's rules ahead of other programs'. No fixed number can: wg-quick gives
+// its rules none, so the kernel puts them before the first that exists.
+func priorityAmong(rules []nl.Rule) int {
+	priority := usualPriority
+	for _, r := range rules {
+		if foreign(r) && r.Priority >= reservedPriority {
+			priority = min(priority, r.Priority-1)
+		}
+	}
+	return priority
+}
+
+// rules returns the routing rules. Those that send a neighbour's mark to its table get the priority, and the others precede them.
+func (p plan) rules(priority int) []nl.Rule {
+	var first, neighbours []nl.Rule
+	for _, route := range p.routes {
+		if route.Table == 0 {
+			continue
+		}
+
+		six, mark := route.Via.Is6(), firewall.PacketMark(route.Table)
+		neighbours = append(neighbours, nl.Rule{Six: six, Priority: priority, Mark: mark, Mask: ^uint32(0), Table: route.Table})
+
+		// What comes from a neighbour goes to a container. The kernel checks the reverse path of replies with the same look-up
+		// once a VPN has set src_valid_mark.
+		arriving := nl.Rule{Six: six, Priority: priority - 1, Input: p.mesh.Interface, Mark: firewall.MeshPacketMarks, Mask: firewall.MeshMask}
+		if !slices.Contains(first, arriving) {
+			first = append(first, arriving)
+		}
+	}
+
+	// Tailscale's exit node takes everything but the subnets of the host's interfaces.
+	first = append(first, nl.Rule{Priority: priority - 1, To: TransitRange})
+	return append(first, neighbours...)
+}
+
+// foreign reports whether a rule is another program's. Earlier releases used other packet marks, but the same tables.
+func foreign(r nl.Rule) bool {
+	if r.Table != 0 {
+		return r.Table&firewall.MeshMask != firewall.MeshMarks
+	}
+	return r.To != TransitRange && (r.Mark != firewall.MeshPacketMarks || r.Mask != firewall.MeshMask)
+}
+
+// damage returns how many rules are missing or superfluous. A rule that only has to move is neither.
+func damage(want, have []nl.Rule) int {
+	anywhere := func(rules []nl.Rule) (out []nl.Rule) {
+		for _, r := range rules {
+			r.Priority = 0
+			out = append(out, r)
+		}
+		return out
+	}
+
+	missing, extra := diff(anywhere(want), anywhere(have))
+	return len(missing) + len(extra)
+}

@@ -1,0 +1,118 @@
+package nl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	nfnl "github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// Rule is a policy routing rule (ip-rule(8)). A selector with its zero value matches every packet.
+type Rule struct {
+	Six        bool // IPv6 rather than IPv4
+	Priority   int  // the lowest comes first
+	Mark, Mask uint32
+	Input      string // the name of the incoming interface
+	To         netip.Prefix
+	Table      uint32 // 0: the main table
+}
+
+func (r Rule) rule() *netlink.Rule {
+	out := netlink.NewRule()
+	out.Family, out.Priority, out.IifName, out.Table = netlink.FAMILY_V4, r.Priority, r.Input, int(cmp.Or(r.Table, unix.RT_TABLE_MAIN))
+	if r.Six {
+		out.Family = netlink.FAMILY_V6
+	}
+	if r.Mask != 0 {
+		out.Mark, out.Mask = r.Mark, &r.Mask
+	}
+	if r.To.IsValid() {
+		out.Dst = toIPNet(r.To)
+	}
+	return out
+}
+
+// Rules lists the rules of both families. It leaves out what a Rule cannot express, such as other selectors.
+func (c *Conn) Rules() ([]Rule, error) {
+	var out []Rule
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		rules, err := dump(func() ([]netlink.Rule, error) { return c.h.RuleList(family) })
+		if errors.Is(err, unix.EAFNOSUPPORT) {
+			continue // a kernel without IPv6
+		}
+		if err != nil {
+			return nil, fmt.Errorf("list routing rules: %w", err)
+		}
+
+		for _, r := range rules {
+			rule := Rule{Six: family == netlink.FAMILY_V6, Priority: r.Priority, Mark: r.Mark, Input: r.IifName, To: fromIPNet(r.Dst)}
+			if r.Mask != nil {
+				rule.Mask = *r.Mask
+			}
+			if r.Table != unix.RT_TABLE_MAIN {
+				rule.Table = uint32(r.Table)
+			}
+			out = append(out, rule)
+		}
+	}
+	return out, nil
+}
+
+// AddRule adds a rule, unless it exists.
+func (c *Conn) AddRule(r Rule) error {
+	rule := r.rule()
+	rule.Protocol = unix.RTPROT_KERNEL // systemd-networkd deletes all other rules that it did not add
+
+	if err := c.h.RuleAdd(rule); err != nil && !errors.Is(err, unix.EEXIST) {
+		return fmt.Errorf("add routing rule %d for table %d: %w", rule.Priority, rule.Table, err)
+	}
+	return nil
+}
+
+// DeleteRule removes a rule, if it exists.
+func (c *Conn) DeleteRule(r Rule) error {
+	rule := r.rule()
+	if err := ignoreMissing(c.h.RuleDel(rule)); err != nil {
+		return fmt.Errorf("delete routing rule %d for table %d: %w", rule.Priority, rule.Table, err)
+	}
+	return nil
+}
+
+// WatchRules is like WatchRoutes, for routing rules.
+func WatchRules(ctx context.Context, changed func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	return watch(ctx, "routing rules", subscribeRules, changed)
+}
+
+// subscribeRules is the counterpart of netlink.RouteSubscribe, which the library lacks.
+func subscribeRules(updates chan<- struct{}, done <-chan struct{}) error {
+	s, err := nfnl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)
+	if err != nil {
+		return err
+	}
+
+	go func() {
+		<-done
+		s.Close()
+	}()
+	go func() {
+		defer close(updates)
+		for {
+			if _, _, err := s.Receive(); err != nil {
+				return
+			}
+			select {
+			case updates <- struct{}{}:
+			default: // the watcher has yet to see earlier ones
+			}
+		}
+	}()
+	return nil
+}
