@@ -68,6 +68,9 @@ func TestResolvConf(t *testing.T) {
 		{"the default bridge", ResolvOptions{Host: []byte(hostFile)},
 			"nameserver 192.0.2.53\nsearch lab.example home.example\noptions edns0 trust-ad\n\n" +
 				"# Based on host file: '/etc/resolv.conf' (legacy)\n# Overrides: []\n", 3, -1},
+		{"the default bridge, a link-local server", ResolvOptions{Host: []byte("nameserver fe80::1%eth0\n"), IPv6: true},
+			"nameserver 127.0.0.11\n\n# Based on host file: '/etc/resolv.conf' (legacy)\n" +
+				"# ExtServers: [host(fe80::1%eth0)]\n# Overrides: []\n", 1, -1},
 		{"the default bridge, no server at all", ResolvOptions{Host: []byte("search lan\n")},
 			"nameserver 8.8.8.8\nnameserver 8.8.4.4\nsearch lan\n\n# Based on host file: '/etc/resolv.conf' (legacy)\n" +
 				"# Used default nameservers.\n# Overrides: []\n", 0, -1},

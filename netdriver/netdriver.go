@@ -65,21 +65,34 @@ type PortMapping struct {
 	ContainerPort uint16     `json:"containerPort"`
 }
 
+// Family selects an IP family. The zero value selects both.
+type Family int
+
+// The families.
+const (
+	IPv4 Family = 4
+	IPv6 Family = 6
+)
+
+// Has reports whether f includes IPv6, or IPv4 if v6 is false.
+func (f Family) Has(v6 bool) bool { return f == 0 || v6 == (f == IPv6) }
+
 // Endpoint is the desired state of an endpoint. It has one address for each IP family of its network.
 type Endpoint struct {
-	ID        EndpointID
-	Interface string       // its name inside the sandbox, such as eth0
-	Address   netip.Prefix // IPv4; invalid on a network without it
-	Address6  netip.Prefix // IPv6; invalid on a network without it
-	LinkLocal []netip.Addr // additional addresses in 169.254.0.0/16 or fe80::/10
-	MAC       net.HardwareAddr
-	Gateway   netip.Addr        // next hop of the IPv4 default route; invalid for none
-	Gateway6  netip.Addr        // the same for IPv6
-	Ports     []PortMapping     // honoured by drivers that publish ports
-	Aliases   []string          // its names on the network, for drivers that pass them on
-	DNS       DNS               // the container's resolver settings, for the same drivers
-	Routes    []Route           // additional routes through the interface
-	Options   map[string]string // the user's driver options
+	ID         EndpointID
+	Interface  string       // its name inside the sandbox, such as eth0
+	Address    netip.Prefix // IPv4; invalid on a network without it
+	Address6   netip.Prefix // IPv6; invalid on a network without it
+	LinkLocal  []netip.Addr // additional addresses in 169.254.0.0/16 or fe80::/10
+	MAC        net.HardwareAddr
+	Gateway    netip.Addr        // next hop of the IPv4 default route; invalid for none
+	Gateway6   netip.Addr        // the same for IPv6
+	Ports      []PortMapping     // honoured by drivers that publish ports
+	PortFamily Family            // the clients that reach Ports through this endpoint
+	Aliases    []string          // its names on the network, for drivers that pass them on
+	DNS        DNS               // the container's resolver settings, for the same drivers
+	Routes     []Route           // additional routes through the interface
+	Options    map[string]string // the user's driver options
 }
 
 // DNS holds resolver settings. The zero value sets nothing.

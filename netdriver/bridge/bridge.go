@@ -7,9 +7,11 @@ package bridge
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync"
 
@@ -137,7 +139,7 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil))
 	}
 
-	if err := d.setPorts(ctx, string(e.ID), ports(o.name, e), relayed(e)); err != nil {
+	if err := d.setPorts(ctx, string(e.ID), ports(o.name, e), relayed(o, e)); err != nil {
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil), sandbox.Detach(c, e.ID))
 	}
 	return nil
@@ -250,15 +252,20 @@ func setBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
 	return br, c.SetAddresses(br.Index, want)
 }
 
-// addBridge creates the device. Its MAC is derived from the gateway address, so that containers' neighbour caches stay
-// valid when ports change or the bridge is recreated.
-func addBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
-	var gateway netip.Addr
-	if len(n.Subnets) > 0 {
-		gateway = n.Subnets[0].Gateway
+// bridgeMAC derives a bridge's MAC from its gateway address, or else from the network's ID, so that containers' neighbour caches
+// stay valid when ports change or the bridge is recreated.
+func bridgeMAC(n netdriver.Network) net.HardwareAddr {
+	if len(n.Subnets) > 0 && n.Subnets[0].Gateway.IsValid() {
+		return ipam.MAC(n.Subnets[0].Gateway)
 	}
 
-	if err := c.AddBridge(o.name, ipam.MAC(gateway), o.mtu); err != nil {
+	sum := sha256.Sum256([]byte(n.ID))
+	return append(net.HardwareAddr{0x02, 0x43}, sum[:4]...) // containers' MACs begin with 02:42
+}
+
+// addBridge creates the device.
+func addBridge(c *nl.Conn, n netdriver.Network, o options) (nl.Link, error) {
+	if err := c.AddBridge(o.name, bridgeMAC(n), o.mtu); err != nil {
 		return nl.Link{}, err
 	}
 
@@ -292,6 +299,9 @@ func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 	var list []firewall.Port
 	for _, p := range e.Ports {
 		for _, a := range e.Addresses() {
+			if !e.PortFamily.Has(a.Addr().Is6()) {
+				continue
+			}
 			if p.HostIP.IsValid() && p.HostIP.Unmap().Is4() != a.Addr().Is4() {
 				continue // NAT cannot cross families
 			}
@@ -304,12 +314,16 @@ func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 	return list
 }
 
-// relayed returns the ports that need a proxy for IPv6 clients. NAT cannot serve connections to ::1, or to a container
-// without an IPv6 address.
-func relayed(e netdriver.Endpoint) []portmap.Target {
+// relayed returns the ports that need a proxy for IPv6 clients. NAT cannot serve connections to ::1, to a link-local
+// address, or to a container without an IPv6 address.
+func relayed(o options, e netdriver.Endpoint) []portmap.Target {
 	to := e.Address6.Addr()
 	if !to.IsValid() {
 		to = e.Address.Addr()
+	}
+
+	if !e.PortFamily.Has(true) || o.mode(to) == firewall.Routed {
+		return nil
 	}
 
 	var list []portmap.Target

@@ -158,7 +158,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 	hosts := l.set(&nftables.Set{Table: t, Name: "mesh_hosts", KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark,
 		KeyByteOrder: binaryutil.BigEndian}, neighbourMarks(m.Neighbours))
 	l.base(t, "mesh_arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
-		rule(from, senderMark(hosts), setPacketMark()))
+		rule(from, senderMark(hosts), []expr.Any{setMark(), meta(expr.MetaKeyMARK, reg1)}, setPacketMark())) // in two steps, for nft to list it
 
 	l.regular(t, "mesh_remember",
 		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: nft.Native(0)}, setMark()}),

@@ -87,13 +87,16 @@ func (l *layout) planBridges(t *nftables.Table, sp spec) *nftables.Set {
 
 	l.base(t, "guard_loopback", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityRaw,
 		loopbackRules(ifs, nats[0])...)
+
+	// A link-local client cannot be routed to a bridge. Its packets go to the socket that reserves the port.
+	linkLocal := rule(nats[1].onLinkOnly(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(ifs.bridges)}, accept())
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
-		slices.Concat(begin, mesh.arriving, dnat())...)
+		slices.Concat(begin, mesh.arriving, [][]expr.Any{linkLocal}, dnat())...)
 
 	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
-	// packets go to the socket that reserves the port.
+	// packets go to that socket too.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
-		slices.Concat([][]expr.Any{rule(nats[1].toLoopback6(), accept())}, dnat())...)
+		slices.Concat([][]expr.Any{rule(nats[1].toLoopback6(), accept()), rule(nats[1].onLinkOnly(), accept())}, dnat())...)
 
 	l.regular(t, "to_bridge", slices.Concat(mesh.toBridge,
 		[][]expr.Any{rule(ctState(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), accept())}, beginWith, toBridgeRules(ifs, nats))...)

@@ -9,7 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -27,6 +29,14 @@ type Request struct {
 	// one in net.ipv4.ip_local_port_range.
 	First, Last   uint16
 	ContainerPort uint16
+}
+
+// choices returns how many ports would satisfy the request.
+func (r Request) choices() int {
+	if r.First == 0 {
+		return math.MaxUint16
+	}
+	return int(r.Last) - int(r.First) + 1
 }
 
 // Allocator tracks port reservations in the network namespace it is used in. It is safe for concurrent use.
@@ -62,16 +72,23 @@ func (a *Allocator) Reserve(ctx context.Context, owner string, reqs []Request) (
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	var got []netdriver.PortMapping
-	for _, r := range reqs {
-		m, err := a.reserve(ctx, owner, r)
+	// Those with the least choice go first, so that no other request takes their port.
+	order := make([]int, len(reqs))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(i, j int) int { return cmp.Compare(reqs[i].choices(), reqs[j].choices()) })
+
+	got := make([]netdriver.PortMapping, len(reqs))
+	for _, i := range order {
+		m, err := a.reserve(ctx, owner, reqs[i])
 		if err != nil {
 			for _, m := range got {
 				a.drop(slot{m.Proto, m.HostPort}, func(c claim) bool { return c.owner == owner && c.ip == m.HostIP })
 			}
 			return nil, err
 		}
-		got = append(got, m)
+		got[i] = m
 	}
 	return got, nil
 }

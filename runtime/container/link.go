@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"path"
 	"slices"
@@ -10,6 +11,20 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 )
+
+// BridgeLinks yields the target's ID and the alias of each legacy --link on the default bridge.
+func (s *Spec) BridgeLinks() iter.Seq2[string, string] {
+	return func(yield func(id, alias string) bool) {
+		if s.HostConfig.NetworkMode != network.NetworkBridge {
+			return
+		}
+		for _, l := range s.HostConfig.Links {
+			if id, alias, _ := strings.Cut(l, ":"); !yield(id, path.Base(alias)) { // clients send back inspect's /db:/web/alias
+				return
+			}
+		}
+	}
+}
 
 // Link is the target of a legacy --link on the default bridge, which is described by environment variables.
 type Link struct {

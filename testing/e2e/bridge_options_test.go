@@ -50,8 +50,8 @@ func TestBridgeOptions(t *testing.T) {
 		{"unprotected, by its own address", laptop, unprotected + ":80", true},
 		{"bound to 127.0.0.1 by default, from outside", laptop, "192.168.66.11:8081", false},
 		{"bound to 127.0.0.1 by default, from the host", h, "127.0.0.1:8081", true},
-		{"isolated, from outside", laptop, "192.168.99.2:80", false},
-		{"isolated, from the host", h, "192.168.99.2:80", false},
+		{"isolated, from outside", laptop, "192.168.99.1:80", false},
+		{"isolated, from the host", h, "192.168.99.1:80", false},
 		{"a published port by a trusted interface", laptop, "192.168.98.2:80", true},
 		{"an unpublished one by it", laptop, "192.168.98.3:80", false},
 		{"the published one by the host's address", laptop, "192.168.66.11:8083", true},
@@ -78,7 +78,7 @@ func TestBridgeOptions(t *testing.T) {
 	}
 
 	wantMatch(t, "a routed port", h.MustMinictl("ps", "--filter", "name=^ro$", "--format", "{{.Ports}}"), `(?m)^80/tcp$`)
-	if _, _, code := h.Minictl("exec", "i2", "wget", "-q", "-T", "2", "-O", "-", "http://192.168.99.2/"); code == 0 {
+	if _, _, code := h.Minictl("exec", "i2", "wget", "-q", "-T", "2", "-O", "-", "http://192.168.99.1/"); code == 0 {
 		t.Error("ICC is off, yet i2 reaches i1")
 	}
 

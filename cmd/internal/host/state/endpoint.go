@@ -27,8 +27,9 @@ type Endpoint struct {
 	Default6    bool                    `json:"default6,omitempty"` // the same for IPv6
 	Names       []string                `json:"names,omitempty"`    // DNS names, the first answers PTR
 	Ports       []netdriver.PortMapping `json:"ports,omitempty"`
-	Sysctls     string                  `json:"sysctls,omitempty"` // of its interface: net.X.Y.IFNAME.Z=value, with commas between
-	Global      bool                    `json:"global,omitempty"`  // its network is the cluster's
+	PortFamily  netdriver.Family        `json:"portFamily,omitempty"` // set if another endpoint has Ports for the other family
+	Sysctls     string                  `json:"sysctls,omitempty"`    // of its interface: net.X.Y.IFNAME.Z=value, with commas between
+	Global      bool                    `json:"global,omitempty"`     // its network is the cluster's
 	// Routes and NoGateway are what its network's driver decided; Options are for the driver.
 	Routes    []netdriver.Route `json:"routes,omitempty"`
 	NoGateway bool              `json:"noGateway,omitempty"`
@@ -54,6 +55,9 @@ func (e *Endpoint) Addresses() []netip.Prefix {
 // LeadsOutside reports whether a default route of the sandbox goes through the endpoint.
 func (e *Endpoint) LeadsOutside() bool { return e.Default || e.Default6 }
 
+// Publishes reports whether clients of a family reach published ports through the endpoint.
+func (e *Endpoint) Publishes(v6 bool) bool { return len(e.Ports) > 0 && e.PortFamily.Has(v6) }
+
 // HardwareAddr returns the endpoint's MAC address; nil when it has none.
 func (e *Endpoint) HardwareAddr() net.HardwareAddr {
 	mac, err := net.ParseMAC(e.MAC)
@@ -68,6 +72,7 @@ func (e *Endpoint) ForDriver() netdriver.Endpoint {
 	d := netdriver.Endpoint{
 		ID: netdriver.EndpointID(e.ID), Interface: e.Interface, Address: e.Address, Address6: e.Address6, LinkLocal: e.LinkLocal,
 		MAC: e.HardwareAddr(), Options: e.Options, Aliases: e.Names, DNS: e.DNS, Routes: slices.Clone(e.Routes), Ports: slices.Clone(e.Ports),
+		PortFamily: e.PortFamily,
 	}
 	if e.Default {
 		d.Gateway = e.Gateway

@@ -13,6 +13,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
@@ -161,4 +163,12 @@ func (n *Network) Wants(v6 bool) bool {
 		return n.EnableIPv6
 	}
 	return !n.DisableIPv4
+}
+
+// GatewayMode returns the mode that a bridge was given for a family, or "".
+func (n *Network) GatewayMode(v6 bool) firewall.Mode {
+	if v6 {
+		return firewall.Mode(n.Options[bridge.OptionMode6])
+	}
+	return firewall.Mode(n.Options[bridge.OptionMode4])
 }

@@ -40,11 +40,13 @@ func (nm *Names) hostsFile(spec *container.Spec, endpoints []state.Endpoint) ([]
 		}
 
 		if ip == hostGatewayName {
-			gw, err := nm.hostGateway(endpoints)
+			gateways, err := nm.hostGateways(endpoints)
 			if err != nil {
 				return nil, err
 			}
-			w.WriteString(extraHost(gw, name))
+			for _, gw := range gateways {
+				w.WriteString(extraHost(gw, name))
+			}
 			continue
 		} else if _, err := netip.ParseAddr(ip); err != nil {
 			return nil, apierror.Invalid("invalid IP address in add-host: %q", ip)
@@ -93,15 +95,22 @@ func hostsLines(spec *container.Spec, ep state.Endpoint) string {
 	return lines
 }
 
-// hostGateway returns the address of host-gateway for a container: the gateway of the bridge with its default route.
-// The default bridge is only the fallback, because its link exists only while it has containers.
-func (nm *Names) hostGateway(endpoints []state.Endpoint) (netip.Addr, error) {
+// hostGateways returns the addresses of host-gateway for a container: the gateways of the bridges with its default routes, IPv4
+// first. The default bridge's is the fallback.
+func (nm *Names) hostGateways(endpoints []state.Endpoint) ([]netip.Addr, error) {
+	var out []netip.Addr
 	for _, ep := range endpoints {
-		if ep.Default && ep.Gateway.IsValid() && ep.Driver == netdriver.TypeBridge {
-			return ep.Gateway, nil
+		if ep.Driver == netdriver.TypeBridge {
+			out = append(out, ep.ForDriver().Gateways()...)
 		}
 	}
-	return nm.cfg.Networks.DefaultGateway()
+	if len(out) > 0 {
+		slices.SortFunc(out, netip.Addr.Compare)
+		return out, nil
+	}
+
+	gateway, err := nm.cfg.Networks.DefaultGateway()
+	return []netip.Addr{gateway}, err
 }
 
 // BuildHosts resolves host-gateway in a build's --add-host entries: a builder does not know this host's networks.

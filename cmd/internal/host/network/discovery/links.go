@@ -95,11 +95,7 @@ type bridgeLink struct {
 // bridgeLinks returns a container's links on the default bridge, without those to removed containers.
 func (nm *Names) bridgeLinks(spec *container.Spec) []bridgeLink {
 	var out []bridgeLink
-	if spec.HostConfig.NetworkMode != network.NetworkBridge {
-		return nil
-	}
-	for _, l := range spec.HostConfig.Links {
-		id, alias, _ := strings.Cut(l, ":")
+	for id, alias := range spec.BridgeLinks() {
 		if c, err := nm.cfg.Containers.Find(id); err == nil {
 			out = append(out, bridgeLink{alias, c.Spec(), c.Status()})
 		}
@@ -172,7 +168,7 @@ func (nm *Names) UpdateLinks(c *inventory.Container) {
 			if l.target.ID != c.ID {
 				continue
 			}
-			if err := nm.rewriteLink(spec.ID, &l); err != nil {
+			if err := nm.rewriteLink(spec.ID, &l, l.hostsLines()); err != nil {
 				nm.cfg.Log.Error("update a link in a container's hosts file", "container", spec.ID, "err", err)
 			}
 		}
@@ -180,18 +176,38 @@ func (nm *Names) UpdateLinks(c *inventory.Container) {
 }
 
 // rewriteLink replaces the lines of a link in the hosts file of the container that has it.
-func (nm *Names) rewriteLink(id string, l *bridgeLink) error {
+func (nm *Names) rewriteLink(id string, l *bridgeLink, lines []string) error {
 	path := filepath.Join(nm.cfg.Containers.Dir(id), "hosts")
 	old, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("read container's hosts: %w", err)
 	}
-	lines, drop := l.hostsLines(), map[string]bool{}
+	drop := map[string]bool{}
 	for line := range strings.Lines(string(old)) {
-		_, names, _ := strings.Cut(line, "\t")
-		drop[line] = slices.ContainsFunc(lines, func(l string) bool { return strings.HasSuffix(l, "\t"+names) })
+		fields := strings.Fields(line) // the target's address and name may have changed
+		drop[line] = len(fields) > 2 && fields[1] == l.alias && fields[2] == l.target.Hostname()
 	}
 	return writeFile(path, editLines(old, drop, lines))
+}
+
+// Unlink removes a container's link with that alias. Its variables stay until the next start. c.Op must be held.
+func (nm *Names) Unlink(c *inventory.Container, alias string) error {
+	spec := c.Spec()
+	host := *spec.HostConfig
+	host.Links = nil
+
+	for _, l := range nm.bridgeLinks(&spec) {
+		if l.alias != alias {
+			host.Links = append(host.Links, l.target.ID+":"+l.alias)
+		} else if c.Status().Running() {
+			if err := nm.rewriteLink(c.ID, &l, nil); err != nil {
+				return err
+			}
+		}
+	}
+
+	c.EditSpec(func(s *container.Spec) { s.HostConfig = &host })
+	return c.Save()
 }
 
 // InspectLinks returns the links as docker inspect shows them: /db:/web/alias.

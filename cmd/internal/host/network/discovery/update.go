@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -58,20 +59,26 @@ func (nm *Names) updateHosts(spec *container.Spec, before, after []state.Endpoin
 
 // hostsChanges returns the lines of /etc/hosts that go and come with a change of endpoints.
 func (nm *Names) hostsChanges(spec *container.Spec, before, after []state.Endpoint) (drop map[string]bool, add []string, err error) {
-	was, err := nm.hostGateway(before)
+	was, err := nm.hostGateways(before)
 	if err != nil {
 		return nil, nil, err
 	}
-	now, err := nm.hostGateway(after)
+	now, err := nm.hostGateways(after)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	drop = map[string]bool{}
 	for _, h := range spec.HostConfig.ExtraHosts {
-		if name, ip, _ := strings.Cut(h, ":"); ip == hostGatewayName && was != now {
-			drop[extraHost(was, name)] = true
-			add = append(add, extraHost(now, name))
+		name, ip, _ := strings.Cut(h, ":")
+		if ip != hostGatewayName || slices.Equal(was, now) {
+			continue
+		}
+		for _, gateway := range was {
+			drop[extraHost(gateway, name)] = true
+		}
+		for _, gateway := range now {
+			add = append(add, extraHost(gateway, name))
 		}
 	}
 

@@ -113,7 +113,7 @@ func (r *change) createMissing(ctx context.Context, plans []endpointPlan) error 
 			return err
 		}
 
-		ep.Default, ep.Default6 = false, false
+		ep.Default, ep.Default6, ep.PortFamily = false, false, 0
 		r.now = append(r.now, ep)
 		r.fresh = append(r.fresh, ep)
 		r.save()
@@ -137,16 +137,16 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 	reserved := false // the container already holds its host ports
 	for i := range r.now {
 		ep := &r.now[i]
-		if r.e.cfg.Ports.Reserved(ep) {
-			ports, reserved = append(ports, ep.Ports...), reserved || ep.LeadsOutside()
+		if r.e.cfg.Ports.Reserved(ep) && ep.Publishes(false) { // an endpoint for IPv6 alone has a copy
+			ports, reserved = append(ports, ep.Ports...), true
 		}
-		ep.Default, ep.Default6, ep.Ports = false, false, nil
+		ep.Default, ep.Default6, ep.Ports, ep.PortFamily = false, false, nil, 0
 	}
 
 	for i := range plans {
 		p := &plans[i]
 		ep := &r.now[r.index(p)]
-		ep.Default, ep.Default6 = p.gateway, p.gateway6
+		ep.Default, ep.Default6, ep.PortFamily = p.gateway, p.gateway6, p.portFamily
 		if !p.publishes {
 			continue
 		}
@@ -159,6 +159,7 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		}
 		ep.Ports = ports
 	}
+	sharePorts(r.now)
 
 	changed := gatewayChanges(was, r.now)
 	if len(changed) == 0 {
@@ -185,15 +186,19 @@ func gatewayChanges(was, is []state.Endpoint) []int {
 	var changed []int
 	for _, loses := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
 		for i := range is {
-			now, then := &is[i], &was[i]
-			less := then.Default && !now.Default || then.Default6 && !now.Default6 || len(then.Ports) > len(now.Ports)
-			more := !then.Default && now.Default || !then.Default6 && now.Default6 || len(then.Ports) < len(now.Ports)
+			less, more := exceeds(&was[i], &is[i]), exceeds(&is[i], &was[i])
 			if loses && less || !loses && !less && more {
 				changed = append(changed, i)
 			}
 		}
 	}
 	return changed
+}
+
+// exceeds reports whether a has a default route or a family's ports that b lacks.
+func exceeds(a, b *state.Endpoint) bool {
+	return a.Default && !b.Default || a.Default6 && !b.Default6 ||
+		a.Publishes(false) && !b.Publishes(false) || a.Publishes(true) && !b.Publishes(true)
 }
 
 // after returns the endpoints that remain when the change is finished.

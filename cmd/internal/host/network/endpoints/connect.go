@@ -61,6 +61,9 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 
 	key, connected := e.keyOf(ctx, &old, n)
 	running := c.Status().Running()
+	if connected && running && n.Driver == netdriver.TypeOverlay {
+		return apierror.Conflict("%s is already attached to network %s", old.Name, n.Name)
+	}
 	if connected && running {
 		return apierror.Forbidden("endpoint with name %s already exists in network %s", old.Name, n.Name)
 	}

@@ -46,7 +46,7 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	n := p.network
 	ep := state.Endpoint{
 		ID: state.NewID(), NetworkID: n.ID, NetworkName: n.Name, Driver: n.Driver, Key: p.key, Interface: p.iface,
-		Default: p.gateway, Default6: p.gateway6, Global: n.Global(),
+		Default: p.gateway, Default6: p.gateway6, PortFamily: p.portFamily, Global: n.Global(),
 	}
 	if p.key != "" {
 		ep.Names = discovery.Of(spec, p.set)
@@ -79,6 +79,9 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	}
 
 	for _, pool := range ipam.Pools(n.Subnets) {
+		if pool.Is6() && p.noIPv6 {
+			continue
+		}
 		if err := e.allocateAddress(ctx, spec, &p, pool, &ep, u); err != nil {
 			return ep, err
 		}

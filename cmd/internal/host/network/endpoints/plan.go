@@ -10,26 +10,30 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/runtime/container"
 )
 
 // endpointPlan is the desired state of one endpoint.
 type endpointPlan struct {
-	network   *catalog.Network
-	key       string // of Spec.Networks; empty: the gateway bridge
-	set       *network.EndpointSettings
-	iface     string
-	gateway   bool // it provides the IPv4 default route
-	gateway6  bool // the same for IPv6
-	publishes bool // it gets the container's ports
-	ports     []portmap.Request
-	byPlugin  bool            // a libnetwork plugin chooses its gateway
-	have      *state.Endpoint // the existing endpoint, or nil
+	network    *catalog.Network
+	key        string // of Spec.Networks; empty: the gateway bridge
+	set        *network.EndpointSettings
+	iface      string
+	gateway    bool // it provides the IPv4 default route
+	gateway6   bool // the same for IPv6
+	publishes  bool // it gets the container's ports
+	ports      []portmap.Request
+	portFamily netdriver.Family // set on both if the endpoint that publishes leaves IPv6 to another
+	noIPv6     bool             // the container has switched IPv6 off
+	byPlugin   bool             // a libnetwork plugin chooses its gateway
+	have       *state.Endpoint  // the existing endpoint, or nil
 }
 
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
@@ -63,7 +67,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, endpointPlan{network: gw})
+		out = append(out, endpointPlan{network: gw, noIPv6: disablesIPv6(spec, nil)})
 	}
 
 	published, err := ports.Requests(spec)
@@ -97,12 +101,29 @@ func (e *Endpoints) requested(spec *container.Spec, all []*catalog.Network, have
 				p.have = &have[i]
 			}
 		}
+
+		p.noIPv6 = !p.byPlugin && !n.CNI() && disablesIPv6(spec, p.set)
+		if p.noIPv6 && n.DisableIPv4 {
+			return nil, apierror.Invalid("network %s has only IPv6, which the container disables: leave out the sysctl disable_ipv6", n.Name)
+		}
 		out = append(out, p)
 	}
 	return out, nil
 }
 
+// disablesIPv6 reports whether an endpoint's sysctls, or else its container's, switch IPv6 off. set may be nil.
+func disablesIPv6(spec *container.Spec, set *network.EndpointSettings) bool {
+	if set != nil {
+		keys, values, _ := networks.ParseSysctls(set.DriverOpts[networks.OptionSysctls]) // validated with the request
+		if i := slices.Index(keys, "net.ipv6.conf.IFNAME.disable_ipv6"); i >= 0 {
+			return values[i] == "1"
+		}
+	}
+	return spec.HostConfig.Sysctls["net.ipv6.conf.all.disable_ipv6"] == "1"
+}
+
 // assignGateways chooses the endpoint of each family's default route. The ports follow IPv4's, or IPv6's if there is none.
+// If the routes lead over two bridges, each serves its own family, so that replies leave the way that requests came.
 func assignGateways(plans []endpointPlan, published []portmap.Request) {
 	via, via6 := gatewayOf(plans, false), gatewayOf(plans, true)
 	if at := slices.IndexFunc(plans, func(p endpointPlan) bool { return p.hasCNIPorts() }); at >= 0 {
@@ -118,6 +139,29 @@ func assignGateways(plans []endpointPlan, published []portmap.Request) {
 	if i := cmp.Or(via+1, via6+1) - 1; i >= 0 {
 		plans[i].publishes, plans[i].ports = true, published
 	}
+	if len(published) == 0 || via < 0 || via6 < 0 || via == via6 {
+		return
+	}
+
+	n, n6 := plans[via].network, plans[via6].network
+	if n.Driver == netdriver.TypeBridge && n6.Driver == netdriver.TypeBridge && n.GatewayMode(false) != firewall.Routed {
+		plans[via].portFamily, plans[via6].portFamily = netdriver.IPv4, netdriver.IPv6
+	}
+}
+
+// sharePorts copies the ports of the endpoint for IPv4 clients to the one for IPv6 clients. It returns the latter's index, or -1.
+func sharePorts(endpoints []state.Endpoint) int {
+	from := slices.IndexFunc(endpoints, func(ep state.Endpoint) bool { return ep.PortFamily == netdriver.IPv4 })
+	to := slices.IndexFunc(endpoints, func(ep state.Endpoint) bool { return ep.PortFamily == netdriver.IPv6 })
+	if to >= 0 {
+		endpoints[to].Ports = endpoints[from].Ports
+	}
+	return to
+}
+
+// blocksLinks reports whether the endpoint is on a default bridge whose containers are kept apart.
+func (p *endpointPlan) blocksLinks() bool {
+	return p.network.Predefined() && p.network.Options[bridge.OptionICC] == "false"
 }
 
 // hasGateway reports whether the endpoint can provide a default route.
@@ -137,7 +181,7 @@ func (p *endpointPlan) hasGateway() bool {
 // routes reports whether the endpoint can provide the default route of a family.
 func (p *endpointPlan) routes(v6 bool) bool {
 	switch {
-	case !p.hasGateway():
+	case !p.hasGateway(), v6 && p.noIPv6:
 		return false
 	case !p.byPlugin:
 		return p.network.Has(v6) || p.network.CNI()
@@ -215,8 +259,8 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 		}
 		p.iface = p.set.DriverOpts[optionIfname]
 		if other, taken := used[p.iface]; taken {
-			return apierror.Conflict("interface name %s of network %s is in use on network %s: give another %s",
-				p.iface, p.network.Name, other, optionIfname)
+			return apierror.Conflict("error renaming interface: file exists: the name %s of network %s is in use on network %s: "+
+				"give another %s", p.iface, p.network.Name, other, optionIfname)
 		}
 		used[p.iface] = p.network.Name
 	}

@@ -2,6 +2,7 @@ package endpoints
 
 import (
 	"context"
+	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
@@ -59,6 +60,10 @@ func (s *Setup) Join(ctx context.Context, u *undo.Steps) (err error) {
 		s.endpoints = append(s.endpoints, ep)
 	}
 
+	if err := s.publishIPv6(ctx); err != nil {
+		return err
+	}
+
 	if !s.e.cfg.Names.NeedsResolver(&s.spec, s.endpoints) {
 		return nil
 	}
@@ -70,6 +75,15 @@ func (s *Setup) Join(ctx context.Context, u *undo.Steps) (err error) {
 	}
 	u.Add(func(context.Context) { s.resolver.Close() })
 	return nil
+}
+
+// publishIPv6 opens the reserved ports on the endpoint that serves them to IPv6 clients, if that is a separate one.
+func (s *Setup) publishIPv6(ctx context.Context) error {
+	i := sharePorts(s.endpoints)
+	if i < 0 {
+		return nil
+	}
+	return s.e.join(ctx, s.plans[i].network, &s.endpoints[i], s.sandbox, nil)
 }
 
 // joinPlugins creates the endpoints whose gateway only their plugin knows, and plans again with the answers.
@@ -117,9 +131,14 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 
 	if err := cfg.Backends.Update(ctx, c); err != nil {
 		cfg.Log.Error("write a container's rules for services", "container", c.ID, "err", err)
-		return []string{"the container does not reach services by their addresses: " + err.Error()}
+		warnings = append(warnings, "the container does not reach services by their addresses: "+err.Error())
 	}
-	return nil
+
+	if len(s.spec.HostConfig.Links) > 0 && slices.ContainsFunc(s.plans, func(p endpointPlan) bool { return p.blocksLinks() }) {
+		warnings = append(warnings, "--link opens no ports while the daemon has icc=false: "+
+			"put the containers on a network of their own, see minictl network create")
+	}
+	return warnings
 }
 
 // Publish makes the container known on every live host. It returns warnings for the user.

@@ -18,6 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/wire"
 )
 
@@ -129,7 +131,7 @@ const (
 	optionIPv6 = "com.docker.network.enable_ipv6"
 )
 
-// familyOptions copies the two options into the request, unless the request sets the family itself.
+// familyOptions copies the two options into the request. If the request sets a family itself, it deletes the option.
 func familyOptions(options map[string]string, req *network.CreateRequest) error {
 	for name, said := range map[string]**bool{optionIPv4: &req.EnableIPv4, optionIPv6: &req.EnableIPv6} {
 		text, ok := options[name]
@@ -142,6 +144,8 @@ func familyOptions(options map[string]string, req *network.CreateRequest) error 
 		}
 		if *said == nil {
 			*said = &on
+		} else {
+			delete(options, name)
 		}
 	}
 	return nil
@@ -173,6 +177,8 @@ func (ns *Networks) createLocal(ctx context.Context, n *catalog.Network) error {
 		return err
 	}
 
+	n.DropGateways(gatewayless(n))
+
 	if b, ok := d.(besideChecker); ok {
 		if err := b.CheckBeside(n.ForDriver(), networksOf(all, n.Driver)); err != nil {
 			return err
@@ -186,6 +192,19 @@ func (ns *Networks) createLocal(ctx context.Context, n *catalog.Network) error {
 		return errors.Join(err, d.Remove(context.WithoutCancel(ctx), n.ForDriver()))
 	}
 	return nil
+}
+
+// gatewayless reports the families in which nothing would use a gateway's address, so that a container can have it.
+func gatewayless(n *catalog.Network) (v4, v6 bool) {
+	if !n.Internal {
+		return false, false
+	}
+	if n.OnWire() {
+		return true, true
+	}
+
+	inhibited, _ := strconv.ParseBool(n.Options[bridge.OptionNoAddress])
+	return inhibited || n.GatewayMode(false) == firewall.Isolated, n.GatewayMode(true) == firewall.Isolated
 }
 
 // defaultOptions adds the daemon's default driver options to a user-defined network.

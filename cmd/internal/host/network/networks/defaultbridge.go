@@ -2,6 +2,7 @@ package networks
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -25,7 +26,7 @@ const defaultBridgeLink = "mini0"
 // updateBridge applies the daemon's settings to the network called bridge, but only while no container uses it.
 // An automatically chosen subnet also changes if another link of the host has taken it: Docker starts first, and prefers the
 // same one.
-func (ns *Networks) updateBridge() error {
+func (ns *Networks) updateBridge(ctx context.Context) error {
 	want, err := ns.wantedBridge()
 	if err != nil {
 		return err
@@ -54,6 +55,9 @@ func (ns *Networks) updateBridge() error {
 		return nil
 	}
 
+	if err := ns.pruneBridges(ctx, others); err != nil { // or the old link's subnet would count as taken
+		return err
+	}
 	if err := ns.chooseSubnets(want, others, ns.bridgeBlocks(), ns.localULA()); err != nil {
 		return err
 	}
@@ -64,6 +68,20 @@ func (ns *Networks) updateBridge() error {
 		return err
 	}
 	return ns.cfg.Catalog.Keep(want)
+}
+
+// pruneBridges removes our bridges, except those of the given networks.
+func (ns *Networks) pruneBridges(ctx context.Context, except []*catalog.Network) error {
+	p, ok := ns.drivers[netdriver.TypeBridge].(pruner)
+	if !ok {
+		return nil
+	}
+
+	var keep []netdriver.NetworkID
+	for _, n := range except {
+		keep = append(keep, netdriver.NetworkID(n.ID))
+	}
+	return p.Prune(ctx, keep)
 }
 
 // wantedBridge returns the default bridge as configured, without the subnets that are still to be chosen.

@@ -28,7 +28,7 @@ func TestBridgeBesideDocker(t *testing.T) {
 	var id string
 	settled := func(what, want string) {
 		t.Helper()
-		if err := h.Networks.UpdateBridge(); err != nil {
+		if err := h.Networks.UpdateBridge(t.Context()); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		for _, n := range h.Catalog.Local() {

@@ -15,10 +15,10 @@ const (
 	DefaultBridgeLink = defaultBridgeLink
 )
 
-func (ns *Networks) Config() *Config                       { return &ns.cfg }
-func (ns *Networks) ClusterULA() ipam.Block                { return ns.clusterULA() }
-func (ns *Networks) UpdateBridge() error                   { return ns.updateBridge() }
-func (ns *Networks) CheckHostLAN(n *catalog.Network) error { return ns.checkHostLAN(n) }
+func (ns *Networks) Config() *Config                        { return &ns.cfg }
+func (ns *Networks) ClusterULA() ipam.Block                 { return ns.clusterULA() }
+func (ns *Networks) UpdateBridge(ctx context.Context) error { return ns.updateBridge(ctx) }
+func (ns *Networks) CheckHostLAN(n *catalog.Network) error  { return ns.checkHostLAN(n) }
 
 func (ns *Networks) RemoveGlobal(ctx context.Context, n *catalog.Network) error {
 	return ns.removeGlobal(ctx, n)

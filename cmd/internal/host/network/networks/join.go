@@ -180,5 +180,5 @@ func (ns *Networks) pluginRemove(ctx context.Context, d *remote.Driver, n *catal
 
 // lazy reports whether a network has kernel objects on this host only while it has endpoints here.
 func (ns *Networks) lazy(n *catalog.Network) bool {
-	return n.Global() || n.Predefined() || n.Name == ns.cfg.Defaults.GatewayBridge
+	return n.Global() || n.Name == ns.cfg.Defaults.GatewayBridge
 }

@@ -16,7 +16,7 @@ import (
 
 // Restore prepares the networks for the containers that an earlier daemon left. Networks and containers must be loaded.
 func (ns *Networks) Restore(ctx context.Context) error {
-	if err := ns.updateBridge(); err != nil {
+	if err := ns.updateBridge(ctx); err != nil {
 		return fmt.Errorf("set up the default bridge: %w", err)
 	}
 	if err := ns.adoptPlugins(); err != nil {
@@ -78,7 +78,7 @@ type pruner interface {
 	Prune(ctx context.Context, keep []netdriver.NetworkID) error
 }
 
-// Sweep repairs user-defined local networks, and removes the kernel objects of networks that are not used here.
+// Sweep sets up or repairs the local networks, and removes the kernel objects of networks that are not used here.
 func (ns *Networks) Sweep(ctx context.Context) {
 	all, err := ns.cfg.Catalog.All(ctx)
 	if err != nil {

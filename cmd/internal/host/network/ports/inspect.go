@@ -3,12 +3,14 @@ package ports
 import (
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -22,21 +24,42 @@ func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
 	for _, ep := range st.Endpoints {
 		for _, m := range ep.Ports {
 			p, _ := network.PortFrom(m.ContainerPort, network.IPProtocol(m.Proto))
-			if m.HostPort == 0 { // open at the container's own address: the host has no part in it
-				out[p] = append(out[p], network.PortBinding{})
-				continue
-			}
-			for _, ip := range ps.bindings(&ep, m) {
-				out[p] = append(out[p], network.PortBinding{HostIP: ip, HostPort: strconv.Itoa(int(m.HostPort))})
-			}
+			out[p] = append(out[p], ps.bindings(&ep, m)...)
+		}
+	}
+
+	// Clients take the first binding for the IPv4 one, whatever the order of the endpoints.
+	if slices.ContainsFunc(st.Endpoints, func(ep state.Endpoint) bool { return ep.PortFamily != 0 }) {
+		for _, bindings := range out {
+			slices.SortStableFunc(bindings, func(a, b network.PortBinding) int { return a.HostIP.BitLen() - b.HostIP.BitLen() })
 		}
 	}
 	return out
 }
 
-// bindings returns the host addresses that docker shows for a mapping. A port on all addresses has one for each family that
-// reaches it.
-func (ps *Ports) bindings(ep *state.Endpoint, m netdriver.PortMapping) []netip.Addr {
+// bindings returns what docker shows for a mapping. A port that is open at the container's own address has no host port.
+func (ps *Ports) bindings(ep *state.Endpoint, m netdriver.PortMapping) []network.PortBinding {
+	n := ps.cfg.Catalog.LocalByID(ep.NetworkID)
+
+	var out []network.PortBinding
+	for _, ip := range ps.hostAddresses(ep, m) {
+		v6 := ip.Unmap().Is6()
+		routed := n != nil && n.GatewayMode(v6 && ep.Address6.IsValid()) == firewall.Routed
+		switch {
+		case !ep.Publishes(v6):
+		case m.HostPort != 0 && !routed:
+			out = append(out, network.PortBinding{HostIP: ip, HostPort: strconv.Itoa(int(m.HostPort))})
+		case !v6:
+			out = append(out, network.PortBinding{HostIP: netip.IPv4Unspecified()})
+		case ep.Address6.IsValid():
+			out = append(out, network.PortBinding{HostIP: netip.IPv6Unspecified()})
+		}
+	}
+	return out
+}
+
+// hostAddresses returns a mapping's address. A port on all addresses has one for each family that reaches it.
+func (ps *Ports) hostAddresses(ep *state.Endpoint, m netdriver.PortMapping) []netip.Addr {
 	if m.HostIP.IsValid() {
 		return []netip.Addr{m.HostIP}
 	}

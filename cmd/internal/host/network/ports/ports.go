@@ -20,12 +20,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/runtime/container"
 )
-
-// modeRouted is the gateway mode of a bridge without NAT.
-const modeRouted = "routed"
 
 // Config is what [Ports] is built from.
 type Config struct {
@@ -121,17 +119,13 @@ func (ps *Ports) split(ep state.Endpoint, reqs []portmap.Request) (held []portma
 
 	// With macvlan and ipvlan, as on a routed bridge, ports are open at the container's own address.
 	routed := n.OnWire() || !slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool {
-		mode := n.Options[bridge.OptionMode4]
-		if s.Prefix.Addr().Is6() {
-			mode = n.Options[bridge.OptionMode6]
-		}
-		return mode != modeRouted
+		return n.GatewayMode(s.Prefix.Addr().Is6()) != firewall.Routed
 	})
 
 	binding, _ := netip.ParseAddr(n.Options[bridge.OptionHostBinding]) // invalid: every address
 	for _, r := range reqs {
 		if routed {
-			direct = append(direct, netdriver.PortMapping{Proto: r.Proto, ContainerPort: r.ContainerPort})
+			direct = append(direct, netdriver.PortMapping{Proto: r.Proto, HostIP: r.HostIP, ContainerPort: r.ContainerPort})
 			continue
 		}
 		if !r.HostIP.IsValid() && binding.IsValid() {

@@ -38,7 +38,7 @@ func TestSplit(t *testing.T) {
 		{"the user's address wins", "bridge", bound, address, loopback, "reserve 127.0.0.1:8080"},
 		{"IPv4 to a container without it", "bridge", nil, netip.Prefix{}, loopback, ""},
 		{"CNI has no address yet", "cni", nil, netip.Prefix{}, loopback, "reserve 127.0.0.1:8080"},
-		{"routed", "bridge", map[string]string{bridge.OptionMode4: modeRouted}, address, loopback, "direct 0:80"},
+		{"routed", "bridge", map[string]string{bridge.OptionMode4: "routed"}, address, loopback, "direct 0:80"},
 		{"on the LAN", "macvlan", nil, address, loopback, "direct 0:80"},
 		{"left to a plugin", "weave", nil, address, loopback, "direct 8080:80"},
 	} {

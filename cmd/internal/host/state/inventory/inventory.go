@@ -106,7 +106,7 @@ func (inv *Inventory) Remove(c *Container) {
 	delete(inv.byID, c.ID)
 }
 
-// Find resolves a reference to a container: its full ID, its name, or a unique prefix of its ID.
+// Find resolves a reference to a container: its full ID, its name, a link's name, or a unique prefix of its ID.
 func (inv *Inventory) Find(ref string) (*Container, error) {
 	name := strings.TrimPrefix(ref, "/")
 	inv.mu.RLock()
@@ -117,6 +117,9 @@ func (inv *Inventory) Find(ref string) (*Container, error) {
 	}
 	if id, ok := inv.names[name]; ok {
 		return inv.byID[id], nil
+	}
+	if owner, alias, ok := strings.Cut(name, "/"); ok {
+		return inv.findLinked(owner, alias)
 	}
 
 	var found *Container

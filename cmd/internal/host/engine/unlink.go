@@ -1,0 +1,33 @@
+package engine
+
+import (
+	"context"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+)
+
+// ContainerUnlink removes the legacy link with a name such as web/db. Both containers stay.
+func (e *Engine) ContainerUnlink(_ context.Context, name string) error {
+	if _, err := e.cfg.Containers.Find(name); err != nil {
+		return err
+	}
+
+	owner, alias, ok := strings.Cut(strings.TrimPrefix(name, "/"), "/")
+	if !ok {
+		return apierror.Conflict("Conflict, cannot remove the default link name of the container: name a link, as in %s/ALIAS", owner)
+	}
+
+	c, err := e.cfg.Containers.Find(owner)
+	if err != nil {
+		return err
+	}
+
+	c.Op.Lock()
+	defer c.Op.Unlock()
+
+	if c.Removed() {
+		return apierror.NotFound("No such container: %s", name)
+	}
+	return e.cfg.Names.Unlink(c, alias)
+}
