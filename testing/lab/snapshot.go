@@ -51,8 +51,9 @@ var noise = regexp.MustCompile(`\b\w*_timer +[\d.]+|\btentative\b|\bexpires \d+s
 // transient matches the elements of rate limit sets, which packets add and timeouts remove.
 var transient = regexp.MustCompile(`\n\s*elements = \{[^}]*\blimit rate over\b[^}]*\}`)
 
-// carrier matches the state of the default bridge, which follows its ports after a delay, and is unknown until it has had one.
-var carrier = regexp.MustCompile(`NO-CARRIER,|,LOWER_UP|\bstate [A-Z]+|\blinkdown\b`)
+// idleBridge matches what varies in the default bridge, which every daemon has: its index after a reboot, and what it takes from
+// the ports that it has had.
+var idleBridge = regexp.MustCompile(`^\d+: |NO-CARRIER,|,LOWER_UP|\bstate [A-Z]+|\blinkdown\b|\btso_max_size \d+`)
 
 var spaces = regexp.MustCompile(`[ \t\\]+`)
 
@@ -83,7 +84,7 @@ func (h *Host) list(l listing, prefix []string) Section {
 	var lines []string
 	for line := range strings.SplitSeq(transient.ReplaceAllString(out, ""), "\n") {
 		if strings.Contains(line, " mini0") && !strings.Contains(line, "master mini0") {
-			line = carrier.ReplaceAllString(line, "")
+			line = idleBridge.ReplaceAllString(line, "")
 		}
 		if l.keep {
 			line = strings.TrimRight(line, " \t")
