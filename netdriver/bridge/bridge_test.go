@@ -288,7 +288,7 @@ func TestRelayed(t *testing.T) {
 		{"IPv6", only, "8000>[fd00::2]:80 8003>[fd00::2]:80 8004>[fd00::2]:80"},
 	} {
 		var got []string
-		for _, target := range relayed(c.e) {
+		for _, target := range relayed(options{}, c.e) {
 			got = append(got, fmt.Sprintf("%d>%s", target.HostPort, target.To))
 		}
 		if s := strings.Join(got, " "); s != c.want {

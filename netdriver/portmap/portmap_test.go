@@ -44,8 +44,8 @@ func TestReserve(t *testing.T) {
 		text  string
 	}{
 		{"a free port", nil, []Request{request("tcp", "", 8080, 8080)}, "0.0.0.0:8080/tcp", ""},
-		{"a fixed port before any port", nil, []Request{request("tcp", "", 0, 0), request("tcp", "", 32768, 32768)},
-			"0.0.0.0:32769/tcp 0.0.0.0:32768/tcp", ""},
+		{"a fixed port before any port", nil, []Request{request("tcp", "", 0, 0), request("tcp", "", 40000, 40000)},
+			"0.0.0.0:40002/tcp 0.0.0.0:40000/tcp", ""},
 		{"a fixed port before a range", nil, []Request{request("tcp", "", 80, 81), request("tcp", "", 80, 80)},
 			"0.0.0.0:81/tcp 0.0.0.0:80/tcp", ""},
 		{"the same port, other protocol", []Request{request("tcp", "", 53, 53)}, []Request{request("udp", "", 53, 53)}, "0.0.0.0:53/udp", ""},

@@ -116,6 +116,23 @@ func TestLinks(t *testing.T) {
 	for _, app := range []string{"app0", "app1"} {
 		wantMatch(t, "the address after a restart", h2.MustMinictl("exec", app, "ping", "-c", "1", "-W", "5", "store"), ` 0% packet loss`)
 	}
+
+	// A link is one more name of its target, until it is removed.
+	names := func(flags ...string) string {
+		return h2.MustMinictl(append([]string{"ps", "--filter", "name=store", "--format", "{{.Names}}"}, flags...)...)
+	}
+	wantMatch(t, "the short name", names(), `^store\n`)
+	wantMatch(t, "all names", names("--no-trunc"), `^store,app0/my-db,app1/my-db\n`)
+	wantMatch(t, "inspect by a link", h2.MustMinictl("inspect", "-f", "{{.Name}}", "app0/my-db"), `^/store\n`)
+
+	fails(t, h2, 1, `cannot remove the default link name`, "rm", "--link", "app0")
+	fails(t, h2, 1, `add --link`, "rm", "-f", "app0/my-db")
+	h2.MustMinictl("rm", "--link", "app0/my-db")
+	fails(t, h2, 1, `No such container: app0/my-db`, "rm", "--link", "app0/my-db")
+	wantMatch(t, "the remaining names", names("--no-trunc"), `^store,app1/my-db\n`)
+	if hosts := h2.MustMinictl("exec", "app0", "cat", "/etc/hosts"); strings.Contains(hosts, "my-db") {
+		t.Errorf("the removed link is still in /etc/hosts:\n%s", hosts)
+	}
 }
 
 // TestStaticAddress checks that a static address is held cluster-wide from start to stop, across restarts. It is never

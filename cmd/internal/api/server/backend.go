@@ -30,6 +30,8 @@ type ContainerBackend interface {
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	ContainersPrune(ctx context.Context, f api.Filters) (container.PruneReport, error)
 	ContainerRename(ctx context.Context, ref, name string) error
+	// ContainerUnlink removes the legacy link with a name such as web/db.
+	ContainerUnlink(ctx context.Context, name string) error
 	// ContainerWait registers the wait before it returns; the channel gets exactly one answer.
 	ContainerWait(ctx context.Context, ref string, condition container.WaitCondition) (<-chan container.WaitResponse, error)
 	ContainerPause(ctx context.Context, ref string) error

@@ -222,7 +222,7 @@ func (c *call) resize(w http.ResponseWriter, apply func(ctx context.Context, ref
 // containerRemove also removes anonymous volumes if v=1.
 func (s *server) containerRemove(w http.ResponseWriter, c *call) error {
 	if c.flag("link") {
-		return apierror.Unsupported("removing a link is not supported; recreate the container without it")
+		return s.linkRemove(w, c)
 	}
 	return c.do(w, http.StatusNoContent, func(ctx context.Context) error {
 		return s.Container.ContainerRemove(ctx, c.name, c.flag("force"), c.flag("v"))

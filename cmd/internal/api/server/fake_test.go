@@ -73,6 +73,9 @@ func (f *fakeContainer) ContainerKill(_ context.Context, ref, signal string) err
 func (f *fakeContainer) ContainerRename(_ context.Context, ref, name string) error {
 	return f.simple("rename", ref, name)
 }
+func (f *fakeContainer) ContainerUnlink(_ context.Context, name string) error {
+	return f.simple("unlink", name, "")
+}
 func (f *fakeContainer) ContainerResize(_ context.Context, ref string, _, _ uint32) error {
 	return f.simple("resize", ref, "")
 }

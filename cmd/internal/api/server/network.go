@@ -62,6 +62,10 @@ func (s *server) networkCreate(w http.ResponseWriter, c *call) error {
 	if err := checkNetworkName(req.Name); err != nil {
 		return err
 	}
+	if !c.version.Since(48) {
+		req.EnableIPv4 = nil
+	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
 	res, err := s.Network.NetworkCreate(ctx, req)

@@ -88,5 +88,6 @@ func (s *server) table() []route {
 		s.serviceRoutes(),
 		s.secretRoutes(),
 		unsupported(),
+		s.linkRoutes(),
 	)
 }

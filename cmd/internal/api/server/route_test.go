@@ -72,7 +72,7 @@ func TestNoSuchPage(t *testing.T) {
 	h := New((&fakes{}).config(t))
 	for _, r := range [][2]string{
 		{"GET", "/nope"}, {"GET", "/v1.51/nope"}, {"GET", "/v1.51"}, {"GET", "/vx/info"}, {"POST", "/info"}, {"PATCH", "/networks/x"},
-		{"GET", "/containers/a%2fb/json"}, {"GET", "/containers/../../etc"}, {"TRACE", "/version"}, {"GET", "/images//json/x"},
+		{"GET", "/containers/a%2fb/top"}, {"GET", "/containers/../../etc"}, {"TRACE", "/version"}, {"GET", "/images//json/x"},
 	} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(r[0], r[1], nil))

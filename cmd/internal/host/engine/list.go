@@ -49,6 +49,7 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 		return nil, err
 	}
 
+	links := e.cfg.Containers.LinkNames()
 	out := []mobycontainer.Summary{}
 	for _, c := range e.cfg.Containers.All() {
 		s, st := c.Spec(), c.Status()
@@ -57,6 +58,7 @@ func (e *Engine) ContainerList(ctx context.Context, o api.ListOptions) ([]mobyco
 			continue
 		}
 		sum := e.summary(&s, &st)
+		sum.Names = append(sum.Names, links[s.ID]...)
 		if o.Size {
 			sum.SizeRw, sum.SizeRootFs = e.containerSizes(ctx, &s)
 		}
@@ -150,6 +152,7 @@ func (e *Engine) summary(s *container.Spec, st *state.Status) mobycontainer.Summ
 	}
 
 	for p, bindings := range e.cfg.Ports.Map(s, st) {
+		bindings = slices.DeleteFunc(bindings, func(b network.PortBinding) bool { return b.HostPort == "" }) // routed
 		if len(bindings) == 0 {
 			r.Ports = append(r.Ports, mobycontainer.PortSummary{PrivatePort: p.Num(), Type: string(p.Proto())})
 		}
