@@ -5,7 +5,7 @@
     - docker_swarm: {advertise_addr: "{{ address }}"}
     - docker_node: {hostname: host1, labels: {disk: ssd}}
     - docker_network: {name: shop, driver: overlay, scope: swarm, attachable: true}
-    - docker_network: {name: local, ipam_config: [{subnet: 172.30.0.0/24}], appends: true}
+    - docker_network: {name: local, ipam_config: [{subnet: 172.30.0.0/24}]}
     - docker_volume: {name: data, labels: {kept: "yes"}}
     - docker_secret: {name: password, data: s3cret}
     - docker_config: {name: page, data: hello}
