@@ -18,7 +18,7 @@ func TestStackFileMessages(t *testing.T) {
 		{"config", `tmpfs: /run`, "WARNING: services.db.tmpfs: ", 0},
 		{"config", `mem_limit: 1g`, "mem_limit: Set resource limits using deploy.resources", 1},
 		{"config", `[`, "stack.yml: yaml: ", 1},
-		{"deploy shop", `ports: ["127.0.0.1:5432:5432"]`, "services.db.ports: 127.0.0.1:5432:5432 would be open", 1},
+		{"config", `ports: ["127.0.0.1:5432:5432"]`, "the port opens to everybody", 0},
 	} {
 		if err := os.WriteFile(file, []byte("services: {db: {image: postgres, "+c.keys+"}}"), 0o600); err != nil {
 			t.Fatal(err)

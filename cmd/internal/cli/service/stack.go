@@ -32,9 +32,6 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 	}
 
 	if cmd.Name() == "deploy" {
-		if err := stack.CheckPorts(); err != nil {
-			return err
-		}
 		if existing, err := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}); err == nil { // else the deploy says why
 			s.c.Warn(stack.ChangedNetworks(args[0], existing.Items))
 		}

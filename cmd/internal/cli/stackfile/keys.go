@@ -1,7 +1,6 @@
 package stackfile
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -23,7 +22,7 @@ var drops = []drop{
 	{"services.*.tmpfs", always, "the files go to disk; use an entry under volumes with type: tmpfs"},
 	{"services.*.networks.*.ipv4_address|ipv6_address", always, "replicas get any free address; use the service's name"},
 	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
-	{"services.*.ports.*", hasHostIP, "a port cannot be bound to one address, and opens on all addresses of all hosts"},
+	{"services.*.ports.*", hasHostIP, "the port opens to everybody, on all addresses of all hosts; other services need no published port"},
 	{"services.*.dns", notAddresses, "name servers must be IP addresses"},
 	{"services.*.extra_hosts.*", notHostEntry, "write NAME:ADDRESS"},
 	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
@@ -53,18 +52,6 @@ func (s *Stack) droppedKeys() (out []string) {
 	return out
 }
 
-// CheckPorts refuses ports that are meant for the host alone. Docker opens them to everybody, so a warning comes too late.
-func (s *Stack) CheckPorts() error {
-	var errs []error
-	for _, n := range s.find("services.*.ports.*") {
-		if hostIP(n).IsLoopback() {
-			errs = append(errs, fmt.Errorf("%s: %s would be open on all addresses of all hosts: "+
-				"remove the port, which other services do not need, or remove the address to publish it", n.parent.path, n.text()))
-		}
-	}
-	return errors.Join(errs...)
-}
-
 func (s *Stack) unusedNetwork(n node) bool {
 	return n.key != "default" && !n.has("external") &&
 		!slices.ContainsFunc(s.find("services.*.networks.*"), func(on node) bool { return on.key == n.key || on.text() == n.key })
@@ -86,16 +73,14 @@ func runsOnce(n node) bool {
 
 func besideExternal(n node) bool { return n.parent.has("external") && except("external", "name")(n) }
 
-func hostIP(n node) (ip netip.Addr) {
-	if ports, err := nat.ParsePortSpec(n.text()); err == nil && len(ports) > 0 {
-		ip, _ = netip.ParseAddr(ports[0].Binding.HostIP)
-	}
-	return ip
-}
-
 func hasHostIP(n node) bool {
-	ip := hostIP(n)
-	return ip.IsValid() && !ip.IsUnspecified()
+	ports, err := nat.ParsePortSpec(n.text())
+	if err != nil || len(ports) == 0 {
+		return false
+	}
+
+	ip, err := netip.ParseAddr(ports[0].Binding.HostIP)
+	return err == nil && !ip.IsUnspecified()
 }
 
 func notAddresses(n node) bool {

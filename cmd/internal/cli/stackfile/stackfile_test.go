@@ -92,10 +92,8 @@ func TestEnvFiles(t *testing.T) {
 }
 
 func TestLoopbackPorts(t *testing.T) {
-	for port, refused := range map[string]bool{"${SET}:5432:5432": true, "[::1]:53:53/udp": true, "192.0.2.1:80:80": false, "80": false} {
-		if err := stack("", web(`ports: ["`+port+`"]`)).CheckPorts(); (err != nil) != refused {
-			t.Errorf("%s: %v", port, err)
-		}
+	for port, want := range map[string]string{"${SET}:5432:5432": "everybody", "[::1]:53:53/udp": "everybody", "80": ""} {
+		wantOne(t, port, stack("", web(`ports: ["`+port+`"]`)).Warnings(), want)
 	}
 }
 
@@ -121,6 +119,5 @@ func FuzzStack(f *testing.F) {
 		s := stack(dir, text)
 		s.Warnings()
 		s.ChangedNetworks("s", []network.Summary{{Network: network.Network{Name: "s_a"}}, {Network: network.Network{Name: "s_c"}}})
-		_ = s.CheckPorts()
 	})
 }
