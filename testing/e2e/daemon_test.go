@@ -33,7 +33,9 @@ func TestDaemonTLS(t *testing.T) {
 
 	// Settings that would expose the host are refused.
 	fails(t, h1, 1, `whoever reaches it is root on this host: add --tlsverify`, "daemon", "-H", "tcp://0.0.0.0:2375")
-	h1.Daemon(append([]string{"-H", "unix://" + lab.Socket, "-H", "tcp://0.0.0.0:2376"}, files(mine)...)...)
+
+	const onBridge = "tcp://172.17.0.1:2378" // an address that the daemon itself has to set up
+	h1.Daemon(append([]string{"-H", "unix://" + lab.Socket, "-H", "tcp://0.0.0.0:2376", "-H", onBridge}, files(mine)...)...)
 	loadImages(t, h1)
 	h1.MustMinictl("run", "-d", "--name", "bbox1", "busybox", "sleep", "600")
 	remote := []string{"-H", "tcp://" + h1.Addr().String() + ":2376"}

@@ -53,7 +53,7 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	defer func() { err = errors.Join(err, d.close()) }()
 
 	// Containers that mount a socket need it when they are restored. Clients wait in its queue until then.
-	if d.api, err = listen(cfg, log); err != nil {
+	if d.api, err = listen(cfg, log, "unix", "fd"); err != nil {
 		return err
 	}
 	defer func() { _ = closeAll(d.api) }() // unless serve has closed them
@@ -61,6 +61,13 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	if err := d.build(ctx); err != nil {
 		return unlessStopped(ctx, err)
 	}
+
+	// The address may be that of one of our bridges, which exist only now.
+	remote, err := listen(cfg, log, "tcp")
+	if err != nil {
+		return err
+	}
+	d.api = append(d.api, remote...)
 
 	go endWithHost(ctx, cfg, log)
 	if err := unlessStopped(ctx, d.serve(ctx)); err != nil || !halting(ctx) {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/coreos/go-systemd/v22/activation"
@@ -17,8 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
-// listen opens the API's sockets.
-func listen(cfg config.Config, log *slog.Logger) ([]net.Listener, error) {
+// listen opens the API's sockets of the given protocols.
+func listen(cfg config.Config, log *slog.Logger, protos ...string) ([]net.Listener, error) {
 	hosts, err := cfg.Listeners()
 	if err != nil {
 		return nil, err
@@ -32,6 +33,10 @@ func listen(cfg config.Config, log *slog.Logger) ([]net.Listener, error) {
 	o := opener{cfg: cfg, tls: secured, log: log}
 	var out []net.Listener
 	for _, h := range hosts {
+		if !slices.Contains(protos, h.Proto) {
+			continue
+		}
+
 		l, err := o.open(h)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("listen on %s: %w", h, err), closeAll(out))

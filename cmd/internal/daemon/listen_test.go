@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 func printInherited(host string) int {
-	list, err := listen(config.Config{Hosts: []string{host}}, slog.New(slog.DiscardHandler))
+	list, err := listen(config.Config{Hosts: []string{host}}, slog.New(slog.DiscardHandler), "fd")
 	if err != nil {
 		os.Stdout.WriteString(err.Error())
 		return 1

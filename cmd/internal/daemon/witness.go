@@ -145,7 +145,7 @@ func serveWitness(
 	backends.Witness = h.Members.WitnessNotice
 	handler := server.New(backends)
 
-	listeners, err := listen(cfg, log)
+	listeners, err := listen(cfg, log, "unix", "fd", "tcp")
 	if err != nil {
 		return err
 	}
