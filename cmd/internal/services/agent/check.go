@@ -19,6 +19,9 @@ func Check(spec swarm.TaskSpec) error {
 	if req.HostConfig.LogConfig.Type == "" {
 		req.HostConfig.LogConfig.Config = nil // they are for each host's default driver
 	}
+	if options := req.HostConfig.LogConfig.Config; options["mode"] == "" {
+		delete(options, "max-buffer-size") // a host's default mode may allow it
+	}
 	return container.Validate(req.Config, req.HostConfig)
 }
 

@@ -25,9 +25,13 @@ func request(t *object.Task) container.CreateRequest {
 
 func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 	c := &container.Config{
-		Hostname: spec.Hostname, User: spec.User, Tty: spec.TTY, OpenStdin: spec.OpenStdin, Env: spec.Env, Image: spec.Image,
+		Hostname: spec.Hostname, User: spec.User, Tty: spec.TTY, OpenStdin: spec.OpenStdin, Image: spec.Image,
 		WorkingDir: spec.Dir, StopSignal: spec.StopSignal, Healthcheck: spec.Healthcheck, Labels: maps.Clone(spec.Labels),
 	}
+
+	// An unset variable in a stack file leaves an empty entry. Such services ran on earlier releases.
+	c.Env = slices.DeleteFunc(slices.Clone(spec.Env), func(kv string) bool { return kv == "" })
+
 	if len(spec.Command) > 0 {
 		c.Entrypoint = spec.Command
 	}
