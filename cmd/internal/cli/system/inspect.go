@@ -35,7 +35,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:                   "inspect [OPTIONS] NAME|ID [NAME|ID...]",
-		Short:                 "Return low-level information on containers, images, networks, volumes and nodes",
+		Short:                 "Return low-level information on containers, images, services and other objects",
 		Example:               "  minictl inspect bbox1\n  minictl inspect --type network -f '{{.Scope}}' ov_net1",
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.Containers(c, true),
@@ -58,19 +58,19 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	fs.StringVar(&only, "type", "", "Only inspect objects of the given type")
 	fs.BoolVarP(&size, "size", "s", false, "Display total file sizes if the type is container")
 	_ = cmd.RegisterFlagCompletionFunc("type", cobra.FixedCompletions(
-		[]string{"container", "image", "network", "node", "volume"}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{"config", "container", "image", "network", "node", "secret", "service", "task", "volume"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
-// kinds returns the object types in docker's lookup order: a container's name wins over an image's.
+// kinds returns the object types in lookup order. As in docker, a container's name wins over an image's.
 func kinds(ctx context.Context, cl *client.Client, size bool) []kind {
-	return []kind{
+	return append([]kind{
 		{"container", container.Getter(ctx, cl, size)},
 		{"image", image.Getter(ctx, cl, nil)},
 		{"network", network.Getter(ctx, cl, false)},
 		{"volume", volume.Getter(ctx, cl)},
 		{"node", node.Getter(ctx, cl, clusterapi.New(cl))},
-	}
+	}, swarmKinds(ctx, cl)...)
 }
 
 // choose keeps the kind that --type names, or all.
