@@ -21,6 +21,7 @@ var kinds = []struct{ noun, prefix string }{
 	{"secret", keyspace.SecretPrefix},
 	{"config", keyspace.ConfigPrefix},
 	{"network", keyspace.NetworkPrefix},
+	{"network", keyspace.PerHostNetworkPrefix},
 }
 
 // Object is a service, a secret, a config or a global network.
@@ -64,6 +65,7 @@ func Describe(objects []Object) (what, commands string) {
 			slices.Sort(list)
 			nouns = append(nouns, k.noun+"s")
 			lines = append(lines, "minictl "+k.noun+" rm "+strings.Join(list, " "))
+			delete(names, k.noun) // two kinds are networks
 		}
 	}
 	return strings.Replace(strings.Join(nouns, " and "), " and ", ", ", len(nouns)-2), strings.Join(lines, "; ")

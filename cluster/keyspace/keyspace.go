@@ -27,6 +27,8 @@ const (
 	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
 	Pools         = "address-pools" // fixed by the first host
 
+	PerHostNetworkPrefix = "per-host-network/" // + ID: a network of which each host makes its own instance
+
 	// AddressPrefix is followed by "<network>/<ip>". The value must name its owner in the JSON field "node", so that the
 	// address is freed when that node leaves.
 	AddressPrefix = "address/"

@@ -222,7 +222,7 @@ func TestStaticAddress(t *testing.T) {
 		c.must(h1, "network", "rm", "ranged")
 		out = c.must(h1, "run", "--rm", "--mac-address", "02:42:00:00:00:06", "busybox", "cat", "/sys/class/net/eth0/address")
 		wantMatch(t, c.name+" --mac-address", out, `^02:42:00:00:00:06\n`)
-		fails(t, h1, 1, `does not support --scope swarm for networks of the driver bridge`, "network", "create", "--scope", "swarm", "x")
+		fails(t, h1, 1, `does not support --scope global for networks of the driver bridge`, "network", "create", "--scope", "global", "x")
 	}
 }
 

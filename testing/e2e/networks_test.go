@@ -73,8 +73,8 @@ func TestNetworkCommands(t *testing.T) {
 		}
 
 		for want, args := range map[string][]string{
-			"does not support --config-only":               {"--config-only"},
-			"--config-only and --config-from":              {"--config-from", "a1"},
+			"holds only addresses and driver options":      {"--config-only", "--internal"},
+			`configuration network "a1" does not exist`:    {"--config-from", "a1"},
 			"does not support --ingress":                   {"-d", "overlay", "--ingress"},
 			"requested ipvlan mode 'l4' is not valid":      {"-d", "ipvlan", "-o", "parent=eth0", "-o", "ipvlan_mode=l4"},
 			"option encrypted: minictl does not encrypt":   {"-d", "overlay", "--opt", "encrypted"},

@@ -108,6 +108,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.Networks.Restored()
 	h.Engine.StartAtBoot()
 	h.background.Loop(h.Networks.RunPlugins)
+	h.background.Loop(h.Networks.RemoveOrphans)
 	h.background.Loop(h.Ingress.Run)
 	return nil
 }

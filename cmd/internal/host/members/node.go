@@ -144,9 +144,9 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 		Description: swarm.NodeDescription{
 			Hostname: m.Name, Platform: swarm.Platform{Architecture: object.Machine(m.Arch), OS: m.OS},
 			Resources: swarm.Resources{NanoCPUs: int64(m.CPUs) * 1e9, MemoryBytes: m.Memory},
-			Engine:    swarm.EngineDescription{EngineVersion: m.Version, Labels: m.Labels},
+			Engine:    swarm.EngineDescription{EngineVersion: m.Version, Plugins: builtinPlugins(), Labels: m.Labels},
 		},
-		Status: swarm.NodeStatus{State: swarm.NodeStateDown},
+		Status: swarm.NodeStatus{State: swarm.NodeStateDown, Message: "heartbeat failure"},
 	}
 
 	maps.Copy(n.Spec.Labels, spec.Labels)
@@ -161,7 +161,7 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 	}
 
 	if m.Alive {
-		n.Status.State = swarm.NodeStateReady
+		n.Status.State, n.Status.Message = swarm.NodeStateReady, ""
 	}
 
 	if m.Voter {

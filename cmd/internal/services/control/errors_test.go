@@ -82,9 +82,9 @@ func TestCreateRefusals(t *testing.T) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "nope"}}
 		}, is500, "network nope not found"},
 		{func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "bridge"}}
+			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "lonely"}}
 		}, is403,
-			"The network bridge cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver."},
+			"The network lonely cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver."},
 		{func(s *swarm.ServiceSpec) {
 			s.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "ingress"}}
 		}, is400, `rpc error: code = InvalidArgument desc = Service cannot be explicitly attached to the ingress network "ingress"`},

@@ -7,13 +7,15 @@ import (
 	"strconv"
 
 	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Events publishes changes of services, secrets and configs until ctx is done. It skips the objects that exist at
-// start-up, and those that come or go because this host joins or leaves a cluster.
+// Events publishes changes of services, secrets, configs and the cluster's networks until ctx is done. It skips the
+// objects that exist at start-up, and those that go because this host leaves a cluster.
 func (c *Control) Events(ctx context.Context, publish func(events.Message)) {
 	follow(ctx, c, object.KeyService, func(old, now *object.Service) {
 		if now == nil {
@@ -34,6 +36,13 @@ func (c *Control) Events(ctx context.Context, publish func(events.Message)) {
 		s, action := either(old, now)
 		publish(event(events.ConfigEventType, action, s.ID, s.Spec.Name, nil))
 	})
+
+	for _, prefix := range []string{keyspace.NetworkPrefix, keyspace.PerHostNetworkPrefix} {
+		follow(ctx, c, prefix, func(old, now *struct{ ID, Name string }) {
+			n, action := either(old, now)
+			publish(event(events.NetworkEventType, action, n.ID, n.Name, nil))
+		})
+	}
 }
 
 // either returns whichever version of an object exists, and the event action.
@@ -59,13 +68,11 @@ func follow[T any](ctx context.Context, c *Control, prefix string, notify func(o
 		track(known, ev)
 	}
 
-	member := c.Cluster.Clustered()
 	go func() {
 		for batch := range changes {
-			was := member
-			member = c.Cluster.Clustered()
+			member := c.Cluster.Clustered()
 			for _, ev := range batch {
-				if old, now := track(known, ev); was && member && (old != nil || now != nil) {
+				if old, now := track(known, ev); member && (old != nil || now != nil) {
 					notify(old, now)
 				}
 			}
@@ -102,7 +109,8 @@ func changes(old, now *object.Service) map[string]string {
 	}
 
 	if now.Update != nil {
-		if old.Update != nil {
+		begins := now.Version != old.Version && now.Update.State == swarm.UpdateStateUpdating
+		if old.Update != nil && !begins {
 			differ("updatestate", string(old.Update.State), string(now.Update.State))
 		} else {
 			out["updatestate.new"] = string(now.Update.State)

@@ -72,7 +72,8 @@ func (c *Control) ServiceInspect(ctx context.Context, ref string, defaults bool)
 func serviceView(s *object.Service) swarm.Service {
 	return swarm.Service{
 		ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
-		Spec: asSent(s), PreviousSpec: s.Previous, Endpoint: s.Endpoint, UpdateStatus: s.Update, JobStatus: s.Job,
+		Spec: *shownSpec(new(asSent(s))), PreviousSpec: shownSpec(s.Previous),
+		Endpoint: s.Endpoint, UpdateStatus: s.Update, JobStatus: s.Job,
 	}
 }
 

@@ -98,6 +98,7 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
+	keepSpelling(&spec.TaskTemplate, was.Spec.TaskTemplate)
 	auth, err := authOf(was, o)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
@@ -341,7 +342,7 @@ func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]stor
 				return err
 			}
 			on[i].Target = n.ID
-			if n.Global {
+			if n.Global || n.PerHost {
 				conds = append(conds, n.Unchanged)
 			}
 		}
@@ -359,7 +360,7 @@ func pickNetwork(all []object.Network, ref string) (object.Network, error) {
 	id, name := func(n object.Network) string { return n.ID }, func(n object.Network) string { return n.Spec.Name }
 	var global, local []object.Network
 	for _, n := range all {
-		if n.Global {
+		if n.Global || n.PerHost {
 			global = append(global, n)
 		} else {
 			local = append(local, n)
@@ -367,21 +368,21 @@ func pickNetwork(all []object.Network, ref string) (object.Network, error) {
 	}
 
 	n, err := find("network", global, ref, id, name)
+	if n.Spec.Ingress || ref == "ingress" && isNotFound(err) { // it exists only once a port is published
+		return n, rpcError(invalidArgument, `Service cannot be explicitly attached to the ingress network "ingress"`)
+	}
 	if !isNotFound(err) {
 		return n, err
 	}
 
 	if n, err := find("network", local, ref, id, name); err == nil {
-		if n.Spec.Name == network.NetworkHost { // its ID differs on each host
-			n.ID = network.NetworkHost
+		if n.Spec.Name == network.NetworkHost || n.Spec.Name == network.NetworkBridge { // their IDs differ on each host
+			n.ID = n.Spec.Name
 			return n, nil
 		}
 		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, "+
 			"such as those created with the overlay driver.",
 			n.Spec.Name)
-	}
-	if ref == "ingress" { // minictl has no ingress network, but keeps docker's error
-		return n, rpcError(invalidArgument, "Service cannot be explicitly attached to the ingress network %q", ref)
 	}
 	return n, err
 }
@@ -389,11 +390,23 @@ func pickNetwork(all []object.Network, ref string) (object.Network, error) {
 // networksOf returns the IDs of a service's cluster networks.
 func networksOf(s *swarm.ServiceSpec) (ids []string) {
 	for _, n := range s.TaskTemplate.Networks {
-		if n.Target != network.NetworkHost {
+		if n.Target != network.NetworkHost && n.Target != network.NetworkBridge {
 			ids = append(ids, n.Target)
 		}
 	}
 	return ids
+}
+
+// overlaysOf returns the IDs of the networks on which a service has addresses.
+func (c *Control) overlaysOf(ctx context.Context, s *swarm.ServiceSpec) ([]string, error) {
+	ids := networksOf(s)
+	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+		for _, n := range all {
+			ids = slices.DeleteFunc(ids, func(id string) bool { return n.PerHost && n.ID == id })
+		}
+		return nil
+	})
+	return ids, err
 }
 
 // fits rejects port conflicts with other services, and references to missing secrets and configs.
@@ -425,7 +438,12 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 
 	txn := store.Txn{If: slices.Clone(conds)}
 	if e.Spec.Mode == swarm.ResolutionModeVIP {
-		for _, id := range networksOf(&s.Spec) {
+		overlays, err := c.overlaysOf(ctx, &s.Spec)
+		if err != nil {
+			return store.Txn{}, err
+		}
+
+		for _, id := range overlays {
 			addrs, take, err := c.Addresses.ServiceAddresses(ctx, id, s.ID, s.Spec.Name)
 			if err != nil {
 				return store.Txn{}, fmt.Errorf("choose an address for service %s: %w", s.Spec.Name, err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -209,7 +210,7 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 			CreatedAt: t.Created,
 			UpdatedAt: latest(t.Created, st.Time),
 		},
-		Spec: t.Spec, ServiceID: t.Service, Slot: t.Slot, NodeID: t.Host(), DesiredState: t.Desired, JobIteration: t.Iteration,
+		Spec: shownTask(t.Spec), ServiceID: t.Service, Slot: t.Slot, NodeID: t.Host(), DesiredState: t.Desired, JobIteration: t.Iteration,
 		Status: swarm.TaskStatus{
 			Timestamp:  latest(t.Created, st.Time),
 			State:      t.State(),
@@ -229,7 +230,7 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}
 	}
 
-	if len(t.Spec.Networks) == 0 {
+	if on := t.Spec.Networks; len(on) == 0 || len(on) == 1 && on[0].Target == network.NetworkBridge {
 		return v // its address on the default bridge would lead to another container on every other host
 	}
 	for _, a := range st.Networks {

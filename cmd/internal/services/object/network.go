@@ -10,5 +10,6 @@ import (
 type Network struct {
 	swarm.Network
 	Global    bool       // cluster-wide, and so usable by services
+	PerHost   bool       // usable too, but each host has its own, without services' names and addresses
 	Unchanged store.Cond // holds while the network exists
 }

@@ -20,6 +20,8 @@ import (
 const (
 	// KeyNetwork is where a global network's record lies, by its ID.
 	KeyNetwork = keyspace.NetworkPrefix
+	// KeyPerHost is where the template of a per-host network lies, by its ID.
+	KeyPerHost = keyspace.PerHostNetworkPrefix
 	// KeyNetworks is written by every creation and removal of a network.
 	// A transaction that is conditional on its revision has therefore seen all networks.
 	KeyNetworks = "networks"
@@ -101,7 +103,11 @@ func (c *Catalog) LocalByID(id string) *Network {
 // Global returns the cluster's networks and the store's revision: from the leader if fresh, else from this host's
 // replica.
 func (c *Catalog) Global(ctx context.Context, fresh bool) ([]*Network, store.Revision, error) {
-	pairs, rev, err := c.cfg.Replica.Store().Range(ctx, KeyNetwork, fresh)
+	return c.stored(ctx, KeyNetwork, fresh)
+}
+
+func (c *Catalog) stored(ctx context.Context, prefix string, fresh bool) ([]*Network, store.Revision, error) {
+	pairs, rev, err := c.cfg.Replica.Store().Range(ctx, prefix, fresh)
 	if err != nil {
 		return nil, 0, fmt.Errorf("list networks: %w", err)
 	}
@@ -122,7 +128,21 @@ func (c *Catalog) All(ctx context.Context) ([]*Network, error) {
 	if err != nil {
 		return nil, err
 	}
+	templates, err := c.PerHost(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+
 	out := append(global, c.Local()...)
+	for _, t := range templates {
+		if i := slices.IndexFunc(out, func(n *Network) bool { return n.ID == t.ID }); i < 0 {
+			out = append(out, t)
+		} else { // this host's instance stands for it
+			out[i] = new(*out[i])
+			out[i].Rev = t.Rev
+		}
+	}
+
 	slices.SortFunc(out, func(a, b *Network) int { return strings.Compare(a.Name+"\x00"+a.ID, b.Name+"\x00"+b.ID) })
 	return out, nil
 }

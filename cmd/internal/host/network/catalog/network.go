@@ -43,7 +43,10 @@ type Network struct {
 	State       map[string]string  `json:"state,omitempty"` // options that the driver's plugin added for all hosts
 	Asked       json.RawMessage    `json:"asked,omitempty"` // of the default bridge: the settings it follows; none: docker's
 
-	Rev store.Revision `json:"-"` // of a global network's record
+	ConfigFrom string                 `json:"configFrom,omitempty"` // the name of a config-only network
+	Request    *network.CreateRequest `json:"request,omitempty"`    // see Template
+
+	Rev store.Revision `json:"-"` // of its record in the cluster's store
 
 	gateways []netip.Addr // that the user asked for
 }
@@ -69,8 +72,13 @@ func (n *Network) CalledBy(ref string) bool {
 	return n.Name == ref || ref != "" && strings.HasPrefix(n.ID, ref)
 }
 
-// Unchanged returns the condition that a global network's record is as it was read.
-func (n *Network) Unchanged() store.Cond { return store.Cond{Key: KeyNetwork + n.ID, Rev: n.Rev} }
+// Unchanged returns the condition that the cluster's record of the network is as it was read.
+func (n *Network) Unchanged() store.Cond {
+	if n.PerHost() {
+		return store.Cond{Key: KeyPerHost + n.ID, Rev: n.Rev}
+	}
+	return store.Cond{Key: KeyNetwork + n.ID, Rev: n.Rev}
+}
 
 // ForDriver returns the network as its driver needs it.
 func (n *Network) ForDriver() netdriver.Network {
@@ -107,11 +115,17 @@ func (n *Network) View() network.Network {
 		Internal:   n.Internal,
 		Attachable: n.Attachable,
 		Ingress:    n.Ingress,
+		ConfigOnly: n.ConfigOnly(),
+		ConfigFrom: network.ConfigReference{Network: n.ConfigFrom},
 		Options:    n.Options,
 		Labels:     n.Labels,
 		IPAM:       network.IPAM{Driver: cmp.Or(n.IPAM, "default"), Options: n.IPAMOptions, Config: []network.IPAMConfig{}},
 	}
 
+	if n.Template() && n.Request.IPAM != nil {
+		v.IPAM.Driver = cmp.Or(n.Request.IPAM.Driver, v.IPAM.Driver)
+		v.IPAM.Config = append(v.IPAM.Config, n.Request.IPAM.Config...)
+	}
 	if n.CNI() {
 		v.IPAM.Driver = n.Driver
 	}

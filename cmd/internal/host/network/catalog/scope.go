@@ -17,14 +17,23 @@ const (
 // labelStack marks what stack deploy has created.
 const labelStack = "com.docker.stack.namespace"
 
-// AskScope records the scope that a request names. It refuses one other than the driver's.
+// AskScope records the scope that a request names. It refuses one that the driver cannot have.
 func (n *Network) AskScope(asked string) error {
-	if asked != "" && asked != n.Scope && !(asked == ScopeSwarm && n.Global()) {
+	forServices := n.Global() || n.OnWire() || n.Driver == netdriver.TypeBridge
+	if asked != "" && asked != n.Scope && !(asked == ScopeSwarm && forServices) {
 		return apierror.Unsupported("minictl does not support --scope %s for networks of the driver %s: "+
 			"leave it out (bridge networks belong to one host, overlay networks to the cluster)", asked, n.Driver)
 	}
 	n.AskedScope = asked
 	return nil
+}
+
+// InScope reports whether a filter for that scope selects the network.
+func (n *Network) InScope(scope string) bool {
+	if n.PerHost() {
+		return scope == ScopeSwarm
+	}
+	return scope == n.Scope || scope == ScopeSwarm && n.Global()
 }
 
 // listedScope returns the scope in lists of networks.

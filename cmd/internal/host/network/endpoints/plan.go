@@ -56,7 +56,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		return nil, err
 	}
 
-	out, err := e.requested(spec, all, have)
+	out, err := e.requested(ctx, spec, all, have)
 	if err != nil {
 		return nil, err
 	}
@@ -80,13 +80,19 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 }
 
 // requested returns a plan for each of the spec's networks.
-func (e *Endpoints) requested(spec *container.Spec, all []*catalog.Network, have []state.Endpoint) ([]endpointPlan, error) {
+func (e *Endpoints) requested(
+	ctx context.Context, spec *container.Spec, all []*catalog.Network, have []state.Endpoint,
+) ([]endpointPlan, error) {
 	var out []endpointPlan
 	for _, key := range spec.NetworkOrder {
 		n, err := catalog.Pick(all, key)
 		if err != nil {
 			return nil, err
 		}
+		if n, err = e.cfg.Networks.Instance(ctx, n); err != nil {
+			return nil, err
+		}
+
 		if n.Ingress {
 			return nil, apierror.Forbidden("Could not attach to network %[1]s: rpc error: "+
 				"code = PermissionDenied desc = network %[1]s not manually attachable", n.Name)

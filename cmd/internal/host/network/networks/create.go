@@ -25,7 +25,7 @@ import (
 
 // NetworkCreate creates a network: a local one on this host, an overlay in the whole cluster.
 func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest) (network.CreateResponse, error) {
-	n, err := ns.newNetwork(ctx, req)
+	n, err := ns.record(ctx, req)
 	if err != nil {
 		return network.CreateResponse{}, err
 	}
@@ -37,6 +37,10 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 	}
 
 	switch {
+	case n.ConfigOnly():
+		err = ns.createConfig(ctx, n)
+	case n.PerHost():
+		err = ns.createPerHost(ctx, n)
 	case n.Global():
 		err = ns.CreateGlobal(ctx, n)
 	case ns.usesPlugins(n):
@@ -62,7 +66,7 @@ type optionResolver interface {
 func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (*catalog.Network, error) {
 	n := &catalog.Network{
 		ID: state.NewID(), Name: req.Name, Created: time.Now().UTC(), Scope: catalog.ScopeLocal, Driver: req.Driver, Internal: req.Internal,
-		Attachable: req.Attachable, Options: req.Options, Labels: req.Labels,
+		Attachable: req.Attachable, Options: req.Options, Labels: req.Labels, ConfigFrom: catalog.ConfigOf(req),
 	}
 	if strings.TrimSpace(n.Name) == "" {
 		return nil, apierror.Invalid("network name cannot be empty")
@@ -76,8 +80,6 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 		return nil, apierror.Forbidden("operation is not permitted on predefined %s network", n.Name)
 	case n.Driver == netdriver.TypeHost || n.Driver == netdriver.TypeNull:
 		return nil, apierror.Forbidden("only one instance of \"%s\" network is allowed", n.Driver)
-	case req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "":
-		return nil, apierror.Unsupported("minictl does not support --config-only and --config-from; give the network its options itself")
 	case req.Ingress:
 		return nil, apierror.Unsupported("minictl does not support --ingress: "+
 			"it makes the network %s itself, with the first service that has a port", catalog.IngressName)
@@ -91,6 +93,10 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 	err := familyOptions(n.Options, &req)
 	if err != nil {
 		return nil, err
+	}
+
+	if req.ConfigOnly { // it has no driver
+		return n, n.SetIPAM(req)
 	}
 
 	if n.Scope, err = ns.findDriver(ctx, n); err != nil {
@@ -118,7 +124,7 @@ type besideChecker interface {
 func networksOf(all []*catalog.Network, driver string) []netdriver.Network {
 	var out []netdriver.Network
 	for _, n := range all {
-		if n.Driver == driver {
+		if n.Driver == driver && !n.Template() {
 			out = append(out, n.ForDriver())
 		}
 	}
@@ -160,7 +166,7 @@ func (ns *Networks) createLocal(ctx context.Context, n *catalog.Network) error {
 		return err
 	}
 
-	all = ns.withCreating(all)
+	all = slices.DeleteFunc(ns.withCreating(all), func(o *catalog.Network) bool { return o.ID == n.ID && o.Template() })
 	if err := catalog.CheckName(all, n.Name); err != nil {
 		return err
 	}

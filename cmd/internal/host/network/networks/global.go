@@ -107,7 +107,7 @@ func (ns *Networks) creationOps(n *catalog.Network) ([]store.Op, error) {
 // fillGlobal chooses a VNI and subnets that no other network has.
 func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others []*catalog.Network) error {
 	local := ns.cfg.Catalog.Local()
-	if err := catalog.CheckName(append(local, others...), n.Name); err != nil {
+	if err := ns.checkClusterName(ctx, n, others); err != nil {
 		return err
 	}
 

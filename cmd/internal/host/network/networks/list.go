@@ -58,7 +58,7 @@ func matchNetwork(f api.Filters, n *catalog.Network) bool {
 		f.Named("id", n.ID) &&
 		f.Named("name", n.Name) &&
 		f.Is("driver", n.Driver) &&
-		f.Any("scope", func(v string) bool { return n.Scope == v || v == catalog.ScopeSwarm && n.Global() }) &&
+		f.Any("scope", n.InScope) &&
 		f.Any("type", func(v string) bool { return (v == "builtin") == n.Predefined() })
 }
 
@@ -68,8 +68,8 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 	err := ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) (err error) {
 		if scope != "" {
 			all = slices.DeleteFunc(all, func(n *catalog.Network) bool {
-				// "swarm" is docker's newer word for global. Clients also look for "host" in that scope, for services.
-				return n.Scope != scope && !(scope == catalog.ScopeSwarm && (n.Global() || n.Name == network.NetworkHost))
+				// Clients also look for "host" and "bridge" in the swarm's scope, for services.
+				return !n.InScope(scope) && !(scope == catalog.ScopeSwarm && n.Predefined() && n.Name != network.NetworkNone)
 			})
 		}
 		n, err = catalog.Pick(all, ref)
@@ -81,6 +81,9 @@ func (ns *Networks) NetworkInspect(ctx context.Context, ref, scope string, verbo
 
 	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
 	r.Scope, r.VNI = n.InspectedScope(), n.VNI
+	if scope == catalog.ScopeSwarm && n.Predefined() {
+		r.ID = n.Name // as in services' specs, where --network-rm looks for it
+	}
 	if s, ok := ns.Driver(n).(netdriver.Sizer); ok && len(n.Subnets) > 0 {
 		if r.MTU, err = s.MTU(n.ForDriver()); err != nil {
 			return r, err

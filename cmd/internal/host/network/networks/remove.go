@@ -36,6 +36,10 @@ func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 	}
 
 	switch {
+	case n.ConfigOnly():
+		err = ns.removeConfig(n)
+	case n.PerHost():
+		err = ns.removePerHost(ctx, n)
 	case n.Global():
 		err = ns.removeGlobal(ctx, n)
 	case ns.usesPlugins(n):
@@ -168,7 +172,7 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 	var failed []error
 	report := network.PruneReport{NetworksDeleted: []string{}}
 	for _, n := range all {
-		if n.Predefined() || n.Ingress || n.Name == ns.cfg.Defaults.GatewayBridge || !p.Takes(n.Labels, n.Created) {
+		if n.Predefined() || n.Ingress || n.ConfigOnly() || n.Name == ns.cfg.Defaults.GatewayBridge || !p.Takes(n.Labels, n.Created) {
 			continue
 		}
 		if len(ns.cfg.Containers.EndpointsOn(n.ID)) > 0 || ns.hasServices(ctx, n) { // known locally, so no leader is needed

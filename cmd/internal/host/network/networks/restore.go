@@ -95,7 +95,7 @@ func (ns *Networks) Sweep(ctx context.Context) {
 	}
 
 	for _, n := range all {
-		if ns.lazy(n) {
+		if ns.lazy(n) || n.Template() {
 			continue
 		}
 		keep = append(keep, netdriver.NetworkID(n.ID))

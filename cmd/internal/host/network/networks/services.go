@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
@@ -127,7 +128,7 @@ func attached(t *swarm.TaskSpec, network string) bool {
 
 // hasServices reports whether services or tasks use a network, by this host's copy of the store.
 func (ns *Networks) hasServices(ctx context.Context, n *catalog.Network) bool {
-	if !n.Global() {
+	if !n.InScope(catalog.ScopeSwarm) {
 		return false
 	}
 	ending, err := usersOf(ctx, ns.cfg.Store, n.ID, false)
@@ -138,7 +139,7 @@ func keptBy(network, noun, id string) error {
 	return apierror.Invalid("rpc error: code = FailedPrecondition desc = network %s is in use by %s %s", network, noun, id)
 }
 
-// ServiceNetworks calls look with all networks known on this host. Services can use the overlays among them.
+// ServiceNetworks calls look with all networks known on this host. Services can use the overlays and per-host networks among them.
 func (ns *Networks) ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error {
 	return ns.cfg.Catalog.Look(ctx, func(all []*catalog.Network) error {
 		list := make([]object.Network, 0, len(all))
@@ -154,8 +155,8 @@ func forServices(n *catalog.Network) object.Network {
 		ID: n.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(n.Rev)}, CreatedAt: n.Created, UpdatedAt: n.Created},
 		Spec: swarm.NetworkSpec{
 			Annotations: swarm.Annotations{Name: n.Name, Labels: n.Labels}, DriverConfiguration: &swarm.Driver{Name: n.Driver, Options: n.Options},
-			IPv6Enabled: n.EnableIPv6, Internal: n.Internal, Attachable: n.Attachable, Scope: catalog.ScopeLocal,
-			IPAMOptions: &swarm.IPAMOptions{Driver: swarm.Driver{Name: n.IPAM}},
+			IPv6Enabled: n.EnableIPv6, Internal: n.Internal, Attachable: n.Attachable, Ingress: n.Ingress, Scope: catalog.ScopeLocal,
+			IPAMOptions: &swarm.IPAMOptions{Driver: swarm.Driver{Name: cmp.Or(n.IPAM, "default")}},
 		},
 		DriverState: swarm.Driver{Name: n.Driver, Options: n.Options},
 	}}
@@ -164,7 +165,11 @@ func forServices(n *catalog.Network) object.Network {
 	}
 
 	v.IPAMOptions = v.Spec.IPAMOptions
-	if n.Global() {
+	if n.ConfigFrom != "" {
+		v.Spec.ConfigFrom = &network.ConfigReference{Network: n.ConfigFrom}
+	}
+	if n.InScope(catalog.ScopeSwarm) {
+		v.PerHost = n.PerHost() && n.Rev != 0 // an instance may outlive its template
 		v.Spec.Scope = catalog.ScopeSwarm
 		v.Unchanged = n.Unchanged()
 		v.Global = n.Driver == netdriver.TypeOverlay

@@ -9,8 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/moby/moby/api/types/network"
+
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -85,12 +88,17 @@ func (s *Survey) overlaps(ctx context.Context, routes []netip.Prefix) []doctor.O
 	for _, n := range networks {
 		for _, c := range n.IPAM.Config {
 			i := slices.IndexFunc(routes, func(r netip.Prefix) bool { return r.Bits() >= c.Subnet.Bits() && r.Overlaps(c.Subnet) })
-			if n.Scope != "local" && i >= 0 {
+			if spansHosts(n.Network) && i >= 0 {
 				out = append(out, doctor.Overlap{Network: n.Name, Subnet: c.Subnet, Route: routes[i]})
 			}
 		}
 	}
 	return out
+}
+
+// spansHosts reports whether all hosts share a network. With a local driver each has its own, whatever the scope.
+func spansHosts(n network.Network) bool {
+	return n.Scope != "local" && !slices.Contains([]string{netdriver.TypeBridge, netdriver.TypeMacvlan, netdriver.TypeIPvlan}, n.Driver)
 }
 
 // identity returns what every member knows about a node without asking it.
