@@ -21,43 +21,55 @@ const (
 )
 
 // database measures for how long an update keeps new clients from a single PostgreSQL that has idle ones.
-func (b *bench) database(t *trio) error {
+func (t *trio) database() ([]figure, error) {
 	ctx := context.Background()
-	if err := t.startDatabase(ctx); err != nil {
-		return err
+	if _, err := t.run("load", "-q", "-i", "bin/images/servers/postgres.tar"); err != nil {
+		return nil, err
+	}
+	if _, errOut, code := t.host.RunInput(ctx, postgres.Password, t.bin, "secret", "create", "password", "-"); code != 0 {
+		return nil, errors.New(errOut)
+	}
+
+	direct, err := t.outages(ctx, "host", t.hosts[:1])
+	if err != nil || !t.balances() {
+		return direct, err
+	}
+
+	balanced, err := t.outages(ctx, "ingress", t.hosts)
+	return append(direct, balanced...), err
+}
+
+// outages runs a database on the first host with a port of the given mode, and updates it under clients of each of via in turn.
+func (t *trio) outages(ctx context.Context, mode string, via []*lab.Host) ([]figure, error) {
+	flags := postgres.ServiceFlags()
+	flags[slices.Index(flags, "--publish")+1] = "published=5432,target=5432,mode=" + mode
+	create := []string{
+		"service", "create", "--quiet", "--name", "db", "--network", shop, "--update-monitor", "1s",
+		"--constraint", "node.hostname==" + t.host.Name(),
+	}
+	if _, err := t.run(slices.Concat(create, flags, []string{"postgres"})...); err != nil {
+		return nil, err
 	}
 
 	var whole, added sample
 	for i := range databaseUpdates {
-		outage, err := t.outage(ctx, t.hosts[i%trioSize])
+		outage, err := t.outage(ctx, via[i%len(via)])
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		own, err := ownTime(t.host.MustRun("sh", "-c", `"$0" service logs --raw db 2>&1`, t.bin))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		whole, added = append(whole, outage.Seconds()), append(added, (outage-own).Seconds())
 	}
 
-	what := fmt.Sprintf("outage of a PostgreSQL with %d idle clients in an update", idleClients)
-	b.table.add(figure{what: what, values: whole, format: "%.2f s"})
-	b.table.add(figure{what: "… less its own stop and start", values: added, format: "%.2f s", target: targetOutageS})
-	return t.remove("db")
-}
-
-func (t *trio) startDatabase(ctx context.Context) error {
-	if _, err := t.run("load", "-q", "-i", "bin/images/servers/postgres.tar"); err != nil {
-		return err
-	}
-	if _, errOut, code := t.host.RunInput(ctx, postgres.Password, t.bin, "secret", "create", "password", "-"); code != 0 {
-		return errors.New(errOut)
-	}
-
-	create := []string{"service", "create", "--quiet", "--name", "db", "--network", shop, "--update-monitor", "1s"}
-	_, err := t.run(slices.Concat(create, postgres.ServiceFlags(), []string{"postgres"})...)
-	return err
+	what := fmt.Sprintf("outage of a PostgreSQL with %d idle clients in an update, port in %s mode", idleClients, mode)
+	return []figure{
+		{what: what, values: whole, format: "%.2f s"},
+		{what: "… less its own stop and start", values: added, format: "%.2f s", target: targetOutageS},
+	}, t.remove("db")
 }
 
 // outage updates the database. It returns the time from the last connection to the old server to the first to the new.

@@ -3,14 +3,15 @@ package main
 import (
 	"fmt"
 
+	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// engine is minictl or docker, on the first of its own two hosts.
+// engine is minictl or docker on one host.
 type engine struct {
 	client
 	name   string
-	dir    string // where its programs are; docker's only
+	docker *dockerd.Engine // nil for minictl
 	host   *lab.Host
 	socket string       // of its API, as opened from outside the host
 	runc   string       // where runc keeps its containers, in the host
@@ -25,9 +26,34 @@ func (b *bench) ours() (engine, error) {
 	if err := b.cluster(); err != nil {
 		return engine{}, err
 	}
-	c, err := minictl(b.h1)
-	return engine{client: c, name: ourName, host: b.h1, socket: b.h1.SocketPath(), runc: "/run/minictl/containerd/runc/minictl", pids: func() []int { return []int{b.h1.Running().Pid()} }}, err
+	return minictlOn(b.h1)
 }
+
+func minictlOn(h *lab.Host) (engine, error) {
+	c, err := minictl(h)
+	return engine{
+		client: c, name: ourName, host: h, socket: h.SocketPath(), runc: "/run/minictl/containerd/runc/minictl",
+		pids: func() []int { return []int{h.Running().Pid()} },
+	}, err
+}
+
+// start starts the engine again after a reboot, which changes its socket's path.
+func (e *engine) start() (err error) {
+	if e.docker == nil {
+		e.host.RestartDaemon()
+		*e, err = minictlOn(e.host)
+		return err
+	}
+
+	d, err := dockerd.Start(e.host)
+	if err == nil {
+		*e = dockerOn(d)
+	}
+	return err
+}
+
+// balances reports whether services' addresses and ingress ports carry traffic.
+func (e *engine) balances() bool { return e.docker == nil || dockerd.Balances() }
 
 // engines returns minictl and, if available, docker.
 func (b *bench) engines() ([]engine, error) {

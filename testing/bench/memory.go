@@ -84,16 +84,9 @@ func (b *bench) memory() error {
 func (b *bench) daemonMemory(when string) error {
 	var private pair
 	resident, err := b.turns(1, func(e *engine) (float64, error) {
-		var sum usage
-		for _, pid := range e.pids() {
-			u, err := memoryOf(pid)
-			if err != nil {
-				return 0, err
-			}
-			sum.Resident, sum.Private = sum.Resident+u.Resident, sum.Private+u.Private
-		}
+		sum, err := e.memory()
 		private.add(e, sum.Private)
-		return sum.Resident, nil
+		return sum.Resident, err
 	})
 	if err != nil {
 		return err
@@ -109,6 +102,18 @@ func (b *bench) daemonMemory(when string) error {
 	f.format = "%.1f MB"
 	b.table.add(f)
 	return nil
+}
+
+// memory returns the total of an engine's daemons.
+func (e *engine) memory() (sum usage, err error) {
+	for _, pid := range e.pids() {
+		u, err := memoryOf(pid)
+		if err != nil {
+			return sum, err
+		}
+		sum.Resident, sum.Private = sum.Resident+u.Resident, sum.Private+u.Private
+	}
+	return sum, nil
 }
 
 // idleTime is how long daemons that have nothing to do are watched.

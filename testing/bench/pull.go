@@ -12,6 +12,7 @@ import (
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/images/bake"
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/registry"
@@ -77,7 +78,7 @@ func awaitCollected(h *lab.Host) error {
 func ctrPull(e *engine, name, ca string) (float64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
-	ctr := []string{filepath.Join(e.dir, "usr/bin/ctr"), "-a", peerContainer, "-n", "bench", "images"}
+	ctr := []string{e.docker.Program("ctr"), "-a", dockerd.ContainerdSocket, "-n", "bench", "images"}
 	begin := time.Now()
 	_, errs, code := e.host.Run(ctx, append(ctr, "pull", "--tlscacert", ca, name)...)
 	took := time.Since(begin).Seconds()

@@ -2,15 +2,20 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/testing/bench/probe"
-	"github.com/minictl/minictl/testing/lab"
 )
 
 // Targets for services on three hosts.
@@ -29,68 +34,115 @@ const (
 	idleServiceTime = 20 * time.Second
 )
 
-// replicas measures how soon a service's replicas answer.
-func (b *bench) replicas() error {
-	return b.onTrio(
-		func(t *trio) error { return b.created(t, fewReplicas) },
-		func(t *trio) error { return b.created(t, manyReplicas) })
+// goal is a way to tell that n replicas of the service web are up on some hosts.
+type goal struct {
+	what    string
+	reached func(n int, on []*engine) error
 }
 
-// onTrio runs steps in order on a fresh three-host minictl cluster.
-func (b *bench) onTrio(steps ...func(t *trio) error) error {
-	l := lab.New(b)
-	defer l.Close()
-	t, err := b.trio(l)
-	if err == nil {
-		err = t.prepare(l)
+// forGoals measures once for each goal that the engine can reach.
+func (t *trio) forGoals(measure func(goal) ([]figure, error)) (all []figure, err error) {
+	goals := []goal{{"are reported running", t.running}}
+	if t.balances() {
+		goals = append(goals, goal{"answer by a port", t.answer})
 	}
-	for _, step := range steps {
-		if err == nil {
-			err = step(t)
+
+	for _, g := range goals {
+		some, err := measure(g)
+		if err != nil {
+			return all, err
 		}
+		all = append(all, some...)
 	}
-	return err
+	return all, nil
 }
 
-// created times `service create` until every replica has answered an outside client.
-func (b *bench) created(t *trio, n int) error {
+// replicas measures how soon a new service's replicas are up.
+func (t *trio) replicas() ([]figure, error) {
+	return t.forGoals(func(g goal) ([]figure, error) {
+		few, err := t.created(fewReplicas, g)
+		if err != nil {
+			return nil, err
+		}
+
+		many, err := t.created(manyReplicas, g)
+		return append(few, many...), err
+	})
+}
+
+// created times `service create`.
+func (t *trio) created(n int, g goal) ([]figure, error) {
 	var took, used sample
 	for i := range 1 + createRepeats {
 		before, err := t.cpu()
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		began := time.Now()
 		if err := t.serve("web", "--detach", "--replicas", fmt.Sprint(n), "-p", webPort+":80"); err != nil {
-			return err
+			return nil, err
 		}
 
-		if err := t.answer(n, t.hosts); err != nil {
-			return err
+		if err := g.reached(n, t.engines); err != nil {
+			return nil, err
 		}
 
 		wall := time.Since(began)
 		after, err := t.cpu()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if i > 0 { // the first one brings the image to all hosts
 			took, used = append(took, wall.Seconds()), append(used, (after-before).Seconds())
 		}
 
 		if err := t.remove("web"); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
-	b.table.add(figure{
-		what:   fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all answer by a port", n),
-		values: took,
-		format: "%.2f s",
+	return []figure{
+		{what: fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all %s", n, g.what), values: took, format: "%.2f s"},
+		{what: "… processor time of all it takes on the hosts", values: used, format: "%.2f s"},
+	}, nil
+}
+
+// running waits until the API reports n running tasks on some hosts.
+func (t *trio) running(n int, on []*engine) error {
+	filter := map[string][]string{"service": {"web"}, "desired-state": {"running"}}
+	for _, e := range on {
+		filter["node"] = append(filter["node"], e.host.Name())
+	}
+	query, err := json.Marshal(filter)
+	if err != nil {
+		return err
+	}
+
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", on[0].socket)
+	}
+	api := http.Client{Transport: &http.Transport{DialContext: dial}, Timeout: time.Second} // a dead leader never answers
+	defer api.CloseIdleConnections()
+
+	return t.until(func() error {
+		resp, err := api.Get("http://engine/tasks?filters=" + url.QueryEscape(string(query)))
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+
+		var tasks []swarm.Task
+		if err := json.NewDecoder(resp.Body).Decode(&tasks); err != nil {
+			return err
+		}
+
+		tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return t.Status.State != swarm.TaskStateRunning })
+		if len(tasks) < n {
+			return fmt.Errorf("%d replicas of %d are running", len(tasks), n)
+		}
+		return nil
 	})
-	b.table.add(figure{what: "… processor time of all it takes on the hosts", values: used, format: "%.2f s"})
-	return nil
 }
 
 // cpu returns the hosts' total CPU time, including containers.
@@ -111,9 +163,9 @@ func (t *trio) remove(services ...string) error {
 		return err
 	}
 	return t.until(func() error {
-		for _, h := range t.hosts {
-			if c, err := cli(h, "ps", "-aq"); err != nil || c.out != "" {
-				return errors.Join(err, fmt.Errorf("%s still has containers: %s", h.Name(), c.out))
+		for _, e := range t.engines {
+			if c, err := e.run("ps", "-aq"); err != nil || c.out != "" {
+				return errors.Join(err, fmt.Errorf("%s still has containers: %s", e.host.Name(), c.out))
 			}
 		}
 		return nil
@@ -121,17 +173,17 @@ func (t *trio) remove(services ...string) error {
 }
 
 // answer waits until n replicas have answered by the port of some hosts.
-func (t *trio) answer(n int, hosts []*lab.Host) error {
+func (t *trio) answer(n int, on []*engine) error {
 	seen := map[string]bool{}
 	var mu sync.Mutex
 	return t.until(func() error {
 		var all sync.WaitGroup
-		for _, h := range hosts {
-			for range (n + len(hosts) - 1) / len(hosts) { // a host prefers its own replicas
+		for _, e := range on {
+			for range (n + len(on) - 1) / len(on) { // a host prefers its own replicas
 				all.Go(func() {
 					ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 					defer cancel()
-					if who, err := probe.Ask(ctx, t.visitor.Dial, h.Addr().String()+":"+webPort); err == nil {
+					if who, err := probe.Ask(ctx, t.visitor.Dial, e.host.Addr().String()+":"+webPort); err == nil {
 						mu.Lock()
 						defer mu.Unlock()
 						seen[who] = true
@@ -187,45 +239,45 @@ func (b *bench) remotePort(t *trio) error {
 	return t.remove("far")
 }
 
-// powerCut powers off each host in turn, including the leader, and times until all replicas answer on the others.
-func (b *bench) powerCut(t *trio) error {
-	err := t.serve("web", "--replicas", "3", "-p", webPort+":80")
-	if err != nil {
-		return err
+func (b *bench) powerCuts(t *trio) ([]figure, error) {
+	return t.forGoals(func(g goal) ([]figure, error) { return b.powerCut(t, g) })
+}
+
+// powerCut powers off each host in turn, including the leader, and times until all replicas are up on the others.
+func (b *bench) powerCut(t *trio, g goal) ([]figure, error) {
+	if err := t.serve("web", "--replicas", "3", "-p", webPort+":80"); err != nil {
+		return nil, err
 	}
 
 	var took sample
 	for i := range b.cuts {
-		dead := t.hosts[i%trioSize]
-		rest := []*lab.Host{t.hosts[(i+1)%trioSize], t.hosts[(i+2)%trioSize]}
-		if err := t.answer(fewReplicas, t.hosts); err != nil {
-			return err
+		dead, rest := t.engines[i%trioSize], []*engine{t.engines[(i+1)%trioSize], t.engines[(i+2)%trioSize]}
+		if err := g.reached(fewReplicas, t.engines); err != nil {
+			return nil, err
 		}
+
 		began := time.Now()
-		dead.Halt()
-		if err := t.answer(fewReplicas, rest); err != nil {
-			return err
+		dead.host.Halt()
+		if err := g.reached(fewReplicas, rest); err != nil {
+			return nil, err
 		}
 		took = append(took, time.Since(began).Seconds())
+		b.Logf("%s without %s: %.1f s", t.name, dead.host.Name(), took[i])
 
-		b.Logf("without %s: %.1f s", dead.Name(), took[i])
-		dead.Boot()
-		dead.RestartDaemon()
-		if t.client, err = minictl(t.hosts[0]); err == nil { // the socket's path changes with a reboot
-			err = t.spread("web")
+		dead.host.Boot()
+		if err := dead.start(); err != nil {
+			return nil, err
 		}
-		if err != nil {
-			return err
+		if err := t.spread("web"); err != nil {
+			return nil, err
 		}
 	}
 
-	b.table.add(figure{
-		what:   "a host's power cut: until 3 replicas answer by the other hosts' ports",
-		values: took,
-		format: "%.1f s",
-	})
-	b.table.add(figure{what: "… the worst of them", values: sample{slices.Max(took)}, format: "%.1f s", target: targetWholeS})
-	return t.remove("web")
+	_, err := t.run("service", "rm", "web")
+	return []figure{
+		{what: "a host's power cut: until 3 replicas on the other hosts " + g.what, values: took, format: "%.1f s"},
+		{what: "… the worst of them", values: sample{slices.Max(took)}, format: "%.1f s", target: targetWholeS},
+	}, err
 }
 
 // spread rebalances a service after a host returns, and waits until each host has one replica.
@@ -241,8 +293,14 @@ func (t *trio) spread(service string) error {
 		return err
 	}
 
-	if _, err := t.run("service", "rebalance", service); err != nil {
-		return err
+	commands := [][]string{{"service", "rebalance", service}}
+	if t.docker != nil {
+		commands = [][]string{{"service", "scale", service + "=0"}, {"service", "scale", service + "=3"}}
+	}
+	for _, args := range commands {
+		if _, err := t.run(args...); err != nil {
+			return err
+		}
 	}
 
 	return t.until(func() error {
@@ -257,46 +315,42 @@ func (t *trio) spread(service string) error {
 }
 
 // idleServices measures an idle daemon's memory and CPU time, without services and with many.
-func (b *bench) idleServices(t *trio) error {
+func (t *trio) idleServices() ([]figure, error) {
 	without, err := t.calm()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	var names []string
 	for i := range idleServices {
 		names = append(names, fmt.Sprintf("idle-%02d", i)) // padded, so that no name is a prefix of another
 		if err := t.serve(names[i], "--detach"); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
 	for _, name := range names {
 		if err := t.awaitReplicas(name); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
 	with, err := t.calm()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	what := fmt.Sprintf("%d services on 3 hosts", idleServices)
-	b.table.add(figure{
-		what:   what + ": the daemon's memory more than without, resident",
-		values: sample{with.Resident - without.Resident},
-		format: "%.1f MB",
-		target: targetServicesMB,
-	})
-	b.table.add(figure{what: "… private", values: sample{with.Private - without.Private}, format: "%.1f MB"})
-	b.table.add(figure{
-		what:   "… its processor while nothing happens, more than without",
-		values: sample{with.busy - without.busy},
-		format: "%.2f %%",
-		target: targetServices,
-	})
-	return t.remove(names...)
+	return []figure{
+		{
+			what:   fmt.Sprintf("%d services on 3 hosts: the daemon's memory more than without, resident", idleServices),
+			values: sample{with.Resident - without.Resident}, format: "%.1f MB", target: targetServicesMB,
+		},
+		{what: "… private", values: sample{with.Private - without.Private}, format: "%.1f MB"},
+		{
+			what:   "… its processor while nothing happens, more than without",
+			values: sample{with.busy - without.busy}, format: "%.2f %%", target: targetServices,
+		},
+	}, nil
 }
 
 // quiet is an idle daemon's resource use.
@@ -305,23 +359,21 @@ type quiet struct {
 	busy float64 // per cent of a processor
 }
 
-// calm measures the first host's idle daemon. It restarts it first, so that earlier work does not count.
+// calm measures the first host's idle daemons. They are not restarted to shed earlier work: Swarm would move the replicas.
 func (t *trio) calm() (q quiet, err error) {
-	t.hosts[0].StopDaemon()
-	pid := t.hosts[0].RestartDaemon().Pid()
 	time.Sleep(idleServiceTime / 2)
-	before, err := processorTime(pid)
+	before, err := t.used()
 	if err != nil {
 		return q, err
 	}
 
 	time.Sleep(idleServiceTime)
-	after, err := processorTime(pid)
+	after, err := t.used()
 	if err != nil {
 		return q, err
 	}
 
 	q.busy = 100 * (after - before).Seconds() / idleServiceTime.Seconds()
-	q.usage, err = memoryOf(pid)
+	q.usage, err = t.memory()
 	return q, err
 }

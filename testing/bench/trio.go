@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/minictl/minictl/testing/bench/probe"
+	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -24,91 +23,76 @@ const (
 
 // trio is a three-host cluster of one engine, with an outside client.
 type trio struct {
-	engine
+	*engine // the first
+	engines []*engine
 	hosts   []*lab.Host
 	visitor *lab.Host
 	self    string // this program, which is in the containers, too
 }
 
-// trios starts a trio for minictl and, if possible, for docker, in a new lab that done closes.
-func (b *bench) trios() (all []*trio, done func(), err error) {
-	l := lab.New(b)
-	ours, err := b.trio(l)
-	if err != nil {
-		return nil, l.Close, err
+// onTrio runs measure on a fresh cluster of minictl.
+func (b *bench) onTrio(measure func(*trio) error) error { return b.onCluster(startCluster, measure) }
+
+// onTrios runs measure on a cluster of minictl, then on a Swarm, and puts figures of the same name into one row.
+func (b *bench) onTrios(measure func(*trio) ([]figure, error)) error {
+	var ours, theirs []figure
+	err := b.onTrio(func(t *trio) (err error) {
+		ours, err = measure(t)
+		return err
+	})
+
+	if err == nil && b.hasDocker() {
+		managers := func(hosts ...*lab.Host) ([]*engine, error) { return startSwarm(dockerd.Manager, hosts...) }
+		err = b.onCluster(managers, func(t *trio) (err error) {
+			theirs, err = measure(t)
+			return err
+		})
 	}
 
-	all = append(all, ours)
-	docker, err := b.dockerTrio(l)
-	if docker != nil {
-		all = append(all, docker)
-	}
-
-	for _, t := range all {
-		if err == nil {
-			err = t.prepare(l)
+	for _, f := range ours {
+		if len(theirs) > 0 && theirs[0].what == f.what {
+			f.peer, theirs = theirs[0].values, theirs[1:]
 		}
+		b.table.add(f)
 	}
-	return all, l.Close, err
+	return err
 }
 
-// trio starts minictl's cluster.
-func (b *bench) trio(l *lab.Lab) (*trio, error) {
-	t := &trio{}
-	var line []string
-	for i := range trioSize {
-		h := l.Host(fmt.Sprintf("host%d", i+1))
+func (b *bench) onCluster(start func(...*lab.Host) ([]*engine, error), measure func(*trio) error) (err error) {
+	l := lab.New(b)
+	defer l.Close()
+
+	t := &trio{hosts: []*lab.Host{l.Host("host1"), l.Host("host2"), l.Host("host3")}}
+	if t.engines, err = start(t.hosts...); err != nil {
+		return err
+	}
+
+	t.engine = t.engines[0]
+	if err := t.prepare(l); err != nil {
+		return err
+	}
+	return measure(t)
+}
+
+// startCluster forms a cluster of minictl.
+func startCluster(hosts ...*lab.Host) (all []*engine, err error) {
+	var token string
+	for i, h := range hosts {
 		h.Daemon()
 		if i == 0 {
 			h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-			token := strings.TrimSpace(h.MustMinictl("cluster", "token", "-q"))
-			line = []string{"cluster", "join", "--token", token, h.Addr().String()}
+			token = strings.TrimSpace(h.MustMinictl("cluster", "token", "-q"))
 		} else {
-			h.MustMinictl(line...)
+			h.MustMinictl("cluster", "join", "--token", token, hosts[0].Addr().String())
 		}
-		t.hosts = append(t.hosts, h)
-	}
 
-	c, err := minictl(t.hosts[0])
-	t.engine = engine{client: c, name: ourName, host: t.hosts[0]}
-	return t, err
-}
-
-// dockerTrio starts docker's cluster. It returns nil without docker, or without IPVS, which its services need.
-func (b *bench) dockerTrio(l *lab.Lab) (*trio, error) {
-	dir, err := filepath.Abs(peerDir)
-	if err != nil || !b.docker {
-		return nil, err
-	}
-	for _, needed := range []string{filepath.Join(dir, "usr/sbin/dockerd"), "/proc/net/ip_vs"} {
-		if _, err := os.Stat(needed); errors.Is(err, fs.ErrNotExist) {
-			b.Logf("docker's services are left out: no %s", needed)
-			return nil, nil
-		}
-	}
-
-	t := &trio{}
-	var token call
-	for i := range trioSize {
-		e, err := startPeer(l.Host(fmt.Sprintf("docker%d", i+1)), dir)
+		e, err := minictlOn(h)
 		if err != nil {
 			return nil, err
 		}
-
-		if i == 0 {
-			t.engine = *e
-			if _, err = e.run("swarm", "init", "--advertise-addr", e.host.Addr().String()); err == nil {
-				token, err = e.run("swarm", "join-token", "-q", "worker")
-			}
-		} else {
-			_, err = e.run("swarm", "join", "--token", strings.TrimSpace(token.out), t.host.Addr().String()+":2377")
-		}
-		if err != nil {
-			return nil, err
-		}
-		t.hosts = append(t.hosts, e.host)
+		all = append(all, &e)
 	}
-	return t, nil
+	return all, nil
 }
 
 // prepare adds the client, image and network that all measurements need.
@@ -117,7 +101,7 @@ func (t *trio) prepare(l *lab.Lab) (err error) {
 		return err
 	}
 	t.visitor = l.Client("to-" + t.name)
-	if t.name == ourName { // startPeer loads it on docker's hosts
+	if t.name == ourName { // startSwarm loads it on docker's hosts
 		if _, err := t.run("load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
 			return err
 		}

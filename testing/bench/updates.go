@@ -45,40 +45,44 @@ func serviceChanges(updates int) []change {
 	}
 }
 
-// updates counts the requests that get lost while a service of three replicas changes.
-func (b *bench) updates() error {
-	all, done, err := b.trios()
-	defer done()
+// updates times the update of a service of three replicas, and counts the requests that get lost while it changes.
+func (b *bench) updates(t *trio) ([]figure, error) {
+	err := t.serve("web", "--replicas", "3", "-p", webPort+":80", "--update-order", "start-first", "--update-monitor", "100ms")
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	for _, t := range all {
-		if err := t.serve("web", "--replicas", "3", "-p", webPort+":80", "--update-order", "start-first", "--update-monitor", "100ms"); err != nil {
-			return err
+	var took sample
+	for range createRepeats {
+		c, err := t.run("service", "update", "--quiet", "--force", "web")
+		if err != nil {
+			return nil, err
 		}
+		took = append(took, c.wall.Seconds())
+	}
+
+	all := []figure{{what: "`service update` of 3 replicas, start-first", values: took, format: "%.1f s"}}
+	if !t.balances() {
+		return all, nil
 	}
 
 	for _, c := range serviceChanges(b.changes) {
-		var lost, asked pair
-		for _, t := range all {
-			v, err := t.visits("web", b.rate, func() error { return c.do(t) })
-			if err != nil {
-				return fmt.Errorf("%s: %s: %w", t.name, c.what, err)
-			}
-			lost.add(&t.engine, float64(v.Failed))
-			asked.add(&t.engine, float64(v.Asked))
-			b.Logf("%s: %s: %d requests lost of %d", t.name, c.what, v.Failed, v.Asked)
-			for _, r := range v.Reasons {
-				b.Logf("%s: %s: %s", t.name, c.what, r)
-			}
+		v, err := t.visits("web", b.rate, func() error { return c.do(t) })
+		if err != nil {
+			return all, fmt.Errorf("%s: %s: %w", t.name, c.what, err)
 		}
 
-		b.table.add(figure{what: fmt.Sprintf("requests lost through %s, 3 replicas on 3 hosts, %.0f requests a second", c.what, b.rate),
-			values: lost.ours, peer: lost.theirs, format: "%.0f", none: true})
-		b.table.add(figure{what: "… of so many", values: asked.ours, peer: asked.theirs, format: "%.0f"})
+		b.Logf("%s: %s: %d requests lost of %d", t.name, c.what, v.Failed, v.Asked)
+		for _, r := range v.Reasons {
+			b.Logf("%s: %s: %s", t.name, c.what, r)
+		}
+
+		what := fmt.Sprintf("requests lost through %s, 3 replicas on 3 hosts, %.0f requests a second", c.what, b.rate)
+		all = append(all,
+			figure{what: what, values: sample{float64(v.Failed)}, format: "%.0f", none: true},
+			figure{what: "… of so many", values: sample{float64(v.Asked)}, format: "%.0f"})
 	}
-	return nil
+	return all, nil
 }
 
 // left waits until all replicas have moved off a host.
