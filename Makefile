@@ -209,6 +209,11 @@ test-upgrade: deps build images server-images ## a cluster of an older commit, u
 	  git worktree add --detach $$old/src $(FROM) && $(MAKE) -C $$old/src build && \
 	  CI=true MINICTL_OLD_BIN=$$old/src/bin/minictl $(GO) test -tags $(TAGS),upgrade -count=1 -v -run 'TestUpgrade$$' ./testing/e2e
 
+.PHONY: test-swarm
+test-swarm: test-deps build images bench-deps ## the same steps on a real Swarm and on minictl, compared: make test-swarm SEED=1,2 STEPS=50
+	CI=true $(GO) test -tags $(TAGS),swarm -count=1 -timeout 0 -v ./testing/swarm \
+	  $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS))
+
 SYSTEMS := bullseye bookworm trixie
 test-systems: build images deb ## whole Debians, 11 to 13, in an emulator, from installation to removal
 	@testing/deps.sh systems
