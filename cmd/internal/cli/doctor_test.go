@@ -51,9 +51,13 @@ func TestDoctorArguments(t *testing.T) {
 	if b := d.Find(t, "POST", "/cluster/doctor").Body; b != `{"From":"bbox2","To":"bbox1:5432"}` {
 		t.Errorf("body %s", b)
 	}
-	if r := clitest.Run(t, d, "doctor", "bbox2"); r.Code != 2 || !strings.Contains(r.Err, "name a second container") {
+	if r := clitest.Run(t, d, "doctor", "web:8080"); r.Code != 0 || r.Out != "Nothing is wrong.\n" {
 		t.Errorf("%+v", r)
 	}
+	if b := d.Log()[len(d.Log())-1].Body; b != `{"To":"web:8080"}` {
+		t.Errorf("body %s", b)
+	}
+
 	if r := clitest.Run(t, d, "doctor", "--host", "192.168.66.12"); r.Code != 0 || !strings.Contains(r.Out, "Nothing blocks the path from here to 192.168.66.12") {
 		t.Errorf("%+v", r)
 	}

@@ -190,7 +190,7 @@ func allClear(report api.DoctorReport, req api.DoctorRequest) string {
 	case req.Host != "":
 		return fmt.Sprintf("Nothing blocks the path from here to %s. "+
 			"To check the other direction, run minictl doctor --host there with this host's address.", req.Host)
-	case req.From == "" && len(report.Steps) == 0:
+	case req.To == "" && len(report.Steps) == 0:
 		return "Nothing is wrong with this host. To check whether it could form a cluster with another, run minictl doctor --host ADDRESS."
 	}
 	return "Nothing is wrong."
