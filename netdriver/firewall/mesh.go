@@ -99,10 +99,10 @@ func (f *Firewall) SetMesh(ctx context.Context, m Mesh) error {
 // staleMeshFlows returns a filter for UDP flows whose destination is no longer a target of their port. It returns nil
 // if no UDP port changed.
 func staleMeshFlows(before, after []MeshPort) func(nl.Flow) bool {
+	was, is := udpPorts(before), udpPorts(after)
 	targets := map[uint16][]netip.AddrPort{}
 	for _, s := range slices.Concat(before, after) {
-		same := func(o MeshPort) bool { return s.equal(o) }
-		if s.Proto == "udp" && !(slices.ContainsFunc(before, same) && slices.ContainsFunc(after, same)) {
+		if !was[s.Port].equal(is[s.Port]) {
 			targets[s.Port] = nil
 		}
 	}
@@ -123,6 +123,16 @@ func staleMeshFlows(before, after []MeshPort) func(nl.Flow) bool {
 		passing := f.Reply.Src == f.Orig.Dst && f.Reply.Dst != f.Orig.Src
 		return changed && f.Proto == protocols["udp"] && !passing && !slices.Contains(now, f.Reply.Src)
 	}
+}
+
+func udpPorts(ports []MeshPort) map[uint16]MeshPort {
+	out := map[uint16]MeshPort{}
+	for _, p := range ports {
+		if p.Proto == "udp" {
+			out[p.Port] = p
+		}
+	}
+	return out
 }
 
 func (m Mesh) equal(o Mesh) bool {
@@ -181,14 +191,25 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, nats []nat) (r meshRules) {
 
 	taken := l.set(&nftables.Set{Table: t, Name: "mesh_taken", Concatenation: true,
 		KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)}, takenElements(m.Ports))
+	singles, ranges := meshSpans(m.Ports)
+	slot := nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
+
 	for _, n := range nats {
+		spread := func(dnat []expr.Any) {
+			r.arriving = append(r.arriving, rule(n.Match(), from, keySlot(), dnat))
+			r.published = append(r.published, rule(n.Match(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), dnat))
+		}
+
 		targets := l.set(&nftables.Set{Table: t, Name: "mesh_ports" + n.Suffix, IsMap: true, Concatenation: true, Interval: true,
-			KeyType:  nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark),
-			DataType: nftables.MustConcatSetType(n.AddrType, nftables.TypeInetService)}, slotElements(n.fam, m.Ports))
+			KeyType: slot, DataType: nftables.MustConcatSetType(n.AddrType, nftables.TypeInetService)}, slotElements(n.fam, singles))
+		spread(n.dnat(targets))
+		if len(ranges) > 0 {
+			spread(n.dnatKeepPort(l.set(&nftables.Set{Table: t, Name: "mesh_ranges" + n.Suffix, IsMap: true, Concatenation: true, Interval: true,
+				KeyType: slot, DataType: n.AddrType}, slotElements(n.fam, ranges))))
+		}
+
 		own := l.set(&nftables.Set{Table: t, Name: "mesh_own" + n.Suffix, Concatenation: true,
 			KeyType: nftables.MustConcatSetType(n.AddrType, n.AddrType)}, ownElements(n.fam, m.Neighbours))
-		r.arriving = append(r.arriving, rule(n.Match(), from, keySlot(), n.dnat(targets)))
-		r.published = append(r.published, rule(n.Match(), local(), keyAny(), []expr.Any{notIn(taken)}, keySlot(), n.dnat(targets)))
 		r.leave = append(r.leave,
 			rule(n.Match(), to, []expr.Any{n.Load(n.Dst, reg1), n.Load(n.Src, word0+n.AddrLen/4), in(own)}, masquerade()),
 			rule(n.Match(), to, []expr.Any{n.Load(n.Src, reg1), in(n.masquerade)}, masquerade()))
@@ -205,7 +226,7 @@ const headers4, headers6 = 40, 60
 const slots = 240
 
 // slotElements assigns each target a range of slots in proportion to its weight.
-func slotElements(f fam, ports []MeshPort) []nftables.SetElement {
+func slotElements(f fam, ports []meshSpan) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, p := range ports {
 		var here []Target
@@ -217,15 +238,14 @@ func slotElements(f fam, ports []MeshPort) []nftables.SetElement {
 		}
 
 		slices.SortFunc(here, func(a, b Target) int { return a.To.Compare(b.To) })
-		key := func(slot int) []byte {
-			return slices.Concat(padded([]byte{protocols[p.Proto]}), padded(bePort(p.Port)), nft.Native(uint32(slot)))
+		key := func(port uint16, slot int) []byte {
+			return slices.Concat(padded([]byte{protocols[p.Proto]}), padded(bePort(port)), nft.Native(uint32(slot)))
 		}
 		for i, before := 0, 0; i < len(here); i++ {
 			first := before * slots / all
 			before += here[i].Weight
 			if last := before*slots/all - 1; last >= first { // else there are more targets than slots
-				els = append(els, nftables.SetElement{Key: key(first), KeyEnd: key(last),
-					Val: slices.Concat(here[i].To.Addr().AsSlice(), padded(bePort(here[i].To.Port())))})
+				els = append(els, nftables.SetElement{Key: key(p.Port, first), KeyEnd: key(p.last, last), Val: p.value(here[i])})
 			}
 		}
 	}

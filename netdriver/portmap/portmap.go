@@ -137,6 +137,13 @@ func (a *Allocator) Release(owner string) {
 	}
 }
 
+// ReleasePort frees one port of an owner, without a look at all the others.
+func (a *Allocator) ReleasePort(owner, proto string, port uint16) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.drop(slot{proto, port}, func(c claim) bool { return c.owner == owner })
+}
+
 func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdriver.PortMapping, error) {
 	ports, err := a.candidates(r)
 	if err != nil {

@@ -72,15 +72,16 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 		}
 	}
 
+	var errs []error
 	for s, t := range want {
 		if r.listeners[s] != nil {
 			continue
 		}
 		if err := r.listen(s, owner, t); err != nil {
-			return fmt.Errorf("relay port %s: %w", show(t.HostIP, t.HostPort), err)
+			errs = append(errs, fmt.Errorf("relay port %s: %w", show(t.HostIP, t.HostPort), err))
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // listen starts proxying a reserved socket.

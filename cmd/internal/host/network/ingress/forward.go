@@ -100,17 +100,15 @@ func (in *Ingress) relayPorts(ports []mesh.Port) error {
 	if !in.cfg.Relayed {
 		return nil
 	}
-	var errs []error
+
+	var targets []portmap.Target
 	for _, p := range ports {
-		key := openPort{p.Proto, p.Port}
-		var targets []portmap.Target
 		if !p.Taken && p.Proto != "sctp" && len(p.Here)+len(p.Others) > 0 {
 			to := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), p.Port) // the firewall forwards from there
-			targets = []portmap.Target{{Proto: p.Proto, HostPort: p.Port, To: to}}
+			targets = append(targets, portmap.Target{Proto: p.Proto, HostPort: p.Port, To: to})
 		}
-		errs = append(errs, in.cfg.Allocator.Relay(in.ports[key].owner(key), targets))
 	}
-	return errors.Join(errs...)
+	return in.cfg.Allocator.Relay("all services", targets)
 }
 
 // portTargets returns the local containers behind each port. With draining, it includes containers that are being withdrawn.

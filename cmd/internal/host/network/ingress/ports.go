@@ -25,7 +25,7 @@ func (p openPort) String() string { return fmt.Sprintf("%d/%s", p.port, p.proto)
 // heldPort names a port's service. taken is why the port could not be reserved on this host, if so.
 type heldPort struct{ service, taken string }
 
-// owner returns the name under which the port is reserved. Each port has its own, so that it can be released alone.
+// owner returns the name under which the port is reserved.
 func (h heldPort) owner(p openPort) string { return fmt.Sprintf("service %s (%s)", h.service, p) }
 
 // servicePorts returns the published ports, each with its service's name.
@@ -121,7 +121,7 @@ func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]string) {
 	held := in.ports
 	for p, h := range held {
 		if wanted[p] != h.service {
-			in.cfg.Allocator.Release(h.owner(p))
+			in.cfg.Allocator.ReleasePort(h.owner(p), p.proto, p.port)
 			delete(held, p)
 		}
 	}

@@ -1,0 +1,49 @@
+package firewall
+
+import (
+	"cmp"
+	"slices"
+)
+
+// meshSpan is a mesh port, or a range from it to last whose ports lead to the same addresses and keep their numbers.
+// The kernel fills an interval map in quadratic time, so a range must not take an element for each port.
+type meshSpan struct {
+	MeshPort
+	last uint16
+}
+
+// meshSpans joins ports into ranges where it can.
+func meshSpans(ports []MeshPort) (singles, ranges []meshSpan) {
+	ports = slices.SortedFunc(slices.Values(ports), func(a, b MeshPort) int {
+		return cmp.Or(cmp.Compare(a.Proto, b.Proto), cmp.Compare(a.Port, b.Port))
+	})
+
+	for len(ports) > 0 {
+		n := 1
+		for n < len(ports) && ports[n].continues(ports[n-1]) {
+			n++
+		}
+
+		if span := (meshSpan{ports[0], ports[n-1].Port}); n == 1 {
+			singles = append(singles, span)
+		} else {
+			ranges = append(ranges, span)
+		}
+		ports = ports[n:]
+	}
+	return singles, ranges
+}
+
+func (s MeshPort) continues(prev MeshPort) bool {
+	return s.Proto == prev.Proto && s.Port == prev.Port+1 && slices.EqualFunc(s.Targets, prev.Targets, func(a, b Target) bool {
+		return a.To.Addr() == b.To.Addr() && a.Weight == b.Weight && a.To.Port() == s.Port && b.To.Port() == prev.Port
+	})
+}
+
+// value returns a target as the span's map holds it.
+func (s meshSpan) value(t Target) []byte {
+	if s.last != s.Port {
+		return t.To.Addr().AsSlice()
+	}
+	return slices.Concat(t.To.Addr().AsSlice(), padded(bePort(t.To.Port())))
+}
