@@ -1,0 +1,95 @@
+// Package sshd runs OpenSSH's server in a lab, for the tests of its sibling directories. `make test-deps` unpacks it.
+package sshd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// Start starts sshd on a host, on its own port, with one key for root. It returns a directory with an ssh wrapper
+// that uses that key and ignores the user's configuration.
+func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
+	t.Helper()
+	server, err := filepath.Abs("../../bin/sshd")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := os.Stat(filepath.Join(server, "sshd")); err != nil {
+		if os.Getenv("CI") == "true" {
+			t.Fatalf("no sshd: run make test-deps: %v", err)
+		}
+		t.Skipf("no sshd: run make test-deps: %v", err)
+	}
+
+	program, err := lab.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := t.TempDir()
+	bin = filepath.Join(dir, "bin")
+	write := func(name, text string, mode os.FileMode) {
+		t.Helper()
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for _, key := range []string{"host", "user"} {
+		h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, key))
+	}
+
+	far := filepath.Join(dir, "far") // the PATH of ssh sessions
+	if err := os.MkdirAll(far, 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := os.Symlink(program, filepath.Join(far, "minictl")); err != nil {
+		t.Fatal(err)
+	}
+
+	config := fmt.Sprintf("Port %s\nListenAddress %s\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\n"+
+		"StrictModes no\nUsePAM no\nPidFile none\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"+
+		"SetEnv PATH=%s:%s DOCKER_HOST=unix://%s\n", port, h.Addr(), dir, dir, far, os.Getenv("PATH"), lab.Socket)
+	if session := filepath.Join(server, "sshd-session"); exists(session) { // since OpenSSH 9.8 it is of several programs
+		config += "SshdSessionPath " + session + "\n"
+	}
+
+	if auth := filepath.Join(server, "sshd-auth"); exists(auth) {
+		config += "SshdAuthPath " + auth + "\n"
+	}
+
+	write("sshd_config", config, 0o600)
+	// sshd needs its own user and directory, which this machine may lack.
+	write("passwd", "root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n", 0o644)
+	script := fmt.Sprintf("mkdir -p /run/sshd && mount --bind %s/passwd /etc/passwd && "+
+		"LD_LIBRARY_PATH=%s exec %s/sshd -D -e -f %s/sshd_config", dir, server, server, dir)
+	p := h.Start("unshare", "-m", "sh", "-ec", script)
+	write("ssh_config", fmt.Sprintf("IdentityFile %s/user\nIdentitiesOnly yes\nUserKnownHostsFile %s/known\n"+
+		"GlobalKnownHostsFile none\nStrictHostKeyChecking accept-new\n", dir, dir), 0o600)
+	write("bin/ssh", "#!/bin/sh\nexec "+strings.TrimSpace(h.MustRun("sh", "-c", "command -v ssh"))+" -F "+dir+"/ssh_config \"$@\"\n", 0o755)
+
+	l.Eventually(time.Minute, func() error {
+		c, err := h.Dial(t.Context(), "tcp", h.Addr().String()+":"+port)
+		if err != nil {
+			return fmt.Errorf("sshd: %w: %s", err, p.Output())
+		}
+		return c.Close()
+	})
+	return bin
+}
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}
