@@ -118,6 +118,11 @@ type lease struct {
 	Endpoint string  `json:"endpoint"`
 }
 
+// takenBy reports whether a member may claim an address with this lease: for itself, or for a service, which has no node.
+func (l lease) takenBy(member node.ID) bool {
+	return l.Node == member || l.Node == "" && l.Endpoint != ""
+}
+
 // allowAddress lets a member claim a free address for itself and do anything with its own addresses. It may touch those
 // of other nodes in three cases: creating a network reserves addresses for all hosts, removing a network frees those
 // without an endpoint, and removing a node frees that node's.
@@ -173,7 +178,7 @@ func onlyHeirChanges(caller node.ID, old, now []byte) bool {
 func CheckYield(asker node.ID, t store.Txn) error {
 	for _, op := range t.Then {
 		var now lease
-		takes := strings.HasPrefix(op.Key, keyspace.AddressPrefix) && json.Unmarshal(op.Value, &now) == nil && now.Node == asker &&
+		takes := strings.HasPrefix(op.Key, keyspace.AddressPrefix) && json.Unmarshal(op.Value, &now) == nil && now.takenBy(asker) &&
 			slices.ContainsFunc(t.If, func(c store.Cond) bool { return c.Key == op.Key })
 		if op.Delete || op.Prefix || !takes && !strings.HasPrefix(op.Key, keyspace.UsePrefix) {
 			return fmt.Errorf("node %s may not ask another member to change %q: %w", asker, op.Key, errdefs.ErrPermissionDenied)

@@ -118,6 +118,7 @@ func TestCheckYield(t *testing.T) {
 
 	for what, op := range map[string]store.Op{
 		"for a third":        {Key: take.Key, Value: []byte(`{"node":"c"}`)},
+		"for nobody":         {Key: take.Key, Value: []byte(`{}`)},
 		"freed":              {Key: take.Key, Delete: true},
 		"one not looked at":  {Key: "address/n/10.1.0.2", Value: take.Value},
 		"its node record":    {Key: "node/a", Value: []byte("{}")},

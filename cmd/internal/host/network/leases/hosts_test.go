@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -116,6 +117,9 @@ func (c *fakeCluster) Self() cluster.Node             { return c.self }
 func (c *fakeCluster) Members() []cluster.Member      { return c.members }
 func (c *fakeCluster) Records(string) []cluster.Owned { return c.records }
 func (c *fakeCluster) Yield(ctx context.Context, owner cluster.NodeID, t store.Txn) (store.Revision, error) {
+	if err := authz.CheckYield(c.self.ID, t); err != nil {
+		return 0, err
+	}
 	return c.yield(ctx, owner, t)
 }
 func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
