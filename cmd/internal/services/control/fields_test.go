@@ -122,10 +122,14 @@ func TestMountIsABindByDefault(t *testing.T) {
 	}
 }
 
-func TestPortsBehindInternalNetworks(t *testing.T) {
-	for on, closed := range map[string]bool{"": false, "shop": true, "shop back": false} {
+func TestPortsThatStayClosed(t *testing.T) {
+	for on, closed := range map[string]bool{"": false, "shop": true, "shop back": false, "back lan": true} {
 		c, spec := newControl(t), web()
-		c.Cluster.(*hosts).networks[0].Spec.Internal = true
+		h, lan := c.Cluster.(*hosts), aNetwork("lan1", "lan", true)
+		lan.Global, lan.PerHost, lan.DriverState.Name = false, true, "macvlan"
+		h.networks = append(h.networks, lan)
+		h.networks[0].Spec.Internal = true
+
 		spec.EndpointSpec = ports(swarm.PortConfig{TargetPort: 80, PublishedPort: 8300})
 		for name := range strings.FieldsSeq(on) {
 			spec.TaskTemplate.Networks = append(spec.TaskTemplate.Networks, swarm.NetworkAttachmentConfig{Target: name})

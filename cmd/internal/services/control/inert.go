@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
@@ -19,8 +18,10 @@ func (c *Control) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
 	n.add(t.PluginSpec != nil, "PluginSpec is ignored: tasks are containers")
 	n.add(t.NetworkAttachmentSpec != nil, "NetworkAttachmentSpec is ignored: tasks are containers")
 	n.add(isJob(s) && s.RollbackConfig != nil, "RollbackConfig is ignored: a job is not rolled back")
-	n.add(s.EndpointSpec != nil && len(s.EndpointSpec.Ports) > 0 && c.onlyInternal(ctx, s),
-		"its published ports stay closed, because all its networks are internal: add a network that is not")
+	if s.EndpointSpec != nil && len(s.EndpointSpec.Ports) > 0 {
+		why := c.closesPorts(ctx, t.Networks)
+		n.add(why != "", "its published ports stay closed, because %s", why)
+	}
 
 	for _, on := range t.Networks {
 		n.add(on.Target == network.NetworkHost && len(on.Aliases)+len(on.DriverOpts) > 0,
@@ -36,14 +37,27 @@ func (c *Control) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
 	return n.all
 }
 
-// onlyInternal reports whether a service has networks, and none that leads outside.
-func (c *Control) onlyInternal(ctx context.Context, s *swarm.ServiceSpec) (only bool) {
-	ids := networksOf(s)
+// closesPorts says why no published port leads to a replica on these networks, or returns "". Its default route must lead
+// through its host.
+func (c *Control) closesPorts(ctx context.Context, on []swarm.NetworkAttachmentConfig) string {
+	outside := map[string]bool{} // the drivers of the networks that are not internal
 	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
-		only = !slices.ContainsFunc(all, func(n object.Network) bool { return slices.Contains(ids, n.ID) && !n.Spec.Internal })
+		for _, a := range on {
+			if n, err := pickNetwork(all, a.Target); err != nil || !n.Spec.Internal {
+				outside[n.DriverState.Name] = true
+			}
+		}
 		return nil
 	})
-	return err == nil && len(ids) > 0 && only
+
+	switch {
+	case err != nil || len(on) == 0 || outside["bridge"]:
+	case len(outside) == 0:
+		return "all its networks are internal: add a network that is not"
+	case outside["macvlan"] || outside["ipvlan"]:
+		return "its replies would leave through a macvlan or ipvlan network: connect to the replicas' addresses there"
+	}
+	return ""
 }
 
 // notes collects the warnings about one service.
