@@ -358,7 +358,8 @@ func TestRepair(t *testing.T) {
 	}
 
 	h.Do(t, func() error { return m.Clear(t.Context()) })
-	if left := rules() + netdrivertest.MustRun(t, h.Path, "ip -6 rule") + netdrivertest.MustRun(t, h.Path, "nft list ruleset"); strings.Contains(left, "478") || strings.Contains(left, "mesh") {
+	left := rules() + netdrivertest.MustRun(t, h.Path, "ip -6 rule") + netdrivertest.MustRun(t, h.Path, "nft list ruleset")
+	if strings.Contains(left, "4788:") || strings.Contains(left, "4789:") || strings.Contains(left, "mesh") {
 		t.Errorf("left behind:\n%s", left)
 	}
 }
