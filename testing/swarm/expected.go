@@ -4,7 +4,7 @@ package swarm
 var documented = map[string][]pattern{
 	"Images": {
 		where(`.*\.(Image|image\.old|image\.new)`, `app:\d`, `app:\d@sha256:ID`), // the log tells which one runs
-		where(`.*\.Placement`, `\{\}`, nothing),
+		where(`.*\.Placement`, `\{\}`, `\{\}`),
 		where(`.*\.Placement\.Platforms\.\w+`, nothing, anything),
 	},
 	"The name of a service without replicas": {
