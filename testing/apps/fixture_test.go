@@ -33,22 +33,25 @@ func newSite(t *testing.T, images ...string) *site {
 	s := &site{Lab: lab.New(t), t: t}
 	s.web = &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DialContext: s.Client("client").Dial, MaxIdleConnsPerHost: 10}}
 
-	for _, name := range []string{"host1", "host2", "host3"} {
-		h := s.Host(name)
-		h.Daemon()
-		s.hosts = append(s.hosts, h)
-	}
-
+	s.hosts = []*lab.Host{s.Host("host1")}
+	s.hosts[0].Daemon()
 	s.minictl("cluster", "init", "--advertise-addr", "eth0")
-	token := s.minictl("cluster", "token", "-q")
-	for _, h := range s.hosts[1:] {
-		h.MustMinictl("cluster", "join", "--token", token, s.hosts[0].Addr().String())
-	}
+	s.join("host2")
+	s.join("host3")
 
 	for _, image := range images {
 		s.minictl("load", "-q", "-i", abs(t, "../../bin/images/"+image+".tar"))
 	}
 	return s
+}
+
+// join adds a host.
+func (s *site) join(name string) {
+	s.t.Helper()
+	h := s.Host(name)
+	h.Daemon()
+	h.MustMinictl("cluster", "join", "--token", s.minictl("cluster", "token", "-q"), s.hosts[0].Addr().String())
+	s.hosts = append(s.hosts, h)
 }
 
 func (s *site) minictl(args ...string) string {
