@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -52,5 +53,15 @@ func TestTasksHideTheDefaultBridge(t *testing.T) {
 
 	if task, err := reporter(c).TaskInspect(t.Context(), "c1"); err != nil || len(task.NetworksAttachments) > 0 {
 		t.Errorf("%+v, %v", task.NetworksAttachments, err)
+	}
+}
+
+func TestInvalidStopDelay(t *testing.T) {
+	s := web()
+	s.Mode.Global = &swarm.GlobalService{}
+	s.Labels = map[string]string{object.LabelStopDelay: "30"}
+
+	if err := check(&s); err == nil || !strings.Contains(err.Error(), "such as 30s") {
+		t.Errorf("got %v", err)
 	}
 }
