@@ -95,7 +95,7 @@ func (t *trio) outage(ctx context.Context, via *lab.Host) (time.Duration, error)
 	last := time.Now()
 	updated := make(chan error, 1)
 	go func() {
-		_, err := t.run("service", "update", "--quiet", "--force", "db")
+		_, err := t.update("--force", "db")
 		updated <- err
 	}()
 

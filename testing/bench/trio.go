@@ -117,6 +117,16 @@ func (t *trio) serve(name string, more ...string) error {
 	return err
 }
 
+// update runs `service update`. Swarm refuses one that crosses its own record of the previous update's end.
+func (t *trio) update(args ...string) (call, error) {
+	args = append([]string{"service", "update", "--quiet"}, args...)
+	c, err := t.run(args...)
+	if err != nil && t.docker != nil && strings.Contains(err.Error(), "update out of sequence") {
+		return t.run(args...)
+	}
+	return c, err
+}
+
 // awaitReplicas waits until a service has all of its replicas.
 func (t *trio) awaitReplicas(service string) error {
 	return t.until(func() error {

@@ -23,7 +23,7 @@ func serviceChanges(updates int) []change {
 	return []change{
 		{fmt.Sprintf("%d updates", updates), func(t *trio) error {
 			for i := range updates {
-				if _, err := t.run("service", "update", "--quiet", "--env-add", fmt.Sprint("N=", i), "web"); err != nil {
+				if _, err := t.update("--env-add", fmt.Sprint("N=", i), "web"); err != nil {
 					return err
 				}
 			}
@@ -54,7 +54,7 @@ func (b *bench) updates(t *trio) ([]figure, error) {
 
 	var took sample
 	for range createRepeats {
-		c, err := t.run("service", "update", "--quiet", "--force", "web")
+		c, err := t.update("--force", "web")
 		if err != nil {
 			return nil, err
 		}
