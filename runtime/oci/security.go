@@ -65,6 +65,12 @@ func capabilities(h *mobycontainer.HostConfig) ([]string, error) {
 	return slices.DeleteFunc(caps, func(c string) bool { return slices.Contains(drop, c) }), nil
 }
 
+// ValidateCapabilities checks the names in --cap-add and --cap-drop.
+func ValidateCapabilities(h *mobycontainer.HostConfig) error {
+	_, err := capabilities(h)
+	return err
+}
+
 func capabilityNames(names []string) ([]string, error) {
 	out := make([]string, 0, len(names))
 	for _, n := range names {

@@ -62,3 +62,16 @@ func TestServiceUpdateForgetsNoFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestLogOptionsNeedADriver(t *testing.T) {
+	for flags, warned := range map[string]bool{"": false, "--log-opt max-size=1m": true, "--log-opt max-size=1m --log-driver local": false} {
+		d := clitest.Start(t)
+		d.Handle("GET /services/web", clitest.JSON(200, `{"ID":"s1","Spec":{"TaskTemplate":{"ContainerSpec":{"Image":"shop:1"}}}}`))
+		d.Handle("POST /services/s1/update", clitest.JSON(200, `{}`))
+
+		r := clitest.Run(t, d, strings.Fields("service update -d "+flags+" web")...)
+		if r.Code != 0 || strings.Contains(r.Err, "--log-opt is ignored") != warned {
+			t.Errorf("%q: %+v", flags, r)
+		}
+	}
+}

@@ -80,6 +80,7 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 			if err := s.checkStack(cmd, args); err != nil {
 				return err
 			}
+			s.c.Warn(droppedFlags(cmd.Flags()))
 
 			if detach, err := cmd.Flags().GetBool("detach"); err == nil && !detach {
 				quiet, _ := cmd.Flags().GetBool("quiet")

@@ -37,6 +37,14 @@ func applyForgotten(flags *pflag.FlagSet, spec *swarm.ServiceSpec) error {
 	return nil
 }
 
+// droppedFlags warns of flags that docker's service create and update do not send.
+func droppedFlags(flags *pflag.FlagSet) []string {
+	if driver, _ := flags.GetString("log-driver"); driver == "" && flags.Changed("log-opt") {
+		return []string{"--log-opt is ignored without --log-driver: name the driver too, such as --log-driver json-file"}
+	}
+	return nil
+}
+
 // given returns a flag's value if it is on the command line.
 func given[T pflag.Value](flags *pflag.FlagSet, name string) (v T, ok bool) {
 	if flags.Changed(name) {

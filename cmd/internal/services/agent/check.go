@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/oci"
 )
 
 // Check returns the error with which every host would reject a task of this spec.
@@ -21,6 +22,10 @@ func Check(spec swarm.TaskSpec) error {
 	}
 	if options := req.HostConfig.LogConfig.Config; options["mode"] == "" {
 		delete(options, "max-buffer-size") // a host's default mode may allow it
+	}
+
+	if err := oci.ValidateCapabilities(req.HostConfig); err != nil {
+		return err
 	}
 	return container.Validate(req.Config, req.HostConfig)
 }

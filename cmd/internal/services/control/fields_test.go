@@ -33,6 +33,9 @@ func TestEveryField(t *testing.T) {
 		"Healthcheck.Test": {Value: `["NONE"]`},
 		"Hosts":            {Warned: "Hosts"},
 		"Isolation":        {Refused: "--isolation"},
+		"CapabilityAdd":    {Value: `["NET_ADMN"]`, Refused: "NET_ADMN"},
+		"CapabilityDrop":   {Value: `["mknod"]`},
+		"Sysctls":          {Value: `{"vm.max_map_count": "262144"}`, Warned: "vm.max_map_count"},
 		"Ulimits":          {With: `{"Ulimits": [{"Name": "nofile", "Hard": 9}]}`},
 		"Ulimits.Name":     {Value: `"nproc"`},
 
@@ -107,6 +110,16 @@ func TestEveryField(t *testing.T) {
 		effect := []any{s.Spec.Annotations, s.Endpoint.Spec.Mode, s.Endpoint.Ports, agent.Preview(s.Spec.TaskTemplate)}
 		return fields.Outcome{Err: err, Warnings: r.Warnings, Effect: effect}
 	})
+}
+
+func TestNamespacedSysctls(t *testing.T) {
+	for name, want := range map[string]bool{
+		"net.core.somaxconn": true, "net/ipv4/ip_forward": true, "kernel.shmmax": true, "fs.file-max": false, "kernel.pid_max": false,
+	} {
+		if got := namespaced(name); got != want {
+			t.Errorf("%s: %v, want %v", name, got, want)
+		}
+	}
 }
 
 func TestMountIsABindByDefault(t *testing.T) {

@@ -3,6 +3,8 @@ package control
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
@@ -83,6 +85,16 @@ func (n *notes) container(c *swarm.ContainerSpec) {
 	for _, r := range c.Configs {
 		n.add(r.Runtime != nil, "config %s is not mounted: a Runtime target is for Windows", r.ConfigName)
 	}
+	for _, name := range slices.Sorted(maps.Keys(c.Sysctls)) {
+		n.add(!namespaced(name), "a container cannot set the sysctl %s, so no replica will start: set it on the hosts instead", name)
+	}
+}
+
+// namespaced reports whether a container can have its own value of a sysctl.
+func namespaced(sysctl string) bool {
+	sysctl = strings.ReplaceAll(sysctl, "/", ".")
+	prefixes := []string{"net.", "fs.mqueue.", "kernel.msg", "kernel.sem", "kernel.shm", "kernel.domainname"}
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(sysctl, p) })
 }
 
 func needsPlugin(m mount.Mount) bool {
