@@ -46,7 +46,7 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (tally.F
 	status := d.cluster.View.Status()
 	f := tally.Facts{
 		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !status.HasLeader,
-		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks,
+		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks, Announced: d.host.Backends.Announced,
 	}
 	for _, n := range withoutDaemon(nodes, status.Shown) {
 		f.Nodes[n.ID] = n

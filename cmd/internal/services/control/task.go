@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -238,13 +237,7 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		if !known {
 			n.ID = a.Network
 		}
-		at := swarm.NetworkAttachment{Network: n}
-		for _, text := range a.Addresses {
-			if p, err := netip.ParsePrefix(text); err == nil { // an invalid entry would make clients reject the whole list
-				at.Addresses = append(at.Addresses, p)
-			}
-		}
-		v.NetworksAttachments = append(v.NetworksAttachments, at)
+		v.NetworksAttachments = append(v.NetworksAttachments, swarm.NetworkAttachment{Network: n, Addresses: s.facts.Addresses(t, a)})
 	}
 	return v
 }

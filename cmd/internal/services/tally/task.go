@@ -7,6 +7,7 @@ package tally
 
 import (
 	"cmp"
+	"net/netip"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -27,6 +28,8 @@ type Facts struct {
 	// and those on Networks.
 	Routed   map[string]bool
 	Networks map[string]bool // IDs of the cluster-wide networks
+	// Announced returns a container's present addresses on one of Networks.
+	Announced func(networkID, containerID string) []netip.Prefix
 }
 
 // Serves reports whether a task does its service's work.
@@ -55,6 +58,24 @@ func (f Facts) Outage(t *object.Task) string {
 		return cmp.Or(t.Status.Down, "its container on "+f.hostName(t.Node)+" has stopped serving")
 	}
 	return ""
+}
+
+// Addresses returns where a task is reached on one of its networks. A container that was restarted without a leader may
+// have new addresses, which its host cannot store.
+func (f Facts) Addresses(t *object.Task, on object.Attached) []netip.Prefix {
+	if f.Leaderless && f.Routed[t.Status.Container] {
+		if present := f.Announced(on.Network, t.Status.Container); len(present) > 0 {
+			return present
+		}
+	}
+
+	var stored []netip.Prefix
+	for _, text := range on.Addresses {
+		if p, err := netip.ParsePrefix(text); err == nil { // an invalid entry would make clients reject a whole list of tasks
+			stored = append(stored, p)
+		}
+	}
+	return stored
 }
 
 // Overtaken reports whether a task was withdrawn after its record was read, so that the leader may know of a successor.

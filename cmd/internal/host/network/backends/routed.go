@@ -1,6 +1,9 @@
 package backends
 
-import "iter"
+import (
+	"iter"
+	"net/netip"
+)
 
 // Routed returns the IDs of the containers that receive their service's connections: all on this host, and the other hosts'
 // on the given networks.
@@ -21,4 +24,14 @@ func (bs *Backends) Routed(networks iter.Seq[string]) map[string]bool {
 		}
 	}
 	return routed
+}
+
+// Announced returns the addresses that a container's host announces for it on a cluster-wide network, if any.
+func (bs *Backends) Announced(networkID, containerID string) []netip.Prefix {
+	for _, r := range bs.cfg.Records.Records(networkID) {
+		if r.Container == containerID {
+			return r.Addresses()
+		}
+	}
+	return nil
 }
