@@ -11,14 +11,14 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// program is a client that speaks the Engine API itself.
-type program struct {
+// apiClient speaks the Engine API itself.
+type apiClient struct {
 	t *testing.T
 	h *lab.Host
 }
 
 // send makes a request such as "GET /info", and returns once the header has arrived.
-func (p program) send(line, body string) *http.Response {
+func (p apiClient) send(line, body string) *http.Response {
 	p.t.Helper()
 	method, path, _ := strings.Cut(line, " ")
 	req, err := http.NewRequestWithContext(p.t.Context(), method, "http://minictl"+path, strings.NewReader(body))
@@ -36,7 +36,7 @@ func (p program) send(line, body string) *http.Response {
 }
 
 // read returns the status code and the whole body of a response.
-func (p program) read(resp *http.Response) string {
+func (p apiClient) read(resp *http.Response) string {
 	p.t.Helper()
 	defer resp.Body.Close()
 
@@ -47,14 +47,14 @@ func (p program) read(resp *http.Response) string {
 	return fmt.Sprintf("%d %s", resp.StatusCode, body)
 }
 
-func (p program) want(line, body, pattern string) string {
+func (p apiClient) want(line, body, pattern string) string {
 	p.t.Helper()
 	got := p.read(p.send(line, body))
 	wantMatch(p.t, line+" "+body, got, pattern)
 	return got
 }
 
-func (p program) create(name, fields string) {
+func (p apiClient) create(name, fields string) {
 	p.t.Helper()
 	p.want("POST /containers/create?name="+name, `{"Image":"busybox",`+fields+`}`, `^201`)
 }
@@ -63,11 +63,11 @@ func (p program) create(name, fields string) {
 func TestEngineAPI(t *testing.T) {
 	t.Parallel()
 	h := start(t, lab.New(t), "host1", "--init", "--default-cgroupns-mode", "private")
-	step := func(name string, fn func(*testing.T, program)) {
-		t.Run(name, func(t *testing.T) { fn(t, program{t, h}) })
+	step := func(name string, fn func(*testing.T, apiClient)) {
+		t.Run(name, func(t *testing.T) { fn(t, apiClient{t, h}) })
 	}
 
-	step("only the requested networks", func(t *testing.T, p program) {
+	step("only the requested networks", func(t *testing.T, p apiClient) {
 		h.MustMinictl("network", "create", "--internal", "inner")
 		p.create("shut", `"Cmd":["ip","route"],"MacAddress":"02:00:00:00:00:42","NetworkingConfig":{"EndpointsConfig":{"inner":{}}}`)
 		if routes := h.MustMinictl("start", "-a", "shut"); len(lines(routes)) != 1 {
@@ -81,7 +81,7 @@ func TestEngineAPI(t *testing.T) {
 		}
 	})
 
-	step("the exit code is there when attach ends", func(_ *testing.T, p program) {
+	step("the exit code is there when attach ends", func(_ *testing.T, p apiClient) {
 		p.create("brief", `"Cmd":["sh","-c","exit 3"]`)
 		stream := p.send("POST /containers/brief/attach?stream=1&stdout=1&stderr=1", "")
 		p.want("POST /containers/brief/start", "", `^204`)
@@ -91,7 +91,7 @@ func TestEngineAPI(t *testing.T) {
 		p.want("GET /containers/json?limit=1", "", `"Command":"sh -c 'exit 3'"`)
 	})
 
-	step("create", func(t *testing.T, p program) {
+	step("create", func(t *testing.T, p apiClient) {
 		p.want("POST /containers/create", `{"Image":"busybox","Env":[""]}`, `^400 .*invalid environment variable`)
 		p.want("POST /containers/create", `{"Image":"busybox","HostConfig":{"Binds":["/var/lib/minictl:/x:rprivate"]}}`, `^400 .*rslave`)
 		p.want("POST /containers/create", `{"Image":"busybox","ExposedPorts":{"1-65535":{},"2-65535":{},"3-65535":{},"4-65535":{}}}`, `^400`)
@@ -106,7 +106,7 @@ func TestEngineAPI(t *testing.T) {
 		p.want("POST /containers/second/start", "", `^409 .*failed to join PID namespace: .* is not running: start plain first`)
 	})
 
-	step("older versions", func(_ *testing.T, p program) {
+	step("older versions", func(_ *testing.T, p apiClient) {
 		p.want("GET /v1.48/info", "", `"NFd":[1-9].*"Expected":"[^"].*"BridgeNfIp6tables":false`)
 		p.want("GET /system/df?type=container", "", `"Volumes":null,"BuildCache":null`)
 
@@ -122,7 +122,7 @@ func TestEngineAPI(t *testing.T) {
 		p.want("GET /containers/old/json", "", mode+`.*"PidsLimit":null`)
 	})
 
-	step("an exec outlives its container", func(t *testing.T, p program) {
+	step("an exec outlives its container", func(t *testing.T, p apiClient) {
 		h.MustMinictl("run", "-d", "--name", "long", "busybox", "sleep", "600")
 		wantMatch(t, "a generated MAC", h.MustMinictl("inspect", "-f", `{{index .Config "MacAddress"}}`, "long"), `^(<no value>)?\n`)
 
@@ -135,7 +135,7 @@ func TestEngineAPI(t *testing.T) {
 		p.want("POST "+exec+"/resize?h=1&w=1", "", `^409 .*is not running`)
 	})
 
-	step("prune takes a spare tag", func(t *testing.T, p program) {
+	step("prune takes a spare tag", func(t *testing.T, p apiClient) {
 		p.create("user", `"Cmd":["true"]`)
 		h.MustMinictl("tag", "busybox", "spare:1")
 		wantMatch(t, "prune", h.MustMinictl("image", "prune", "-af"), `(?i)untagged: spare:1`)

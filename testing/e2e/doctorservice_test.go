@@ -25,10 +25,11 @@ func TestDoctorServices(t *testing.T) {
 		{"web:8080", `(?s)to host1:8080 +ok.*to host2:8080 +ok.*to host3:8080 +ok.*Nothing is wrong`},
 		{"", `(?s)forwarded ports +ok.*Nothing is wrong`},
 		{"client www:80", `(?s)from client to web\.1\.\w+ +ok.*from client to www:80 +ok.*Nothing is wrong`},
+		{"client tasks.web", `to web\.1\.\w+ +ok.*\n\nNothing is wrong`},
 		{"web client", `from web to client +ok`},
 		{"web", `Nothing in web\S+ listens on port 81; it listens on 80`},
-		{"web:80", "failed: not-published"},
-		{"client none", "failed: no-replica"},
+		{"web:80", "(?s)failed: not-published.*doctor web:8080"},
+		{"client none", "(?s)failed: no-replica.*scale none=1"},
 		{"client", "failed: no-service"},
 	} {
 		awaitPrinted(l, h2, "doctor "+c[0], c[1])

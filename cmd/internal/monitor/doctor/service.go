@@ -22,6 +22,7 @@ const (
 // Service is a service as its clients see it.
 type Service struct {
 	Name     string
+	Idle     bool       // scaled to 0
 	VIPs     []Endpoint // none with --endpoint-mode dnsrr
 	Replicas []Replica  // those that run
 	Ports    []PublishedPort
@@ -62,20 +63,26 @@ func (s Service) CheckReplicas() []api.Finding {
 	if len(s.Replicas) > 0 {
 		return nil
 	}
-	return []api.Finding{{
-		Kind: KindNoReplica, Severity: api.SeverityError, Cure: "minictl service ps --no-trunc " + s.Name,
-		Cause: fmt.Sprintf("No replica of %s is ready.", s.Name),
-	}}
+
+	f := api.Finding{Kind: KindNoReplica, Severity: api.SeverityError}
+	f.Cause, f.Cure = fmt.Sprintf("No replica of %s is ready.", s.Name), "minictl service ps --no-trunc "+s.Name
+	if s.Idle {
+		f.Cause, f.Cure = s.Name+" is scaled to 0.", "minictl service scale "+s.Name+"=1"
+	}
+	return []api.Finding{f}
 }
 
 // CheckPublished returns a finding if the service does not publish the port, or a host could not open one of its ports.
 // Port 0 is any.
 func (s Service) CheckPublished(port uint16) (out []api.Finding) {
 	if port != 0 && !s.Publishes(port) {
-		return []api.Finding{{
-			Kind: KindNotPublished, Severity: api.SeverityError, Cure: "minictl service inspect --pretty " + s.Name,
-			Cause: fmt.Sprintf("%s does not publish TCP port %d.", s.Name, port),
-		}}
+		f := api.Finding{Kind: KindNotPublished, Severity: api.SeverityError}
+		f.Cause, f.Cure = fmt.Sprintf("%s does not publish TCP port %d.", s.Name, port), "minictl service inspect --pretty "+s.Name
+		if i := slices.IndexFunc(s.Ports, func(p PublishedPort) bool { return p.Target == port }); i >= 0 {
+			f.Cause = fmt.Sprintf("%s publishes its port %d as %d.", s.Name, port, s.Ports[i].Published)
+			f.Cure = fmt.Sprintf("minictl doctor %s:%d", s.Name, s.Ports[i].Published)
+		}
+		return []api.Finding{f}
 	}
 
 	for _, r := range s.Replicas {

@@ -37,7 +37,11 @@ func (t *tracer) follow(ctx context.Context) error {
 	}
 
 	// The service comes first, because a name like db is also the start of some containers' IDs.
-	if service, ok := t.s.findService(ctx, to, tr.From); ok {
+	name, direct := strings.CutPrefix(to, "tasks.")
+	if service, ok := t.s.findService(ctx, name, tr.From); ok {
+		if direct {
+			service.VIPs = nil
+		}
 		tr.To.Name = to
 		return t.toService(ctx, tr, service)
 	}

@@ -67,6 +67,9 @@ func knownAs(name string, to doctor.Container) func(swarm.Service) bool {
 
 func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Member) doctor.Service {
 	out := doctor.Service{Name: service.Spec.Name, Ports: tcpPorts(service.Endpoint.Ports, "")}
+	if r := service.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
+		out.Idle = *r.Replicas == 0
+	}
 	for _, vip := range service.Endpoint.VirtualIPs {
 		out.VIPs = append(out.VIPs, doctor.Endpoint{ID: vip.NetworkID, Addr: vip.Addr.Addr()})
 	}
