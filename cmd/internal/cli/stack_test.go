@@ -36,7 +36,7 @@ func TestDockersOtherCommands(t *testing.T) {
 		"swarm init":                  "'minictl cluster'",
 		"swarm join --token T host1":  "'minictl cluster'",
 		"compose up -d":               "'minictl stack deploy",
-		"netwrok create -d overlay n": "did you mean 'minictl network'?",
+		"netwokr create -d overlay n": "did you mean 'minictl network'?",
 	} {
 		if r := clitest.Run(t, d, strings.Fields(args)...); r.Code != 1 || !strings.Contains(r.Err, want) {
 			t.Errorf("%s: %+v", args, r)
