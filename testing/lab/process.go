@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runTime is the default timeout of a command.
-const runTime = time.Minute
+// runTime ends a command that hangs. On a busy machine, installing a package takes over a minute.
+const runTime = 3 * time.Minute
 
 // runIn runs a program in some of a process's namespaces, with script on its standard input. The error holds its output.
 func runIn(pid int, kinds []string, script string, args ...string) error {
