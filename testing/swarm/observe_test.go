@@ -88,6 +88,9 @@ func (p *player) observeObjects() {
 
 // observeEvents adds the cluster's events since the step began. A host's own depend on where the replicas are.
 func (p *player) observeEvents() {
+	// Swarm also updates a node when another scenario brings a network there.
+	ownsNodes := p.step.args[0] == "node" && p.scenario.exclusive()
+
 	created := map[string]bool{}
 	for _, m := range p.recorded()[p.firstEvent:] {
 		created[m.Actor.ID] = created[m.Actor.ID] || m.Action == events.ActionCreate
@@ -96,7 +99,7 @@ func (p *player) observeEvents() {
 		}
 
 		name := m.Actor.Attributes["name"]
-		if m.Scope == "swarm" && (p.owns(name) || m.Type == events.NodeEventType && p.step.args[0] == "node") {
+		if m.Scope == "swarm" && (p.owns(name) || m.Type == events.NodeEventType && ownsNodes) {
 			for key, value := range m.Actor.Attributes {
 				p.facts.add(fmt.Sprintf("event.%s[%s].%s.%s", m.Type, name, m.Action, key), value)
 			}
