@@ -3,12 +3,14 @@ package lab
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Section is one part of a snapshot: a heading and the lines under it.
@@ -58,7 +60,23 @@ var idleBridge = regexp.MustCompile(`^\d+: |NO-CARRIER,|,LOWER_UP|\bstate [A-Z]+
 var spaces = regexp.MustCompile(`[ \t\\]+`)
 
 // Snapshot lists the host's links, addresses, routes, rules, named namespaces, mounts, cgroups and processes.
-func (h *Host) Snapshot() Snapshot {
+func (h *Host) Snapshot() (s Snapshot) {
+	// Doctor's background probes open the VXLAN port for a moment, and the kernel closes it late. A leak outlasts the wait.
+	_ = backOff(waitLimit, time.Second, func() error {
+		s = h.snapshot()
+		if s.mentions("listeners", ":4789 ") && !s.mentions("named namespaces", "/run/netns/1-") {
+			return errors.New("the VXLAN port is open without an overlay")
+		}
+		return nil
+	})
+	return s
+}
+
+func (s Snapshot) mentions(title, text string) bool {
+	return slices.ContainsFunc(s.lines(title), func(line string) bool { return strings.Contains(line, text) })
+}
+
+func (h *Host) snapshot() Snapshot {
 	var s Snapshot
 	for _, l := range netListings {
 		s = append(s, h.list(l, nil))
@@ -241,7 +259,7 @@ func (h *Host) Dump() {
 		return
 	}
 
-	s := h.Snapshot()
+	s := h.snapshot()
 	for _, ns := range h.netns() {
 		for _, l := range netListings {
 			sec := h.list(l, []string{"nsenter", "--net=" + ns})
