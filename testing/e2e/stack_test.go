@@ -47,7 +47,7 @@ func TestFirstService(t *testing.T) {
 
 	// A failing update stops no replica, and is reported.
 	out, said, _ := h2.Minictl("service", "update", "--args", "sh -c 'echo no such shop; exit 3'", "--update-failure-action", "rollback", "web")
-	wantMatch(t, "a failed update", out+said, `(?s)rollback completed.*A replica of web failed on host\d: task: non-zero exit \(3\)\nno such shop`)
+	wantMatch(t, "a failed update", out+said, `(?s)A replica of web failed on host\d: task: non-zero exit \(3\)\nno such shop.*web was rolled back`)
 	version("2")
 	if still := h2.MustDocker("service", "ps", "--filter", "desired-state=running", "--format", "{{.Image}} {{.Node}}", "web"); still != nodes {
 		t.Errorf("before it was\n%safterwards\n%s", nodes, still)

@@ -36,6 +36,7 @@ type watcher struct {
 	services map[string]string // names, by ID
 	earlier  map[string]bool   // IDs of the tasks that had failed before the command
 	pending  map[string]string // why tasks had no host at the last look, by ID
+	failed   map[string]bool   // IDs of the services whose replicas have failed since
 	told     map[reason]bool
 	looked   time.Time
 }
@@ -47,6 +48,7 @@ func newWatcher(cl client.APIClient, out io.Writer, terminal bool) *watcher {
 	return &watcher{
 		APIClient: cl, out: out, terminal: terminal,
 		services: map[string]string{}, earlier: map[string]bool{}, pending: map[string]string{}, told: map[reason]bool{},
+		failed: map[string]bool{},
 	}
 }
 
@@ -100,7 +102,22 @@ func (w *watcher) finish(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.look(context.WithoutCancel(ctx), true)
+	ctx = context.WithoutCancel(ctx)
+	w.look(ctx, true)
+	for _, id := range slices.Sorted(maps.Keys(w.failed)) {
+		w.reportRollback(ctx, id)
+	}
+}
+
+// reportRollback says so if a service was rolled back. The progress display misses a rollback between two of its requests.
+func (w *watcher) reportRollback(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+
+	r, err := w.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
+	if status := r.Service.UpdateStatus; err == nil && status != nil && status.State == swarm.UpdateStateRollbackCompleted {
+		fmt.Fprintf(w.out, "The update of %s was rolled back.\n", w.services[id])
+	}
 }
 
 // look reports the new reasons. Before the last look, a wait counts only if it is seen twice. w.mu must be held.
@@ -111,6 +128,7 @@ func (w *watcher) look(ctx context.Context, last bool) {
 			switch why := t.Status.Err; {
 			case failure(t) != "":
 				if !w.earlier[t.ID] && w.isNew(reason{id, why}) {
+					w.failed[id] = true
 					w.reportFailure(ctx, name, t)
 				}
 			case t.Status.State == swarm.TaskStatePending && why != "":
