@@ -57,16 +57,11 @@ func perHostPlugin(n *catalog.Network) error {
 }
 
 func (ns *Networks) createConfig(ctx context.Context, n *catalog.Network) error {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
+	if err := ns.claimName(ctx, n); err != nil {
+		return err
+	}
+	defer ns.unclaimName(n)
 
-	all, err := ns.cfg.Catalog.All(ctx)
-	if err != nil {
-		return err
-	}
-	if err := catalog.CheckName(ns.withCreating(all), n.Name); err != nil {
-		return err
-	}
 	return ns.cfg.Catalog.Keep(n)
 }
 
