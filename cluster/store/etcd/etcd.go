@@ -23,6 +23,7 @@ import (
 const (
 	keepAlive   = 5 * time.Second
 	dialTimeout = 3 * time.Second
+	dialPause   = 20 * time.Millisecond
 )
 
 // Remote is a journal.Remote. The version of a key is its ModRevision.
@@ -43,23 +44,35 @@ func New(a journal.Address) *Remote {
 		DialTimeout: dialTimeout, DialKeepAliveTime: keepAlive, DialKeepAliveTimeout: keepAlive,
 		MaxUnaryRetries: 2, // the journal tries again by itself
 		Logger:          zap.NewNop(),
-		DialOptions:     []grpc.DialOption{grpc.WithChainUnaryInterceptor(requireLeader(len(a.Hosts)))},
 	}}
 }
 
 // requireLeader routes each request to an etcd member that has a leader. A partitioned member would otherwise block
 // until the deadline. It now rejects the request without effect, and the next member is tried.
+//
+// The balancer knows only the members that it has connected to. So a new client keeps trying while it dials the others.
 func requireLeader(members int) grpc.UnaryClientInterceptor {
+	dialed := time.Now().Add(dialTimeout)
 	return func(
 		ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, ask grpc.UnaryInvoker, opts ...grpc.CallOption,
 	) (err error) {
 		ctx = clientv3.WithRequireLeader(ctx)
-		for range members + 1 { // one extra, because concurrent requests also advance the balancer
-			if err = ask(ctx, method, req, reply, cc, opts...); !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
-				break
+		for {
+			for range members + 1 { // one extra, because concurrent requests also advance the balancer
+				if err = ask(ctx, method, req, reply, cc, opts...); !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+					return connectionError(err)
+				}
+			}
+			if members == 1 || time.Now().After(dialed) {
+				return err
+			}
+
+			select {
+			case <-time.After(dialPause):
+			case <-ctx.Done():
+				return err
 			}
 		}
-		return connectionError(err)
 	}
 }
 
@@ -77,6 +90,7 @@ func (r *Remote) connect() (*clientv3.Client, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.client == nil {
+		r.conf.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(requireLeader(len(r.conf.Endpoints)))}
 		c, err := clientv3.New(r.conf)
 		if err != nil {
 			return nil, err

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 
 	"github.com/minictl/minictl/cluster/store/journal"
 	"github.com/minictl/minictl/cluster/store/journal/journaltest"
@@ -70,6 +72,29 @@ func TestCutOffMember(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// TestMemberStillDialed: the first member to connect may be one without a leader.
+func TestMemberStillDialed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		connected := time.Now().Add(time.Second)
+		ask := func(context.Context, string, any, any, *grpc.ClientConn, ...grpc.CallOption) error {
+			if time.Now().Before(connected) {
+				return rpctypes.ErrGRPCNoLeader
+			}
+			return nil
+		}
+
+		intercept := requireLeader(2)
+		if err := intercept(t.Context(), "", nil, nil, nil, ask); err != nil {
+			t.Errorf("a member with a leader connects a second later: %v", err)
+		}
+
+		connected = time.Now().Add(time.Hour)
+		if err := intercept(t.Context(), "", nil, nil, nil, ask); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+			t.Errorf("no member has a leader: %v", err)
+		}
+	})
 }
 
 func awaitGet(t *testing.T, r *Remote, good func(error) bool) {
