@@ -45,9 +45,9 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Timings. A dead host is noticed by the next probe of any member (1 s at most with few members, less with many),
-// suspected after one interval, and dead after suspicionMult intervals (times log10 n above 10 members): 3.5 s with few
-// members, under 5 s with 50.
+// Timings. Members probe each other in a random order, so a dead host misses a probe after about one interval, and
+// rarely after more than four. It is suspected one interval later, and dead after suspicionMult more (times log10 n above
+// 10 members): usually 3.5 s in all with few members, and 5 s with 50.
 const (
 	probeInterval = 500 * time.Millisecond
 	probeTimeout  = 250 * time.Millisecond

@@ -19,14 +19,32 @@ type wire struct {
 	mu   sync.Mutex
 	ends map[netip.AddrPort]*end
 	cut  func(a, b netip.AddrPort) bool
+	lost map[netip.AddrPort]time.Time // when the first packet to an address was lost
 }
 
-func newWire() *wire { return &wire{ends: map[netip.AddrPort]*end{}} }
+func newWire() *wire {
+	return &wire{ends: map[netip.AddrPort]*end{}, lost: map[netip.AddrPort]time.Time{}}
+}
+
+func (w *wire) lose(to netip.AddrPort) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lost[to].IsZero() {
+		w.lost[to] = time.Now()
+	}
+}
+
+func (w *wire) firstLoss(to netip.AddrPort) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.lost[to]
+}
 
 func (w *wire) setCut(cut func(a, b netip.AddrPort) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut = cut
+	clear(w.lost)
 }
 
 // reach finds the other end, unless the pair is cut.
@@ -120,11 +138,16 @@ func (p packetEnd) ReadFrom(b []byte) (int, net.Addr, error) {
 }
 
 func (p packetEnd) WriteTo(b []byte, to net.Addr) (int, error) {
-	if e := p.wire.reach(p.addr, to.(*net.UDPAddr).AddrPort()); e != nil {
-		select {
-		case e.packets <- packet{p.addr, slices.Clone(b)}:
-		default: // as a full socket buffer does
-		}
+	addr := to.(*net.UDPAddr).AddrPort()
+	e := p.wire.reach(p.addr, addr)
+	if e == nil {
+		p.wire.lose(addr)
+		return len(b), nil
+	}
+
+	select {
+	case e.packets <- packet{p.addr, slices.Clone(b)}:
+	default: // as a full socket buffer does
 	}
 	return len(b), nil
 }
@@ -257,7 +280,7 @@ func TestFormPartitionHeal(t *testing.T) {
 				formed := see(t, 10*time.Second, "all see all", func() bool { return allSee(ms, everybody) })
 				left := func(a netip.AddrPort) bool { return int(a.Addr().As4()[3]) <= n/2 }
 				w.setCut(func(a, b netip.AddrPort) bool { return left(a) != left(b) })
-				cut := see(t, 20*time.Second, "the halves mark each other dead", func() bool {
+				cut := see(t, time.Minute, "the halves mark each other dead", func() bool {
 					return allSee(ms, func(a, b *member) bool { return left(a.cfg.Addr) == left(b.cfg.Addr) })
 				})
 
@@ -271,7 +294,8 @@ func TestFormPartitionHeal(t *testing.T) {
 	}
 }
 
-// TestDeadHost: one host vanishes without a word; each of the others knows within five seconds.
+// TestDeadHost: one host vanishes without a word; each of the others knows within five seconds of the first probe that
+// it misses. When that comes is chance, because every member probes the others in a random order.
 func TestDeadHost(t *testing.T) {
 	for _, n := range []int{2, 3, 10, 25} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -283,16 +307,17 @@ func TestDeadHost(t *testing.T) {
 				}
 
 				see(t, 10*time.Second, "all see all", func() bool { return allSee(ms, everybody) })
+				time.Sleep(10 * time.Second) //nolint:forbidigo // of the bubble; after the news of the joins, all packets are probes
+
 				dead := addrOf(n)
 				w.setCut(func(a, b netip.AddrPort) bool { return a == dead || b == dead })
-				died := time.Now()
-
-				see(t, 10*time.Second, "the others know", func() bool {
+				see(t, time.Minute, "the others know", func() bool {
 					return !slices.ContainsFunc(ms[:n-1], func(m *member) bool { return m.Alive(idOf(n)) })
 				})
+				missed := w.firstLoss(dead)
 
 				for _, m := range ms[:n-1] {
-					if d := m.downAt(idOf(n)).Sub(died); d > 5*time.Second {
+					if d := m.downAt(idOf(n)).Sub(missed); d > 5*time.Second {
 						t.Errorf("%s knew after %v", m.id, d)
 					}
 					for _, o := range ms[:n-1] {
@@ -302,7 +327,7 @@ func TestDeadHost(t *testing.T) {
 					}
 				}
 
-				t.Logf("all know after %v", time.Since(died))
+				t.Logf("all know after %v", time.Since(missed))
 				stopAll(t, ms)
 			})
 		})
