@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -43,20 +45,31 @@ type admitRequest struct {
 
 // admitReply holds everything a host needs to become a member.
 type admitReply struct {
-	Certificate []byte      `json:"certificate"` // DER
-	Authority   []byte      `json:"authority"`   // DER
-	Roots       trust.Roots `json:"roots,omitzero"`
-	Cluster     string      `json:"cluster"`
-	Epoch       string      `json:"epoch"`
-	Past        []string    `json:"past,omitempty"`
-	Keys        [][]byte    `json:"keys"`
-	Member      NodeID      `json:"member"` // the responder
-	Nodes       []Node      `json:"nodes"`  // all members, including the new one
-	Alive       []NodeID    `json:"alive"`  // the live ones among Nodes
-	// Sealing holds the keys that seal secrets. An older release sends none; they are fetched later.
+	Certificate []byte         `json:"certificate"` // DER
+	Authority   []byte         `json:"authority"`   // DER
+	Roots       trust.Roots    `json:"roots,omitzero"`
+	Cluster     string         `json:"cluster"`
+	Epoch       string         `json:"epoch"`
+	Past        []string       `json:"past,omitempty"`
+	Keys        [][]byte       `json:"keys"`
+	Member      NodeID         `json:"member"`        // the responder
+	Nodes       []Node         `json:"nodes"`         // all members, including the new one
+	Alive       []NodeID       `json:"alive"`         // the live ones among Nodes
+	Rev         store.Revision `json:"rev,omitempty"` // at which Nodes was read
+
+	// Sealing holds the keys that seal secrets, for a manager. An older release sends none; they are fetched later.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
 	// Copy means that a node with the same key is up elsewhere. The host must generate a new key and retry.
 	Copy bool `json:"copy,omitempty"`
+}
+
+// node returns a member's record.
+func (r admitReply) node(id NodeID) (Node, bool) {
+	i := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == id })
+	if i < 0 {
+		return Node{}, false
+	}
+	return r.Nodes[i], true
 }
 
 func (r admitReply) check() error {
@@ -71,10 +84,15 @@ func (r admitReply) check() error {
 	return keyring.Check(r.Sealing)
 }
 
-// admit adds a host to the cluster. Any member can, because the CA is in the store. The caller has no certificate yet
-// and is authenticated by the join token alone.
+// admit adds a host to the cluster. Any manager can, because the CA is in the store. The caller has no certificate yet
+// and is authenticated by the join token alone, which also decides its role.
 func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, error) {
-	if err := ad.authority.CheckToken(ctx, r.Secret); err != nil {
+	if err := errWorker(ad.local, "admit a host"); err != nil {
+		return admitReply{}, err
+	}
+
+	role, err := ad.authority.CheckToken(ctx, r.Secret)
+	if err != nil {
 		return admitReply{}, err
 	}
 
@@ -89,7 +107,7 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 	}
 
 	n := r.Node
-	n.ID, n.Joined = NodeID(id), time.Now().UTC().Truncate(time.Second)
+	n.ID, n.Role, n.Joined = NodeID(id), role, time.Now().UTC().Truncate(time.Second)
 	if earlier, ok := ad.local.Node(n.ID); ok {
 		n.Joined = earlier.Joined // a retry must not change the record of a host that still looks active
 	}
@@ -102,6 +120,10 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 			"are of different IP families, and a tunnel cannot mix them: "+
 			"join with --advertise-addr or --data-path-addr of the cluster's: %w",
 			n.Name, n.DataPath, self.DataPath, errdefs.ErrInvalidArgument)
+	}
+
+	if err := ad.checkRole(ctx, n); err != nil {
+		return admitReply{}, err
 	}
 
 	if ad.peers.IsCopy(n.ID, n.Addr) {
@@ -118,10 +140,31 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	ad.log.Info("admitted node", "node", n.ID, "name", n.Name, "addr", n.Addr.String())
-	welcome, err := ad.welcome(ctx)
+	ad.log.Info("admitted node", "node", n.ID, "name", n.Name, "addr", n.Addr.String(), "role", role)
+	welcome, err := ad.welcome(ctx, n.ID)
 	welcome.Certificate, welcome.Authority = cert, ca.Cert.Raw
 	return welcome, err
+}
+
+// checkRole keeps workers and releases that do not know them out of one cluster.
+func (ad *admission) checkRole(ctx context.Context, n Node) error {
+	pairs, _, err := ad.store.Range(ctx, keyspace.NodePrefix, true)
+	if err != nil {
+		return err
+	}
+
+	nodes := node.DecodeAll(pairs, ad.log)
+	workers := n.IsWorker() || slices.ContainsFunc(slices.Collect(maps.Values(nodes)), Node.IsWorker)
+
+	switch {
+	case n.IsWorker() && n.Witness:
+		return fmt.Errorf("a witness votes, so it needs a manager's token: `minictl cluster token` prints one: %w", errdefs.ErrInvalidArgument)
+	case workers && !n.KnowsRoles():
+		return fmt.Errorf("the minictl on %s does not know workers: upgrade it, and join again: %w", n.Name, errdefs.ErrFailedPrecondition)
+	case n.IsWorker():
+		return errOutdated(nodes)
+	}
+	return nil
 }
 
 // register writes a joining host's node record.
@@ -144,9 +187,9 @@ func (ad *admission) errNameTaken(name string, holder NodeID) error {
 		name, holder, at, errdefs.ErrAlreadyExists)
 }
 
-// welcome returns an admitReply without the certificates.
-func (ad *admission) welcome(ctx context.Context) (admitReply, error) {
-	pairs, _, err := ad.store.Range(ctx, keyspace.NodePrefix, true)
+// welcome returns an admitReply for a member, without the certificates.
+func (ad *admission) welcome(ctx context.Context, to NodeID) (admitReply, error) {
+	pairs, rev, err := ad.store.Range(ctx, keyspace.NodePrefix, true)
 	if err != nil {
 		return admitReply{}, err
 	}
@@ -154,12 +197,16 @@ func (ad *admission) welcome(ctx context.Context) (admitReply, error) {
 	st := ad.local.State()
 	r := admitReply{
 		Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past, Keys: st.Keys, Member: st.Self.ID, Alive: []NodeID{st.Self.ID},
-		Sealing: ad.ring.Keys(),
+		Rev: rev,
 	}
 	for _, p := range pairs {
 		if other, err := node.Decode(p.Value); err == nil {
 			r.Nodes = append(r.Nodes, other)
 		}
+	}
+
+	if n, ok := r.node(to); ok && !n.IsWorker() {
+		r.Sealing = ad.ring.Keys()
 	}
 
 	if _, trusted, err := ad.authority.Certificates(ctx); err == nil {
@@ -178,10 +225,10 @@ type rejoinRequest struct {
 	Discard bool            `json:"discard,omitempty"` // an operator chose to abandon the sender's own takeover
 }
 
-// serveRejoin readmits a member from another epoch. Any member can, as long as there is a leader.
+// serveRejoin readmits a member from another epoch. Any manager can, as long as there is a leader.
 func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitReply, error) {
 	peer := NodeID(rpc.Peer(ctx))
-	if err := ad.partitions.checkAccepted(peer); err != nil {
+	if err := errors.Join(errWorker(ad.local, "let a node join again"), ad.partitions.checkAccepted(peer)); err != nil {
 		return admitReply{}, err
 	}
 
@@ -202,12 +249,17 @@ func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitRep
 		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
 	}
 
-	past, err := ad.ledger.Readmit(ctx, peer, r.Fence)
+	var left []string
+	if !ad.local.IsWorker(peer) { // a worker must not decide which partitions are abandoned
+		left = append(r.Fence.Past, r.Fence.Epoch)
+	}
+
+	past, err := ad.ledger.Readmit(ctx, peer, left)
 	if err != nil {
 		return admitReply{}, fmt.Errorf("let node %s join again: %w", ad.local.NameOf(peer), err)
 	}
 
 	ad.peers.AddPast(past)
 	ad.log.Info("readmitted a member from an earlier epoch", "node", peer, "name", ad.local.NameOf(peer))
-	return ad.welcome(ctx)
+	return ad.welcome(ctx, peer)
 }

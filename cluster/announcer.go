@@ -98,7 +98,13 @@ func (an *Announcer) describeSelf() bool {
 // writeSelf updates this host's node record. It retries until it succeeds or the record is superseded.
 func (an *Announcer) writeSelf(ctx context.Context) {
 	now := an.local.Self()
-	for ctx.Err() == nil && an.local.Clustered() && an.local.Self().Equal(now) {
+	current := func() bool {
+		self := an.local.Self()
+		self.Role = now.Role // not this host's to write
+		return self.Equal(now)
+	}
+
+	for ctx.Err() == nil && an.local.Clustered() && current() {
 		err := node.Update(ctx, an.store, now)
 		if err == nil {
 			return

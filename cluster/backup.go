@@ -25,6 +25,10 @@ func ReadBackup(r io.Reader) (Backup, error) { return backup.Read(r) }
 
 // Backup returns a backup of the cluster's current state. It needs a leader.
 func (rec *Recovery) Backup(ctx context.Context) (Backup, error) {
+	if rec.local.State().Feed { // also while it is being promoted
+		return Backup{}, fmt.Errorf("back up cluster: this host has only a worker's share of the state: run this on a manager: %w",
+			errdefs.ErrFailedPrecondition)
+	}
 	if err := rec.cfg.errExternal("back up"); err != nil {
 		return Backup{}, err
 	}

@@ -23,8 +23,8 @@ func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 		return nil, err
 	}
 
-	others := peers.New(host, peers.Config{Wire: cfg.Wire, Now: cfg.Now, Log: cfg.Log})
-	storage := replica.Config{Log: cfg.Log}
+	others := peers.New(host, peers.Config{Wire: cfg.Wire, Now: cfg.Now, Log: cfg.Log, Policy: cfg.Policy})
+	storage := replica.Config{Log: cfg.Log, Policy: cfg.Policy}
 	if x := cfg.External; x != nil {
 		storage.External = &replica.External{Name: x.Name, Dial: x.Dial}
 	}
@@ -66,7 +66,16 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 
 	c.roster = &roster{
-		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
+		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints,
+	}
+
+	own := &ownRole{
+		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring, sealer: sealer,
+		roster: c.roster,
+	}
+	c.Roles = &Roles{
+		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, roster: c.roster, own: own,
+		turn: make(chan struct{}, 1),
 	}
 	admitter := &admission{
 		cfg: cfg, log: log, local: c.local, peers: c.Peers, store: st, ring: ring, authority: authority, ledger: ledger,
@@ -74,7 +83,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 	srv := &server{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints,
-		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, admission: admitter,
+		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter,
 	}
 	c.lifecycle = &lifecycle{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring,
@@ -92,8 +101,8 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 
 	c.Membership = &Membership{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,
-		ring: ring, authority: authority, view: c.View, partitions: c.Partitions, server: srv, lifecycle: c.lifecycle,
-		addresses: c.addresses,
+		ring: ring, authority: authority, view: c.View, announcer: c.Announcer, partitions: c.Partitions, server: srv,
+		lifecycle: c.lifecycle, addresses: c.addresses,
 	}
 	c.Recovery = &Recovery{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,

@@ -28,7 +28,7 @@ func TestNewerFieldsSurvive(t *testing.T) {
 
 		theirs := a.local.State().Fence()
 		theirs.Epoch = "0.y"
-		if _, err := a.Recovery.ledger.Readmit(t.Context(), id, theirs); err != nil {
+		if _, err := a.Recovery.ledger.Readmit(t.Context(), id, append(theirs.Past, theirs.Epoch)); err != nil {
 			t.Fatal(err)
 		}
 

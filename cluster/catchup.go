@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 )
 
 // pendingJoin is a join or rejoin that was admitted but has not caught up yet.
@@ -45,7 +46,7 @@ func retry(ctx context.Context, transient func(error) bool, try func() error) er
 	}
 }
 
-// completeJoin makes this host a learner, joins gossip and fetches the endpoint records.
+// completeJoin fills this host's replica, joins gossip and fetches the endpoint records.
 func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 	s, self := r.session, lc.local.Self().ID
 	var first, others []gossip.Peer
@@ -61,7 +62,7 @@ func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 
 	transient := func(err error) bool { return errdefs.IsUnavailable(err) && lc.peers.Session() == s }
 	steps := []func() error{
-		func() error { return r.replicate(ctx, self, transient) },
+		func() error { return r.replicate(ctx, lc.local.State(), transient) },
 		func() error { // a member on a busy host may take longer than gossip waits for a stream
 			return retry(ctx, transient, func() error { _, err := s.Gossip.Join(ctx, first); return err })
 		},
@@ -95,15 +96,21 @@ func (lc *lifecycle) completeJoin(ctx context.Context, r pendingJoin) error {
 	return nil
 }
 
-// replicate has this host added to raft, and waits for its copy of the store.
-func (r pendingJoin) replicate(ctx context.Context, self NodeID, transient func(error) bool) error {
-	var index uint64
-	err := retry(ctx, transient, func() (err error) {
-		index, err = replica.AskLearner(ctx, r.session.Client(), r.Member, self)
-		return err
-	})
-	if err != nil {
-		return err
+// replicate has a manager added to raft, and waits for this host's copy of the store.
+func (r pendingJoin) replicate(ctx context.Context, st statedir.State, transient func(error) bool) error {
+	if st.Feed != st.Self.IsWorker() {
+		return nil // its role has changed in the other partition: see ownRole
+	}
+
+	index := uint64(r.Rev)
+	if !st.Feed {
+		err := retry(ctx, transient, func() (err error) {
+			index, err = replica.AskLearner(ctx, r.session.Client(), r.Member, st.Self.ID)
+			return err
+		})
+		if err != nil {
+			return err
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, opTimeout) // there is a leader, but a firewall may keep it out

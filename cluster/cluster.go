@@ -25,6 +25,7 @@ type Cluster struct {
 	Secrets    *Secrets
 	Partitions *Partitions
 	Trust      *Trust
+	Roles      *Roles
 	Membership *Membership
 	Recovery   *Recovery
 
@@ -80,8 +81,11 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.Endpoints.Run)
 	c.ops.spawn(c.Trust.keepRotating)
 	c.ops.spawn(c.Trust.keepCertificate)
-	c.ops.spawn(c.roster.keepVoters)
-	c.ops.spawn(c.roster.watchRoles)
+	c.ops.spawn(c.Trust.keepSigned)
+	c.ops.spawn(c.Secrets.fetchMissed)
+	c.ops.spawn(c.Roles.keepVoters)
+	c.ops.spawn(c.Roles.own.follow)
+	c.ops.spawn(c.roster.watchVoters)
 	c.ops.spawn(c.addresses.keepAddress)
 	c.ops.spawn(c.Recovery.followTakeovers)
 	c.Endpoints.Resume()

@@ -14,6 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -31,13 +33,34 @@ type host struct {
 func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 	t.Helper()
 	h := &host{addr: freeAddr(), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}}
+	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}, Policy: testPolicy()}
 	for _, f := range configure {
 		f(&h.cfg)
 	}
 
 	h.open(t)
 	return h
+}
+
+// testPolicy stands in for the daemon's. Workers may write and read x, and get the secrets below theirs/.
+func testPolicy() authz.Policy {
+	open := authz.Rule{Manager: authz.Always, Worker: authz.Always, Read: authz.Public}
+	p := authz.Policy{Keys: map[string]authz.Rule{"x": open, "x/": open, "alone": open, "heard": open}}
+	for _, prefix := range keyspace.ServicePrefixes() {
+		p.Keys[prefix] = authz.Rule{Manager: authz.Always}
+	}
+
+	p.Calls = map[string]authz.Callers{authz.Stream("say"): authz.Members, authz.Stream("wait"): authz.Managers}
+	p.Keys["theirs/"] = authz.Rule{Manager: authz.Always, Read: authz.Filtered}
+	p.Filter = func(v *authz.View) (out []store.Pair) {
+		for _, pair := range v.Range("theirs/") {
+			if sealed, ok := v.Reseal(pair.Value); ok {
+				out = append(out, store.Pair{Key: pair.Key, Value: sealed, Rev: pair.Rev})
+			}
+		}
+		return out
+	}
+	return p
 }
 
 func (h *host) open(t *testing.T) {
@@ -100,7 +123,7 @@ func (h *host) join(t *testing.T, via *host) {
 
 func (h *host) token(t *testing.T) string {
 	t.Helper()
-	tok, expires, err := h.Trust.Token(t.Context(), false)
+	tok, expires, err := h.Trust.Token(t.Context(), Manager, false)
 	if err != nil {
 		t.Fatal(err)
 	}

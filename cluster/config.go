@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store/external"
@@ -32,6 +33,8 @@ type Config struct {
 	Witness bool
 	// External, if set, is an external store that replaces raft.
 	External *External
+	// Policy holds the rules for the daemon's keys and streams, beyond authz.Base. Whatever has no rule is denied.
+	Policy authz.Policy
 	// Wire is the network between members. Nil means the kernel's.
 	Wire transport.Wire
 }
@@ -46,6 +49,7 @@ type External struct {
 }
 
 func (cfg *Config) setDefaults() (err error) {
+	cfg.Policy = authz.Base().With(cfg.Policy)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -78,7 +82,7 @@ func (cfg *Config) errExternal(verb string) error {
 		return nil
 	}
 	return fmt.Errorf("%s cluster: this host's daemon was started with --cluster-store %s: "+
-		"hosts join that cluster by starting with this flag, without init, join or token. "+
+		"hosts join that cluster by starting with this flag, without init, join or token, and workers by `minictl cluster token --role worker`. "+
 		"For a cluster without that store start the daemon without the flag: %w",
 		verb, cfg.External.Name, errdefs.ErrFailedPrecondition)
 }
@@ -93,9 +97,12 @@ type Handlers struct {
 	OnMembers func()
 	// Yield commits or refuses another member's transaction that takes addresses from this host.
 	Yield replica.YieldFunc
-	// Streams are what members can read from this host, by name.
+	// Streams are what members can read from this host, by name. Config.Policy says which members.
 	Streams map[string]StreamFunc
 }
+
+// Caller returns the member that a StreamFunc serves, or "" if this host asks itself.
+func Caller(ctx context.Context) NodeID { return NodeID(rpc.Peer(ctx)) }
 
 // StreamFunc serves a byte stream to a member, which may be this host; see rpc.StreamFunc.
 type StreamFunc = rpc.StreamFunc

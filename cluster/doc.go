@@ -5,9 +5,12 @@
 // other hosts, Join trades the cluster of one for another host's cluster, and Leave goes back. After the quorum is lost,
 // Recover or Restore start a new epoch, and the other hosts rejoin it.
 //
-// With Config.External, an external store replaces raft. There is no Init or Join then: hosts find the cluster in that
-// store, or create it there, and register themselves. Anyone who can read that store is fully trusted, because it holds
-// the CA's key.
+// A manager has the whole store and the cluster's keys. A worker has a filtered feed of the store, and nobody takes its word
+// for anything but its own affairs.
+//
+// With Config.External, an external store replaces raft. There is no Init then: managers find the cluster in that store,
+// or create it there, and register themselves. Anyone who can read that store is fully trusted, because it holds the CA's
+// key. Workers Join through a manager as usual.
 //
 // # Objects
 //
@@ -23,6 +26,7 @@
 //	Partitions           what remains to be merged after a takeover
 //	Trust                join tokens, the CA and this host's certificate
 //	roster, admission    who is a member; letting hosts in
+//	ownRole, Roles       what this host holds for its role; promotion and demotion
 //	server, lifecycle    what the port serves; reopening the port and the replica
 //	Membership           Init, Join, Leave and Remove
 //	Recovery             Recover, Rejoin, Backup and Restore
@@ -39,8 +43,8 @@
 //	voters      chooses raft's voters and hands leadership over
 //	takeover    tracks missing hosts and merges partitions after a lost quorum
 //	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
-//	sealing     encrypts secrets with keys that members share
-//	authz       what a member may write to the store
+//	sealing     encrypts secrets with keys that managers share
+//	authz       what a member may call, write and read
 //	backup      the backup file
 //	contents    what users would lose with a store
 //
@@ -56,7 +60,8 @@
 // Storage:
 //
 //	store       the Store interface; below it, the in-memory and external implementations
-//	raft        the Store that members replicate among themselves
+//	raft        the Store that managers replicate among themselves
+//	feed        the Store of a worker
 //	boltfile    bbolt on disks that fail or fill up
 //
 // Network:

@@ -157,6 +157,7 @@ func (en *enlister) enlist(ctx context.Context) error {
 	}
 
 	self := o.node(en.local.Self())
+	self.Role = Manager
 	if err := self.Check(); err != nil {
 		return err
 	}
@@ -282,7 +283,7 @@ func (en *enlister) contactMembers(ctx context.Context) {
 		en.log.Debug("some members do not answer yet", "err", err)
 	}
 
-	for _, n := range en.peers.Live() {
+	for _, n := range en.peers.LiveManagers() {
 		if err := en.presence.Fetch(ctx, s.Client(), n.ID, nil); err == nil {
 			return
 		}

@@ -44,7 +44,7 @@ const storeName = "etcd://192.0.2.1:2379/minictl"
 func externalHost(t *testing.T, name string, r *journaltest.Remote) *host {
 	t.Helper()
 	h := &host{addr: freeAddr(), applied: map[string]int{}, members: make(chan struct{}, 1)}
-	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}}
+	h.cfg = Config{Dir: memDir(t), Name: name, Version: "test", Log: testLog(t, name), Wire: lanWire{lan.Wire(h.addr.Addr())}, Policy: testPolicy()}
 	h.cfg.External = h.external(storeName, r)
 	return h
 }
@@ -229,7 +229,7 @@ func TestExternalCloseWhileComingIn(t *testing.T) {
 func TestExternalNeedsNoJoin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, _, _ := externalPair(t)
-		_, _, token := h.Trust.Token(t.Context(), false)
+		_, _, token := h.Trust.Token(t.Context(), Manager, false)
 		for name, err := range map[string]error{"init": h.Membership.Init(t.Context(), InitOptions{Advertise: h.addr}), "join": h.Membership.Join(t.Context(), JoinOptions{}), "token": token} {
 			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "--cluster-store "+storeName) {
 				t.Errorf("%s: %v", name, err)

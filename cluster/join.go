@@ -1,13 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -29,7 +29,7 @@ type JoinOptions struct {
 	InitOptions
 }
 
-// Join makes this host a member of another cluster. On return it has the store and the endpoint records, and the
+// Join makes this host a member of another cluster. On return it has its share of the store and the endpoint records, and the
 // cluster has its node record. Join is refused while this host has objects of its own, and rolls back on failure.
 func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 	if err := ms.ops.begin("join"); err != nil {
@@ -86,6 +86,12 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 
 	if err := ms.enter(ctx, reply, cred); err != nil {
 		return errors.Join(fmt.Errorf("join cluster: %w", err), ms.undoJoin(before, reply.Member))
+	}
+
+	// An older release that admits a host drops the fields that it does not know.
+	if ms.local.SetSelf(func(self *Node) { self.Role = cmp.Or(self.Role, Manager) }) {
+		ms.announcer.describeSelf()
+		ms.ops.spawn(ms.announcer.writeSelf)
 	}
 
 	ms.addresses.recordInterfaces()
@@ -214,8 +220,8 @@ func (ms *Membership) enter(ctx context.Context, r admitReply, cred *identity.Cr
 }
 
 func (ms *Membership) adoptState(r admitReply) error {
-	i := slices.IndexFunc(r.Nodes, func(n Node) bool { return n.ID == ms.local.Self().ID })
-	if i < 0 {
+	self, ok := r.node(ms.local.Self().ID)
+	if !ok {
 		return fmt.Errorf("the member's answer does not name this host: %w", errdefs.ErrInvalidArgument)
 	}
 
@@ -225,7 +231,8 @@ func (ms *Membership) adoptState(r admitReply) error {
 
 	return ms.local.Adopt(func(st *statedir.State) {
 		st.Cluster, st.Epoch, st.Past, st.Clustered = r.Cluster, r.Epoch, r.Past, true
-		st.Self, st.Keys, st.Nodes, st.Authority = r.Nodes[i], r.Keys, r.Nodes, r.Roots.Generation
+		st.Self, st.Keys, st.Nodes, st.Authority = self, r.Keys, r.Nodes, r.Roots.Generation
+		st.Feed, st.NodesRev = self.IsWorker(), r.Rev
 	})
 }
 

@@ -84,7 +84,7 @@ func hasForgotten(err error) bool {
 func (ms *Membership) announceLeave(ctx context.Context) error {
 	self := ms.local.Self()
 	s := ms.peers.Session()
-	if s == nil || len(ms.peers.Live()) == 0 {
+	if s == nil || len(ms.peers.LiveManagers()) == 0 {
 		return ms.checkLastMember()
 	}
 
@@ -110,10 +110,16 @@ func (ms *Membership) announceLeave(ctx context.Context) error {
 
 // checkLastMember is for a host that has nobody to tell. It may leave only if no member depends on it.
 func (ms *Membership) checkLastMember() error {
-	if len(ms.local.Known()) > 1 {
-		return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
+	switch {
+	case len(ms.local.Known()) <= 1:
+		return nil
+	case len(ms.local.Managers()) == 0:
+		return fmt.Errorf("this host is the last manager, and the workers would be left without one: "+
+			"run `minictl node promote` for one of them first: %w", errdefs.ErrFailedPrecondition)
+	case len(ms.peers.Live()) > 0:
+		return fmt.Errorf("no other manager is alive: %w", errdefs.ErrUnavailable)
 	}
-	return nil
+	return fmt.Errorf("no other member is alive: %w", errdefs.ErrUnavailable)
 }
 
 // askForget asks another member to drop this host. It cannot do so itself, because its requests are rejected halfway
@@ -121,7 +127,7 @@ func (ms *Membership) checkLastMember() error {
 func (ms *Membership) askForget(ctx context.Context, client *rpc.Client, self NodeID) error {
 	for {
 		to, ok := ms.replica.Leader()
-		if live := ms.peers.Live(); (!ok || to == self) && len(live) > 0 {
+		if live := ms.peers.LiveManagers(); (!ok || to == self) && len(live) > 0 {
 			to = live[0].ID
 		}
 		if to == self { // the successor has handed the lead back and left; asking itself would pass for a confirmation

@@ -111,10 +111,9 @@ func (lc *lifecycle) finishLeave(ctx context.Context) {
 	})
 }
 
-// forgotten asks the members in turn to drop this host, and reports whether one has.
+// forgotten asks the managers in turn to drop this host, and reports whether one has.
 func (lc *lifecycle) forgotten(ctx context.Context) bool {
-	s, self, others := lc.peers.Session(), lc.local.Self().ID, lc.local.Known()
-	delete(others, self)
+	s, self, others := lc.peers.Session(), lc.local.Self().ID, lc.local.Managers()
 	if len(others) == 0 {
 		return true
 	}
@@ -122,7 +121,7 @@ func (lc *lifecycle) forgotten(ctx context.Context) bool {
 		return false
 	}
 
-	for id := range others {
+	for _, id := range others {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		err := replica.AskForget(call, s.Client(), id, self)
 		cancel()

@@ -202,7 +202,7 @@ func TestForgedOwner(t *testing.T) {
 func TestTokenRotation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := newHost(t, "a")
-		if _, _, err := a.Trust.Token(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
+		if _, _, err := a.Trust.Token(t.Context(), Manager, false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "minictl cluster init") {
 			t.Errorf("token of a host alone: %v", err)
 		}
 
@@ -212,7 +212,7 @@ func TestTokenRotation(t *testing.T) {
 			t.Error("asking changes the token")
 		}
 
-		second, _, err := a.Trust.Token(t.Context(), true)
+		second, _, err := a.Trust.Token(t.Context(), Manager, true)
 		if err != nil || second == first {
 			t.Fatalf("rotated: %v", err)
 		}

@@ -33,6 +33,7 @@ type Membership struct {
 	ring       *keyring.Ring
 	authority  *trust.Manager
 	view       *View
+	announcer  *Announcer
 	partitions *Partitions
 	server     *server
 	lifecycle  *lifecycle
@@ -65,6 +66,7 @@ func (ms *Membership) Init(ctx context.Context, o InitOptions) error {
 	}
 
 	self := o.node(ms.local.Self())
+	self.Role = Manager
 	if err := self.Check(); err != nil {
 		return fmt.Errorf("init cluster: %w", err)
 	}

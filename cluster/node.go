@@ -21,6 +21,16 @@ type NodeID = node.ID
 // Node is a host's record in the cluster.
 type Node = node.Node
 
+// Role says how far a node is trusted.
+type Role = node.Role
+
+// The roles; see package node.
+const (
+	Manager       = node.Manager
+	Worker        = node.Worker
+	TrustedWorker = node.TrustedWorker
+)
+
 // Member is a node and its current status as seen from this host.
 type Member = node.Member
 

@@ -83,6 +83,11 @@ func (rec *Recovery) mayRecover(ctx context.Context, now time.Time) (RecoveryPla
 		return RecoveryPlan{}, fmt.Errorf("recover cluster: %s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
 	}
 
+	if rec.local.State().Feed || rec.local.Self().IsWorker() {
+		return refuse("this host is a worker, and has no copy of the cluster's state: run this on a manager. " +
+			"If all are gone for good, `minictl cluster restore` brings one back from a backup")
+	}
+
 	b, self := rec.replica.Backend(), rec.local.Self().ID
 	q, ok := b.(replica.Quorum)
 	if !ok || !rec.local.Clustered() {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,7 +101,7 @@ func (rec *Recovery) otherPartition(via string) (NodeID, error) {
 	var names []string
 	epochs := map[string]bool{}
 	for _, e := range rec.peers.OtherEpochs() {
-		if e.How == transport.Behind || via != "" && via != string(e.ID) && via != rec.local.NameOf(e.ID) {
+		if e.How == transport.Behind || !rec.local.IsManager(e.ID) || via != "" && via != string(e.ID) && via != rec.local.NameOf(e.ID) {
 			continue
 		}
 		to = append(to, e)
@@ -132,7 +133,7 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 		return pendingJoin{}, err
 	}
 
-	if err := rec.ledger.StashEpoch(ctx); err != nil { // if the stash cannot be written, fail before closing anything
+	if err := rec.stashEpoch(ctx); err != nil { // if the stash cannot be written, fail before closing anything
 		return pendingJoin{}, err
 	}
 
@@ -156,7 +157,7 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply) error {
 		rec.log.Warn("close the cluster's store", "err", err)
 	}
 	// Stash again: only the closed replica is sure to hold every acknowledged write.
-	err := rec.cfg.step("rejoin-keep", func() error { return rec.ledger.StashEpoch(ctx) })
+	err := rec.cfg.step("rejoin-keep", func() error { return rec.stashEpoch(ctx) })
 	if err == nil {
 		err = rec.cfg.step("rejoin-adopt", func() error { return rec.adoptEpoch(r) })
 		rec.presence.SuspendRemote(ctx) // the new node table may have more members
@@ -165,6 +166,14 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply) error {
 		return errors.Join(err, rec.stash.Replace(rec.local.State().Epoch, nil))
 	}
 	return rec.cfg.step("rejoin-replica", rec.lifecycle.openStore)
+}
+
+// stashEpoch keeps what users have created in this partition. On a worker they have created nothing.
+func (rec *Recovery) stashEpoch(ctx context.Context) error {
+	if rec.local.State().Feed {
+		return nil
+	}
+	return rec.ledger.StashEpoch(ctx)
 }
 
 func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (admitReply, error) {
@@ -190,7 +199,9 @@ func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (a
 	if err := r.check(); err != nil {
 		return admitReply{}, err
 	}
-	if theirs := (transport.Fence{Cluster: r.Cluster, Epoch: r.Epoch, Past: r.Past}); own.Compare(theirs) != transport.Ahead {
+	self, _ := r.node(rec.local.Self().ID)
+	how := own.Compare(transport.Fence{Cluster: r.Cluster, Epoch: r.Epoch, Past: r.Past})
+	if how != transport.Ahead && (how != transport.Split || !discard || !self.IsWorker()) { // a worker leaves alone; see serveRejoin
 		return admitReply{}, fmt.Errorf("node %s does not know epoch %s of this host: %w",
 			rec.local.NameOf(via), own.Epoch, errdefs.ErrFailedPrecondition)
 	}
@@ -205,9 +216,14 @@ func (rec *Recovery) adoptEpoch(r admitReply) error {
 
 	decided := store.Revision(rec.replica.Backend().AppliedIndex())
 	err := rec.local.Adopt(func(st *statedir.State) {
-		st.Abandoned = append(slices.Clone(st.Abandoned), statedir.PastEpoch{Epoch: st.Epoch, Decided: decided})
+		if !st.Feed {
+			st.Abandoned = append(slices.Clone(st.Abandoned), statedir.PastEpoch{Epoch: st.Epoch, Decided: decided})
+		}
+		if self, ok := r.node(st.Self.ID); ok {
+			st.Self.Role = cmp.Or(self.Role, st.Self.Role)
+		}
 		st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unrecorded = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
-		st.Authority, st.TakenOver = r.Roots.Generation, nil
+		st.Authority, st.TakenOver, st.NodesRev = r.Roots.Generation, nil, r.Rev
 	})
 	if err != nil {
 		return err

@@ -9,19 +9,24 @@ import (
 
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/trust"
 )
 
 // Remove drops a node, given by name or ID, with its addresses, its endpoint records and its place in raft. A live node
 // should use Leave and is removed only with force.
 //
 // The credentials it knew are replaced: join tokens at once, the gossip key as soon as every live member has the new
-// one, and the sealing key with the next secret. It also knew the CA's key, which lets it sign certificates but not add
-// members; see RotateAuthority.
+// one, and the sealing key with the next secret. A manager also knew the CA's key, which lets it sign certificates but
+// not add members; see RotateAuthority.
 func (ms *Membership) Remove(ctx context.Context, ref string, force bool) error {
 	if err := ms.ops.begin("change"); err != nil {
 		return err
 	}
 	defer ms.ops.unlock()
+
+	if err := errWorker(ms.local, "remove node "+ref); err != nil {
+		return err
+	}
 
 	members := ms.view.Members()
 	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == ref || string(m.ID) == ref })
@@ -36,13 +41,7 @@ func (ms *Membership) Remove(ctx context.Context, ref string, force bool) error 
 
 	steps := []func() error{
 		func() error { return ms.replica.RemoveNode(ctx, m.ID) },
-		func() error {
-			_, err := ms.store.Txn(ctx, store.Txn{Then: []store.Op{
-				{Key: keyspace.TokenPrefix, Prefix: true},
-				{Key: keyspace.SealingKey, Delete: true},
-			}})
-			return err
-		},
+		func() error { return ms.revoke(ctx, m.Node) },
 		func() error { return ms.authority.RotateGossipKey(ctx) },
 	}
 
@@ -57,6 +56,20 @@ func (ms *Membership) Remove(ctx context.Context, ref string, force bool) error 
 	defer cancel()
 	ms.local.AwaitRemoval(ctx, m.ID)
 	return nil
+}
+
+// revoke retires the join tokens and the sealing key, as far as n has known them.
+func (ms *Membership) revoke(ctx context.Context, n Node) error {
+	ops, err := trust.RevokeTokens(ctx, ms.store, n.Role)
+	if err != nil {
+		return err
+	}
+
+	if !n.IsWorker() {
+		ops = append(ops, store.Op{Key: keyspace.SealingKey, Delete: true})
+	}
+	_, err = ms.store.Txn(ctx, store.Txn{Then: ops})
+	return err
 }
 
 // mayRemove returns an error if m must not be removed.

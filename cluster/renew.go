@@ -23,8 +23,12 @@ const renewCheck = 12 * time.Hour
 // renewAgain is the retry interval while another operation is in progress.
 const renewAgain = time.Minute
 
-// renewed returns cred or, if it is outdated, new credentials, which it saves.
+// renewed returns cred or, if it is outdated, new credentials, which it saves. For a worker see keepSigned.
 func (t *Trust) renewed(cred *identity.Credentials, now time.Time) (*identity.Credentials, error) {
+	if t.local.State().Feed {
+		return cred, nil
+	}
+
 	next, generation, err := t.authority.Refresh(t.ops.ctx, t.local.Key(), cred, now)
 	if err != nil || next == nil {
 		return cred, err
@@ -62,6 +66,23 @@ func (t *Trust) keepCertificate(ctx context.Context) {
 	}
 }
 
+// keepSigned has a manager renew a worker's certificate when that is due or the CA is being replaced.
+func (t *Trust) keepSigned(ctx context.Context) {
+	everySecond(ctx, func() (done bool) {
+		if !t.local.State().Feed {
+			return false
+		}
+
+		for _, id := range t.local.Managers() {
+			// Gossip sees nobody once the certificate has expired.
+			if cred := t.peers.Credentials(); cred != nil && t.authority.Outdated(ctx, cred) && (t.peers.Alive(id) || cred.Due(t.cfg.Now())) {
+				t.renewVia(ctx, id)
+			}
+		}
+		return false
+	})
+}
+
 func (t *Trust) renewRunning(now time.Time) error {
 	s := t.peers.Session()
 	if s == nil {
@@ -75,8 +96,8 @@ func (t *Trust) renewRunning(now time.Time) error {
 }
 
 // renewVia handles a handshake that failed for lack of trust: the certificate expired while the machine was suspended,
-// or the CA was rotated while it was down. It renews from the local replica and then through member via, if that is not
-// empty.
+// or the CA was rotated while it was down. It renews from the local replica and then through via, if that is a
+// manager.
 func (t *Trust) renewVia(ctx context.Context, via NodeID) {
 	if !t.ops.tryLock() {
 		return // the next failed handshake retries
@@ -91,7 +112,7 @@ func (t *Trust) renewVia(ctx context.Context, via NodeID) {
 	if err := t.renewRunning(t.cfg.Now()); err != nil {
 		t.log.Warn("cannot renew certificate", "err", err)
 	}
-	if via == "" {
+	if !t.local.IsManager(via) {
 		return
 	}
 	if err := t.askRenewal(ctx, s, via); err != nil {
@@ -113,14 +134,13 @@ func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) er
 	})
 	defer client.Close()
 
-	own := t.local.State().Authority
-	req := trust.RenewRequest{Request: csr, Generation: own}
+	req := trust.RenewRequest{Request: csr, Generation: t.local.State().Authority, Due: s.Transport.Credentials().Due(t.cfg.Now())}
 	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, true)
 	if err != nil {
 		return err
 	}
 
-	next, err := r.Credentials(t.local.Key(), own)
+	next, err := r.Credentials(t.local.Key(), req)
 	if err != nil {
 		return err
 	}
@@ -130,8 +150,10 @@ func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) er
 	}
 
 	s.Transport.SetCredentials(next)
-	t.peers.SetKeys(r.Keys)
-	t.log.Info("the cluster's authority was replaced while this host was away: certificate renewed", "node", via, "name", t.local.NameOf(via))
+	if !t.replica.HasLeader() { // otherwise the store has them, perhaps newer ones
+		t.peers.SetKeys(r.Keys)
+	}
+	t.log.Info("a manager has renewed this host's certificate", "node", via, "name", t.local.NameOf(via))
 	return nil
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -27,7 +28,6 @@ type roster struct {
 	local    *local.Host
 	peers    *peers.Peers
 	replica  *replica.Replica
-	store    store.Store
 	presence *presence.Replicator
 }
 
@@ -38,22 +38,27 @@ const dropDelay = time.Second
 func (ro *roster) watchNodes(batches <-chan []store.Event) {
 	for range batches {
 		// The table is small, so reread it rather than track changes.
-		pairs, _, err := ro.store.Range(ro.ops.ctx, keyspace.NodePrefix, false)
-		if err != nil {
-			continue
+		// A backend is closed before the epoch changes, and its revisions mean nothing in the next.
+		epoch, b := ro.local.State().Epoch, ro.replica.Backend()
+		if pairs, rev, err := b.Range(ro.ops.ctx, keyspace.NodePrefix, false); err == nil && !errors.Is(b.Usable(), store.ErrClosed) {
+			ro.setNodes(epoch, replica.Nodes{Pairs: pairs, Rev: rev})
 		}
-		ro.setNodes(pairs)
 	}
 }
 
-func (ro *roster) setNodes(pairs []store.Pair) {
-	old, next, changed := ro.local.SetNodes(node.DecodeAll(pairs, ro.log))
+// setNodes adopts a node table, and takes away at once what a removed or demoted node has open.
+func (ro *roster) setNodes(epoch string, table replica.Nodes) {
+	old, next, changed := ro.local.SetNodes(node.DecodeAll(table.Pairs, ro.log), epoch, table.Rev)
 	if !changed {
 		return
 	}
 
-	for id := range old {
-		if _, here := next[id]; !here {
+	for id, was := range old {
+		now, here := next[id]
+		if !here || now.IsWorker() && !was.IsWorker() {
+			ro.peers.Revoke(id)
+		}
+		if !here {
 			ro.dropLater(id)
 		}
 	}
@@ -86,44 +91,39 @@ func (ro *roster) authorize(ctx context.Context, id NodeID) error {
 	defer cancel()
 
 	if _, ok := ro.local.Node(id); !ok {
-		ro.askMembers(ctx, id)
+		if _, led := ro.replica.Leader(); !led { // with a leader the replica is authoritative
+			ro.refresh(ctx, func(nodes map[NodeID]Node) bool { _, here := nodes[id]; return here })
+		}
 	}
 	return ro.local.AwaitMember(ctx, id)
 }
 
-// askMembers asks the known members whether id is a member. The current leader may have joined while this host was
-// down, and cannot update the local replica until it is authorized. With a known leader the replica is authoritative
-// and nobody is asked.
+// refresh adopts the managers' node tables if they are newer, until one is enough. The current leader may have joined or
+// been promoted while this host was down, and cannot update the local replica until it is authorized.
 //
-// Members are asked even if gossip considers them down, because the gossip key may have been rotated.
-func (ro *roster) askMembers(ctx context.Context, id NodeID) {
-	s, self := ro.peers.Session(), ro.local.Self().ID
-	if _, led := ro.replica.Leader(); led || s == nil || ro.local.State().Store != "" {
+// Managers are asked even if gossip considers them down, because the gossip key may have been rotated.
+func (ro *roster) refresh(ctx context.Context, enough func(map[NodeID]Node) bool) {
+	s, st := ro.peers.Session(), ro.local.State()
+	if s == nil || st.Store != "" {
 		return
 	}
 
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, authorizeWait)
 	defer cancel()
 
 	var asked sync.WaitGroup
-	var first sync.Once
-	for _, n := range ro.local.Known() {
-		if n.ID == self {
-			continue
-		}
-
+	for _, id := range ro.local.Managers() {
 		asked.Go(func() {
-			pairs, err := replica.AskNodes(ctx, s.Client(), n.ID)
+			table, err := replica.AskNodes(ctx, s.Client(), id)
 			if err != nil {
-				ro.log.Debug("cannot fetch a member's node table", "node", n.ID, "err", err)
 				return
 			}
-			if _, here := node.DecodeAll(pairs, ro.log)[id]; here {
-				first.Do(func() {
-					cancel() // one is enough
-					ro.log.Info("learned of a member that joined while this host was down", "node", id, "by", n.ID)
-					ro.setNodes(pairs)
-				})
+
+			if table.Rev > st.NodesRev && ro.peers.Session() == s { // a session has one epoch
+				ro.setNodes(st.Epoch, table)
+				if enough(ro.local.Known()) {
+					cancel()
+				}
 			}
 		})
 	}
@@ -143,16 +143,8 @@ func (ro *roster) serveMet(ctx context.Context, _ struct{}) (struct{}, error) {
 	return struct{}{}, s.Gossip.Await(ctx, id)
 }
 
-// keepVoters reconciles raft's configuration with the members while this host leads.
-func (ro *roster) keepVoters(ctx context.Context) {
-	everySecond(ctx, func() (done bool) {
-		ro.replica.ReconcileVoters(ctx)
-		return false
-	})
-}
-
-// watchRoles reports changes of raft's configuration as member changes. No other event accompanies them.
-func (ro *roster) watchRoles(ctx context.Context) {
+// watchVoters reports changes of raft's configuration as member changes. No other event accompanies them.
+func (ro *roster) watchVoters(ctx context.Context) {
 	was := ro.replica.Configuration()
 	everySecond(ctx, func() (done bool) {
 		is := ro.replica.Configuration()
@@ -172,10 +164,10 @@ func (ro *roster) ensureMember(ctx context.Context) {
 
 	self := ro.local.Self().ID
 	everySecond(ctx, func() (done bool) {
-		if ro.local.Self().ID != self || ro.replica.IsPeer(self) {
+		if ro.local.Self().ID != self || ro.local.State().Feed || ro.replica.IsPeer(self) {
 			return true
 		}
-		s, live := ro.peers.Session(), ro.peers.Live()
+		s, live := ro.peers.Session(), ro.peers.LiveManagers()
 		if s == nil || len(live) == 0 {
 			return false
 		}

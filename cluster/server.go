@@ -4,8 +4,11 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/feed"
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/presence"
@@ -16,11 +19,14 @@ import (
 	"github.com/minictl/minictl/cluster/trust"
 )
 
-// Names of the calls that this package serves. Packages replica, presence, sealing and trust define further calls.
+// Names of the calls that this package serves. Packages replica, feed, presence, sealing and trust define further ones.
 const (
 	callAdmit  = "admit"
 	callRejoin = "rejoin"
 	callMet    = "met"
+
+	callRole        = "role"
+	callRoleChanged = "role-changed"
 )
 
 // server opens the control port, and routes what arrives there.
@@ -36,6 +42,7 @@ type server struct {
 	authority *trust.Manager
 	trust     *Trust
 	roster    *roster
+	roles     *Roles
 	admission *admission
 }
 
@@ -78,6 +85,7 @@ func (srv *server) startSession(cred *identity.Credentials) error {
 			transport.Rejoin: func(s *rpc.Server) { rpc.Handle(s, callRejoin, srv.admission.serveRejoin) },
 			transport.Renew:  func(s *rpc.Server) { rpc.Handle(s, trust.CallRenew, srv.trust.serveRenew) },
 		},
+		Streams:   map[string]rpc.StreamFunc{feed.Stream: srv.feeds().Serve},
 		Raft:      srv.replica.AcceptRaft,
 		Gossip:    layer{srv.presence, srv.local},
 		Authorize: srv.roster.authorize,
@@ -100,13 +108,24 @@ func (srv *server) setSession(s *peers.Session) {
 	}
 }
 
-// handleCalls registers the calls that members of the same epoch may make.
+// handleCalls registers the calls for members of the same epoch. Config.Policy says who may make which.
 func (srv *server) handleCalls(s *rpc.Server) {
 	srv.replica.Register(s)
 	srv.presence.Register(s)
 	srv.sealer.Register(s)
 	srv.authority.Register(s)
+	srv.feeds().Register(s)
 	rpc.Handle(s, callMet, srv.roster.serveMet)
+	rpc.Handle(s, callRole, srv.roles.serveRole)
+	rpc.Handle(s, callRoleChanged, srv.roles.own.serveChanged)
+}
+
+func (srv *server) feeds() feed.Server {
+	return feed.Server{
+		Policy: srv.cfg.Policy,
+		Source: srv.replica.FeedSource,
+		Sealer: func(key keyring.Key) authz.Sealer { return srv.sealer.ForWorker(key) },
+	}
 }
 
 // layer implements gossip.Layer. Gossip's events and digests go straight to the Replicator.

@@ -143,7 +143,7 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 	if c == nil || v == nil {
 		return errdefs.ErrUnavailable
 	}
-	token, _, err := v.Trust.Token(ctx, false)
+	token, _, err := v.Trust.Token(ctx, Manager, false)
 	if err != nil {
 		return err
 	}

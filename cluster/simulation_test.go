@@ -121,7 +121,7 @@ func (s *simulation) newHost(dir string, seed uint64, i int) *simHost {
 
 	h.cfg = Config{
 		Dir: filepath.Join(dir, fmt.Sprint(i)), Name: fmt.Sprintf("host%02d", i+1), Version: "test",
-		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()), Step: s.step,
+		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()), Step: s.step, Policy: testPolicy(),
 	}
 
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {

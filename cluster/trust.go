@@ -30,18 +30,24 @@ type Trust struct {
 	partitions *Partitions
 }
 
-// Token returns a join token and its expiry. If rotate is set or no valid token exists, it creates one that lasts 24
-// hours and revokes all others.
-func (t *Trust) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
-	if err := t.cfg.errExternal("token"); err != nil {
+// Token returns the join token for a Manager or a Worker, and its expiry. If rotate is set or no valid token exists, it
+// creates one that lasts 24 hours and revokes the role's others.
+func (t *Trust) Token(ctx context.Context, role Role, rotate bool) (string, time.Time, error) {
+	if err := errWorker(t.local, "get join token"); err != nil {
 		return "", time.Time{}, err
 	}
-	return t.authority.Token(ctx, rotate)
+	if err := t.cfg.errExternal("token"); err != nil && role != Worker {
+		return "", time.Time{}, err
+	}
+	return t.authority.Token(ctx, role, rotate)
 }
 
-// Authority returns the signing CA's certificate from the local replica, or nil in a cluster of one.
+// Exposed returns the names of the demoted hosts that have had the present CA's key.
+func (t *Trust) Exposed(ctx context.Context) []string { return t.authority.Exposed(ctx) }
+
+// Authority returns the signing CA's certificate from the local replica, or nil in a cluster of one and on a worker.
 func (t *Trust) Authority(ctx context.Context) (*x509.Certificate, error) {
-	if !t.local.Clustered() {
+	if !t.local.Clustered() || t.local.State().Feed {
 		return nil, nil
 	}
 	cert, _, err := t.authority.Certificates(ctx)

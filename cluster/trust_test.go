@@ -212,7 +212,7 @@ func TestRenewIsForOneself(t *testing.T) {
 			t.Error("served to whoever has a good certificate: that one need not ask")
 		}
 
-		if _, err := (trust.RenewReply{Roots: trust.Roots{Generation: 3}}).Credentials(b.local.Key(), 3); !errdefs.IsInvalidArgument(err) {
+		if _, err := (trust.RenewReply{Roots: trust.Roots{Generation: 3}}).Credentials(b.local.Key(), trust.RenewRequest{Generation: 3}); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("an older answer: %v", err)
 		}
 	})
@@ -246,7 +246,7 @@ func TestSlept(t *testing.T) {
 		})
 
 		put(t, b, "x", "1")
-		token, _, err := a.Trust.Token(t.Context(), false)
+		token, _, err := a.Trust.Token(t.Context(), Manager, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -264,7 +264,7 @@ func TestSlept(t *testing.T) {
 			t.Errorf("a day later the token admits nobody: %v", err)
 		}
 
-		next, _, err := a.Trust.Token(t.Context(), false)
+		next, _, err := a.Trust.Token(t.Context(), Manager, false)
 		if err != nil || next == token {
 			t.Fatalf("the same token: %v", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/presence"
 	"github.com/minictl/minictl/cluster/replica"
@@ -31,7 +32,7 @@ func (v *View) Epoch() string { return v.local.State().Epoch }
 // Clustered reports whether this host is in a cluster that others can join, as opposed to a cluster of one.
 func (v *View) Clustered() bool { return v.local.Clustered() }
 
-// ExternalStore returns the address of the external store, or "" if the cluster uses raft.
+// ExternalStore returns the address of the external store, or "" if the cluster uses raft or this host is a worker.
 func (v *View) ExternalStore() string { return v.local.State().Store }
 
 // Self returns this host's node record. It has no addresses in a cluster of one.
@@ -45,13 +46,17 @@ func (v *View) Members() []Member {
 	}
 
 	leader, led := v.replica.Leader()
-	self := v.local.Self()
+	self, external := v.local.Self(), v.ExternalStore() != ""
 	nodes := v.local.Known()
 	nodes[self.ID] = self
 	members := make([]Member, 0, len(nodes))
 	for id, n := range nodes {
+		if n.Role == "" && external {
+			n.Role = Manager
+		}
+
 		members = append(members, Member{
-			Node: n, Voter: votes[id], Leader: led && leader == id,
+			Node: n, Voter: votes[id], Leader: led && leader == id && len(votes) > 0, // an external store has no leader
 			Alive:     id == self.ID || v.peers.Alive(id),
 			Endpoints: v.presence.Count(id),
 		})
@@ -65,6 +70,9 @@ func (v *View) Members() []Member {
 	})
 	return members
 }
+
+// Upgraded reports whether every member's release knows roles and sealed registry credentials.
+func (v *View) Upgraded() bool { return len(node.Outdated(v.local.Known())) == 0 }
 
 // How long the replica's WithLeader waits for a silent leader, which may only be busy.
 const (

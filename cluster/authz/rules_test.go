@@ -35,9 +35,10 @@ func TestAllowed(t *testing.T) {
 		"address/n/10.1.0.9": `{"node":"a","endpoint":"e","container":"x","name":"x","heir":{"node":"c","container":"z","name":"z"}}`,
 	}
 
-	f := view{
-		get:    func(key string) ([]byte, bool) { v, ok := state[key]; return []byte(v), ok },
-		active: func(id node.ID) bool { return id == "a" || id == "b" },
+	r := &Request{
+		Caller: node.Node{ID: "b"},
+		Get:    func(key string) ([]byte, bool) { v, ok := state[key]; return []byte(v), ok },
+		Active: map[node.ID]bool{"a": true, "b": true},
 	}
 
 	put := func(kv ...string) (ops []store.Op) {
@@ -91,6 +92,7 @@ func TestAllowed(t *testing.T) {
 
 		{"a network is made", put("network/m", "{}", "networks", "m", "address/m/10.2.0.9", `{"node":"a"}`, "address/m/10.2.0.8", `{"node":"b"}`), ""},
 		{"a network is changed", put("network/n", `{"vni":7}`), "a network stays as it was made"},
+		{"its labels are", put("network/n", `{"labels":{"a":"b"}}`), ""},
 		{"a network is removed", del("network/n", "use/n", "address/n/10.1.0.8"), ""},
 		{"under a container", del("network/n", "use/n", "address/n/10.1.0.1"), "the address is node a's"},
 		{"and put back", append(del("network/n", "address/n/10.1.0.8"), put("network/n", "{}")...), "may not change"},
@@ -98,9 +100,9 @@ func TestAllowed(t *testing.T) {
 		{"new tokens", append([]store.Op{{Key: "token/", Prefix: true}}, put("token/1", "{}")...), ""},
 		{"all nodes at once", []store.Op{{Key: "node", Prefix: true}}, "key by key"},
 		{"the pools", put("address-pools", "{}"), "when the cluster began"},
-		{"a newer release's", put("service/1", "{}"), ""},
+		{"a key without a rule", put("unheard-of/1", "{}"), "no rule allows that"},
 	} {
-		err := check("b", c.ops, f)
+		err := Base().Check(r, store.Txn{Then: c.ops})
 		if c.want == "" && err != nil || c.want != "" && (!errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
 		}
@@ -112,7 +114,7 @@ func TestCheckYield(t *testing.T) {
 	t.Parallel()
 	cond := []store.Cond{{Key: "network/n", Rev: 1}, {Key: "address/n/10.1.0.1", Rev: 2}}
 	take := store.Op{Key: "address/n/10.1.0.1", Value: []byte(`{"node":"b","endpoint":"e"}`)}
-	if err := CheckYield("b", store.Txn{If: cond, Then: []store.Op{take, {Key: "use/n", Value: []byte("e")}}}); err != nil {
+	if err := CheckYield(node.Node{ID: "b"}, store.Txn{If: cond, Then: []store.Op{take, {Key: "use/n", Value: []byte("e")}}}); err != nil {
 		t.Error(err)
 	}
 
@@ -124,7 +126,7 @@ func TestCheckYield(t *testing.T) {
 		"its node record":    {Key: "node/a", Value: []byte("{}")},
 		"all it could do so": {Key: "use/", Prefix: true},
 	} {
-		if err := CheckYield("b", store.Txn{If: cond, Then: []store.Op{take, op}}); !errdefs.IsPermissionDenied(err) {
+		if err := CheckYield(node.Node{ID: "b"}, store.Txn{If: cond, Then: []store.Op{take, op}}); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -63,7 +63,7 @@ func New(st statedir.State, key []byte, pairs []store.Pair) Backup {
 		Key:     key,
 	}
 	for _, p := range pairs {
-		if !strings.HasPrefix(p.Key, keyspace.TokenPrefix) {
+		if !strings.HasPrefix(p.Key, keyspace.TokenPrefix) && !strings.HasPrefix(p.Key, keyspace.WorkerTokenPrefix) {
 			b.Pairs = append(b.Pairs, pair{p.Key, p.Value})
 		}
 	}

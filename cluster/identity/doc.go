@@ -8,6 +8,6 @@
 //	node.crt   its certificate, signed by the cluster's authority; absent while the host is alone
 //	ca.crt     the cluster's authority
 //
-// The authority's private key is not among them: it lives in the cluster's replicated store, so that every member can
+// The authority's private key is not among them: it lives in the cluster's replicated store, so that every manager can
 // admit a new host.
 package identity

@@ -3,6 +3,7 @@ package identity
 import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -96,6 +97,15 @@ func (n *Node) Key() ([]byte, error) {
 		return nil, fmt.Errorf("encode node key: %w", err)
 	}
 	return der, nil
+}
+
+// Derive returns a symmetric key of 32 bytes for one purpose. It reveals nothing about the private key.
+func (n *Node) Derive(purpose string) ([]byte, error) {
+	der, err := n.Key()
+	if err != nil {
+		return nil, err
+	}
+	return hkdf.Key(sha256.New, der, nil, purpose, 32)
 }
 
 // ParseKey is the inverse of Key.

@@ -1,4 +1,5 @@
-// Package keyspace names the keys of the cluster's store. The names are persistent and shared between releases.
+// Package keyspace names the keys of the cluster's store. The names are persistent and shared between releases. Each
+// needs a rule in an authz.Policy: a key without one is hidden from workers, and only the leader can write it.
 package keyspace
 
 // Keys that the cluster packages write. All values are JSON.
@@ -12,18 +13,23 @@ const (
 	Takeover = "takeover" // a takeover.Record, if there ever was a takeover
 	Epochs   = "epochs"   // the past epochs
 
-	TokenPrefix   = "token/"       // + ID: a join token
-	CA            = "ca"           // the signing CA with its private key, so that any member can admit a host
+	TokenPrefix = "token/" // + ID: a manager's join token
+	// WorkerTokenPrefix is apart from TokenPrefix, because earlier releases give every right to a token there.
+	WorkerTokenPrefix = "worker-token/"
+
+	CA            = "ca"           // the signing CA with its private key, so that any manager can admit a host
 	NextCA        = "ca-next"      // the CA that a rotation introduces
 	Roots         = "ca-roots"     // a trust.Roots
+	Exposed       = "ca-exposed"   // names of the demoted hosts that have had the CA's key
 	GossipKeys    = "gossip-keys"  // the first one encrypts
 	NextGossipKey = "gossip-fresh" // digest of the gossip key that a rotation introduces
 	SealingKey    = "sealing-key"  // ID of the key that seals secrets; never the key itself
 )
 
-// Keys that the daemon writes and the cluster packages must recognize.
+// Keys of networks and their addresses.
 const (
 	NetworkPrefix = "network/"      // + ID
+	Networks      = "networks"      // changes whenever a network is created or removed
 	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
 	Pools         = "address-pools" // fixed by the first host
 
@@ -34,13 +40,23 @@ const (
 	AddressPrefix = "address/"
 )
 
-// Keys of services and of what they need.
+// Keys of services and of what they need. The daemon defines their values.
 const (
 	ServicePrefix    = "service/"
+	ServiceNames     = "service-names"
+	ServiceLeader    = "service-leader"
 	SecretPrefix     = "secret/"
 	ConfigPrefix     = "config/"
 	ConfigDataPrefix = "config-data/"
-	BindingPrefix    = "task-binding/"
+
+	TaskPrefix    = "task/"
+	StatusPrefix  = "task-status/"
+	Settings      = "task-settings"
+	BindingPrefix = "task-binding/"
+	HoldPrefix    = "task-hold/"
+	StoragePrefix = "task-storage/"
+	VolumesPrefix = "task-volumes/"
+	PortsPrefix   = "task-ports/"
 )
 
 // ServicePrefixes returns the prefixes of services and of what they need, which comes first.

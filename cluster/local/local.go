@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/statedir"
 )
@@ -83,6 +84,9 @@ func (h *Host) Key() *identity.Node {
 	defer h.mu.Unlock()
 	return h.key
 }
+
+// SecretsKey returns the key that this host's secrets are sealed with while it is a worker.
+func (h *Host) SecretsKey() (keyring.Key, error) { return h.Key().Derive("minictl worker secrets") }
 
 // SetIdentity replaces the key and the state, in memory only.
 func (h *Host) SetIdentity(key *identity.Node, st statedir.State) {

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // admissionWait is how long an unknown node has to appear in the node table. Another member may have just admitted it.
@@ -29,6 +30,32 @@ func (h *Host) Node(id node.ID) (node.Node, bool) {
 	defer h.mu.Unlock()
 	n, ok := h.nodes[id]
 	return n, ok
+}
+
+// IsWorker reports whether a node is a member without a manager's rights.
+func (h *Host) IsWorker(id node.ID) bool {
+	n, _ := h.Node(id)
+	return n.IsWorker()
+}
+
+// IsManager reports whether a node is a member whose word counts.
+func (h *Host) IsManager(id node.ID) bool {
+	n, ok := h.Node(id)
+	return ok && !n.IsWorker()
+}
+
+// Managers returns the other members that are no workers, sorted.
+func (h *Host) Managers() (ids []node.ID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	for id, n := range h.nodes {
+		if id != h.st.Self.ID && !n.IsWorker() {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // NameOf returns a node's name, or its ID if the name is unknown.
@@ -57,10 +84,18 @@ func (h *Host) StillMembers(list []node.ID) []node.ID {
 	return slices.DeleteFunc(slices.Clone(list), func(id node.ID) bool { _, here := nodes[id]; return !here })
 }
 
-// SetNodes replaces the node table with the store's, and returns it as it was and as it is now.
-func (h *Host) SetNodes(table map[node.ID]node.Node) (old, next map[node.ID]node.Node, changed bool) {
+// SetNodes replaces the node table with the store's at revision rev of an epoch, and returns it as it was and as it is now.
+// This host's own role follows the table.
+func (h *Host) SetNodes(table map[node.ID]node.Node, epoch string, rev store.Revision) (old, next map[node.ID]node.Node, changed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
+	if epoch != h.st.Epoch || rev < h.st.NodesRev {
+		return nil, nil, false
+	}
+	if h.st.Clustered {
+		h.st.NodesRev, h.st.Self.Role = rev, cmp.Or(table[h.st.Self.ID].Role, h.st.Self.Role)
+	}
 
 	old, next = h.nodes, table
 	if _, here := table[h.st.Self.ID]; h.st.Clustered && !here {

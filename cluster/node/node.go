@@ -18,7 +18,7 @@ import (
 // ID is a node's identity: 25 characters, a hash of its public key.
 type ID string
 
-// Node is a host's record in the cluster. Only that host changes it.
+// Node is a host's record in the cluster. Only that host changes it, except for the Role.
 type Node struct {
 	ID           ID             `json:"id"`
 	Name         string         `json:"name"` // unique in the cluster
@@ -26,6 +26,8 @@ type Node struct {
 	DataPath     netip.Addr     `json:"dataPath,omitzero"`     // outer address of its VXLAN packets
 	DataPathPort uint16         `json:"dataPathPort,omitzero"` // UDP
 	MTU          int            `json:"mtu,omitempty"`         // of the data path, bytes
+	Role         Role           `json:"role,omitempty"`
+	Protocol     int            `json:"protocol,omitempty"` // grows with each release that others must wait for; see KnowsRoles
 	Version      string         `json:"version,omitempty"`
 	Witness      bool           `json:"witness,omitempty"` // it votes, and runs no containers
 	Joined       time.Time      `json:"joined,omitzero"`
@@ -88,9 +90,10 @@ func checkName(name string) error {
 	return nil
 }
 
-// Describe returns n with this machine's platform and resources filled in.
+// Describe returns n with this machine's platform and resources, and this release's protocol, filled in.
 func Describe(n Node) Node {
 	n.OS, n.Arch, n.CPUs = runtime.GOOS, runtime.GOARCH, runtime.NumCPU()
+	n.Protocol = protocolRoles
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err == nil {
 		n.Memory = int64(info.Totalram) * int64(info.Unit)

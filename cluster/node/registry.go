@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -101,11 +102,16 @@ func formerName(ctx context.Context, s store.Store, n Node) []store.Op {
 	return []store.Op{{Key: NameKey(was.Name), Delete: true}}
 }
 
-// Update replaces a node's record. It does nothing if the record is unchanged or the node has been removed.
+// Update replaces a node's record, but keeps a stored role. It does nothing if the record is unchanged or the node has
+// been removed.
 func Update(ctx context.Context, s store.Store, n Node) error {
 	p, ok, err := store.Get(ctx, s, Key(n.ID), true)
 	if err != nil || !ok {
 		return err
+	}
+
+	if was, err := Decode(p.Value); err == nil {
+		n.Role = cmp.Or(was.Role, n.Role)
 	}
 
 	b, err := json.Marshal(n)

@@ -53,6 +53,9 @@ func (ps *Peers) Superseded() <-chan node.ID { return ps.superseded }
 // sighted records a contact reported by the transport.
 func (ps *Peers) sighted(peer string, theirs transport.Fence, addr netip.AddrPort) {
 	id, own := node.ID(peer), ps.local.State().Fence()
+	if ps.local.IsWorker(id) && own.Compare(theirs) != transport.Behind {
+		return // whoever followed a worker into its epoch would take its word for who is a manager
+	}
 	ps.mu.Lock()
 	old := ps.sightings[id]
 	ps.sightings[id] = sighting{theirs, addr, time.Now()}

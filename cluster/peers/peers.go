@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/node"
@@ -20,9 +21,10 @@ import (
 
 // Config configures Peers.
 type Config struct {
-	Wire transport.Wire
-	Now  func() time.Time // the clock for certificates
-	Log  *slog.Logger
+	Wire   transport.Wire
+	Now    func() time.Time // the clock for certificates
+	Log    *slog.Logger
+	Policy authz.Policy // says who may call what
 }
 
 // Peers is this host's link to the other members. It outlives its sessions, and is safe for concurrent use.
@@ -35,6 +37,7 @@ type Peers struct {
 	mu          sync.Mutex                // never held while calling local
 	sess        *Session                  // nil while nothing listens
 	streams     map[string]rpc.StreamFunc // nil until ServeStreams
+	open        map[*served]struct{}      // the streams that members are reading
 	sightings   map[node.ID]sighting
 	lastRefusal refusal
 }
@@ -46,6 +49,7 @@ func New(host *local.Host, cfg Config) *Peers {
 		log:        cfg.Log.With("component", "cluster"),
 		local:      host,
 		superseded: make(chan node.ID, 1),
+		open:       map[*served]struct{}{},
 		sightings:  map[node.ID]sighting{},
 	}
 }
@@ -92,6 +96,23 @@ func (ps *Peers) Live() []node.Node {
 		}
 	}
 	return out
+}
+
+// LiveManagers returns those of Live that are no workers.
+func (ps *Peers) LiveManagers() []node.Node { return slices.DeleteFunc(ps.Live(), node.Node.IsWorker) }
+
+// mayCall returns an error unless the node's present role allows a call.
+func (ps *Peers) mayCall(peer, name string) error {
+	var caller *node.Node
+	if n, member := ps.local.Node(node.ID(peer)); member {
+		caller = &n
+	}
+
+	err := ps.cfg.Policy.MayCall(caller, name)
+	if err != nil {
+		ps.log.Debug("refused a call", "node", peer, "err", err)
+	}
+	return err
 }
 
 // address prefers gossip's address: a member that has moved cannot update its node record until the leader reaches it.

@@ -2,7 +2,9 @@ package peers
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -33,11 +35,20 @@ func (s *Session) Alive(id string) bool { return s.Gossip.Alive(id) }
 // Drop closes all connections to a member.
 func (s *Session) Drop(id string) { s.Transport.Drop(id) }
 
+// Calls returns the names of the calls that the session serves.
+func (s *Session) Calls() (names []string) {
+	for _, server := range s.servers {
+		names = append(names, server.Calls()...)
+	}
+	return names
+}
+
 // Services are what a session serves.
 type Services struct {
-	Calls  map[transport.Protocol]func(*rpc.Server) // registers each protocol's calls
-	Raft   func(net.Listener)                       // serves until the listener is closed
-	Gossip gossip.Layer
+	Calls   map[transport.Protocol]func(*rpc.Server) // registers each protocol's calls
+	Streams map[string]rpc.StreamFunc                // those that need no daemon
+	Raft    func(net.Listener)                       // serves until the listener is closed
+	Gossip  gossip.Layer
 	// Authorize returns an error unless a node is a member.
 	Authorize func(context.Context, node.ID) error
 	// Untrusted is called after a handshake has failed for lack of trust. It must not block.
@@ -66,7 +77,7 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	s := &Session{Transport: tr}
 	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return tr.Dial(ctx, id, transport.RPC) })
 	for protocol, register := range services.Calls {
-		server := ps.newServer(protocol)
+		server := ps.newServer(protocol, services.Streams)
 		register(server)
 		s.servers = append(s.servers, server)
 		s.wg.Go(func() { server.Serve(tr.Listener(protocol)) })
@@ -84,13 +95,15 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	return s, nil
 }
 
-func (ps *Peers) newServer(protocol transport.Protocol) *rpc.Server {
-	s := rpc.NewServer(func(conn net.Conn) string { return conn.(*transport.Conn).Peer }, ps.log)
+func (ps *Peers) newServer(protocol transport.Protocol, streams map[string]rpc.StreamFunc) *rpc.Server {
+	s := rpc.NewServer(func(conn net.Conn) string { return conn.(*transport.Conn).Peer }, ps.mayCall, ps.log)
 	switch protocol {
 	case transport.Join:
 		return s.ForStrangers()
 	case transport.RPC:
-		rpc.HandleStreams(s, ps.serveStream)
+		rpc.HandleStreams(s, func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error) {
+			return ps.serveStream(ctx, name, streams[name], request)
+		})
 	}
 	return s
 }

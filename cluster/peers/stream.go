@@ -9,8 +9,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/transport"
 )
 
 // ServeStreams sets the streams that members can open, by name. Until then they get rpc.ErrStarting.
@@ -21,25 +23,84 @@ func (ps *Peers) ServeStreams(streams map[string]rpc.StreamFunc) {
 	maps.Copy(ps.streams, streams)
 }
 
-func (ps *Peers) serveStream(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error) {
+// handler returns the daemon's handler of a stream.
+func (ps *Peers) handler(name string) (rpc.StreamFunc, error) {
 	ps.mu.Lock()
-	streams := ps.streams
-	ps.mu.Unlock()
-	if streams == nil {
-		return nil, rpc.ErrStarting
-	}
+	defer ps.mu.Unlock()
 
-	if caller := node.ID(rpc.Peer(ctx)); caller != "" { // a removed node's connections are closed one after another
-		if _, member := ps.local.Node(caller); !member {
-			return nil, fmt.Errorf("node %s is no member: %w", caller, errdefs.ErrPermissionDenied)
+	switch {
+	case ps.streams == nil:
+		return nil, rpc.ErrStarting
+	case ps.streams[name] == nil:
+		return nil, fmt.Errorf("%s: no such stream: %w", name, errdefs.ErrNotImplemented)
+	}
+	return ps.streams[name], nil
+}
+
+// served is a stream that a member is reading.
+type served struct {
+	caller node.ID
+	cancel context.CancelFunc
+}
+
+// serveStream serves another member with serve or, if that is nil, with the daemon's handler.
+func (ps *Peers) serveStream(ctx context.Context, name string, serve rpc.StreamFunc, request json.RawMessage) (r io.ReadCloser, err error) {
+	if serve == nil {
+		if serve, err = ps.handler(name); err != nil {
+			return nil, err
 		}
 	}
 
-	serve, ok := streams[name]
-	if !ok {
-		return nil, fmt.Errorf("%s: no such stream: %w", name, errdefs.ErrNotImplemented)
+	// Registered before it is authorized, so that Revoke cannot miss it. ctx ends with the request.
+	s := &served{caller: node.ID(rpc.Peer(ctx))}
+	ctx, s.cancel = context.WithCancel(ctx)
+	ps.mu.Lock()
+	ps.open[s] = struct{}{}
+	ps.mu.Unlock()
+
+	context.AfterFunc(ctx, func() {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		delete(ps.open, s)
+	})
+
+	if err := ps.mayCall(string(s.caller), authz.Stream(name)); err != nil {
+		return nil, err
 	}
-	return serve(ctx, request)
+	if r, err = serve(ctx, request); err != nil {
+		return nil, err
+	}
+	return revocable{until{r, context.AfterFunc(ctx, func() { r.Close() })}, ctx}, nil
+}
+
+// revocable is a stream that fails once Revoke has ended its context, so that the caller does not take it for complete.
+type revocable struct {
+	until
+	ctx context.Context
+}
+
+// Read implements io.Reader.
+func (r revocable) Read(b []byte) (int, error) {
+	n, err := r.until.Read(b)
+	if r.ctx.Err() != nil {
+		return 0, fmt.Errorf("the stream was cut off, because its reader was demoted or removed: %w", errdefs.ErrPermissionDenied)
+	}
+	return n, err
+}
+
+// Revoke ends what a node has open by rights that it has just lost. Calls need nothing of the kind: each is authorized anew.
+func (ps *Peers) Revoke(id node.ID) {
+	ps.mu.Lock()
+	for s := range ps.open {
+		if s.caller == id {
+			s.cancel()
+		}
+	}
+	ps.mu.Unlock()
+
+	if s := ps.Session(); s != nil {
+		s.Transport.Drop(string(id), transport.Raft)
+	}
 }
 
 // Stream opens a stream that a member serves; see ServeStreams. Reads end with io.EOF or the remote error. Closing the
@@ -61,7 +122,12 @@ func (ps *Peers) ownStream(ctx context.Context, name string, request any) (io.Re
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	r, err := ps.serveStream(ctx, name, b)
+	serve, err := ps.handler(name)
+	if err != nil {
+		return nil, err
+	}
+
+	r, err := serve(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +142,8 @@ type until struct {
 
 // Close implements io.Closer.
 func (u until) Close() error {
-	u.stop()
+	if !u.stop() {
+		return nil // the context has closed it
+	}
 	return u.ReadCloser.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,8 @@ type Host interface {
 	Known() map[node.ID]node.Node
 	// Live returns the other members that are alive.
 	Live() []node.Node
+	// IsManager reports whether a node is a member whose word counts.
+	IsManager(node.ID) bool
 	// NameOf returns a node's name for messages.
 	NameOf(node.ID) string
 	// Session returns the current session, or nil while this host is not listening.
@@ -105,6 +108,9 @@ type Owned struct {
 	Owner node.ID
 	VTEP  netip.Addr // the owner's DataPath; invalid in a cluster of one
 	Alive bool       // false while the owner is considered dead
+
+	// Worker is set if the owner is one. This package checks nothing that a worker says of its own endpoints.
+	Worker bool
 }
 
 // Records returns a network's endpoints on all hosts, sorted by address. It omits records of non-members, which a
@@ -116,10 +122,24 @@ func (r *Replicator) Records(network string) []Owned {
 	out := make([]Owned, 0, len(list))
 	for _, rec := range list {
 		if n, ok := nodes[node.ID(rec.Owner)]; ok {
-			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: rec.Alive})
+			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: rec.Alive, Worker: n.IsWorker()})
 		}
 	}
 	return out
+}
+
+// WorkerNetworks returns the networks on which other hosts that are workers have records, sorted.
+func (r *Replicator) WorkerNetworks() []string {
+	var out []string
+	self := r.host.Self().ID
+	for id, n := range r.host.Known() {
+		if id != self && n.IsWorker() {
+			out = append(out, r.table.networks(id)...)
+		}
+	}
+
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // Own returns the records that this host has published.

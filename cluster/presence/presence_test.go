@@ -26,6 +26,7 @@ type testHost struct {
 	client *rpc.Client
 }
 
+func (h testHost) IsManager(id node.ID) bool    { return !h.nodes[id].IsWorker() }
 func (h testHost) Self() node.Node              { return h.nodes[h.id] }
 func (h testHost) Clustered() bool              { return true }
 func (h testHost) Known() map[node.ID]node.Node { return maps.Clone(h.nodes) }
@@ -63,7 +64,7 @@ func newMembers(t *testing.T, ids ...string) map[string]*Replicator {
 		members[id] = New(testHost{node.ID(id), nodes, client}, Config{Dir: statedir.Dir(t.TempDir()), Log: log})
 		members[id].Start(Handlers{})
 
-		srv := rpc.NewServer(func(conn net.Conn) string { return conn.(callerConn).caller }, log)
+		srv := rpc.NewServer(func(conn net.Conn) string { return conn.(callerConn).caller }, func(string, string) error { return nil }, log)
 		members[id].Register(srv)
 		go srv.Serve(ports[id])
 		t.Cleanup(func() { srv.Close() })

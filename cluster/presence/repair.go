@@ -127,7 +127,8 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 	}
 }
 
-// Fetch merges the snapshots that member from has of the given owners, or of all owners if none is given.
+// Fetch merges the snapshots that member from has of the given owners, or of all owners if none is given. A worker
+// speaks only for itself.
 func (r *Replicator) Fetch(ctx context.Context, client *rpc.Client, from node.ID, owners []string) error {
 	reply, err := rpc.Call[snapshotsRequest, snapshotsReply](ctx, client, string(from), callSnapshots,
 		snapshotsRequest{Owners: owners}, true)
@@ -136,6 +137,9 @@ func (r *Replicator) Fetch(ctx context.Context, client *rpc.Client, from node.ID
 	}
 	for _, u := range reply.Updates {
 		if u.Owner == string(r.host.Self().ID) || len(owners) > 0 && !slices.Contains(owners, u.Owner) {
+			continue
+		}
+		if u.Owner != string(from) && !r.host.IsManager(from) {
 			continue
 		}
 		if _, err := r.apply(ctx, u); err != nil {

@@ -67,8 +67,8 @@ func (t *table) nodesChanged(old, next map[node.ID]node.Node) []string {
 		var nets []string
 		if !here {
 			nets = t.records.Drop(string(id))
-		} else if now.DataPath != was.DataPath {
-			nets = t.records.Networks(string(id)) // packets for its endpoints go elsewhere now
+		} else if now.DataPath != was.DataPath || now.IsWorker() != was.IsWorker() {
+			nets = t.records.Networks(string(id)) // packets for its endpoints go elsewhere now, or its word counts differently
 		}
 		for _, n := range nets {
 			networks[n] = true
@@ -136,7 +136,16 @@ func (t *table) setAlive(id node.ID, alive bool) []string {
 	return t.records.SetAlive(string(id), alive)
 }
 
+// maxClockError bounds how far ahead of the clock a version of this host's records can be by accident.
+const maxClockError = 200 * 365 * 24 * time.Hour
+
+// outdo is records.Table.Outdo. It ignores a version that only a hostile member would claim, to push this host to the
+// highest incarnation, above which its records could never change again.
 func (t *table) outdo(v records.Version) bool {
+	if v.Incarnation > uint64(time.Now().Add(maxClockError).UnixMilli()) {
+		return false
+	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.records.Outdo(v)
@@ -160,6 +169,12 @@ func (t *table) network(id string) []records.Owned {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.records.Network(id)
+}
+
+func (t *table) networks(id node.ID) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.records.Networks(string(id))
 }
 
 func (t *table) digest() map[string]records.Version {

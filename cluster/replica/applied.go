@@ -24,11 +24,13 @@ func (rep *Replica) Lags(ctx context.Context) map[node.ID]uint64 {
 	have := map[node.ID]uint64{rep.local.Self().ID: most}
 	for id, r := range rep.askLive(ctx, lagWait) {
 		have[id] = r.Index
-		most = max(most, r.Index)
+		if rep.local.IsManager(id) {
+			most = max(most, r.Index)
+		}
 	}
 	out := map[node.ID]uint64{}
 	for id, index := range have {
-		out[id] = most - index
+		out[id] = most - min(index, most)
 	}
 	return out
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/connqueue"
+	"github.com/minictl/minictl/cluster/feed"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/raft"
 	"github.com/minictl/minictl/cluster/store"
@@ -17,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/voters"
 )
 
-// Backend is this host's replica of the store, fed by raft or by an external store.
+// Backend is this host's replica of the store, fed by raft, by an external store or by a manager.
 type Backend interface {
 	store.Store
 	AppliedIndex() uint64
@@ -39,11 +42,13 @@ type Quorum interface {
 	Err() error
 }
 
-// The optional interfaces of a backend. Raft has all of them, and an external store has none.
+// The optional interfaces of a backend.
 var (
 	_ Quorum        = (*raft.Backend)(nil)
 	_ voters.Quorum = (*raft.Backend)(nil)
 	_ authz.Leader  = (*raft.Backend)(nil)
+	_ authz.Leader  = (*externalBackend)(nil)
+	_ Quorum        = (*feed.Follower)(nil)
 )
 
 // leaderOf returns b's leader and whether it has one. An external store counts as a nameless leader while it is usable.
@@ -81,6 +86,7 @@ func peersOf(b Backend) []raft.Peer {
 
 // streams connects raft to other hosts. It exists in a cluster of one too, so that Init need not reopen the replica.
 type streams struct {
+	local    *local.Host
 	peers    *peers.Peers
 	incoming *connqueue.Listener
 }
@@ -91,13 +97,16 @@ func (s *streams) Dial(ctx context.Context, id string) (net.Conn, error) {
 	if sess == nil {
 		return nil, fmt.Errorf("dial node %s: this host is alone: %w", id, errdefs.ErrUnavailable)
 	}
+	if s.local.IsWorker(node.ID(id)) {
+		return nil, fmt.Errorf("dial node %s: it is a worker: %w", id, errdefs.ErrPermissionDenied)
+	}
 	return sess.Transport.Dial(ctx, id, transport.Raft)
 }
 
 // Listener implements raft.StreamLayer.
 func (s *streams) Listener() net.Listener { return s.incoming }
 
-// AcceptRaft passes incoming raft connections to the current backend.
+// AcceptRaft passes managers' raft connections to the current backend. Raft believes whatever it reads.
 func (rep *Replica) AcceptRaft(l net.Listener) {
 	for {
 		conn, err := l.Accept()
@@ -107,7 +116,7 @@ func (rep *Replica) AcceptRaft(l net.Listener) {
 		rep.mu.Lock()
 		s := rep.streams
 		rep.mu.Unlock()
-		if s.incoming.Deliver(context.Background(), conn) != nil {
+		if !rep.local.IsManager(node.ID(conn.(*transport.Conn).Peer)) || s.incoming.Deliver(context.Background(), conn) != nil {
 			conn.Close()
 		}
 	}

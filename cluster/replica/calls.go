@@ -7,7 +7,6 @@ import (
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
-	"github.com/minictl/minictl/cluster/store"
 )
 
 // Names of the calls that this package serves.
@@ -42,10 +41,7 @@ func (rep *Replica) Register(s *rpc.Server) {
 	rpc.Handle(s, callYield, rep.serveYield)
 	rpc.Handle(s, callApplied, rep.serveApplied)
 	rpc.Handle(s, callForget, rep.serveForget)
-	rpc.Handle(s, callMembers, func(ctx context.Context, _ struct{}) (rangeReply, error) {
-		pairs, rev, err := rep.store.Range(ctx, keyspace.NodePrefix, false)
-		return rangeReply{Pairs: pairs, Rev: rev}, err
-	})
+	rpc.Handle(s, callMembers, func(ctx context.Context, _ struct{}) (Nodes, error) { return rep.Nodes(ctx, false) })
 	rpc.Handle(s, callLearner, func(ctx context.Context, r memberRequest) (appliedBody, error) {
 		return rep.onLeader(ctx, callLearner, r, rep.addLearner)
 	})
@@ -66,8 +62,16 @@ func AskForget(ctx context.Context, client *rpc.Client, via, self node.ID) error
 	return err
 }
 
+// Nodes is the node records of one revision.
+type Nodes rangeReply
+
+// Nodes returns the node records in the local replica, or in the leader's if fresh is set.
+func (rep *Replica) Nodes(ctx context.Context, fresh bool) (Nodes, error) {
+	pairs, rev, err := rep.store.Range(ctx, keyspace.NodePrefix, fresh)
+	return Nodes{Pairs: pairs, Rev: rev}, err
+}
+
 // AskNodes returns the node records in a member's replica.
-func AskNodes(ctx context.Context, client *rpc.Client, member node.ID) ([]store.Pair, error) {
-	reply, err := rpc.Call[struct{}, rangeReply](ctx, client, string(member), callMembers, struct{}{}, true)
-	return reply.Pairs, err
+func AskNodes(ctx context.Context, client *rpc.Client, member node.ID) (Nodes, error) {
+	return rpc.Call[struct{}, Nodes](ctx, client, string(member), callMembers, struct{}{}, true)
 }

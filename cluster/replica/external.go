@@ -67,6 +67,10 @@ func (rep *Replica) chooseStore(ctx context.Context) error {
 		if err := rep.sameJournal(ctx); err != nil {
 			return err
 		}
+	case rep.local.State().Feed:
+		return fmt.Errorf("this host is a worker, which does not use %s itself: start the daemon without --cluster-store; "+
+			"to make it a manager, run `minictl cluster leave` then, and start it with --cluster-store again: %w",
+			x.Name, errdefs.ErrFailedPrecondition)
 	case rep.local.Clustered():
 		return fmt.Errorf("the state of this host's cluster is kept by its own hosts, not by %s: to move this host, "+
 			"start the daemon without --cluster-store, run `minictl cluster leave`, and start it with --cluster-store again: %w",

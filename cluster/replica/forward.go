@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/containerd/errdefs"
 
@@ -68,12 +69,18 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 
 // serveTxn commits a forwarded transaction if its sender is authorized.
 func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
-	guard := authz.Guard{Store: rep.Backend(), Active: rep.isActive, Refused: rep.logRefusedWrite}
+	leader, err := asLeader(rep.Backend())
+	if err != nil {
+		return txnReply{}, err
+	}
+
+	guard := authz.Guard{Policy: rep.cfg.Policy, Store: leader, Refused: rep.logRefusedWrite}
+	guard.Alive, guard.Active = rep.active()
 	return replyTo(guard.Txn(ctx, node.ID(rpc.Peer(ctx)), t))
 }
 
 func (rep *Replica) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
-	leader, err := authz.AsLeader(rep.Backend())
+	leader, err := asLeader(rep.Backend())
 	if err != nil {
 		return rangeReply{}, err
 	}
@@ -85,7 +92,13 @@ func (rep *Replica) logRefusedWrite(id node.ID, err error) {
 	rep.log.Warn("refused what a member asked for", "node", id, "name", rep.local.NameOf(id), "err", err)
 }
 
-// isActive reports whether a node is alive and a raft peer. Removing a node drops it from raft first.
-func (rep *Replica) isActive(id node.ID) bool {
-	return rep.peers.Alive(id) && rep.IsPeer(id)
+// active returns the nodes that are alive, and which of them are raft's peers. Removing a node drops it from raft first.
+func (rep *Replica) active() (alive map[node.ID]node.Node, peers map[node.ID]bool) {
+	alive, peers = rep.local.Known(), map[node.ID]bool{}
+	maps.DeleteFunc(alive, func(id node.ID, _ node.Node) bool { return !rep.peers.Alive(id) })
+
+	for _, p := range rep.Configuration() {
+		_, peers[node.ID(p.ID)] = alive[node.ID(p.ID)]
+	}
+	return alive, peers
 }

@@ -77,9 +77,13 @@ func (rep *Replica) Stopped() error {
 	return nil
 }
 
-// LeaderElsewhere asks the live members for a leader that this host cannot reach.
+// LeaderElsewhere asks the live managers for a leader that this host cannot reach.
 func (rep *Replica) LeaderElsewhere(ctx context.Context) (who, how string, ok bool) {
 	for id, r := range rep.askLive(ctx, callTimeout) {
+		if !rep.local.IsManager(id) {
+			continue
+		}
+
 		switch leader := node.ID(r.Leader); leader {
 		case "", rep.local.Self().ID:
 		case id:

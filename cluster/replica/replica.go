@@ -1,9 +1,10 @@
-// Package replica keeps this host's copy of the cluster's store, fed by raft or by an external store. It forwards
-// requests to the leader, and serves them while this host leads.
+// Package replica keeps this host's copy of the cluster's store, fed by raft, by an external store or, on a worker,
+// by a manager. It forwards requests to the leader, and serves them while this host leads.
 package replica
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"os"
@@ -11,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/connqueue"
 	"github.com/minictl/minictl/cluster/local"
-	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/raft"
 	"github.com/minictl/minictl/cluster/statedir"
@@ -24,7 +25,8 @@ import (
 // Config configures a Replica.
 type Config struct {
 	Log      *slog.Logger
-	External *External // nil for raft
+	External *External    // nil for raft
+	Policy   authz.Policy // for other members' transactions
 }
 
 // Replica is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
@@ -52,11 +54,11 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}
-	if err := rep.chooseStore(ctx); err != nil {
+	if err := errors.Join(rep.Erase(), rep.chooseStore(ctx)); err != nil {
 		return nil, err
 	}
 
-	if rep.backend, rep.streams, err = rep.openBackend(ctx, host.Self().ID, !host.Clustered()); err != nil {
+	if rep.backend, rep.streams, err = rep.openBackend(ctx, host.State().Feed, !host.Clustered()); err != nil {
 		return nil, err
 	}
 	rep.store = stable.New(rep.backend, rep.awaitLearner)
@@ -74,8 +76,16 @@ func (rep *Replica) Backend() Backend {
 	return rep.backend
 }
 
-func (rep *Replica) openBackend(ctx context.Context, id node.ID, bootstrap bool) (Backend, *streams, error) {
-	s := &streams{peers: rep.peers, incoming: connqueue.New(&net.TCPAddr{})}
+func (rep *Replica) openBackend(ctx context.Context, worker, bootstrap bool) (Backend, *streams, error) {
+	id := rep.local.Self().ID
+	s := &streams{local: rep.local, peers: rep.peers, incoming: connqueue.New(&net.TCPAddr{})}
+
+	if worker {
+		s.incoming.Close() // raft's connections are turned away
+		rep.setOpened()
+		b, err := rep.openFeed()
+		return b, s, err
+	}
 	if rep.local.State().Store != "" {
 		b, err := rep.openExternal(id)
 		return b, s, err
@@ -89,10 +99,14 @@ func (rep *Replica) openBackend(ctx context.Context, id node.ID, bootstrap bool)
 		return nil, nil, err
 	}
 
-	rep.mu.Lock()
-	rep.opened = time.Now()
-	rep.mu.Unlock()
+	rep.setOpened()
 	return b, s, nil
+}
+
+func (rep *Replica) setOpened() {
+	rep.mu.Lock()
+	defer rep.mu.Unlock()
+	rep.opened = time.Now()
 }
 
 // CloseBackend closes the backend so that it can be replaced. Until Reopen, the store only serves local reads.
@@ -105,7 +119,7 @@ func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
 		return err
 	}
 
-	b, s, err := rep.openBackend(ctx, rep.local.Self().ID, bootstrap)
+	b, s, err := rep.openBackend(ctx, rep.local.State().Feed, bootstrap)
 	if err != nil {
 		return err
 	}
@@ -143,7 +157,7 @@ func (rep *Replica) finishEpoch(ctx context.Context) error {
 }
 
 func (rep *Replica) dropReplica() error {
-	if err := os.RemoveAll(rep.local.Dir().Raft()); err != nil {
+	if err := errors.Join(os.RemoveAll(rep.local.Dir().Raft()), statedir.RemoveFile(rep.local.Dir().Feed())); err != nil {
 		return err
 	}
 	// If this fails, the replica is dropped again next time. That is harmless, because it is still empty.

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -61,7 +62,9 @@ func (rep *Replica) ReconcileVoters(ctx context.Context) {
 		rep.log.Warn("cannot read the node table", "err", err)
 		return
 	}
-	g.Reconcile(ctx, node.DecodeAll(pairs, rep.log))
+	managers := node.DecodeAll(pairs, rep.log)
+	maps.DeleteFunc(managers, func(_ node.ID, n node.Node) bool { return n.IsWorker() })
+	g.Reconcile(ctx, managers)
 }
 
 // PauseVoters keeps ReconcileVoters from undoing what a leaving host does, until resume is called.
@@ -70,10 +73,18 @@ func (rep *Replica) PauseVoters() (resume func()) {
 	return func() { rep.votersPaused.Store(false) }
 }
 
+// RemovePeer drops a node from raft.
+func (rep *Replica) RemovePeer(ctx context.Context, id node.ID) error {
+	_, err := rep.onLeader(ctx, callRemove, memberRequest{ID: id}, rep.removePeer)
+	return err
+}
+
 // RemoveNode drops a node from raft, and then from the store.
 func (rep *Replica) RemoveNode(ctx context.Context, id node.ID) error {
-	if _, err := rep.onLeader(ctx, callRemove, memberRequest{ID: id}, rep.removePeer); err != nil {
-		return err
+	if !rep.local.IsWorker(id) { // removing a peer demotes the voters that are slow to answer
+		if err := rep.RemovePeer(ctx, id); err != nil {
+			return err
+		}
 	}
 	return node.Remove(ctx, rep.store, id)
 }
@@ -110,10 +121,12 @@ func (rep *Replica) onLeader(
 // addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
 func (rep *Replica) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
 	b := rep.Backend()
-	if _, ok, err := store.Get(ctx, b, node.Key(id), true); err != nil { // fresh: a new leader may not have applied it yet
+	var n node.Node
+	if _, err := store.GetJSON(ctx, b, node.Key(id), true, &n); err != nil { // fresh: a new leader may not have applied it yet
 		return appliedBody{}, err
-	} else if !ok {
-		return appliedBody{}, fmt.Errorf("node %s has not been admitted: %w", id, errdefs.ErrFailedPrecondition)
+	}
+	if n.ID != id || n.IsWorker() {
+		return appliedBody{}, fmt.Errorf("node %s has not been admitted as a manager: %w", id, errdefs.ErrFailedPrecondition)
 	}
 
 	// Raft dials the node at once, so its address must be in the node table.

@@ -46,14 +46,12 @@ func (rep *Replica) serveYield(ctx context.Context, t store.Txn) (txnReply, erro
 		return txnReply{}, fmt.Errorf("yield: this host does not hand over addresses: %w", errdefs.ErrNotImplemented)
 	}
 
-	asker := node.ID(rpc.Peer(ctx))
-	if err := authz.CheckYield(asker, t); err != nil {
-		rep.logRefusedWrite(asker, err)
+	asker, member, err := authz.Membership(ctx, rep.Backend(), node.ID(rpc.Peer(ctx))) // a removed node's address would never be freed
+	if err != nil {
 		return txnReply{}, err
 	}
-
-	member, err := authz.Membership(ctx, rep.Backend(), asker, false) // an address claimed by a removed node would never be freed
-	if err != nil {
+	if err := authz.CheckYield(asker, t); err != nil {
+		rep.logRefusedWrite(asker.ID, err)
 		return txnReply{}, err
 	}
 

@@ -36,15 +36,18 @@ type Server struct {
 	http    *http.Server
 	body    int64 // bytes of the largest request
 	streams streamCount
+	allow   func(peer, name string) error
+	calls   []string
 	done    chan struct{}
 }
 
 type peerKey struct{}
 
-// NewServer returns a server without calls. peer returns the node ID at the other end of a connection.
-func NewServer(peer func(net.Conn) string, log *slog.Logger) *Server {
+// NewServer returns a server without calls. peer returns the node ID at the other end of a connection. allow is
+// asked before every call, because a peer's rights can change while its connection is open.
+func NewServer(peer func(net.Conn) string, allow func(peer, name string) error, log *slog.Logger) *Server {
 	mux := http.NewServeMux()
-	return &Server{mux: mux, body: maxBody, done: make(chan struct{}), http: &http.Server{
+	return &Server{mux: mux, allow: allow, body: maxBody, done: make(chan struct{}), http: &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug), // broken connections, nothing else
@@ -68,7 +71,13 @@ func Peer(ctx context.Context) string {
 
 // Handle registers fn under a call's name, before Serve.
 func Handle[Req, Resp any](s *Server, name string, fn func(context.Context, Req) (Resp, error)) {
+	s.calls = append(s.calls, name)
 	s.mux.HandleFunc("POST "+pathPrefix+name, func(w http.ResponseWriter, r *http.Request) {
+		if err := s.allow(Peer(r.Context()), name); err != nil {
+			respond(w, http.StatusForbidden, toError(err))
+			return
+		}
+
 		var req Req
 		b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, s.body))
 		if err == nil {
@@ -87,6 +96,9 @@ func Handle[Req, Resp any](s *Server, name string, fn func(context.Context, Req)
 		respond(w, http.StatusOK, resp)
 	})
 }
+
+// Calls returns the names of the registered calls.
+func (s *Server) Calls() []string { return s.calls }
 
 func respond(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)

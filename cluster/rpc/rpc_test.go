@@ -28,7 +28,7 @@ func serve(t *testing.T, ask func(context.Context, question) (answer, error)) (*
 		t.Fatal(err)
 	}
 
-	s := NewServer(func(net.Conn) string { return "peer1" }, slog.New(slog.DiscardHandler))
+	s := NewServer(func(net.Conn) string { return "peer1" }, allowAll, slog.New(slog.DiscardHandler))
 	Handle(s, "ask", ask)
 	go s.Serve(l)
 	var dials atomic.Int32
@@ -65,7 +65,7 @@ func TestCallsShareAConnection(t *testing.T) {
 func TestStrangersGetLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &pipes{conns: make(chan net.Conn, 2), done: make(chan struct{})}
-		s := NewServer(func(net.Conn) string { return "" }, slog.New(slog.DiscardHandler)).ForStrangers()
+		s := NewServer(func(net.Conn) string { return "" }, allowAll, slog.New(slog.DiscardHandler)).ForStrangers()
 		Handle(s, "ask", func(_ context.Context, q question) (answer, error) { return answer{Text: q.Text}, nil })
 		go s.Serve(l)
 		c := NewClient(func(context.Context, string) (net.Conn, error) { return l.dial(), nil })
@@ -170,3 +170,5 @@ func FuzzDecodeError(f *testing.F) {
 		}
 	})
 }
+
+func allowAll(string, string) error { return nil }

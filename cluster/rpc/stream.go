@@ -29,6 +29,7 @@ const (
 type StreamFunc func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error)
 
 // HandleStreams registers the handler of all streams, before Serve. fn is a StreamFunc that also gets the stream's name.
+// It must authorize the caller itself.
 func HandleStreams(s *Server, fn func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error)) {
 	s.mux.HandleFunc("POST "+pathPrefix+"stream/{name...}", func(w http.ResponseWriter, r *http.Request) {
 		name := r.PathValue("name")

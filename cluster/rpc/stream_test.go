@@ -18,7 +18,7 @@ import (
 func streamFrom(t *testing.T, fn StreamFunc) *Client {
 	t.Helper()
 	l := &pipes{conns: make(chan net.Conn, maxStreams+2), done: make(chan struct{})}
-	s := NewServer(func(net.Conn) string { return "peer1" }, slog.New(slog.DiscardHandler))
+	s := NewServer(func(net.Conn) string { return "peer1" }, allowAll, slog.New(slog.DiscardHandler))
 	HandleStreams(s, func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error) {
 		if name != "bytes" {
 			return nil, errdefs.ErrNotImplemented

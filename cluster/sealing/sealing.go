@@ -1,7 +1,9 @@
-// Package sealing encrypts secrets for the store with keys that all members share.
+// Package sealing encrypts secrets for the store with keys that all managers share.
 //
-// The keys never enter the store: members exchange them directly and keep them in a keyring. The store only names the
-// key in use. That entry is deleted when a node is removed, so the next secret gets a key that the node never had.
+// The keys never enter the store: managers exchange them directly and keep them in a keyring. The store only names the
+// key in use. That entry is deleted when a manager goes, so the next secret gets a key that the node never had.
+//
+// A worker has none of them. It gets its tasks' secrets sealed with a key of its own.
 package sealing
 
 import (
@@ -28,10 +30,12 @@ const (
 
 // Members gives access to the other members.
 type Members interface {
-	// Known returns the node table.
-	Known() map[node.ID]node.Node
-	// Live returns the other members that are alive.
-	Live() []node.Node
+	// Self returns this host's record.
+	Self() node.Node
+	// SecretsKey returns this host's own key.
+	SecretsKey() (keyring.Key, error)
+	// LiveManagers returns the other managers that are alive.
+	LiveManagers() []node.Node
 	// Client returns the RPC client, or nil while this host is not listening.
 	Client() *rpc.Client
 }
@@ -42,17 +46,18 @@ type Sealer struct {
 	store   store.Store
 	members Members
 	log     *slog.Logger
+	missed  chan struct{}
 }
 
 // New returns a Sealer that keeps its keys in ring.
 func New(ring *keyring.Ring, s store.Store, members Members, log *slog.Logger) *Sealer {
-	return &Sealer{ring: ring, store: s, members: members, log: log}
+	return &Sealer{ring: ring, store: s, members: members, log: log, missed: make(chan struct{}, 1)}
 }
 
 // Register adds the key exchange call to srv.
 func (s *Sealer) Register(srv *rpc.Server) { rpc.Handle(srv, callExchange, s.serveExchange) }
 
-// Seal encrypts a secret for storage in the store. Any member can decrypt it with Open.
+// Seal encrypts a secret for storage in the store. Any manager can decrypt it with Open.
 func (s *Sealer) Seal(ctx context.Context, plain []byte) ([]byte, error) {
 	key, err := s.currentKey(ctx, false)
 	if err != nil {
@@ -67,11 +72,15 @@ const (
 	openPause = 500 * time.Millisecond
 )
 
-// Open decrypts the result of Seal. If this host lacks the key, it asks the live members.
+// Open decrypts the result of Seal. If this host lacks the key, it asks the live managers.
 func (s *Sealer) Open(ctx context.Context, sealed []byte) ([]byte, error) {
 	id, err := keyring.KeyOf(sealed)
 	if err != nil {
 		return nil, err
+	}
+
+	if own, err := s.members.SecretsKey(); err == nil && own.ID() == id {
+		return own.Open(sealed)
 	}
 
 	key, ok := s.ring.Key(id)
@@ -154,20 +163,20 @@ type keySet struct {
 	Keys []keyring.Key `json:"keys"`
 }
 
-func (s *Sealer) serveExchange(ctx context.Context, r keySet) (keySet, error) {
-	peer := rpc.Peer(ctx)
-	if _, member := s.members.Known()[node.ID(peer)]; !member { // a removed node's connections stay open briefly
-		return keySet{}, fmt.Errorf("node %s is no member: %w", peer, errdefs.ErrPermissionDenied)
+func (s *Sealer) serveExchange(_ context.Context, r keySet) (keySet, error) {
+	if s.members.Self().IsWorker() { // the caller has not heard of the demotion yet
+		return keySet{}, fmt.Errorf("this host is a worker, and keeps no keys: %w", errdefs.ErrFailedPrecondition)
 	}
+
 	err := s.ring.Add(r.Keys...)
 	return keySet{s.ring.Keys()}, err
 }
 
-// Exchange sends this host's keys to all live members and adds theirs. Failures are only logged, because older
+// Exchange sends this host's keys to all live managers and adds theirs. Failures are only logged, because older
 // releases lack the call.
 func (s *Sealer) Exchange(ctx context.Context) {
 	client := s.members.Client()
-	if client == nil {
+	if client == nil || s.members.Self().IsWorker() {
 		return
 	}
 
@@ -175,7 +184,7 @@ func (s *Sealer) Exchange(ctx context.Context) {
 	defer cancel()
 
 	var wg sync.WaitGroup
-	for _, n := range s.members.Live() {
+	for _, n := range s.members.LiveManagers() {
 		wg.Go(func() {
 			r, err := rpc.Call[keySet, keySet](ctx, client, string(n.ID), callExchange, keySet{s.ring.Keys()}, true)
 			if err == nil {

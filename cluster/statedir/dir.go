@@ -34,6 +34,9 @@ func (d Dir) Raft() string { return d.join("raft") }
 // ExternalReplica returns the path of the replica of an external store; see package journal.
 func (d Dir) ExternalReplica() string { return d.join("store.json") }
 
+// Feed returns the path of a worker's share of the store; see package feed.
+func (d Dir) Feed() string { return d.join("feed.json") }
+
 // Keyring returns the path of the keys that seal secrets; see package keyring.
 func (d Dir) Keyring() string { return d.join("sealing.json") }
 
@@ -84,6 +87,7 @@ func (d Dir) Reset() (State, error) {
 	err := errors.Join(
 		os.RemoveAll(d.Raft()),
 		RemoveFile(d.ExternalReplica()),
+		RemoveFile(d.Feed()),
 		identity.Remove(d.Identity()),
 		RemoveFile(d.OwnRecords()),
 		RemoveFile(d.RemoteRecords()),

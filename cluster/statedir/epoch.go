@@ -27,7 +27,7 @@ func (st State) Fence() transport.Fence {
 // NextEpoch returns the state after a takeover.
 func (st State) NextEpoch() State {
 	st.Past = AddEpochs(st.Past, st.Epoch)
-	st.Epoch = EpochAfter(st.Epoch)
+	st.Epoch, st.NodesRev = EpochAfter(st.Epoch), 0
 	return st
 }
 

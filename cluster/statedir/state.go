@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // Version is the format version of cluster.json.
@@ -25,6 +26,7 @@ type State struct {
 	Past        []string    `json:"past,omitempty"` // epochs before this one, see transport.Fence
 	Clustered   bool        `json:"clustered"`
 	Store       string      `json:"store,omitempty"`      // address of the external store; empty: raft
+	Feed        bool        `json:"feed,omitempty"`       // the store is a worker's feed; follows Self.Role
 	Reset       bool        `json:"reset,omitempty"`      // a reset is in progress; Load completes it
 	Leaving     bool        `json:"leaving,omitempty"`    // a Leave is in progress and may have been announced
 	Recovering  bool        `json:"recovering,omitempty"` // a takeover is in progress: make this replica the only voter
@@ -39,6 +41,10 @@ type State struct {
 	Interfaces map[netip.Addr]string `json:"interfaces,omitempty"`
 	Keys       [][]byte              `json:"keys,omitempty"`  // gossip keys, needed before the store is available
 	Nodes      []node.Node           `json:"nodes,omitempty"` // known members, including this host
+
+	// NodesRev is the revision at which Nodes was read. An older table is ignored, or replaying the log would give a demoted
+	// node its rights back for a moment.
+	NodesRev store.Revision `json:"nodesRev,omitempty"`
 }
 
 func freshState() State {

@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/transport"
 )
 
 // Host is the local member.
@@ -116,9 +115,9 @@ func (l *Ledger) Accept(ctx context.Context, id node.ID) error {
 	})
 }
 
-// Readmit records that peer has rejoined and marks its epochs as past, so that hosts still in them rejoin too. It
-// returns all past epochs.
-func (l *Ledger) Readmit(ctx context.Context, peer node.ID, theirs transport.Fence) ([]string, error) {
+// Readmit records that peer has rejoined and marks the epochs that it leaves as past, so that hosts still in them
+// rejoin too. It returns all past epochs.
+func (l *Ledger) Readmit(ctx context.Context, peer node.ID, left []string) ([]string, error) {
 	var past []string
 	err := l.update(ctx, l.host.State().Epoch, func(t *Record, txn *store.Txn) (bool, error) {
 		past = nil
@@ -127,7 +126,7 @@ func (l *Ledger) Readmit(ctx context.Context, peer node.ID, theirs transport.Fen
 			return false, err
 		}
 
-		past = statedir.AddEpochs(statedir.AddEpochs(past, theirs.Past...), theirs.Epoch)
+		past = statedir.AddEpochs(past, left...)
 		t.Missing = slices.DeleteFunc(t.Missing, func(id node.ID) bool { return id == peer })
 		if !slices.Contains(t.Settling, peer) {
 			t.Settling = append(t.Settling, peer)

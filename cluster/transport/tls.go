@@ -93,7 +93,7 @@ func pool(cred *identity.Credentials) *x509.CertPool {
 }
 
 // checkKey verifies that the peer's key belongs to node id. The name in its certificate is not enough, because every
-// member, including removed ones, has had the CA's key.
+// manager, including removed and demoted ones, has had the CA's key.
 func checkKey(s tls.ConnectionState, id string) error {
 	got, err := identity.IDOf(s.PeerCertificates[0].PublicKey)
 	if err != nil {

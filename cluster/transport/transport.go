@@ -84,8 +84,9 @@ type Transport struct {
 // Conn is a connection to the authenticated node Peer. Peer is empty for a joining host.
 type Conn struct {
 	*tls.Conn
-	Peer  string
-	owner *Transport
+	Peer     string
+	protocol Protocol
+	owner    *Transport
 }
 
 // Close closes the connection and forgets it.
@@ -205,8 +206,8 @@ func (t *Transport) serve(conn net.Conn) {
 	}
 
 	state := tc.ConnectionState()
-	c := &Conn{Conn: tc, owner: t}
 	p := Protocol(state.NegotiatedProtocol)
+	c := &Conn{Conn: tc, protocol: p, owner: t}
 	if p != Join {
 		c.Peer, _ = identity.IDOf(state.PeerCertificates[0].PublicKey) // verified by the handshake
 		if err := t.admit(ctx, c, p); err != nil {
@@ -284,7 +285,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	}
 
 	setKeepAlive(conn)
-	c := &Conn{Conn: tls.Client(conn, t.clientConfig(id, p)), Peer: id, owner: t}
+	c := &Conn{Conn: tls.Client(conn, t.clientConfig(id, p)), Peer: id, protocol: p, owner: t}
 	if err := c.HandshakeContext(ctx); err != nil {
 		conn.Close()
 		if err = otherRelease(p, err); !errdefs.IsNotImplemented(err) {
@@ -367,12 +368,13 @@ func (t *Transport) adopt(c *Conn) bool {
 	return !t.closed
 }
 
-// Drop closes all connections with a node: it has left, or its host is dead and they would only time out.
-func (t *Transport) Drop(id string) {
+// Drop closes all connections with a node: it has left, or its host is dead and they would only time out. With
+// protocols, it closes only theirs.
+func (t *Transport) Drop(id string, only ...Protocol) {
 	t.mu.Lock()
 	var drop []*Conn
 	for c := range t.conns {
-		if c.Peer == id {
+		if c.Peer == id && (len(only) == 0 || slices.Contains(only, c.protocol)) {
 			drop = append(drop, c)
 		}
 	}

@@ -8,8 +8,10 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // CallRenew names the call that ServeRenew handles. It belongs on transport.Renew, which needs no valid certificate.
@@ -52,11 +54,24 @@ func (m *Manager) Refresh(
 	return next, s.roots.Generation, nil
 }
 
-// RenewRequest is sent by a member whose certificate is no longer trusted. Both ends are authenticated by the keys from
-// which their IDs derive, not by the CA.
+// Outdated reports whether a worker, which cannot sign for itself, must ask a manager for new credentials.
+func (m *Manager) Outdated(ctx context.Context, cred *identity.Credentials) bool {
+	var roots struct{ Generation uint64 }
+	_, _ = store.GetJSON(ctx, m.store, keyspace.Roots, false, &roots) // a local read cannot fail
+	return cred.Due(m.now()) || roots.Generation > m.host.State().Authority
+}
+
+// RenewRequest is sent by a worker, or by a manager whose certificate is no longer trusted. Both ends are authenticated
+// by the keys from which their IDs derive, not by the CA.
 type RenewRequest struct {
 	Request    []byte `json:"request"` // certificate request, PKCS #10
 	Generation uint64 `json:"generation"`
+	Due        bool   `json:"due,omitempty"` // the certificate expires soon, so the same generation will do
+}
+
+// accepts reports whether credentials of a generation are of use to the sender.
+func (r RenewRequest) accepts(generation uint64) bool {
+	return generation > r.Generation || r.Due && generation == r.Generation
 }
 
 // RenewReply holds a new certificate and the current CAs and gossip keys.
@@ -67,9 +82,9 @@ type RenewReply struct {
 	Keys        [][]byte `json:"keys"`
 }
 
-// Credentials checks the reply and returns the credentials in it. own is the generation that this host has.
-func (r RenewReply) Credentials(key *identity.Node, own uint64) (*identity.Credentials, error) {
-	if r.Roots.Generation <= own || len(r.Keys) == 0 {
+// Credentials checks the reply to a request and returns the credentials in it.
+func (r RenewReply) Credentials(key *identity.Node, to RenewRequest) (*identity.Credentials, error) {
+	if !to.accepts(r.Roots.Generation) || len(r.Keys) == 0 {
 		return nil, fmt.Errorf("the member's answer is incomplete: %w", errdefs.ErrInvalidArgument)
 	}
 	cred, err := key.Credentials(r.Certificate, r.Authority)
@@ -79,13 +94,13 @@ func (r RenewReply) Credentials(key *identity.Node, own uint64) (*identity.Crede
 	return cred.Accepting(r.Roots.Roots)
 }
 
-// ServeRenew issues a certificate from the current CA to a member that missed a rotation.
+// ServeRenew issues a certificate from the current CA to a worker, or to a manager that missed a rotation.
 func (m *Manager) ServeRenew(ctx context.Context, r RenewRequest) (RenewReply, error) {
 	s, err := m.readSecrets(ctx, false)
 	if err != nil {
 		return RenewReply{}, err
 	}
-	if s.roots.Generation <= r.Generation {
+	if !r.accepts(s.roots.Generation) {
 		return RenewReply{}, fmt.Errorf("renew certificate: this host knows no newer authority: %w", errdefs.ErrFailedPrecondition)
 	}
 

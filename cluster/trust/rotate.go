@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
 )
@@ -35,7 +36,13 @@ func (m *Manager) RotateAuthority(ctx context.Context) error {
 		}
 
 		// Revoke the tokens: an old secret could be combined with the new CA's digest.
-		err = m.apply(ctx, step{cond: s.authority, del: []store.Op{{Key: keyspace.TokenPrefix, Prefix: true}}, put: map[string]any{
+		del, err := RevokeTokens(ctx, m.store, node.Manager)
+		if err != nil {
+			return fmt.Errorf("rotate authority: %w", err)
+		}
+
+		del = append(del, store.Op{Key: keyspace.Exposed, Delete: true})
+		err = m.apply(ctx, step{cond: s.authority, del: del, put: map[string]any{
 			keyspace.NextCA: next, keyspace.Roots: s.roots.after(append(slices.Clone(accepted), next.Cert.Raw)),
 		}})
 		if err == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -19,30 +20,40 @@ type StoredToken struct {
 	Expires time.Time `json:"expires"`
 }
 
-// Token returns a join token and its expiry. If rotate is set or no valid token exists, it creates one that lasts 24
-// hours and revokes all others.
-func (m *Manager) Token(ctx context.Context, rotate bool) (string, time.Time, error) {
+// tokenPrefix returns where a role's tokens are stored.
+func tokenPrefix(role node.Role) string {
+	if role == node.Worker {
+		return keyspace.WorkerTokenPrefix
+	}
+	return keyspace.TokenPrefix
+}
+
+// Token returns a role's join token and its expiry. If rotate is set or no valid token exists, it creates one that lasts 24
+// hours and revokes the role's others.
+func (m *Manager) Token(ctx context.Context, role node.Role, rotate bool) (string, time.Time, error) {
 	cred := m.host.Credentials()
 	if cred == nil {
 		return "", time.Time{}, fmt.Errorf("get join token: nobody can join this host's cluster of one: run `minictl cluster init` first: %w",
 			errdefs.ErrFailedPrecondition)
 	}
 
-	if !rotate {
-		tokens, err := m.tokens(ctx)
-		if err != nil {
-			return "", time.Time{}, err
+	tokens, err := m.tokens(ctx, role)
+	if err != nil {
+		return "", time.Time{}, err
+	}
+
+	var best identity.Token
+	var revoke []store.Op // key by key, to spare a token that another manager is handing out just now
+	for _, t := range tokens {
+		revoke = append(revoke, store.Op{Key: tokenPrefix(role) + t.ID(), Delete: true})
+		if t.Expires.After(best.Expires) {
+			best = t
 		}
-		var best identity.Token
-		for _, t := range tokens {
-			if t.Expires.After(best.Expires) {
-				best = t
-			}
-		}
-		if best.CheckExpiry(m.now()) == nil {
-			best.Digest = identity.Digest(cred.CA)
-			return best.String(), best.Expires, nil
-		}
+	}
+
+	if !rotate && best.CheckExpiry(m.now()) == nil {
+		best.Digest = identity.Digest(cred.CA)
+		return best.String(), best.Expires, nil
 	}
 
 	t, err := identity.NewToken(cred.CA, m.now().Add(identity.TokenLifetime))
@@ -50,39 +61,36 @@ func (m *Manager) Token(ctx context.Context, rotate bool) (string, time.Time, er
 		return "", time.Time{}, err
 	}
 
-	b, err := json.Marshal(StoredToken{Secret: t.Secret, Expires: t.Expires})
-	if err != nil {
-		return "", time.Time{}, err
-	}
-
-	if _, err := m.store.Txn(ctx, store.Txn{Then: []store.Op{
-		{Key: keyspace.TokenPrefix, Prefix: true},
-		{Key: keyspace.TokenPrefix + t.ID(), Value: b},
-	}}); err != nil {
+	stored := map[string]any{tokenPrefix(role) + t.ID(): StoredToken{Secret: t.Secret, Expires: t.Expires}}
+	if err := store.PutJSON(ctx, m.store, nil, stored, revoke...); err != nil {
 		return "", time.Time{}, fmt.Errorf("make join token: %w", err)
 	}
 	return t.String(), t.Expires, nil
 }
 
-// CheckToken returns an error unless secret belongs to a valid join token.
-func (m *Manager) CheckToken(ctx context.Context, secret string) error {
-	tokens, err := m.tokens(ctx)
-	if err != nil {
-		return fmt.Errorf("check join token: %w", err)
-	}
-	for _, t := range tokens {
-		if t.SecretIs(secret) {
-			return t.CheckExpiry(m.now())
+// CheckToken returns the role of the valid join token that secret belongs to.
+func (m *Manager) CheckToken(ctx context.Context, secret string) (node.Role, error) {
+	for _, role := range []node.Role{node.Manager, node.Worker} {
+		tokens, err := m.tokens(ctx, role)
+		if err != nil {
+			return "", fmt.Errorf("check join token: %w", err)
+		}
+
+		for _, t := range tokens {
+			if t.SecretIs(secret) {
+				return role, t.CheckExpiry(m.now())
+			}
 		}
 	}
-	return fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: "+
+
+	return "", fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: "+
 		"run `minictl cluster token` on a member for the present one: %w",
 		errdefs.ErrPermissionDenied)
 }
 
-// tokens returns all stored tokens, without their digest.
-func (m *Manager) tokens(ctx context.Context) ([]identity.Token, error) {
-	pairs, _, err := m.store.Range(ctx, keyspace.TokenPrefix, true)
+// tokens returns a role's stored tokens, without their digest.
+func (m *Manager) tokens(ctx context.Context, role node.Role) ([]identity.Token, error) {
+	pairs, _, err := m.store.Range(ctx, tokenPrefix(role), true)
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ type Group struct {
 	Log    *slog.Logger
 }
 
-// Reconcile takes one step toward the configuration that nodes, the store's node table, calls for. The leader calls it
+// Reconcile takes one step toward the configuration that nodes, the store's managers, calls for. The leader calls it
 // periodically, so failures are only logged.
 func (g Group) Reconcile(ctx context.Context, nodes map[node.ID]node.Node) {
 	if err := g.reconcilePeers(ctx, nodes); err != nil {

@@ -103,7 +103,7 @@ func (m *inProcess) open(n int) (err error) {
 			if err := c.Membership.Init(ctx, o); err != nil {
 				return err
 			}
-			if token, _, err = c.Trust.Token(ctx, false); err != nil {
+			if token, _, err = c.Trust.Token(ctx, cluster.Manager, false); err != nil {
 				return err
 			}
 			continue

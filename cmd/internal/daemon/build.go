@@ -109,6 +109,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Version:   d.cfg.Version,
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
+		Policy:    policy(),
 		Step:      failpoint.Hit,
 	})
 	if err == nil {

@@ -2,6 +2,7 @@
 // that run them together in simulated clusters.
 //
 //	object       the stored objects (services, tasks, secrets, configs) and who may write them
+//	access       what a worker may know and change of them
 //	control      docker's API for those objects: validates requests and writes them to the store
 //	schedule     chooses a task's host; pure
 //	bind         ties replicas to their local volumes; pure

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/access"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/files"
@@ -63,7 +64,8 @@ func newHost(s *simulation, index int, dir string) *host {
 		containers: map[string]*box{},
 	}
 	h.cfg = cluster.Config{
-		Dir: filepath.Join(dir, fmt.Sprint(index)), Name: fmt.Sprint("host", index+1), Version: "test", Log: s.log(index), Wire: s.net.Wire(h.addr.Addr()),
+		Policy: access.Policy(),
+		Dir:    filepath.Join(dir, fmt.Sprint(index)), Name: fmt.Sprint("host", index+1), Version: "test", Log: s.log(index), Wire: s.net.Wire(h.addr.Addr()),
 	}
 	return h
 }

@@ -124,7 +124,7 @@ func (s *simulation) begin() {
 	must(first.cluster.Membership.Init(ctx, cluster.InitOptions{Advertise: first.addr, MTU: 1500}))
 
 	for _, h := range s.hosts[1:] {
-		token, _, err := first.cluster.Trust.Token(ctx, false)
+		token, _, err := first.cluster.Trust.Token(ctx, cluster.Manager, false)
 		must(err)
 		must(h.cluster.Membership.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
 	}

@@ -64,7 +64,7 @@ func (s *swarmHost) RotateAuthority(context.Context) error {
 	return nil
 }
 
-func (s *swarmHost) Token(context.Context, bool) (string, time.Time, error) {
+func (s *swarmHost) Token(context.Context, cluster.Role, bool) (string, time.Time, error) {
 	return "T", time.Time{}, nil
 }
 func (s *swarmHost) Authority(context.Context) (*x509.Certificate, error) { return nil, nil }

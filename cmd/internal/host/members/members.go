@@ -65,7 +65,7 @@ type Recovery interface {
 
 // Trust manages the cluster's certificate authority and join tokens.
 type Trust interface {
-	Token(ctx context.Context, rotate bool) (string, time.Time, error)
+	Token(ctx context.Context, role cluster.Role, rotate bool) (string, time.Time, error)
 	Authority(ctx context.Context) (*x509.Certificate, error)
 	RotateAuthority(ctx context.Context) error
 	FinishRotation(ctx context.Context) error

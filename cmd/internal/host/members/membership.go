@@ -177,7 +177,7 @@ func (ms *Members) ClusterToken(ctx context.Context, rotate bool) (t api.Cluster
 			"minictl cluster init opens it")
 	}
 
-	t.Token, t.Expires, err = ms.cfg.Trust.Token(ctx, rotate)
+	t.Token, t.Expires, err = ms.cfg.Trust.Token(ctx, cluster.Manager, rotate)
 	if errdefs.IsUnavailable(err) {
 		return t, ms.cfg.Quorum.Explain("get join token", err)
 	}

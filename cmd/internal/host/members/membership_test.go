@@ -199,7 +199,7 @@ func TestLeaveStopsAtOnce(t *testing.T) {
 // mute has no leader to ask for a token.
 type mute struct{ *hosttest.Cluster }
 
-func (mute) Token(context.Context, bool) (string, time.Time, error) {
+func (mute) Token(context.Context, cluster.Role, bool) (string, time.Time, error) {
 	return "", time.Time{}, fmt.Errorf("read token/: no leader: no majority of the voters 15ew2geu: %w", errdefs.ErrUnavailable)
 }
 

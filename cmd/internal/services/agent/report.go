@@ -61,11 +61,13 @@ func (r *reporter) wake() {
 	}
 }
 
-// forget stops tracking a task.
+// forget stops tracking a task. A status that is still pending would keep a worker's others from being accepted, if the task
+// is another host's by now.
 func (r *reporter) forget(task string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.reported, task)
+	delete(r.pending, task)
 }
 
 // compare resends statuses that the store lost in a takeover or with an abandoned partition. A status must be missing
@@ -131,7 +133,8 @@ func (r *reporter) flush(ctx context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for id, st := range reported {
-			if _, superseded := r.pending[id]; !superseded {
+			_, tracked := r.reported[id]
+			if _, superseded := r.pending[id]; tracked && !superseded {
 				r.pending[id] = st
 			}
 		}

@@ -17,13 +17,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
 
 // keyTerm holds the ID of the host that orchestrates services.
-const keyTerm = "service-leader"
+const keyTerm = keyspace.ServiceLeader
 
 // checkEvery is how often a host polls for a change of leadership.
 const checkEvery = 250 * time.Millisecond

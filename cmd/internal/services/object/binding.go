@@ -13,7 +13,7 @@ import (
 // later than of the task that it applies to.
 const (
 	KeyBinding = keyspace.BindingPrefix // see Binding.Key
-	KeyHold    = "task-hold/"           // see Hold.Key
+	KeyHold    = keyspace.HoldPrefix    // see Hold.Key
 )
 
 // Replica identifies a place in a service. It uses the service's name, which a redeployed stack keeps.

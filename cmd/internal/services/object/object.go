@@ -54,7 +54,7 @@ type Service struct {
 	// a service with what they sent.
 	Inferred []swarm.Platform `json:"inferred,omitempty"`
 
-	// Auth is the X-Registry-Auth value for pulling the image. The API never returns it.
+	// Auth is the X-Registry-Auth value for pulling the image; see OpenAuth. The API never returns it.
 	Auth         string `json:"auth,omitempty"`
 	PreviousAuth string `json:"previousAuth,omitempty"`
 

@@ -7,11 +7,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
 // KeyPorts, followed by a node ID, holds that node's ClosedPorts, if any.
-const KeyPorts = "task-ports/"
+const KeyPorts = keyspace.PortsPrefix
 
 // ClosedPort is an ingress port that one host could not open, because it is in use there.
 type ClosedPort struct {

@@ -10,11 +10,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 )
 
 // KeySettings holds the Settings. It starts with PrefixTasks, so that a View follows it.
-const KeySettings = "task-settings"
+const KeySettings = keyspace.Settings
 
 // DefaultHistory is the number of tasks that docker retains per slot.
 const DefaultHistory = 5

@@ -15,12 +15,12 @@ import (
 // Key prefixes in the store, each followed by an ID.
 const (
 	KeyService = keyspace.ServicePrefix
-	KeyTask    = "task/"
-	KeyStatus  = "task-status/"
+	KeyTask    = keyspace.TaskPrefix
+	KeyStatus  = keyspace.StatusPrefix
 	KeySecret  = keyspace.SecretPrefix
 	KeyConfig  = keyspace.ConfigPrefix
 	// KeyVolumes, followed by a node ID, holds the names of that node's volumes. Older releases know no other report.
-	KeyVolumes = "task-volumes/"
+	KeyVolumes = keyspace.VolumesPrefix
 	// KeyConfigData, followed by a config ID, holds the raw data. Encoded as JSON, the largest config would not fit in
 	// a transaction.
 	KeyConfigData = keyspace.ConfigDataPrefix
@@ -28,7 +28,7 @@ const (
 
 // KeyNames is rewritten by every change to the names of services, secrets or configs, or to published ports. A
 // condition on its revision makes a uniqueness check atomic.
-const KeyNames = "service-names"
+const KeyNames = keyspace.ServiceNames
 
 // Services returns all services from the local replica, or from the leader if fresh is set.
 func Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error) {

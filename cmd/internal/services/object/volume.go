@@ -3,12 +3,13 @@ package object
 import (
 	"context"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
 // KeyStorage, followed by a node ID, holds that node's Storage.
-const KeyStorage = "task-storage/"
+const KeyStorage = keyspace.StoragePrefix
 
 // Storage is a host's report of its named volumes.
 type Storage struct {

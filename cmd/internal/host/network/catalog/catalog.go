@@ -24,7 +24,7 @@ const (
 	KeyPerHost = keyspace.PerHostNetworkPrefix
 	// KeyNetworks is written by every creation and removal of a network.
 	// A transaction that is conditional on its revision has therefore seen all networks.
-	KeyNetworks = "networks"
+	KeyNetworks = keyspace.Networks
 )
 
 // Replica is this host's copy of the cluster's store.

@@ -47,7 +47,7 @@ const (
 func member(args []string) error {
 	ctx, log := context.Background(), slog.New(slog.NewTextHandler(os.Stderr, nil))
 	fw := firewall.New(log)
-	c, err := cluster.Open(ctx, cluster.Config{Dir: "/var/lib/minictl", Name: args[0], Log: log})
+	c, err := cluster.Open(ctx, cluster.Config{Dir: "/var/lib/minictl", Name: args[0], Log: log, Policy: Policy()})
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func member(args []string) error {
 		if err := c.Membership.Init(ctx, o); err != nil {
 			return err
 		}
-		token, _, err := c.Trust.Token(ctx, false)
+		token, _, err := c.Trust.Token(ctx, cluster.Manager, false)
 		if err != nil {
 			return err
 		}

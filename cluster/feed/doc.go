@@ -1,0 +1,13 @@
+// Package feed is the store of a worker: a filtered copy that a manager keeps up to date.
+//
+// The Server on each manager passes its replica through an authz.View and streams the differences. That stream is the only
+// way in which stored data reaches a worker. A fresh read asks the leader for its revision, and waits until the stream has
+// delivered that. Writes go to the leader, which authorizes them.
+//
+// The Follower on a worker reads the leader's stream, whose heartbeats tell it that the leader is there. With an external
+// store every manager counts as a leader. When the stream ends it asks all managers who leads. If none does, or none that it
+// reaches, it fetches the newest state that any of them has.
+//
+// The copy is saved in a file, so that tasks come back after a reboot without a manager. Secrets in it are sealed with a key
+// of the worker's own.
+package feed

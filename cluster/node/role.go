@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Role says how far a node is trusted. Its join token chooses it, and only an operator changes it.
+type Role string
+
+// The roles. A node that joined under an earlier release has none until the leader records one; see Member.Inherited.
+const (
+	Manager Role = "manager" // has the whole store and all keys, and may vote
+	Worker  Role = "worker"  // has only what its own tasks need
+
+	// TrustedWorker is a learner from before there were roles. Docker's API called it a worker and constraints may rely on
+	// that, so it keeps the name. It has every right of a manager.
+	TrustedWorker Role = "trusted-worker"
+)
+
+// protocolRoles is the first value of Node.Protocol. It stands for roles and for sealed registry credentials.
+const protocolRoles = 1
+
+// IsWorker reports whether the node lacks a manager's rights.
+func (n Node) IsWorker() bool { return n.Role == Worker }
+
+// KnowsRoles reports whether the node's release keeps workers to their rights.
+func (n Node) KnowsRoles() bool { return n.Protocol >= protocolRoles }
+
+// Inherited returns the member's role or, if it has none, the one that earlier releases showed for it.
+func (m Member) Inherited() Role {
+	switch {
+	case m.Role != "":
+		return m.Role
+	case m.Voter || m.Witness:
+		return Manager
+	}
+	return TrustedWorker
+}
+
+// Outdated returns the sorted names of the managers that do not know roles. They would treat a worker as one of their own.
+func Outdated(nodes map[ID]Node) (names []string) {
+	for _, n := range nodes {
+		if !n.IsWorker() && !n.KnowsRoles() {
+			names = append(names, n.Name)
+		}
+	}
+
+	slices.Sort(names)
+	return names
+}
+
+// ChangeRole returns the transaction that gives a node a role. It rewrites the spec too, whose revision is the version that
+// clients hold: an update that is based on the old role must fail.
+func ChangeRole(ctx context.Context, s store.Store, id ID, role Role) (store.Txn, error) {
+	record, here, err := store.Get(ctx, s, Key(id), true)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	if !here {
+		return store.Txn{}, fmt.Errorf("node %s not found: %w", id, errdefs.ErrNotFound)
+	}
+
+	n, err := Decode(record.Value)
+	if err != nil {
+		return store.Txn{}, err
+	}
+
+	n.Role = role
+	value, err := store.Carry(record.Value, n)
+	if err != nil {
+		return store.Txn{}, err
+	}
+
+	spec := json.RawMessage("{}")
+	unchanged, err := store.GetJSON(ctx, s, SpecKey(id), true, &spec)
+	return store.Txn{
+		If:   []store.Cond{{Key: record.Key, Rev: record.Rev}, unchanged},
+		Then: []store.Op{{Key: record.Key, Value: value}, {Key: SpecKey(id), Value: spec}},
+	}, err
+}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyring"
+	"github.com/minictl/minictl/cluster/local"
+	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/replica"
+	"github.com/minictl/minictl/cluster/sealing"
+)
+
+// ownRole makes this host hold what its role calls for: a manager the whole store and the keys, a worker only its feed.
+type ownRole struct {
+	log      *slog.Logger
+	ops      *operations
+	local    *local.Host
+	peers    *peers.Peers
+	replica  *replica.Replica
+	presence *presence.Replicator
+	ring     *keyring.Ring
+	sealer   *sealing.Sealer
+	roster   *roster
+}
+
+// serveChanged takes a manager's node table, and returns once this host has taken up its role there.
+func (or *ownRole) serveChanged(ctx context.Context, table replica.Nodes) (struct{}, error) {
+	or.roster.setNodes(or.local.State().Epoch, table)
+	return struct{}{}, or.takeUp(ctx)
+}
+
+// follow takes up a role that changed while this host was away. A demoted host gets nothing more from raft, so without a
+// leader it asks the managers.
+func (or *ownRole) follow(ctx context.Context) {
+	said := ""
+	everySecond(ctx, func() (done bool) {
+		if !or.replica.HasLeader() {
+			or.roster.refresh(ctx, func(map[NodeID]Node) bool { return true })
+		}
+
+		call, cancel := or.ops.withTimeout(ctx, opTimeout)
+		defer cancel()
+
+		if err := or.takeUp(call); err != nil && ctx.Err() == nil && err.Error() != said {
+			said = err.Error()
+			or.log.Warn("cannot take up this host's new role yet, will retry", "err", err)
+		}
+		return false
+	})
+}
+
+// settled reports whether the backend fits the role.
+func (or *ownRole) settled() bool {
+	st := or.local.State()
+	return !st.Clustered || st.Leaving || st.Feed == st.Self.IsWorker()
+}
+
+// takeUp switches the backend if it does not fit the role.
+func (or *ownRole) takeUp(ctx context.Context) error {
+	if or.settled() {
+		return nil
+	}
+
+	for !or.ops.tryLock() { // an operation that holds the lock may be waiting for this call to end
+		select {
+		case <-time.After(joinPause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	defer or.ops.unlock()
+
+	if or.settled() || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	defer or.presence.NotifyMembers()
+
+	if or.local.Self().IsWorker() {
+		return or.becomeWorker(ctx)
+	}
+	return or.becomeManager(ctx)
+}
+
+func (or *ownRole) becomeWorker(ctx context.Context) error {
+	have := max(or.replica.Backend().AppliedIndex(), uint64(or.local.State().NodesRev))
+	err := or.replica.Switch(ctx, true, func(b replica.Backend) error { return b.WaitApplied(ctx, have) })
+	if !or.local.State().Feed {
+		return fmt.Errorf("become a worker: %w", err)
+	}
+
+	or.log.Info("this host is a worker now, and erases the cluster's store and keys")
+	return errors.Join(err, or.ring.Forget())
+}
+
+func (or *ownRole) becomeManager(ctx context.Context) error {
+	leader, led := or.replica.Leader()
+	client := or.peers.Client()
+	if !led || client == nil {
+		return fmt.Errorf("become a manager: no leader answers: %w", errdefs.ErrUnavailable)
+	}
+
+	err := or.replica.Switch(ctx, false, func(b replica.Backend) error {
+		index, err := replica.AskLearner(ctx, client, leader, or.local.Self().ID)
+		if err != nil {
+			return err
+		}
+
+		or.sealer.Exchange(ctx)
+		return b.WaitApplied(ctx, index)
+	})
+	if err != nil {
+		return fmt.Errorf("become a manager: %w", err)
+	}
+
+	or.log.Info("this host is a manager now")
+	return nil
+}

@@ -1,0 +1,126 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/feed"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// openFeed opens a worker's backend.
+func (rep *Replica) openFeed() (Backend, error) {
+	key, err := rep.local.SecretsKey()
+	if err != nil {
+		return nil, err
+	}
+
+	return feed.Open(feed.Config{
+		File:     rep.local.Dir().Feed(),
+		Key:      key,
+		Log:      rep.cfg.Log.With("component", "feed"),
+		Managers: func() []node.ID { return rep.local.Managers() },
+		Client:   rep.peers.Client,
+		Commit:   forwarder{rep.peers}.Txn,
+	}), nil
+}
+
+// FeedSource returns the current backend as what workers' feeds are made of.
+func (rep *Replica) FeedSource() (feed.Source, error) {
+	b := rep.Backend()
+	leader, err := asLeader(b)
+	return source{leader, b}, err
+}
+
+// source implements feed.Source.
+type source struct {
+	authz.Leader
+	backend Backend
+}
+
+func (s source) WaitApplied(ctx context.Context, index uint64) error {
+	return s.backend.WaitApplied(ctx, index)
+}
+
+func (s source) Status() feed.Status {
+	st := feed.Status{Index: s.backend.AppliedIndex(), Leads: leads(s.backend) && s.backend.Usable() == nil}
+	if q, ok := s.backend.(Quorum); ok {
+		st.Term, st.Peers = q.Term(), q.Configuration()
+	}
+	return st
+}
+
+// asLeader returns b as a store that serves other members' requests.
+func asLeader(b Backend) (authz.Leader, error) {
+	if l, ok := b.(authz.Leader); ok {
+		return l, nil
+	}
+	return nil, fmt.Errorf("this host is a worker, and serves nobody the cluster's state: %w", errdefs.ErrUnavailable)
+}
+
+// LocalTxn implements authz.Leader. With an external store, any manager commits for a worker.
+func (o *externalBackend) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, error) {
+	return o.Txn(ctx, t)
+}
+
+// LocalRange implements authz.Leader.
+func (o *externalBackend) LocalRange(ctx context.Context, prefix string) ([]store.Pair, store.Revision, error) {
+	return o.Range(ctx, prefix, true)
+}
+
+// Switch replaces a raft replica with a worker's feed, or the reverse. The old backend serves until catchUp has filled the
+// new one, so that the daemon never sees an empty store. After an error it goes on serving.
+func (rep *Replica) Switch(ctx context.Context, toFeed bool, catchUp func(Backend) error) error {
+	next, s, err := rep.openBackend(ctx, toFeed, false)
+	if err != nil {
+		return err
+	}
+
+	rep.mu.Lock()
+	old, oldStreams := rep.backend, rep.streams
+	rep.streams = s
+	rep.mu.Unlock()
+
+	err = catchUp(next)
+	if f, ok := next.(*feed.Follower); ok && err == nil {
+		err = f.Save()
+	}
+	if err == nil {
+		err = rep.local.ChangeState(func(st *statedir.State) { st.Feed, st.Abandoned = toFeed, nil })
+	}
+
+	rep.mu.Lock()
+	if err == nil {
+		rep.backend = next
+	} else {
+		rep.streams = oldStreams
+	}
+	rep.mu.Unlock()
+
+	if err != nil {
+		return errors.Join(err, next.Close())
+	}
+
+	rep.store.Replace(next)
+	return errors.Join(old.Close(), rep.Erase())
+}
+
+// Erase deletes the files of the backend that is not in use. On a worker those hold what only managers may know.
+func (rep *Replica) Erase() error {
+	st, dir := rep.local.State(), rep.local.Dir()
+
+	switch {
+	case !st.Feed:
+		return statedir.RemoveFile(dir.Feed())
+	case !st.Self.IsWorker(): // a promotion is under way, and raft must not forget its vote
+		return nil
+	}
+	return errors.Join(os.RemoveAll(dir.Raft()), statedir.RemoveFile(dir.Keyring()), statedir.RemoveFile(dir.Stash()))
+}

@@ -1,0 +1,71 @@
+package access
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// The outlines name what they keep, so that a new field stays with the managers until it is added here.
+
+func serviceOutline(s *object.Service, withImage bool) object.Service {
+	out := object.Service{ID: s.ID, Created: s.Created, Updated: s.Updated, Version: s.Version, Endpoint: s.Endpoint}
+	out.Spec = swarm.ServiceSpec{
+		Annotations:  swarm.Annotations{Name: s.Spec.Name, Labels: map[string]string{}},
+		TaskTemplate: specOutline(s.Spec.TaskTemplate, withImage),
+		Mode:         s.Spec.Mode,
+	}
+
+	if u := s.Spec.UpdateConfig; u != nil {
+		out.Spec.UpdateConfig = &swarm.UpdateConfig{Monitor: u.Monitor}
+	}
+
+	// Labels hold such things as a proxy's passwords.
+	if stack, ok := s.Spec.Labels[object.LabelStack]; ok {
+		out.Spec.Labels[object.LabelStack] = stack
+	}
+	if delay, _ := object.StopDelay(s.Spec.Labels); delay > 0 {
+		out.Spec.Labels[object.LabelStopDelay] = delay.String()
+	}
+	return out
+}
+
+func taskOutline(t *object.Task, withImage bool) object.Task {
+	return object.Task{
+		ID: t.ID, Service: t.Service, Name: t.Name, Created: t.Created, Slot: t.Slot, Node: t.Node, For: t.For,
+		Spec: specOutline(t.Spec, withImage), Version: t.Version, Endpoint: t.Endpoint, Desired: t.Desired,
+	}
+}
+
+// specOutline keeps the networks and aliases. The image is for a worker that runs the same one, and may be asked for it.
+func specOutline(s swarm.TaskSpec, withImage bool) swarm.TaskSpec {
+	out := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{}}
+	if withImage {
+		out.ContainerSpec.Image = imageOf(s)
+	}
+
+	for _, n := range s.Networks {
+		out.Networks = append(out.Networks, swarm.NetworkAttachmentConfig{Target: n.Target, Aliases: n.Aliases})
+	}
+	return out
+}
+
+func imageOf(s swarm.TaskSpec) string {
+	if s.ContainerSpec == nil {
+		return ""
+	}
+	return s.ContainerSpec.Image
+}
+
+// statusOutline leaves out the errors, which quote a container's output.
+func statusOutline(st *object.Status, _ bool) object.Status {
+	out := object.Status{Node: st.Node, State: st.State, Time: st.Time, Container: st.Container, Networks: st.Networks}
+	if st.Down != "" {
+		out.Down = "it does not serve"
+	}
+	return out
+}
+
+func settingsOutline(s object.Settings) object.Settings {
+	return object.Settings{Spec: swarm.Spec{TaskDefaults: s.Spec.TaskDefaults}}
+}

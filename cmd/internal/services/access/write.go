@@ -1,0 +1,101 @@
+package access
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// errUnreadable refuses a value that would stop every reader of its prefix.
+var errUnreadable = errors.New("the value cannot be read")
+
+// read decodes a key. It reports false if there is none.
+func read[T any](r *authz.Request, key string) (v T, ok bool) {
+	b, exists := r.Get(key)
+	ok = exists && json.Unmarshal(b, &v) == nil
+	return v, ok
+}
+
+// writeReport lets a worker write a T under prefix and its own ID.
+func writeReport[T any](prefix string) authz.WriteFunc {
+	return func(r *authz.Request, op store.Op) error {
+		if op.Key != prefix+string(r.Caller.ID) {
+			return errors.New("a worker reports only on itself")
+		}
+		if !op.Delete && json.Unmarshal(op.Value, new(T)) != nil {
+			return errUnreadable
+		}
+		return nil
+	}
+}
+
+// writeStatus lets a worker report on its own tasks. A task may just have been deleted; the leader removes such a status.
+func writeStatus(r *authz.Request, op store.Op) error {
+	var st object.Status
+	if op.Delete || json.Unmarshal(op.Value, &st) != nil {
+		return errUnreadable
+	}
+
+	self := string(r.Caller.ID)
+	t, exists := read[struct{ Node string }](r, object.KeyTask+strings.TrimPrefix(op.Key, object.KeyStatus))
+	if st.Node != self || exists && t.Node != self {
+		return errors.New("a worker reports only on its own tasks")
+	}
+	return nil
+}
+
+// hold is an object.Hold as package move writes it.
+type hold struct {
+	object.Hold
+	To volume.Handover `json:"to"`
+	ID string          `json:"id"`
+}
+
+func (h *hold) concerns(node string) bool { return h.Node == node || h.To.Node == node }
+
+// writeHold lets a worker hold its own volumes, and end a move that it is the source or the target of.
+func writeHold(r *authz.Request, op store.Op) error {
+	self := string(r.Caller.ID)
+
+	if op.Delete {
+		if was, exists := read[hold](r, op.Key); !exists || was.concerns(self) {
+			return nil
+		}
+	} else if now := new(hold); json.Unmarshal(op.Value, now) == nil && now.Node == self && now.Key() == op.Key {
+		return nil
+	}
+	return errors.New("a worker holds only its own volumes")
+}
+
+// writeBinding lets a worker end or mark a binding to one of its volumes, and complete a move that it takes part in. It never
+// creates one, which would draw a replica to it.
+func writeBinding(r *authz.Request, op store.Op) error {
+	self, refusal := string(r.Caller.ID), errors.New("a worker changes only the bindings to its own volumes")
+
+	was, exists := read[object.Binding](r, op.Key)
+	if op.Delete {
+		if !exists || was.Node == self {
+			return nil
+		}
+		return refusal
+	}
+
+	var now object.Binding
+	if !exists || json.Unmarshal(op.Value, &now) != nil || now.Key() != op.Key || now.Replica != was.Replica || now.Chosen != was.Chosen {
+		return refusal
+	}
+	if was.Node == self && now.Node == self {
+		return nil
+	}
+
+	h, held := read[hold](r, (&object.Hold{Node: was.Node, Volume: was.Volume}).Key())
+	if held && h.concerns(self) && now.Node == h.To.Node && now.ID == h.ID && h.ID != "" && (was.ID == "" || was.ID == h.ID) {
+		return nil
+	}
+	return refusal
+}
