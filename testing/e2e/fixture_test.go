@@ -115,6 +115,12 @@ func join(t *testing.T, h1, h2 *lab.Host) {
 	h2.MustMinictl(joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))...)
 }
 
+// joinWorker makes h a worker in the manager's cluster, which must be open already.
+func joinWorker(t *testing.T, manager, h *lab.Host) {
+	t.Helper()
+	h.MustMinictl(joinLine(t, manager.MustMinictl("cluster", "token", "--role", "worker"))...)
+}
+
 // joinLine finds the pasteable line in what init printed, without the program's name.
 func joinLine(t *testing.T, out string) []string {
 	t.Helper()

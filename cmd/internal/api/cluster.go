@@ -49,9 +49,10 @@ type ClusterJoinResponse struct {
 
 // ClusterToken is what a host needs to join.
 type ClusterToken struct {
-	Token       string    `json:"Token"`
-	Expires     time.Time `json:"Expires"`
-	JoinCommand string    `json:"JoinCommand,omitempty"` // complete, to be pasted on another host
+	Token       string         `json:"Token"`
+	Role        swarm.NodeRole `json:"Role,omitempty"` // of the hosts that join by it; an older daemon has only managers' tokens, and sends none
+	Expires     time.Time      `json:"Expires"`
+	JoinCommand string         `json:"JoinCommand,omitempty"` // complete, to be pasted on another host
 }
 
 // ClusterStatus is the body of GET /cluster/status.

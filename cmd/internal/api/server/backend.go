@@ -127,7 +127,8 @@ type ClusterBackend interface {
 	ClusterInit(ctx context.Context, req api.ClusterInitRequest) (api.ClusterInitResponse, error)
 	ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) (api.ClusterJoinResponse, error)
 	ClusterLeave(ctx context.Context, force bool) error
-	ClusterToken(ctx context.Context, rotate bool) (api.ClusterToken, error)
+	ClusterToken(ctx context.Context, role swarm.NodeRole, rotate bool) (api.ClusterToken, error)
+	JoinTokens(ctx context.Context) (swarm.JoinTokens, error)
 	ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	// ClusterRecover makes this host the leader after quorum was lost. With dryRun it only describes the effects.
 	ClusterRecover(ctx context.Context, dryRun bool) (api.ClusterRecoverResponse, error)

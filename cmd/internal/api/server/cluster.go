@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -77,9 +79,15 @@ func (s *server) clusterToken(w http.ResponseWriter, c *call) error {
 	if rotate && c.Method != http.MethodPost {
 		return apierror.Invalid("rotate cluster token: use POST")
 	}
+
+	role := cmp.Or(swarm.NodeRole(c.text("role")), swarm.NodeRoleManager)
+	if err := checkRole(role); err != nil {
+		return err
+	}
+
 	ctx, cancel := c.detached()
 	defer cancel()
-	token, err := s.Cluster.ClusterToken(ctx, rotate)
+	token, err := s.Cluster.ClusterToken(ctx, role, rotate)
 	if err != nil {
 		return err
 	}
@@ -196,4 +204,11 @@ func (s *server) clusterContainers(w http.ResponseWriter, c *call) error {
 		return errdefs.ErrNotImplemented.WithMessage("this host runs no containers, and knows of none")
 	}
 	return writeJSON(w, http.StatusOK, orEmpty(s.Overview.Everywhere(c.Context())))
+}
+
+func checkRole(role swarm.NodeRole) error {
+	if role != swarm.NodeRoleManager && role != swarm.NodeRoleWorker {
+		return apierror.Invalid("invalid role %s: want manager or worker", quoted(string(role)))
+	}
+	return nil
 }

@@ -35,8 +35,8 @@ func TestClientSwarm(t *testing.T) {
 	}
 
 	f.cl.leave = func(force bool) error { note("leave %v", force); return nil }
-	f.cl.token = func(rotate bool) (api.ClusterToken, error) {
-		note("token %v", rotate)
+	f.cl.token = func(role swarm.NodeRole, rotate bool) (api.ClusterToken, error) {
+		note("token %s %v", role, rotate)
 		return api.ClusterToken{Token: "T"}, nil
 	}
 
@@ -56,7 +56,7 @@ func TestClientSwarm(t *testing.T) {
 
 	f.s.state = "active/manager"
 	f.s.info.Swarm.Cluster = &swarm.ClusterInfo{ID: "cl"}
-	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || s.Swarm.JoinTokens.Worker != "T" || s.Swarm.JoinTokens.Manager != "T" || s.Swarm.ID != "cl" {
+	if s, err := c.SwarmInspect(ctx, client.SwarmInspectOptions{}); err != nil || s.Swarm.JoinTokens.Worker != "TOKEN" || s.Swarm.JoinTokens.Manager != "MANAGER" || s.Swarm.ID != "cl" {
 		t.Error(s, err)
 	}
 	if _, err := c.SwarmUpdate(ctx, client.SwarmUpdateOptions{Spec: swarm.Spec{CAConfig: swarm.CAConfig{ForceRotate: 1}}}); err != nil {
@@ -110,7 +110,7 @@ func TestClientSwarm(t *testing.T) {
 
 	f.cl.recover = func(dryRun bool) (api.ClusterRecoverResponse, error) {
 		note("recover %v", dryRun)
-		if len(calls) > 9 {
+		if len(calls) > 7 {
 			return api.ClusterRecoverResponse{}, errdefs.ErrFailedPrecondition.WithMessage("recover cluster: host1 is the leader and answers")
 		}
 		return api.ClusterRecoverResponse{NodeID: "node1"}, nil
@@ -124,8 +124,8 @@ func TestClientSwarm(t *testing.T) {
 	}
 
 	want := []string{
-		"init eth0 0.0.0.0 10.1.1.1:4790 [10.20.0.0/16]/26", "token false", "token false",
-		"join T dead", "join T 10.0.0.1", "join T twice:1", "leave true", "token true", "recover false", "recover false",
+		"init eth0 0.0.0.0 10.1.1.1:4790 [10.20.0.0/16]/26",
+		"join T dead", "join T 10.0.0.1", "join T twice:1", "leave true", "token worker true", "recover false", "recover false",
 	}
 	if !slices.Equal(calls, want) {
 		t.Errorf("calls\n%s\nwant\n%s", strings.Join(calls, "\n"), strings.Join(want, "\n"))
@@ -148,7 +148,9 @@ func TestClusterRoutes(t *testing.T) {
 		return nil
 	}
 
-	f.cl.token = func(rotate bool) (api.ClusterToken, error) { return api.ClusterToken{Token: fmt.Sprint(rotate)}, nil }
+	f.cl.token = func(_ swarm.NodeRole, rotate bool) (api.ClusterToken, error) {
+		return api.ClusterToken{Token: fmt.Sprint(rotate)}, nil
+	}
 	f.cl.status = api.ClusterStatus{State: "cluster"}
 	f.cl.recover = func(dryRun bool) (api.ClusterRecoverResponse, error) {
 		return api.ClusterRecoverResponse{Epoch: fmt.Sprint(dryRun)}, nil

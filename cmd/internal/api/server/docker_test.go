@@ -133,7 +133,6 @@ func newToy() *toy {
 		return api.ClusterInitResponse{NodeID: "node1"}, nil
 	}
 
-	e.cl.token = func(bool) (api.ClusterToken, error) { return api.ClusterToken{Token: "TOKEN"}, nil }
 	return e
 }
 

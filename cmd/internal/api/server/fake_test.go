@@ -217,7 +217,7 @@ type fakeCluster struct {
 	init   func(api.ClusterInitRequest) (api.ClusterInitResponse, error)
 	join   func(api.ClusterJoinRequest) (api.ClusterJoinResponse, error)
 	leave  func(force bool) error
-	token  func(rotate bool) (api.ClusterToken, error)
+	token  func(role swarm.NodeRole, rotate bool) (api.ClusterToken, error)
 	status api.ClusterStatus
 
 	recover func(dryRun bool) (api.ClusterRecoverResponse, error)
@@ -234,8 +234,11 @@ func (f *fakeCluster) ClusterJoin(_ context.Context, r api.ClusterJoinRequest) (
 	return f.join(r)
 }
 func (f *fakeCluster) ClusterLeave(_ context.Context, force bool) error { return f.leave(force) }
-func (f *fakeCluster) ClusterToken(_ context.Context, rotate bool) (api.ClusterToken, error) {
-	return f.token(rotate)
+func (f *fakeCluster) ClusterToken(_ context.Context, role swarm.NodeRole, rotate bool) (api.ClusterToken, error) {
+	return f.token(role, rotate)
+}
+func (f *fakeCluster) JoinTokens(context.Context) (swarm.JoinTokens, error) {
+	return swarm.JoinTokens{Worker: "TOKEN", Manager: "MANAGER"}, nil
 }
 func (f *fakeCluster) ClusterRecover(_ context.Context, dryRun bool) (api.ClusterRecoverResponse, error) {
 	return f.recover(dryRun)

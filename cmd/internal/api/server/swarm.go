@@ -18,8 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// swarmRoutes let docker swarm init, join, leave and docker node ls work. Every host is a manager in docker's sense:
-// there are no workers, and one token for all.
+// swarmRoutes let docker swarm init, join, leave and docker node ls work.
 func (s *server) swarmRoutes() []route {
 	return []route{
 		{"POST", "/swarm/init", s.swarmInit},
@@ -124,7 +123,7 @@ func (s *server) swarmRecover(w http.ResponseWriter, c *call, req swarm.InitRequ
 	return writeJSON(w, http.StatusOK, res.NodeID)
 }
 
-// swarmJoin accepts the same token for docker's worker and manager roles.
+// swarmJoin is clusterJoin with docker's request.
 func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	var req swarm.JoinRequest
 	if err := c.body(w, &req); err != nil {
@@ -186,7 +185,7 @@ func (s *server) lastHost(ctx context.Context) bool {
 	return err == nil && st.State == "cluster" && st.Store == "" && len(st.Nodes) == 1
 }
 
-// swarmUpdate replaces the cluster's settings, and rotates the token if asked to.
+// swarmUpdate replaces the cluster's settings, and rotates the tokens if asked to.
 func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 	var spec swarm.Spec
 	if err := c.body(w, &spec); err != nil {
@@ -203,26 +202,29 @@ func (s *server) swarmUpdate(w http.ResponseWriter, c *call) error {
 
 	return swarmError(c.do(w, http.StatusOK, func(ctx context.Context) error {
 		err := s.Cluster.SwarmUpdate(ctx, version, spec)
-		if err == nil && (c.flag("rotateWorkerToken") || c.flag("rotateManagerToken")) {
-			_, err = s.Cluster.ClusterToken(ctx, true)
+		if err == nil && c.flag("rotateWorkerToken") {
+			_, err = s.Cluster.ClusterToken(ctx, swarm.NodeRoleWorker, true)
+		}
+		if err == nil && c.flag("rotateManagerToken") {
+			_, err = s.Cluster.ClusterToken(ctx, swarm.NodeRoleManager, true)
 		}
 		return err
 	}))
 }
 
-// swarmInspect is where docker swarm init and join-token read the token.
+// swarmInspect is where docker swarm init and join-token read the tokens.
 func (s *server) swarmInspect(w http.ResponseWriter, c *call) error {
 	info, err := s.System.Info(c.Context())
 	if err != nil {
 		return err
 	}
 
-	token, err := s.Cluster.ClusterToken(c.Context(), false)
+	tokens, err := s.Cluster.JoinTokens(c.Context())
 	if err != nil {
 		return swarmError(err)
 	}
 
-	out := swarm.Swarm{JoinTokens: swarm.JoinTokens{Worker: token.Token, Manager: token.Token}}
+	out := swarm.Swarm{JoinTokens: tokens}
 	if info.Swarm.Cluster != nil {
 		out.ClusterInfo = *info.Swarm.Cluster
 	}

@@ -90,13 +90,16 @@ func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterI
 		return err
 	}
 	fmt.Fprintf(out, "Cluster initialized: node %s (%s)%s.\n\n", res.NodeName, res.NodeID, advertised(ctx, cl, res.NodeID))
-	writeJoin(out, res.Token.Expires, cmp.Or(res.JoinCommand, res.Token.JoinCommand))
+	writeJoin(out, "host", res.Token.Expires, cmp.Or(res.JoinCommand, res.Token.JoinCommand))
+	if res.Token.Role != "" { // an older daemon has no workers
+		fmt.Fprintln(out, "\nThat host becomes a manager. For a worker: minictl cluster token --role worker")
+	}
 	return nil
 }
 
 // writeJoin prints the join command on a line of its own, for easy copying.
-func writeJoin(out io.Writer, expires time.Time, line string) {
-	fmt.Fprintf(out, "To add a host, run this there%s:\n\n    %s\n", within(expires, time.Now()), line)
+func writeJoin(out io.Writer, what string, expires time.Time, line string) {
+	fmt.Fprintf(out, "To add a %s, run this there%s:\n\n    %s\n", what, within(expires, time.Now()), line)
 }
 
 // advertised describes the address that the daemon chose, which the init response lacks. It returns "" on error, since
@@ -179,47 +182,6 @@ func nodes(n int) string {
 		return "1 node"
 	}
 	return fmt.Sprintf("%d nodes", n)
-}
-
-// tokenClient is what token needs of the daemon.
-type tokenClient interface {
-	Token(ctx context.Context, rotate bool) (api.ClusterToken, error)
-}
-
-func newTokenCommand(c *console.Console) *cobra.Command {
-	var rotate, quiet bool
-	cmd := &cobra.Command{
-		Use:                   "token [OPTIONS]",
-		Short:                 "Print the command that joins another host to the cluster",
-		Example:               "  minictl cluster token\n  minictl cluster token --rotate -q",
-		Args:                  console.NoArgs,
-		ValidArgsFunction:     complete.None,
-		DisableFlagsInUseLine: true,
-		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
-			return runToken(ctx, cl, c.Out, rotate, quiet)
-		}),
-	}
-
-	cmd.Flags().BoolVar(&rotate, "rotate", false, "Create a new token and revoke the old one")
-	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "Only display the token")
-	return cmd
-}
-
-// runToken prints the join command, or only the token if quiet is set.
-func runToken(ctx context.Context, cl tokenClient, out io.Writer, rotate, quiet bool) error {
-	t, err := cl.Token(ctx, rotate)
-	if err != nil {
-		return err
-	}
-	if quiet {
-		fmt.Fprintln(out, t.Token)
-		return nil
-	}
-	if rotate {
-		fmt.Fprint(out, "The former token is refused from now on.\n\n")
-	}
-	writeJoin(out, t.Expires, t.JoinCommand)
-	return nil
 }
 
 func newLeaveCommand(c *console.Console) *cobra.Command {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/moby/moby/api/types/common"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -62,13 +63,15 @@ func (c *Client) Leave(ctx context.Context, force bool) error {
 	return c.do(ctx, http.MethodPost, "/cluster/leave", q, nil, nil)
 }
 
-// Token returns the join token. With rotate it revokes the old token and returns a new one.
-func (c *Client) Token(ctx context.Context, rotate bool) (out api.ClusterToken, err error) {
+// Token returns a role's join token. With rotate it revokes the old token and returns a new one.
+func (c *Client) Token(ctx context.Context, role swarm.NodeRole, rotate bool) (out api.ClusterToken, err error) {
+	method, q := http.MethodGet, url.Values{"role": {string(role)}}
 	if rotate {
-		err = c.do(ctx, http.MethodPost, "/cluster/token", url.Values{"rotate": {"1"}}, nil, &out)
-		return out, err
+		method = http.MethodPost
+		q.Set("rotate", "1")
 	}
-	err = c.do(ctx, http.MethodGet, "/cluster/token", nil, nil, &out)
+
+	err = c.do(ctx, method, "/cluster/token", q, nil, &out)
 	return out, err
 }
 

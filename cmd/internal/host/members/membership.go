@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -59,7 +60,7 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, err
 	}
 
-	token, err := ms.ClusterToken(ctx, false)
+	token, err := ms.ClusterToken(ctx, swarm.NodeRoleManager, false)
 	if err != nil {
 		return r, err
 	}
@@ -168,29 +169,4 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 	return ms.cfg.DataPath.Apply(ctx)
-}
-
-// ClusterToken returns the join token, and the command that uses it.
-func (ms *Members) ClusterToken(ctx context.Context, rotate bool) (t api.ClusterToken, err error) {
-	if !ms.cfg.Cluster.Clustered() {
-		return t, apierror.New(errdefs.ErrFailedPrecondition, "this host is a cluster of its own that no other can join yet: "+
-			"minictl cluster init opens it")
-	}
-
-	t.Token, t.Expires, err = ms.cfg.Trust.Token(ctx, cluster.Manager, rotate)
-	if errdefs.IsUnavailable(err) {
-		return t, ms.cfg.Quorum.Explain("get join token", err)
-	}
-	if err != nil {
-		return t, err
-	}
-
-	addr := ms.cfg.Cluster.Self().Addr
-	remote := addr.Addr().String()
-	if addr.Port() != cluster.ControlPort {
-		remote = addr.String()
-	}
-
-	t.JoinCommand = "minictl cluster join --token " + t.Token + " " + remote
-	return t, nil
 }

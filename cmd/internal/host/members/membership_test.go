@@ -210,7 +210,7 @@ func TestTokenWithoutALeader(t *testing.T) {
 	c.NoLeader = true
 	c.Hosts = []cluster.Member{{Node: cluster.Node{ID: "15ew2geu", Name: "h2", Addr: netip.MustParseAddrPort("192.0.2.2:7946")}, Voter: true}}
 	h.Reconfigure(t, func(cfg *host.Config) { cfg.Trust = mute{c} })
-	_, err := h.Members.ClusterToken(t.Context(), false)
+	_, err := h.Members.ClusterToken(t.Context(), "manager", false)
 	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "get join token: h2 (192.0.2.2), which votes") || strings.Contains(err.Error(), "15ew") {
 		t.Error(err)
 	}
