@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,24 @@ func TestLearnerHasIt(t *testing.T) {
 		write("x/first")
 		if took := write("x/second"); took > 0 {
 			t.Errorf("waited %v for a learner that is gone", took)
+		}
+	})
+}
+
+// TestCommandOutlastsAnElection: a command that begins between two leaders waits for the next.
+func TestCommandOutlastsAnElection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 3)
+		unplug(all[0], true, all...)
+		unplug(all[1], true, all...)
+		eventually(t, "the leader is lost", func() bool { _, led := all[2].Replica.Leader(); return !led })
+		unplug(all[0], false, all...)
+		unplug(all[1], false, all...)
+
+		ctx, cancel := all[2].Replica.WithLeader(t.Context(), LongLeaderWait)
+		defer cancel()
+		if ctx.Err() != nil && all[2].alive() == "a b c" {
+			t.Errorf("it gives up at once, although all voters are up: %v", context.Cause(ctx))
 		}
 	})
 }

@@ -209,7 +209,9 @@ func TestDemotionCutsStreams(t *testing.T) {
 			return r, nil
 		}})
 
-		stream, err := b.Peers.Stream(t.Context(), c.id(), "wait", nil)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		stream, err := b.Peers.Stream(ctx, c.id(), "wait", nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -44,8 +44,9 @@ type served struct {
 }
 
 // serveStream serves another member with serve or, if that is nil, with the daemon's handler.
-func (ps *Peers) serveStream(ctx context.Context, name string, serve rpc.StreamFunc, request json.RawMessage) (r io.ReadCloser, err error) {
+func (ps *Peers) serveStream(ctx context.Context, name string, serve rpc.StreamFunc, request json.RawMessage) (io.ReadCloser, error) {
 	if serve == nil {
+		var err error
 		if serve, err = ps.handler(name); err != nil {
 			return nil, err
 		}
@@ -67,7 +68,9 @@ func (ps *Peers) serveStream(ctx context.Context, name string, serve rpc.StreamF
 	if err := ps.mayCall(string(s.caller), authz.Stream(name)); err != nil {
 		return nil, err
 	}
-	if r, err = serve(ctx, request); err != nil {
+
+	r, err := serve(ctx, request)
+	if err != nil {
 		return nil, err
 	}
 	return revocable{until{r, context.AfterFunc(ctx, func() { r.Close() })}, ctx}, nil

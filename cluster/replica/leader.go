@@ -31,11 +31,11 @@ const leaderCheck = 50 * time.Millisecond
 var errNoLeader = fmt.Errorf("no leader can be heard: %w", errdefs.ErrUnavailable)
 
 // WithLeader returns a context for store requests that is canceled once no answer can be expected: at once if there is no
-// leader, and after patience if the leader is silent.
+// leader, and after patience if the leader is silent or the next one is being elected.
 func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancelCause(ctx)
 	done := func() { cancel(context.Canceled) }
-	if leaderState(rep.Backend()) == raft.LeaderNone {
+	if rep.outlook() == raft.LeaderNone {
 		cancel(errNoLeader)
 		return out, done
 	}
@@ -50,7 +50,7 @@ func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (con
 			case <-out.Done():
 				return
 			}
-			p := leaderState(rep.Backend())
+			p := rep.outlook()
 			if p == raft.LeaderNone || p == raft.LeaderSuspect && time.Since(began) > patience {
 				cancel(errNoLeader)
 				return
@@ -58,6 +58,33 @@ func (rep *Replica) WithLeader(ctx context.Context, patience time.Duration) (con
 		}
 	}()
 	return out, done
+}
+
+// electionTime is how long after the last contact with a leader an election may still bring the next.
+const electionTime = 5 * time.Second
+
+// outlook is the leader's state, in which an election counts as a silent leader: a busy machine can cause one at any time.
+func (rep *Replica) outlook() raft.LeaderState {
+	b := rep.Backend()
+	state := leaderState(b)
+	q, ok := b.(Quorum)
+	if state != raft.LeaderNone || !ok || time.Since(q.LastContact()) > electionTime {
+		return state
+	}
+
+	voters, up := 0, 0
+	for _, p := range q.Configuration() {
+		if id := node.ID(p.ID); p.Voter {
+			if voters++; id == rep.local.Self().ID || rep.peers.Alive(id) {
+				up++
+			}
+		}
+	}
+
+	if voters > 1 && up > voters/2 {
+		return raft.LeaderSuspect
+	}
+	return state
 }
 
 // Term returns the current raft term, or 0 with an external store.
