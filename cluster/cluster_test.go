@@ -45,7 +45,7 @@ func newHost(t *testing.T, name string, configure ...func(*Config)) *host {
 // testPolicy stands in for the daemon's. Workers may write and read x, and get the secrets below theirs/.
 func testPolicy() authz.Policy {
 	open := authz.Rule{Manager: authz.Always, Worker: authz.Always, Read: authz.Public}
-	p := authz.Policy{Keys: map[string]authz.Rule{"x": open, "x/": open, "alone": open, "heard": open}}
+	p := authz.Policy{Keys: map[string]authz.Rule{"x": open, "x/": open, "said/": open, "alone": open, "heard": open}}
 	for _, prefix := range keyspace.ServicePrefixes() {
 		p.Keys[prefix] = authz.Rule{Manager: authz.Always}
 	}

@@ -133,6 +133,10 @@ func (h *simHost) setLeaving(on bool) {
 	h.leaving = on
 }
 
+func (h *simHost) isWorker() bool {
+	return h.sim.size.workers > 0 && h.index >= h.sim.size.hosts-h.sim.size.workers
+}
+
 func (h *simHost) another() *simHost {
 	all := h.sim.hosts
 	return all[(h.index+1+h.rng.IntN(len(all)-1))%len(all)]
@@ -143,7 +147,12 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 	if c == nil || v == nil {
 		return errdefs.ErrUnavailable
 	}
-	token, _, err := v.Trust.Token(ctx, Manager, false)
+	role := Manager
+	if h.isWorker() {
+		role = Worker
+	}
+
+	token, _, err := v.Trust.Token(ctx, role, false)
 	if err != nil {
 		return err
 	}
@@ -173,6 +182,7 @@ func (h *simHost) act(ctx context.Context, c *Cluster) {
 	case n < 70 && len(h.holds) > 0:
 		held := slices.Sorted(maps.Keys(h.holds))
 		h.giveBack(ctx, c, held[h.rng.IntN(len(held))])
+	case h.isWorker() && n >= 70 && n < 87 && n != 82: // all that a worker does of these is to leave
 	case n < 78:
 		h.found(ctx, c)
 	case n < 82:
@@ -403,7 +413,7 @@ func (h *simHost) mend(ctx context.Context, c *Cluster, healed bool) {
 		h.comeBack(ctx, c)
 	case healed && h.strange(c):
 		h.setOutside(true)
-	case healed && h.leaderless(c):
+	case healed && !h.isWorker() && h.leaderless(c):
 		h.setOutside(len(c.Replica.Configuration()) == 0) // its cluster was lost before it had told this host anything
 		h.takeOver(ctx, c)
 	case healed || h.rng.IntN(4) == 0:
@@ -435,7 +445,10 @@ func (h *simHost) comeBack(ctx context.Context, c *Cluster) {
 	}
 
 	via := h.another()
-	if via.isOutside() || h.join(ctx, via) != nil {
+	if via.isWorker() {
+		via = h.sim.managers()[via.index%len(h.sim.managers())]
+	}
+	if via == h || via.isOutside() || h.join(ctx, via) != nil {
 		return
 	}
 
@@ -452,7 +465,7 @@ func (h *simHost) strange(c *Cluster) bool {
 		return slices.ContainsFunc(c.View.Members(), func(m Member) bool { return m.ID == o.cluster.View.Self().ID })
 	}
 	known := slices.ContainsFunc(h.sim.hosts, func(o *simHost) bool {
-		return o != h && !o.isOutside() && o.cluster.View.Epoch() == in.cluster.View.Epoch() && knows(c, o) && knows(o.cluster, h)
+		return o != h && (!o.isWorker() || !h.isWorker()) && !o.isOutside() && o.cluster.View.Epoch() == in.cluster.View.Epoch() && knows(c, o) && knows(o.cluster, h)
 	})
 	if known || h == in {
 		h.seen = 0

@@ -33,28 +33,33 @@ import (
 // healed the hosts are one cluster, in which every host has every other's records.
 //
 // MINICTL_SIM_SEED takes another seed than 1. The plan of faults is the same again; how goroutines interleave is not.
-// MINICTL_SIM_HOSTS makes it one cluster of that size; 50 hosts keep a processor busy for minutes.
+// MINICTL_SIM_HOSTS makes it one cluster of that size, of which MINICTL_SIM_WORKERS are workers. 50 hosts keep a processor busy
+// for minutes.
 func TestSimulation(t *testing.T) {
 	seed, err := strconv.ParseUint(os.Getenv("MINICTL_SIM_SEED"), 10, 64)
 	if err != nil {
 		seed = 1
 	}
 
-	sizes := []int{2, 3, 4, 5, 7}
+	sizes := []simSize{{2, 0}, {3, 0}, {4, 0}, {5, 0}, {7, 0}, {3, 2}, {4, 2}, {6, 3}}
 	if n, err := strconv.Atoi(os.Getenv("MINICTL_SIM_HOSTS")); err == nil {
-		sizes = []int{n}
+		workers, _ := strconv.Atoi(os.Getenv("MINICTL_SIM_WORKERS"))
+		sizes = []simSize{{n, workers}}
 	}
 
-	for i, nodes := range sizes {
+	for i, size := range sizes {
 		seed := seed + uint64(i)
-		t.Run(fmt.Sprintf("%d hosts, seed %d", nodes, seed), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d", size.hosts, size.workers, seed), func(t *testing.T) {
 			dir := memDir(t)
 			var s *simulation
-			synctest.Test(t, func(t *testing.T) { s = simulate(t, dir, seed, nodes) })
+			synctest.Test(t, func(t *testing.T) { s = simulate(t, dir, seed, size) })
 			s.linear(t) // outside: the search has a time limit, and in there time stands still
 		})
 	}
 }
+
+// simSize counts all hosts, and the workers among them, which come last.
+type simSize struct{ hosts, workers int }
 
 // memDir returns a directory in memory, so that fifty hosts do not wait for a disk.
 func memDir(t *testing.T) string {
@@ -71,6 +76,7 @@ type simulation struct {
 	t     *testing.T
 	net   *memnet.Net
 	hosts []*simHost
+	size  simSize // zero if all are managers
 	began time.Time
 	ended time.Duration
 	first string // epoch
@@ -87,11 +93,11 @@ type simulation struct {
 
 const simNetwork = "n1"
 
-func simulate(t *testing.T, dir string, seed uint64, nodes int) *simulation {
-	s := &simulation{t: t, net: memnet.New(), began: time.Now(), holders: map[string]int{}, networks: map[string]string{}, history: map[simPart][]porcupine.Operation{}, did: map[string]int{}}
+func simulate(t *testing.T, dir string, seed uint64, size simSize) *simulation {
+	s := &simulation{t: t, size: size, net: memnet.New(), began: time.Now(), holders: map[string]int{}, networks: map[string]string{}, history: map[simPart][]porcupine.Operation{}, did: map[string]int{}}
 	defer s.closeAll()
 
-	for i := range nodes {
+	for i := range size.hosts {
 		s.add(dir, seed, i)
 	}
 
@@ -108,7 +114,7 @@ func simulate(t *testing.T, dir string, seed uint64, nodes int) *simulation {
 	faults.Wait()
 	s.heal()
 	s.ended = time.Since(s.began)
-	t.Logf("%d hosts, seed %d: %v", nodes, seed, s.did)
+	t.Log(s.did)
 	return s
 }
 
@@ -150,8 +156,19 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	h.epoch = h.cluster.View.Epoch()
 	if i == 0 {
 		s.first = h.epoch
+		s.addNetwork(h)
 	}
 }
+
+// addNetwork stores the network, without which workers get no address.
+func (s *simulation) addNetwork(h *simHost) {
+	network := store.Op{Key: keyspace.NetworkPrefix + simNetwork, Value: []byte("{}")}
+	if _, err := h.cluster.Replica.Store().Txn(s.t.Context(), store.Txn{Then: []store.Op{network}}); err != nil {
+		s.t.Error(err)
+	}
+}
+
+func (s *simulation) managers() []*simHost { return s.hosts[:len(s.hosts)-s.size.workers] }
 
 // crash is the end of a daemon that cannot say goodbye: it is cut off first.
 func (s *simulation) crash(h *simHost) {
@@ -306,23 +323,24 @@ func (s *simulation) await(ok func() error) error {
 	}
 }
 
-// beginAgain has the first host create a new cluster if every host has left or been removed.
+// beginAgain has the first host create a new cluster if every manager has left or been removed.
 func (s *simulation) beginAgain() {
 	first := s.hosts[0]
-	if first.cluster.View.Clustered() || slices.ContainsFunc(s.hosts, func(h *simHost) bool { return !h.isOutside() }) {
+	if first.cluster.View.Clustered() || slices.ContainsFunc(s.managers(), func(h *simHost) bool { return !h.isOutside() }) {
 		return
 	}
 	if err := first.cluster.Membership.Init(s.t.Context(), InitOptions{Advertise: first.addr, MTU: 1500}); err != nil {
 		s.t.Error(err)
 	}
+	s.addNetwork(first)
 	first.setOutside(false)
 	first.epoch = ""
 	s.count("begun again")
 }
 
-// inside is the first host that is in a cluster: it is where an operator sits when all is healed.
+// inside is the first manager that is in a cluster: it is where an operator sits when all is healed.
 func (s *simulation) inside() *simHost {
-	i := max(slices.IndexFunc(s.hosts, func(h *simHost) bool { return !h.isOutside() }), 0)
+	i := max(slices.IndexFunc(s.managers(), func(h *simHost) bool { return !h.isOutside() }), 0)
 	return s.hosts[i]
 }
 
@@ -348,7 +366,7 @@ func (s *simulation) whole() error {
 			}
 		}
 
-		if len(members) != len(s.hosts) || votes != voters.Target(len(s.hosts)) {
+		if len(members) != len(s.hosts) || votes != voters.Target(len(s.managers())) {
 			errs = append(errs, fmt.Errorf("%s sees %d members, %d voters", h.cfg.Name, len(members), votes))
 		}
 
@@ -441,7 +459,7 @@ func (s *simulation) forgive(lost *simHost) {
 	defer s.mu.Unlock()
 
 	known := map[string]bool{}
-	for _, h := range s.hosts {
+	for _, h := range s.managers() {
 		c := h.up()
 		if h == lost || c == nil || h.isOutside() || h.isLeaving() { // who is to come in again anew knows nothing then
 			continue

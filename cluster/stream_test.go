@@ -50,7 +50,7 @@ func TestRemovedMemberIsCutOff(t *testing.T) {
 		if err := a.Membership.Remove(t.Context(), "b", true); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.Read(make([]byte, 1)); !errdefs.IsUnavailable(err) {
+		if _, err := r.Read(make([]byte, 1)); !errdefs.IsPermissionDenied(err) && !errdefs.IsUnavailable(err) { // by which is cut first
 			t.Errorf("the stream of a removed host: %v", err)
 		}
 		if _, err := b.Peers.Stream(t.Context(), to, "say", "hello"); err == nil {

@@ -1,0 +1,247 @@
+package access
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// TestEveryKeyHasARule reads package keyspace, so that a new key cannot be forgotten.
+func TestEveryKeyHasARule(t *testing.T) {
+	t.Parallel()
+
+	file, err := parser.ParseFile(token.NewFileSet(), "../../../../cluster/keyspace/keyspace.go", nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	rules := authz.Base().With(Policy()).Keys
+	for n := range ast.Preorder(file) {
+		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+			key, _ := strconv.Unquote(lit.Value)
+			if _, ok := rules[key]; !ok && key != keyspace.AllNodePrefixes {
+				t.Errorf("the key %s has no rule", key)
+			}
+			delete(rules, key)
+		}
+	}
+
+	for key := range rules {
+		t.Errorf("the key %s has a rule, but is not in package keyspace", key)
+	}
+}
+
+// state is a store's content.
+type state map[string]store.Pair
+
+func put[T any](s state, key string, value T) {
+	b, err := json.Marshal(value)
+	if err != nil {
+		panic(err)
+	}
+
+	var rev store.Revision
+	for _, p := range s {
+		rev = max(rev, p.Rev)
+	}
+	s[key] = store.Pair{Key: key, Value: b, Rev: rev + 1}
+}
+
+// deploy adds a service with a task on a node. All that is private to it is marked with "<name>-".
+func (s state) deploy(name, on string) object.Task {
+	mark := func(what string) string { return name + "-" + what }
+
+	spec := swarm.ServiceSpec{
+		Annotations: swarm.Annotations{Name: name, Labels: map[string]string{"password": mark("label"), object.LabelStack: "shop"}},
+		TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: &swarm.ContainerSpec{
+				Image: mark("image"), Env: []string{mark("env")}, Args: []string{mark("arg")},
+				Secrets: []*swarm.SecretReference{{SecretID: mark("secret")}},
+				Configs: []*swarm.ConfigReference{{ConfigID: mark("config")}},
+			},
+			Networks:  []swarm.NetworkAttachmentConfig{{Target: "n", Aliases: []string{"alias"}, DriverOpts: map[string]string{"o": mark("option")}}},
+			LogDriver: &swarm.Driver{Options: map[string]string{"token": mark("log")}},
+		},
+	}
+	put(s, object.KeyService+name, object.Service{ID: name, Spec: spec, Previous: &spec, Resolved: mark("image"), Auth: object.AuthOf([]byte(mark("auth")))})
+
+	put(s, object.KeySecret+mark("secret"), object.Secret{Sealed: []byte(mark("sealed"))})
+	put(s, object.KeyConfig+mark("config"), object.Config{})
+	put(s, object.KeyConfigData+mark("config"), mark("data"))
+
+	task := object.Task{ID: name + "1", Service: name, Name: name, Node: on, Spec: spec.TaskTemplate, Labels: spec.Labels, Desired: swarm.TaskStateRunning}
+	put(s, object.KeyTask+task.ID, task)
+	put(s, object.KeyStatus+task.ID, object.Status{Node: on, State: swarm.TaskStateRunning, Err: mark("output"), Down: mark("output")})
+
+	binding := object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: mark("volume"), Node: on}
+	put(s, binding.Key(), binding)
+	put(s, object.KeyVolumes+on, []string{mark("volume")})
+	return task
+}
+
+// openSealer leaves what it seals readable.
+type openSealer struct{}
+
+func (openSealer) Seal(b []byte) ([]byte, error)   { return append([]byte("for w:"), b...), nil }
+func (openSealer) Reseal(b []byte) ([]byte, error) { return append([]byte("for w:"), b...), nil }
+
+// seen returns all that the view shows, as text, with base64 decoded.
+func (s state) seen(v *authz.View) string {
+	var text string
+	for _, p := range v.Of(slices.SortedFunc(maps.Values(s), func(a, b store.Pair) int { return strings.Compare(a.Key, b.Key) })) {
+		text += p.Key + " " + string(p.Value) + "\n"
+	}
+
+	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == '"' || r == ':' }) {
+		if b, err := base64.StdEncoding.DecodeString(word); err == nil {
+			text += string(b) + "\n"
+		}
+	}
+	return text
+}
+
+func expect(t *testing.T, when, seen string, has, lacks []string) {
+	t.Helper()
+
+	for _, s := range has {
+		if !strings.Contains(seen, s) {
+			t.Errorf("%s, the worker lacks %q", when, s)
+		}
+	}
+	for _, s := range lacks {
+		if strings.Contains(seen, s) {
+			t.Errorf("%s, the worker has %q:\n%s", when, s, seen)
+		}
+	}
+}
+
+func TestWorkerSeesOnlyItsOwn(t *testing.T) {
+	t.Parallel()
+
+	s, view := state{}, Policy().NewView("w", openSealer{})
+	web := s.deploy("web", "w")
+	s.deploy("db", "m")
+	s.deploy("waiting", "")
+	put(s, object.KeySettings, object.Settings{Spec: swarm.Spec{CAConfig: swarm.CAConfig{SigningCAKey: "settings-key"}}})
+
+	files := []string{"for w:web-sealed", "web-data", "for w:web-auth"}
+	others := []string{"db-", "waiting-", "settings-"}
+
+	seen := s.seen(view)
+	expect(t, "with a task", seen, append([]string{"web-env", "web-volume"}, files...), others)
+	expect(t, "to resolve names", seen, []string{`service/db `, `task/db1 `, `task-status/db1 `, `"alias"`}, nil)
+
+	web.Desired = swarm.TaskStateShutdown
+	put(s, object.KeyTask+web.ID, web)
+	expect(t, "once that is to stop, whatever the worker reports", s.seen(view), []string{"web-env"}, slices.Concat(files, others))
+
+	delete(s, object.KeyTask+web.ID)
+	expect(t, "once it is deleted", s.seen(view), nil, []string{"web-env", "web-label", "web-image"})
+}
+
+// TestWorkerDrawsNoSecret: a status is a worker's own word, and cannot make a task its own.
+func TestWorkerDrawsNoSecret(t *testing.T) {
+	t.Parallel()
+
+	s := state{}
+	db := s.deploy("db", "m")
+	put(s, object.KeyStatus+db.ID, object.Status{Node: "w", State: swarm.TaskStateRunning})
+
+	expect(t, "with a status for another's task", s.seen(Policy().NewView("w", openSealer{})), nil, []string{"db-"})
+}
+
+// TestCredentialsOfAnOldImage: credentials that came with a new image are not for hosts that only run the old one.
+func TestCredentialsOfAnOldImage(t *testing.T) {
+	t.Parallel()
+
+	s := state{}
+	web := s.deploy("web", "w")
+	web.Spec.ContainerSpec.Image = "old"
+	put(s, object.KeyTask+web.ID, web)
+
+	expect(t, "with the old image", s.seen(Policy().NewView("w", openSealer{})), nil, []string{"web-auth"})
+}
+
+func TestWorkerWrites(t *testing.T) {
+	t.Parallel()
+
+	s := state{}
+	s.deploy("web", "w")
+	s.deploy("db", "m")
+	s.deploy("moves", "m")
+
+	const moving = "task-hold/m/moves-volume"
+	put(s, moving, json.RawMessage(`{"volume":"moves-volume","node":"m","id":"v1","to":{"node":"w"}}`))
+	put(s, "task-hold/m/db-volume", object.Hold{Volume: "db-volume", Node: "m"})
+
+	r := &authz.Request{
+		Caller: node.Node{ID: "w", Role: node.Worker},
+		Get:    func(key string) ([]byte, bool) { p, ok := s[key]; return p.Value, ok },
+	}
+
+	bound := func(service, rest string) [2]string {
+		return [2]string{"task-binding/" + service + ".1/" + service + "-volume", `{"service":"` + service + `","slot":1,"volume":"` + service + `-volume",` + rest + `}`}
+	}
+	for _, c := range []struct {
+		what    string
+		op      [2]string // a key and its value; none deletes it
+		allowed bool
+	}{
+		{"its task's status", [2]string{"task-status/web1", `{"node":"w"}`}, true},
+		{"that of a task that was just deleted", [2]string{"task-status/gone", `{"node":"w"}`}, true},
+		{"another's", [2]string{"task-status/db1", `{"node":"w"}`}, false},
+		{"in another's name", [2]string{"task-status/db1", `{"node":"m"}`}, false},
+		{"another's is deleted", [2]string{"task-status/db1"}, false},
+		{"an unreadable one", [2]string{"task-status/web1", `{"node":"w","pid":"x"}`}, false},
+
+		{"its volumes", [2]string{"task-volumes/w", `["a"]`}, true},
+		{"unreadable ones", [2]string{"task-volumes/w", `{}`}, false},
+		{"another's volumes", [2]string{"task-volumes/m", `[]`}, false},
+		{"another's storage", [2]string{"task-storage/m"}, false},
+		{"another's ports", [2]string{"task-ports/m", `[]`}, false},
+
+		{"its own task", [2]string{"task/web1", `{"node":"w"}`}, false},
+		{"its service", [2]string{"service/web", `{}`}, false},
+		{"its secret", [2]string{"secret/web-secret"}, false},
+		{"its config", [2]string{"config-data/web-config", `""`}, false},
+		{"the lead", [2]string{"service-leader", `"w"`}, false},
+
+		{"it holds its volume", [2]string{"task-hold/w/v", `{"volume":"v","node":"w"}`}, true},
+		{"another's volume", [2]string{"task-hold/m/v", `{"volume":"v","node":"m","to":{"node":"w"}}`}, false},
+		{"under another's key", [2]string{"task-hold/m/v", `{"volume":"v","node":"w"}`}, false},
+		{"it ends a move to itself", [2]string{moving}, true},
+		{"another's hold", [2]string{"task-hold/m/db-volume"}, false},
+
+		{"it marks its binding", bound("web", `"node":"w","removedFrom":"web"`), true},
+		{"it ends it", [2]string{bound("web", "")[0]}, true},
+		{"it completes a move", bound("moves", `"node":"w","id":"v1"`), true},
+		{"with another volume", bound("moves", `"node":"w","id":"v2"`), false},
+		{"it draws a replica", bound("db", `"node":"w"`), false},
+		{"one that has no binding", bound("new", `"node":"w"`), false},
+		{"it pins its own", bound("web", `"node":"w","chosen":true`), false},
+		{"it ends another's", [2]string{bound("db", "")[0]}, false},
+	} {
+		op := store.Op{Key: c.op[0], Value: []byte(c.op[1]), Delete: c.op[1] == ""}
+
+		err := Policy().Check(r, store.Txn{Then: []store.Op{op}})
+		if c.allowed && err != nil || !c.allowed && !errdefs.IsPermissionDenied(err) {
+			t.Errorf("%s: %v, want allowed: %v", c.what, err, c.allowed)
+		}
+	}
+}
