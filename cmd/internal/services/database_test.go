@@ -29,7 +29,7 @@ func (s *simulation) beginDatabase() {
 		}
 
 		sleep(s.t.Context(), patience/10) // for its report
-		if err := s.deployDatabase(s.t.Context(), h); err != nil {
+		if err := s.deployDatabase(s.t.Context(), s.managerFor(h)); err != nil {
 			s.t.Fatal(err)
 		}
 		if err := s.eventually(s.settled); err != nil {

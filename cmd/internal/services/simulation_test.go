@@ -51,23 +51,27 @@ func TestSimulation(t *testing.T) {
 		return otherwise
 	}
 	seed, rounds := number("MINICTL_SIM_SEED", 1), number("MINICTL_SIM_ROUNDS", 4)
-	for i, hosts := range []int{2, 3, 4} {
-		t.Run(fmt.Sprintf("%d hosts, seed %d", hosts, seed+i), func(t *testing.T) {
+	for i, size := range []size{{2, 0}, {3, 0}, {4, 0}, {3, 2}, {5, 2}} {
+		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d", size.hosts, size.workers, seed+i), func(t *testing.T) {
 			dir, err := os.MkdirTemp("/dev/shm", "minictl-sim") // where secrets lie in memory without a mount
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { os.RemoveAll(dir) })
-			synctest.Test(t, func(t *testing.T) { simulate(t, dir, uint64(seed+i), hosts, rounds) })
+			synctest.Test(t, func(t *testing.T) { simulate(t, dir, uint64(seed+i), size, rounds) })
 		})
 	}
 }
+
+// size counts all hosts, and the workers among them, which come last.
+type size struct{ hosts, workers int }
 
 type simulation struct {
 	t         *testing.T
 	rng       *rand.Rand
 	net       *memnet.Net
 	hosts     []*host
+	workers   int
 	partition uint64 // bit set of the hosts in one partition; 0: not partitioned
 
 	secret  string         // ID
@@ -80,12 +84,13 @@ type simulation struct {
 	over map[string][]string
 }
 
-func simulate(t *testing.T, dir string, seed uint64, hosts, rounds int) {
+func simulate(t *testing.T, dir string, seed uint64, size size, rounds int) {
 	s := &simulation{
-		t: t, rng: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(), desired: map[string]int{}, did: map[string]int{}, over: map[string][]string{},
+		t: t, rng: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(), workers: size.workers,
+		desired: map[string]int{}, did: map[string]int{}, over: map[string][]string{},
 	}
 	defer s.close()
-	for i := range hosts {
+	for i := range size.hosts {
 		s.hosts = append(s.hosts, newHost(s, i, dir))
 		s.hosts[i].boot()
 	}
@@ -124,7 +129,12 @@ func (s *simulation) begin() {
 	must(first.cluster.Membership.Init(ctx, cluster.InitOptions{Advertise: first.addr, MTU: 1500}))
 
 	for _, h := range s.hosts[1:] {
-		token, _, err := first.cluster.Trust.Token(ctx, cluster.Manager, false)
+		role := cluster.Manager
+		if h.isWorker() {
+			role = cluster.Worker
+		}
+
+		token, _, err := first.cluster.Trust.Token(ctx, role, false)
 		must(err)
 		must(h.cluster.Membership.Join(ctx, cluster.JoinOptions{Token: token, Remote: first.addr.String(), InitOptions: cluster.InitOptions{Advertise: h.addr, MTU: 1500}}))
 	}
@@ -135,6 +145,13 @@ func (s *simulation) begin() {
 	must(err)
 	must(s.eventually(s.healed))
 }
+
+func (s *simulation) managers() []*host { return s.hosts[:len(s.hosts)-s.workers] }
+
+// managerFor returns the host on which a user of h types commands.
+func (s *simulation) managerFor(h *host) *host { return s.managers()[h.index%len(s.managers())] }
+
+func (h *host) isWorker() bool { return h.sim.managerFor(h) != h }
 
 func (s *simulation) close() {
 	for _, h := range s.hosts {
@@ -242,7 +259,7 @@ func (s *simulation) part() {
 // takeOver is what an operator does in the partition without a quorum.
 func (s *simulation) takeOver() {
 	_ = s.eventually(func() error {
-		for _, h := range s.hosts {
+		for _, h := range s.managers() {
 			if _, led := h.cluster.Replica.Leader(); !led {
 				return h.cluster.Recovery.Recover(s.t.Context())
 			}
@@ -260,20 +277,22 @@ func (s *simulation) use() {
 		h := s.hosts[s.rng.IntN(len(s.hosts))]
 		name := fmt.Sprint("web", s.rng.IntN(3))
 		replicas, choice, also := s.rng.IntN(6), s.rng.IntN(10), s.rng.IntN(10)
-		if !h.up() {
+		m := s.managerFor(h)
+		if !h.up() || !m.up() {
 			continue
 		}
+
 		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 		if all := h.running(); also < 2 && len(all) > 0 {
 			s.note("replicas died", h)
 			_ = h.exits(ctx, all[0].ID, 1) // unless it has been removed meanwhile
 		}
 		if also == 9 {
-			s.drain(ctx, h)
+			s.drain(ctx, m, h)
 		}
 
-		what, want, err := s.change(ctx, h, name, replicas, choice)
-		s.changeDatabase(ctx, h, choice)
+		what, want, err := s.change(ctx, m, name, replicas, choice)
+		s.changeDatabase(ctx, m, choice)
 		cancel()
 		if err != nil {
 			what, want = "refusals", -1
@@ -287,8 +306,8 @@ func (s *simulation) use() {
 }
 
 // drain takes a host out of service, or back if it is. There is one at most.
-func (s *simulation) drain(ctx context.Context, h *host) {
-	specs, err := cluster.NodeSpecs(ctx, h.cluster.Replica.Store())
+func (s *simulation) drain(ctx context.Context, manager, h *host) {
+	specs, err := cluster.NodeSpecs(ctx, manager.cluster.Replica.Store())
 	if err != nil {
 		s.t.Error(err)
 	}
@@ -306,7 +325,7 @@ func (s *simulation) drain(ctx context.Context, h *host) {
 	} else {
 		spec.Availability = drained
 	}
-	if cluster.PutNodeSpec(ctx, h.cluster.Replica.Store(), id, spec) == nil {
+	if cluster.PutNodeSpec(ctx, manager.cluster.Replica.Store(), id, spec) == nil {
 		s.note("drained or back", h)
 	}
 }
@@ -490,8 +509,9 @@ func (s *simulation) healed() error {
 	for _, h := range s.hosts {
 		for _, e := range h.cluster.Peers.OtherEpochs() {
 			if e.How == transport.Split && h != s.hosts[0] && e.Epoch == first.View.Epoch() {
-				_ = h.cluster.Recovery.Rejoin(s.t.Context(), string(e.ID)) // again, if it fails
-				break
+				if h.cluster.Recovery.Rejoin(s.t.Context(), string(e.ID)) == nil { // again, if it fails
+					break
+				}
 			}
 		}
 		l, led := h.cluster.Replica.Leader()
@@ -545,7 +565,13 @@ func (s *simulation) settled() error {
 	}
 
 	for _, h := range s.hosts {
-		errs = append(errs, h.told(), h.counts(), h.secrets())
+		errs = append(errs, h.told(), h.secrets())
+		if h.isWorker() {
+			errs = append(errs, h.share())
+			continue
+		}
+
+		errs = append(errs, h.counts())
 		left, err := h.cluster.Partitions.ServicesBefore(ctx)
 		if len(left) > 0 {
 			err = fmt.Errorf("%s has yet to look at %d services of a side that it has given up", h.cfg.Name, len(left))
@@ -585,6 +611,15 @@ func (h *host) secrets() error {
 		}
 	}
 	return nil
+}
+
+// share wants a worker's store to hold the secret only while a container there uses it.
+func (h *host) share() error {
+	_, has, err := store.Get(h.sim.t.Context(), h.cluster.Replica.Store(), object.KeySecret+h.sim.secret, false)
+	if uses := len(h.files().List()) > 0; err == nil && has != uses {
+		return fmt.Errorf("the worker %s has the secret: %v, and uses it: %v", h.cfg.Name, has, uses)
+	}
+	return err
 }
 
 // String describes each host's view of the cluster and its containers.
