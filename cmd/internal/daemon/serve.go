@@ -78,6 +78,7 @@ func (d *daemon) serve(ctx context.Context) error {
 
 	d.runTasks(gctx, g)
 	g.Go(func() error { return d.keepSpareImages(gctx) })
+	g.Go(func() error { return d.services.SealCredentials(gctx) })
 	g.Go(func() error {
 		d.survey.Run(gctx)
 		return nil

@@ -16,6 +16,7 @@ func (d *daemon) keepSpareImages(ctx context.Context) error {
 		Node:   func() string { return string(d.cluster.View.Self().ID) },
 		Nodes:  func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
 		Images: d.images,
+		Open:   d.cluster.Secrets.Open,
 	}
 	return c.Run(ctx)
 }

@@ -91,7 +91,9 @@ func (h *host) boot() {
 
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false
-	h.control = control.New(control.Config{Store: c.Replica.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log})
+	h.control = control.New(control.Config{
+		Store: c.Replica.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log, MaySeal: c.View.Upgraded,
+	})
 	h.keeper = control.NewKeeper(h.control, c.Partitions)
 	h.mu.Unlock()
 

@@ -32,19 +32,30 @@ func (a *Agent) fetch(ctx context.Context, t *object.Task) error {
 		return nil
 	}
 
-	auth := ""
-	if s, err := a.service(ctx, t.Service); err == nil && s != nil {
-		auth = s.Auth
-	}
+	auth, locked := a.credentials(ctx, t.Service) // the registry may not ask for them
 
 	name, err := image.Normalize(ref) // without a tag, all tags would be pulled
 	if err != nil {
 		return err
 	}
 	if err := a.cfg.Images.ImagePull(ctx, image.Familiar(name), "", auth, image.Quiet{}); err != nil {
-		return errors.Join(err, missed)
+		return errors.Join(err, locked, missed)
 	}
 	return nil
+}
+
+// credentials returns a service's X-Registry-Auth value, if it has one.
+func (a *Agent) credentials(ctx context.Context, id string) (string, error) {
+	s, err := a.service(ctx, id)
+	if err != nil || s == nil {
+		return "", err
+	}
+
+	auth, err := object.OpenAuth(s.Auth, a.cfg.Files.Source.Open)
+	if err != nil {
+		return "", fmt.Errorf("open the registry credentials, which minictl service update --with-registry-auth replaces: %w", err)
+	}
+	return auth, nil
 }
 
 // service returns a service, or nil if it does not exist.

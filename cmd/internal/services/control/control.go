@@ -63,6 +63,8 @@ type Config struct {
 	Sealer    Sealer
 	Images    Images
 	Log       *slog.Logger
+	// MaySeal reports whether this host has the keys to seal registry credentials, and every host's release can open them.
+	MaySeal func() bool
 }
 
 // Control is the stateless API back end.

@@ -61,16 +61,16 @@ func (c *Control) chooseImage(
 	ref, current := spec.TaskTemplate.ContainerSpec.Image, imageOf(was)
 	tag, bare := image.TagOf(ref), image.DigestOf(ref) == ""
 	if tag != image.TagOf(current) || image.DigestOf(ref) != image.DigestOf(current) || tag == "" {
-		r = c.Images.Resolve(ctx, ref, current, auth)
+		r = c.Images.Resolve(ctx, ref, current, c.openAuth(auth))
 		return r, bare || r.Local
 	}
 
 	r, follows = image.Resolution{Ref: current}, bare || was.Resolved == current
 	switch forced := spec.TaskTemplate.ForceUpdate != was.Spec.TaskTemplate.ForceUpdate; {
 	case forced && follows:
-		r = c.Images.Resolve(ctx, tag, current, auth)
+		r = c.Images.Resolve(ctx, tag, current, c.openAuth(auth))
 	case forced:
-		if now := c.Images.Resolve(ctx, tag, current, auth); image.DigestOf(now.Ref) != image.DigestOf(current) {
+		if now := c.Images.Resolve(ctx, tag, current, c.openAuth(auth)); image.DigestOf(now.Ref) != image.DigestOf(current) {
 			r.Warning = fmt.Sprintf("service %s keeps its image, although %s now names another. To deploy that: "+
 				"minictl service update --image %[2]s %[1]s", spec.Name, tag)
 		}

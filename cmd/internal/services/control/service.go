@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,7 +26,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		err = check(&spec)
 	}
 	if err == nil {
-		err = checkRunnable(&spec, nil)
+		err = cmp.Or(checkRunnable(&spec, nil), checkAuth(o.RegistryAuth))
 	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
@@ -236,7 +237,7 @@ func mode(s *swarm.ServiceSpec) string {
 func authOf(was *object.Service, o api.ServiceOptions) (string, error) {
 	switch {
 	case o.RegistryAuth != "":
-		return o.RegistryAuth, nil
+		return o.RegistryAuth, checkAuth(o.RegistryAuth)
 	case o.RegistryAuthFrom == "" || o.RegistryAuthFrom == string(swarm.RegistryAuthFromSpec):
 		return was.Auth, nil
 	case o.RegistryAuthFrom != string(swarm.RegistryAuthFromPreviousSpec):
@@ -419,9 +420,13 @@ func (c *Control) fits(ctx context.Context, s *object.Service, others []*object.
 	return c.checkReferences(ctx, s.Spec.TaskTemplate.ContainerSpec, fresh)
 }
 
-// write assigns the service's ports and virtual IPs, and returns the transaction that stores it. was is nil for a new
-// service.
+// write seals the service's credentials, assigns its ports and virtual IPs, and returns the transaction that stores it. was is
+// nil for a new service.
 func (c *Control) write(ctx context.Context, s, was *object.Service, others []*object.Service, conds []store.Cond) (store.Txn, error) {
+	if _, err := c.sealAuth(s); err != nil {
+		return store.Txn{}, err
+	}
+
 	var ports []swarm.PortConfig
 	if was != nil {
 		ports = was.Endpoint.Ports

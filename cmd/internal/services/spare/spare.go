@@ -49,6 +49,7 @@ type Copier struct {
 	Node   func() string // this host's ID
 	Nodes  func(ctx context.Context) ([]swarm.Node, error)
 	Images Images
+	Open   func(sealed []byte) ([]byte, error) // decrypts registry credentials
 
 	needs []*need
 }
@@ -121,8 +122,10 @@ func (c *Copier) fetch(ctx context.Context, ref, auth string) error {
 	if found || image.DigestOf(ref) == "" { // the registry's tag may have moved
 		return missed
 	}
+
+	auth, locked := object.OpenAuth(auth, c.Open) // the registry may not ask for them
 	if err := c.Images.ImagePull(ctx, ref, "", auth, image.Quiet{}); err != nil {
-		return errors.Join(err, missed)
+		return errors.Join(err, locked, missed)
 	}
 	return nil
 }

@@ -1,0 +1,85 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// sealEvery is how often SealCredentials looks for plain ones.
+const sealEvery = 10 * time.Second
+
+// checkAuth refuses an X-Registry-Auth that would pass for sealed. Hosts would open it, whatever secret it is, and send that to
+// the image's registry.
+func checkAuth(auth string) error {
+	if _, sealed := object.SealedAuth(auth); sealed {
+		return invalid("read registry credentials: X-Registry-Auth must be JSON in base64url")
+	}
+	return nil
+}
+
+// openAuth returns stored credentials for a registry. A service whose key is lost can still be updated, without them.
+func (c *Control) openAuth(auth string) string {
+	plain, err := object.OpenAuth(auth, c.Sealer.Open)
+	if err != nil {
+		c.Log.Warn("a service's registry credentials cannot be opened; update it with --with-registry-auth", "err", err)
+	}
+	return plain
+}
+
+// sealAuth seals those credentials of s that are plain, unless a host could not open them.
+func (c *Control) sealAuth(s *object.Service) (changed bool, err error) {
+	for _, auth := range []*string{&s.Auth, &s.PreviousAuth} {
+		if _, sealed := object.SealedAuth(*auth); sealed || *auth == "" || !c.MaySeal() {
+			continue
+		}
+
+		sealed, err := c.Sealer.Seal([]byte(*auth))
+		if err != nil {
+			return false, c.Cluster.Explain("seal the registry credentials of service "+s.Spec.Name, err)
+		}
+		*auth, changed = object.AuthOf(sealed), true
+	}
+	return changed, nil
+}
+
+// SealCredentials seals the registry credentials that were stored plain for the sake of earlier releases, until ctx ends.
+func (c *Control) SealCredentials(ctx context.Context) error {
+	tick := time.NewTicker(sealEvery)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+
+		if err := c.sealStored(ctx); err != nil {
+			c.Log.Debug("cannot seal registry credentials; will retry", "err", err)
+		}
+	}
+}
+
+// sealStored keeps each service's Version and Since, so that no task is replaced and no client's version goes stale.
+func (c *Control) sealStored(ctx context.Context) error {
+	if !c.MaySeal() {
+		return nil
+	}
+
+	services, errs := object.Services(ctx, c.Store, false)
+	for _, s := range services {
+		changed, err := c.sealAuth(s)
+		if err != nil {
+			return err
+		}
+
+		if key := object.KeyService + s.ID; changed {
+			errs = errors.Join(errs, store.PutJSON(ctx, c.Store, []store.Cond{{Key: key, Rev: s.Rev}}, map[string]any{key: s}))
+		}
+	}
+	return errs
+}
