@@ -211,9 +211,13 @@ func (d *daemon) buildImages(local *imagestore.Store) {
 		Builder:    buildkit.New(d.cfg.BuildKit, local),
 		Members:    d.cluster.View,
 		Peers:      d.cluster.Peers,
+		Caller:     cluster.Caller,
 		Users:      d.host.Containers.ImageUsers,
 		Needed: func(ctx context.Context) (map[string]string, error) {
-			return spare.Needed(ctx, d.cluster.Replica.Store())
+			return spare.Needed(ctx, d.cluster.Replica.Store(), string(d.cluster.View.Self().ID))
+		},
+		Assigned: func(ctx context.Context, node string, fresh bool) ([]string, error) {
+			return spare.Assigned(ctx, d.cluster.Replica.Store(), node, fresh)
 		},
 		Hosts: d.host.Names.BuildHosts,
 	})

@@ -17,8 +17,8 @@ func policy() authz.Policy {
 	for name, callers := range map[string]authz.Callers{
 		logs.Stream:        authz.Managers,
 		overview.Stream:    authz.Managers,
-		images.StreamImage: authz.Managers,
-		images.StreamBlob:  authz.Managers,
+		images.StreamImage: authz.Members,
+		images.StreamBlob:  authz.Members,
 		move.Stream:        authz.Managers,
 	} {
 		calls[authz.Stream(name)] = callers

@@ -11,12 +11,13 @@ import (
 // keepSpareImages fetches the images of services that this host may have to take over, until ctx ends.
 func (d *daemon) keepSpareImages(ctx context.Context) error {
 	c := spare.Copier{
-		Log:    d.log.With("component", "services"),
-		Store:  d.cluster.Replica.Store(),
-		Node:   func() string { return string(d.cluster.View.Self().ID) },
-		Nodes:  func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
-		Images: d.images,
-		Open:   d.cluster.Secrets.Open,
+		Log:     d.log.With("component", "services"),
+		Store:   d.cluster.Replica.Store(),
+		Node:    func() string { return string(d.cluster.View.Self().ID) },
+		Nodes:   func(ctx context.Context) ([]swarm.Node, error) { return d.host.Members.NodeList(ctx, nil) },
+		Members: d.cluster.View.Members,
+		Images:  d.images,
+		Open:    d.cluster.Secrets.Open,
 	}
 	return c.Run(ctx)
 }

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -53,6 +55,28 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 		return o, err
 	}
 	return image.Offer{}, image.NotFound(ref)
+}
+
+// Parts returns the digests of the blobs that another host may ask for after Offer.
+func (s *Store) Parts(ctx context.Context, ref string) (parts []digest.Digest, err error) {
+	o, err := s.Offer(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+
+	ctx = s.ctx(ctx)
+	for queue := []ocispec.Descriptor{o.Root}; len(queue) > 0; queue = queue[1:] {
+		if slices.Contains(parts, queue[0].Digest) {
+			continue
+		}
+
+		below, err := images.Children(ctx, s.client.ContentStore(), queue[0])
+		if err != nil && !errdefs.IsNotFound(err) { // other platforms' manifests are not stored
+			return nil, fmt.Errorf("read manifest %s: %w", queue[0].Digest, err)
+		}
+		parts, queue = append(parts, queue[0].Digest), append(queue, below...)
+	}
+	return parts, nil
 }
 
 // offerOf describes a stored manifest or index.
@@ -125,7 +149,10 @@ func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p i
 		}
 		pl.local, pl.tagged = from.Local, from.Tagged
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
-			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) { return from.Open(ctx, d.Digest, offset) }}, nil
+			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) {
+				rc, err := from.Open(ctx, d.Digest, offset)
+				return section{io.LimitReader(rc, d.Size-offset), rc}, err // the source must not fill the disk
+			}}, nil
 		})
 		pl.out.Status("Pulling from "+from.Name, tagOf(pl.name), 0, 0)
 		return pl.fetchImage(ctx, from.Root)

@@ -70,6 +70,11 @@ func TestPullFrom(t *testing.T) {
 		t.Errorf("asked for %v, %v", src.all, err)
 	}
 
+	parts, err := a.Parts(ctx, "shop:1")
+	if err != nil || !slices.Equal(slices.Sorted(slices.Values(parts)), slices.Sorted(slices.Values(src.all))) {
+		t.Errorf("its parts are %v, %v; a pull needs %v", parts, err, src.all)
+	}
+
 	second, err := a.Offer(ctx, "shop:2")
 	if err != nil {
 		t.Fatal(err)

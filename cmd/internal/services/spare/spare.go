@@ -1,8 +1,8 @@
 // Package spare keeps each service's image on two hosts that can run the service, so that a replica can be replaced when
 // its host dies and no registry has the image.
 //
-// Every host runs a Copier, and copies only to itself. They need no leader, because all put the candidates in the same
-// order.
+// Every manager runs a Copier, and copies only to itself. They need no leader, because all put the candidates in the same
+// order. A worker gets no image before it has a task for it, so managers that cannot run the service stand in for workers.
 package spare
 
 import (
@@ -14,12 +14,11 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/opencontainers/go-digest"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -44,24 +43,15 @@ type Images interface {
 
 // Copier fetches the images of which this host should have a copy.
 type Copier struct {
-	Log    *slog.Logger
-	Store  store.Store
-	Node   func() string // this host's ID
-	Nodes  func(ctx context.Context) ([]swarm.Node, error)
-	Images Images
-	Open   func(sealed []byte) ([]byte, error) // decrypts registry credentials
+	Log     *slog.Logger
+	Store   store.Store
+	Node    func() string // this host's ID
+	Nodes   func(ctx context.Context) ([]swarm.Node, error)
+	Members func() []cluster.Member
+	Images  Images
+	Open    func(sealed []byte) ([]byte, error) // decrypts registry credentials
 
 	needs []*need
-}
-
-// need is an image with the hosts that may have to run it.
-type need struct {
-	ref      string
-	eligible []string // node IDs, sorted
-
-	due   time.Time // of the next count
-	short time.Time // since when copies are missing, or zero
-	had   int       // holders at the last count
 }
 
 // Run copies images, one at a time, until ctx ends.
@@ -84,20 +74,24 @@ func (c *Copier) Run(ctx context.Context) error {
 
 // look attends to the needs that are new or due.
 func (c *Copier) look(ctx context.Context) error {
+	if (hosts{members: c.Members()}).member(c.Node()).IsWorker() {
+		return nil
+	}
+
 	services, err := object.Services(ctx, c.Store, false)
 	if err != nil || len(services) == 0 {
 		c.needs = nil
 		return err
 	}
-	nodes, err := c.Nodes(ctx)
+	h, err := c.hosts(ctx)
 	if err != nil {
 		return err
 	}
 
 	var needs []*need
 	for _, s := range services {
-		n := needOf(s, nodes)
-		if n.ref == "" || !slices.Contains(n.eligible, c.Node()) || slices.ContainsFunc(needs, n.same) {
+		n := h.needOf(s)
+		if !n.concerns(c.Node()) || slices.ContainsFunc(needs, n.same) {
 			continue
 		}
 		if i := slices.IndexFunc(c.needs, n.same); i >= 0 {
@@ -116,6 +110,18 @@ func (c *Copier) look(ctx context.Context) error {
 	return nil
 }
 
+func (c *Copier) hosts(ctx context.Context) (h hosts, err error) {
+	if h.nodes, err = c.Nodes(ctx); err != nil {
+		return h, err
+	}
+	slices.SortFunc(h.nodes, func(a, b swarm.Node) int { return cmp.Compare(a.ID, b.ID) })
+
+	if h.members = c.Members(); slices.ContainsFunc(h.members, cluster.Member.IsWorker) {
+		h.tasks, err = unended(ctx, c.Store, false)
+	}
+	return h, err
+}
+
 // fetch prefers the members. They have only their own architecture's part of an index.
 func (c *Copier) fetch(ctx context.Context, ref, auth string) error {
 	found, missed := c.Images.PullFromMembers(ctx, ref, image.Quiet{})
@@ -128,59 +134,4 @@ func (c *Copier) fetch(ctx context.Context, ref, auth string) error {
 		return errors.Join(err, locked, missed)
 	}
 	return nil
-}
-
-func needOf(s *object.Service, nodes []swarm.Node) *need {
-	n := &need{ref: imageOf(&s.Spec)}
-	for _, node := range nodes {
-		if schedule.Suits(object.Node{Node: node}, s.Spec.TaskTemplate.Placement) {
-			n.eligible = append(n.eligible, node.ID)
-		}
-	}
-	slices.Sort(n.eligible)
-	return n
-}
-
-func (n *need) same(o *need) bool { return n.ref == o.ref && slices.Equal(n.eligible, o.eligible) }
-
-// count takes note of an image's holders, and reports whether it is self's turn to copy it.
-func (n *need) count(self string, holders []string, now time.Time) bool {
-	candidates := slices.DeleteFunc(slices.Clone(n.eligible), func(id string) bool { return slices.Contains(holders, id) })
-	missing := copies - (len(n.eligible) - len(candidates))
-	if missing <= 0 || slices.Contains(holders, self) {
-		n.due, n.short = now.Add(recountEvery), time.Time{}
-		return false
-	}
-
-	if n.short.IsZero() || n.had != len(holders) {
-		n.short, n.had = now, len(holders)
-	}
-	waited := now.Sub(n.short)
-	n.due = now.Add(min(waited/2, recountEvery))
-
-	// Rendezvous hashing spreads different images over the hosts.
-	slices.SortFunc(candidates, func(a, b string) int { return cmp.Compare(digest.FromString(a+n.ref), digest.FromString(b+n.ref)) })
-	return len(holders) > 0 && slices.Index(candidates, self) < missing+int(waited/turnTime)
-}
-
-// Needed returns the image references that services run or would roll back to, each with the name of one such service.
-func Needed(ctx context.Context, st store.Store) (map[string]string, error) {
-	services, err := object.Services(ctx, st, false)
-	if err != nil {
-		return nil, err
-	}
-
-	needed := map[string]string{}
-	for _, s := range services {
-		needed[imageOf(&s.Spec)], needed[imageOf(s.Previous)] = s.Spec.Name, s.Spec.Name
-	}
-	delete(needed, "")
-	return needed, nil
-}
-
-func imageOf(spec *swarm.ServiceSpec) string {
-	if spec == nil || spec.TaskTemplate.ContainerSpec == nil {
-		return ""
-	}
-	return spec.TaskTemplate.ContainerSpec.Image
 }

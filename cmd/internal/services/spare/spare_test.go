@@ -13,17 +13,18 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// world has the hosts a to e, and one service that may not run on e. Its fields list hosts by their letters.
+// world has the hosts a to e, and one service. Its fields list hosts by their letters.
 type world struct {
 	sync.Mutex
-	have, down, full string
-	counts           int
+	have, down, full, workers, arm string
+	counts                         int
 }
 
 type host struct {
@@ -36,10 +37,50 @@ func (w *world) nodes(context.Context) (all []swarm.Node, _ error) {
 	defer w.Unlock()
 	for id := range strings.SplitSeq("abcde", "") {
 		if !strings.Contains(w.down, id) {
-			all = append(all, swarm.Node{ID: id, Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
+			n := swarm.Node{ID: id, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}
+			if strings.Contains(w.workers, id) {
+				n.Spec.Role = swarm.NodeRoleWorker
+			}
+			if strings.Contains(w.arm, id) {
+				n.Description.Platform.Architecture = "aarch64"
+			}
+			all = append(all, n)
 		}
 	}
 	return all, nil
+}
+
+func (w *world) members() (all []cluster.Member) {
+	for id := range strings.SplitSeq(w.workers, "") {
+		all = append(all, cluster.Member{Node: cluster.Node{ID: cluster.NodeID(id), Role: cluster.Worker}})
+	}
+	return all
+}
+
+// start runs the hosts' Copiers, for a service with one constraint. It has a task on each of runs.
+func (w *world) start(t *testing.T, constraint, runs string) {
+	t.Helper()
+	st, spec := memstore.New(), specOf("shop:1@sha256:1")
+	spec.Placement = &swarm.Placement{Constraints: []string{constraint}}
+
+	values := map[string]any{object.KeyService + "web": object.Service{Spec: swarm.ServiceSpec{TaskTemplate: spec}}}
+	for id := range strings.SplitSeq(runs, "") {
+		values[object.KeyTask+id] = object.Task{ID: id, Node: id, Spec: spec, Desired: swarm.TaskStateRunning}
+	}
+	if err := store.PutJSON(t.Context(), st, nil, values); err != nil {
+		t.Fatal(err)
+	}
+
+	for id := range strings.SplitSeq("abcde", "") {
+		c := &Copier{
+			Log: slog.New(slog.DiscardHandler), Store: st, Node: func() string { return id }, Nodes: w.nodes, Members: w.members, Images: host{w, id},
+		}
+		go c.Run(t.Context())
+	}
+}
+
+func specOf(image string) swarm.TaskSpec {
+	return swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: image}}
 }
 
 func (w *world) Holders(context.Context, string) []string {
@@ -66,21 +107,8 @@ func (host) ImagePull(context.Context, string, string, string, api.Progress) err
 
 func TestCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, w := memstore.New(), &world{}
-		op, err := object.Put(object.KeyService+"web", object.Service{Spec: swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
-			ContainerSpec: &swarm.ContainerSpec{Image: "shop:1@sha256:1"}, Placement: &swarm.Placement{Constraints: []string{"node.id!=e"}},
-		}}})
-		if err == nil {
-			_, err = st.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		for id := range strings.SplitSeq("abcde", "") {
-			c := &Copier{Log: slog.New(slog.DiscardHandler), Store: st, Node: func() string { return id }, Nodes: w.nodes, Images: host{w, id}}
-			go c.Run(t.Context())
-		}
+		w := &world{}
+		w.start(t, "node.id!=e", "")
 
 		w.Lock()
 		defer w.Unlock()
@@ -113,4 +141,55 @@ func TestCopies(t *testing.T) {
 		w.have, w.down = "e", ""
 		after("its holder cannot run it", 3*lookEvery, 3)
 	})
+}
+
+// The managers are a and b.
+func TestManagersKeepCopiesForWorkers(t *testing.T) {
+	for name, c := range map[string]struct{ constraint, runs, have, arm, full, down, want string }{
+		"an eligible manager goes first":  {constraint: "node.id!=a", runs: "c", have: "c", want: "bc"},
+		"its disk is full":                {constraint: "node.id!=a", runs: "c", have: "c", full: "b", want: "ac"},
+		"a stand-in of the same platform": {constraint: "node.role==worker", runs: "c", have: "c", arm: "a", want: "bc"},
+		"the other one":                   {constraint: "node.role==worker", runs: "c", have: "c", arm: "b", want: "ac"},
+		"a stand-in has it":               {constraint: "node.role==worker", runs: "c", have: "ac", want: "ac"},
+		"two workers run it":              {constraint: "node.role==worker", runs: "cd", have: "cd", want: "cd"},
+		"one of them is down":             {constraint: "node.role==worker", runs: "cd", have: "cd", down: "d", arm: "b", want: "acd"},
+		"an idle worker serves no others": {constraint: "node.role==worker", runs: "c", have: "cd", arm: "b", want: "acd"},
+		"no worker could need it":         {constraint: "node.id==a", runs: "a", have: "a", want: "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := &world{workers: "cde", have: c.have, arm: c.arm, full: c.full, down: c.down}
+				w.start(t, c.constraint, c.runs)
+				<-time.After(4 * turnTime)
+
+				w.Lock()
+				defer w.Unlock()
+				if got := string(slices.Sorted(slices.Values([]byte(w.have)))); got != c.want {
+					t.Errorf("the image is on %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+// A worker's outline of a service has no image while its task is of an older version.
+func TestImagesOfAWorkersTasks(t *testing.T) {
+	st := memstore.New()
+	err := store.PutJSON(t.Context(), st, nil, map[string]any{
+		object.KeyService + "web":  object.Service{},
+		object.KeyTask + "old":     object.Task{ID: "old", Name: "web", Node: "c", Spec: specOf("shop:1")},
+		object.KeyTask + "ended":   object.Task{ID: "ended", Node: "c", Spec: specOf("shop:0")},
+		object.KeyStatus + "ended": object.Status{Node: "c", State: swarm.TaskStateFailed},
+		object.KeyTask + "other":   object.Task{ID: "other", Node: "d", Spec: specOf("shop:2")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got, err := Needed(t.Context(), st, "c"); err != nil || len(got) != 1 || got["shop:1"] != "web" {
+		t.Errorf("needed: %v, %v", got, err)
+	}
+	if got, err := Assigned(t.Context(), st, "c", false); err != nil || !slices.Equal(got, []string{"shop:1"}) {
+		t.Errorf("assigned: %v, %v", got, err)
+	}
 }

@@ -48,6 +48,8 @@ type Registries interface {
 // Exchange transfers images between cluster members.
 type Exchange interface {
 	Offer(ctx context.Context, ref string) (image.Offer, error)
+	// Parts returns the digests of the blobs that a host may ask for when it pulls ref.
+	Parts(ctx context.Context, ref string) ([]digest.Digest, error)
 	Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error)
 	PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error
 }
@@ -82,6 +84,10 @@ type Config struct {
 	Members    Members
 	Peers      Peers
 
+	// Caller returns the member that a stream's handler serves, or "" for this host.
+	Caller func(ctx context.Context) cluster.NodeID
+	// Assigned returns the references of a node's tasks that have not ended. fresh asks the leader.
+	Assigned func(ctx context.Context, node string, fresh bool) ([]string, error)
 	// Users returns the containers, running or not, made from an image.
 	Users func(id string) []image.User
 	// Needed returns the references that services run or would roll back to, each with the name of one such service.

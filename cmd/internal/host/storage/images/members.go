@@ -18,50 +18,11 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/image"
-)
-
-// Names of the streams over which members request images from each other.
-const (
-	StreamImage = "image" // resolves a reference to an offer
-	StreamBlob  = "image-blob"
 )
 
 // offerTimeout bounds the wait for members' offers.
 const offerTimeout = 3 * time.Second
-
-type blobRequest struct {
-	Digest digest.Digest `json:"digest"`
-	Offset int64         `json:"offset,omitempty"`
-}
-
-// ServeImage handles a member's StreamImage request.
-func (i *Images) ServeImage(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
-	var ref string
-	if err := json.Unmarshal(request, &ref); err != nil {
-		return nil, apierror.Invalid("read the name of an image: %v", err)
-	}
-	o, err := i.cfg.Exchange.Offer(ctx, ref)
-	if err != nil {
-		return nil, err
-	}
-	r, w := io.Pipe()
-	go func() { w.CloseWithError(json.NewEncoder(w).Encode(o)) }()
-	return r, nil
-}
-
-// ServeBlob handles a member's StreamBlob request.
-func (i *Images) ServeBlob(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
-	var r blobRequest
-	if err := json.Unmarshal(request, &r); err != nil {
-		return nil, apierror.Invalid("read the digest of a blob: %v", err)
-	}
-	if err := r.Digest.Validate(); err != nil {
-		return nil, apierror.Invalid("digest %q: %v", r.Digest, err)
-	}
-	return i.cfg.Exchange.Blob(ctx, r.Digest, r.Offset)
-}
 
 // offer is an image offer and the member that made it.
 type offer struct {
@@ -69,8 +30,8 @@ type offer struct {
 	node cluster.Node
 }
 
-// offers asks all live members, including this host, for an image. This host's offer comes first. The rest are shuffled
-// to spread the load.
+// offers asks all live members, including this host, for an image. This host's offer comes first, and those of workers
+// last, because they could stall a pull. Otherwise they are shuffled to spread the load.
 func (i *Images) offers(ctx context.Context, ref string) []offer {
 	all, _ := i.survey(ctx, ref)
 	return all
@@ -78,10 +39,29 @@ func (i *Images) offers(ctx context.Context, ref string) []offer {
 
 // survey is offers, and also reports whether every host has answered.
 func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete bool) {
+	all, complete := i.ask(ctx, ref)
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+
+	var own, workers []offer
+	for _, o := range all {
+		switch o, ok := i.credible(o, ref); {
+		case !ok:
+		case o.node.ID == i.cfg.Members.Self().ID:
+			own = append(own, o)
+		case o.node.IsWorker():
+			workers = append(workers, o)
+		default:
+			out = append(out, o)
+		}
+	}
+	return slices.Concat(own, out, workers), complete
+}
+
+// ask returns the offers as the hosts have made them, and whether every host has answered.
+func (i *Images) ask(ctx context.Context, ref string) (out []offer, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 
-	self := i.cfg.Members.Self().ID
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var unknown atomic.Bool
@@ -110,11 +90,6 @@ func (i *Images) survey(ctx context.Context, ref string) (out []offer, complete 
 		})
 	}
 	wg.Wait()
-
-	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
-	if own := slices.IndexFunc(out, func(o offer) bool { return o.node.ID == self }); own > 0 {
-		out[0], out[own] = out[own], out[0]
-	}
 	return out, !unknown.Load()
 }
 

@@ -42,8 +42,12 @@ func (i *Images) Resolve(ctx context.Context, ref, current, registryAuth string)
 	failure := fmt.Sprintf("image %s could not be resolved at its registry: %s\n", tag, apierror.Sentence(err))
 	switch {
 	case pins(current, tag) && !i.supersedes(ctx, own, current):
-		return image.Resolution{Ref: current, Warning: failure + "The service keeps the image that it has." + own.insteadOf(current)}
+		hint := own.insteadOf(current) + i.onWorker(ctx, tag, current)
+		return image.Resolution{Ref: current, Warning: failure + "The service keeps the image that it has." + hint}
 	case !held:
+		if hint := i.onWorker(ctx, tag, ""); hint != "" {
+			return image.Resolution{Ref: ref, Warning: failure + "No manager has it either." + hint}
+		}
 		return image.Resolution{Ref: ref, Warning: failure + "No host has it either. Each will try to pull it, and may get a different one."}
 	}
 
