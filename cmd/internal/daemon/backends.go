@@ -3,6 +3,7 @@ package daemon
 import (
 	"log/slog"
 
+	"github.com/minictl/minictl/cluster/presence"
 	"github.com/minictl/minictl/cmd/internal/api/server"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -41,6 +42,7 @@ type (
 	doctorHost struct {
 		*engine.Engine
 		*networks.Networks
+		*presence.Replicator // the endpoints' records
 	}
 
 	clusterView struct {

@@ -69,7 +69,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.mover = d.newMover()
 	d.services = d.newServices()
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers,
-		doctorHost{d.host.Engine, d.host.Networks}, d.reporter())
+		doctorHost{d.host.Engine, d.host.Networks, d.cluster.Endpoints}, d.reporter())
 
 	d.cluster.Start(d.handlers())
 	d.host.Names.Release()

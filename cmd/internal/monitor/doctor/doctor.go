@@ -43,6 +43,7 @@ type fault struct {
 	at       string // the host at fault; empty if between is set
 	between  bool   // neither host's firewall is known to be the cause
 	outbound bool   // the sender's firewall drops the packets
+	rumour   bool   // only workers' word speaks against at
 	path     Path   // the first path it was found on
 	from, to []string
 }
@@ -57,7 +58,11 @@ func Diagnose(f Facts) []api.Finding {
 	faults := merge(f.Paths, hosts)
 	var out []api.Finding
 	for _, x := range faults {
-		out = append(out, x.finding(hosts))
+		found := x.finding(hosts)
+		if x.rumour {
+			x.attribute(&found)
+		}
+		out = append(out, found)
 	}
 
 	cut := slices.ContainsFunc(faults, func(x fault) bool {
@@ -84,18 +89,23 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 		if !bad {
 			continue
 		}
+		if x.kind == KindPathMTU {
+			x.at = bottleneck(paths, hosts, w.PathMTU)
+		}
+		x.rumour = x.hearsay(hosts)
+
 		i := slices.IndexFunc(out, x.same)
-		if i < 0 {
+		switch {
+		case i < 0:
 			i, out = len(out), append(out, x)
+		case out[i].rumour && !x.rumour:
+			out[i].rumour, out[i].path = false, w
 		}
 		out[i].from, out[i].to = append(out[i].from, w.From), append(out[i].to, w.To)
 	}
 
 	for i := range out {
 		x := &out[i]
-		if x.kind == KindPathMTU {
-			x.at = bottleneck(paths, x.path.PathMTU)
-		}
 		x.from, x.to = sorted(x.from), sorted(x.to)
 	}
 	return out
@@ -117,7 +127,8 @@ func sorted(names []string) []string {
 // classify returns the fault at the lowest layer on which a path fails.
 func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 	x = fault{at: w.To, path: w}
-	heard := slices.ContainsFunc(all, func(o Path) bool { return o.To == w.To && o.Control == Answered }) || hosts[w.To].Responded
+	reaches := func(o Path) bool { return o.To == w.To && o.Control == Answered && !hosts[o.From].Worker }
+	heard := slices.ContainsFunc(all, reaches) || hosts[w.To].Responded
 	switch {
 	case w.Control == Closed && !heard:
 		x.kind = KindStopped
@@ -185,7 +196,8 @@ func (h Host) Refuses(p Port, out bool) bool {
 func (p Packets) lost() bool { return p.Tried && !p.Accepted }
 
 // bottleneck returns the host with the most paths limited to the given size. It is most likely behind the narrow link.
-func bottleneck(paths []Path, size int) string {
+// Among equals it is a worker, whose word counts against itself.
+func bottleneck(paths []Path, hosts map[string]Host, size int) string {
 	n := map[string]int{}
 	for _, w := range paths {
 		if w.PathMTU == size && w.PathMTU < w.MTU {
@@ -194,5 +206,10 @@ func bottleneck(paths []Path, size int) string {
 		}
 	}
 	names := slices.Sorted(maps.Keys(n))
+	for _, name := range names {
+		if n[name] *= 2; hosts[name].Worker {
+			n[name]++
+		}
+	}
 	return slices.MaxFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(n[a], n[b]), cmp.Compare(b, a)) })
 }

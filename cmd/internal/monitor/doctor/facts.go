@@ -41,6 +41,7 @@ type Host struct {
 	Addr      netip.AddrPort `json:"addr,omitzero"`     // cluster port, TCP and UDP
 	DataPath  netip.AddrPort `json:"dataPath,omitzero"` // VXLAN port, UDP
 	Witness   bool           `json:"witness,omitempty"` // a witness has no tunnels
+	Worker    bool           `json:"worker,omitempty"`  // its word counts only against itself; unset in a host's own report
 	MTU       int            `json:"mtu,omitempty"`     // of the interface that has DataPath, in bytes
 	Device    string         `json:"device,omitempty"`  // that interface
 

@@ -8,7 +8,10 @@ import (
 )
 
 // Steps reports for each pair of hosts whether they reach each other in both directions.
-func Steps(f Facts) []api.DoctorStep {
+func Steps(f Facts) []api.DoctorStep { return StepsOf(f, "") }
+
+// StepsOf is like Steps, for the pairs that include a host. The empty name stands for any.
+func StepsOf(f Facts, host string) []api.DoctorStep {
 	hosts := map[string]Host{}
 	var names []string
 	for _, h := range f.Hosts {
@@ -20,7 +23,9 @@ func Steps(f Facts) []api.DoctorStep {
 	var out []api.DoctorStep
 	for i, a := range names {
 		for _, b := range names[i+1:] {
-			out = append(out, pair(a, b, f.Paths, hosts))
+			if host == "" || host == a || host == b {
+				out = append(out, pair(a, b, f.Paths, hosts))
+			}
 		}
 	}
 	return out

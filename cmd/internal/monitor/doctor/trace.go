@@ -35,6 +35,9 @@ type Container struct {
 
 	// Nameserver is the first server in its /etc/resolv.conf, if that is not the embedded resolver.
 	Nameserver netip.Addr `json:"nameserver,omitzero"`
+
+	// Unseen is set if its host was not asked, so that only its name and addresses are known.
+	Unseen bool `json:"-"`
 }
 
 // Accepts reports whether the container listens on a port for connections from outside.
@@ -230,6 +233,11 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 
 // explainRefusal describes why the destination refused the connection.
 func (tr Trace) explainRefusal() (kind, cause, advice string) {
+	if tr.To.Unseen {
+		return KindNoListener, fmt.Sprintf("%s refuses connections to port %d.", tr.To.Name, tr.Port),
+			fmt.Sprintf("The same command on %s shows where its program listens.", tr.To.Host)
+	}
+
 	var others []string
 	for _, l := range tr.To.Listens {
 		if l.Port() == tr.Port {

@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -56,17 +57,19 @@ func (s *Survey) note(f doctor.Facts) {
 }
 
 // Findings implements server.DoctorBackend. It merges the background results of all live hosts and sends no probes.
+// A worker has only its own.
 func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	self := s.cluster.Self().ID
 	own := s.found.snapshot()
 	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
+	claimed := map[string]time.Time{} // by workers; it dates only what no manager has found
 	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
 	defer cancel()
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, m := range s.cluster.Members() {
-		if m.ID == self || !m.Alive {
+		if m.ID == self || !m.Alive || s.cluster.Self().IsWorker() {
 			continue
 		}
 
@@ -77,10 +80,15 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			surveys[m.ID] = a.Facts
+			surveys[m.ID] = s.vet(m.ID, a.Facts)
+
+			dates := since
+			if m.IsWorker() {
+				dates = claimed
+			}
 			for key, at := range a.Since {
-				if have, ok := since[key]; !ok || at.Before(have) {
-					since[key] = at
+				if have, ok := dates[key]; !ok || at.Before(have) {
+					dates[key] = at
 				}
 			}
 		})
@@ -92,7 +100,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 		return f.Kind == doctor.KindCut && slices.ContainsFunc(f.Hosts, func(name string) bool { return !s.member(name).Alive })
 	})
 	for i := range out {
-		out[i].Since = since[keyOf(out[i])]
+		out[i].Since = cmp.Or(since[keyOf(out[i])], claimed[keyOf(out[i])])
 	}
 	return out
 }

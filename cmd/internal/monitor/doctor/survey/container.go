@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
@@ -27,6 +28,8 @@ type Containers interface {
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error)
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
+	// Records returns a cluster-wide network's endpoints on all hosts.
+	Records(network string) []cluster.Owned
 }
 
 // containerRequest asks a host to describe one of its containers.
@@ -126,26 +129,37 @@ func socketAddr(s string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(out.Unmap(), binary.BigEndian.Uint16(p)), ok
 }
 
-// find searches all hosts for a container. It also returns the hosts that did not respond.
+// describeOn asks a host to describe one of its containers.
+func (s *Survey) describeOn(ctx context.Context, host cluster.Member, name string) (doctor.Container, error) {
+	c, err := call[doctor.Container](ctx, s, host.ID, streamContainer, containerRequest{name})
+	if _, is := s.worker(host.ID); is {
+		c = c.FromWorker(host.Name)
+	}
+	return c, err
+}
+
+// find searches all hosts for a container, or only this one if it is a worker. It also returns the hosts that did not respond.
 func (s *Survey) find(ctx context.Context, name string) (found doctor.Container, unanswered []string) {
 	found = doctor.Container{Name: name}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
+	self, onWorker := s.cluster.Self(), false
 	for _, m := range s.cluster.Members() {
-		if m.Witness {
+		if m.Witness || self.IsWorker() && m.ID != self.ID {
 			continue
 		}
 
 		wg.Go(func() {
-			b, err := call[doctor.Container](ctx, s, m.ID, streamContainer, containerRequest{name})
+			b, err := s.describeOn(ctx, m, name)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case errdefs.IsNotFound(err), errdefs.IsInvalidArgument(err): // an invalid name matches no container
 			case err != nil:
 				unanswered = append(unanswered, m.Name)
-			case found.Host == "" || !found.Running && b.Running:
-				found = b
+			case found.Host == "" || !found.Running && b.Running,
+				found.Running == b.Running && onWorker && !m.IsWorker(): // a worker cannot stand in for a manager's container
+				found, onWorker = b, m.IsWorker()
 			}
 		})
 	}

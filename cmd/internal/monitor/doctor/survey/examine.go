@@ -21,7 +21,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 		hosts: sync.OnceValues(func() (doctor.Facts, error) { return s.surveyAll(ctx) }),
 	}
 	if req.From != "" || req.To != "" {
-		err := t.follow(ctx)
+		err := t.refer(t.follow(ctx))
 		return t.report, err
 	}
 
@@ -29,8 +29,11 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	if err != nil {
 		return t.report, err
 	}
-	t.report.Steps = doctor.Steps(facts)
-	if len(broken(facts)) == 0 {
+
+	if s.cluster.Self().IsWorker() {
+		t.report.Steps = doctor.StepsOf(facts, t.report.Self)
+		t.skip("other hosts", "this host is a worker; run minictl doctor on "+s.manager())
+	} else if t.report.Steps = doctor.Steps(facts); len(broken(facts)) == 0 {
 		t.checkMesh(ctx)
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)

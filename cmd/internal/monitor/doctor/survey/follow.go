@@ -3,6 +3,7 @@ package survey
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,14 +26,21 @@ func (t *tracer) follow(ctx context.Context) error {
 	}
 
 	tr := doctor.Trace{Port: port}
+	onWorker := t.s.cluster.Self().IsWorker()
 	if tr.From, tr.Unanswered = t.s.find(ctx, t.req.From); tr.From.Host == "" {
-		if service, ok := t.s.findService(ctx, t.req.From, doctor.Container{}); ok {
-			if !t.checkReplicas(service) {
-				return nil
-			}
-			if tr.From, err = t.s.inspectReplica(ctx, service.Replicas[0]); err != nil {
+		service, ok := t.s.findService(ctx, t.req.From, doctor.Container{})
+		if ok && !t.checkReplicas(service) {
+			return nil
+		}
+
+		usable := slices.IndexFunc(service.Replicas, func(r doctor.Replica) bool { return !onWorker || r.Host == t.report.Self })
+		switch {
+		case usable >= 0:
+			if tr.From, err = t.s.inspectReplica(ctx, service.Replicas[usable]); err != nil {
 				return err
 			}
+		case onWorker:
+			return unseenError(t.req.From + " does not run on this host.")
 		}
 	}
 
@@ -45,7 +53,11 @@ func (t *tracer) follow(ctx context.Context) error {
 		tr.To.Name = to
 		return t.toService(ctx, tr, service)
 	}
-	tr.To, _ = t.s.find(ctx, to)
+	if tr.To, _ = t.s.find(ctx, to); onWorker && tr.To.Host == "" && tr.From.Running {
+		if tr.To, err = t.s.neighbour(tr.From, to); err != nil {
+			return err
+		}
+	}
 	return t.toContainer(ctx, tr, t.req.To)
 }
 
@@ -66,7 +78,7 @@ func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) 
 	if tr.Attempt, err = t.s.requestAttempt(ctx, tr); err != nil {
 		return err
 	}
-	if !tr.Attempt.Pings && tr.Attempt.Row == "" && dst.Global && tr.From.Host != tr.To.Host {
+	if !tr.Attempt.Pings && tr.Attempt.Row == "" && dst.Global && tr.From.Host != tr.To.Host && !tr.To.Unseen {
 		// The requests may arrive while the replies are lost.
 		if back, err := t.s.requestAttempt(ctx, doctor.Trace{From: tr.To, To: tr.From}); err == nil {
 			tr.ReturnRow = back.Row
@@ -84,7 +96,13 @@ func (s *Survey) requestAttempt(ctx context.Context, tr doctor.Trace) (doctor.At
 	if tr.From.Host != tr.To.Host {
 		req.Host = s.member(tr.To.Host).DataPath
 	}
-	return call[doctor.Attempt](ctx, s, s.member(tr.From.Host).ID, streamAttempt, req)
+
+	host := s.member(tr.From.Host).ID
+	a, err := call[doctor.Attempt](ctx, s, host, streamAttempt, req)
+	if _, is := s.worker(host); is {
+		a = a.FromWorker()
+	}
+	return a, err
 }
 
 // member returns the member with the given name, or the zero Member if it has just left.

@@ -64,6 +64,8 @@ func (b fakeContainers) NetworkList(context.Context, api.Filters) ([]network.Sum
 	return nil, nil
 }
 
+func (fakeContainers) Records(string) []cluster.Owned { return nil }
+
 // noRules is a host without a firewall.
 type noRules struct{ Rules }
 

@@ -26,7 +26,7 @@ func (s *Survey) host(ctx context.Context) doctor.Host {
 // hostAmong returns the report for this host as the node self, with peers at the addresses in others.
 func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []netip.Addr) doctor.Host {
 	h := identity(self)
-	h.Responded = true
+	h.Responded, h.Worker = true, false
 	h.NoLeader = !s.cluster.Status().HasLeader
 	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
 		h.MTU = self.MTU
@@ -103,7 +103,9 @@ func spansHosts(n network.Network) bool {
 
 // identity returns what every member knows about a node without asking it.
 func identity(n cluster.Node) doctor.Host {
-	return doctor.Host{Name: n.Name, Addr: n.Addr, DataPath: netip.AddrPortFrom(n.DataPath, n.DataPathPort), Witness: n.Witness, MTU: n.MTU}
+	return doctor.Host{
+		Name: n.Name, Addr: n.Addr, DataPath: netip.AddrPortFrom(n.DataPath, n.DataPathPort), Witness: n.Witness, Worker: n.IsWorker(), MTU: n.MTU,
+	}
 }
 
 // others returns the control and data path addresses of the other members.

@@ -39,8 +39,8 @@ const bridge = "mini0"
 // Files of a member's host.
 const (
 	socketFile = "/run/doctor.sock"
-	tokenFile  = "/run/token"
-	lateFile   = "/run/late" // if it exists, the clock is an hour behind
+	tokenFile  = "/run/token-" // and the role
+	lateFile   = "/run/late"   // if it exists, the clock is an hour behind
 )
 
 // member runs a member. Its arguments are a name and an address, followed by a peer and a token if it is to join.
@@ -78,12 +78,14 @@ func member(args []string) error {
 		if err := c.Membership.Init(ctx, o); err != nil {
 			return err
 		}
-		token, _, err := c.Trust.Token(ctx, cluster.Manager, false)
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
-			return err
+		for _, role := range []cluster.Role{cluster.Manager, cluster.Worker} {
+			token, _, err := c.Trust.Token(ctx, role, false)
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(tokenFile+string(role), []byte(token), 0o600); err != nil {
+				return err
+			}
 		}
 	default:
 		if err := c.Membership.Join(ctx, cluster.JoinOptions{Remote: args[2], Token: args[3], InitOptions: o}); err != nil {
@@ -113,7 +115,11 @@ func member(args []string) error {
 	if err != nil {
 		return err
 	}
-	return http.Serve(l, server.New(server.Config{Log: log, Doctor: s}))
+
+	mux := http.NewServeMux()
+	mux.Handle("/", server.New(server.Config{Log: log, Doctor: s}))
+	mux.HandleFunc("POST /open/{host}/{stream}", s.open)
+	return http.Serve(l, mux)
 }
 
 // host is a lab's host with a member on it.
@@ -183,23 +189,29 @@ func (h *host) ask(l *lab.Lab, method, path string, body, answer any) {
 func members(t testing.TB, l *lab.Lab, n int) []*host {
 	t.Helper()
 	var hosts []*host
-	for i := range n {
-		name := fmt.Sprintf("host%d", i+1)
-		h := &host{Host: l.Host(name), t: t}
-		h.args = []string{name, h.Addr().String()}
-		h.MustRun("sh", "-c", "sysctl -qw net.ipv4.ip_forward=1; ip link add "+bridge+" type bridge; ip link set "+bridge+" up")
-		if len(hosts) > 0 {
-			token, err := os.ReadFile(hosts[0].Path(tokenFile))
-			if err != nil {
-				t.Fatal(err)
-			}
-			h.args = append(h.args, hosts[0].Addr().String(), string(token))
-		}
-		h.start()
-		h.findings(l) // it answers once it has joined
-		hosts = append(hosts, h)
+	for range n {
+		hosts = add(t, l, hosts, cluster.Manager)
 	}
 	return hosts
+}
+
+// add starts one more member.
+func add(t testing.TB, l *lab.Lab, hosts []*host, role cluster.Role) []*host {
+	t.Helper()
+	name := fmt.Sprintf("host%d", len(hosts)+1)
+	h := &host{Host: l.Host(name), t: t}
+	h.args = []string{name, h.Addr().String()}
+	h.MustRun("sh", "-c", "sysctl -qw net.ipv4.ip_forward=1; ip link add "+bridge+" type bridge; ip link set "+bridge+" up")
+	if len(hosts) > 0 {
+		token, err := os.ReadFile(hosts[0].Path(tokenFile + string(role)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.args = append(h.args, hosts[0].Addr().String(), string(token))
+	}
+	h.start()
+	h.findings(l) // it answers once it has joined
+	return append(hosts, h)
 }
 
 func text(v any) string {
@@ -304,7 +316,7 @@ func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 	}
 }
 
-// TestBackground checks that a problem found twice is reported on every host until it ends.
+// TestBackground checks that a problem found twice is reported on every host until it ends. Then a worker joins.
 func TestBackground(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -331,6 +343,10 @@ func TestBackground(t *testing.T) {
 			t.Errorf("%s still tells %s", h.Name(), text(f))
 		}
 	}
+
+	worker := add(t, l, hosts, cluster.Worker)[3]
+	t.Run("a worker's paths", func(t *testing.T) { workersPaths(t, l, hosts[0], worker) })
+	t.Run("a worker's streams", func(t *testing.T) { workersStreams(t, l, hosts[0], worker) })
 }
 
 // TestPreflight checks two hosts that are not in a cluster yet.

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
@@ -53,7 +54,16 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		t.alive = func() { dead.Stop() }
 	}
 
-	r, err := s.peers.Stream(watching, to.ID, streamWatch, watchRequest{t.token, self})
+	req := watchRequest{t.token, self}
+	if to.IsWorker() {
+		req.Caller = self.ForWorker()
+	}
+
+	r, err := s.peers.Stream(watching, to.ID, streamWatch, req)
+	if to.IsWorker() {
+		err = untrusted.Error(err)
+	}
+
 	switch {
 	case err == nil:
 		defer r.Close()
@@ -91,6 +101,7 @@ func (s *Survey) recall(h doctor.Host) doctor.Host {
 	defer s.mu.Unlock()
 	if known, ok := s.known[h.Name]; ok && known.Addr == h.Addr {
 		known.Responded, known.ClockOffset, known.NoLeader, known.NoTunnel = false, 0, false, ""
+		known.Worker = h.Worker
 		return known
 	}
 	return h
@@ -141,7 +152,9 @@ func (t *prober) run(ctx context.Context) {
 		t.alive()
 	}
 
-	t.peer = *hello.Host
+	if t.peer = *hello.Host; t.to.IsWorker() {
+		t.peer, hello.WatchError = t.peer.FromWorker(identity(t.to.Node)), untrusted.Quote(hello.WatchError)
+	}
 	t.peer.Responded = true
 	t.peer.ClockOffset = hello.Time.Sub(asked.Add(t.s.now().Sub(asked) / 2))
 
@@ -204,7 +217,7 @@ func (t *prober) record(n watchEvent) {
 		w.Tunnel.Accepted, w.PathMTU = true, max(w.PathMTU, a.Size)
 		t.intact[a.Offload]++
 	} else if a != nil {
-		w.Tunnel.Arrived, w.Tunnel.Source = true, a.From
+		w.Tunnel.Arrived, w.Tunnel.Source = true, a.From.WithZone("")
 	}
 }
 

@@ -2,11 +2,16 @@ package survey
 
 import "github.com/minictl/minictl/cluster/authz"
 
-// Policy says who may open which of Streams.
+// Policy says who may open which of Streams. A worker learns of the paths between itself and another host, and of nothing else.
 func Policy() authz.Policy {
-	calls := map[string]authz.Callers{}
-	for _, name := range []string{streamWatch, streamSurvey, streamFound, streamContainer, streamAttempt, streamConnect, streamPassed} {
-		calls[authz.Stream(name)] = authz.Managers
-	}
-	return authz.Policy{Calls: calls}
+	return authz.Policy{Calls: map[string]authz.Callers{
+		authz.Stream(streamWatch):  authz.Members,
+		authz.Stream(streamSurvey): authz.Members, // for a worker, only the path back to it is probed
+
+		authz.Stream(streamFound):     authz.Managers,
+		authz.Stream(streamContainer): authz.Managers,
+		authz.Stream(streamAttempt):   authz.Managers,
+		authz.Stream(streamConnect):   authz.Managers,
+		authz.Stream(streamPassed):    authz.Managers,
+	}}
 }

@@ -35,7 +35,10 @@ func (t *tracer) toPublished(ctx context.Context, name string, port uint16) erro
 		return nil
 	}
 
-	service := found[0]
+	service, onWorker := found[0], t.s.cluster.Self().IsWorker()
+	if onWorker && len(service.Replicas) > 0 && (len(service.Ports) == 0 || port != 0 && !service.Publishes(port)) {
+		return unseenError(fmt.Sprintf("%s publishes no such TCP port here, though it may on another host.", name))
+	}
 	if !t.checkReplicas(service) || !t.step("published TCP ports", strconv.Itoa(len(service.Ports)), service.CheckPublished(port)) {
 		return nil
 	}
@@ -52,6 +55,10 @@ func (t *tracer) toPublished(ctx context.Context, name string, port uint16) erro
 	}
 
 	traces := planPorts(service, ports, t.s.cluster.Members())
+	if onWorker {
+		return t.fromHere(ctx, traces)
+	}
+
 	for i, err := range t.s.tracePorts(ctx, traces) {
 		what := fmt.Sprintf("from %s to %s:%d", traces[i].Client, traces[i].Entry, traces[i].Port.Published)
 		if err != nil {
@@ -149,7 +156,7 @@ func (s *Survey) tracePort(ctx context.Context, tr *doctor.PortTrace) error {
 	if err != nil {
 		return fmt.Errorf("ask %s: %w", tr.Client, err)
 	}
-	if tr.Contact = conn.Contact; tr.Contact == doctor.Answered {
+	if tr.Contact = conn.Contact; tr.Contact == doctor.Answered || s.cluster.Self().IsWorker() {
 		return nil
 	}
 
@@ -207,7 +214,8 @@ func (s *Survey) serveConnect(ctx context.Context, request json.RawMessage) (io.
 		return nil, err
 	}
 	to := netip.AddrPortFrom(s.member(req.Host).Addr.Addr(), req.Port)
-	if len(found) == 0 || !found[0].Publishes(req.Port) || !to.IsValid() {
+	published := len(found) > 0 && found[0].Publishes(req.Port) || s.cluster.Self().IsWorker() // which knows only some ports
+	if !published || !to.IsValid() {
 		return nil, fmt.Errorf("%s does not publish port %d on %s: %w", req.Service, req.Port, req.Host, errdefs.ErrPermissionDenied)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 )
 
 // Services gives access to the cluster's services.
@@ -65,6 +66,9 @@ func knownAs(name string, to doctor.Container) func(swarm.Service) bool {
 	}
 }
 
+// maxProblem bounds the length of a replica's error, which comes from its host.
+const maxProblem = 500
+
 func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Member) doctor.Service {
 	out := doctor.Service{Name: service.Spec.Name, Ports: tcpPorts(service.Endpoint.Ports, "")}
 	if r := service.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
@@ -81,7 +85,8 @@ func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Membe
 		}
 
 		host := cluster.NameOf(members, t.NodeID)
-		out.Replicas = append(out.Replicas, doctor.Replica{Container: t.Status.ContainerStatus.ContainerID, Host: host, Problem: t.Status.Err})
+		id, problem := untrusted.Word(t.Status.ContainerStatus.ContainerID), untrusted.Clip(t.Status.Err, maxProblem)
+		out.Replicas = append(out.Replicas, doctor.Replica{Container: id, Host: host, Problem: problem})
 		out.Ports = append(out.Ports, tcpPorts(t.Status.PortStatus.Ports, host)...)
 	}
 	return out
@@ -99,7 +104,7 @@ func tcpPorts(ports []swarm.PortConfig, host string) (out []doctor.PublishedPort
 
 // inspectReplica asks a replica's host to describe its container.
 func (s *Survey) inspectReplica(ctx context.Context, r doctor.Replica) (doctor.Container, error) {
-	c, err := call[doctor.Container](ctx, s, s.member(r.Host).ID, streamContainer, containerRequest{r.Container})
+	c, err := s.describeOn(ctx, s.member(r.Host), r.Container)
 	if err != nil {
 		return c, fmt.Errorf("inspect the replica on %s: %w; minictl doctor checks the hosts", r.Host, err)
 	}
@@ -114,7 +119,7 @@ func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.
 
 	for _, r := range service.Replicas {
 		direct := tr
-		if direct.To, err = t.s.inspectReplica(ctx, r); err != nil {
+		if direct.To, err = t.inspectTarget(ctx, tr.From, service, r); err != nil {
 			return err
 		}
 		if err := t.toContainer(ctx, direct, direct.To.Name); err != nil || len(t.report.Findings) > 0 {
@@ -132,6 +137,19 @@ func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.
 	}
 	t.step("from "+t.req.From+" to "+t.req.To, vip.Addr.String(), tr.CheckAddress())
 	return nil
+}
+
+// inspectTarget describes a replica that is traced to. A worker knows other hosts' replicas only by their addresses.
+func (t *tracer) inspectTarget(ctx context.Context, from doctor.Container, service doctor.Service, r doctor.Replica) (doctor.Container, error) {
+	if !t.s.cluster.Self().IsWorker() || r.Host == t.report.Self {
+		return t.s.inspectReplica(ctx, r)
+	}
+
+	c, err := t.s.neighbour(from, r.Container)
+	if err != nil {
+		return c, unseenError(fmt.Sprintf("The replica of %s on %s is on no overlay network of %s.", service.Name, r.Host, from.Name))
+	}
+	return c, nil
 }
 
 func (t *tracer) checkReplicas(service doctor.Service) bool {

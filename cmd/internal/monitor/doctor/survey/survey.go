@@ -3,6 +3,9 @@
 //
 // Members request them over their existing authenticated connections. A member can make another probe only members, one
 // survey at a time. A host outside the cluster can request nothing.
+//
+// A worker can have only the paths to itself probed; see Policy. What it answers is vetted on arrival, by the FromWorker
+// methods of package doctor.
 package survey
 
 import (
@@ -21,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/probe"
 )
@@ -74,7 +78,7 @@ type Survey struct {
 	found   tracker
 
 	mu      sync.Mutex
-	watches int
+	watches map[cluster.NodeID]int // by the worker that asked; "" stands for all managers
 	known   map[string]doctor.Host // each host's last report, which may explain why it is silent now
 }
 
@@ -82,7 +86,7 @@ type Survey struct {
 func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, containers Containers, services Services) *Survey {
 	return &Survey{
 		log: log, rules: rules, cluster: c, peers: peers, containers: containers, services: services,
-		now: time.Now, known: map[string]doctor.Host{},
+		now: time.Now, watches: map[cluster.NodeID]int{}, known: map[string]doctor.Host{},
 	}
 }
 
@@ -161,7 +165,8 @@ func (s *Survey) openSender(self *doctor.Host) *probe.Sender {
 	return sender
 }
 
-// surveyAll runs a survey on every host. A host that is unreachable from here is asked through one that reaches it.
+// surveyAll runs a survey on every host. A host that is unreachable from here is asked through a manager that reaches it.
+// On a worker, the result has only the paths from and to this host.
 func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 	self := s.cluster.Self().ID
 	surveys := map[cluster.NodeID]doctor.Facts{}
@@ -180,7 +185,7 @@ func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				surveys[m.ID] = f
+				surveys[m.ID] = s.vet(m.ID, f)
 			}
 		})
 	}
@@ -199,10 +204,10 @@ func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 	surveys[self] = own
 
 	for _, m := range s.cluster.Members() {
-		if _, ok := surveys[m.ID]; ok {
+		if _, ok := surveys[m.ID]; ok || s.cluster.Self().IsWorker() {
 			continue
 		}
-		if by, ok := reaches(surveys, m.Name); ok {
+		if by, ok := s.reaches(surveys, m.Name); ok {
 			if f, err := call[doctor.Facts](ctx, s, by, streamSurvey, surveyRequest{Of: m.ID}); err == nil {
 				surveys[m.ID] = f
 			}
@@ -211,9 +216,12 @@ func (s *Survey) surveyAll(ctx context.Context) (doctor.Facts, error) {
 	return join(self, surveys), nil
 }
 
-// reaches returns a host that could connect to the named one.
-func reaches(surveys map[cluster.NodeID]doctor.Facts, name string) (cluster.NodeID, bool) {
+// reaches returns a manager that could connect to the named host.
+func (s *Survey) reaches(surveys map[cluster.NodeID]doctor.Facts, name string) (cluster.NodeID, bool) {
 	for id, f := range surveys {
+		if _, is := s.worker(id); is {
+			continue
+		}
 		if slices.ContainsFunc(f.Paths, func(w doctor.Path) bool { return w.To == name && w.Control == doctor.Answered }) {
 			return id, true
 		}
@@ -240,7 +248,7 @@ func join(self cluster.NodeID, surveys map[cluster.NodeID]doctor.Facts) doctor.F
 			case !there:
 				at[h.Name] = len(out.Hosts)
 				out.Hosts = append(out.Hosts, h)
-			case i == 0 || !out.Hosts[j].Responded:
+			case i == 0 || !out.Hosts[j].Responded && (h.Responded || len(h.Refusals) > 0):
 				out.Hosts[j] = h
 			}
 		}
@@ -258,6 +266,9 @@ func (s *Survey) serveSurvey(ctx context.Context, request json.RawMessage) (io.R
 	if err := readRequest(request, &req); err != nil {
 		return nil, err
 	}
+	if worker, is := s.worker(cluster.Caller(ctx)); is {
+		return s.serveWayBack(ctx, worker, req)
+	}
 
 	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
 		var f doctor.Facts
@@ -266,6 +277,7 @@ func (s *Survey) serveSurvey(ctx context.Context, request json.RawMessage) (io.R
 			f, err = s.surveyLocal(ctx)
 		} else {
 			f, err = call[doctor.Facts](ctx, s, req.Of, streamSurvey, surveyRequest{})
+			f = s.vet(req.Of, f)
 		}
 		if err != nil {
 			return err
@@ -281,6 +293,10 @@ const maxAnswer = 4 << 20
 func call[T any](ctx context.Context, s *Survey, node cluster.NodeID, name string, req any) (out T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*surveyTime)
 	defer cancel()
+	if _, is := s.worker(node); is {
+		defer func() { err = untrusted.Error(err) }()
+	}
+
 	r, err := s.peers.Stream(ctx, node, name, req)
 	if err != nil {
 		return out, err

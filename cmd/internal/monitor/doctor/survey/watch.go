@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,8 +18,11 @@ import (
 )
 
 const (
-	watchTime  = surveyTime // maximum duration of a watch
-	maxWatches = 64         // maximum number of concurrent watches
+	watchTime = surveyTime // maximum duration of a watch
+
+	// Maximum numbers of concurrent watches, for all managers together and for each worker.
+	maxWatches       = 64
+	maxWorkerWatches = 8
 )
 
 // watchRequest asks a host to report which probes arrive.
@@ -48,23 +50,29 @@ func (s *Survey) serveWatch(ctx context.Context, request json.RawMessage) (io.Re
 		return nil, err
 	}
 
-	if i := slices.IndexFunc(s.cluster.Members(), func(m cluster.Member) bool { return m.Name == req.Caller.Name }); i >= 0 {
+	var account cluster.NodeID
+	worker, forWorker := s.worker(cluster.Caller(ctx))
+	if forWorker {
+		account, req.Caller = cluster.Caller(ctx), req.Caller.FromWorker(identity(worker.Node))
+	}
+
+	if s.member(req.Caller.Name).ID != "" {
 		s.remember(req.Caller)
 	}
-	if !s.enter() {
-		return nil, fmt.Errorf("watch for probes: %d watches are running already: %w", maxWatches, errdefs.ErrResourceExhausted)
+	if err := s.enter(account); err != nil {
+		return nil, err
 	}
 
 	return answer(ctx, func(ctx context.Context, emit func(any) error) error {
-		defer s.leave()
+		defer s.leave(account)
 		ctx, cancel := context.WithTimeout(ctx, watchTime)
 		defer cancel()
-		s.watch(ctx, req.Token, emit)
+		s.watch(ctx, req.Token, forWorker, emit)
 		return nil
 	}), nil
 }
 
-func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) error) {
+func (s *Survey) watch(ctx context.Context, token probe.Token, forWorker bool, emit func(any) error) {
 	var mu sync.Mutex
 	report := func(n watchEvent) { // a caller that has gone closes the stream, which ends ctx
 		mu.Lock()
@@ -81,6 +89,10 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) er
 	})()
 
 	host := s.host(ctx)
+	if forWorker {
+		host = host.ForWorker()
+	}
+
 	hello := watchEvent{Host: &host, Time: s.now(), Offloads: true}
 	var w *probe.Watch
 	if at := host.DataPath; at.IsValid() && !host.Witness {
@@ -119,20 +131,28 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, emit func(any) er
 	wg.Wait()
 }
 
-func (s *Survey) enter() bool {
+// enter counts a watch for a worker, or for the managers if worker is empty. No worker can use up the others' share.
+func (s *Survey) enter(worker cluster.NodeID) error {
+	limit := maxWatches
+	if worker != "" {
+		limit = maxWorkerWatches
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.watches == maxWatches {
-		return false
+	if s.watches[worker] == limit {
+		return fmt.Errorf("watch for probes: %d watches are running already: %w", limit, errdefs.ErrResourceExhausted)
 	}
-	s.watches++
-	return true
+	s.watches[worker]++
+	return nil
 }
 
-func (s *Survey) leave() {
+func (s *Survey) leave(worker cluster.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.watches--
+	if s.watches[worker]--; s.watches[worker] == 0 {
+		delete(s.watches, worker)
+	}
 }
 
 // rpFilterDrops returns the number of packets that the kernel's reverse path filter has dropped.

@@ -1,0 +1,129 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+)
+
+// KindAskManager is the kind of finding for a question that a worker cannot answer.
+const KindAskManager = "ask-manager"
+
+// Limits on the lists in a worker's reports.
+const (
+	maxProblems = 16
+	maxSockets  = 256
+)
+
+// ForWorker returns what a worker may know of another host: what bears on the path between the two.
+func (h Host) ForWorker() Host {
+	return Host{
+		Name: h.Name, Responded: h.Responded, Addr: h.Addr, DataPath: h.DataPath, Witness: h.Witness, MTU: h.MTU, Device: h.Device,
+		Refusals: h.Refusals, NoTunnel: h.NoTunnel,
+	}
+}
+
+// FromWorker returns what counts of a worker's report. Its name and addresses are those of known, the cluster's record of it.
+// The cures are written here, so no command of the worker's is passed on.
+func (h Host) FromWorker(known Host) Host {
+	out := known
+	out.Worker, out.Responded, out.NoForward, out.NoLeader = true, h.Responded, h.NoForward, h.NoLeader
+	out.MTU, out.Device = min(max(h.MTU, 0), 1<<16), untrusted.Word(h.Device)
+	if h.NoTunnel == KindPortInUse || h.NoTunnel == KindModule {
+		out.NoTunnel = h.NoTunnel
+	}
+
+	word := untrusted.Word
+	for _, r := range untrusted.First(h.Refusals, maxProblems) {
+		r.Firewall, r.Family, r.Table, r.Chain, r.Port.Proto = word(r.Firewall), word(r.Family), word(r.Table), word(r.Chain), word(r.Port.Proto)
+		out.Refusals = append(out.Refusals, r)
+	}
+	for _, o := range untrusted.First(h.Overlaps, maxProblems) {
+		out.Overlaps = append(out.Overlaps, Overlap{word(o.Network), o.Subnet, o.Route})
+	}
+
+	if len(h.Obstacles) > 0 {
+		cause := fmt.Sprintf("the worker %s reports that its firewall drops its containers' traffic; doctor has the cure there", known.Name)
+		out.Obstacles = []Obstacle{{Cause: cause, Cure: "minictl doctor"}}
+	}
+	return out
+}
+
+// FromWorker returns what counts of a worker's survey: its own report, and one path from it to each of the others.
+func (f Facts) FromWorker(worker Host, others []Host) Facts {
+	if len(f.Hosts) == 0 {
+		return Facts{}
+	}
+
+	out := Facts{Hosts: []Host{f.Hosts[0].FromWorker(worker)}}
+	for _, to := range others {
+		i := slices.IndexFunc(f.Paths, func(w Path) bool { return w.From == worker.Name && w.To == to.Name })
+		if i < 0 {
+			continue
+		}
+
+		w := f.Paths[i]
+		w.Refused, w.WatchError = untrusted.Quote(w.Refused), untrusted.Quote(w.WatchError)
+		w.Gossip.Source, w.Tunnel.Source = netip.Addr{}, w.Tunnel.Source.WithZone("") // a zone is free text
+		out.Hosts, out.Paths = append(out.Hosts, to), append(out.Paths, w)
+	}
+	return out
+}
+
+// FromWorker returns what counts of a worker's description of its container.
+func (c Container) FromWorker(worker string) Container {
+	out := Container{Name: untrusted.Word(c.Name), Host: worker, Running: c.Running, Nameserver: c.Nameserver.WithZone("")}
+	for _, p := range untrusted.First(c.Endpoints, maxSockets) {
+		p.Network, p.ID, p.Addr = untrusted.Word(p.Network), untrusted.Word(p.ID), p.Addr.WithZone("")
+		out.Endpoints = append(out.Endpoints, p)
+	}
+	for _, l := range untrusted.First(c.Listens, maxSockets) {
+		out.Listens = append(out.Listens, netip.AddrPortFrom(l.Addr().WithZone(""), l.Port()))
+	}
+	return out
+}
+
+// FromWorker returns what counts of an attempt that a worker made.
+func (a Attempt) FromWorker() Attempt {
+	out := Attempt{Row: untrusted.Quote(a.Row), Pings: a.Pings, Contact: a.Contact}
+	for _, found := range untrusted.First(a.Found, maxSockets) {
+		out.Found = append(out.Found, found.WithZone(""))
+	}
+
+	if a.Bridged.Cause != "" {
+		out.Bridged = Obstacle{Cause: "a rule that doctor names there", Cure: "minictl doctor"}
+	}
+	return out
+}
+
+// hearsay reports whether only a worker's word speaks against the host that a fault of one path blames.
+func (x fault) hearsay(hosts map[string]Host) bool {
+	otherWorker := func(name string) bool { return name != x.at && hosts[name].Worker }
+	if x.between || !otherWorker(x.path.From) && !otherWorker(x.path.To) {
+		return false
+	}
+
+	p, blocked := x.port(hosts)
+	admitted := x.outbound || blocked && hosts[x.at].Refuses(p, false) // by the blamed host itself
+	return !admitted
+}
+
+// attribute takes the cure out of a finding that rests on workers' word, with which they could have another host changed.
+func (x fault) attribute(f *api.Finding) {
+	workers := slices.DeleteFunc(sorted(slices.Concat(x.from, x.to)), func(name string) bool { return name == x.at })
+	f.On, f.Cure, f.Undo = "", "", ""
+	f.Advice = fmt.Sprintf("Only workers say so (%s), so doctor prints no command for %s. The manual lists the cure for %s.",
+		strings.Join(workers, ", "), x.at, x.kind)
+}
+
+// AskManager is the finding for a request that needs more than a worker knows. why is a sentence.
+func AskManager(req api.DoctorRequest, why, manager string) api.Finding {
+	return api.Finding{
+		Kind: KindAskManager, Severity: api.SeverityWarning, Cause: why + " This host is a worker and cannot look into the others.",
+		On: manager, Cure: strings.Join(strings.Fields("minictl doctor "+req.From+" "+req.To), " "),
+	}
+}
