@@ -2,7 +2,8 @@
 #
 #   rule_files: [/usr/share/minictl/minictl.rules.yml]
 #
-# Every host exports its own view of the cluster, so cluster-wide rules aggregate with max.
+# Every host exports its own view of the cluster, so cluster-wide rules aggregate with max. Workers export nothing
+# about services or elections, so scrape at least one manager.
 groups:
   - name: minictl
     rules:

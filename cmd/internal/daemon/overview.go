@@ -21,6 +21,14 @@ import (
 func (d *daemon) newOverview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
+		Workers: func() (ids []string) {
+			for _, m := range d.cluster.View.Members() {
+				if m.IsWorker() {
+					ids = append(ids, string(m.ID))
+				}
+			}
+			return ids
+		},
 		Ask: func(ctx context.Context, node string) (overview.Report, error) {
 			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {

@@ -1,7 +1,7 @@
 // Package metrics serves the daemon's metrics to Prometheus and follows its naming conventions. Label values are hosts,
 // services or fixed words. They are never containers, whose number over time is unbounded.
 //
-// Each host exports its own state and its view of the cluster, so cluster alerts fire even if only one host is scraped.
+// Each host exports its own state and its view of the cluster, so cluster alerts fire even if only one manager is scraped.
 package metrics
 
 import (
@@ -54,6 +54,7 @@ var (
 	buildInfo = desc("build_info", "Always 1, labelled with the daemon's version.", "version", "commit")
 
 	hostUp      = desc("host_up", "Whether a host of the cluster is reachable from this one.", "host")
+	hostWorker  = desc("host_worker", "Whether a host of the cluster is a worker.", "host")
 	hostHeard   = desc("host_last_heard_timestamp_seconds", "When a host was last known to be up.", "host")
 	leaderHeard = desc("leader_last_heard_timestamp_seconds", "When this host last heard from the leader.")
 	elections   = desc("elections_total", "Leader elections known to this host.")
@@ -109,7 +110,6 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 
 	gauge(buildInfo, 1, c.Version, c.Commit)
-	counter(elections, c.Term())
 	counter(drops, c.Dropped(), "forged_source")
 	c.dns(counter, c.collectEngine(out))
 
@@ -123,7 +123,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
-	collectView(c.Look(ctx), gauge)
+	v := c.Look(ctx)
+	collectView(v, gauge)
+	if !v.OnWorker() { // it knows the term only while it reaches a manager, and the jump would count as elections
+		counter(elections, c.Term())
+	}
 }
 
 // gaugeFunc exports one sample of a gauge.
@@ -149,11 +153,8 @@ func collectView(v overview.View, gauge gaugeFunc) {
 	}
 
 	for _, h := range v.Hosts {
-		up := 0.
-		if h.Up() {
-			up = 1
-		}
-		gauge(hostUp, up, h.Name)
+		gauge(hostUp, number(h.Up()), h.Name)
+		gauge(hostWorker, number(h.Worker), h.Name)
 		if !h.Heard.IsZero() {
 			gauge(hostHeard, stamp(h.Heard), h.Name)
 		}
@@ -164,6 +165,13 @@ func collectView(v overview.View, gauge gaugeFunc) {
 			collectSelf(*h.Report, gauge)
 		}
 	}
+}
+
+func number(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 func stamp(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }

@@ -51,6 +51,11 @@ func (daemon) IsRestart(_ context.Context, task string) bool { return task == "a
 // scrape returns the metrics of a cluster of two hosts.
 func scrape(t *testing.T) string {
 	t.Helper()
+	return scrapeAs(t, false)
+}
+
+func scrapeAs(t *testing.T, worker bool) string {
+	t.Helper()
 	d := daemon{make(chan events.Message, 16)}
 	happened := func(kind events.Type, action events.Action, id, code string) {
 		d.events <- events.Message{Type: kind, Action: action, Actor: events.Actor{ID: id, Attributes: map[string]string{"exitCode": code}}}
@@ -82,7 +87,7 @@ func scrape(t *testing.T) string {
 	v := overview.View{
 		Status: api.ClusterStatus{Self: "1", LastContact: heard},
 		Hosts: []overview.Host{
-			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "1", Name: "host1", Status: "Ready"}, Heard: heard, Report: &overview.Report{
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "1", Name: "host1", Status: "Ready"}, Worker: worker, Heard: heard, Report: &overview.Report{
 				Disk:       overview.Capacity{Free: 1, Size: 4},
 				Containers: []overview.Container{{State: "running", Health: "unhealthy"}, {State: "running"}, {State: "exited"}},
 			}},
@@ -135,6 +140,14 @@ func TestFigures(t *testing.T) {
 
 	if !strings.Contains(got, "\ngo_goroutines ") || !strings.Contains(got, "\nprocess_open_fds ") {
 		t.Error("nothing of the process itself")
+	}
+}
+
+// TestWorker checks that a worker says so, and exports no count of elections that could raise an alert.
+func TestWorker(t *testing.T) {
+	got := scrapeAs(t, true)
+	if !strings.Contains(got, `minictl_host_worker{host="host1"} 1`) || strings.Contains(got, "minictl_elections_total") {
+		t.Error(got)
 	}
 }
 

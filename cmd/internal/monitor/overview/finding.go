@@ -161,17 +161,28 @@ func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
 	}
 
 	on := []string{h.Name}
+	listed := 0
 	for _, c := range h.Report.Containers {
+		name := c.Name
+		if h.Worker {
+			name += " on the worker " + h.Name
+		}
+		if c.Health != "unhealthy" && !c.looping(now) {
+			continue
+		}
+		if listed++; h.Worker && listed > maxFaults {
+			break
+		}
+
 		f := api.Finding{Severity: api.SeverityError, Hosts: on, On: h.Name, Since: c.Since, Cure: "minictl logs " + c.Name}
-		switch {
-		case c.Health == "unhealthy":
-			f.Cause = fmt.Sprintf("Container %s is unhealthy%s", c.Name, because(c.Why))
-			add(unhealthy, c.ID, f)
-		case c.looping(now):
+		if c.Health == "unhealthy" {
+			f.Cause = fmt.Sprintf("Container %s is unhealthy%s", name, because(c.Why))
+			add(unhealthy, h.ID+" "+c.ID, f)
+		} else {
 			f.Since = time.Time{} // the last start is not when the loop began
 			f.Cause = fmt.Sprintf("Container %s keeps restarting: %s, last exit code %d%s",
-				c.Name, count(c.Restarts, "restart", "restarts"), c.ExitCode, because(c.Why))
-			add(restarting, c.ID, f)
+				name, count(c.Restarts, "restart", "restarts"), c.ExitCode, because(c.Why))
+			add(restarting, h.ID+" "+c.ID, f)
 		}
 	}
 
@@ -287,6 +298,9 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	containers := count(running, "container", "containers") + " running"
 	if running == 0 {
 		containers = "no containers running"
+	}
+	if v.OnWorker() {
+		return fmt.Sprintf("All is well on this worker: %d hosts up, %s here", hosts, containers)
 	}
 	if hosts == 1 {
 		return "All is well: " + containers

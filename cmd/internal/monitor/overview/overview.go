@@ -3,6 +3,8 @@
 //
 // It reports the problems that need no probing: hosts that are down, unhealthy containers, missing replicas and full
 // disks. Deeper diagnoses come in through Config.Found.
+//
+// A worker's view has only its own report and the members' liveness. In a manager's view, a worker's report is untrusted.
 package overview
 
 import (
@@ -19,6 +21,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
@@ -80,6 +83,7 @@ type Endpoint struct {
 // Host is a member with its last report.
 type Host struct {
 	api.ClusterNodeStatus
+	Worker bool      // it lacks a manager's rights
 	Report *Report   // nil if it has never reported
 	Heard  time.Time // when it was last known to be up; zero: not since this daemon started
 	Silent string    // why Report is stale or missing although the host is up
@@ -145,6 +149,8 @@ type Services interface {
 type Config struct {
 	Cluster  Cluster
 	Services Services
+	// Workers returns the IDs of the members that are workers. It may be nil.
+	Workers func() []string
 	// Ask fetches the Report of a member, which may be this host.
 	Ask func(ctx context.Context, node string) (Report, error)
 	// Tail fetches the last n lines of a task's output from its host.
@@ -254,9 +260,18 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	var err error
 	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
 	failed(err)
-	v.Hosts = o.ask(ctx, v.Status.Nodes)
-	v.Services, err = readServices(ctx, o.cfg.Services)
-	failed(err)
+	var workers []string
+	if o.cfg.Workers != nil {
+		workers = o.cfg.Workers()
+	}
+
+	if v.Hosts = o.ask(ctx, v.Status, workers); v.OnWorker() {
+		problems = append(problems, seeManagers(v.Hosts))
+	} else {
+		v.Services, err = readServices(ctx, o.cfg.Services)
+		failed(err)
+	}
+
 	v.Networks, err = o.cfg.Cluster.NetworkList(ctx, nil)
 	failed(err)
 	if o.cfg.Found != nil {
@@ -273,11 +288,13 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	return v
 }
 
-// ask fetches the reports of all live hosts concurrently. The other hosts keep their last report.
-func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Host {
+// ask fetches the reports of all live hosts concurrently. The other hosts keep their last report. A worker asks only
+// itself.
+func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []string) []Host {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
+	nodes, onWorker := status.Nodes, slices.Contains(workers, status.Self)
 	if len(nodes) == 0 { // the status query failed; keep the cached reports
 		return nil
 	}
@@ -286,21 +303,31 @@ func (o *Overview) ask(ctx context.Context, nodes []api.ClusterNodeStatus) []Hos
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		h := o.hosts[n.ID]
-		h.ClusterNodeStatus, h.Silent = n, ""
+		h.ClusterNodeStatus, h.Silent, h.Worker = n, "", slices.Contains(workers, n.ID)
+		h.Version = untrusted.Line(h.Version)
+
+		other := n.ID != status.Self
+		if other && onWorker {
+			h.Report = nil // from before a demotion
+		}
+
 		out[i] = h
 		if !h.Up() {
 			continue
 		}
 
 		out[i].Heard = time.Now()
-		if h.Witness() {
+		if h.Witness() || other && onWorker {
 			continue
 		}
 
 		wg.Go(func() {
 			f, err := o.cfg.Ask(ctx, n.ID)
+			if other && h.Worker {
+				f = f.fromWorker()
+			}
 			if err != nil {
-				out[i].Silent = apierror.Sentence(err)
+				out[i].Silent = untrusted.Line(apierror.Sentence(err))
 				return
 			}
 			out[i].Report = &f

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -19,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 )
 
 // Stream is the name of the stream on which hosts request each other's Report.
@@ -26,9 +26,6 @@ const Stream = "overview"
 
 // maxReport bounds the size of a Report in bytes. It allows for thousands of containers.
 const maxReport = 16 << 20
-
-// maxWhy bounds the length of Container.Why, since a health check's output may be long.
-const maxWhy = 200
 
 // Engine gives access to this host's containers.
 type Engine interface {
@@ -102,7 +99,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 func describe(s container.Summary, c container.InspectResponse) Container {
 	out := Container{ID: s.ID, Name: strings.TrimPrefix(c.Name, "/"), Image: s.Image, State: string(s.State), Restarts: c.RestartCount}
 	if st := c.State; st != nil {
-		out.ExitCode, out.Why = st.ExitCode, clip(st.Error)
+		out.ExitCode, out.Why = st.ExitCode, untrusted.Line(st.Error)
 		out.Since = parseTime(st.StartedAt)
 		if !st.Running && !st.Restarting {
 			out.Since = parseTime(st.FinishedAt)
@@ -147,7 +144,7 @@ func failing(h *container.Health) (since time.Time, why string) {
 		since = h.Log[i].Start
 	}
 	if n := len(h.Log); n > 0 {
-		why = clip(h.Log[n-1].Output)
+		why = untrusted.Line(h.Log[n-1].Output)
 	}
 	return since, why
 }
@@ -174,21 +171,6 @@ func parseTime(s string) time.Time {
 		return time.Time{}
 	}
 	return t
-}
-
-// oneLine reduces a container's output to one line without control characters, which a terminal would obey.
-func oneLine(s string) string {
-	words := strings.FieldsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
-	return strings.ToValidUTF8(strings.Join(words, " "), "?")
-}
-
-// clip reduces s to one short line.
-func clip(s string) string {
-	s = oneLine(s)
-	if r := []rune(s); len(r) > maxWhy {
-		return string(r[:maxWhy]) + "…"
-	}
-	return s
 }
 
 func disk(path string) Capacity {

@@ -83,7 +83,7 @@ func TestReport(t *testing.T) {
 	want := []Container{
 		{
 			ID: "1", Name: "web", Image: "nginx", State: "running", Health: "unhealthy", Since: start.Add(3), Restarts: 2,
-			Why: "refused by " + strings.Repeat("x", maxWhy-len("refused by ")) + "…", Ports: []string{"8080→80", "127.0.0.1:53→53/udp"},
+			Why: "refused by " + strings.Repeat("x", 200-len("refused by ")) + "…", Ports: []string{"8080→80", "127.0.0.1:53→53/udp"},
 			Networks: []Endpoint{{"n2", "six", netip.MustParseAddr("fd00::2")}, {"n1", "web", netip.MustParseAddr("10.0.0.2")}},
 		},
 		{ID: "2", Name: "job", Image: "job", State: "exited", Since: start.Add(time.Hour), ExitCode: 137, Why: "out of memory"},

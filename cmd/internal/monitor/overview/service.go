@@ -12,11 +12,15 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
 // lastLines is how many lines of a replica's output a finding quotes.
 const lastLines = 5
+
+// maxWhy bounds the length of a replica's error in a finding.
+const maxWhy = 1000
 
 // Service is one service with its replicas.
 type Service struct {
@@ -62,7 +66,7 @@ func (s Service) fault() fault {
 	r := s.culprit()
 	report := func(k kind, severity, what string) fault {
 		return fault{kind: k, subject: s.ID, Finding: api.Finding{
-			Severity: severity, Cause: "Service " + s.Name + " " + what + because(oneLine(r.Why)),
+			Severity: severity, Cause: "Service " + s.Name + " " + what + because(untrusted.Clip(r.Why, maxWhy)),
 			Cure: "minictl service ps --no-trunc " + s.Name, Task: r.Task,
 		}}
 	}
@@ -120,7 +124,10 @@ func (o *Overview) withLogs(ctx context.Context, findings []api.Finding) []api.F
 		}
 		wg.Go(func() {
 			for line := range strings.Lines(o.cfg.Tail(ctx, f.Task, lastLines)) {
-				findings[i].Log = append(findings[i].Log, clip(line))
+				if len(findings[i].Log) == lastLines { // the task's host may send more
+					break
+				}
+				findings[i].Log = append(findings[i].Log, untrusted.Line(line))
 			}
 		})
 	}

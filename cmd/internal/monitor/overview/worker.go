@@ -1,0 +1,68 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+)
+
+// Limits on what a worker can add to another host's view.
+const (
+	maxContainers = 2000
+	maxListed     = 64 // a container's ports, and its networks
+	maxWarnings   = 8
+	maxFaults     = 20 // of its containers
+)
+
+// fromWorker returns what counts of a worker's report: names that are safe in a command, and text in quotation marks.
+func (f Report) fromWorker() Report {
+	out := Report{Disk: f.Disk, Memory: f.Memory}
+	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
+		if w = strings.TrimPrefix(w, "WARNING: "); !strings.HasPrefix(w, api.Repaired) {
+			out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(w))
+		}
+	}
+
+	word := untrusted.Word
+	for _, c := range untrusted.First(f.Containers, maxContainers) {
+		clean := Container{
+			ID: word(c.ID), Name: word(c.Name), Image: untrusted.Line(c.Image), State: word(c.State), Health: word(c.Health),
+			Since: c.Since, Restarts: c.Restarts, ExitCode: c.ExitCode, Why: untrusted.Quote(c.Why),
+		}
+		for _, p := range untrusted.First(c.Ports, maxListed) {
+			clean.Ports = append(clean.Ports, untrusted.Line(p))
+		}
+		for _, e := range untrusted.First(c.Networks, maxListed) {
+			clean.Networks = append(clean.Networks, Endpoint{word(e.Network), word(e.Name), e.Address.WithZone("")})
+		}
+		out.Containers = append(out.Containers, clean)
+	}
+	return out
+}
+
+// OnWorker reports whether a worker took the snapshot. It then has no services, and no report but the worker's own.
+func (v View) OnWorker() bool {
+	for _, h := range v.Hosts {
+		if h.ID == v.Status.Self {
+			return h.Worker
+		}
+	}
+	return false
+}
+
+// seeManagers is the note that tells a worker's reader where the rest is.
+func seeManagers(hosts []Host) api.Finding {
+	var managers []string
+	for _, h := range hosts {
+		if !h.Worker && !h.Witness() {
+			managers = append(managers, h.Name)
+		}
+	}
+
+	return api.Finding{
+		Severity: api.SeverityNote,
+		Cause:    fmt.Sprintf("This host is a worker. Services and other hosts' containers are shown on the managers: %s.", strings.Join(managers, ", ")),
+	}
+}
