@@ -239,9 +239,9 @@ func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitRep
 			ad.local.NameOf(peer), errdefs.ErrUnavailable)
 	}
 
-	switch own.Compare(r.Fence) {
-	case transport.Behind:
-	case transport.Split:
+	switch how := own.Compare(r.Fence); {
+	case how == transport.Behind:
+	case how == transport.Split, how == transport.Ahead && ad.local.IsWorker(peer):
 		if !r.Discard {
 			return admitReply{}, own.Check(r.Fence)
 		}

@@ -100,8 +100,11 @@ func (rec *Recovery) otherPartition(via string) (NodeID, error) {
 	var to []OtherEpoch
 	var names []string
 	epochs := map[string]bool{}
+	// No manager follows a worker into a later epoch. If those who took over are gone, the worker has to go back.
+	stranded := rec.local.Self().IsWorker() && !rec.replica.HasLeader()
+
 	for _, e := range rec.peers.OtherEpochs() {
-		if e.How == transport.Behind || !rec.local.IsManager(e.ID) || via != "" && via != string(e.ID) && via != rec.local.NameOf(e.ID) {
+		if e.How == transport.Behind && !stranded || !rec.local.IsManager(e.ID) || via != "" && via != string(e.ID) && via != rec.local.NameOf(e.ID) {
 			continue
 		}
 		to = append(to, e)
@@ -201,7 +204,7 @@ func (rec *Recovery) askRejoin(ctx context.Context, via NodeID, discard bool) (a
 	}
 	self, _ := r.node(rec.local.Self().ID)
 	how := own.Compare(transport.Fence{Cluster: r.Cluster, Epoch: r.Epoch, Past: r.Past})
-	if how != transport.Ahead && (how != transport.Split || !discard || !self.IsWorker()) { // a worker leaves alone; see serveRejoin
+	if how != transport.Ahead && (how == transport.Foreign || !discard || !self.IsWorker()) { // a worker leaves alone; see serveRejoin
 		return admitReply{}, fmt.Errorf("node %s does not know epoch %s of this host: %w",
 			rec.local.NameOf(via), own.Epoch, errdefs.ErrFailedPrecondition)
 	}

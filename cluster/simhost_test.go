@@ -487,7 +487,7 @@ func (h *simHost) leaderless(c *Cluster) bool {
 // rejoin abandons one of two partitions. After healing, the first host's partition survives.
 func (h *simHost) rejoin(ctx context.Context, c *Cluster, healed bool) {
 	for _, e := range c.Peers.OtherEpochs() {
-		if e.How == transport.Split && (!healed || e.Epoch == h.sim.inside().cluster.View.Epoch()) {
+		if (e.How == transport.Split || healed && h.isWorker() && c.local.IsManager(e.ID)) && (!healed || e.Epoch == h.sim.inside().cluster.View.Epoch()) {
 			if c.Recovery.Rejoin(ctx, string(e.ID)) == nil {
 				h.sim.count("rejoins")
 			}

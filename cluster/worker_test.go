@@ -364,6 +364,25 @@ func TestWorkerFollowsATakeover(t *testing.T) {
 	})
 }
 
+// TestStrandedWorker: the manager that took over is lost, and the one from before comes back.
+func TestStrandedWorker(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 2)
+		a, b, w := all[0], all[1], newWorker(t, "w", all[0])
+
+		a.close(t)
+		b.recover(t)
+		eventually(t, "the worker is in the new epoch", func() bool { return w.View.Epoch() == b.View.Epoch() && w.Replica.HasLeader() })
+
+		b.close(t)
+		a.open(t)
+		eventually(t, "the worker goes back", func() bool { return w.Recovery.Rejoin(t.Context(), "") == nil })
+
+		giveSecret(t, a, "own", "password")
+		hasSecret(t, w, "own", "password", true)
+	})
+}
+
 func TestWorkerAfterARestore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := managers(t, 1)[0]

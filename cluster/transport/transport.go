@@ -236,7 +236,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	if relation != Foreign {
 		unknown := t.cfg.Peers.Authorize(ctx, c.Peer, theirs.Addr)
 		member = unknown == nil
-		if !member || p == Renew || p == Rejoin && relation != Ahead {
+		if !member || p == Renew || p == Rejoin {
 			err = unknown
 		}
 		if !member && (relation == Behind || relation == Split) {

@@ -326,7 +326,7 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// TestRejoinProtocol lets a node from before a takeover, or from beside it, say one thing, and one from after it nothing.
+// TestRejoinProtocol lets a member from any other epoch say one thing.
 func TestRejoinProtocol(t *testing.T) {
 	ca := authority(t)
 	for name, c := range map[string]struct {
@@ -335,7 +335,7 @@ func TestRejoinProtocol(t *testing.T) {
 	}{
 		"from before":        {Fence{Cluster: "c", Epoch: "1.a"}, true},
 		"from beside":        {Fence{Cluster: "c", Epoch: "2.x", Past: []string{"1.a"}}, true},
-		"from after":         {Fence{Cluster: "c", Epoch: "3.d", Past: []string{"1.a", "2.b"}}, false},
+		"from after":         {Fence{Cluster: "c", Epoch: "3.d", Past: []string{"1.a", "2.b"}}, true},
 		"of another cluster": {Fence{Cluster: "d", Epoch: "1.a"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
