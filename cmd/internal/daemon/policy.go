@@ -19,7 +19,7 @@ func policy() authz.Policy {
 		overview.Stream:    authz.Managers,
 		images.StreamImage: authz.Members,
 		images.StreamBlob:  authz.Members,
-		move.Stream:        authz.Managers,
+		move.Stream:        authz.Members,
 	} {
 		calls[authz.Stream(name)] = callers
 	}

@@ -42,7 +42,7 @@ func (f *filter) apply(v *authz.View) []store.Pair {
 
 	self := string(v.Worker)
 	for _, b := range f.bindings.decode(v.Range(object.KeyBinding)) {
-		if b.value.Node == self || movesTo(v, self, b.value) {
+		if b.value.Node == self || movesTo(v, self, b.value) || movesFrom(v, self, b.value) {
 			out = append(out, b.Pair)
 		}
 	}
@@ -63,9 +63,21 @@ func (f *filter) apply(v *authz.View) []store.Pair {
 
 // movesTo reports whether a binding's volume is on its way to a node, which may have to rebind it.
 func movesTo(v *authz.View, node string, b *object.Binding) bool {
-	var h hold
-	p := v.Range((&object.Hold{Node: b.Node, Volume: b.Volume}).Key())
-	return len(p) == 1 && json.Unmarshal(p[0].Value, &h) == nil && h.To.Node == node
+	h, held := holdOn(v, b.Node, b.Volume)
+	return held && h.To.Node == node
+}
+
+// movesFrom reports whether a binding has followed a volume that a node is still handing over. That keeps the node from taking
+// its copy back if the target is lost.
+func movesFrom(v *authz.View, node string, b *object.Binding) bool {
+	h, held := holdOn(v, node, b.Volume)
+	return held && h.ID != "" && h.ID == b.ID
+}
+
+func holdOn(v *authz.View, node, volume string) (h hold, held bool) {
+	p := v.Range((&object.Hold{Node: node, Volume: volume}).Key())
+	held = len(p) == 1 && json.Unmarshal(p[0].Value, &h) == nil
+	return h, held
 }
 
 // showTasks returns the worker's own tasks, the outlines of others that have not ended, and the statuses of both.

@@ -100,13 +100,16 @@ func (m *Mover) rebind(ctx context.Context, move string) error {
 }
 
 // lags reports whether the hosts' reports still show a moved volume on its source alone. The leader would bind it back.
-func (v *view) lags(h hold) bool { return v.has(h.Node, h.Volume) && !v.has(h.To.Node, h.Volume) }
+// A worker that is the target cannot see the source's report, and assumes the worst.
+func (v *view) lags(h hold) bool {
+	return (v.has(h.Node, h.Volume) || v.worker == h.To.Node) && !v.has(h.To.Node, h.Volume)
+}
 
 func (v *view) rebinding(holds []hold) (store.Txn, error) {
 	t := deletion(holds)
 	for _, h := range holds {
 		for _, b := range v.bindings {
-			if b.Node != h.Node || b.Volume != h.Volume || b.Global != "" || b.ID != "" && b.ID != h.ID {
+			if b.Node != h.Node || b.Volume != h.Volume || b.Global != "" || h.ID == "" || b.ID != "" && b.ID != h.ID {
 				continue
 			}
 

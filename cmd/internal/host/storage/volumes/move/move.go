@@ -12,9 +12,13 @@
 // Before step 4, a failure or a restart of either daemon ends the move, and the target can no longer commit. From then on
 // the source asks the target for the outcome until it gets one, and takes its copies back if step 5 did not happen. So
 // two copies are never writable at once. The decision is not kept in the cluster's store, which a recovery can set back.
+//
+// Only a manager starts a move. If the source is a worker, that manager also vouches for it with the target, and does its
+// checks; see order.go.
 package move
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -31,6 +35,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -38,9 +43,10 @@ import (
 // callTimeout bounds a request that copies no data.
 const callTimeout = 15 * time.Second
 
-// Cluster identifies this host.
+// Cluster knows this host and the other members.
 type Cluster interface {
 	Self() cluster.Node
+	Members() []cluster.Member
 }
 
 // Peers reaches the other members.
@@ -68,15 +74,19 @@ type Config struct {
 	Nodes      Nodes
 	Containers Containers
 	Volumes    *volumes.Volumes
+	// Caller returns the member that Serve serves, or "" for this host.
+	Caller func(ctx context.Context) cluster.NodeID
 	// Explain turns an error of the store into one for the user.
 	Explain func(what string, err error) error
 }
 
 // Mover plays this host's part in moves. Call Run, so that interrupted ones are resolved.
 type Mover struct {
-	cfg      Config
-	outgoing table[source]
-	incoming table[target]
+	cfg        Config
+	orders     table[order]
+	allowances table[allowance]
+	outgoing   table[source]
+	incoming   table[target]
 }
 
 // New returns a Mover.
@@ -89,6 +99,9 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api
 	names := slices.Compact(slices.Sorted(slices.Values(req.Volumes)))
 	if len(names) == 0 || req.To == "" {
 		return apierror.Invalid("a move needs at least one volume and a host")
+	}
+	if m.cfg.Cluster.Self().IsWorker() {
+		return errNotManager
 	}
 
 	to, err := m.cfg.Nodes.NodeInspect(ctx, req.To)
@@ -104,18 +117,36 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api
 		return nil
 	}
 
-	lines, err := m.open(ctx, from.ID, request{Op: opMove, Names: names, Node: to.ID})
+	return m.command(ctx, order{names: names, from: from.ID, to: to.ID}, p)
+}
+
+// command has the source carry out an order, and shows its progress.
+func (m *Mover) command(ctx context.Context, o order, p api.Progress) error {
+	id := state.NewID()
+	m.orders.put(id, &o)
+	defer m.orders.delete(id)
+
+	if !m.isManager(o.from) {
+		allowance, err := m.vouch(ctx, id, o)
+		if err != nil {
+			return fmt.Errorf("cannot move %s to %s: %w", list(o.names), m.nameOf(ctx, o.to), err)
+		}
+		defer allowance.Close()
+	}
+
+	stream, err := m.open(ctx, o.from, request{Op: opMove, Move: id, Names: o.names, Node: o.to})
 	if err != nil {
 		return err
 	}
-	defer lines.Close()
+	defer stream.Close()
 
-	for dec := json.NewDecoder(lines); ; {
+	lines := bufio.NewScanner(stream)
+	for lines.Buffer(nil, maxAnswer); ; {
 		var l line
-		switch err := dec.Decode(&l); {
-		case err != nil:
+		switch {
+		case !lines.Scan() || json.Unmarshal(lines.Bytes(), &l) != nil:
 			return apierror.Unavailable("lost contact with %s, which completes or undoes the move by itself; "+
-				"repeat the command when it is back", hostname(from))
+				"repeat the command when it is back", m.nameOf(ctx, o.from))
 		case l.Done:
 			return l.err()
 		case l.Volume != "":

@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,19 +21,22 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
+	"github.com/minictl/minictl/cmd/internal/services/access"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// world is the hosts a and b and their store. A fault strikes at one of the requests between them.
+// world is the hosts a, b and c and their store. A fault strikes at one of the requests between them.
 type world struct {
 	*memstore.Store
-	movers map[cluster.NodeID]*Mover
+	movers  map[cluster.NodeID]*Mover
+	workers string // their IDs
 
 	fault           fault
 	requests        atomic.Int64
@@ -67,9 +72,14 @@ func (w *world) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 	})
 }
 
-func (w *world) Stream(ctx context.Context, to cluster.NodeID, _ string, r any) (stream io.ReadCloser, err error) {
+type callerKey struct{}
+
+func caller(ctx context.Context) cluster.NodeID { return ctx.Value(callerKey{}).(cluster.NodeID) }
+
+func (h host) Stream(ctx context.Context, to cluster.NodeID, _ string, r any) (stream io.ReadCloser, err error) {
+	w := h.world
 	raw, _ := json.Marshal(r)
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, callerKey{}, h.id))
 	context.AfterFunc(ctx, cancel)
 
 	err = w.request(func() (err error) {
@@ -87,7 +97,7 @@ func (w *world) Stream(ctx context.Context, to cluster.NodeID, _ string, r any) 
 }
 
 func (w *world) NodeList(context.Context, api.Filters) ([]swarm.Node, error) {
-	return []swarm.Node{node("a"), node("b")}, nil
+	return []swarm.Node{node("a"), node("b"), node("c")}, nil
 }
 
 func (w *world) NodeInspect(_ context.Context, id string) (swarm.Node, error) {
@@ -106,7 +116,54 @@ type host struct {
 	id cluster.NodeID
 }
 
-func (h host) Self() cluster.Node { return cluster.Node{ID: h.id, Name: string(h.id)} }
+func (h host) Self() cluster.Node {
+	n := cluster.Node{ID: h.id, Name: string(h.id)}
+	if strings.Contains(h.workers, n.Name) {
+		n.Role = cluster.Worker
+	}
+	return n
+}
+
+func (w *world) Members() (all []cluster.Member) {
+	for id := range w.movers {
+		all = append(all, cluster.Member{Node: host{w, id}.Self()})
+	}
+	return all
+}
+
+// Range gives a worker only its share.
+func (h host) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
+	if !h.Self().IsWorker() {
+		return h.Store.Range(ctx, prefix, fresh)
+	}
+
+	all, rev, err := h.Store.Range(ctx, "", fresh)
+	share := access.Policy().NewView(h.id, nil).Of(all)
+	return slices.DeleteFunc(share, func(p store.Pair) bool { return !strings.HasPrefix(p.Key, prefix) }), rev, err
+}
+
+// Txn keeps a worker to its rights.
+func (h host) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
+	get := func(key string) ([]byte, bool) {
+		p, exists, _ := store.Get(ctx, h.Store, key, true)
+		return p.Value, exists
+	}
+	if err := access.Policy().Check(&authz.Request{Caller: h.Self(), Get: get}, t); err != nil {
+		return 0, err
+	}
+	return h.world.Txn(ctx, t)
+}
+
+// report plays the agents, which report their hosts' volumes.
+func (w *world) report(ctx context.Context) {
+	_ = poll(ctx, time.Second, func() (bool, error) {
+		reports := map[string]any{}
+		for id, m := range w.movers {
+			reports[object.KeyStorage+string(id)] = object.Storage{Copies: m.cfg.Volumes.Copies()}
+		}
+		return false, store.PutJSON(ctx, w.Store, nil, reports)
+	})
+}
 
 type silent struct{}
 
@@ -121,17 +178,17 @@ func must(t *testing.T, errs ...error) {
 }
 
 // newWorld has the volume data on a, bound to a replica.
-func newWorld(t *testing.T, f fault) *world {
+func newWorld(t *testing.T, workers string, f fault) *world {
 	t.Helper()
-	w := &world{Store: memstore.New(), movers: map[cluster.NodeID]*Mover{}, fault: f}
-	for _, id := range []cluster.NodeID{"a", "b"} {
+	w := &world{Store: memstore.New(), movers: map[cluster.NodeID]*Mover{}, workers: workers, fault: f}
+	for _, id := range []cluster.NodeID{"a", "b", "c"} {
 		db, err := state.Open(t.TempDir() + "/state.db")
 		must(t, err)
 		t.Cleanup(func() { _ = db.Close() })
 
 		log := slog.New(slog.DiscardHandler)
 		w.movers[id] = New(Config{
-			Log: log, Cluster: host{w, id}, Store: w, Peers: w, Nodes: w, Containers: w,
+			Log: log, Cluster: host{w, id}, Store: host{w, id}, Peers: host{w, id}, Nodes: w, Containers: w, Caller: caller,
 			Explain: func(_ string, err error) error { return err },
 			Volumes: volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: t.TempDir()}),
 		})
@@ -143,6 +200,7 @@ func newWorld(t *testing.T, f fault) *world {
 
 	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data", Node: "a", ID: v.Copies()[0].ID}
 	must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{b.Key(): b}))
+	go w.report(t.Context())
 	return w
 }
 
@@ -160,31 +218,33 @@ func (w *world) live(t *testing.T) (hosts string) {
 }
 
 // suffer makes a move under a fault, and reports whether the move got as far as that.
-func suffer(t *testing.T, f fault) (struck bool) {
+func suffer(t *testing.T, workers string, f fault) (struck bool) {
 	t.Helper()
-	w := newWorld(t, f)
+	w := newWorld(t, workers, f)
 	ctx, cancel := context.WithCancel(t.Context())
 	w.hangUp = cancel
 	defer cancel()
 
-	result := w.movers["a"].VolumeMove(ctx, api.VolumeMoveRequest{Volumes: []string{"data"}, From: "a", To: "b"}, silent{})
+	result := w.movers["c"].VolumeMove(ctx, api.VolumeMoveRequest{Volumes: []string{"data"}, From: "a", To: "b"}, silent{})
 	<-time.After(time.Minute)
 	if live := w.live(t); len(live) > 1 || result == nil && live != "b" {
 		t.Fatalf("live on %q after %v", live, result)
 	}
 
-	struck = w.requests.Load() >= f.at
+	if struck = w.requests.Load() >= f.at; !struck {
+		must(t, result)
+	}
 	w.healed.Store(true)
 	w.removed.Store(f.fatal)
 	for id, m := range w.movers {
-		if id == "a" || !f.fatal {
+		if id != "b" || !f.fatal {
 			go m.Run(t.Context())
 		}
 	}
 	<-time.After(time.Minute)
 
 	a := w.movers["a"]
-	holds, err := a.holds(t.Context(), true)
+	holds, err := w.movers["c"].holds(t.Context(), true)
 	if must(t, err); len(holds)+len(a.cfg.Volumes.Unresolved()) > 0 {
 		t.Errorf("left: %v, %v", holds, a.cfg.Volumes.Unresolved())
 	}
@@ -202,14 +262,18 @@ func suffer(t *testing.T, f fault) (struck bool) {
 }
 
 func TestOneCopyWhateverIsLost(t *testing.T) {
-	for _, f := range []fault{
-		{}, {arrives: true}, {lasts: true}, {arrives: true, lasts: true}, {client: true}, {arrives: true, lasts: true, fatal: true},
-	} {
-		for struck := true; struck; {
-			f.at, struck = f.at+1, false
-			t.Run(fmt.Sprintf("%+v", f), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { struck = suffer(t, f) })
-			})
+	all := []fault{
+		{arrives: true, lasts: true}, {}, {arrives: true}, {lasts: true}, {client: true}, {arrives: true, lasts: true, fatal: true},
+	}
+
+	for workers, faults := range map[string][]fault{"": all, "ab": all, "a": all[:1], "b": all[:1]} {
+		for _, f := range faults {
+			for struck := true; struck; {
+				f.at, struck = f.at+1, false
+				t.Run(fmt.Sprintf("workers:%s %+v", workers, f), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { struck = suffer(t, workers, f) })
+				})
+			}
 		}
 	}
 }

@@ -18,9 +18,9 @@ import (
 
 // plan is what a move involves besides data.
 type plan struct {
-	replicas []object.Replica // those that are meant to run
-	grace    time.Duration    // the longest that their services have set
-	warnings []string
+	Replicas []object.Replica `json:"replicas,omitempty"` // those that are meant to run
+	Grace    time.Duration    `json:"grace,omitempty"`    // the longest that their services have set
+	Warnings []string         `json:"warnings,omitempty"`
 }
 
 // home returns the host of the volume that a user means: the only one of that name, or the only one with replicas.
@@ -91,13 +91,13 @@ func (v *view) plan(names []string, from, to string, users []user) (p plan, err 
 	var running []string
 	for _, u := range users {
 		switch {
-		case u.service == "" && u.running:
-			running = append(running, u.name)
-		case u.service == "":
-			p.warnings = append(p.warnings, fmt.Sprintf("container %s stays on %s, and can no longer write to the volume", u.name, source))
-		case u.running && !slices.ContainsFunc(replicas, func(r object.Replica) bool { return r.Service == u.service }):
+		case u.Service == "" && u.Running:
+			running = append(running, u.Name)
+		case u.Service == "":
+			p.Warnings = append(p.Warnings, fmt.Sprintf("container %s stays on %s, and can no longer write to the volume", u.Name, source))
+		case u.Running && !slices.ContainsFunc(replicas, func(r object.Replica) bool { return r.Service == u.Service }):
 			return p, apierror.Conflict("service %s uses it without being bound to it, and would not follow: "+
-				"stop it with minictl service scale %[1]s=0", u.service)
+				"stop it with minictl service scale %[1]s=0", u.Service)
 		}
 	}
 	if len(running) > 0 {
@@ -114,14 +114,14 @@ func (v *view) plan(names []string, from, to string, users []user) (p plan, err 
 }
 
 func (p *plan) add(r object.Replica, spec *swarm.ContainerSpec, source string) {
-	p.replicas = append(p.replicas, r)
+	p.Replicas = append(p.Replicas, r)
 	if spec.StopGracePeriod != nil {
-		p.grace = max(p.grace, *spec.StopGracePeriod)
+		p.Grace = max(p.Grace, *spec.StopGracePeriod)
 	}
 
 	for _, m := range spec.Mounts {
 		if m.Type == mount.TypeBind {
-			p.warnings = append(p.warnings, fmt.Sprintf("%s also mounts %s of %s, which is not copied", r, m.Source, source))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%s also mounts %s of %s, which is not copied", r, m.Source, source))
 		}
 	}
 }

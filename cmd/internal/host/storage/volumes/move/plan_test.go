@@ -71,9 +71,9 @@ func TestRefusals(t *testing.T) {
 
 func TestOtherUsersAreNamed(t *testing.T) {
 	for want, u := range map[string]user{
-		"minictl stop psql":             {name: "psql", running: true},
-		"container psql stays on a":     {name: "psql"},
-		"minictl service scale cache=0": {service: "cache", running: true},
+		"minictl stop psql":             {Name: "psql", Running: true},
+		"container psql stays on a":     {Name: "psql"},
+		"minictl service scale cache=0": {Service: "cache", Running: true},
 	} {
 		if got := fmt.Sprint(three().plan([]string{"data"}, "a", "b", []user{u})); !strings.Contains(got, want) {
 			t.Errorf("%s, want %q", got, want)

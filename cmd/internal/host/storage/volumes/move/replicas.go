@@ -25,9 +25,9 @@ const (
 
 // user is a container that has a volume.
 type user struct {
-	name    string
-	service string // empty unless it is a task's
-	running bool
+	Name    string `json:"name"`
+	Service string `json:"service,omitempty"` // empty unless it is a task's
+	Running bool   `json:"running,omitempty"`
 }
 
 func (m *Mover) users(ctx context.Context, volumes ...string) (users []user, err error) {
@@ -38,10 +38,10 @@ func (m *Mover) users(ctx context.Context, volumes ...string) (users []user, err
 
 	all, err := m.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: f})
 	for _, c := range all {
-		u := user{name: strings.TrimPrefix(c.Names[0], "/")}
-		u.running = c.State == container.StateRunning || c.State == container.StatePaused || c.State == container.StateRestarting
-		if u.name == c.Labels[object.LabelTaskName] { // labels alone can come from a committed image
-			u.service = c.Labels[object.LabelServiceName]
+		u := user{Name: strings.TrimPrefix(c.Names[0], "/")}
+		u.Running = c.State == container.StateRunning || c.State == container.StatePaused || c.State == container.StateRestarting
+		if u.Name == c.Labels[object.LabelTaskName] { // labels alone can come from a committed image
+			u.Service = c.Labels[object.LabelServiceName]
 		}
 		users = append(users, u)
 	}
@@ -50,8 +50,8 @@ func (m *Mover) users(ctx context.Context, volumes ...string) (users []user, err
 
 // stopReplicas returns when nothing has the volumes mounted, or can mount them.
 func (s *source) stopReplicas(ctx context.Context) error {
-	if len(s.plan.replicas) > 0 {
-		s.say("Stopping %s", list(replicaNames(s.plan.replicas)))
+	if len(s.plan.Replicas) > 0 {
+		s.say("Stopping %s", list(replicaNames(s.plan.Replicas)))
 	}
 
 	s.stopped = time.Now()
@@ -60,7 +60,7 @@ func (s *source) stopReplicas(ctx context.Context) error {
 	}
 	failpoint.Reach("move-held")
 
-	limit := 2*s.plan.grace + patience // one period for connections, and one for the process
+	limit := 2*s.plan.Grace + patience // one period for connections, and one for the process
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 
@@ -77,7 +77,7 @@ func (s *source) awaitReplicas(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 
-	for _, r := range s.plan.replicas {
+	for _, r := range s.plan.Replicas {
 		var why string
 		err := poll(ctx, 5*downtimePoll, func() (runs bool, err error) {
 			tasks, err := object.Tasks(ctx, s.cfg.Store, false)

@@ -35,6 +35,7 @@ type source struct {
 	volume.Handover
 	names    []string
 	from, to string // the hosts' names
+	manager  string // the ID of the node that took the command
 
 	departures map[string]*volumes.Departure
 	sizes      map[string]int64
@@ -46,9 +47,10 @@ type source struct {
 }
 
 // lead carries out a move, and writes its progress and result to w.
-func (m *Mover) lead(ctx context.Context, r request, w io.Writer) error {
+func (m *Mover) lead(ctx context.Context, manager string, r request, w io.Writer) error {
+	id := cmp.Or(r.Move, state.NewID()) // earlier releases send none
 	s := &source{
-		Mover: m, Handover: volume.Handover{Move: state.NewID(), Node: r.Node},
+		Mover: m, Handover: volume.Handover{Move: id, Node: r.Node}, manager: manager,
 		names: r.Names, from: m.cfg.Cluster.Self().Name, to: m.nameOf(ctx, r.Node),
 		departures: map[string]*volumes.Departure{}, sizes: map[string]int64{},
 		passes: make(chan io.ReadCloser, 1), lines: make(chan line, backlog),
@@ -152,17 +154,19 @@ func (s *source) watchTarget(ctx context.Context, lost context.CancelCauseFunc) 
 }
 
 func (s *source) check(ctx context.Context) error {
-	v, err := s.look(ctx, true)
-	if err != nil {
-		return err
-	}
 	users, err := s.users(ctx, s.names...)
 	if err != nil {
 		return err
 	}
 
-	s.plan, err = v.plan(s.names, s.self(), s.Node, users)
-	return err
+	if !s.cfg.Cluster.Self().IsWorker() {
+		s.plan, err = s.makePlan(ctx, order{names: s.names, from: s.self(), to: s.Node}, users)
+		return err
+	}
+
+	a, err := s.call(ctx, s.manager, request{Op: opCheck, Move: s.Move, Users: users})
+	s.plan = a.Plan
+	return cmp.Or(err, a.Refusal.err())
 }
 
 func (s *source) thaw() {
@@ -173,7 +177,7 @@ func (s *source) thaw() {
 
 // transfer takes the move as far as the target's commit.
 func (s *source) transfer(ctx context.Context) error {
-	for _, warning := range s.plan.warnings {
+	for _, warning := range s.plan.Warnings {
 		s.say("Warning: %s.", warning)
 	}
 

@@ -19,6 +19,7 @@ type view struct {
 	tasks    []*object.Task
 	bindings []*object.Binding
 	copies   map[string][]volume.Copy // by node ID
+	worker   string                   // this host, if it sees only its own share
 }
 
 // look reads this host's replica of the store, or asks the leader if fresh is set.
@@ -36,6 +37,9 @@ func (m *Mover) look(ctx context.Context, fresh bool) (*view, error) {
 func (m *Mover) readView(ctx context.Context, fresh bool) (v *view, err error) {
 	v = &view{services: map[string]*object.Service{}, copies: map[string][]volume.Copy{}}
 	st := m.cfg.Store
+	if m.cfg.Cluster.Self().IsWorker() {
+		v.worker = m.self()
+	}
 
 	if v.bindings, err = object.Bindings(ctx, st, fresh); err != nil {
 		return nil, err

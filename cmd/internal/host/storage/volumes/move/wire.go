@@ -2,6 +2,7 @@ package move
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,16 +19,21 @@ import (
 // Stream is the name of the stream that carries all requests between hosts.
 const Stream = "volume-move"
 
+// maxAnswer bounds an answer or a line, in bytes.
+const maxAnswer = 1 << 20
+
 type op string
 
 const (
 	opCopies op = "copies" // to any host: which of Names it has
+	opCheck  op = "check"  // to the manager that took the command: plan the move, given its Users
 
 	// To the source.
 	opMove op = "move" // move Names to Node, and stream lines
 	opRead op = "read" // stream a pass of Volume
 
 	// To the target.
+	opAllow   op = "allow"   // accept Names from Node, a worker, while the stream is open
 	opExpect  op = "expect"  // be ready for Records from Node while the stream is open
 	opFetch   op = "fetch"   // read and apply a pass of Volume
 	opCommit  op = "commit"  // take the volumes
@@ -42,11 +48,14 @@ type request struct {
 	Volume  string          `json:"volume,omitempty"`
 	Records []volume.Volume `json:"records,omitempty"`
 	Size    int64           `json:"size,omitempty"` // of Records, in bytes
+	Users   []user          `json:"users,omitempty"`
 }
 
 type answer struct {
-	Copies []volume.Copy `json:"copies,omitempty"`
-	Taken  bool          `json:"taken,omitempty"`
+	Copies  []volume.Copy `json:"copies,omitempty"`
+	Taken   bool          `json:"taken,omitempty"`
+	Plan    plan          `json:"plan,omitzero"`
+	Refusal line          `json:"refusal,omitzero"` // instead of Plan
 }
 
 // line is a message for the user, a volume's progress, or the move's result.
@@ -75,6 +84,8 @@ func (l line) err() error {
 
 var errUnknownMove = apierror.Conflict("the move was given up")
 
+func errUnknownRequest(r request) error { return apierror.Unsupported("unknown request %q", r.Op) }
+
 // Serve handles a member's request.
 func (m *Mover) Serve(ctx context.Context, raw json.RawMessage) (io.ReadCloser, error) {
 	var r request
@@ -82,11 +93,20 @@ func (m *Mover) Serve(ctx context.Context, raw json.RawMessage) (io.ReadCloser, 
 		return nil, apierror.Invalid("read a request to move volumes: %v", err)
 	}
 
+	caller := cmp.Or(string(m.cfg.Caller(ctx)), m.self())
+	if err := m.authorize(caller, r); err != nil {
+		return nil, err
+	}
+
 	switch r.Op {
+	case opCheck:
+		return reply(m.checkFor(ctx, r))
+	case opAllow:
+		return m.allow(ctx, r), nil
 	case opCopies:
 		return reply(answer{Copies: m.copies(r.Names)}, nil)
 	case opMove:
-		return produce(func(w io.Writer) error { return m.lead(ctx, r, w) }), nil
+		return produce(func(w io.Writer) error { return m.lead(ctx, caller, r, w) }), nil
 	case opRead:
 		return m.read(r)
 	case opExpect:
@@ -99,7 +119,7 @@ func (m *Mover) Serve(ctx context.Context, raw json.RawMessage) (io.ReadCloser, 
 		taken, err := m.outcome(r.Move)
 		return reply(answer{Taken: taken}, err)
 	}
-	return nil, apierror.Unsupported("unknown request %q", r.Op)
+	return nil, errUnknownRequest(r)
 }
 
 func reply(a answer, err error) (io.ReadCloser, error) {
@@ -144,7 +164,7 @@ func (m *Mover) call(ctx context.Context, node string, r request) (a answer, err
 	}
 	defer stream.Close()
 
-	b, err := io.ReadAll(io.LimitReader(stream, 1<<20))
+	b, err := io.ReadAll(io.LimitReader(stream, maxAnswer))
 	if err == nil {
 		err = json.Unmarshal(b, &a)
 	}

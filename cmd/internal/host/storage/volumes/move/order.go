@@ -1,0 +1,126 @@
+package move
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster"
+)
+
+// order is a move as the manager that took the command sees it.
+type order struct {
+	names    []string // sorted
+	from, to string   // node IDs
+}
+
+// allowance is a manager's word to the target that a worker may send it volumes, once.
+type allowance struct {
+	order
+	ended <-chan struct{}
+	used  atomic.Bool
+}
+
+var (
+	errNotManager = errdefs.ErrPermissionDenied.WithMessage("only a manager can move volumes: repeat the command on one")
+	errNotOrdered = errdefs.ErrPermissionDenied.WithMessage("no manager has ordered this move")
+)
+
+// isManager reports whether a node is a member with a manager's rights.
+func (m *Mover) isManager(node string) bool {
+	return slices.ContainsFunc(m.cfg.Cluster.Members(), func(n cluster.Member) bool { return string(n.ID) == node && !n.IsWorker() })
+}
+
+// authorize returns an error unless caller has the part in the move that a request is for.
+func (m *Mover) authorize(caller string, r request) error {
+	var part string
+	switch r.Op {
+	case opCopies, opMove, opAllow:
+		if !m.isManager(caller) {
+			return errNotManager
+		}
+		return nil
+	case opExpect: // and see allowed
+		part = r.Node
+	case opCheck:
+		if o := m.orders.get(r.Move); o != nil {
+			part = o.from
+		}
+	case opRead:
+		if s := m.outgoing.get(r.Move); s != nil {
+			part = s.Node
+		}
+	case opFetch, opCommit, opOutcome:
+		if t := m.incoming.get(r.Move); t != nil {
+			part = t.from
+		} else if r.Op == opOutcome {
+			return nil // asking changes nothing any more, and only the move's hosts know its ID
+		}
+	default:
+		return errUnknownRequest(r)
+	}
+
+	if part != caller {
+		return errUnknownMove
+	}
+	return nil
+}
+
+// vouch has the target accept an order's volumes from a worker, until the result is closed. It does not rely on the worker's checks.
+func (m *Mover) vouch(ctx context.Context, move string, o order) (io.Closer, error) {
+	if _, err := m.makePlan(ctx, o, nil); err != nil {
+		return nil, err
+	}
+	return m.open(ctx, o.to, request{Op: opAllow, Move: move, Names: o.names, Node: o.from})
+}
+
+// allow lets a worker send volumes for as long as its stream, which carries nothing, is open.
+func (m *Mover) allow(ctx context.Context, r request) io.ReadCloser {
+	m.allowances.put(r.Move, &allowance{order: order{names: r.Names, from: r.Node}, ended: ctx.Done()})
+
+	return produce(func(io.Writer) error {
+		<-ctx.Done()
+		m.allowances.delete(r.Move)
+		return nil
+	})
+}
+
+// allowed admits an opExpect, and returns what tells the end of its allowance. A manager needs none.
+func (m *Mover) allowed(r request) (ended <-chan struct{}, err error) {
+	if m.isManager(r.Node) {
+		return nil, nil
+	}
+
+	var names []string
+	for _, v := range r.Records {
+		names = append(names, v.Name)
+	}
+
+	a := m.allowances.get(r.Move)
+	if a == nil || a.from != r.Node || !slices.Equal(a.names, names) || a.used.Swap(true) {
+		return nil, errNotOrdered
+	}
+	return a.ended, nil
+}
+
+// checkFor plans a move for its source, which as a worker sees too little of services and nodes.
+func (m *Mover) checkFor(ctx context.Context, r request) (answer, error) {
+	o := m.orders.get(r.Move)
+	if o == nil {
+		return answer{}, errUnknownMove
+	}
+
+	p, err := m.makePlan(ctx, *o, r.Users)
+	return answer{Plan: p, Refusal: result(err)}, nil
+}
+
+func (m *Mover) makePlan(ctx context.Context, o order, users []user) (plan, error) {
+	v, err := m.look(ctx, true)
+	if err != nil {
+		return plan{}, err
+	}
+	return v.plan(o.names, o.from, o.to, users)
+}
