@@ -24,6 +24,7 @@ func (d *daemon) newServices() *control.Control {
 		Addresses: d.host.Leases,
 		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
+		Workers:   func() []string { return workers(d.cluster) },
 		MaySeal:   func() bool { return d.cluster.View.Upgraded() && !d.cluster.View.Self().IsWorker() },
 	})
 }

@@ -34,7 +34,7 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.H
 
 	l := leader.New(leader.Config{
 		Log: log, Store: cl.Replica.Store(), Node: func() string { return string(cl.View.Self().ID) },
-		NodesChanged: members, Addresses: h.Leases,
+		NodesChanged: members, Addresses: h.Leases, Workers: func() []string { return workers(cl) },
 		Leads: func() bool { id, led := cl.Replica.Leader(); return led && id == cl.View.Self().ID },
 		Nodes: func(ctx context.Context) ([]swarm.Node, error) {
 			nodes, err := h.Members.NodeList(ctx, nil)
@@ -43,6 +43,16 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.H
 	})
 	g.Go(func() error { return l.Run(ctx) })
 	return nil
+}
+
+// workers returns the IDs of the cluster's workers.
+func workers(cl *cluster.Cluster) (ids []string) {
+	for _, m := range cl.View.Members() {
+		if m.IsWorker() {
+			ids = append(ids, string(m.ID))
+		}
+	}
+	return ids
 }
 
 // withoutDaemon marks as unknown, rather than down, the hosts that lack only their daemon: their containers still run.

@@ -233,6 +233,8 @@ func TestWorkerWrites(t *testing.T) {
 		{"it completes a move", bound("moves", `"node":"w","id":"v1"`), true},
 		{"with another volume", bound("moves", `"node":"w","id":"v2"`), false},
 		{"it draws a replica", bound("db", `"node":"w"`), false},
+		{"it backdates its binding", bound("web", `"node":"w","created":"2001-01-01T00:00:00Z"`), false},
+		{"it binds to other data", bound("web", `"node":"w","id":"other"`), false},
 		{"one that has no binding", bound("new", `"node":"w"`), false},
 		{"it pins its own", bound("web", `"node":"w","chosen":true`), false},
 		{"it ends another's", [2]string{bound("db", "")[0]}, false},

@@ -89,7 +89,10 @@ func writeBinding(r *authz.Request, op store.Op) error {
 	if !exists || json.Unmarshal(op.Value, &now) != nil || now.Key() != op.Key || now.Replica != was.Replica || now.Chosen != was.Chosen {
 		return refusal
 	}
-	if was.Node == self && now.Node == self {
+	if !now.Created.Equal(was.Created) { // it decides which replica outlasts the others when a service is scaled down
+		return refusal
+	}
+	if was.Node == self && now.Node == self && now.ID == was.ID && now.Host == was.Host {
 		return nil
 	}
 

@@ -71,6 +71,10 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 // sites returns the copies of a mount's volume: those that hosts report, and those that replicas are bound to.
 func (tb *Table) sites(m mount.Mount, t *object.Task) (out []site) {
 	for _, n := range tb.given.Nodes {
+		if !tb.believes(n, t) {
+			n.Volumes = nil
+		}
+
 		at := site{n, expand(m, t, n)}
 		if c, exists := n.Volume(at.volume); exists && c.MovedTo == "" || !tb.unused(at) {
 			out = append(out, at)

@@ -120,7 +120,8 @@ func (tb *Table) barred(t *object.Task, n object.Node) string {
 
 // meantRemote reports whether a mount means a volume on a server. Other hosts' volumes tell only if there is none here.
 func (tb *Table) meantRemote(m mount.Mount, t *object.Task, name string, exists bool) bool {
-	return volume.Shared(options(m)) || slices.Contains(t.Remote, name) || !exists && tb.portable[name]
+	tells := func(n object.Node) bool { return tb.believes(n, t) }
+	return volume.Shared(options(m)) || slices.Contains(t.Remote, name) || !exists && slices.ContainsFunc(tb.portable[name], tells)
 }
 
 // allBarred returns a reason if barred rules out every host that the task could have had.

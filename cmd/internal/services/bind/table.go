@@ -6,6 +6,8 @@
 //
 // From then on the replica runs on that copy, or waits (place.go). A binding changes only when a user says so
 // (rebind.go), or when its identity turns up on another host.
+//
+// A worker's report may be a lie, so it counts only for replicas that the worker may get anyway (worker.go).
 package bind
 
 import (
@@ -35,8 +37,8 @@ type Table struct {
 	members  map[string]object.Node
 	bindings map[object.Replica][]*object.Binding
 	users    map[place][]*object.Binding
-	portable map[string]bool   // names of volumes that are so on some host
-	slots    map[slotsOf][]int // results of Slots, until a binding changes
+	portable map[string][]object.Node // by name: the hosts on which a volume is so
+	slots    map[slotsOf][]int        // results of Slots, until a binding changes
 }
 
 type slotsOf struct {
@@ -52,7 +54,7 @@ func New(s State) *Table {
 	tb := &Table{
 		given: s, services: map[string]*object.Service{}, members: map[string]object.Node{},
 		bindings: map[object.Replica][]*object.Binding{}, users: map[place][]*object.Binding{},
-		portable: map[string]bool{}, slots: map[slotsOf][]int{},
+		portable: map[string][]object.Node{}, slots: map[slotsOf][]int{},
 	}
 	for _, v := range s.Services {
 		tb.services[v.Spec.Name] = v
@@ -61,7 +63,7 @@ func New(s State) *Table {
 		tb.members[n.ID] = n
 		for _, c := range n.Volumes {
 			if c.Portable {
-				tb.portable[c.Name] = true
+				tb.portable[c.Name] = append(tb.portable[c.Name], n)
 			}
 		}
 	}
@@ -324,7 +326,7 @@ func (tb *Table) follow(b *object.Binding) {
 		return
 	}
 
-	found := slices.DeleteFunc(slices.Clone(tb.given.Nodes), func(n object.Node) bool { return !has(n, b) })
+	found := slices.DeleteFunc(slices.Clone(tb.given.Nodes), func(n object.Node) bool { return !has(n, b) || !tb.mayInherit(n, b) })
 	if len(found) == 1 && found[0].Status.State == swarm.NodeStateReady { // the report of a host that is down may be old
 		tb.drop(b)
 		b.Node, b.Host = found[0].ID, found[0].Name()

@@ -20,7 +20,7 @@ func (c *Control) bindState(ctx context.Context, fresh bool) (bind.State, error)
 	}
 	hosts, err := c.Cluster.NodeList(ctx, nil)
 	return bind.State{
-		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts), Now: time.Now().UTC(),
+		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts, c.Workers), Now: time.Now().UTC(),
 		Bindings: slices.Collect(maps.Values(v.Bindings)), Holds: slices.Collect(maps.Values(v.Holds)),
 	}, err
 }

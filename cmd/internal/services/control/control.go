@@ -55,7 +55,7 @@ type Images interface {
 	Resolve(ctx context.Context, ref, current, registryAuth string) image.Resolution
 }
 
-// Config holds the dependencies of a Control. All are required.
+// Config holds the dependencies of a Control.
 type Config struct {
 	Store     store.Store
 	Cluster   Cluster
@@ -65,6 +65,8 @@ type Config struct {
 	Log       *slog.Logger
 	// MaySeal reports whether this host has the keys to seal registry credentials, and every host's release can open them.
 	MaySeal func() bool
+	// Workers returns the IDs of the cluster's workers. Optional.
+	Workers func() []string
 }
 
 // Control is the stateless API back end.

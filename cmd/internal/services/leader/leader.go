@@ -38,6 +38,7 @@ type Config struct {
 	// Nodes lists the cluster's hosts. NodesChanged receives whenever that list changes.
 	Nodes        func(ctx context.Context) ([]swarm.Node, error)
 	NodesChanged <-chan struct{}
+	Workers      func() []string // the IDs of those that are workers; optional
 	Addresses    Addresses
 }
 
@@ -207,7 +208,7 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 
-	nodes, now := l.view.Nodes(hosts), time.Now()
+	nodes, now := l.view.Nodes(hosts, l.cfg.Workers), time.Now()
 	l.observe(nodes, now)
 	changes := orchestrate.Plan(orchestrate.State{
 		Services: slices.Collect(maps.Values(l.view.Services)), Tasks: slices.Collect(maps.Values(l.view.Tasks)), Nodes: nodes,

@@ -2,6 +2,7 @@ package object
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -15,6 +16,9 @@ type Node struct {
 	Volumes []volume.Copy
 	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
 	Identifies bool
+	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
+	// before there were roles is shown as a worker too.
+	Worker bool
 }
 
 // Name returns the name that users know the node by.
@@ -30,11 +34,16 @@ func (n Node) Volume(name string) (volume.Copy, bool) {
 	return volume.Copy{}, false
 }
 
-// Nodes adds to each host the volumes that it has reported.
-func (v *View) Nodes(hosts []swarm.Node) []Node {
+// Nodes adds to each host the volumes that it has reported. workers returns their IDs, and may be nil.
+func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
+	var ids []string
+	if workers != nil {
+		ids = workers()
+	}
+
 	out := make([]Node, len(hosts))
 	for i, h := range hosts {
-		out[i].Node = h
+		out[i].Node, out[i].Worker = h, slices.Contains(ids, h.ID)
 		if s := v.Storages[h.ID]; s != nil {
 			out[i].Volumes, out[i].Identifies = s.Copies, true
 			continue
