@@ -41,6 +41,8 @@ type admitRequest struct {
 	Secret  string `json:"secret"`
 	Request []byte `json:"request"` // certificate request, PKCS #10
 	Node    Node   `json:"node"`
+
+	Availability string `json:"availability,omitempty"`
 }
 
 // admitReply holds everything a host needs to become a member.
@@ -133,7 +135,7 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	if err := ad.register(ctx, n); err != nil {
+	if err := ad.register(ctx, n, r.Availability); err != nil {
 		return admitReply{}, err
 	}
 	if err := ad.cfg.Step("admit-registered"); err != nil {
@@ -168,8 +170,11 @@ func (ad *admission) checkRole(ctx context.Context, n Node) error {
 }
 
 // register writes a joining host's node record.
-func (ad *admission) register(ctx context.Context, n Node) error {
-	err := node.Register(ctx, ad.store, n, func(t *store.Txn) error { return ad.ledger.StopAwaiting(ctx, n.ID, t) })
+func (ad *admission) register(ctx context.Context, n Node, availability string) error {
+	err := node.Register(ctx, ad.store, n, func(t *store.Txn) error {
+		return errors.Join(ad.ledger.StopAwaiting(ctx, n.ID, t), node.FirstSpec(ctx, ad.store, n.ID, availability, t))
+	})
+
 	var taken *node.NameTakenError
 	if errors.As(err, &taken) {
 		return ad.errNameTaken(n.Name, taken.Holder)

@@ -175,7 +175,7 @@ func (en *enlister) enlist(ctx context.Context) error {
 	if err := cred.Save(en.local.Dir().Identity()); err != nil {
 		return err
 	}
-	if err := en.admission.register(ctx, self); err != nil {
+	if err := en.admission.register(ctx, self, ""); err != nil {
 		return err
 	}
 

@@ -25,7 +25,11 @@ import (
 // JoinOptions name the cluster to join and this host's addresses in it.
 type JoinOptions struct {
 	Token  string
-	Remote string // HOST or HOST:PORT of any member
+	Remote string // HOST or HOST:PORT of any manager
+
+	// Availability is the node's first; see NodeSpec. A member of an earlier release ignores it.
+	Availability string
+
 	InitOptions
 }
 
@@ -61,7 +65,7 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 		return fmt.Errorf("join cluster: %w", err)
 	}
 
-	reply, cred, err := ms.awaitAdmission(ctx, remoteAddr(o.Remote), tok, self)
+	reply, cred, err := ms.awaitAdmission(ctx, o, tok, self)
 	if err == nil && reply.Copy { // this machine is a clone of a member
 		ms.log.Warn("another host has this host's key; generating a new one", "was", self.ID)
 		if err := ms.closeOwn(ctx); err != nil {
@@ -71,7 +75,7 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 			return fmt.Errorf("join cluster: %w", err)
 		}
 		self.ID = ms.local.Self().ID
-		reply, cred, err = ms.awaitAdmission(ctx, remoteAddr(o.Remote), tok, self)
+		reply, cred, err = ms.awaitAdmission(ctx, o, tok, self)
 		if err == nil && reply.Copy {
 			err = fmt.Errorf("the member at %s reports a newly generated key as in use: %w", o.Remote, errdefs.ErrInternal)
 		}
@@ -115,7 +119,7 @@ func remoteAddr(remote string) string {
 // awaitAdmission asks again while the member answers that it has no leader: other hosts' joins may have caused an
 // election. An address where nobody answers fails at once.
 func (ms *Membership) awaitAdmission(
-	ctx context.Context, addr string, tok identity.Token, self Node,
+	ctx context.Context, o JoinOptions, tok identity.Token, self Node,
 ) (reply admitReply, cred *identity.Credentials, err error) {
 	ctx, end := ms.ops.withTimeout(ctx, joinTimeout) // for a member that stalls; the last try outlasts the retries
 	defer end()
@@ -127,16 +131,16 @@ func (ms *Membership) awaitAdmission(
 		return errors.As(err, &answer) && errdefs.IsUnavailable(answer)
 	}
 	err = retry(retries, leaderless, func() (err error) {
-		reply, cred, err = ms.askAdmission(ctx, addr, tok, self)
+		reply, cred, err = ms.askAdmission(ctx, remoteAddr(o.Remote), tok, admitRequest{Node: self, Availability: o.Availability})
 		return err
 	})
 	return reply, cred, err
 }
 
-// askAdmission authenticates the cluster by the token's digest, then presents the token's secret and a certificate
+// askAdmission authenticates the cluster by the token's digest, then sends r with the token's secret and a certificate
 // request.
 func (ms *Membership) askAdmission(
-	ctx context.Context, addr string, tok identity.Token, self Node,
+	ctx context.Context, addr string, tok identity.Token, r admitRequest,
 ) (admitReply, *identity.Credentials, error) {
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
 	var invalid x509.CertificateInvalidError
@@ -164,8 +168,8 @@ func (ms *Membership) askAdmission(
 	client := rpc.NewClient(func(context.Context, string) (net.Conn, error) { return conn, nil })
 	defer conn.Close()
 
-	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit,
-		admitRequest{Secret: tok.Secret, Request: csr, Node: self}, false)
+	r.Secret, r.Request = tok.Secret, csr
+	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, r, false)
 	if err != nil {
 		return fail(err)
 	}

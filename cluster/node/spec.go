@@ -54,6 +54,27 @@ func Watch(ctx context.Context, s store.Store) (<-chan []store.Event, error) {
 	return s.Watch(ctx, keyspace.AllNodePrefixes)
 }
 
+// FirstSpec extends t, which registers a node, to give it an availability before any task can be placed there. An existing spec
+// stays, so that a worker cannot undo a drain by joining again.
+func FirstSpec(ctx context.Context, s store.Store, id ID, availability string, t *store.Txn) error {
+	switch availability {
+	case "", "active":
+		return nil
+	case "pause", "drain":
+	default:
+		return fmt.Errorf("invalid availability %q: want active, pause or drain: %w", availability, errdefs.ErrInvalidArgument)
+	}
+
+	if _, exists, err := store.Get(ctx, s, SpecKey(id), true); err != nil || exists {
+		return err
+	}
+
+	value, err := json.Marshal(Spec{Availability: availability})
+	t.If = append(t.If, store.Cond{Key: SpecKey(id)})
+	t.Then = append(t.Then, store.Op{Key: SpecKey(id), Value: value})
+	return err
+}
+
 // PutSpec writes a member's spec. It returns ErrConflict unless the stored spec has revision spec.Rev, and
 // ErrNotFound if there is no such member.
 func PutSpec(ctx context.Context, s store.Store, id ID, spec Spec) error {
