@@ -38,6 +38,33 @@ func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Networ
 	return nil, apierror.NotFound("network %s not found", catalog.IngressName)
 }
 
+// networkWait bounds a worker's wait for the ingress network.
+const networkWait = 5 * time.Second
+
+var errNoNetwork = errdefs.ErrUnavailable.WithMessage("no manager has created the network " + catalog.IngressName + " yet")
+
+// awaitNetwork waits for the ingress network. A worker cannot create it, and hears of the first port when the managers do.
+func (in *Ingress) awaitNetwork(ctx context.Context) error {
+	if _, err := in.findNetwork(ctx, false); !errdefs.IsNotFound(err) {
+		return err
+	}
+
+	wait, cancel := context.WithTimeout(ctx, networkWait)
+	defer cancel()
+
+	changes, err := in.cfg.Store.Watch(wait, catalog.KeyNetwork)
+	if err != nil {
+		return err
+	}
+
+	for range changes {
+		if _, err := in.findNetwork(ctx, false); !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	return errNoNetwork
+}
+
 // createNetwork creates the ingress network, unless another host is faster.
 // Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
 func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) {
@@ -70,6 +97,12 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 
 // join gives this host an endpoint if it has none, and publishes it: other hosts drop packets from unknown sources.
 func (in *Ingress) join(ctx context.Context) error {
+	if in.cfg.Cluster.Self().IsWorker() && in.away.Load() == 0 {
+		if err := in.awaitNetwork(ctx); err != nil {
+			return err
+		}
+	}
+
 	before := in.endpoint.Load()
 	in.mu.Lock()
 	err := in.createEndpoint(ctx)

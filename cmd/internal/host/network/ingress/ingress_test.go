@@ -1,6 +1,7 @@
 package ingress_test
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"reflect"
@@ -189,5 +190,40 @@ func TestSpreadPorts(t *testing.T) {
 		t.Errorf("its port is held yet: %v", err)
 	} else {
 		again.Close()
+	}
+}
+
+// watched tells when somebody begins to watch the networks.
+type watched struct {
+	store.Store
+	begun func()
+}
+
+func (w watched) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
+	if prefix == catalog.KeyNetwork {
+		defer w.begun()
+	}
+	return w.Store.Watch(ctx, prefix)
+}
+
+// A worker that hears of the first port before any manager has acted joins as soon as the network is there.
+func TestWorkerAwaitsTheNetwork(t *testing.T) {
+	netdrivertest.NewNS(t)
+	st := memstore.New()
+	publishService(t, st, "web", 80)
+
+	manager := hosttest.New(t, st, "manager")
+	worker := hosttest.New(t, watched{st, func() {
+		if err := manager.Ingress.Sync(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}}, "worker")
+	worker.Cluster.Node.Role = cluster.Worker
+
+	if err := worker.Ingress.Sync(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if ours, theirs := worker.Ingress.Endpoint(), manager.Ingress.Endpoint(); ours == nil || theirs == nil || ours.NetworkID != theirs.NetworkID {
+		t.Errorf("the worker has %+v, the manager %+v", ours, theirs)
 	}
 }

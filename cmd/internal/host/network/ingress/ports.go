@@ -3,6 +3,7 @@ package ingress
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,7 +58,11 @@ func (in *Ingress) Run(ctx context.Context) {
 
 	for {
 		var again <-chan time.Time
-		if err := in.Sync(ctx); err != nil && ctx.Err() == nil {
+		switch err := in.Sync(ctx); {
+		case err == nil || ctx.Err() != nil:
+		case errors.Is(err, errNoNetwork): // Sync has waited, and goes on waiting; the managers report why they cannot create it
+			in.wake.Send()
+		default:
 			in.cfg.Log.Warn("services' ports are not open on this host yet, will retry", "err", err)
 			again = time.After(portsAgain)
 		}
