@@ -30,6 +30,10 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 		return network.CreateResponse{}, err
 	}
 
+	if err := ns.checkManager("create", n); err != nil {
+		return network.CreateResponse{}, err
+	}
+
 	if r, ok := ns.Driver(n).(optionResolver); ok {
 		if n.Options, err = r.Resolve(ctx, n.Name, n.Options); err != nil {
 			return network.CreateResponse{}, err
@@ -55,6 +59,14 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 
 	warnings := slices.DeleteFunc([]string{ns.unknownOptions(n), ns.hidesMembers(n)}, func(s string) bool { return s == "" })
 	return network.CreateResponse{ID: n.ID, Warning: strings.Join(warnings, "; ")}, nil
+}
+
+// checkManager refuses, in docker's words, to let a worker create or remove one of the cluster's networks.
+func (ns *Networks) checkManager(verb string, n *catalog.Network) error {
+	if !n.Global() && !n.PerHost() || !ns.cfg.Cluster.Self().IsWorker() {
+		return nil
+	}
+	return apierror.Forbidden("Cannot %s a multi-host network from a worker node. Please %[1]s the network from a manager node.", verb)
 }
 
 // optionResolver is a driver whose options refer to files. Resolve replaces each reference by the current content.

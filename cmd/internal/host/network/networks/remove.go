@@ -34,6 +34,9 @@ func (ns *Networks) NetworkRemove(ctx context.Context, ref string) error {
 	if n.Predefined() {
 		return apierror.Forbidden("%s is a pre-defined network and cannot be removed", n.Name)
 	}
+	if err := ns.checkManager("remove", n); err != nil {
+		return err
+	}
 
 	switch {
 	case n.ConfigOnly():
@@ -181,7 +184,7 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 		switch err := ns.NetworkRemove(ctx, n.ID); {
 		case err == nil:
 			report.NetworksDeleted = append(report.NetworksDeleted, n.Name)
-		case errdefs.IsPermissionDenied(err), errdefs.IsNotFound(err): // used, or another host was faster
+		case errdefs.IsPermissionDenied(err), errdefs.IsNotFound(err): // used, not a worker's to remove, or another host was faster
 		default:
 			failed = append(failed, err)
 		}
