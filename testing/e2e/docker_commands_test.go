@@ -31,7 +31,6 @@ func dockerSteps() []dockerStep {
 		swarm    = "TestSwarmCommands"
 		services = "TestServiceCommands"
 		builds   = "works where a BuildKit daemon is reachable, else refused with a sentence that says how to get one"
-		chosen   = "refused: the cluster chooses its voters automatically"
 	)
 
 	return []dockerStep{
@@ -106,7 +105,7 @@ func dockerSteps() []dockerStep {
 		{command: "swarm unlock-key", test: swarm, note: "refused: locking the cluster is not supported"},
 		{command: "swarm unlock", test: swarm, note: "says that the swarm is not locked: it never is"}, {command: "swarm ca", test: swarm},
 		{command: "node ls", test: swarm}, {command: "node inspect", test: swarm}, {command: "node update", test: swarm}, {command: "node ps", test: swarm},
-		{command: "node promote", test: swarm, note: chosen}, {command: "node demote", test: swarm, note: chosen}, {command: "node rm", test: "TestNodeRemove"},
+		{command: "node promote", test: "TestRoles"}, {command: "node demote", test: "TestRoles"}, {command: "node rm", test: "TestNodeRemove"},
 		{command: "service create", test: services}, {command: "service inspect", test: services}, {command: "service logs", test: "TestFirstService"}, {command: "service ls", test: services}, {command: "service ps", test: services}, {command: "service rm", test: services}, {command: "service rollback", test: services}, {command: "service scale", test: services}, {command: "service update", test: services},
 		{command: "stack config", test: services}, {command: "stack deploy", test: services}, {command: "stack ls", test: services}, {command: "stack ps", test: "TestVotingStack"}, {command: "stack rm", test: services}, {command: "stack services", test: services},
 		{command: "secret create", test: services}, {command: "secret inspect", test: services}, {command: "secret ls", test: services}, {command: "secret rm", test: services},

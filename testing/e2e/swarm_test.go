@@ -31,8 +31,8 @@ func TestSwarmCommands(t *testing.T) {
 	refused(h1, `--autolock is not supported`, "swarm", "init", "--autolock")
 	h1.MustDocker("swarm", "init", "--advertise-addr", "eth0", "--default-addr-pool", "10.20.0.0/16", "--default-addr-pool", "fd00:20::/48", "--default-addr-pool-mask-length", "26")
 	refused(h1, `leave`, "swarm", "init")
-	token := strings.TrimSpace(h1.MustDocker("swarm", "join-token", "-q", "worker"))
-	h2.MustDocker("swarm", "join", "--token", token, h1.Addr().String()+":2377")
+	token := strings.TrimSpace(h1.MustDocker("swarm", "join-token", "-q", "manager"))
+	wantMatch(t, "join", h2.MustDocker("swarm", "join", "--token", token, h1.Addr().String()+":2377"), `joined a swarm as a manager`)
 
 	// Both hosts cut their networks from the pools that the first chose.
 	for i, h := range []*lab.Host{h1, h2} {
@@ -70,8 +70,7 @@ func TestSwarmCommands(t *testing.T) {
 	wantMatch(t, "node ps", h1.MustDocker("node", "ps", "self"), `^ID +NAME +IMAGE`)
 	h1.MustDocker("node", "update", "--availability", "drain", "host2")
 	wantMatch(t, "node ls", h1.MustDocker("node", "ls"), `(?m)^`+id2+` +host2 +Ready +Drain`)
-	refused(h1, `the cluster itself chooses its voters`, "node", "promote", "host2")
-	refused(h1, `the cluster itself chooses its voters`, "node", "demote", "host1")
+	wantMatch(t, "a manager without a vote", h1.MustDocker("node", "promote", "host2"), `is already a manager`)
 	refused(h1, `(?i)invalid role filter`, "node", "ls", "--filter", "role=king")
 	h2.MustDocker("swarm", "update", "--task-history-limit", "3", "--dispatcher-heartbeat", "20s")
 	l.Eventually(soon, func() error {
@@ -103,9 +102,13 @@ func TestSwarmCommands(t *testing.T) {
 	refused(h1, `--autolock is not supported`, "swarm", "update", "--autolock")
 	refused(h1, `alive`, "node", "rm", "host2")
 
-	h1.MustDocker("swarm", "join-token", "--rotate", "worker")
-	if again := strings.TrimSpace(h1.MustDocker("swarm", "join-token", "-q", "worker")); again == token {
-		t.Error("join-token --rotate gave the same token")
+	for role, other := range map[string]string{"worker": "manager", "manager": "worker"} {
+		of := func(role string) string { return h1.MustDocker("swarm", "join-token", "-q", role) }
+		was, stays := of(role), of(other)
+		h1.MustDocker("swarm", "join-token", "--rotate", role)
+		if of(role) == was || of(other) != stays || was == stays {
+			t.Errorf("join-token --rotate %s does not replace that token alone", role)
+		}
 	}
 
 	for _, h := range []*lab.Host{h1, h2} {
@@ -116,7 +119,7 @@ func TestSwarmCommands(t *testing.T) {
 	l.Eventually(soon, func() error {
 		args := []string{"events", "--since", "0", "--until", "0s", "--filter", "type=node", "--format", "{{.Scope}} {{.Action}} {{.Actor.Attributes.name}}"}
 		for _, h := range []*lab.Host{h1, h2} {
-			// What came with the join: host2 knows host1 from then on. A change of role may be among the updates.
+			// What came with the join: host2 knows host1 from then on.
 			got := lines(h.MustDocker(args...))
 			for _, want := range []string{"swarm create host1", "swarm create host2", "swarm update host2"} {
 				if !slices.Contains(got, want) {

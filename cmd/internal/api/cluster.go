@@ -33,18 +33,21 @@ type ClusterInitResponse struct {
 // ClusterJoinRequest is the body of POST /cluster/join.
 type ClusterJoinRequest struct {
 	Token         string `json:"Token"`
-	Remote        string `json:"Remote"` // HOST or HOST:PORT of any member
+	Remote        string `json:"Remote"` // HOST or HOST:PORT of any manager
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
 	ListenAddr    string `json:"ListenAddr,omitempty"` // docker's; completes AdvertiseAddr
 	DataPathAddr  string `json:"DataPathAddr,omitempty"`
+
+	Availability swarm.NodeAvailability `json:"-"` // from docker's request
 }
 
 // ClusterJoinResponse is the response of POST /cluster/join.
 type ClusterJoinResponse struct {
-	NodeID    string `json:"NodeID"`
-	NodeName  string `json:"NodeName"`
-	ClusterID string `json:"ClusterID"`
-	Nodes     int    `json:"Nodes"`
+	NodeID    string   `json:"NodeID"`
+	NodeName  string   `json:"NodeName"`
+	ClusterID string   `json:"ClusterID"`
+	Nodes     int      `json:"Nodes"`
+	NodeRole  NodeRole `json:"NodeRole,omitempty"`
 }
 
 // ClusterToken is what a host needs to join.
@@ -75,18 +78,43 @@ type ClusterStatus struct {
 
 // ClusterNodeStatus is one row of ClusterStatus.
 type ClusterNodeStatus struct {
-	ID           string `json:"ID"`
-	Name         string `json:"Name"`
-	Addr         string `json:"Addr,omitempty"`
-	DataPathAddr string `json:"DataPathAddr,omitempty"`
-	Role         string `json:"Role"`   // voter or learner; with an external store: etcd, consul or zk client
-	Status       string `json:"Status"` // Ready, Down
-	Leader       bool   `json:"Leader,omitempty"`
-	Endpoints    int    `json:"Endpoints"`
-	Availability string `json:"Availability,omitempty"` // drain or pause; empty if active
+	ID           string   `json:"ID"`
+	Name         string   `json:"Name"`
+	Addr         string   `json:"Addr,omitempty"`
+	DataPathAddr string   `json:"DataPathAddr,omitempty"`
+	Role         string   `json:"Role"` // voter, learner, witness or worker; with an external store: etcd, consul or zk client, or worker
+	NodeRole     NodeRole `json:"NodeRole,omitempty"`
+	Status       string   `json:"Status"` // Ready, Down
+	Leader       bool     `json:"Leader,omitempty"`
+	Endpoints    int      `json:"Endpoints"`
+	Availability string   `json:"Availability,omitempty"` // drain or pause; empty if active
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`
+}
+
+// NodeRole says how far a node is trusted. An older daemon sends none.
+type NodeRole string
+
+// The roles. A trusted worker is a worker to docker's API and to constraints, but has a manager's rights and keys.
+const (
+	RoleManager       NodeRole = "manager"
+	RoleWorker        NodeRole = "worker"
+	RoleTrustedWorker NodeRole = "trusted-worker"
+)
+
+// ClusterRoleRequest is the body of POST /cluster/role.
+type ClusterRoleRequest struct {
+	Node string         `json:"Node"` // name, ID or "self"
+	Role swarm.NodeRole `json:"Role"`
+}
+
+// ClusterRoleResponse is the response of POST /cluster/role.
+type ClusterRoleResponse struct {
+	NodeID    string   `json:"NodeID"`
+	NodeName  string   `json:"NodeName"`
+	Was       NodeRole `json:"Was"`
+	Confirmed bool     `json:"Confirmed"` // the node has fetched the cluster's state and keys, or erased them
 }
 
 // ClusterContainer is an element of the response of GET /cluster/containers.

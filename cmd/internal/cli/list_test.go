@@ -127,7 +127,7 @@ func TestListQueries(t *testing.T) {
 	}
 
 	for filter, want := range map[string]string{
-		"role=boss": "Invalid role filter: 'boss': want voter, learner or witness", "status=foo": "Invalid status filter: 'foo': want ready or down",
+		"role=boss": "Invalid role filter: 'boss': want manager, worker, voter, learner or witness", "status=foo": "Invalid status filter: 'foo': want ready or down",
 	} {
 		if r := clitest.Run(t, d, "node", "ls", "--filter", filter); r.Code != 1 || r.Out != "" || r.Err != "minictl: "+want+"\n" {
 			t.Errorf("%s: %+v", filter, r)

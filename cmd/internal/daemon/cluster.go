@@ -15,6 +15,7 @@ import (
 func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.Replica, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
+	cfg.Roles = cl.Roles
 	return cfg
 }
 

@@ -47,7 +47,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	d.cluster.Announcer.SetLabels(d.cfg.Labels)
 	d.log.Info("ready", "hosts", d.cfg.Hosts, "node", d.cfg.NodeName, "version", d.cfg.Version)
 	g, gctx := errgroup.WithContext(ctx)
-	d.services.Events(gctx, h.Events.Publish)
+	d.services.Events(gctx, h.Members.PublishEvent)
 	for _, l := range d.api {
 		g.Go(func() error {
 			h.Engine.AwaitBoot(gctx)

@@ -231,6 +231,7 @@ func (h *Host) buildCommands() {
 		Membership: cfg.Membership,
 		Recovery:   cfg.Recovery,
 		Trust:      cfg.Trust,
+		Roles:      cfg.Roles,
 		Events:     cfg.Events,
 		Quorum:     h.Quorum,
 		Leases:     h.Leases,

@@ -58,6 +58,7 @@ type Config struct {
 	Membership members.Membership
 	Recovery   members.Recovery
 	Trust      members.Trust
+	Roles      members.Roles
 
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool

@@ -148,6 +148,10 @@ type ClusterBackend interface {
 	ClusterRotation(ctx context.Context) (api.ClusterRotation, error)
 	// SwarmUpdate replaces the cluster's settings if version is still current, or is 0.
 	SwarmUpdate(ctx context.Context, version uint64, spec swarm.Spec) error
+	// ClusterRole promotes or demotes a node. Unlike NodeUpdate, it also demotes a trusted worker.
+	ClusterRole(ctx context.Context, req api.ClusterRoleRequest) (api.ClusterRoleResponse, error)
+	// Managers names the hosts that take commands for the cluster, the live ones first.
+	Managers() []string
 	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	NodeRemove(ctx context.Context, ref string, force bool) error

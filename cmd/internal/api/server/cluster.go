@@ -20,6 +20,7 @@ func (s *server) clusterRoutes() []route {
 		{"POST", "/cluster/leave", s.clusterLeave},
 		{"GET", "/cluster/token", s.clusterToken},
 		{"POST", "/cluster/token", s.clusterToken},
+		{"POST", "/cluster/role", s.inSwarm(s.clusterRole)},
 		{"GET", "/cluster/status", s.clusterStatus},
 		{"GET", "/cluster/containers", s.clusterContainers},
 		{"POST", "/cluster/recover", s.clusterRecover},
@@ -204,11 +205,4 @@ func (s *server) clusterContainers(w http.ResponseWriter, c *call) error {
 		return errdefs.ErrNotImplemented.WithMessage("this host runs no containers, and knows of none")
 	}
 	return writeJSON(w, http.StatusOK, orEmpty(s.Overview.Everywhere(c.Context())))
-}
-
-func checkRole(role swarm.NodeRole) error {
-	if role != swarm.NodeRoleManager && role != swarm.NodeRoleWorker {
-		return apierror.Invalid("invalid role %s: want manager or worker", quoted(string(role)))
-	}
-	return nil
 }

@@ -266,6 +266,7 @@ func (f *fakeCluster) ClusterFind(_ context.Context, node, addr string) error {
 	}
 	return nil
 }
+func (f *fakeCluster) Managers() []string                                       { return []string{"host2", "host1"} }
 func (f *fakeCluster) ClusterRejoin(_ context.Context, remote string) error     { return f.rejoin(remote) }
 func (f *fakeCluster) ClusterStatus(context.Context) (api.ClusterStatus, error) { return f.status, nil }
 func (f *fakeCluster) NodeList(context.Context, api.Filters) ([]swarm.Node, error) {

@@ -95,6 +95,12 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 		return fmt.Errorf("%s: %w", s.Witness(), errdefs.ErrNotImplemented)
 	}
 
+	if row.managersOnly() {
+		if err := s.checkManager(r.Context()); err != nil {
+			return err
+		}
+	}
+
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return apierror.Invalid("invalid query: %s", clip(err.Error()))

@@ -90,7 +90,7 @@ func (s *server) setAvailability(ctx context.Context, a swarm.NodeAvailability) 
 		return nil
 	}
 	node, err := s.Cluster.NodeInspect(ctx, "self")
-	if err == nil {
+	if err == nil && node.Spec.Availability != a {
 		node.Spec.Availability = a
 		err = s.Cluster.NodeUpdate(ctx, "self", node.Version.Index, node.Spec)
 	}
@@ -102,6 +102,10 @@ func (s *server) setAvailability(ctx context.Context, a swarm.NodeAvailability) 
 
 // swarmRecover serves docker swarm init --force-new-cluster, a recovery without confirmation.
 func (s *server) swarmRecover(w http.ResponseWriter, c *call, req swarm.InitRequest) error {
+	if err := s.checkManager(c.Context()); err != nil {
+		return err
+	}
+
 	if len(req.DefaultAddrPool) > 0 || req.DataPathPort != 0 || !reflect.ValueOf(req.Spec).IsZero() ||
 		req.AdvertiseAddr != "" || req.DataPathAddr != "" {
 		// Not refused: docker's manual gives --advertise-addr with this command, and it is typed in an outage.
@@ -143,8 +147,8 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 	ctx, cancel := c.detached()
 	defer cancel()
 
-	err := s.joinAny(ctx, req)
-	if err == nil {
+	res, err := s.joinAny(ctx, req)
+	if err == nil && res.NodeRole != api.RoleWorker { // a member of an earlier release ignores the availability
 		err = s.setAvailability(ctx, req.Availability)
 	}
 	if err != nil {
@@ -156,17 +160,17 @@ func (s *server) swarmJoin(w http.ResponseWriter, c *call) error {
 }
 
 // joinAny tries the members in turn, moving on only if one is unavailable.
-func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (err error) {
+func (s *server) joinAny(ctx context.Context, req swarm.JoinRequest) (res api.ClusterJoinResponse, err error) {
 	for _, remote := range req.RemoteAddrs {
-		_, err = s.Cluster.ClusterJoin(ctx, api.ClusterJoinRequest{
-			Token: req.JoinToken, Remote: controlAddr(remote),
+		res, err = s.Cluster.ClusterJoin(ctx, api.ClusterJoinRequest{
+			Token: req.JoinToken, Remote: controlAddr(remote), Availability: req.Availability,
 			AdvertiseAddr: controlAddr(req.AdvertiseAddr), ListenAddr: controlAddr(req.ListenAddr), DataPathAddr: hostOf(req.DataPathAddr),
 		})
 		if err == nil || !errdefs.IsUnavailable(err) {
-			return err
+			break
 		}
 	}
-	return err
+	return res, err
 }
 
 // swarmLeave follows docker, whose last manager needs force even if the swarm is empty.

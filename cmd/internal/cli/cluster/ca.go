@@ -32,8 +32,8 @@ func newRotateCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate [OPTIONS]",
 		Short: "Replace the certificate authority and every node's certificate",
-		Long: "Replace the certificate authority (CA) and every node's certificate. Do this after a host was lost or compromised,\n" +
-			"because every member has the CA key.\n\n" +
+		Long: "Replace the certificate authority (CA) and every node's certificate. Do this after a manager was lost, compromised or\n" +
+			"demoted, because every manager has the CA key.\n\n" +
 			"All hosts first trust both CAs, then renew their certificates, then drop the old CA. A host that is offline renews\n" +
 			"when it returns. Existing join tokens become invalid.",
 		Example:               "  minictl cluster ca rotate\n  minictl cluster ca rotate --force",

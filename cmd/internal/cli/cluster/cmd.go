@@ -173,7 +173,12 @@ func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJ
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "This host joined the cluster as node %s (%s): %s.\n", res.NodeName, res.NodeID, nodes(res.Nodes))
+
+	as := "node"
+	if res.NodeRole == api.RoleWorker {
+		as = "worker"
+	}
+	fmt.Fprintf(out, "This host joined the cluster as %s %s (%s): %s.\n", as, res.NodeName, res.NodeID, nodes(res.Nodes))
 	return nil
 }
 

@@ -22,6 +22,9 @@ func table(out io.Writer, st api.ClusterStatus) error {
 		if n.Leader {
 			role += " (leader)"
 		}
+		if n.NodeRole == api.RoleTrustedWorker {
+			role += " (trusted worker)"
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", name, n.ID, n.Status, role,
 			dash(n.Addr), dash(n.DataPathAddr), n.Endpoints, n.Version)
 	}

@@ -75,6 +75,12 @@ func (c *Client) Token(ctx context.Context, role swarm.NodeRole, rotate bool) (o
 	return out, err
 }
 
+// SetRole promotes or demotes a node.
+func (c *Client) SetRole(ctx context.Context, req api.ClusterRoleRequest) (out api.ClusterRoleResponse, err error) {
+	err = c.do(ctx, http.MethodPost, "/cluster/role", nil, req, &out)
+	return out, err
+}
+
 // Rebalance redistributes a service's replicas over the hosts.
 func (c *Client) Rebalance(ctx context.Context, service string) error {
 	return c.do(ctx, http.MethodPost, "/services/"+url.PathEscape(service)+"/rebalance", nil, nil, nil)

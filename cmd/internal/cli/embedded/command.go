@@ -25,10 +25,7 @@ func ServiceCommands(args []string) []*cobra.Command {
 	args = slices.Clone(args)
 	exec := func() error { return execOnce(args, startgc.Delay(os.Environ())) }
 	node := &cobra.Command{Use: "node COMMAND"}
-	node.AddCommand(
-		command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec),
-		command("promote NODE [NODE...]", "Promote one or more nodes to manager in the swarm", exec),
-		command("demote NODE [NODE...]", "Demote one or more nodes from manager in the swarm", exec))
+	node.AddCommand(command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec))
 	return []*cobra.Command{
 		command("config COMMAND", "Manage configs", exec),
 		node,

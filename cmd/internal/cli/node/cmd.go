@@ -1,4 +1,4 @@
-// Package node implements minictl node ls, inspect, update and rm. Package service adds ps, promote and demote.
+// Package node implements minictl node ls, inspect, update, promote, demote and rm. Package service adds ps.
 package node
 
 import (
@@ -24,7 +24,7 @@ import (
 // NewCommand returns the minictl node command.
 func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "node COMMAND", Short: "Manage the cluster's hosts", Example: "  minictl node ls\n  minictl node rm host3"}
-	cmd.AddCommand(newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newUpdateCommand(c))
+	cmd.AddCommand(newListCommand(c), newInspectCommand(c), newRemoveCommand(c), newUpdateCommand(c), newPromoteCommand(c), newDemoteCommand(c))
 	return cmd
 }
 
@@ -59,6 +59,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
+			hadKeys := force && slices.ContainsFunc(refs, func(ref string) bool { return !isWorker(ctx, cl, ref) })
 			err := c.EachError(refs, "remove nodes", func(ref string) error {
 				stranded := boundVolumes(ctx, cl, ref)
 				_, err := cl.NodeRemove(ctx, ref, client.NodeRemoveOptions{Force: force})
@@ -67,7 +68,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 				}
 				return err
 			})
-			if err == nil && force {
+			if err == nil && hadKeys {
 				fmt.Fprintln(c.Err, "If the host was compromised, it may have admitted others. Check minictl node ls for unknown nodes,\n"+
 					"then replace the certificate authority, whose key it has: minictl cluster ca rotate")
 			}
@@ -120,7 +121,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 
-	o.AddFlags(cmd.Flags(), "Only display IDs", "Filter output: id=, name=, role=voter|learner|witness, status=ready|down")
+	o.AddFlags(cmd.Flags(), "Only display IDs", "Filter output: id=, name=, role=manager|worker|voter|learner|witness, status=ready|down")
 	return cmd
 }
 
@@ -129,8 +130,8 @@ type specClient interface {
 	NodeList(ctx context.Context, o client.NodeListOptions) (client.NodeListResult, error)
 }
 
-// runList lists nodes from the cluster status, because docker's node objects lack the voter and learner roles. Only
-// availability comes from docker's objects.
+// runList lists nodes from the cluster status, because docker's node objects lack the voter and learner roles. What
+// docker shows too comes from its objects.
 func runList(ctx context.Context, st statusClient, specs specClient, out io.Writer, format string, o console.ListOptions) error {
 	want := filters.Set(o.Filter.Value())
 	if err := want.Only("id", "name", "role", "status"); err != nil {
@@ -151,23 +152,23 @@ func runList(ctx context.Context, st statusClient, specs specClient, out io.Writ
 		return err
 	}
 
-	availability := map[string]swarm.NodeAvailability{}
+	byID, mixed := map[string]swarm.Node{}, false
 	for _, n := range docker.Items {
-		availability[n.ID] = n.Spec.Availability
+		byID[n.ID], mixed = n, mixed || n.Spec.Role == swarm.NodeRoleWorker
 	}
 
-	nodes := slices.DeleteFunc(s.Nodes, func(n api.ClusterNodeStatus) bool { return !matches(want, n) })
+	nodes := slices.DeleteFunc(s.Nodes, func(n api.ClusterNodeStatus) bool { return !matches(want, n, byID[n.ID].Spec.Role) })
 	slices.SortStableFunc(nodes, func(a, b api.ClusterNodeStatus) int { return strings.Compare(a.Name, b.Name) })
-	ctxt := formatter.Context{Output: out, Format: listFormat(format, o.Quiet)}
+	ctxt := formatter.Context{Output: out, Format: listFormat(format, o.Quiet, mixed)}
 	return console.WriteRows(ctxt, header(), nodes, func(n api.ClusterNodeStatus) *row {
-		return &row{n: n, self: n.ID == s.Self, availability: availability[n.ID]}
+		return &row{n: n, self: n.ID == s.Self, docker: byID[n.ID]}
 	})
 }
 
 // checkFilters rejects unknown roles and states, with docker's wording. It accepts any value that a node has, because
 // external stores add roles.
 func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
-	roles, states := []string{"voter", "learner", "witness"}, []string{"ready", "down"}
+	roles, states := []string{"manager", "worker", "voter", "learner", "witness"}, []string{"ready", "down"}
 	for _, n := range nodes {
 		roles, states = append(roles, n.Role), append(states, n.Status)
 	}
@@ -176,7 +177,7 @@ func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
 		name string
 		can  []string
 		help string
-	}{{"role", roles, "voter, learner or witness"}, {"status", states, "ready or down"}} {
+	}{{"role", roles, "manager, worker, voter, learner or witness"}, {"status", states, "ready or down"}} {
 		for v := range want[f.name] {
 			if !slices.ContainsFunc(f.can, func(can string) bool { return strings.EqualFold(can, v) }) {
 				return fmt.Errorf("Invalid %s filter: '%s': want %s", f.name, v, f.help)
@@ -187,8 +188,8 @@ func checkFilters(want filters.Set, nodes []api.ClusterNodeStatus) error {
 }
 
 // matches applies the filters. IDs and names match by prefix, as in docker.
-func matches(f filters.Set, n api.ClusterNodeStatus) bool {
+func matches(f filters.Set, n api.ClusterNodeStatus, role swarm.NodeRole) bool {
 	return f.Begins("id", n.ID) && f.Begins("name", n.Name) &&
-		f.Any("role", func(v string) bool { return strings.EqualFold(n.Role, v) }) &&
+		f.Any("role", func(v string) bool { return strings.EqualFold(n.Role, v) || strings.EqualFold(string(role), v) }) &&
 		f.Any("status", func(v string) bool { return strings.EqualFold(n.Status, v) })
 }

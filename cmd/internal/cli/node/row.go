@@ -8,12 +8,15 @@ import (
 )
 
 const defaultTable = "table {{.ID}}{{if .Self}} *{{else}}  {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}" +
-	"\t{{.Role}}\t{{.Address}}\t{{.EngineVersion}}"
+	"\t{{.Role}}{{if .TrustedWorker}} (trusted worker){{end}}\t{{.Address}}\t{{.EngineVersion}}"
 
-func listFormat(format string, quiet bool) formatter.Format {
+// listFormat expands "table". mixed is whether there are workers, which the managers must be told from.
+func listFormat(format string, quiet, mixed bool) formatter.Format {
 	switch {
 	case quiet && format == formatter.TableFormatKey:
 		return formatter.DefaultQuietFormat
+	case mixed && format == formatter.TableFormatKey:
+		return defaultTable + "\t{{.ManagerStatus}}"
 	case format == formatter.TableFormatKey:
 		return defaultTable
 	}
@@ -24,16 +27,16 @@ func header() *row {
 	return &row{HeaderContext: formatter.HeaderContext{Header: formatter.SubHeaderContext{
 		"ID": "ID", "Self": "", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
 		"Role": "ROLE", "ManagerStatus": "MANAGER STATUS", "Address": "ADDRESS", "DataPathAddress": "DATA PATH",
-		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION",
+		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION", "TrustedWorker": "",
 	}}}
 }
 
 // row is one node as templates see it; the methods are the fields' names, docker's where docker has them.
 type row struct {
 	formatter.HeaderContext
-	n            api.ClusterNodeStatus
-	self         bool
-	availability swarm.NodeAvailability
+	n      api.ClusterNodeStatus
+	self   bool
+	docker swarm.Node
 }
 
 // MarshalJSON serves --format json.
@@ -52,9 +55,9 @@ func (r *row) Hostname() string { return r.n.Name }
 func (r *row) Status() string { return r.n.Status }
 
 // Availability is Active, Pause or Drain.
-func (r *row) Availability() string { return formatter.PrettyPrint(r.availability) }
+func (r *row) Availability() string { return formatter.PrettyPrint(r.docker.Spec.Availability) }
 
-// Role is voter or learner; the leader is marked.
+// Role is voter, learner, witness or worker; the leader is marked.
 func (r *row) Role() string {
 	if r.n.Leader {
 		return r.n.Role + " (leader)"
@@ -62,12 +65,15 @@ func (r *row) Role() string {
 	return r.n.Role
 }
 
-// ManagerStatus is the role in docker's terms: Leader, Reachable, Unreachable, or empty for a non-voter.
+// TrustedWorker reports whether docker shows the node as a worker although it has a manager's rights.
+func (r *row) TrustedWorker() bool { return r.n.NodeRole == api.RoleTrustedWorker }
+
+// ManagerStatus is the role in docker's terms: Leader, Reachable, Unreachable, or empty for a worker.
 func (r *row) ManagerStatus() string {
 	switch {
 	case r.n.Leader:
 		return "Leader"
-	case r.n.Role != "voter":
+	case r.docker.Spec.Role != swarm.NodeRoleManager:
 		return ""
 	case r.n.Status == "Ready":
 		return "Reachable"

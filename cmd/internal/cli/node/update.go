@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -35,7 +36,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
-			err := runUpdate(ctx, cl, clusterapi.New(cl), c.Out, refs[0], o)
+			err := runUpdate(ctx, cl, clusterapi.New(cl), c, refs[0], o)
 			if err == nil && o.availability == string(swarm.NodeAvailabilityDrain) {
 				warnOfDrain(c.Err, boundVolumes(ctx, cl, refs[0]))
 			}
@@ -60,7 +61,7 @@ type updateClient interface {
 	NodeUpdate(ctx context.Context, id string, o client.NodeUpdateOptions) (client.NodeUpdateResult, error)
 }
 
-func runUpdate(ctx context.Context, cl updateClient, st statusClient, out io.Writer, ref string, o updateOptions) error {
+func runUpdate(ctx context.Context, cl updateClient, st *clusterapi.Client, c *console.Console, ref string, o updateOptions) error {
 	if o.add.Len()+len(o.remove) == 0 && o.availability == "" && o.role == "" {
 		return errors.New("nothing to change: give --availability, --label-add, --label-rm or --role")
 	}
@@ -100,6 +101,30 @@ func runUpdate(ctx context.Context, cl updateClient, st statusClient, out io.Wri
 		return err
 	}
 
-	_, err = fmt.Fprintln(out, ref)
+	if o.role == string(swarm.NodeRoleWorker) {
+		if err := finishDemotion(ctx, st, c.Err, res.Node); err != nil {
+			return err
+		}
+	}
+
+	_, err = fmt.Fprintln(c.Out, ref)
 	return err
+}
+
+// finishDemotion follows an update to the role worker, which leaves a trusted worker as it was.
+func finishDemotion(ctx context.Context, cl *clusterapi.Client, w io.Writer, was swarm.Node) (err error) {
+	res := api.ClusterRoleResponse{Was: api.RoleManager, Confirmed: was.Status.State == swarm.NodeStateReady}
+	if was.Spec.Role == swarm.NodeRoleWorker {
+		if res, err = cl.SetRole(ctx, api.ClusterRoleRequest{Node: was.ID, Role: swarm.NodeRoleWorker}); err != nil {
+			return err
+		}
+	}
+
+	if !res.Confirmed {
+		warnOfSilence(w, was.Description.Hostname, swarm.NodeRoleWorker)
+	}
+	if res.Was != api.RoleWorker {
+		adviseAfterDemotion(w, []string{was.Description.Hostname})
+	}
+	return nil
 }

@@ -1,5 +1,5 @@
-// Package service adapts docker's own service, stack, secret and config commands, and node ps, promote and demote, to
-// minictl's client. Reusing these 8,000 lines keeps every flag and message the same as docker's.
+// Package service adapts docker's own service, stack, secret and config commands, and node ps, to minictl's client.
+// Reusing these 8,000 lines keeps every flag and message the same as docker's.
 //
 // Only the daemon binary imports this package, because it slows down start-up. The CLI binary has placeholders (package
 // embedded) that execute the daemon binary. CPU time on a busy two-core machine, where docker's "service ls" takes 46 ms:
@@ -36,7 +36,7 @@ func Commands(c *console.Console) []*cobra.Command {
 			cmd.AddCommand(rebalance(c), bind(c), volumes(c))
 		case "stack", "secret", "config":
 		case "node":
-			keep(cmd, "ps", "promote", "demote")
+			keep(cmd, "ps")
 		default:
 			continue
 		}
@@ -77,6 +77,9 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 				return err
 			}
 			s.cmd = cmd
+			if err := s.checkManager(cmd.Context(), path); err != nil {
+				return err
+			}
 			if err := s.checkStack(cmd, args); err != nil {
 				return err
 			}

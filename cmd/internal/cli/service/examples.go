@@ -39,7 +39,5 @@ var examples = map[string]string{
 	"config ls":      "  minictl config ls",
 	"config rm":      "  minictl config rm nginx.conf",
 
-	"node ps":      "  minictl node ps\n  minictl node ps --filter desired-state=running host2",
-	"node promote": "  minictl node promote host2",
-	"node demote":  "  minictl node demote host2",
+	"node ps": "  minictl node ps\n  minictl node ps --filter desired-state=running host2",
 }

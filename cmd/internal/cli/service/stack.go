@@ -2,6 +2,7 @@ package service
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,11 +14,26 @@ import (
 
 	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 )
+
+// checkManager returns a worker's refusal of stack deploy. Docker's command would ask for nothing, and advise swarm init.
+func (s *dockerCLI) checkManager(ctx context.Context, command string) error {
+	if command != "stack deploy" {
+		return nil
+	}
+
+	ping, err := s.Client().Ping(ctx, client.PingOptions{})
+	if st := ping.SwarmStatus; err == nil && st != nil && st.NodeState == swarm.LocalNodeStateActive && !st.ControlAvailable {
+		_, err = s.Client().SwarmInspect(ctx, client.SwarmInspectOptions{})
+		return err
+	}
+	return nil // the command reports a daemon that does not answer
+}
 
 // checkStack warns of what stack deploy or stack config is about to drop from its files.
 func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {

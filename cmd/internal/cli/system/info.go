@@ -102,6 +102,11 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 	line(2, "NodeID", i.Swarm.NodeID)
 	line(2, "Node Address", i.Swarm.NodeAddr)
 	line(2, "Nodes", i.Swarm.Nodes)
+	line(2, "Managers", i.Swarm.Managers)
+	if i.Swarm.NodeID != "" {
+		line(2, "Is Manager", i.Swarm.ControlAvailable)
+	}
+
 	line(1, "Cluster Store", store)
 	if store != "" {
 		line(1, "Cluster Advertise", i.Swarm.NodeAddr)

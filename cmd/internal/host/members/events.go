@@ -45,26 +45,32 @@ func (ms *Members) Run(ctx context.Context) {
 	}
 }
 
-// nodesByID returns the members. Outside a cluster it returns none.
+// PublishEvent publishes an event of the cluster's objects. A worker passes on only those of networks: to it, a secret comes
+// and goes with a task, and a service is an outline.
+func (ms *Members) PublishEvent(m events.Message) {
+	if m.Type == events.NetworkEventType || !ms.cfg.Cluster.Self().IsWorker() {
+		ms.cfg.Events.Publish(m)
+	}
+}
+
+// nodesByID returns the members. Outside a cluster it returns none, and so it does on a worker, which lacks their specs.
 func (ms *Members) nodesByID(ctx context.Context) (map[string]swarm.Node, error) {
 	out := map[string]swarm.Node{}
-	if !ms.cfg.Cluster.Clustered() {
+	if !ms.cfg.Cluster.Clustered() || ms.cfg.Cluster.Self().IsWorker() {
 		return out, nil
 	}
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
-	if err != nil {
-		return nil, err
+
+	nodes, err := ms.swarmNodes(ctx, ms.cfg.Cluster.Members(), swarm.TLSInfo{})
+	for _, n := range nodes {
+		out[n.ID] = n
 	}
-	for _, m := range ms.cfg.Cluster.Members() {
-		out[string(m.ID)] = ms.swarmNode(m, specs[m.ID], swarm.TLSInfo{})
-	}
-	return out, nil
+	return out, err
 }
 
 // nodeEvents returns the events between two listings, ordered by node ID.
 func nodeEvents(before, now map[string]swarm.Node) []events.Message {
 	var out []events.Message
-	if len(now) == 0 { // this host has left
+	if len(now) == 0 { // this host has left, or was demoted
 		return nil
 	}
 

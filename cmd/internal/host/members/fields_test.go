@@ -46,7 +46,7 @@ func newSwarmHost(t *testing.T, member bool) *swarmHost {
 	}
 
 	s := &swarmHost{lone: &lone{h.Cluster, member}, t: t, host: h}
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.View, cfg.Membership, cfg.Trust = s, s, s })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.View, cfg.Membership, cfg.Trust, cfg.Roles = s, s, s, s })
 	return s
 }
 
@@ -57,6 +57,13 @@ func (s *swarmHost) Init(ctx context.Context, o cluster.InitOptions) error {
 func (s *swarmHost) Join(_ context.Context, o cluster.JoinOptions) error {
 	s.in, s.asked = true, append(s.asked, o.Advertise, o.DataPath, o.DataPathPort, o.Token, o.Remote)
 	return nil
+}
+
+func (s *swarmHost) Check(cluster.NodeID, cluster.Role) error { return nil }
+
+func (s *swarmHost) Set(_ context.Context, id cluster.NodeID, role cluster.Role) (bool, error) {
+	s.asked = append(s.asked, id, role)
+	return true, nil
 }
 
 func (s *swarmHost) RotateAuthority(context.Context) error {
@@ -122,7 +129,7 @@ func TestEveryFieldOfUpdates(t *testing.T) {
 
 	fields.Walk(t, `{"Role": "manager", "Availability": "active"}`, fields.Rules{
 		"Name":         {Refused: "another name"},
-		"Role":         {Value: `"worker"`, Refused: "cannot be made a worker"},
+		"Role":         {Value: `"worker"`},
 		"Availability": {Value: `"drain"`},
 	}, func(spec *swarm.NodeSpec) fields.Outcome {
 		return newSwarmHost(t, true).post("/nodes/a/update?version=1", spec)

@@ -55,7 +55,12 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 	for _, b := range bindings {
 		stranded = append(stranded, b.String()+" (volume "+b.Volume+")")
 	}
-	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s: move it with `minictl volume move %s HOST` "+
+
+	where := ""
+	if ms.cfg.Cluster.Self().IsWorker() {
+		where = " on a manager"
+	}
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s: move it with `minictl volume move %s HOST`%s "+
 		"while that host is up, or use --force, after which these replicas wait for `minictl service bind`",
-		n.Name, strings.Join(stranded, ", "), bindings[0].Volume)
+		n.Name, strings.Join(stranded, ", "), bindings[0].Volume, where)
 }

@@ -1,4 +1,4 @@
-// Package members implements the cluster and node commands: init, join, leave, status, recovery and backups.
+// Package members implements the cluster and node commands: init, join, leave, roles, status, recovery and backups.
 //
 // Package cluster does the work between hosts. This package adds what it means for this host's networks and containers, and
 // docker's forms and texts.
@@ -70,6 +70,13 @@ type Trust interface {
 	RotateAuthority(ctx context.Context) error
 	FinishRotation(ctx context.Context) error
 	Rotation(ctx context.Context) (under bool, waiting []string, err error)
+	Exposed(ctx context.Context) []string
+}
+
+// Roles promotes and demotes nodes.
+type Roles interface {
+	Check(id cluster.NodeID, role cluster.Role) error
+	Set(ctx context.Context, id cluster.NodeID, role cluster.Role) (confirmed bool, err error)
 }
 
 // Config is what [Members] is built from.
@@ -81,6 +88,7 @@ type Config struct {
 	Replica    Replica
 	Recovery   Recovery
 	Trust      Trust
+	Roles      Roles
 
 	Events     *eventlog.Feed
 	Quorum     *quorum.Quorum

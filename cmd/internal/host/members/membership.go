@@ -94,7 +94,9 @@ func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) 
 	if err := advertise.CheckReached(o.DataPath, "--data-path-addr"); err != nil {
 		return r, err
 	}
-	if err := ms.cfg.Membership.Join(ctx, cluster.JoinOptions{Token: req.Token, Remote: req.Remote, InitOptions: o}); err != nil {
+
+	join := cluster.JoinOptions{Token: req.Token, Remote: req.Remote, Availability: string(req.Availability), InitOptions: o}
+	if err := ms.cfg.Membership.Join(ctx, join); err != nil {
 		return r, err
 	}
 
@@ -112,7 +114,9 @@ func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
 		nodes = len(ms.cfg.Cluster.Members())
 	}
 	self := ms.cfg.Cluster.Self()
-	return api.ClusterJoinResponse{NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes}
+	return api.ClusterJoinResponse{
+		NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes, NodeRole: api.NodeRole(self.Role),
+	}
 }
 
 // enterCluster sets up the data path of a cluster that this host has just joined. If that fails, the host leaves again.

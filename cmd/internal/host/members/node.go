@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -23,19 +25,11 @@ func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, e
 		return nil, err
 	}
 
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	nodes, err := ms.swarmNodes(ctx, ms.cfg.Cluster.Members(), ms.tlsInfo(ctx))
 	if err != nil {
 		return nil, ms.cfg.Quorum.Explain("list nodes", err)
 	}
-
-	tls := ms.tlsInfo(ctx)
-	out := []swarm.Node{}
-	for _, m := range ms.cfg.Cluster.Members() {
-		if n := ms.swarmNode(m, specs[m.ID], tls); matchNode(f, n) {
-			out = append(out, n)
-		}
-	}
-	return out, nil
+	return slices.DeleteFunc(nodes, func(n swarm.Node) bool { return !matchNode(f, n) }), nil
 }
 
 // checkNodeFilters refuses invalid filters in docker's words.
@@ -71,20 +65,20 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 	if err != nil {
 		return swarm.Node{}, err
 	}
-	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	nodes, err := ms.swarmNodes(ctx, []cluster.Member{m}, ms.tlsInfo(ctx))
 	if err != nil {
 		return swarm.Node{}, ms.cfg.Quorum.Explain("inspect node "+m.Name, err)
 	}
 
-	n := ms.swarmNode(m, specs[m.ID], ms.tlsInfo(ctx))
-	if n.ManagerStatus == nil && m.ID == ms.cfg.Cluster.Self().ID {
-		// Even without a vote this host takes a manager's commands, and its info says so. Clients then rely on this field.
+	n := nodes[0]
+	if n.ManagerStatus == nil && m.ID == ms.cfg.Cluster.Self().ID && !m.IsWorker() {
+		// A trusted worker takes a manager's commands, and its info says so. Clients then rely on this field.
 		n.ManagerStatus = &swarm.ManagerStatus{Reachability: swarm.ReachabilityReachable, Addr: m.Addr.String()}
 	}
 	return n, nil
 }
 
-// NodeUpdate changes a node's labels and availability, the only parts of its spec that users choose.
+// NodeUpdate changes a node's labels, availability and role, the only parts of its spec that users choose.
 func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, spec swarm.NodeSpec) error {
 	if !ms.cfg.Cluster.Clustered() {
 		return errdefs.ErrFailedPrecondition.WithMessage("this host is a cluster of its own, and has no labels: minictl cluster init opens it")
@@ -95,51 +89,83 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return err
 	}
 
-	if err := checkNodeSpec(now, spec); err != nil {
+	id, name := cluster.NodeID(now.ID), now.Description.Hostname
+	if err := ms.checkNodeSpec(now, spec); err != nil {
 		return err
 	}
-	if m, err := ms.member(ref); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
-		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", m.Name, now.Spec.Availability)
-	}
 
-	err = cluster.PutNodeSpec(ctx, ms.cfg.Replica.Store(), cluster.NodeID(now.ID), cluster.NodeSpec{
+	err = cluster.PutNodeSpec(ctx, ms.cfg.Replica.Store(), id, cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})
 	if errdefs.IsConflict(err) {
-		return apierror.Invalid("update out of sequence: node %s was changed by somebody else; look at it again", now.Description.Hostname)
+		return apierror.Invalid("update out of sequence: node %s was changed by somebody else; look at it again", name)
 	}
 	if err != nil {
-		return ms.cfg.Quorum.Explain("update node "+now.Description.Hostname, err)
+		return ms.cfg.Quorum.Explain("update node "+name, err)
+	}
+
+	// Clients send back the role that they were shown, and that must not demote a trusted worker.
+	if spec.Role != now.Spec.Role {
+		if _, err := ms.cfg.Roles.Set(ctx, id, cluster.Role(spec.Role)); err != nil {
+			return ms.explainRole(name, err)
+		}
 	}
 	return ms.cfg.Quorum.Synced(ctx)
 }
 
-// checkNodeSpec refuses changes to the other parts.
-func checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
+// checkNodeSpec refuses an update before any part of it is made.
+func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
+	name := now.Description.Hostname
 	if spec.Role != now.Spec.Role {
-		return fmt.Errorf("node %s cannot be made a %s: "+
-			"the cluster itself chooses its voters (one of up to two hosts, three of up to four, else five); every host takes all commands: %w",
-			now.Description.Hostname, spec.Role, errdefs.ErrNotImplemented)
+		if err := ms.cfg.Roles.Check(cluster.NodeID(now.ID), cluster.Role(spec.Role)); err != nil {
+			return ms.explainRole(name, err)
+		}
 	}
+
 	if spec.Name != now.Spec.Name {
-		return fmt.Errorf("node %s cannot be given another name: it is the daemon's --node-name: %w",
-			now.Description.Hostname, errdefs.ErrNotImplemented)
+		return fmt.Errorf("node %s cannot be given another name: it is the daemon's --node-name: %w", name, errdefs.ErrNotImplemented)
 	}
 	for k := range spec.Labels {
 		if strings.TrimSpace(k) == "" {
 			return apierror.Invalid("invalid node label: the key is empty")
 		}
 	}
+
+	if m, err := ms.member(now.ID); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
+		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", name, now.Spec.Availability)
+	}
 	return nil
 }
 
-func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
+// swarmNodes returns members in docker's form.
+func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls swarm.TLSInfo) ([]swarm.Node, error) {
+	specs, err := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store())
+	if err != nil {
+		return nil, err
+	}
+
+	out := make([]swarm.Node, 0, len(members))
+	for _, m := range members {
+		// The members follow the store with a delay. A client that got an old role with a new version would restore that role.
+		var stored struct{ Role cluster.Role }
+		if _, err := store.GetJSON(ctx, ms.cfg.Replica.Store(), keyspace.NodePrefix+string(m.ID), false, &stored); err == nil {
+			m.Role = cmp.Or(stored.Role, m.Role)
+		}
+
+		n := swarmNode(m, ms.shownRole(m), specs[m.ID])
+		n.Description.TLSInfo = tls
+		out = append(out, n)
+	}
+	return out, nil
+}
+
+func swarmNode(m cluster.Member, role swarm.NodeRole, spec cluster.NodeSpec) swarm.Node {
 	n := swarm.Node{
 		// Versions start at 1: a 0 is omitted from the JSON, and Portainer would have none to send back.
 		ID: string(m.ID), Meta: swarm.Meta{Version: swarm.Version{Index: uint64(spec.Rev) + 1}, CreatedAt: m.Joined, UpdatedAt: m.Joined},
 		Spec: swarm.NodeSpec{
 			Annotations: swarm.Annotations{Labels: map[string]string{}},
-			Role:        swarm.NodeRoleManager, Availability: swarm.NodeAvailabilityActive,
+			Role:        role, Availability: swarm.NodeAvailabilityActive,
 		},
 		Description: swarm.NodeDescription{
 			Hostname: m.Name, Platform: swarm.Platform{Architecture: object.Machine(m.Arch), OS: m.OS},
@@ -164,7 +190,7 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 		n.Status.State, n.Status.Message = swarm.NodeStateReady, ""
 	}
 
-	if m.Voter {
+	if role == swarm.NodeRoleManager {
 		n.ManagerStatus = &swarm.ManagerStatus{Leader: m.Leader, Reachability: swarm.ReachabilityReachable}
 		if m.Addr.IsValid() {
 			n.ManagerStatus.Addr = m.Addr.String()
@@ -172,17 +198,7 @@ func swarmNode(m cluster.Member, spec cluster.NodeSpec) swarm.Node {
 		if !m.Alive {
 			n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
 		}
-	} else {
-		n.Spec.Role = swarm.NodeRoleWorker
 	}
-	return n
-}
-
-// swarmNode returns a member in docker's form. With an external store every host is a manager.
-func (ms *Members) swarmNode(m cluster.Member, spec cluster.NodeSpec, tls swarm.TLSInfo) swarm.Node {
-	m.Voter = m.Voter || ms.cfg.Cluster.ExternalStore() != ""
-	n := swarmNode(m, spec)
-	n.Description.TLSInfo = tls
 	return n
 }
 

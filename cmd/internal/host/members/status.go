@@ -39,11 +39,15 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 
 	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
 	for _, m := range v.Members {
-		s.Nodes = append(s.Nodes, nodeStatus(m, specs[m.ID], v.Lags))
+		s.Nodes = append(s.Nodes, nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags))
 	}
 
 	s.Summary = v.Summary()
 	ms.showStore(&s)
+	if v.Clustered {
+		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
+	}
+
 	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
 	if words := ms.cfg.Repairer.Summary(); words != "" {
 		s.Summary = append(s.Summary, strings.ToUpper(words[:1])+words[1:]+".")
@@ -51,9 +55,10 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	return s, nil
 }
 
-func nodeStatus(m cluster.Member, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
+func nodeStatus(m cluster.Member, role cluster.Role, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
 	n := api.ClusterNodeStatus{
 		ID: string(m.ID), Name: m.Name, Role: "learner", Status: "Down", Leader: m.Leader, Endpoints: m.Endpoints, Version: m.Version,
+		NodeRole: api.NodeRole(role),
 	}
 	if m.Addr.IsValid() {
 		n.Addr = m.Addr.String()
@@ -62,16 +67,17 @@ func nodeStatus(m cluster.Member, spec cluster.NodeSpec, lags map[cluster.NodeID
 		n.DataPathAddr = m.DataPath.String()
 	}
 
-	if m.Voter {
+	switch {
+	case m.IsWorker():
+		n.Role = "worker"
+	case m.Witness && m.Voter:
+		n.Role = "witness"
+	case m.Witness:
+		n.Role = "witness, no vote"
+	case m.Voter:
 		n.Role = "voter"
 	}
 
-	if m.Witness {
-		n.Role = "witness"
-		if !m.Voter {
-			n.Role = "witness, no vote"
-		}
-	}
 	if m.Alive {
 		n.Status = "Ready"
 	}
@@ -92,8 +98,10 @@ func (ms *Members) showStore(s *api.ClusterStatus) {
 		return
 	}
 	scheme, _, _ := strings.Cut(s.Store, "://")
-	for i := range s.Nodes {
-		s.Nodes[i].Role = scheme + " client"
+	for i, n := range s.Nodes {
+		if n.NodeRole != api.RoleWorker {
+			s.Nodes[i].Role = scheme + " client"
+		}
 	}
 	hosts := 0
 	if s.State == "cluster" {
@@ -109,11 +117,19 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 		return swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive, RemoteManagers: []swarm.Peer{}}
 	}
 
-	self := ms.cfg.Cluster.Self()
-	s := swarm.Info{
-		NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true,
-		Cluster: &swarm.ClusterInfo{ID: ms.cfg.Cluster.ID(), TLSInfo: ms.tlsInfo(ctx)},
+	self, members := ms.cfg.Cluster.Self(), ms.cfg.Cluster.Members()
+	s := swarm.Info{NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive}
+	for _, m := range members {
+		if ms.shownRole(m) == swarm.NodeRoleManager {
+			s.RemoteManagers = append(s.RemoteManagers, swarm.Peer{NodeID: string(m.ID), Addr: m.Addr.String()})
+		}
 	}
+	if self.IsWorker() {
+		return s
+	}
+
+	s.ControlAvailable, s.Nodes, s.Managers = true, len(members), len(s.RemoteManagers)
+	s.Cluster = &swarm.ClusterInfo{ID: ms.cfg.Cluster.ID(), TLSInfo: ms.tlsInfo(ctx), DataPathPort: uint32(self.DataPathPort)}
 	if p, ok, err := networks.ChosenPools(ctx, ms.cfg.Replica.Store(), false); err == nil && ok {
 		s.Cluster.DefaultAddrPool, s.Cluster.SubnetSize = p.Bases, uint32(p.Bits)
 	} else {
@@ -123,21 +139,18 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 	}
 
 	ms.showSettings(ctx, &s)
-	s.Cluster.DataPathPort = uint32(self.DataPathPort)
-	for _, m := range ms.cfg.Cluster.Members() {
-		s.Nodes++
-		s.Managers++ // any host takes any command
-		s.RemoteManagers = append(s.RemoteManagers, swarm.Peer{NodeID: string(m.ID), Addr: m.Addr.String()})
-	}
 	return s
 }
 
-// SwarmState returns the Swarm header of /_ping.
+// SwarmState returns the Swarm header of /_ping. A trusted worker says manager, or docker's client would hide commands.
 func (ms *Members) SwarmState(context.Context) string {
-	if ms.cfg.Cluster.Clustered() {
-		return "active/manager"
+	switch {
+	case !ms.cfg.Cluster.Clustered():
+		return "inactive"
+	case ms.cfg.Cluster.Self().IsWorker():
+		return "active/worker"
 	}
-	return "inactive"
+	return "active/manager"
 }
 
 // WitnessNotice says that this host runs no containers, and which hosts do.

@@ -62,12 +62,14 @@ func (v View) findOutage() outage {
 	case i >= 0: // estrangedWords says it in sentences
 		why := v.nameOf(string(st.OtherEpochs[i].ID)) + " has gone on without this host, which rejoins automatically"
 		return outage{why: why, hint: "try again in a few seconds", says: []string{"This host has no leader yet."}, soon: true}
+	case len(voters) == 0 && v.Self.IsWorker():
+		return v.unserved()
 	case len(voters) == 0: // its replica is empty yet
 		return outage{says: []string{"This host has no leader yet."}, soon: true}
 	case len(others) == 0:
 		return outage{says: []string{"There is no leader."}, soon: true}
 	case 2*len(down) >= len(voters):
-		return majorityGone(down, st.Since, now)
+		return v.majorityGone(down)
 	case now.Sub(st.Since) <= electing:
 		return election(voters, others, st, now)
 	}
@@ -75,15 +77,16 @@ func (v View) findOutage() outage {
 }
 
 // majorityGone: too few voters are up.
-func majorityGone(down []cluster.Member, since, now time.Time) outage {
+func (v View) majorityGone(down []cluster.Member) outage {
+	command, where := v.remedy()
 	is := plural(down, "it is", "they are")
-	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", since, now)
+	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", v.Status.Since, v.Now)
 	return outage{
 		why:  why,
-		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" here", plural(down, "it", "them"), is, recoverHint),
+		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" %s", plural(down, "it", "them"), is, command, where),
 		says: []string{
 			"There is no leader: " + why + ".",
-			fmt.Sprintf("When %s back, all goes on by itself. If %s gone for good: %s, here.", is, is, recoverHint),
+			fmt.Sprintf("When %s back, all goes on by itself. If %s gone for good: %s, %s.", is, is, command, where),
 		},
 	}
 }

@@ -43,7 +43,9 @@ func (v View) Summary() []string {
 	case len(cluster.Hosts(v.Members)) > 1:
 		out = append(out, v.ifOneDies(voters)...)
 	}
-	out = append(out, v.lagWords()...)
+	if len(voters) > 0 || !v.Self.IsWorker() { // an external store has no log
+		out = append(out, v.lagWords()...)
+	}
 
 	down := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.Alive || m.Witness })
 	out = append(out, Down(down, v.Status.Shown)...)
@@ -52,8 +54,8 @@ func (v View) Summary() []string {
 			out = append(out, fmt.Sprintf("The witness %s is down.", m.Name))
 		}
 	}
-	if len(cluster.Hosts(v.Members)) == 2 && len(v.Members) == 2 && len(voters) == 1 && v.Status.HasLeader {
-		out = append(out, "minictl witness, on any third machine, lets either host die without losing the quorum.")
+	if len(voters) == 1 && v.Status.HasLeader {
+		out = append(out, v.witnessAdvice()...)
 	}
 
 	if away := v.Status.Missing; len(away) > 0 {
@@ -119,6 +121,8 @@ func (v View) describeVoters(voters []cluster.Member) string {
 		return fmt.Sprintf("One host, %s. minictl cluster token prints what the next one has to type.", v.Self.Name)
 	case len(voters) == 1:
 		return fmt.Sprintf("%s; %s is the only voter.", v.howMany(), who)
+	case len(voters) == 0 && v.Self.IsWorker(): // with an external store there are none
+		return v.howMany() + "."
 	case len(voters) == 0:
 		return fmt.Sprintf("%s; the voters are not known here yet.", v.howMany())
 	default:
@@ -126,7 +130,7 @@ func (v View) describeVoters(voters []cluster.Member) string {
 	}
 }
 
-// howMany counts the hosts that run containers, and names the witnesses.
+// howMany counts the hosts that run containers and the workers among them, and names the witnesses.
 func (v View) howMany() string {
 	var witnesses []cluster.Member
 	for _, m := range v.Members {
@@ -140,15 +144,21 @@ func (v View) howMany() string {
 	if hosts == 1 {
 		s = "1 host"
 	}
+	if workers := v.workers(); len(workers) > 0 {
+		s += fmt.Sprintf(" (%d %s)", len(workers), plural(workers, "worker", "workers"))
+	}
 	if len(witnesses) > 0 {
 		s += fmt.Sprintf(" and the %s %s", plural(witnesses, "witness", "witnesses"), strings.Join(Names(witnesses), ", "))
 	}
 	return s
 }
 
-// afterDeath says what works while there is no leader.
-const afterDeath = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
-	"networks cannot be made or removed until %s back or " + recoverHint + " is run"
+// What works while there is no leader, and what ends that.
+const (
+	withoutLeader = "containers go on and reach each other, and each host starts new ones with the addresses it has in reserve; " +
+		"networks cannot be made or removed"
+	afterDeath = withoutLeader + " until %s back or " + recoverHint + " is run"
+)
 
 func (v View) ifOneDies(voters []cluster.Member) []string {
 	up := 0
@@ -164,11 +174,8 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 	switch {
 	case len(voters) == 0:
 		return nil
-	case len(voters) == 1 && mine:
-		return []string{"If this host dies, " + fmt.Sprintf(afterDeath, "it is") + " on another."}
 	case len(voters) == 1:
-		return []string{fmt.Sprintf("If %s dies, %s here. If this host dies, the others go on as they are.",
-			voters[0].Name, fmt.Sprintf(afterDeath, "it is"))}
+		return v.ifOnlyVoterDies(voters[0])
 	}
 
 	then := fmt.Sprintf(afterDeath, "they are")

@@ -1,0 +1,97 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+func newPromoteCommand(c *console.Console) *cobra.Command {
+	return roleCommand(c, swarm.NodeRoleManager, &cobra.Command{
+		Use:     "promote NODE [NODE...]",
+		Short:   "Promote one or more nodes to manager in the swarm",
+		Long:    "Make workers managers. A manager gets the cluster's whole state and all its keys, and may be chosen to vote.",
+		Example: "  minictl node promote host4",
+	})
+}
+
+func newDemoteCommand(c *console.Console) *cobra.Command {
+	return roleCommand(c, swarm.NodeRoleWorker, &cobra.Command{
+		Use:   "demote NODE [NODE...]",
+		Short: "Demote one or more nodes from manager in the swarm",
+		Long: "Make managers or trusted workers workers. Each loses its rights at once and erases the cluster's keys, while its\n" +
+			"containers keep running. The join tokens are revoked.",
+		Example: "  minictl node demote host2",
+	})
+}
+
+// roleCommand completes promote or demote. Docker's own would take a trusted worker for a worker, and send nothing.
+func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *cobra.Command {
+	cmd.Args, cmd.ValidArgsFunction, cmd.DisableFlagsInUseLine = console.AtLeast(1), complete.Nodes(c), true
+	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
+		var demoted []string
+		defer func() { adviseAfterDemotion(c.Err, demoted) }()
+
+		for _, ref := range refs {
+			res, err := clusterapi.New(cl).SetRole(ctx, api.ClusterRoleRequest{Node: ref, Role: role})
+			if err != nil {
+				return err
+			}
+
+			switch {
+			case string(res.Was) == string(role):
+				fmt.Fprintf(c.Out, "Node %s is already a %s.\n", res.NodeID, role)
+			case role == swarm.NodeRoleManager:
+				fmt.Fprintf(c.Out, "Node %s promoted to a manager in the swarm.\n", ref)
+			default:
+				fmt.Fprintf(c.Out, "Manager %s demoted in the swarm.\n", ref)
+				demoted = append(demoted, res.NodeName)
+			}
+
+			if !res.Confirmed {
+				warnOfSilence(c.Err, res.NodeName, role)
+			}
+		}
+		return nil
+	})
+	return cmd
+}
+
+// warnOfSilence says what is left to do for a node that has not confirmed its role.
+func warnOfSilence(w io.Writer, name string, role swarm.NodeRole) {
+	left := "It fetches the cluster's state when it hears of this."
+	if role == swarm.NodeRoleWorker {
+		left = "It has lost its rights, but keeps the cluster's keys on its disk until it hears of this."
+	}
+	fmt.Fprintf(w, "Warning: %s has not confirmed that it is a %s. %s\n", name, role, left)
+}
+
+// adviseAfterDemotion says how to replace what the named hosts have known.
+func adviseAfterDemotion(w io.Writer, names []string) {
+	if len(names) > 0 {
+		fmt.Fprintf(w, "The join tokens are revoked. Replace the secrets and registry credentials that %s could read,\n"+
+			"and the certificate authority: minictl cluster ca rotate\n", strings.Join(names, ", "))
+	}
+}
+
+// isWorker reports whether a node is a worker without a manager's keys. It returns false if in doubt.
+func isWorker(ctx context.Context, cl *client.Client, ref string) bool {
+	res, err := cl.NodeInspect(ctx, ref, client.NodeInspectOptions{})
+	if err != nil || res.Node.Spec.Role != swarm.NodeRoleWorker {
+		return false
+	}
+
+	st, _ := clusterapi.New(cl).Status(ctx)
+	return slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.ID == res.Node.ID && n.NodeRole == api.RoleWorker })
+}

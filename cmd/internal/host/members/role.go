@@ -1,0 +1,70 @@
+package members
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
+)
+
+// ClusterRole promotes or demotes a node. Repeating it asks the node again for its confirmation.
+func (ms *Members) ClusterRole(ctx context.Context, req api.ClusterRoleRequest) (api.ClusterRoleResponse, error) {
+	m, err := ms.member(req.Node)
+	if err != nil {
+		return api.ClusterRoleResponse{}, err
+	}
+
+	r := api.ClusterRoleResponse{NodeID: string(m.ID), NodeName: m.Name, Was: api.NodeRole(ms.roleOf(m))}
+	if r.Confirmed, err = ms.cfg.Roles.Set(ctx, m.ID, cluster.Role(req.Role)); err != nil {
+		return r, ms.explainRole(m.Name, err)
+	}
+	return r, ms.cfg.Quorum.Synced(ctx)
+}
+
+// explainRole words the failure to change a node's role.
+func (ms *Members) explainRole(name string, err error) error {
+	switch {
+	case errdefs.IsUnavailable(err):
+		return ms.cfg.Quorum.Explain("change the role of "+name, err)
+	case strings.HasPrefix(err.Error(), "attempting to demote the last manager"): // it may come from the leader, as a text
+		return apierror.Invalid("rpc error: code = FailedPrecondition desc = %s", apierror.Sentence(err))
+	}
+	return err
+}
+
+// roleOf returns a member's role. With an external store, a member of an earlier release has none recorded, and is a manager.
+// A worker cannot tell that there is such a store, but meets no other member without a role.
+func (ms *Members) roleOf(m cluster.Member) cluster.Role {
+	if m.Role == "" && (ms.cfg.Cluster.ExternalStore() != "" || ms.cfg.Cluster.Self().IsWorker()) {
+		return cluster.Manager
+	}
+	return m.Inherited()
+}
+
+// shownRole returns a member's role in docker's API and for constraints.
+func (ms *Members) shownRole(m cluster.Member) swarm.NodeRole {
+	if ms.roleOf(m) == cluster.Manager {
+		return swarm.NodeRoleManager
+	}
+	return swarm.NodeRoleWorker
+}
+
+// Managers names the hosts that take commands for the cluster, the live ones first.
+func (ms *Members) Managers() []string {
+	var up, down []cluster.Member
+	for _, m := range summary.Managers(ms.cfg.Cluster.Members()) {
+		if m.Alive {
+			up = append(up, m)
+		} else {
+			down = append(down, m)
+		}
+	}
+	return summary.Names(slices.Concat(up, down))
+}

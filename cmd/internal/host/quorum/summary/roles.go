@@ -1,0 +1,108 @@
+package summary
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cluster"
+)
+
+// Managers returns the hosts that take commands for the cluster and can recover it, which includes trusted workers.
+func Managers(members []cluster.Member) []cluster.Member {
+	return slices.DeleteFunc(cluster.Hosts(members), cluster.Member.IsWorker)
+}
+
+func (v View) workers() []cluster.Member {
+	return slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.IsWorker() })
+}
+
+// Roles tells a worker where the managers are. On other hosts it names those that have keys which their role does not call for.
+// exposed are the hosts that were demoted since the CA was last replaced.
+func (v View) Roles(exposed []string) (out []string) {
+	if v.Self.IsWorker() {
+		return []string{"This host is a worker: commands for the cluster work on " + strings.Join(Names(Managers(v.Members)), " or ") + "."}
+	}
+
+	known := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter }) // a role may follow from the vote
+	for _, m := range v.Members {
+		if known && m.Inherited() == cluster.TrustedWorker {
+			out = append(out, fmt.Sprintf("%s is shown as a worker but still holds the cluster's keys: "+
+				"minictl node demote %[1]s ends that, minictl node promote %[1]s makes it a manager.", m.Name))
+		}
+	}
+
+	if len(exposed) > 0 {
+		out = append(out, fmt.Sprintf("%s had the key of the cluster's certificate authority before %s demoted: "+
+			"minictl cluster ca rotate replaces it.", strings.Join(exposed, ", "), plural(exposed, "it was", "they were")))
+	}
+	return out
+}
+
+// ifOnlyVoterDies says where the cluster could be recovered then. A worker cannot do that: it has no copy of the store.
+func (v View) ifOnlyVoterDies(voter cluster.Member) []string {
+	who, then := voter.Name, " If this host dies, the others go on as they are."
+	if voter.ID == v.Self.ID {
+		who, then = "this host", ""
+	}
+
+	heirs := slices.DeleteFunc(Managers(v.Members), func(m cluster.Member) bool { return m.ID == voter.ID })
+	where := "on " + strings.Join(Names(heirs), " or ")
+	switch {
+	case len(heirs) == 0:
+		return []string{fmt.Sprintf("If %s dies, %s until it is back or a backup is restored.%s", who, withoutLeader, then),
+			"No other host could take its place: minictl node promote makes a worker a manager."}
+	case voter.ID != v.Self.ID && !v.Self.IsWorker():
+		where = "here"
+	case len(v.workers()) == 0:
+		where = "on another"
+	}
+	return []string{fmt.Sprintf("If %s dies, %s %s.%s", who, fmt.Sprintf(afterDeath, "it is"), where, then)}
+}
+
+// witnessAdvice is for a cluster with two managers, of which only one votes.
+func (v View) witnessAdvice() []string {
+	workers := len(v.workers())
+	switch {
+	case len(Managers(v.Members)) != 2 || len(v.Members) != 2+workers:
+		return nil
+	case workers == 0:
+		return []string{"minictl witness, on any third machine, lets either host die without losing the quorum."}
+	}
+	return []string{"A third manager (minictl node promote), or minictl witness on any other machine, " +
+		"lets any one host die without losing the quorum."}
+}
+
+// remedy returns the command for a cluster whose voters are gone for good, and where to run it.
+func (v View) remedy() (command, where string) {
+	if !v.Self.IsWorker() {
+		return recoverHint, "here"
+	}
+
+	up := slices.DeleteFunc(Managers(v.Members), func(m cluster.Member) bool { return !m.Alive })
+	switch {
+	case len(up) > 0:
+		return recoverHint, "on " + strings.Join(Names(up), " or ")
+	case len(Managers(v.Members)) > 1:
+		return recoverHint, "on a manager that is left"
+	}
+	return "minictl cluster restore", "with a backup, on a new host"
+}
+
+// unserved is the outage of a worker that knows no voters: the cluster has an external store, or no manager has answered yet.
+func (v View) unserved() outage {
+	managers := Managers(v.Members)
+	up := slices.DeleteFunc(slices.Clone(managers), func(m cluster.Member) bool { return !m.Alive })
+
+	o := outage{
+		why:  silentWords(managers, plural(managers, "manages", "manage")+" this cluster", v.Status.Since, v.Now),
+		hint: "bring " + plural(managers, "it", "them") + " back",
+	}
+	if len(up) > 0 {
+		o.why = "no manager has served it the cluster's state for " + lengthOf(v.Status.Since, v.Now)
+		o.hint = "if it stays so, see minictl cluster status on " + strings.Join(Names(up), " or ")
+	}
+
+	o.says = []string{"This host has no leader: " + o.why + ".", upper(o.hint) + "."}
+	return o
+}

@@ -1,0 +1,61 @@
+package summary
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/cluster"
+)
+
+// viewOf returns what self sees of hosts. Their names begin with v for a voter, m for another manager, t for a trusted worker
+// and w for a worker. A ! follows those that are down.
+func viewOf(self, hosts string, led bool) View {
+	roles := map[byte]cluster.Role{'v': cluster.Manager, 'm': cluster.Manager, 't': cluster.TrustedWorker, 'w': cluster.Worker}
+	v := View{Clustered: true, Status: cluster.Status{HasLeader: led}}
+
+	for word := range strings.FieldsSeq(hosts) {
+		name, down := strings.CutSuffix(word, "!")
+		n := cluster.Node{ID: cluster.NodeID(name), Name: name, Role: roles[name[0]], Addr: netip.MustParseAddrPort("192.0.2.1:7946")}
+		if v.Members = append(v.Members, cluster.Member{Node: n, Voter: name[0] == 'v', Alive: !down}); name == self {
+			v.Self = n
+		}
+	}
+	return v
+}
+
+func TestSummaryWithWorkers(t *testing.T) {
+	for _, c := range []struct {
+		self, hosts string
+		led         bool
+		says, never string
+	}{
+		{"v", "v w", true, "2 hosts (1 worker); v is the only voter.", "witness"},
+		{"v", "v w1 w2", true, "until it is back or a backup is restored. No other host could take its place", "recover"},
+		{"v", "v m w", true, "minictl cluster recover is run on m.", "on another"},
+		{"m", "v m w", true, "minictl cluster recover is run here.", "worker but"},
+		{"m", "v m w", true, "A third manager (minictl node promote), or minictl witness", "third machine"},
+		{"w", "v m w", true, "minictl cluster recover is run on m. If this host dies, the others go on", "here"},
+		{"w", "v t w", true, "commands for the cluster work on v or t.", "demote"},
+		{"v", "v t", true, "t is shown as a worker but still holds the cluster's keys: minictl node demote t ends that", "(1 worker)"},
+
+		{"w", "v! m w", false, "gone for good: minictl cluster recover, on m.", "here."},
+		{"w", "v! m! w", false, "minictl cluster recover, on a manager that is left.", ", here."},
+		{"w", "v! w", false, "minictl cluster restore, with a backup", "recover"},
+
+		// With an external store, or after a restart while no manager answers.
+		{"w", "m1 m2 w", true, "3 hosts (1 worker). This host is a worker", "voter"},
+		{"w", "m! w", false, "m (192.0.2.1), which manages this cluster, has not been heard for 1s. Bring it back.", "recover"},
+		{"w", "m1! m2 w", false, "see minictl cluster status on m2.", "recover"},
+	} {
+		v := viewOf(c.self, c.hosts, c.led)
+		if got := strings.Join(append(v.Summary(), v.Roles(nil)...), " "); !strings.Contains(got, c.says) || strings.Contains(got, c.never) {
+			t.Errorf("%s of %s: want %q and no %q in: %s", c.self, c.hosts, c.says, c.never, got)
+		}
+	}
+
+	got := viewOf("v", "v w", true).Roles([]string{"w"})
+	if len(got) != 1 || !strings.HasPrefix(got[0], "w had the key") || !strings.Contains(got[0], "minictl cluster ca rotate") {
+		t.Errorf("after a demotion: %q", got)
+	}
+}
