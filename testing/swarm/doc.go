@@ -10,6 +10,7 @@
 //	api POST /services/create '…'  a request, whose status is compared
 //	kill @web                      kills a replica's container
 //	halt host2                     cuts a host's power; there are also boot and reboot
+//	on host2 STEP                  a command or a request on another host
 //	differs "ROW" STEP             a step whose outcome must differ, as that row of the manual says
 //
 // @ stands for the scenario's name and a hyphen, $FILES for testdata/files, $BRISK for flags that shorten a service's

@@ -26,6 +26,10 @@ func (p *player) observe(ctx context.Context) error {
 	p.observeObjects()
 	p.observeEvents()
 
+	if err := p.observeRoles(ctx); err != nil {
+		return err
+	}
+
 	for _, d := range p.state.services {
 		if err := p.observeService(ctx, d); err != nil {
 			return err
@@ -63,6 +67,33 @@ func (p *player) observeOutcome() {
 	for line, n := range count {
 		p.facts.add("outcome.output", fmt.Sprintf("%d× %s", n, line))
 	}
+}
+
+// observeRoles adds, after a change of a node, what each host says of its role, and whether the roles' tokens differ.
+func (p *player) observeRoles(ctx context.Context) error {
+	if p.step.args[0] != "node" || !p.step.changesHost() {
+		return nil
+	}
+
+	for _, h := range p.hosts {
+		if h.Pid() == 0 {
+			continue
+		}
+
+		var info struct{ Swarm swarm.Info }
+		if err := get(ctx, p.cluster, h, "/info", &info); err != nil {
+			return err
+		}
+
+		s := info.Swarm
+		p.facts.add("info["+h.Name()+"]", fmt.Sprintf("control %t, cluster %t, %d managers of %d nodes",
+			s.ControlAvailable, s.Cluster != nil, s.Managers, s.Nodes))
+	}
+
+	var s swarm.Swarm
+	err := get(ctx, p.cluster, p.hosts[0], "/swarm", &s)
+	p.facts.add("tokens.differ", strconv.FormatBool(s.JoinTokens.Worker != s.JoinTokens.Manager))
+	return err
 }
 
 func (p *player) observeObjects() {

@@ -46,7 +46,7 @@ func (p *player) take(ctx context.Context, s step) error {
 		p.host(target).Boot()
 		return p.start(p.host(target))
 	case "api":
-		resp, err := p.request(ctx, p.hosts[0], target, s.args[2], strings.Join(s.args[3:], ""))
+		resp, err := p.request(ctx, p.host(s.host), target, s.args[2], strings.Join(s.args[3:], ""))
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (p *player) take(ctx context.Context, s step) error {
 }
 
 func (p *player) command(ctx context.Context) {
-	out, errOut, code := p.hosts[0].Run(ctx, append([]string{p.client, "-H", "unix://" + p.socket}, p.step.args...)...)
+	out, errOut, code := p.host(p.step.host).Run(ctx, append([]string{p.client, "-H", "unix://" + p.socket}, p.step.args...)...)
 	p.output, p.code = out+errOut, code
 }
 

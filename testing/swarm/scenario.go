@@ -20,6 +20,7 @@ type step struct {
 	args    []string
 	fails   bool
 	show    bool
+	host    string // that takes the command
 	differs string // a row of the manual
 }
 
@@ -40,9 +41,12 @@ func parse(name, text, files string) (scenario, error) {
 			continue
 		}
 
-		s := step{text: strings.TrimSpace(line)}
+		s := step{text: strings.TrimSpace(line), host: "host1"}
 		if args[0] == "differs" && len(args) > 2 {
 			s.differs, args = args[1], args[2:]
+		}
+		if args[0] == "on" && len(args) > 2 {
+			s.host, args = args[1], args[2:]
 		}
 		if s.fails, s.show = args[0] == "!", args[0] == "show"; s.fails || s.show {
 			args = args[1:]
