@@ -76,6 +76,7 @@ func TestClusterStore(t *testing.T) {
 			w.container()
 			w.acrossHosts()
 			w.built()
+			storeWorker(t, w, keys)
 			storeAway(t, w, keys)
 			storeLeave(t, w, keys)
 		})
@@ -105,6 +106,21 @@ func storeMembers(t *testing.T, w *walk, keys *keyServer) {
 			fails(t, h, 1, `--cluster-store `+keys.shown(), args...)
 		}
 	}
+}
+
+// storeWorker checks that a worker joins through a manager, and works without a word to the store.
+func storeWorker(t *testing.T, w *walk, keys *keyServer) {
+	worker := start(t, w.l, "host3")
+	worker.MustRun("ip", "route", "add", "unreachable", keys.Addr().String())
+	joinWorker(t, w.h2, worker)
+
+	w.c.must(worker, "run", "--rm", "--network", "ov_net1", "busybox", "ping", "-c", "1", "bbox1")
+	w.c.must(w.h1, "service", "create", "-q", "--name", "web", "--init", "--update-monitor", "1s", "--constraint", "node.role==worker", "busybox", "sleep", "inf")
+	wantMatch(t, "ps on the worker", w.c.must(worker, "ps"), `web\.1\.`)
+	fails(t, w.h1, 1, keys.shown(), "node", "promote", "host3")
+
+	w.c.must(w.h1, "service", "rm", "web")
+	w.c.must(w.h1, "node", "rm", "--force", "host3")
 }
 
 // storeAway checks that containers keep running without the store, also across a daemon restart. Changes fail at once
