@@ -135,6 +135,7 @@ func (b *bench) parts() []part {
 		{"ports", b.publish},
 		{"attach", b.attach},
 		{"members", b.members},
+		{"worker", b.worker},
 		{"cluster", b.clusters},
 		{"noise", b.noise},
 	}
