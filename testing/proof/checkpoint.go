@@ -34,6 +34,10 @@ func (w *world) up() []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.up() })
 }
 
+func (w *world) managersUp() []*host {
+	return slices.DeleteFunc(w.up(), func(h *host) bool { return h.worker })
+}
+
 // goal returns what the operator may expect of a service now.
 func (w *world) goal(service string) history.Goal {
 	g := history.Goal{Service: service, Replicas: w.replicas[service], Version: w.versions[service]}
@@ -51,7 +55,7 @@ func (w *world) goal(service string) history.Goal {
 
 // look returns the state of the cluster, without the rows.
 func (w *world) look(ctx context.Context) history.Checkpoint {
-	up := w.up()
+	up := w.managersUp()
 	c := history.Checkpoint{Goals: []history.Goal{w.goal(db), w.goal(backup)}, Reasons: map[string]string{}, Gone: w.gone(ctx)}
 	if len(up) > hostCount/2 { // without a quorum, nobody replaces the other hosts' replicas
 		c.Goals = append(c.Goals, w.goal(web))
@@ -92,7 +96,12 @@ func (w *world) gone(ctx context.Context) (out []string) {
 		return h.up() && err != nil
 	}
 
-	if lacks(w.data, "/secrets/password") {
+	keeper := w.data
+	if keeper.worker {
+		keeper = w.hosts[0]
+	}
+
+	if lacks(keeper, "/secrets/password") {
 		out = append(out, "the secret")
 	}
 	for h, file := range w.leftovers {

@@ -118,7 +118,7 @@ func (w *world) plug(h *host) {
 	}
 }
 
-// partition parts a host from the other two. Clients still reach both sides.
+// partition parts a host from the others. Clients still reach both sides.
 func (w *world) partition(h *host) {
 	for _, other := range w.others(h) {
 		w.lab.Partition(h.Host, other.Host)

@@ -30,6 +30,7 @@ const (
 type host struct {
 	*lab.Host
 	binary    string
+	worker    bool // it takes no commands for the cluster, and reports nothing about services
 	unplugged atomic.Bool
 }
 

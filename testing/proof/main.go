@@ -27,6 +27,7 @@ import (
 type options struct {
 	span, patience time.Duration
 	lag, backups   int
+	worker         bool
 	only           []string
 	images, keep   string
 }
@@ -39,6 +40,7 @@ func main() {
 	flag.DurationVar(&o.patience, "patience", 2*time.Minute, "what a healed cluster may take to reach its goals")
 	flag.IntVar(&o.lag, "lag", 15, "how many status reports in a row, a second apart, may be out of date")
 	flag.IntVar(&o.backups, "backups", 1, "replicas of the service that shares the database's volume: 0 or 1")
+	flag.BoolVar(&o.worker, "worker", false, "add a fourth host, a worker, and begin with the database there")
 	flag.StringVar(&o.images, "images", "bin/images/servers", "where make server-images puts them")
 	flag.StringVar(&o.keep, "keep", "", "a directory for the history and the hosts' logs of seeds that fail")
 	flag.Func("only", "use only these operations, or faults, or both: "+strings.Join(allNames(), ","), func(s string) error {

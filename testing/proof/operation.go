@@ -143,7 +143,7 @@ func (w *world) scale(ctx context.Context, s step) {
 }
 
 func (w *world) drain(ctx context.Context, s step) {
-	w.whileDrained(ctx, s, w.hosts[s.choice%hostCount], func() {})
+	w.whileDrained(ctx, s, w.hosts[s.choice%len(w.hosts)], func() {})
 }
 
 // retire moves the data off a drained host.

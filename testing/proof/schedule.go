@@ -8,6 +8,7 @@ import (
 	"time"
 )
 
+// hostCount is the number of managers. A worker comes after them, so an operator always types on a manager.
 const hostCount = 3
 
 // step is an operation, and the faults that overlap with its main command.

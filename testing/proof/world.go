@@ -62,6 +62,11 @@ func newWorld(ctx context.Context, tb lab.TB, o options, name string) *world {
 	w.deploy(ctx, step{})
 	w.insist(ctx, w.locateData)
 	w.settle(ctx)
+
+	if o.worker && !w.data.worker {
+		w.move(ctx, step{choice: hostCount - 1}) // the last of the other hosts
+		w.settle(ctx)
+	}
 	return w
 }
 
@@ -91,6 +96,13 @@ func (w *world) startHosts(ctx context.Context) {
 	w.must(first.minictl(ctx, "cluster", "init", "--advertise-addr", "eth0"))
 	token := strings.TrimSpace(first.MustMinictl("cluster", "token", "-q"))
 	for _, h := range w.others(first) {
+		w.must(h.minictl(ctx, "cluster", "join", "--token", token, first.Addr().String()))
+	}
+
+	if w.worker {
+		h := start(w.lab.Host(fmt.Sprint("host", hostCount+1)), "postgres")
+		h.worker, w.hosts = true, append(w.hosts, h)
+		token := strings.TrimSpace(first.MustMinictl("cluster", "token", "-q", "--role", "worker"))
 		w.must(h.minictl(ctx, "cluster", "join", "--token", token, first.Addr().String()))
 	}
 	w.startRegistry()
@@ -136,7 +148,7 @@ func (w *world) others(h *host) []*host {
 }
 
 // other returns the step's choice among the hosts without the data.
-func (w *world) other(s step) *host { return w.others(w.data)[s.choice%(hostCount-1)] }
+func (w *world) other(s step) *host { return w.others(w.data)[s.choice%(len(w.hosts)-1)] }
 
 func (w *world) must(err error) {
 	if err != nil {
@@ -193,7 +205,7 @@ func (w *world) explain(name string) {
 		return
 	}
 
-	if up := w.up(); len(up) > 0 {
+	if up := w.managersUp(); len(up) > 0 {
 		tasks, _, _ := up[0].Minictl("stack", "ps", "--no-trunc", "--format", taskFormat, stack)
 		for line := range strings.Lines(tasks) {
 			w.logf("  %s", strings.TrimSpace(line))
