@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// oneCluster waits until all hosts agree on the epoch and leader, see each other up, and have the right number of
-// voters.
+// oneCluster waits until all hosts agree on the epoch and leader, see each other up, and have the right roles.
 func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 	return w.eventually(ctx, within, func() error {
 		var first status
@@ -29,18 +28,14 @@ func (w *world) oneCluster(ctx context.Context, within time.Duration) error {
 				return fmt.Errorf("host1 sees %+v, host%d %+v", first, i+1, s)
 			}
 
-			voters := 0
 			for _, n := range s.Nodes {
 				if n.Status != "Ready" {
 					return fmt.Errorf("host%d sees %s %s: %v", i+1, n.Name, n.Status, s.Summary)
 				}
-				if n.Role == "voter" {
-					voters++
-				}
 			}
 
-			if want := 1 + (len(w.hosts)-1)/2*2; voters != want {
-				return fmt.Errorf("host%d: %d hosts vote, want %d: %v", i+1, voters, want, s.Summary)
+			if err := w.checkRoles(s); err != nil {
+				return fmt.Errorf("host%d: %w", i+1, err)
 			}
 		}
 		return nil

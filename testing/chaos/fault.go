@@ -51,6 +51,7 @@ func (w *world) fault(ctx context.Context, s step) {
 	case opBoot:
 		w.boot(s.host)
 	case opRecover:
+		s.host = w.roles.manager(s.host)
 		err := w.daemons[s.host].call(ctx, "POST", "/cluster/recover", map[string]bool{}, nil)
 		w.outcome(s, err)
 		if err == nil || codeOf(err) == 0 || codeOf(err) >= 500 {

@@ -34,7 +34,7 @@ func (w *world) setUpLedger(ctx context.Context) error {
 		for i := range w.hosts {
 			if log := w.readLedger(i); log != "" {
 				w.ledgerHost, w.ledgerLog = i, log
-				return w.checkCounts(ctx, map[string]int{ledger: 1}) // all hosts know it, so it outlasts any takeover
+				return w.checkCounts(ctx, map[string]int{ledger: 1}) // all managers know it, so it outlasts any takeover
 			}
 		}
 		return errors.New("the ledger has not started")

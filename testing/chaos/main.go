@@ -4,8 +4,9 @@
 //   - After healing, every acknowledged change is in effect.
 //   - After healing, DNS, FDB and neighbour entries and leases match the running containers on every host.
 //   - Operations on network names are linearizable.
-//   - Services reach their desired replicas, and every host counts those that run.
+//   - Services reach their desired replicas, and every manager counts those that run.
 //   - A replica with a volume runs on its data and alone, and the data stays.
+//   - All hosts agree on the roles, and only managers vote. Promotion and demotion break none of the above.
 //   - Removing everything leaves no kernel state behind.
 //
 // Each seed determines a plan of episodes and runs on a fresh cluster. It is printed first, so a run can be replayed.
@@ -35,6 +36,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", rand.Uint64N(1_000_000), "the first seed; those after it follow")
 	flag.DurationVar(&o.span, "for", 0, "begin new seeds for this long; 0: one seed")
 	flag.IntVar(&o.hosts, "hosts", 0, "daemons; 0: 2 to 5, by the seed")
+	flag.IntVar(&o.workers, "workers", -1, "of these, the hosts that join as workers; -1: 0 to 2, by the seed; 0: roles never change")
 	flag.IntVar(&o.episodes, "episodes", 4, "of each seed")
 	flag.IntVar(&o.rounds, "rounds", 12, "of each episode")
 	flag.DurationVar(&o.patience, "patience", 90*time.Second, "what a healed cluster may take to be whole again")
@@ -55,10 +57,11 @@ func main() {
 }
 
 type options struct {
-	seed                    uint64
-	span, patience          time.Duration
-	hosts, episodes, rounds int
-	images, keep            string
+	seed             uint64
+	span, patience   time.Duration
+	hosts, workers   int
+	episodes, rounds int
+	images, keep     string
 }
 
 // run plays seed after seed until the time is over, and reports.
@@ -115,16 +118,24 @@ func (o options) play(ctx context.Context, tb lab.TB, seed uint64, total *counts
 		hosts = 2 + int(seed%4)
 	}
 
+	workers := o.workers
+	if workers < 0 {
+		workers = int(seed % 3)
+	}
+
 	began := time.Now()
 	log := func(s string) { tb.Logf("%8.3f %s", time.Since(began).Seconds(), s) }
-	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -episodes %d -rounds %d", seed, hosts, seed, hosts, o.episodes, o.rounds))
-	w, err := newWorld(ctx, tb, o, hosts, log)
+	log(fmt.Sprintf("seed %d: %d hosts; again: chaos -seed %d -hosts %d -workers %d -episodes %d -rounds %d",
+		seed, hosts, seed, hosts, workers, o.episodes, o.rounds))
+	w, err := newWorld(ctx, tb, o, firstRoles(hosts, workers), log)
 	if err != nil {
 		return err
 	}
 	defer func() { total.merge(&w.count) }()
 
-	for _, e := range plan(seed, hosts, o.episodes, o.rounds) {
+	episodes := plan(seed, hosts, o.episodes, o.rounds)
+	planRoles(episodes, seed, hosts, workers)
+	for _, e := range episodes {
 		w.episode(ctx, e)
 		if len(w.violations) > 0 || ctx.Err() != nil {
 			break

@@ -39,6 +39,8 @@ const (
 	opMove      = "new address"
 	opMoveOff   = "new address while the daemon is down"
 	opSplit     = "taken over on both sides" // and an operator has one side join the other
+	opPromote   = "promote"
+	opDemote    = "demote"
 )
 
 // step is one thing to do.
@@ -112,10 +114,11 @@ func (r round) String() string {
 	return strings.Join(out, "; ")
 }
 
-// episode is a series of rounds, followed by healing, checks and an optional membership change.
+// episode is a series of rounds, followed by healing, checks, and optional changes of membership and of a role.
 type episode struct {
 	rounds     []round
 	membership *step
+	role       *step
 }
 
 const (

@@ -164,11 +164,11 @@ func (w *world) checkServices(ctx context.Context, lists [][]container) error {
 	return nil
 }
 
-// checkCounts checks that every host reports the given numbers of running replicas, by service.
+// checkCounts checks that every manager reports the given numbers of running replicas, by service.
 func (w *world) checkCounts(ctx context.Context, want map[string]int) error {
-	for i, d := range w.daemons {
+	for _, i := range w.roles.managers() {
 		var list []swarm.Service
-		if err := d.call(ctx, "GET", "/services?status=true", nil, &list); err != nil {
+		if err := w.daemons[i].call(ctx, "GET", "/services?status=true", nil, &list); err != nil {
 			return err
 		}
 
@@ -183,24 +183,24 @@ func (w *world) checkCounts(ctx context.Context, want map[string]int) error {
 	return nil
 }
 
-// listServices returns each service's desired replicas, or an error if the hosts disagree.
+// listServices returns each service's desired replicas, or an error if the managers disagree.
 func (w *world) listServices(ctx context.Context) (map[string]int, error) {
 	var first string
 	out := map[string]int{}
-	for i, d := range w.daemons {
+	for _, i := range w.roles.managers() {
 		var list []swarm.Service
-		if err := d.call(ctx, "GET", "/services", nil, &list); err != nil {
+		if err := w.daemons[i].call(ctx, "GET", "/services", nil, &list); err != nil {
 			return nil, err
 		}
 		clear(out)
 		for _, s := range list {
 			out[s.Spec.Name] = int(*s.Spec.Mode.Replicated.Replicas)
 		}
-		if i == 0 {
+		if first == "" {
 			first = fmt.Sprint(out)
 		}
 		if got := fmt.Sprint(out); got != first {
-			return nil, fmt.Errorf("host1 has the services %s, host%d %s", first, i+1, got)
+			return nil, fmt.Errorf("one manager has the services %s, host%d %s", first, i+1, got)
 		}
 	}
 	return out, nil
@@ -221,7 +221,7 @@ func (w *world) knowServices(ctx context.Context) {
 
 // drain moves a host's tasks elsewhere before it leaves.
 func (w *world) drain(ctx context.Context, host int) error {
-	d := w.daemons[host]
+	d := w.daemons[w.roles.manager(host)]
 	err := w.eventually(ctx, w.patience, func() error {
 		var n swarm.Node
 		if err := d.call(ctx, "GET", fmt.Sprintf("/nodes/host%d", host+1), nil, &n); err != nil {
@@ -235,7 +235,7 @@ func (w *world) drain(ctx context.Context, host int) error {
 	}
 
 	return w.eventually(ctx, w.patience, func() error {
-		list, err := d.containers(ctx)
+		list, err := w.daemons[host].containers(ctx)
 		if i := slices.IndexFunc(list, func(b container) bool { return b.isTask() && b.running() }); i >= 0 {
 			return fmt.Errorf("%s still runs on host%d, which is drained", list[i].Name, host+1)
 		}
@@ -249,8 +249,13 @@ func (w *world) tearDownServices(ctx context.Context) {
 		"/services/" + serviceName(0), "/services/" + serviceName(1), "/services/" + ledger,
 		"/secrets/" + secretName, "/networks/" + serviceNet, "/volumes/" + ledger,
 	} {
+		d := w.daemons[w.roles.manager(w.ledgerHost)]
+		if strings.HasPrefix(path, "/volumes/") {
+			d = w.daemons[w.ledgerHost]
+		}
+
 		err := w.eventually(ctx, w.patience, func() error {
-			err := w.daemons[w.ledgerHost].call(ctx, "DELETE", path, nil, nil)
+			err := d.call(ctx, "DELETE", path, nil, nil)
 			if codeOf(err) == http.StatusNotFound {
 				return nil
 			}

@@ -10,9 +10,11 @@ import (
 func (w *world) user(ctx context.Context, client int, s step) {
 	switch s.op {
 	case opNetCreate, opNetRemove:
+		s.host = w.roles.manager(s.host)
 		w.userNetwork(ctx, client, s)
 		return
 	case opService, opServiceRemove:
+		s.host = w.roles.manager(s.host)
 		w.userService(ctx, s)
 		return
 	}

@@ -32,6 +32,7 @@ type world struct {
 	patience time.Duration
 	hosts    []*lab.Host
 	daemons  []*daemon
+	roles    roles
 	before   []lab.Snapshot
 	history  *history
 	count    counts
@@ -106,11 +107,12 @@ func (w *world) violate(format string, a ...any) {
 const movedBy = 40
 
 // newWorld boots hosts and joins them.
-func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(string)) (*world, error) {
+func newWorld(ctx context.Context, tb lab.TB, o options, is roles, log func(string)) (*world, error) {
 	w := &world{
 		patience:   o.patience,
 		lab:        lab.New(tb),
 		log:        log,
+		roles:      is,
 		history:    newHistory(),
 		containers: map[string]*expected{},
 		mustExist:  map[string]bool{},
@@ -118,7 +120,7 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 		last:       map[int][]container{},
 		off:        map[int]bool{},
 	}
-	for i := range hosts {
+	for i := range is {
 		h := w.lab.Host(fmt.Sprint("host", i+1))
 		h.Daemon("--debug")
 		h.MustMinictl("load", "-q", "-i", filepath.Join(o.images, "busybox.tar"))
@@ -129,7 +131,7 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 		return nil, err
 	}
 
-	for i := 1; i < hosts; i++ {
+	for i := 1; i < len(is); i++ {
 		if err := w.join(ctx, i, 0); err != nil {
 			return nil, err
 		}
@@ -150,7 +152,7 @@ func newWorld(ctx context.Context, tb lab.TB, o options, hosts int, log func(str
 
 func (w *world) join(ctx context.Context, host, via int) error {
 	var t struct{ Token string }
-	if err := w.daemons[via].call(ctx, "GET", "/cluster/token", nil, &t); err != nil {
+	if err := w.daemons[via].call(ctx, "GET", "/cluster/token?role="+w.roles.of(host), nil, &t); err != nil {
 		return fmt.Errorf("token of host%d: %w", via+1, err)
 	}
 	err := w.daemons[host].call(ctx, "POST", "/cluster/join", map[string]string{"Token": t.Token, "Remote": w.hosts[via].Addr().String()}, nil)
@@ -160,7 +162,7 @@ func (w *world) join(ctx context.Context, host, via int) error {
 	return nil
 }
 
-// episode runs the rounds, heals and checks the cluster, and applies the membership change.
+// episode runs the rounds, heals and checks the cluster, and applies the changes of membership and role.
 func (w *world) episode(ctx context.Context, e episode) {
 	w.recovered = false
 	for _, r := range e.rounds {
@@ -174,8 +176,15 @@ func (w *world) episode(ctx context.Context, e episode) {
 
 	w.settle(ctx)
 	if e.membership != nil && len(w.violations) == 0 {
-		w.log(e.membership.String())
-		w.member(ctx, *e.membership)
+		s := w.roles.fit(*e.membership)
+		w.log(s.String())
+		w.member(ctx, s)
+		w.settle(ctx)
+	}
+
+	if e.role != nil && len(w.violations) == 0 {
+		w.log(e.role.String())
+		w.changeRole(ctx, *e.role)
 		w.settle(ctx)
 	}
 }
@@ -366,7 +375,7 @@ func (w *world) finish(ctx context.Context) {
 	w.tearDownServices(ctx)
 	for n := range networks {
 		err := w.eventually(ctx, w.patience, func() error {
-			err := w.daemons[0].call(ctx, "DELETE", "/networks/"+netName(n), nil, nil)
+			err := w.daemons[w.roles.manager(0)].call(ctx, "DELETE", "/networks/"+netName(n), nil, nil)
 			if codeOf(err) == http.StatusNotFound {
 				return nil
 			}
