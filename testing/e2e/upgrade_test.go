@@ -22,6 +22,11 @@ const oldEnv = "MINICTL_OLD_BIN"
 // It has a build tag because it needs an older release, which make test-upgrade FROM=<commit> builds.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
+	t.Run("roles", func(t *testing.T) {
+		t.Parallel()
+		upgradeRoles(t)
+	})
+
 	for _, c := range []struct {
 		name  string
 		order func(leader int) []int
@@ -77,7 +82,8 @@ type upgrade struct {
 	db         *database // nil if the older release has no services
 }
 
-func newUpgrade(t *testing.T) *upgrade {
+// newReleases returns an upgrade without hosts. New ones run the older release.
+func newReleases(t *testing.T) *upgrade {
 	t.Helper()
 	was := os.Getenv(oldEnv)
 	if was == "" {
@@ -101,6 +107,12 @@ func newUpgrade(t *testing.T) *upgrade {
 	}
 
 	w.l.Use(w.old)
+	return w
+}
+
+func newUpgrade(t *testing.T) *upgrade {
+	t.Helper()
+	w := newReleases(t)
 	for _, name := range []string{"host1", "host2", "host3"} {
 		w.hosts = append(w.hosts, start(t, w.l, name))
 	}
