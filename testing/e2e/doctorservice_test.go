@@ -54,4 +54,42 @@ func TestDoctorServices(t *testing.T) {
 
 	createReplicas(t, h1, "--name late -p 8090:80 --constraint node.hostname==host1", "httpd -f")
 	awaitPrinted(l, h1, "doctor late", `(?s)failed: port-closed.*not open on host2`)
+
+	worker := start(t, l, "host4")
+	joinWorker(t, h1, worker)
+	doctorWithWorker(t, l, h1, worker)
+}
+
+// doctorWithWorker checks that a manager's doctor covers a worker, and that the worker's own covers its affairs and no more.
+func doctorWithWorker(t *testing.T, l *lab.Lab, manager, worker *lab.Host) {
+	manager.MustMinictl("service", "rm", "late", "none")
+	worker.MustMinictl(strings.Fields("run -d --name guest --network shop busybox sleep 6000")...)
+	createReplicas(t, manager, "--name edge --network shop --constraint node.hostname==host4", "httpd -f")
+
+	for _, c := range []struct {
+		host       *lab.Host
+		args, want string
+	}{
+		{manager, "doctor", `(?s)host3 - host4 +ok.*forwarded ports +ok.*Nothing is wrong`},
+		{manager, "doctor guest web:80", `(?s)from guest to web:80 +ok.*Nothing is wrong`},
+		{manager, "doctor client edge:81", `Nothing in edge\S+ listens on port 81; it listens on 80`},
+		{manager, "doctor web:8080", `(?s)to host4:8080 +ok.*Nothing is wrong`},
+		{manager, "cluster ps", `guest +host4`},
+
+		{worker, "doctor", `^(host\d - host4 +ok.*\n){3}other hosts +skipped: .*run minictl doctor on host1\n\nNo problem`},
+		{worker, "doctor guest client", `(?s)from host4 to host2 +ok.*from guest to client +ok.*Nothing is wrong`},
+		{worker, "doctor edge www:80", `(?s)from edge to web\.1\.\w+ +ok.*from edge to www:80 +ok.*Nothing is wrong`},
+		{worker, "doctor guest web:81", `(?s)refuses connections to port 81.*same command on host1`},
+		{worker, "doctor web:8080", `(?s)from host4 to host1:8080 +ok.*Nothing is wrong`},
+		{worker, "doctor client web", `(?s)client does not run on this host.*Type on host1:\s+minictl doctor client web`},
+		{worker, "cluster status", `shown on the managers: host1, host2, host3`},
+	} {
+		awaitPrinted(l, c.host, c.args, c.want)
+	}
+
+	page := fetch(t, worker, "http://127.0.0.1:7947/")
+	if !strings.Contains(page, "guest") || strings.Contains(page, "client") || strings.Contains(page, "<h2>Services") {
+		t.Errorf("the worker's page should show its own containers and nothing else:\n%s", page)
+	}
+	wantMatch(t, "the manager's page", fetch(t, manager, "http://127.0.0.1:7947/"), `<td>host4</td>\n.*\n<td class="tight">worker<`)
 }
