@@ -1,6 +1,7 @@
 package orchestrate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,6 +135,25 @@ func TestFollowsItsData(t *testing.T) {
 	w.node(2).ID = "n9" // it has left and joined again
 	w.run(10 * time.Second)
 	wantLive(t, w, "db", "1:n9:v1:running")
+}
+
+func TestAWorkerRevivesNoTaskOfAReplicaThatLeft(t *testing.T) {
+	w := database(t)
+	w.node(2).Worker = true
+	all := w.sorted()
+	old := *all[slices.IndexFunc(all, func(task *object.Task) bool { return task.Name == "db" })]
+
+	w.move("data", w.node(2), w.node(3))
+	w.run(10 * time.Second)
+
+	old.Desired, old.Status.Container = swarm.TaskStateShutdown, "" // and it says that the task runs
+	w.tasks[old.ID], w.full = &old, "n2"
+	w.update("db", image("v2"))
+	w.run(30 * time.Second)
+
+	if !slices.ContainsFunc(w.sorted(), func(task *object.Task) bool { return isImage("v2")(task) && running(task) }) {
+		t.Errorf("the update waits:\n%s", w)
+	}
 }
 
 func TestUserChooses(t *testing.T) {

@@ -30,11 +30,27 @@ func (p *plan) predecessor(s *object.Service, t *object.Task) *object.Task {
 		if o == t || sibling || o.Ended() || !released(o) {
 			continue
 		}
-		if sole && p.writesBeside(s, t, o) || !sole && p.stopsBefore(s, t, o) {
+		if sole && p.writesBeside(s, t, o) && !p.outlived(t, o) || !sole && p.stopsBefore(s, t, o) {
 			return o
 		}
 	}
 	return nil
+}
+
+// outlived reports whether o is a worker's task, and its replica has been allowed to start on another host since. If o runs again,
+// that is only the worker's word, which must not hold up t.
+func (p *plan) outlived(t, o *object.Task) bool {
+	if !p.nodes[o.Node].Worker || o.Node == t.Node || o.Wanted() || o.Slot == 0 {
+		return false
+	}
+
+	for _, later := range p.tasks {
+		cleared := later.SoleWriter && !later.Gated && later.Node != "" && later.Node != o.Node
+		if cleared && later.Service == o.Service && later.Slot == o.Slot && object.Older(o, later) < 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func sameSlot(s *object.Service, t, o *object.Task) bool {
