@@ -46,7 +46,7 @@ func plan(sp spec) *layout {
 		bridges = l.planBridges(table, sp)
 	}
 	if sp.guard.port != 0 {
-		l.planGuard(table, sp.guard, bridges)
+		l.planGuard(table, sp.guard, sp.barred, bridges)
 	}
 	return l
 }
@@ -228,7 +228,7 @@ func leaveRules(ifs interfaces, nats []nat) [][]expr.Any {
 //
 // Tunnel traffic between members is untracked. Replies never use the reversed port pair, so tracking would add a
 // useless entry per inner connection and a lookup per packet.
-func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
+func (l *layout) planGuard(t *nftables.Table, g guard, barred []Tunnel, bridges *nftables.Set) {
 	var rules, leaving, sent, received [][]expr.Any
 	if bridges != nil {
 		rules = append(rules, rule(udpTo(g.port), iifIn(bridges), dropFor(dropContainerTunnel)))
@@ -238,6 +238,7 @@ func (l *layout) planGuard(t *nftables.Table, g guard, bridges *nftables.Set) {
 		s := &nftables.Set{Table: t, Name: "members" + f.Suffix, KeyType: f.AddrType}
 		l.set(s, addressElements(f, g.members))
 		rules = append(rules, rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Src, reg1), notIn(s)}, dropFor(dropNonMember)))
+		rules = append(rules, l.barredRules(t, f, g.port, barred)...)
 		if bridges != nil {
 			leaving = append(leaving,
 				rule(f.Match(), udpTo(g.port), []expr.Any{f.Load(f.Dst, reg1), in(s)}, iifIn(bridges), dropFor(dropContainerTunnel)))

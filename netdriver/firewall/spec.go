@@ -64,6 +64,7 @@ type spec struct {
 	bridges map[string]Bridge
 	ports   map[string][]Port // by owner
 	guard   guard
+	barred  []Tunnel
 	mesh    Mesh
 	quota   quota
 }
@@ -75,7 +76,7 @@ type guard struct {
 }
 
 func (sp spec) clone() spec {
-	next := spec{bridges: maps.Clone(sp.bridges), ports: maps.Clone(sp.ports), guard: sp.guard, mesh: sp.mesh, quota: sp.quota}
+	next := spec{bridges: maps.Clone(sp.bridges), ports: maps.Clone(sp.ports), guard: sp.guard, barred: sp.barred, mesh: sp.mesh, quota: sp.quota}
 	if next.bridges == nil {
 		next.bridges = map[string]Bridge{}
 	}
@@ -90,6 +91,7 @@ func (sp spec) empty() bool { return len(sp.bridges) == 0 && sp.guard.port == 0 
 func (sp spec) equal(o spec) bool {
 	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
 		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
+		slices.Equal(sp.barred, o.barred) &&
 		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }
 
