@@ -33,10 +33,11 @@ func (h *host) counts() error {
 // observe collects the facts that a daemon would, while it has a leader.
 func (h *host) observe(ctx context.Context, networks map[string]bool) (tally.Facts, error) {
 	f := tally.Facts{
-		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Routed: map[string]bool{}, Networks: networks,
+		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Networks: networks,
+		Routed: map[tally.Container]bool{},
 	}
 	for _, r := range h.cluster.Endpoints.Records(shop) {
-		f.Routed[r.Container] = r.Alive && r.Service != nil
+		f.Routed[tally.Container{Node: string(r.Owner), ID: r.Container}] = r.Alive && r.Service != nil
 	}
 
 	nodes, err := h.nodes(ctx)

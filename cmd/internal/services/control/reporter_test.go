@@ -15,7 +15,7 @@ import (
 func reporter(c *Control) Reporter {
 	return Reporter{c, func(_ context.Context, networks map[string]bool) (tally.Facts, error) {
 		nodes := map[string]swarm.Node{"node1": {}, "other": {}, "dead": {Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}
-		return tally.Facts{Self: "self", Nodes: nodes, Networks: networks, Routed: map[string]bool{"c1": true}}, nil
+		return tally.Facts{Self: "self", Nodes: nodes, Networks: networks, Routed: map[tally.Container]bool{{Node: "node1", ID: "c1"}: true}}, nil
 	}}
 }
 

@@ -15,7 +15,7 @@ import (
 // facts returns a cluster whose hosts are named after their state.
 func facts() Facts {
 	f := Facts{
-		Now: time.Unix(1e6, 0), Self: "self", Nodes: map[string]swarm.Node{}, Routed: map[string]bool{}, Networks: map[string]bool{"n": true},
+		Now: time.Unix(1e6, 0), Self: "self", Nodes: map[string]swarm.Node{}, Routed: map[Container]bool{}, Networks: map[string]bool{"n": true},
 	}
 	add := func(name string, state swarm.NodeState, availability swarm.NodeAvailability) {
 		n := swarm.Node{ID: name}
@@ -43,7 +43,7 @@ func parse(f Facts, text string) (tasks []*object.Task) {
 		for _, trait := range w[4:] {
 			switch trait {
 			case "routed":
-				f.Routed[id] = true
+				f.Routed[containerOf(t)] = true
 			case "overlay":
 				t.Status.Networks = []object.Attached{{Network: "n", Addresses: []string{"10.0.0.2/24"}}}
 			case "unhealthy":

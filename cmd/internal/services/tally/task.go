@@ -24,20 +24,25 @@ type Facts struct {
 	// Leaderless is set while this host has no leader, so that its copy of the store may be stale.
 	Leaderless bool
 
-	// Routed holds the IDs of the containers that receive their service's connections. It covers this host's containers,
+	// Routed holds the containers that receive their service's connections. It covers this host's containers,
 	// and those on Networks.
-	Routed   map[string]bool
+	Routed   map[Container]bool
 	Networks map[string]bool // IDs of the cluster-wide networks
 	// Announced returns a container's present addresses on one of Networks.
-	Announced func(networkID, containerID string) []netip.Prefix
+	Announced func(networkID string, c Container) []netip.Prefix
 }
+
+// Container identifies a container. The ID alone would let one host speak for another's.
+type Container struct{ Node, ID string }
+
+func containerOf(t *object.Task) Container { return Container{Node: t.Node, ID: t.Status.Container} }
 
 // Serves reports whether a task does its service's work.
 func (f Facts) Serves(t *object.Task) bool {
 	switch {
 	case f.hostDown(t):
 		return false
-	case f.Leaderless && f.Routed[t.Status.Container]: // its host may have started it since the last report
+	case f.Leaderless && f.Routed[containerOf(t)]: // its host may have started it since the last report
 		return true
 	case t.State() != swarm.TaskStateRunning, t.Status.Down != "", f.unrouted(t):
 		return false
@@ -63,8 +68,8 @@ func (f Facts) Outage(t *object.Task) string {
 // Addresses returns where a task is reached on one of its networks. A container that was restarted without a leader may
 // have new addresses, which its host cannot store.
 func (f Facts) Addresses(t *object.Task, on object.Attached) []netip.Prefix {
-	if f.Leaderless && f.Routed[t.Status.Container] {
-		if present := f.Announced(on.Network, t.Status.Container); len(present) > 0 {
+	if f.Leaderless && f.Routed[containerOf(t)] {
+		if present := f.Announced(on.Network, containerOf(t)); len(present) > 0 {
 			return present
 		}
 	}
@@ -99,7 +104,7 @@ func (f Facts) unrouted(t *object.Task) bool {
 	for _, a := range t.Status.Networks {
 		covered = covered || f.Networks[a.Network] && len(a.Addresses) > 0
 	}
-	return covered && !f.Routed[t.Status.Container]
+	return covered && !f.Routed[containerOf(t)]
 }
 
 // hostName returns a node's name, or its short ID once it has left.

@@ -12,8 +12,8 @@ import (
 func TestAddressesWithoutALeader(t *testing.T) {
 	announced := map[string][]netip.Prefix{"overlay c1": {netip.MustParsePrefix("10.0.0.15/24")}}
 	f := Facts{
-		Leaderless: true, Routed: map[string]bool{"c1": true},
-		Announced: func(network, container string) []netip.Prefix { return announced[network+" "+container] },
+		Leaderless: true, Routed: map[Container]bool{{ID: "c1"}: true},
+		Announced: func(network string, c Container) []netip.Prefix { return announced[network+" "+c.ID] },
 	}
 
 	restarted := &object.Task{Status: object.Status{Container: "c1"}}
@@ -22,5 +22,14 @@ func TestAddressesWithoutALeader(t *testing.T) {
 		if got := fmt.Sprint(f.Addresses(restarted, stored)); got != want {
 			t.Errorf("on the %s: %s, want %s", network, got, want)
 		}
+	}
+}
+
+func TestHostSpeaksOnlyForItsOwnTasks(t *testing.T) {
+	f := facts()
+	f.Leaderless, f.Routed[Container{Node: "paused", ID: "0"}] = true, true
+
+	if task := parse(f, "1 up running running overlay")[0]; f.Serves(task) {
+		t.Error("a task serves because another host announces its container")
 	}
 }

@@ -3,23 +3,25 @@ package backends
 import (
 	"iter"
 	"net/netip"
+
+	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
-// Routed returns the IDs of the containers that receive their service's connections: all on this host, and the other hosts'
+// Routed returns the containers that receive their service's connections: all on this host, and the other hosts'
 // on the given networks.
-func (bs *Backends) Routed(networks iter.Seq[string]) map[string]bool {
-	routed := map[string]bool{}
+func (bs *Backends) Routed(networks iter.Seq[string]) map[tally.Container]bool {
+	self := bs.cfg.Cluster.Self().ID
+	routed := map[tally.Container]bool{}
 	for _, c := range bs.cfg.Containers.All() {
 		if c.Status().Serves != nil {
-			routed[c.ID] = true
+			routed[tally.Container{Node: string(self), ID: c.ID}] = true
 		}
 	}
 
-	self := bs.cfg.Cluster.Self().ID
 	for id := range networks {
 		for _, r := range bs.cfg.Records.Records(id) {
 			if r.Service != nil && r.Alive && r.Owner != self {
-				routed[r.Container] = true
+				routed[tally.Container{Node: string(r.Owner), ID: r.Container}] = true
 			}
 		}
 	}
@@ -27,9 +29,9 @@ func (bs *Backends) Routed(networks iter.Seq[string]) map[string]bool {
 }
 
 // Announced returns the addresses that a container's host announces for it on a cluster-wide network, if any.
-func (bs *Backends) Announced(networkID, containerID string) []netip.Prefix {
+func (bs *Backends) Announced(networkID string, c tally.Container) []netip.Prefix {
 	for _, r := range bs.cfg.Records.Records(networkID) {
-		if r.Container == containerID {
+		if string(r.Owner) == c.Node && r.Container == c.ID {
 			return r.Addresses()
 		}
 	}
