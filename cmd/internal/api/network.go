@@ -16,3 +16,15 @@ type NetworkInspect struct {
 	// VNI is an overlay's VXLAN identifier (RFC 7348).
 	VNI uint32 `json:"VNI,omitempty"`
 }
+
+// NetworkUpdateRequest is the body of POST /networks/{id}/update.
+type NetworkUpdateRequest struct {
+	// Workers says whether workers may attach containers other than tasks.
+	Workers *bool `json:"Workers,omitempty"`
+}
+
+// NetworkUpdateResponse is the answer to a NetworkUpdateRequest.
+type NetworkUpdateResponse struct {
+	// CutOff lists the workers' containers that have lost the network, as "NAME on HOST".
+	CutOff []string `json:"CutOff,omitempty"`
+}

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"maps"
 
 	"github.com/minictl/minictl/cluster"
@@ -32,9 +33,11 @@ func (d *daemon) handlers() cluster.Handlers {
 	maps.Copy(streams, d.survey.Streams())
 
 	return cluster.Handlers{
-		Streams:   streams,
-		Yield:     d.host.Leases.Yield,
-		OnRecords: d.host.DataPath.RecordsChanged,
+		Streams: streams,
+		Yield:   d.host.Leases.Yield,
+		OnRecords: func(ctx context.Context, networks []string) error {
+			return d.host.RecordsChanged(ctx, cluster.Caller(ctx), networks)
+		},
 		OnMembers: func() {
 			d.members.Send()
 			d.seen.Send()

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
@@ -30,6 +31,17 @@ func (h *Host) buildRecords() (err error) {
 	h.Quorum = quorum.New(h.log("quorum"), cfg.View, cfg.Replica)
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, Replica: cfg.Replica, Explain: h.Quorum.Explain})
 	h.Directory = &directory.Directory{}
+
+	h.Vet = vet.New(vet.Config{
+		Log:      h.log("vet"),
+		Cluster:  cfg.View,
+		Records:  cfg.Records,
+		Store:    cfg.Replica.Store(),
+		Takeover: cfg.Partitions,
+		Firewall: cfg.Firewall,
+		CatchUp:  h.Catalog.Refresh,
+	})
+	cfg.Records = vettedRecords{cfg.Records, h.Vet} // no other package sees a worker's unchecked word
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),
@@ -66,6 +78,7 @@ func (h *Host) buildNetworks() {
 		Records:    cfg.Records,
 		Store:      cfg.Replica.Store(),
 		Recovery:   cfg.Partitions,
+		CutOff:     h.Vet.CutOff,
 		Drivers:    cfg.Drivers,
 		Overlay:    cfg.Overlay,
 		Plugins:    cfg.Plugins,
@@ -155,6 +168,7 @@ func (h *Host) buildEndpoints() {
 		Backends:   h.Backends,
 		Sandboxes:  cfg.Sandboxes,
 		Balancer:   cfg.Balancer,
+		Admit:      h.Vet.Admit,
 	})
 }
 

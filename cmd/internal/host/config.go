@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
@@ -104,6 +105,7 @@ type (
 	Records interface {
 		discovery.Records
 		announce.Records
+		vet.Records
 	}
 
 	// Partitions is *cluster.Partitions.

@@ -5,6 +5,7 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
+	"github.com/minictl/minictl/cmd/internal/host/network/vet"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -38,6 +40,7 @@ type Host struct {
 	Quorum     *quorum.Quorum
 	Catalog    *catalog.Catalog
 	Directory  *directory.Directory
+	Vet        *vet.Vet
 	Leases     *leases.Leases
 	Networks   *networks.Networks
 	Ports      *ports.Ports
@@ -101,6 +104,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)
+	h.background.Loop(func(ctx context.Context) { h.Vet.Run(ctx, h.DataPath.RecordsChanged) })
 	h.background.Loop(func(ctx context.Context) {
 		h.Directory.Follow(ctx, h.log("directory"), h.cfg.Replica.Store(), h.Backends.UpdateNetworks)
 	})
@@ -123,7 +127,7 @@ func (h *Host) load(ctx context.Context) error {
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
 
 	// Before the containers are known: their rules for services must not be rewritten before they are adopted.
-	if err := h.DataPath.Apply(ctx); err != nil {
+	if err := errors.Join(h.DataPath.Apply(ctx), h.Vet.Bar(ctx)); err != nil {
 		return err
 	}
 
@@ -167,6 +171,7 @@ func (h *Host) RunWitness(ctx context.Context, req api.ClusterJoinRequest) error
 // MembersChanged is called when a member has joined, left or failed. With an external store that can be this host itself.
 func (h *Host) MembersChanged() {
 	h.Names.MembersChanged()
+	h.Vet.MembersChanged()
 	h.Leases.Wake()
 	h.Members.Changed()
 	h.Ingress.MembersChanged()

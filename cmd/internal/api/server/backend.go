@@ -64,6 +64,7 @@ type NetworkBackend interface {
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 	NetworkInspect(ctx context.Context, ref, scope string, verbose bool) (api.NetworkInspect, error)
 	NetworkCreate(ctx context.Context, req network.CreateRequest) (network.CreateResponse, error)
+	NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (api.NetworkUpdateResponse, error)
 	NetworkRemove(ctx context.Context, ref string) error
 	NetworkConnect(ctx context.Context, ref string, req network.ConnectRequest) error
 	NetworkDisconnect(ctx context.Context, ref string, req network.DisconnectRequest) error

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 )
@@ -21,6 +22,7 @@ func (s *server) networkRoutes() []route {
 		{"DELETE", "/networks/{id}", s.networkRemove},
 		{"POST", "/networks/{id}/connect", s.networkConnect},
 		{"POST", "/networks/{id}/disconnect", s.networkDisconnect},
+		{"POST", "/networks/{id}/update", s.networkUpdate},
 	}
 }
 
@@ -73,6 +75,22 @@ func (s *server) networkCreate(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	return writeJSON(w, http.StatusCreated, res)
+}
+
+// networkUpdate is minictl's own: docker cannot change a network.
+func (s *server) networkUpdate(w http.ResponseWriter, c *call) error {
+	var req api.NetworkUpdateRequest
+	if err := c.body(w, &req); err != nil {
+		return err
+	}
+
+	ctx, cancel := c.detached()
+	defer cancel()
+	res, err := s.Network.NetworkUpdate(ctx, c.name, req)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, res)
 }
 
 // networkRemove answers 204; a network in use or predefined is the back end's 403.

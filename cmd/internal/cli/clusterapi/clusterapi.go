@@ -86,6 +86,12 @@ func (c *Client) Rebalance(ctx context.Context, service string) error {
 	return c.do(ctx, http.MethodPost, "/services/"+url.PathEscape(service)+"/rebalance", nil, nil, nil)
 }
 
+// UpdateNetwork closes a network to workers' own containers, or opens it.
+func (c *Client) UpdateNetwork(ctx context.Context, network string, req api.NetworkUpdateRequest) (out api.NetworkUpdateResponse, err error) {
+	err = c.do(ctx, http.MethodPost, "/networks/"+network+"/update", nil, req, &out)
+	return out, err
+}
+
 // Status returns this host's view of the cluster.
 func (c *Client) Status(ctx context.Context) (out api.ClusterStatus, err error) {
 	err = c.do(ctx, http.MethodGet, "/cluster/status", nil, nil, &out)

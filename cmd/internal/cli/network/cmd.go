@@ -21,7 +21,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{Use: "network COMMAND", Short: "Manage networks",
 		Example: "  minictl network create -d overlay ov_net1\n  minictl network ls"}
 	cmd.AddCommand(newCreateCommand(c), newListCommand(c), newInspectCommand(c), newRemoveCommand(c),
-		newConnectCommand(c), newDisconnectCommand(c), newPruneCommand(c))
+		newConnectCommand(c), newDisconnectCommand(c), newPruneCommand(c), newUpdateCommand(c))
 	return cmd
 }
 

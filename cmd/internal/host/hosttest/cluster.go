@@ -27,6 +27,7 @@ type Cluster struct {
 	BeforePublish func()
 
 	NoLeader    bool
+	Outdated    bool   // some host does not know roles
 	InEpoch     string // default "1"
 	Partitioned bool
 	Unmerged    []cluster.Leftover
@@ -44,11 +45,22 @@ func (c *Cluster) Store() store.Store                    { return c.store }
 func (c *Cluster) ExternalStore() string                 { return "" }
 func (c *Cluster) SetMTU(int)                            {}
 func (c *Cluster) CaughtUp(context.Context) error        { return nil }
-func (c *Cluster) Records(string) []cluster.Owned        { return c.Remote }
+func (c *Cluster) Records(string) []cluster.Owned        { return slices.Clone(c.Remote) }
 func (c *Cluster) Own() []cluster.Record                 { return slices.Clone(c.Published) }
 func (c *Cluster) SetRoutes([]netip.Prefix)              {}
 func (c *Cluster) Synced(context.Context) error          { return nil }
 func (c *Cluster) Settled(context.Context, string) error { return nil }
+
+func (c *Cluster) Upgraded() bool { return !c.Outdated }
+
+func (c *Cluster) WorkerNetworks() (networks []string) {
+	for _, r := range c.Remote {
+		if r.Worker && !slices.Contains(networks, r.Network) {
+			networks = append(networks, r.Network)
+		}
+	}
+	return networks
+}
 
 func (c *Cluster) Status() cluster.Status {
 	return cluster.Status{HasLeader: !c.NoLeader, Since: time.Now()}

@@ -30,6 +30,9 @@ func (r *Replica) Cut(t *testing.T) {
 	r.cut = true
 }
 
+// Mend undoes Cut.
+func (r *Replica) Mend() { r.Stale, r.cut = nil, false }
+
 // Range implements store.Store.
 func (r *Replica) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
 	if fresh && r.cut {

@@ -29,6 +29,7 @@ type Cluster interface {
 	ID() string
 	Epoch() string
 	Clustered() bool
+	Upgraded() bool
 	Self() cluster.Node
 	Members() []cluster.Member
 	Status() cluster.Status

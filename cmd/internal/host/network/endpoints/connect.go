@@ -59,6 +59,10 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 		return err
 	}
 
+	if err := e.cfg.Admit(ctx, n, old.Name); err != nil {
+		return err
+	}
+
 	key, connected := e.keyOf(ctx, &old, n)
 	running := c.Status().Running()
 	if connected && running && n.Driver == netdriver.TypeOverlay {

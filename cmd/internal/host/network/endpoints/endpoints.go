@@ -55,6 +55,9 @@ type Config struct {
 	Backends   *backends.Backends
 	Sandboxes  Sandboxes
 	Balancer   Balancer
+
+	// Admit refuses a container, by its name, on a network that is closed to it.
+	Admit func(ctx context.Context, n *catalog.Network, container string) error
 }
 
 // Endpoints manages the endpoints of this host's containers.

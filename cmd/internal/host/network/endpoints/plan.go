@@ -108,6 +108,12 @@ func (e *Endpoints) requested(
 			}
 		}
 
+		if p.have == nil {
+			if err := e.cfg.Admit(ctx, n, spec.Name); err != nil {
+				return nil, err
+			}
+		}
+
 		p.noIPv6 = !p.byPlugin && !n.CNI() && disablesIPv6(spec, p.set)
 		if p.noIPv6 && n.DisableIPv4 {
 			return nil, apierror.Invalid("network %s has only IPv6, which the container disables: leave out the sysctl disable_ipv6", n.Name)

@@ -85,7 +85,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 			held[a], lost = lease{}, true // another host was faster: try the next one
 		case errdefs.IsConflict(err):
 			held = nil
-			if err := l.stillThere(ctx, n); err != nil {
+			if n, err = l.stillThere(ctx, n); err != nil {
 				return a, err
 			}
 		case err != nil:
@@ -134,14 +134,13 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	return err
 }
 
-// stillThere returns an error if a network has been removed.
-func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) error {
+// stillThere returns a network's present record, whose labels may have changed, or an error if it has been removed.
+func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) (*catalog.Network, error) {
 	all, _, err := l.cfg.Networks.Global(ctx, true)
 	if err != nil {
-		return nil // nothing is known
+		return n, nil // nothing is known
 	}
-	_, err = catalog.Pick(all, n.ID)
-	return err
+	return catalog.Pick(all, n.ID)
 }
 
 // mayTake refuses a requested address that is in use.

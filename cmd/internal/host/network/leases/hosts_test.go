@@ -117,7 +117,7 @@ func (c *fakeCluster) Self() cluster.Node             { return c.self }
 func (c *fakeCluster) Members() []cluster.Member      { return c.members }
 func (c *fakeCluster) Records(string) []cluster.Owned { return c.records }
 func (c *fakeCluster) Yield(ctx context.Context, owner cluster.NodeID, t store.Txn) (store.Revision, error) {
-	if err := authz.CheckYield(c.self.ID, t); err != nil {
+	if err := authz.CheckYield(c.self, t); err != nil {
 		return 0, err
 	}
 	return c.yield(ctx, owner, t)

@@ -111,6 +111,9 @@ func (ns *Networks) newNetwork(ctx context.Context, req network.CreateRequest) (
 		return n, n.SetIPAM(req)
 	}
 
+	if err := n.CheckWorkers(); err != nil {
+		return nil, err
+	}
 	if n.Scope, err = ns.findDriver(ctx, n); err != nil {
 		return nil, err
 	}

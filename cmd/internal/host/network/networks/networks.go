@@ -35,6 +35,7 @@ import (
 type Cluster interface {
 	ID() string
 	Clustered() bool
+	Upgraded() bool
 	Self() cluster.Node
 	Members() []cluster.Member
 }
@@ -89,6 +90,8 @@ type Config struct {
 	Overlay Overlay            // nil on a witness
 	Plugins *remote.Plugins    // may be nil
 
+	// CutOff names the containers that closing a network to workers takes off it.
+	CutOff func(networkID string) []string
 	// Routes returns the prefixes that this host routes elsewhere, with its gateways and name servers. Subnets avoid them.
 	Routes func() ([]netip.Prefix, error)
 	// Addresses returns this host's addresses by interface. It may be nil.

@@ -1,0 +1,47 @@
+package network
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+func newUpdateCommand(c *console.Console) *cobra.Command {
+	var workers bool
+	cmd := &cobra.Command{
+		Use:                   "update [OPTIONS] NETWORK",
+		Short:                 "Close an overlay network to workers' own containers, or open it",
+		Example:               "  minictl network update --workers=false ov_net1",
+		Args:                  console.Exactly(1),
+		ValidArgsFunction:     complete.Networks(c),
+		DisableFlagsInUseLine: true,
+	}
+
+	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
+		var req api.NetworkUpdateRequest
+		if cmd.Flags().Changed("workers") {
+			req.Workers = &workers
+		}
+
+		res, err := clusterapi.New(cl).UpdateNetwork(ctx, args[0], req)
+		if err != nil {
+			return err
+		}
+
+		for _, container := range res.CutOff {
+			fmt.Fprintf(c.Err, "WARNING: %s keeps running, but is cut off from the other hosts on this network\n", container)
+		}
+		fmt.Fprintln(c.Out, args[0])
+		return nil
+	})
+
+	cmd.Flags().BoolVar(&workers, "workers", false, "Whether workers may attach their own containers; services' tasks always may")
+	return cmd
+}

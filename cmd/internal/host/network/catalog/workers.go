@@ -1,0 +1,32 @@
+package catalog
+
+import (
+	"strconv"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.
+const LabelWorkers = "io.minictl.workers"
+
+// ClosedToWorkers reports whether the network takes no containers of workers but tasks.
+func (n *Network) ClosedToWorkers() bool {
+	open, err := strconv.ParseBool(n.Labels[LabelWorkers])
+	return err == nil && !open && n.Driver == netdriver.TypeOverlay
+}
+
+// CheckWorkers refuses a value of LabelWorkers that would leave the network open although the user may have meant to close it.
+func (n *Network) CheckWorkers() error {
+	text, said := n.Labels[LabelWorkers]
+	open, err := strconv.ParseBool(text)
+
+	switch {
+	case said && err != nil:
+		return apierror.Invalid("invalid label %s=%s: it must be true or false", LabelWorkers, text)
+	case said && !open && n.Driver != netdriver.TypeOverlay:
+		return apierror.Invalid("only overlay networks can be closed to workers, and %s has the driver %s: leave out the label %s",
+			n.Name, n.Driver, LabelWorkers)
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package networks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/netdriver"
+)
+
+// NetworkUpdate closes an overlay to workers' own containers, or opens it. On return the live hosts know.
+func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (res api.NetworkUpdateResponse, err error) {
+	n, err := ns.cfg.Catalog.Find(ctx, ref)
+	switch {
+	case err != nil:
+		return res, err
+	case n.Global() && ns.cfg.Cluster.Self().IsWorker():
+		return res, apierror.Forbidden("Cannot update a multi-host network from a worker node. Please update the network from a manager node.")
+	case req.Workers == nil:
+		return res, apierror.Invalid("update network %s: nothing to change: give --workers=true or --workers=false", n.Name)
+	case n.Driver != netdriver.TypeOverlay || !n.Global():
+		return res, apierror.Invalid("only overlay networks can be closed to workers, and %s has the driver %s", n.Name, n.Driver)
+	case n.Ingress:
+		return res, apierror.Invalid("network %s takes no containers, and every host needs it for services' ports", n.Name)
+	case !ns.cfg.Cluster.Upgraded():
+		return res, apierror.Conflict("update network %s: some hosts run a release that cannot change a network: "+
+			"upgrade them first; minictl node ls shows the releases", n.Name)
+	}
+
+	ctx, cancel := ns.cfg.Quorum.WithLeader(ctx)
+	defer cancel()
+
+	if err := ns.setLabel(ctx, n, catalog.LabelWorkers, strconv.FormatBool(*req.Workers)); err != nil {
+		return res, err
+	}
+
+	if !*req.Workers {
+		res.CutOff = ns.cfg.CutOff(n.ID)
+	}
+	return res, ns.cfg.Quorum.Synced(ctx)
+}
+
+// setLabel changes one label of a global network.
+func (ns *Networks) setLabel(ctx context.Context, n *catalog.Network, label, value string) error {
+	for range casAttempts {
+		record, there, err := store.Get(ctx, ns.cfg.Store, catalog.KeyNetwork+n.ID, true)
+		if err != nil {
+			return ns.cfg.Quorum.Explain("update network "+n.Name, err)
+		}
+		if !there {
+			return apierror.NotFound("network %s not found", n.Name)
+		}
+
+		// The leader compares all other fields byte by byte.
+		var labelled struct {
+			Labels map[string]string `json:"labels"`
+		}
+		if err := json.Unmarshal(record.Value, &labelled); err != nil {
+			return fmt.Errorf("read %s: %w", record.Key, err)
+		}
+		if labelled.Labels[label] == value {
+			return nil
+		}
+
+		labels := map[string]string{}
+		maps.Copy(labels, labelled.Labels)
+		labels[label], labelled.Labels = value, labels
+
+		changed, err := store.Carry(record.Value, labelled)
+		if err != nil {
+			return err
+		}
+
+		_, err = ns.cfg.Store.Txn(ctx, store.Txn{
+			If: []store.Cond{{Key: record.Key, Rev: record.Rev}}, Then: []store.Op{{Key: record.Key, Value: changed}},
+		})
+		if err == nil {
+			return nil
+		}
+		if !errdefs.IsConflict(err) {
+			return ns.cfg.Quorum.Explain("update network "+n.Name, err)
+		}
+	}
+	return apierror.Unavailable("update network %s: it keeps changing; try again", n.Name)
+}

@@ -1,0 +1,28 @@
+package host
+
+import (
+	"context"
+	"errors"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/host/network/vet"
+)
+
+// vettedRecords are the members' records as this host believes them.
+type vettedRecords struct {
+	rawRecords
+	vet *vet.Vet
+}
+
+// rawRecords gives the embedded field another name than the method.
+type rawRecords = Records
+
+// Records implements Records.
+func (r vettedRecords) Records(network string) []cluster.Owned { return r.vet.Records(network) }
+
+// RecordsChanged is called when other hosts' records on some networks have changed. from is the member that waits until they are
+// in effect, if any.
+func (h *Host) RecordsChanged(ctx context.Context, from cluster.NodeID, networks []string) error {
+	h.Vet.Await(ctx, from, networks)
+	return errors.Join(h.Vet.Bar(ctx), h.DataPath.RecordsChanged(ctx, networks))
+}
