@@ -61,7 +61,7 @@ func (ns *Networks) NetworkCreate(ctx context.Context, req network.CreateRequest
 	return network.CreateResponse{ID: n.ID, Warning: strings.Join(warnings, "; ")}, nil
 }
 
-// checkManager refuses, in docker's words, to let a worker create or remove one of the cluster's networks.
+// checkManager refuses, in docker's words, to let a worker create, change or remove one of the cluster's networks.
 func (ns *Networks) checkManager(verb string, n *catalog.Network) error {
 	if !n.Global() && !n.PerHost() || !ns.cfg.Cluster.Self().IsWorker() {
 		return nil

@@ -19,11 +19,14 @@ import (
 // NetworkUpdate closes an overlay to workers' own containers, or opens it. On return the live hosts know.
 func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (res api.NetworkUpdateResponse, err error) {
 	n, err := ns.cfg.Catalog.Find(ctx, ref)
-	switch {
-	case err != nil:
+	if err != nil {
 		return res, err
-	case n.Global() && ns.cfg.Cluster.Self().IsWorker():
-		return res, apierror.Forbidden("Cannot update a multi-host network from a worker node. Please update the network from a manager node.")
+	}
+	if err := ns.checkManager("update", n); err != nil {
+		return res, err
+	}
+
+	switch {
 	case req.Workers == nil:
 		return res, apierror.Invalid("update network %s: nothing to change: give --workers=true or --workers=false", n.Name)
 	case n.Driver != netdriver.TypeOverlay || !n.Global():
