@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"strings"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -11,6 +12,11 @@ const ratioWorker = 1.1
 
 // worker compares `run` on a worker with the same on a manager that does not lead. Of two managers, the first votes and leads.
 func (b *bench) worker() error {
+	image, err := filepath.Abs("bin/images/busybox.tar")
+	if err != nil {
+		return err
+	}
+
 	l := lab.New(b)
 	defer l.Close()
 
@@ -27,7 +33,7 @@ func (b *bench) worker() error {
 	hosts := []*lab.Host{worker, manager}
 	run := []string{"run", "--rm", "--network", overlay, "busybox", "true"}
 	for _, h := range hosts {
-		h.MustMinictl("load", "-q", "-i", "bin/images/busybox.tar")
+		h.MustMinictl("load", "-q", "-i", image)
 		h.MustMinictl(run...) // the first start unpacks the image
 	}
 
