@@ -148,7 +148,7 @@ func (ms *Membership) askAdmission(
 	switch {
 	case errors.Is(err, transport.ErrForeign):
 		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
-			"or mistyped: run `minictl cluster token` there: %w",
+			"or mistyped: run `minictl cluster token` there, with `--role worker` for a worker: %w",
 			addr, errdefs.ErrPermissionDenied))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fail(fmt.Errorf("the clocks of this host (%s) and of the member at %s are more than a day apart, "+

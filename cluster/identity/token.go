@@ -115,6 +115,7 @@ func (t Token) CheckExpiry(now time.Time) error {
 	if now.Before(t.Expires) {
 		return nil
 	}
-	return fmt.Errorf("this join token expired %s ago (%s): run `minictl cluster token --rotate` on a member for a new one: %w",
+	return fmt.Errorf("this join token expired %s ago (%s): run `minictl cluster token --rotate` on a manager for a new one, "+
+		"with `--role worker` for a worker: %w",
 		now.Sub(t.Expires).Round(time.Second), t.Expires.Format(time.RFC3339), errdefs.ErrFailedPrecondition)
 }

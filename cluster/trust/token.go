@@ -84,7 +84,7 @@ func (m *Manager) CheckToken(ctx context.Context, secret string) (node.Role, err
 	}
 
 	return "", fmt.Errorf("this join token is not valid any more, it has been replaced, or it is mistyped: "+
-		"run `minictl cluster token` on a member for the present one: %w",
+		"run `minictl cluster token` on a manager for the present one, with `--role worker` for a worker: %w",
 		errdefs.ErrPermissionDenied)
 }
 

@@ -45,7 +45,7 @@ func (r *roleWalk) join() {
 	r.wantRoles("host1 Leader", "host2")
 	wantMatch(t, "node ls", r.manager.MustMinictl("node", "ls"), `(?m)host1 .* voter \(leader\) .* Leader\n.*host2 .* worker `)
 	wantMatch(t, "info", r.worker.MustDocker("info"), `Is Manager: false\n.*\n  Manager Addresses:\n   192\.168\.66\.11:7946\n`)
-	wantMatch(t, "status", r.worker.MustMinictl("cluster", "status"), `This host is a worker: commands for the cluster work on host1\.`)
+	wantMatch(t, "status", r.worker.MustMinictl("cluster", "status"), `This host is a worker\. .* the managers: host1\.`)
 }
 
 // wantRoles checks that both clients list these hosts, each with its status as a manager.

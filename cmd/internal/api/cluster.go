@@ -82,7 +82,7 @@ type ClusterNodeStatus struct {
 	Name         string   `json:"Name"`
 	Addr         string   `json:"Addr,omitempty"`
 	DataPathAddr string   `json:"DataPathAddr,omitempty"`
-	Role         string   `json:"Role"` // voter, learner, witness or worker; with an external store: etcd, consul or zk client, or worker
+	Role         string   `json:"Role"` // voter, learner, witness, worker; etcd, consul or zk client; manager if a worker cannot tell
 	NodeRole     NodeRole `json:"NodeRole,omitempty"`
 	Status       string   `json:"Status"` // Ready, Down
 	Leader       bool     `json:"Leader,omitempty"`

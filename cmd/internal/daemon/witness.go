@@ -61,7 +61,7 @@ func WitnessCommand(version string) *cobra.Command {
 			}
 
 			if (join.Remote == "") != (join.Token == "") {
-				return errors.New("--join and --token go together: minictl cluster token, on a member, prints both")
+				return errors.New("--join and --token go together: minictl cluster token, on a manager, prints both")
 			}
 
 			level := new(slog.LevelVar)
@@ -77,8 +77,8 @@ func WitnessCommand(version string) *cobra.Command {
 		cmd.Flags().AddFlag(all.Lookup(name))
 	}
 
-	cmd.Flags().StringVar(&join.Remote, "join", "", "HOST[:PORT] of any member of the cluster")
-	cmd.Flags().StringVar(&join.Token, "token", "", "its join token: minictl cluster token, on a member, prints it")
+	cmd.Flags().StringVar(&join.Remote, "join", "", "HOST[:PORT] of any manager of the cluster")
+	cmd.Flags().StringVar(&join.Token, "token", "", "its join token: minictl cluster token, on a manager, prints it")
 	cmd.Flags().StringVar(&join.AdvertiseAddr, "advertise-addr", "", "address or interface that the others reach this machine by")
 	return cmd
 }
@@ -129,7 +129,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: look.Streams()})
 
 	if join.Remote == "" && !cl.View.Clustered() {
-		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a member, prints both")
+		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a manager, prints both")
 	}
 	if err := h.RunWitness(ctx, join); err != nil {
 		return err

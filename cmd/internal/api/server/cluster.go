@@ -58,7 +58,7 @@ func (s *server) clusterJoin(w http.ResponseWriter, c *call) error {
 		return err
 	}
 	if req.Token == "" || req.Remote == "" {
-		return apierror.Invalid("join cluster: token and address of a member are needed; \"minictl cluster token\" on a member prints both")
+		return apierror.Invalid("join cluster: token and address of a member are needed; \"minictl cluster token\" on a manager prints both")
 	}
 	ctx, cancel := c.detached()
 	defer cancel()

@@ -152,7 +152,7 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, args []string) error {
 			req.Remote = args[0]
 			if req.Token == "" {
-				return fmt.Errorf("--token is missing: run 'minictl cluster token' on a host of the cluster for the whole line")
+				return fmt.Errorf("--token is missing: run 'minictl cluster token' on a manager for the whole line")
 			}
 			return runJoin(ctx, cl, c.Out, req)
 		}),

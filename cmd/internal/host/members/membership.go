@@ -72,10 +72,10 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 // ClusterJoin makes this host a member of another host's cluster.
 func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) (r api.ClusterJoinResponse, err error) {
 	if req.Token == "" {
-		return r, apierror.Invalid("no join token given: minictl cluster token, on a member, prints the whole command")
+		return r, apierror.Invalid("no join token given: minictl cluster token, on a manager, prints the whole command")
 	}
 	if req.Remote == "" {
-		return r, apierror.Invalid("no member's address given: minictl cluster token, on a member, prints the whole command")
+		return r, apierror.Invalid("no member's address given: minictl cluster token, on a manager, prints the whole command")
 	}
 
 	address, err := advertise.WithListen(req.AdvertiseAddr, req.ListenAddr, advertise.AddressTo(req.Remote))

@@ -38,8 +38,13 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	}
 
 	specs, _ := cluster.NodeSpecs(ctx, ms.cfg.Replica.Store()) // the status is needed most when the store fails
+	votes := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter })
 	for _, m := range v.Members {
-		s.Nodes = append(s.Nodes, nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags))
+		n := nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags)
+		if v.Self.IsWorker() && !votes && !m.Witness { // there is an external store, or no manager has answered yet
+			n.Role, n.Behind = string(n.NodeRole), nil
+		}
+		s.Nodes = append(s.Nodes, n)
 	}
 
 	s.Summary = v.Summary()

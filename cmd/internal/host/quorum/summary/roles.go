@@ -17,11 +17,11 @@ func (v View) workers() []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.IsWorker() })
 }
 
-// Roles tells a worker where the managers are. On other hosts it names those that have keys which their role does not call for.
-// exposed are the hosts that were demoted since the CA was last replaced.
+// Roles names the hosts that have keys which their role does not call for. exposed are those that were demoted since the CA was
+// last replaced.
 func (v View) Roles(exposed []string) (out []string) {
-	if v.Self.IsWorker() {
-		return []string{"This host is a worker: commands for the cluster work on " + strings.Join(Names(Managers(v.Members)), " or ") + "."}
+	if v.Self.IsWorker() { // it can do nothing about them
+		return nil
 	}
 
 	known := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter }) // a role may follow from the vote

@@ -36,7 +36,7 @@ func TestSummaryWithWorkers(t *testing.T) {
 		{"m", "v m w", true, "minictl cluster recover is run here.", "worker but"},
 		{"m", "v m w", true, "A third manager (minictl node promote), or minictl witness", "third machine"},
 		{"w", "v m w", true, "minictl cluster recover is run on m. If this host dies, the others go on", "here"},
-		{"w", "v t w", true, "commands for the cluster work on v or t.", "demote"},
+		{"w", "v t w", true, "is run on t.", "demote"},
 		{"v", "v t", true, "t is shown as a worker but still holds the cluster's keys: minictl node demote t ends that", "(1 worker)"},
 
 		{"w", "v! m w", false, "gone for good: minictl cluster recover, on m.", "here."},
@@ -44,7 +44,7 @@ func TestSummaryWithWorkers(t *testing.T) {
 		{"w", "v! w", false, "minictl cluster restore, with a backup", "recover"},
 
 		// With an external store, or after a restart while no manager answers.
-		{"w", "m1 m2 w", true, "3 hosts (1 worker). This host is a worker", "voter"},
+		{"w", "m1 m2 w", true, "3 hosts (1 worker).", "voter"},
 		{"w", "m! w", false, "m (192.0.2.1), which manages this cluster, has not been heard for 1s. Bring it back.", "recover"},
 		{"w", "m1! m2 w", false, "see minictl cluster status on m2.", "recover"},
 	} {
