@@ -76,6 +76,7 @@ func apiRoutes() []apiRoute {
 		{"GET", "/networks/ID", false, []string{"scope"}, netw},
 		{"POST", "/networks/ID/connect", true, nil, netw},
 		{"POST", "/networks/ID/disconnect", true, nil, netw},
+		{"POST", "/networks/ID/update", true, nil, netw},
 		{"DELETE", "/networks/ID", false, nil, ""},
 		{"POST", "/networks/prune?filters={%22label%22:[%22none%22]}", false, nil, ""},
 		{"GET", "/volumes", false, nil, ""},
