@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/local"
@@ -164,7 +167,15 @@ func (ad *admission) checkRole(ctx context.Context, n Node) error {
 	case workers && !n.KnowsRoles():
 		return fmt.Errorf("the minictl on %s does not know workers: upgrade it, and join again: %w", n.Name, errdefs.ErrFailedPrecondition)
 	case n.IsWorker():
-		return errOutdated(nodes)
+		return cmp.Or(errOutdated(nodes), checkText(n))
+	}
+	return nil
+}
+
+func checkText(n Node) error {
+	record, err := json.Marshal(n)
+	if err = cmp.Or(err, authz.CheckText(record)); err != nil {
+		return fmt.Errorf("the record of %s: %w; check its daemon's labels: %w", n.Name, err, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

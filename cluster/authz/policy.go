@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -148,7 +149,7 @@ func (p Policy) allow(r *Request, op store.Op) error {
 	case worker && rule.Worker == nil:
 		return errWorker
 	case worker:
-		return rule.Worker(r, op)
+		return cmp.Or(rule.Worker(r, op), CheckText(op.Value))
 	case rule.Manager == nil:
 		return errors.New("it was fixed when the cluster began")
 	}

@@ -60,12 +60,15 @@ func TestWorkerAllowed(t *testing.T) {
 		want string // empty: allowed
 	}{
 		{"it moves", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.22") }), ""},
+		{"it describes its machine", record(w, func(n *node.Node) { n.CPUs, n.Labels = 999, map[string]string{"disk": "ssd"} }), ""},
 		{"to a manager's address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.1") }), "the address 10.0.0.1 is host1's"},
 		{"its tunnel does", record(w, func(n *node.Node) { n.DataPath = netip.MustParseAddr("::ffff:10.0.0.1") }), "is host1's"},
 		{"it promotes itself", record(w, func(n *node.Node) { n.Role = node.Manager }), "not its own to change"},
 		{"it drops its role", record(w, func(n *node.Node) { n.Role = "" }), "not its own to change"},
 		{"it takes a name that constraints ask for", record(w, func(n *node.Node) { n.Name = "db" }), "not its own to change"},
 		{"it takes an ID", record(w, func(n *node.Node) { n.ID = "a" }), "no record of this node"},
+		{"it clears the operator's screen", record(w, func(n *node.Node) { n.Version = "\x1b[2J" }), "control character"},
+		{"behind a huge number", put("address/n/10.1.0.2", `{"x":1e999,"node":"w","name":"\u009b2J"}`), "control character"},
 		{"an unreadable record", put("node/w", "{"), "no record of this node"},
 		{"another's record", record(a, func(*node.Node) {}), "only updates its own"},
 		{"a new member", record(at(node.Node{ID: "x", Name: "x"}, "10.0.0.9"), func(*node.Node) {}), "only updates its own"},

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,6 +12,32 @@ import (
 func TestFailureTable(t *testing.T) { checkTables(t, "../FAILURES.md", 24) }
 
 func TestNetworkTable(t *testing.T) { checkTables(t, "../NETWORKS.md", 41) }
+
+// TestWorkerTable checks that every claim about a compromised worker names tests that exist.
+func TestWorkerTable(t *testing.T) {
+	text, err := os.ReadFile("../../docs/security.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, table, _ := strings.Cut(string(text), "| | It can | It cannot |\n|---|---|---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	if table == "" {
+		t.Fatal("there is no table")
+	}
+
+	declared := declaredTests(t)
+	for row := range strings.Lines(table) {
+		for _, cell := range strings.Split(row, " | ")[1:] {
+			tests := testName.FindAllString(cell, -1)
+			if len(tests) == 0 || slices.ContainsFunc(tests, func(name string) bool { return !declared[name] }) {
+				t.Errorf("a test is missing: %s", cell)
+			}
+		}
+	}
+}
+
+var testName = regexp.MustCompile(`\b[a-z0-9]+\.Test\w+`)
 
 // checkTables checks that file has want numbered entries (headings or rows), that each has a row, and that every row
 // names existing tests or says "none yet".
@@ -24,7 +51,6 @@ func checkTables(t *testing.T, file string, want int) {
 	var (
 		declared = declaredTests(t)
 		numbered = regexp.MustCompile(`^(\| \d+ .*\|.*\|.*\||## \d+\. )`)
-		testName = regexp.MustCompile(`\b[a-z0-9]+\.Test\w+`)
 		entries  int
 		newEntry bool // a numbered entry has begun, and has no row yet
 	)

@@ -78,8 +78,8 @@ func TestBridgeOptions(t *testing.T) {
 	}
 
 	wantMatch(t, "a routed port", h.MustMinictl("ps", "--filter", "name=^ro$", "--format", "{{.Ports}}"), `(?m)^80/tcp$`)
-	if _, _, code := h.Minictl("exec", "i2", "wget", "-q", "-T", "2", "-O", "-", "http://192.168.99.1/"); code == 0 {
-		t.Error("ICC is off, yet i2 reaches i1")
+	if _, _, code := h.Minictl("exec", "i2", "nc", "-w", "2", "192.168.99.1", "80"); code != 1 {
+		t.Errorf("ICC is off, yet i2's connection to i1 ends with %d", code)
 	}
 
 	for _, c := range []struct{ pattern, option string }{

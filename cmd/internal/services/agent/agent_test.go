@@ -325,7 +325,7 @@ func TestRestartOfTheDaemon(t *testing.T) {
 func TestDoesNotStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		r.broken = fmt.Errorf("no such program: %w", errdefs.ErrInvalidArgument)
+		r.broken = fmt.Errorf("no such\x1bprogram: %w", errdefs.ErrInvalidArgument) // a manager would refuse the escape from a worker
 		r.task(swarm.TaskStateRunning)
 		if st := r.is(swarm.TaskStateFailed, "create "+it, "start "+it); st.Err != "starting container failed: no such program" {
 			t.Errorf("failed: %q", st.Err)
