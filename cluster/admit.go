@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -167,15 +168,16 @@ func (ad *admission) checkRole(ctx context.Context, n Node) error {
 	case workers && !n.KnowsRoles():
 		return fmt.Errorf("the minictl on %s does not know workers: upgrade it, and join again: %w", n.Name, errdefs.ErrFailedPrecondition)
 	case n.IsWorker():
-		return cmp.Or(errOutdated(nodes), checkText(n))
+		return cmp.Or(errOutdated(nodes), checkWorker(n, rpc.Source(ctx), nodes))
 	}
 	return nil
 }
 
-func checkText(n Node) error {
+// checkWorker holds a worker's first record to the rules for its later ones.
+func checkWorker(n Node, from netip.Addr, nodes map[NodeID]Node) error {
 	record, err := json.Marshal(n)
-	if err = cmp.Or(err, authz.CheckText(record)); err != nil {
-		return fmt.Errorf("the record of %s: %w; check its daemon's labels: %w", n.Name, err, errdefs.ErrInvalidArgument)
+	if err = cmp.Or(err, authz.CheckText(record), authz.CheckAddresses(n, from, nodes)); err != nil {
+		return fmt.Errorf("the record of %s: %w: %w", n.Name, err, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }
@@ -265,12 +267,13 @@ func (ad *admission) serveRejoin(ctx context.Context, r rejoinRequest) (admitRep
 		return admitReply{}, fmt.Errorf("node %s has nothing to join again: %w", peer, errdefs.ErrFailedPrecondition)
 	}
 
-	var left []string
-	if !ad.local.IsWorker(peer) { // a worker must not decide which partitions are abandoned
-		left = append(r.Fence.Past, r.Fence.Epoch)
+	var past []string
+	var err error
+	if ad.local.IsWorker(peer) {
+		err = ad.ledger.ReadmitWorker(ctx, peer)
+	} else {
+		past, err = ad.ledger.Readmit(ctx, peer, append(r.Fence.Past, r.Fence.Epoch))
 	}
-
-	past, err := ad.ledger.Readmit(ctx, peer, left)
 	if err != nil {
 		return admitReply{}, fmt.Errorf("let node %s join again: %w", ad.local.NameOf(peer), err)
 	}

@@ -291,3 +291,50 @@ func TestFeedIsForTheCaller(t *testing.T) {
 		}
 	})
 }
+
+// TestWorkerRejoinsFromNowhere: hosts are lenient while they recover from a takeover, so a worker must not make them think so.
+func TestWorkerRejoinsFromNowhere(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := managers(t, 1)[0]
+		w := newWorker(t, "w", a)
+
+		_, err := call(t, w, a, callRejoin, rejoinRequest{transport.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, true})
+		if err != nil || has(t, a, keyspace.Takeover, true) || has(t, a, keyspace.Epochs, true) {
+			t.Errorf("the cluster has recorded a takeover, or: %v", err)
+		}
+	})
+}
+
+func TestWorkerInflatesRecords(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := managers(t, 1)[0]
+		w := newWorker(t, "w", a)
+		owner := string(w.id())
+
+		send := func(counter uint64, put Record, del ...string) error {
+			u := records.Update{Owner: owner, Version: records.Version{Incarnation: 1 << 61, Counter: counter}, Full: counter == 0, Put: []Record{put}, Del: del}
+			if !u.Full {
+				u.Base = records.Version{Incarnation: 1 << 61, Counter: counter - 1}
+			}
+
+			_, err := call(t, w, a, "records", u)
+			return err
+		}
+		big := func(id string) Record {
+			r := record(id, "n1", 3)
+			r.Name = strings.Repeat("x", 9<<20)
+			return r
+		}
+
+		if err := errors.Join(send(0, big("a")), send(1, big("b"), "a")); err != nil {
+			t.Fatal(err)
+		}
+		if err := send(2, big("c")); !errdefs.IsInvalidArgument(err) {
+			t.Errorf("18 MiB of records: %v", err)
+		}
+
+		if answer, err := call(t, w, a, "snapshots", map[string][]string{"owners": {owner, owner}}); err != nil || len(answer) > 10<<20 {
+			t.Errorf("one owner named twice brings %d bytes: %v", len(answer), err)
+		}
+	})
+}

@@ -56,10 +56,10 @@ func (or *ownRole) follow(ctx context.Context) {
 	})
 }
 
-// settled reports whether the backend fits the role.
+// settled reports whether the backend fits the role, and a worker has nothing left of a manager's.
 func (or *ownRole) settled() bool {
 	st := or.local.State()
-	return !st.Clustered || st.Leaving || st.Feed == st.Self.IsWorker()
+	return !st.Clustered || st.Leaving || st.Feed == st.Self.IsWorker() && !(st.Feed && or.replica.HasManagersFiles())
 }
 
 // takeUp switches the backend if it does not fit the role.
@@ -89,6 +89,10 @@ func (or *ownRole) takeUp(ctx context.Context) error {
 }
 
 func (or *ownRole) becomeWorker(ctx context.Context) error {
+	if or.local.State().Feed { // a promotion was cut short, or erasing failed
+		return errors.Join(or.replica.Erase(), or.ring.Forget())
+	}
+
 	have := max(or.replica.Backend().AppliedIndex(), uint64(or.local.State().NodesRev))
 	err := or.replica.Switch(ctx, true, func(b replica.Backend) error { return b.WaitApplied(ctx, have) })
 	if !or.local.State().Feed {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -289,5 +290,30 @@ func TestWorkersWaitForTheUpgrade(t *testing.T) {
 		if err := w.Membership.Join(t.Context(), w.options(a.token(t), a)); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("an older release joins a cluster with workers: %v", err)
 		}
+	})
+}
+
+// TestDemotionAfterHalfAPromotion: the host crashed with a manager's files, but before it had switched to them.
+func TestDemotionAfterHalfAPromotion(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := managers(t, 1)[0]
+		w := newWorker(t, "w", a)
+		seal(t, a, "x")
+		setRole(t, a, w, Manager)
+		secrets := managersOnly(t, a)
+
+		w.close(t)
+		dir := statedir.Dir(w.cfg.Dir)
+		st, err := dir.Load()
+		if st.Feed = true; err != nil || dir.Save(st) != nil {
+			t.Fatal("cannot edit cluster.json: ", err)
+		}
+
+		if _, err := a.Roles.Set(t.Context(), w.id(), Worker); err != nil {
+			t.Fatal(err)
+		}
+
+		w.open(t)
+		eventually(t, "the keys are gone", func() bool { return onDisk(t, w, secrets) == nil })
 	})
 }

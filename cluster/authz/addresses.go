@@ -148,8 +148,12 @@ func CheckYield(asker node.Node, t store.Txn) error {
 		return err == nil && strings.HasPrefix(op.Key, keyspace.AddressPrefix) && named(op.Key) && (now.Node == asker.ID || forService)
 	}
 
+	if i := slices.IndexFunc(t.If, func(c store.Cond) bool { return Base().hides(asker, c.Key) }); i >= 0 {
+		return fmt.Errorf("node %s may not read %q: %w", asker.ID, t.If[i].Key, errdefs.ErrPermissionDenied)
+	}
+
 	for _, op := range t.Then {
-		if op.Delete || op.Prefix || !allowed(op) {
+		if op.Delete || op.Prefix || !allowed(op) || CheckText(op.Value) != nil {
 			return fmt.Errorf("node %s may not ask another member to change %q: %w", asker.ID, op.Key, errdefs.ErrPermissionDenied)
 		}
 	}

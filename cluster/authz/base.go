@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"reflect"
 	"slices"
 
 	"github.com/minictl/minictl/cluster/keyspace"
@@ -93,16 +92,4 @@ func workerSettles(r *Request, op store.Op) error {
 		return nil
 	}
 	return errors.New("a worker only reports that it has settled")
-}
-
-// sameExcept reports whether two JSON objects differ in nothing but one field.
-func sameExcept(field string, a, b []byte) bool {
-	var was, is map[string]json.RawMessage
-	if json.Unmarshal(a, &was) != nil || json.Unmarshal(b, &is) != nil {
-		return false
-	}
-
-	delete(was, field)
-	delete(is, field)
-	return reflect.DeepEqual(was, is)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -23,7 +24,8 @@ type Leader interface {
 type Guard struct {
 	Policy Policy
 	Store  Leader
-	Alive  map[node.ID]node.Node // see Request
+	From   netip.Addr // see Request
+	Nodes  map[node.ID]node.Node
 	Active map[node.ID]bool
 	// Refused is called for each transaction that the rules forbid.
 	Refused func(caller node.ID, err error)
@@ -39,18 +41,20 @@ func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revi
 		}
 
 		seen := []store.Cond{member} // the verdict holds only while the keys it read are unchanged
-		refusal := g.Policy.Check(&Request{Caller: record, Alive: g.Alive, Active: g.Active, Get: func(key string) ([]byte, bool) {
+		refusal := g.Policy.Check(&Request{Caller: record, From: g.From, Nodes: g.Nodes, Active: g.Active, Get: func(key string) ([]byte, bool) {
 			p, exists, _ := store.Get(ctx, g.Store, key, false) // a local read cannot fail
 			seen = append(seen, store.Cond{Key: key, Rev: p.Rev})
 			return p.Value, exists
 		}}, t)
 
-		requested := t.If
-		if refusal != nil { // send a condition that cannot hold: the store still reports a duplicate or the caller's own conflict
-			requested, seen = g.visible(record, t.If), []store.Cond{{Key: member.Key}}
+		// A refused transaction goes to the store without its changes, and with conditions that contradict each other. The
+		// store then still reports a duplicate, or the caller's own conflict.
+		requested, changes := t.If, t.Then
+		if refusal != nil {
+			requested, changes, seen = g.visible(record, t.If), nil, []store.Cond{{Key: member.Key}, member}
 		}
 
-		rev, err := g.Store.LocalTxn(ctx, store.Txn{If: slices.Concat(requested, seen), Then: t.Then, ID: t.ID})
+		rev, err := g.Store.LocalTxn(ctx, store.Txn{If: slices.Concat(requested, seen), Then: changes, ID: t.ID})
 
 		var conflict *store.ConflictError
 		if !errors.As(err, &conflict) || slices.Contains(requested, store.Cond{Key: conflict.Key, Rev: conflict.Want}) {
@@ -65,10 +69,7 @@ func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revi
 
 // visible returns the conditions on keys that caller may know of.
 func (g Guard) visible(caller node.Node, all []store.Cond) []store.Cond {
-	return slices.DeleteFunc(slices.Clone(all), func(c store.Cond) bool {
-		rule, _ := g.Policy.RuleFor(c.Key)
-		return caller.IsWorker() && rule.Read == Hidden
-	})
+	return slices.DeleteFunc(slices.Clone(all), func(c store.Cond) bool { return g.Policy.hides(caller, c.Key) })
 }
 
 func (g Guard) member(ctx context.Context, id node.ID, fresh bool) (node.Node, store.Cond, error) {

@@ -63,16 +63,22 @@ func workerNode(r *Request, op store.Op) error {
 	switch {
 	case op.Delete || op.Key != node.Key(was.ID):
 		return errors.New("a worker only updates its own record")
-	case err != nil || now.ID != was.ID:
+	case err != nil || now.ID != was.ID || !Readable(op.Value, new(node.Node)):
 		return errNoRecord
 	case now.Role != was.Role || now.Name != was.Name || now.Witness != was.Witness:
 		return errors.New("a worker's name and role are not its own to change")
 	}
 
-	for _, a := range []netip.Addr{now.Addr.Addr(), now.DataPath} {
-		for id, o := range r.Alive {
-			if id != was.ID && hasAddress(o, a) && !hasAddress(was, a) {
-				return fmt.Errorf("the address %s is %s's", a, o.Name)
+	return CheckAddresses(now, r.From, r.Nodes)
+}
+
+// CheckAddresses keeps a worker from claiming another node's address. An address may change hands, though: a connection from
+// one of the other node's addresses shows that its record is out of date.
+func CheckAddresses(n node.Node, from netip.Addr, nodes map[node.ID]node.Node) error {
+	for _, a := range []netip.Addr{n.Addr.Addr(), n.DataPath} {
+		for id, o := range nodes {
+			if id != n.ID && hasAddress(o, a) && !hasAddress(nodes[n.ID], a) && !hasAddress(o, from) {
+				return fmt.Errorf("the address %s is %s's; if that node is gone, remove it with `minictl node rm`", a, o.Name)
 			}
 		}
 	}

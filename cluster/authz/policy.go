@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -99,14 +100,22 @@ func (p Policy) RuleFor(key string) (Rule, bool) {
 	return rule, ok
 }
 
+// hides reports whether a member may not even know if a key exists.
+func (p Policy) hides(from node.Node, key string) bool {
+	rule, _ := p.RuleFor(key)
+	return from.IsWorker() && rule.Read == Hidden
+}
+
 // Request is a member's transaction, with the state that it is checked against.
 type Request struct {
 	Caller node.Node
 	// Get reads a key. The transaction commits only while every key that was read is unchanged.
 	Get func(key string) (value []byte, exists bool)
-	// Alive holds the nodes that are up.
-	Alive map[node.ID]node.Node
-	// Active holds those of them that are raft's peers. Managers may clean up after all others, workers included.
+	// From is the source address of the caller's connection.
+	From netip.Addr
+	// Nodes holds all members.
+	Nodes map[node.ID]node.Node
+	// Active holds those of them that are up and raft's peers. Managers may clean up after all others, workers included.
 	Active map[node.ID]bool
 
 	last map[string]store.Op // the final operation on each key
@@ -119,7 +128,7 @@ func (p Policy) Check(r *Request, t store.Txn) error {
 	}
 
 	for _, c := range t.If { // a conflict would reveal the key's revision
-		if rule, _ := p.RuleFor(c.Key); r.Caller.IsWorker() && rule.Read == Hidden {
+		if p.hides(r.Caller, c.Key) {
 			return refuse("read", c.Key, errWorker)
 		}
 	}

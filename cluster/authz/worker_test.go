@@ -1,9 +1,11 @@
 package authz
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/memstore"
 )
 
 // TestWorkerAllowed has the worker w ask for changes. The manager a is up, and c is not.
@@ -36,7 +39,8 @@ func TestWorkerAllowed(t *testing.T) {
 	r := &Request{
 		Caller: w,
 		Get:    func(key string) ([]byte, bool) { v, ok := state[key]; return []byte(v), ok },
-		Alive:  map[node.ID]node.Node{"a": a, "w": w},
+		From:   netip.MustParseAddr("10.0.0.3"),
+		Nodes:  map[node.ID]node.Node{"a": a, "w": w, "c": at(node.Node{ID: "c"}, "10.0.0.3")},
 		Active: map[node.ID]bool{"a": true},
 	}
 
@@ -62,6 +66,7 @@ func TestWorkerAllowed(t *testing.T) {
 		{"it moves", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.22") }), ""},
 		{"it describes its machine", record(w, func(n *node.Node) { n.CPUs, n.Labels = 999, map[string]string{"disk": "ssd"} }), ""},
 		{"to a manager's address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.1") }), "the address 10.0.0.1 is host1's"},
+		{"to the address that it calls from", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.3") }), ""},
 		{"its tunnel does", record(w, func(n *node.Node) { n.DataPath = netip.MustParseAddr("::ffff:10.0.0.1") }), "is host1's"},
 		{"it promotes itself", record(w, func(n *node.Node) { n.Role = node.Manager }), "not its own to change"},
 		{"it drops its role", record(w, func(n *node.Node) { n.Role = "" }), "not its own to change"},
@@ -69,6 +74,7 @@ func TestWorkerAllowed(t *testing.T) {
 		{"it takes an ID", record(w, func(n *node.Node) { n.ID = "a" }), "no record of this node"},
 		{"it clears the operator's screen", record(w, func(n *node.Node) { n.Version = "\x1b[2J" }), "control character"},
 		{"behind a huge number", put("address/n/10.1.0.2", `{"x":1e999,"node":"w","name":"\u009b2J"}`), "control character"},
+		{"one that no host could save", put("node/w", strings.Replace(string(record(w, func(*node.Node) {}).Value), "{", `{"joined":"2020-01-01T00:00:00+24:00",`, 1)), "no record"},
 		{"an unreadable record", put("node/w", "{"), "no record of this node"},
 		{"another's record", record(a, func(*node.Node) {}), "only updates its own"},
 		{"a new member", record(at(node.Node{ID: "x", Name: "x"}, "10.0.0.9"), func(*node.Node) {}), "only updates its own"},
@@ -97,6 +103,7 @@ func TestWorkerAllowed(t *testing.T) {
 
 		{"it has settled", put("takeover", `{"by":"a","settling":["c"]}`), ""},
 		{"all have", put("takeover", `{"by":"a"}`), "only reports that it has settled"},
+		{"with a field twice", put("takeover", `{"by":5,"by":"a","settling":["c"]}`), "only reports that it has settled"},
 		{"it took over", put("takeover", `{"by":"w","settling":["c"]}`), "only reports that it has settled"},
 
 		{"all tokens go", store.Op{Key: "token/", Prefix: true}, "key by key"},
@@ -121,6 +128,11 @@ func TestWorkerYieldsForNoService(t *testing.T) {
 	}
 	if err := CheckYield(node.Node{ID: "w", Role: node.Worker}, txn); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("a worker: %v", err)
+	}
+
+	txn.Then[0].Value, txn.If = []byte(`{"node":"w"}`), append(txn.If, store.Cond{Key: "token/1"})
+	if err := CheckYield(node.Node{ID: "w", Role: node.Worker}, txn); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("a worker that asks whether a token exists: %v", err)
 	}
 }
 
@@ -190,4 +202,51 @@ func TestView(t *testing.T) {
 
 	state = slices.DeleteFunc(state, func(p store.Pair) bool { return p.Key == "secret/mine" })
 	expect("after the deletion", open)
+}
+
+// leavingStore is a leader at which the caller leaves the cluster just before each commit.
+type leavingStore struct{ *memstore.Store }
+
+func (s leavingStore) LocalRange(ctx context.Context, prefix string) ([]store.Pair, store.Revision, error) {
+	return s.Range(ctx, prefix, true)
+}
+
+func (s leavingStore) LocalTxn(ctx context.Context, t store.Txn) (store.Revision, error) {
+	if _, err := s.Txn(ctx, store.Txn{Then: []store.Op{{Key: node.Key("w"), Delete: true}}}); err != nil {
+		return 0, err
+	}
+	return s.Txn(ctx, t)
+}
+
+func TestRefusalOutlastsTheMember(t *testing.T) {
+	t.Parallel()
+
+	s := leavingStore{memstore.New()}
+	record := `{"id":"w","name":"w","role":"worker","addr":"10.0.0.2:7946","dataPath":"10.0.0.2"}`
+	if _, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: node.Key("w"), Value: []byte(record)}}}); err != nil {
+		t.Fatal(err)
+	}
+
+	guard := Guard{Policy: Base(), Store: s, Refused: func(node.ID, error) {}}
+	_, err := guard.Txn(t.Context(), "w", store.Txn{Then: []store.Op{{Key: "token/mine", Value: []byte("{}")}}})
+
+	if left, _, _ := s.Range(t.Context(), "", true); !errdefs.IsPermissionDenied(err) || len(left) > 0 {
+		t.Errorf("the store has %v: %v", left, err)
+	}
+}
+
+func FuzzWorkersValues(f *testing.F) {
+	f.Add(`{"by":"a","settling":["c"],"x":{"y":[1e999,"\u001b"]}}`)
+
+	f.Fuzz(func(t *testing.T, value string) {
+		var all map[string]json.RawMessage
+		if got := fields([]byte(value)); got != nil && (json.Unmarshal([]byte(value), &all) != nil || !reflect.DeepEqual(got, all)) {
+			t.Errorf("the fields are %q, want %q", got, all)
+		}
+
+		plain, _ := json.Marshal(PlainText(value))
+		if err := CheckText(plain); err != nil {
+			t.Errorf("%s: %v", plain, err)
+		}
+	})
 }

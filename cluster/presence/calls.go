@@ -3,6 +3,7 @@ package presence
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -56,7 +57,7 @@ func (r *Replicator) serveRecords(ctx context.Context, u records.Update) (record
 }
 
 func (r *Replicator) serveSnapshots(_ context.Context, req snapshotsRequest) (snapshotsReply, error) {
-	owners := req.Owners
+	owners := slices.Compact(slices.Sorted(slices.Values(req.Owners)))
 	if len(owners) == 0 {
 		for owner := range r.table.digest() {
 			owners = append(owners, owner)

@@ -2,6 +2,7 @@ package records
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -73,8 +74,17 @@ type Update struct {
 	Del     []string `json:"del,omitempty"` // record IDs
 }
 
-// maxRecords bounds a snapshot, as protection against a faulty or hostile member.
-const maxRecords = 65536
+// These bound a snapshot, as protection against a faulty or hostile member. A joining host gets all in one answer.
+const (
+	maxRecords = 65536
+	maxBytes   = 16 << 20
+)
+
+// size returns the record's length on the wire.
+func (r Record) size() int {
+	b, _ := json.Marshal(r) // it has no field that could fail
+	return len(b)
+}
 
 // maxIncarnation bounds accepted incarnations, so that Outdo cannot overflow.
 const maxIncarnation = 1 << 62

@@ -21,6 +21,14 @@ type snapshot struct {
 	version   Version
 	suspended bool
 	records   map[string]Record // by ID
+	bytes     int               // their sizes; not kept for this host
+}
+
+func (s *snapshot) remove(id string) {
+	if r, ok := s.records[id]; ok {
+		s.bytes -= r.size()
+		delete(s.records, id)
+	}
 }
 
 // New makes the table of host self, whose daemon starts with the given incarnation and the records it had when it
@@ -100,18 +108,19 @@ func (t *Table) Merge(u Update) (Outcome, error) {
 	next := &snapshot{version: u.Version, suspended: s.suspended, records: map[string]Record{}}
 	if !u.Full {
 		maps.Copy(next.records, s.records)
+		next.bytes = s.bytes
 	}
 
 	for _, id := range u.Del {
-		delete(next.records, id)
+		next.remove(id)
 	}
-
 	for _, r := range u.Put {
-		next.records[r.ID] = r
+		next.remove(r.ID)
+		next.records[r.ID], next.bytes = r, next.bytes+r.size()
 	}
 
-	if len(next.records) > maxRecords {
-		return Outcome{}, fmt.Errorf("record update of %q: %d records: %w", u.Owner, len(next.records), errdefs.ErrInvalidArgument)
+	if len(next.records) > maxRecords || next.bytes > maxBytes {
+		return Outcome{}, fmt.Errorf("record update of %q: %d records of %d bytes: %w", u.Owner, len(next.records), next.bytes, errdefs.ErrInvalidArgument)
 	}
 
 	t.owners[u.Owner] = next

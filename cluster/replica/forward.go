@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/containerd/errdefs"
 
@@ -74,8 +73,10 @@ func (rep *Replica) serveTxn(ctx context.Context, t store.Txn) (txnReply, error)
 		return txnReply{}, err
 	}
 
-	guard := authz.Guard{Policy: rep.cfg.Policy, Store: leader, Refused: rep.logRefusedWrite}
-	guard.Alive, guard.Active = rep.active()
+	guard := authz.Guard{
+		Policy: rep.cfg.Policy, Store: leader, Refused: rep.logRefusedWrite,
+		From: rpc.Source(ctx), Nodes: rep.local.Known(), Active: rep.active(),
+	}
 	return replyTo(guard.Txn(ctx, node.ID(rpc.Peer(ctx)), t))
 }
 
@@ -92,13 +93,13 @@ func (rep *Replica) logRefusedWrite(id node.ID, err error) {
 	rep.log.Warn("refused what a member asked for", "node", id, "name", rep.local.NameOf(id), "err", err)
 }
 
-// active returns the nodes that are alive, and which of them are raft's peers. Removing a node drops it from raft first.
-func (rep *Replica) active() (alive map[node.ID]node.Node, peers map[node.ID]bool) {
-	alive, peers = rep.local.Known(), map[node.ID]bool{}
-	maps.DeleteFunc(alive, func(id node.ID, _ node.Node) bool { return !rep.peers.Alive(id) })
-
+// active returns raft's peers that are members and up.
+func (rep *Replica) active() map[node.ID]bool {
+	out := map[node.ID]bool{}
 	for _, p := range rep.Configuration() {
-		_, peers[node.ID(p.ID)] = alive[node.ID(p.ID)]
+		id := node.ID(p.ID)
+		_, known := rep.local.Node(id)
+		out[id] = known && rep.peers.Alive(id)
 	}
-	return alive, peers
+	return out
 }

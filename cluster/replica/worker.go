@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -123,4 +124,13 @@ func (rep *Replica) Erase() error {
 		return nil
 	}
 	return errors.Join(os.RemoveAll(dir.Raft()), statedir.RemoveFile(dir.Keyring()), statedir.RemoveFile(dir.Stash()))
+}
+
+// HasManagersFiles reports whether this host's directory holds any of the files that Erase deletes on a worker.
+func (rep *Replica) HasManagersFiles() bool {
+	dir := rep.local.Dir()
+	return slices.ContainsFunc([]string{dir.Raft(), dir.Keyring(), dir.Stash()}, func(path string) bool {
+		_, err := os.Lstat(path)
+		return err == nil
+	})
 }

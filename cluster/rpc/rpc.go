@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -41,7 +42,10 @@ type Server struct {
 	done    chan struct{}
 }
 
-type peerKey struct{}
+type (
+	peerKey   struct{}
+	sourceKey struct{}
+)
 
 // NewServer returns a server without calls. peer returns the node ID at the other end of a connection. allow is
 // asked before every call, because a peer's rights can change while its connection is open.
@@ -52,7 +56,7 @@ func NewServer(peer func(net.Conn) string, allow func(peer, name string) error, 
 		ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug), // broken connections, nothing else
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, peerKey{}, peer(c))
+			return context.WithValue(context.WithValue(ctx, peerKey{}, peer(c)), sourceKey{}, c.RemoteAddr())
 		},
 	}}
 }
@@ -67,6 +71,12 @@ func (s *Server) ForStrangers() *Server {
 func Peer(ctx context.Context) string {
 	id, _ := ctx.Value(peerKey{}).(string)
 	return id
+}
+
+// Source returns the address that the caller's connection comes from, if that is TCP.
+func Source(ctx context.Context) netip.Addr {
+	addr, _ := ctx.Value(sourceKey{}).(*net.TCPAddr)
+	return addr.AddrPort().Addr()
 }
 
 // Handle registers fn under a call's name, before Serve.

@@ -115,6 +115,20 @@ func (l *Ledger) Accept(ctx context.Context, id node.ID) error {
 	})
 }
 
+// ReadmitWorker records that a missing worker has rejoined. Its word on the epoch that it comes from counts for nothing.
+func (l *Ledger) ReadmitWorker(ctx context.Context, peer node.ID) error {
+	return l.update(ctx, l.host.State().Epoch, func(t *Record, _ *store.Txn) (bool, error) {
+		i := slices.Index(t.Missing, peer)
+		if i >= 0 {
+			t.Missing = slices.Delete(t.Missing, i, i+1)
+		}
+		if i >= 0 && !slices.Contains(t.Settling, peer) {
+			t.Settling = append(t.Settling, peer)
+		}
+		return i >= 0, nil
+	})
+}
+
 // Readmit records that peer has rejoined and marks the epochs that it leaves as past, so that hosts still in them
 // rejoin too. It returns all past epochs.
 func (l *Ledger) Readmit(ctx context.Context, peer node.ID, left []string) ([]string, error) {

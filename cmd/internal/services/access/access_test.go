@@ -210,6 +210,8 @@ func TestWorkerWrites(t *testing.T) {
 		{"another's is deleted", [2]string{"task-status/db1"}, false},
 		{"an unreadable one", [2]string{"task-status/web1", `{"node":"w","pid":"x"}`}, false},
 
+		{"one that could not be passed on", [2]string{"task-status/web1", `{"node":"w","time":"2020-01-01T00:00:00+24:00"}`}, false},
+
 		{"its volumes", [2]string{"task-volumes/w", `["a"]`}, true},
 		{"unreadable ones", [2]string{"task-volumes/w", `{}`}, false},
 		{"another's volumes", [2]string{"task-volumes/m", `[]`}, false},

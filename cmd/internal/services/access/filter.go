@@ -191,7 +191,7 @@ func showFiles(v *authz.View, n needs) (out []store.Pair) {
 
 // with returns p with another value.
 func with[T any](p store.Pair, value T) store.Pair {
-	p.Value, _ = json.Marshal(value) // it was decoded from JSON
+	p.Value, _ = json.Marshal(value) // authz.Readable has seen to what workers wrote
 	return p
 }
 

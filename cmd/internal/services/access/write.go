@@ -27,7 +27,7 @@ func writeReport[T any](prefix string) authz.WriteFunc {
 		if op.Key != prefix+string(r.Caller.ID) {
 			return errors.New("a worker reports only on itself")
 		}
-		if !op.Delete && json.Unmarshal(op.Value, new(T)) != nil {
+		if !op.Delete && !authz.Readable(op.Value, new(T)) {
 			return errUnreadable
 		}
 		return nil
@@ -37,7 +37,7 @@ func writeReport[T any](prefix string) authz.WriteFunc {
 // writeStatus lets a worker report on its own tasks. A task may just have been deleted; the leader removes such a status.
 func writeStatus(r *authz.Request, op store.Op) error {
 	var st object.Status
-	if op.Delete || json.Unmarshal(op.Value, &st) != nil {
+	if op.Delete || !authz.Readable(op.Value, &st) {
 		return errUnreadable
 	}
 
@@ -66,7 +66,7 @@ func writeHold(r *authz.Request, op store.Op) error {
 		if was, exists := read[hold](r, op.Key); !exists || was.concerns(self) {
 			return nil
 		}
-	} else if now := new(hold); json.Unmarshal(op.Value, now) == nil && now.Node == self && now.Key() == op.Key {
+	} else if now := new(hold); authz.Readable(op.Value, now) && now.Node == self && now.Key() == op.Key {
 		return nil
 	}
 	return errors.New("a worker holds only its own volumes")
@@ -86,7 +86,7 @@ func writeBinding(r *authz.Request, op store.Op) error {
 	}
 
 	var now object.Binding
-	if !exists || json.Unmarshal(op.Value, &now) != nil || now.Key() != op.Key || now.Replica != was.Replica || now.Chosen != was.Chosen {
+	if !exists || !authz.Readable(op.Value, &now) || now.Key() != op.Key || now.Replica != was.Replica || now.Chosen != was.Chosen {
 		return refusal
 	}
 	if !now.Created.Equal(was.Created) { // it decides which replica outlasts the others when a service is scaled down

@@ -111,10 +111,16 @@ func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error
 	return errors.Join(dp.cfg.Networks.SetPeers(ctx, networks), dp.cfg.Backends.UpdateNetworks(ctx, networks), dp.cfg.Ingress.RecordsChanged(ctx, networks))
 }
 
+// minWorkerMTU is the least that a worker may impose on every overlay. It is that of IPv6, and of Tailscale.
+const minWorkerMTU = 1280
+
 // pathMTU returns the smallest MTU of the members' data paths.
 func (dp *DataPath) pathMTU() int {
 	smallest := dp.cfg.Cluster.Self().MTU
 	for _, m := range dp.cfg.Cluster.Members() {
+		if m.IsWorker() && m.MTU > 0 {
+			m.MTU = max(m.MTU, minWorkerMTU)
+		}
 		if m.MTU > 0 && (smallest == 0 || m.MTU < smallest) {
 			smallest = m.MTU
 		}
