@@ -227,6 +227,9 @@ func (rec *Recovery) adoptEpoch(r admitReply) error {
 		}
 		st.Epoch, st.Past, st.Keys, st.Nodes, st.Rejoining, st.Unrecorded = r.Epoch, r.Past, r.Keys, r.Nodes, true, false
 		st.Authority, st.TakenOver, st.NodesRev = r.Roots.Generation, nil, r.Rev
+		if st.Feed && st.Authority > 0 {
+			st.Authority-- // a worker has yet to ask for these roots, and its old generation says nothing in this epoch
+		}
 	})
 	if err != nil {
 		return err
