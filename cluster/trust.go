@@ -54,7 +54,7 @@ func (t *Trust) Authority(ctx context.Context) (*x509.Certificate, error) {
 	return cert, err
 }
 
-// RotateAuthority starts replacing the cluster's CA and revokes all join tokens. Once the rotation is done, the old
+// RotateAuthority starts replacing the cluster's CA and gossip key, and revokes all join tokens. Once the rotation is done, the old
 // key, which a removed host may have, is worthless.
 func (t *Trust) RotateAuthority(ctx context.Context) error {
 	if !t.local.Clustered() {
@@ -72,14 +72,35 @@ func (t *Trust) Rotation(ctx context.Context) (rotating bool, waiting []string, 
 // FinishRotation completes all rotations without waiting for members.
 func (t *Trust) FinishRotation(ctx context.Context) error { return t.authority.FinishRotation(ctx) }
 
-// keepRotating advances rotations while this host leads.
+// keepRotating advances rotations while this host leads. It starts one of the gossip key after workers have left through this
+// host, because nobody can remove those any more.
 func (t *Trust) keepRotating(ctx context.Context) {
+	var handled uint64
 	everySecond(ctx, func() (done bool) {
+		if left := t.replica.WorkersLeft(); left > handled && t.replaceGossipKey(ctx) {
+			handled = left
+		}
 		if t.peers.Session() != nil && t.replica.Leads() {
 			t.authority.Advance(ctx)
 		}
 		return false
 	})
+}
+
+// replaceGossipKey starts a rotation, and reports false if that must be tried again.
+func (t *Trust) replaceGossipKey(ctx context.Context) bool {
+	if !t.local.Clustered() || t.local.Self().IsWorker() {
+		return true
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
+	defer cancel()
+
+	err := t.authority.RotateGossipKey(ctx)
+	if err != nil {
+		t.log.Debug("cannot replace the gossip key yet", "err", err)
+	}
+	return err == nil
 }
 
 // watchKeys applies changes of the gossip keys.

@@ -46,6 +46,7 @@ type Replica struct {
 	yield            atomic.Pointer[YieldFunc] // nil until ServeYield
 	skipLearnerUntil atomic.Int64              // Unix nanoseconds; see awaitLearner
 	votersPaused     atomic.Bool
+	workersLeft      atomic.Uint64
 }
 
 // Open finishes any interrupted epoch change and opens the store that cfg names.

@@ -94,8 +94,22 @@ func (rep *Replica) serveForget(ctx context.Context, r memberRequest) (appliedBo
 	if peer := rpc.Peer(ctx); peer != string(r.ID) {
 		return appliedBody{}, fmt.Errorf("node %s may not remove node %s: %w", peer, r.ID, errdefs.ErrPermissionDenied)
 	}
+
+	if rep.local.IsWorker(r.ID) {
+		// Hanging up must not get a worker counted before its removal commits, and an error may hide a commit.
+		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetTimeout)
+		defer cancel()
+		defer rep.workersLeft.Add(1)
+		ctx = detached
+	}
 	return appliedBody{}, rep.RemoveNode(ctx, r.ID)
 }
+
+// forgetTimeout bounds the removal of a worker that has asked for it.
+const forgetTimeout = 10 * time.Second
+
+// WorkersLeft returns a number that grows whenever a worker may have left through this host.
+func (rep *Replica) WorkersLeft() uint64 { return rep.workersLeft.Load() }
 
 // onLeader runs do if this host leads, and otherwise forwards the named call to the leader.
 func (rep *Replica) onLeader(

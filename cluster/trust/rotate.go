@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// RotateAuthority starts replacing the cluster's CA and revokes all join tokens. Once the rotation is done, the old
+// RotateAuthority starts replacing the cluster's CA and gossip key, and revokes all join tokens. Once the rotation is done, the old
 // key, which a removed host may have, is worthless.
 func (m *Manager) RotateAuthority(ctx context.Context) error {
 	next, err := identity.NewAuthority(m.host.State().Cluster, m.now())
@@ -42,9 +42,10 @@ func (m *Manager) RotateAuthority(ctx context.Context) error {
 		}
 
 		del = append(del, store.Op{Key: keyspace.Exposed, Delete: true})
-		err = m.apply(ctx, step{cond: s.authority, del: del, put: map[string]any{
-			keyspace.NextCA: next, keyspace.Roots: s.roots.after(append(slices.Clone(accepted), next.Cert.Raw)),
-		}})
+		put := s.withGossipKey(NewGossipKey())
+		put[keyspace.NextCA], put[keyspace.Roots] = next, s.roots.after(append(slices.Clone(accepted), next.Cert.Raw))
+
+		err = m.apply(ctx, step{cond: slices.Concat(s.authority, s.gossip), del: del, put: put})
 		if err == nil {
 			m.log.Info("rotating the cluster's authority", "next", digest(next.Cert.Raw))
 		}
@@ -62,14 +63,16 @@ func (m *Manager) RotateGossipKey(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = m.apply(ctx, step{cond: s.gossip, put: map[string]any{
-			keyspace.GossipKeys:    append(slices.Clone(s.keys), key),
-			keyspace.NextGossipKey: digest(key),
-		}})
+		err = m.apply(ctx, step{cond: s.gossip, put: s.withGossipKey(key)})
 		if !errdefs.IsConflict(err) {
 			return err
 		}
 	}
+}
+
+// withGossipKey returns the writes that introduce a gossip key.
+func (s secrets) withGossipKey(key []byte) map[string]any {
+	return map[string]any{keyspace.GossipKeys: append(slices.Clone(s.keys), key), keyspace.NextGossipKey: digest(key)}
 }
 
 // Rotation reports whether a rotation is in progress, and names the live members that block its next step.

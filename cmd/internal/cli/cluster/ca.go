@@ -35,7 +35,7 @@ func newRotateCommand(c *console.Console) *cobra.Command {
 		Long: "Replace the certificate authority (CA) and every node's certificate. Do this after a manager was lost, compromised or\n" +
 			"demoted, because every manager has the CA key.\n\n" +
 			"All hosts first trust both CAs, then renew their certificates, then drop the old CA. A host that is offline renews\n" +
-			"when it returns. Existing join tokens become invalid.",
+			"when it returns. Existing join tokens become invalid, and the gossip key is replaced.",
 		Example:               "  minictl cluster ca rotate\n  minictl cluster ca rotate --force",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
