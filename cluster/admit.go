@@ -107,7 +107,12 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	cert, id, err := ca.Sign(r.Request, ad.cfg.Now())
+	sign := ca.Sign
+	if role == Worker {
+		sign = ca.SignWorker
+	}
+
+	cert, id, err := sign(r.Request, ad.cfg.Now())
 	if err != nil {
 		return admitReply{}, err
 	}

@@ -71,7 +71,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 
 	own := &ownRole{
 		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring, sealer: sealer,
-		roster: c.roster,
+		roster: c.roster, trust: c.Trust,
 	}
 	c.Roles = &Roles{
 		log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, roster: c.roster, own: own,

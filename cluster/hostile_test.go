@@ -177,7 +177,7 @@ func TestWorkerAdmitsNobody(t *testing.T) {
 		w, next := newWorker(t, "w", a), newHost(t, "next")
 
 		err := next.Membership.Join(t.Context(), next.options(a.workerToken(t), w))
-		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "w is a worker: that takes a manager, such as a") {
+		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "is a worker") {
 			t.Errorf("a join through a worker: %v", err)
 		}
 

@@ -150,6 +150,9 @@ func (ms *Membership) askAdmission(
 		return fail(fmt.Errorf("this token is of another cluster than the one at %s, from before its authority was replaced, "+
 			"or mistyped: run `minictl cluster token` there, with `--role worker` for a worker: %w",
 			addr, errdefs.ErrPermissionDenied))
+	case errors.Is(err, transport.ErrWorker):
+		return fail(fmt.Errorf("the host at %s is a worker, and was not sent the token: join through a manager, "+
+			"with the command that `minictl cluster token` prints there: %w", addr, errdefs.ErrFailedPrecondition))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fail(fmt.Errorf("the clocks of this host (%s) and of the member at %s are more than a day apart, "+
 			"or its certificate has ended: set the clocks right: %w",

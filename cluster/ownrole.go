@@ -28,12 +28,21 @@ type ownRole struct {
 	ring     *keyring.Ring
 	sealer   *sealing.Sealer
 	roster   *roster
+	trust    *Trust
 }
 
 // serveChanged takes a manager's node table, and returns once this host has taken up its role there.
 func (or *ownRole) serveChanged(ctx context.Context, table replica.Nodes) (struct{}, error) {
 	or.roster.setNodes(or.local.State().Epoch, table)
-	return struct{}{}, or.takeUp(ctx)
+	return struct{}{}, or.confirm(ctx)
+}
+
+// confirm returns once the backend and the certificate fit the role.
+func (or *ownRole) confirm(ctx context.Context) error {
+	if err := or.takeUp(ctx); err != nil {
+		return err
+	}
+	return or.trust.showRole(ctx)
 }
 
 // follow takes up a role that changed while this host was away. A demoted host gets nothing more from raft, so without a

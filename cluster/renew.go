@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
@@ -66,20 +69,42 @@ func (t *Trust) keepCertificate(ctx context.Context) {
 	}
 }
 
-// keepSigned has a manager renew a worker's certificate when that is due or the CA is being replaced.
+// keepSigned replaces the certificate after a change of role, and a worker's also when it is due or the CA is being replaced.
 func (t *Trust) keepSigned(ctx context.Context) {
 	everySecond(ctx, func() (done bool) {
-		if !t.local.State().Feed {
-			return false
-		}
-
-		for _, id := range t.local.Managers() {
-			// Gossip sees nobody once the certificate has expired.
-			if cred := t.peers.Credentials(); cred != nil && t.authority.Outdated(ctx, cred) && (t.peers.Alive(id) || cred.Due(t.cfg.Now())) {
-				t.renewVia(ctx, id)
-			}
-		}
+		t.resign(ctx)
 		return false
+	})
+}
+
+func (t *Trust) resign(ctx context.Context) {
+	if !t.local.State().Feed {
+		if t.wrongRole() && !t.local.Self().IsWorker() {
+			t.renewVia(ctx, "") // it has the CA's key now
+		}
+		return
+	}
+
+	for _, id := range t.local.Managers() {
+		// Gossip sees nobody once the certificate has expired.
+		if cred := t.peers.Credentials(); cred != nil && t.authority.Outdated(ctx, cred) && (t.peers.Alive(id) || cred.Due(t.cfg.Now())) {
+			t.renewVia(ctx, id)
+		}
+	}
+}
+
+func (t *Trust) wrongRole() bool {
+	cred := t.peers.Credentials()
+	return cred != nil && t.authority.WrongRole(cred)
+}
+
+// showRole returns once the certificate shows this host's role, by which joining hosts decide whether to send it their token.
+func (t *Trust) showRole(ctx context.Context) error {
+	return retry(ctx, errdefs.IsUnavailable, func() error {
+		if t.resign(ctx); t.wrongRole() {
+			return fmt.Errorf("this host has no certificate for its new role yet: %w", errdefs.ErrUnavailable)
+		}
+		return nil
 	})
 }
 
@@ -134,7 +159,8 @@ func (t *Trust) askRenewal(ctx context.Context, s *peers.Session, via NodeID) er
 	})
 	defer client.Close()
 
-	req := trust.RenewRequest{Request: csr, Generation: t.local.State().Authority, Due: s.Transport.Credentials().Due(t.cfg.Now())}
+	due := s.Transport.Credentials().Due(t.cfg.Now()) || t.wrongRole()
+	req := trust.RenewRequest{Request: csr, Generation: t.local.State().Authority, Due: due}
 	r, err := rpc.Call[trust.RenewRequest, trust.RenewReply](ctx, client, string(via), trust.CallRenew, req, true)
 	if err != nil {
 		return err

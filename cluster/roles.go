@@ -223,7 +223,7 @@ func (rs *Roles) tell(ctx context.Context, id NodeID, table replica.Nodes) error
 	defer cancel()
 
 	if id == rs.local.Self().ID {
-		return rs.own.takeUp(ctx)
+		return rs.own.confirm(ctx)
 	}
 
 	client := rs.peers.Client()

@@ -119,9 +119,27 @@ func (n *Node) Request() ([]byte, error) {
 	return der, nil
 }
 
-// Sign issues a certificate (DER) that is valid for 90 days, and returns it with the node ID derived from the request's
-// key. Names in the request are ignored.
+// workerUnit is the organizational unit in a worker's certificate. Managers have none, as in releases without roles.
+const workerUnit = "worker"
+
+// IsWorker reports whether a certificate was issued to a worker. That is for a joining host, which has nothing else to go
+// by. Members ask their node table.
+func IsWorker(cert *x509.Certificate) bool {
+	return slices.Contains(cert.Subject.OrganizationalUnit, workerUnit)
+}
+
+// Sign issues a manager's certificate (DER) that is valid for 90 days, and returns it with the node ID derived from the
+// request's key. Names in the request are ignored.
 func (a *Authority) Sign(request []byte, now time.Time) (cert []byte, id string, err error) {
+	return a.sign(request, now, nil)
+}
+
+// SignWorker is Sign for a worker; see IsWorker.
+func (a *Authority) SignWorker(request []byte, now time.Time) (cert []byte, id string, err error) {
+	return a.sign(request, now, []string{workerUnit})
+}
+
+func (a *Authority) sign(request []byte, now time.Time, units []string) (cert []byte, id string, err error) {
 	csr, err := x509.ParseCertificateRequest(request)
 	if err != nil {
 		return nil, "", fmt.Errorf("sign node certificate: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -144,7 +162,7 @@ func (a *Authority) Sign(request []byte, now time.Time) (cert []byte, id string,
 
 	tmpl := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: id},
+		Subject:      pkix.Name{CommonName: id, OrganizationalUnit: units},
 		DNSNames:     []string{id}, // what a dialling node verifies: it dials IDs, not addresses
 		NotBefore:    now.Add(-backdate),
 		NotAfter:     now.Add(certLifetime),
@@ -216,7 +234,7 @@ func (c *Credentials) Accepting(roots [][]byte) (*Credentials, error) {
 	return &next, nil
 }
 
-// Issue returns new credentials for a node whose private key is available.
+// Issue returns new credentials for a manager whose private key is available.
 func (a *Authority) Issue(n *Node, now time.Time) (*Credentials, error) {
 	csr, err := n.Request()
 	if err != nil {

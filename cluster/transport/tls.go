@@ -20,6 +20,9 @@ import (
 // ErrForeign means that the server's CA is not the one that the join token names.
 var ErrForeign = errors.New("another cluster")
 
+// ErrWorker means that the server is a worker, which must not see a join token.
+var ErrWorker = errors.New("it is a worker")
+
 // serverConfig asks for a client certificate unless the caller offers nothing but joining. Each handshake gets a
 // configuration with one protocol only, so that the decision about the certificate and the protocol negotiated cannot
 // differ.
@@ -114,8 +117,8 @@ func otherRelease(p Protocol, err error) error {
 		p, err, errdefs.ErrNotImplemented)
 }
 
-// DialJoin connects a joining host to the member at addr. The member needs a valid certificate from the CA with the
-// given digest; see identity.Token. Another CA is ErrForeign.
+// DialJoin connects a joining host to the member at addr. The member needs a manager's valid certificate from the CA
+// with the given digest; see identity.Token. Another CA is ErrForeign, and a worker ErrWorker.
 func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -162,7 +165,7 @@ func Probe(ctx context.Context, w Wire, from netip.Addr, addr string, patience t
 	return nil
 }
 
-// verifyDigest checks that chain holds the CA with that digest and a leaf signed by it.
+// verifyDigest checks that chain holds the CA with that digest and a manager's leaf signed by it.
 func verifyDigest(chain []*x509.Certificate, digest [32]byte, now time.Time) error {
 	if len(chain) < 2 {
 		return fmt.Errorf("it shows no authority: %w", ErrForeign)
@@ -175,6 +178,9 @@ func verifyDigest(chain []*x509.Certificate, digest [32]byte, now time.Time) err
 	pool.AddCert(chain[1+i])
 	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: pool, CurrentTime: now}); err != nil {
 		return fmt.Errorf("its certificate is not good: %w", err)
+	}
+	if identity.IsWorker(chain[0]) {
+		return ErrWorker
 	}
 	return nil
 }

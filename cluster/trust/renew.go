@@ -36,8 +36,8 @@ func (m *Manager) Refresh(
 		return nil, 0, nil // the replica has not caught up with the credentials that another member issued
 	}
 
-	next := cred
-	if cred.Due(now) || !cred.CA.Equal(s.ca.Cert) {
+	next, promoted := cred, m.WrongRole(cred) && identity.IsWorker(cred.Cert.Leaf)
+	if cred.Due(now) || !cred.CA.Equal(s.ca.Cert) || promoted {
 		if next, err = s.ca.Issue(key, now); err != nil {
 			return nil, 0, fmt.Errorf("renew certificate: %w", err)
 		}
@@ -54,11 +54,16 @@ func (m *Manager) Refresh(
 	return next, s.roots.Generation, nil
 }
 
+// WrongRole reports whether cred dates from before this host was promoted or demoted.
+func (m *Manager) WrongRole(cred *identity.Credentials) bool {
+	return identity.IsWorker(cred.Cert.Leaf) != m.host.State().Self.IsWorker()
+}
+
 // Outdated reports whether a worker, which cannot sign for itself, must ask a manager for new credentials.
 func (m *Manager) Outdated(ctx context.Context, cred *identity.Credentials) bool {
 	var roots struct{ Generation uint64 }
 	_, _ = store.GetJSON(ctx, m.store, keyspace.Roots, false, &roots) // a local read cannot fail
-	return cred.Due(m.now()) || roots.Generation > m.host.State().Authority
+	return cred.Due(m.now()) || m.WrongRole(cred) || roots.Generation > m.host.State().Authority
 }
 
 // RenewRequest is sent by a worker, or by a manager whose certificate is no longer trusted. Both ends are authenticated
@@ -66,7 +71,7 @@ func (m *Manager) Outdated(ctx context.Context, cred *identity.Credentials) bool
 type RenewRequest struct {
 	Request    []byte `json:"request"` // certificate request, PKCS #10
 	Generation uint64 `json:"generation"`
-	Due        bool   `json:"due,omitempty"` // the certificate expires soon, so the same generation will do
+	Due        bool   `json:"due,omitempty"` // the certificate expires soon or has the wrong role, so the same generation will do
 }
 
 // accepts reports whether credentials of a generation are of use to the sender.
@@ -104,12 +109,24 @@ func (m *Manager) ServeRenew(ctx context.Context, r RenewRequest) (RenewReply, e
 		return RenewReply{}, fmt.Errorf("renew certificate: this host knows no newer authority: %w", errdefs.ErrFailedPrecondition)
 	}
 
-	cert, id, err := s.ca.Sign(r.Request, m.now())
+	// Read after the CA: a replica that has a new CA also has the demotions before it.
+	var n node.Node
+	peer := rpc.Peer(ctx)
+	if _, err := store.GetJSON(ctx, m.store, node.Key(node.ID(peer)), false, &n); err != nil {
+		return RenewReply{}, err
+	}
+
+	sign := s.ca.Sign
+	if n.ID == "" || n.IsWorker() {
+		sign = s.ca.SignWorker
+	}
+
+	cert, id, err := sign(r.Request, m.now())
 	if err != nil {
 		return RenewReply{}, err
 	}
 
-	if peer := rpc.Peer(ctx); peer != id {
+	if peer != id {
 		return RenewReply{}, fmt.Errorf("node %s may not have a certificate of node %s: %w", peer, id, errdefs.ErrPermissionDenied)
 	}
 
