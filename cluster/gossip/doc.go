@@ -7,6 +7,9 @@
 // memberlist eventually forgets dead members, so this package keeps retrying every known peer that is absent. A
 // partition therefore heals however long it lasted.
 //
+// Whoever has the key can say anything about anybody. So only members are listed, and one that answers this host is
+// alive whatever is said of it (see vouch.go).
+//
 // Periodically and at each join, two members exchange a small state of the Layer over TCP. The cluster uses it for
 // record digests, which repair lost updates.
 package gossip

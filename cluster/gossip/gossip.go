@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -76,9 +77,11 @@ type Gossip struct {
 	meta    []byte
 
 	mu       sync.Mutex
-	stopped  bool // suppresses further member events
-	alive    map[string]netip.AddrPort
-	memberUp chan struct{} // closed when a member comes up
+	stopped  bool                      // suppresses further member events
+	listed   map[string]netip.AddrPort // alive according to memberlist
+	vouched  map[string]voucher        // alive whatever memberlist says
+	alive    map[string]netip.AddrPort // both together
+	memberUp chan struct{}             // closed when a member comes up
 }
 
 // Start begins to listen and to look for the peers. Stop ends it.
@@ -97,7 +100,10 @@ func Start(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 
-	g := &Gossip{cfg: cfg, keyring: keyring, meta: meta, alive: map[string]netip.AddrPort{}, memberUp: make(chan struct{})}
+	g := &Gossip{
+		cfg: cfg, keyring: keyring, meta: meta, memberUp: make(chan struct{}),
+		listed: map[string]netip.AddrPort{}, vouched: map[string]voucher{}, alive: map[string]netip.AddrPort{},
+	}
 	if g.list, err = memberlist.Create(g.listConfig()); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
@@ -105,6 +111,7 @@ func Start(cfg Config) (*Gossip, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
 	g.wg.Go(func() { g.retry(ctx) })
+	g.wg.Go(func() { g.watchVouched(ctx) })
 	return g, nil
 }
 
@@ -150,6 +157,7 @@ func (g *Gossip) Join(ctx context.Context, peers []Peer) (int, error) {
 	for _, p := range peers {
 		g.wg.Go(func() {
 			n, err := g.list.Join([]string{p.ID + "/" + p.Addr.String()})
+			g.exchanged(p, n > 0)
 			results <- result{n, err}
 		})
 	}
@@ -329,7 +337,8 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte { return nil }
 func (d delegate) LocalState(bool) []byte                     { return d.g.cfg.Layer.State() }
 func (d delegate) MergeRemoteState(b []byte, _ bool)          { d.g.cfg.Layer.StateFrom(b) }
 
-// NotifyAlive rejects members of other clusters and epochs, even if a valid member relays them.
+// NotifyAlive rejects names that are no members, and members of other clusters and epochs, even if a valid member relays
+// them. A joining host loses nothing: it calls each member itself, and the transport waits for it to become known.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
@@ -338,6 +347,16 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	if own := d.g.cfg.Meta; m.Cluster != own.Cluster || m.Epoch != own.Epoch {
 		return fmt.Errorf("node %s (%s) is of cluster %s, epoch %s, not of %s, epoch %s",
 			n.Name, m.Name, m.Cluster, m.Epoch, own.Cluster, own.Epoch)
+	}
+
+	// memberlist fails every exchange of state while it lists one node that is incompatible with another.
+	const spoken = memberlist.ProtocolVersion2Compatible
+	if n.PMin > spoken || n.PMax < spoken || n.PCur != spoken || n.DMin != 0 || n.DCur != 0 {
+		return fmt.Errorf("node %s speaks another version of gossip", n.Name)
+	}
+
+	if !d.g.Alive(n.Name) && !slices.ContainsFunc(d.g.cfg.Layer.Peers(), func(p Peer) bool { return p.ID == n.Name }) {
+		return fmt.Errorf("node %s is no member", n.Name)
 	}
 	return nil
 }
@@ -349,13 +368,11 @@ func (d delegate) NotifyJoin(n *memberlist.Node) {
 	addr, _ := netip.AddrFromSlice(n.Addr)
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	if d.g.stopped {
-		return
+	d.g.listed[n.Name] = netip.AddrPortFrom(addr.Unmap(), n.Port)
+	if d.g.vouched[n.Name].answers < vouchAfter {
+		delete(d.g.vouched, n.Name)
 	}
-	d.g.alive[n.Name] = netip.AddrPortFrom(addr.Unmap(), n.Port)
-	close(d.g.memberUp)
-	d.g.memberUp = make(chan struct{})
-	d.g.cfg.Layer.MemberUp(n.Name)
+	d.g.settle(n.Name)
 }
 
 func (d delegate) NotifyLeave(n *memberlist.Node) {
@@ -364,11 +381,8 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	}
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
-	if d.g.stopped {
-		return
-	}
-	delete(d.g.alive, n.Name)
-	d.g.cfg.Layer.MemberDown(n.Name)
+	delete(d.g.listed, n.Name)
+	d.g.settle(n.Name)
 }
 
 func (d delegate) NotifyUpdate(*memberlist.Node) {}

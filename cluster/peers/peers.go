@@ -122,6 +122,11 @@ func (ps *Peers) address(id node.ID) (netip.AddrPort, bool) {
 			return addr, true
 		}
 	}
+	return ps.recorded(id)
+}
+
+// recorded returns the address in a member's node record.
+func (ps *Peers) recorded(id node.ID) (netip.AddrPort, bool) {
 	n, ok := ps.local.Node(id)
 	return n.Addr, ok && n.Addr.IsValid()
 }

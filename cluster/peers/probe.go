@@ -20,6 +20,12 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().Addr.Addr(), addr.String(), timeout)
 }
 
+// answers reports whether a daemon answers at a member's recorded address.
+func (ps *Peers) answers(id node.ID, patience time.Duration) bool {
+	addr, ok := ps.recorded(id)
+	return ok && transport.Probe(context.Background(), ps.cfg.Wire, ps.local.Self().Addr.Addr(), addr.String(), patience) == nil
+}
+
 // SendProbe sends one packet to a member's gossip port.
 func (ps *Peers) SendProbe(id node.ID, token transport.ProbeToken) error {
 	s := ps.Session()

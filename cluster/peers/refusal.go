@@ -18,8 +18,12 @@ type refusal struct {
 	at     time.Time
 }
 
-// refused records a refusal reported by the transport.
-func (ps *Peers) refused(reason string) {
+// refused records a refusal reported by the transport. A worker's does not count: its node table may be outdated, or it may lie.
+func (ps *Peers) refused(by, reason string) {
+	if !ps.local.IsManager(node.ID(by)) {
+		return
+	}
+
 	for _, class := range []error{errdefs.ErrPermissionDenied, transport.ErrCopy} { // users read this text
 		reason = strings.TrimSuffix(reason, ": "+class.Error())
 	}
@@ -32,10 +36,10 @@ func (ps *Peers) refused(reason string) {
 	}
 }
 
-// Refused returns the reason why the other members reject this host, or "" if they do not. It can lag by the few
+// Refused returns the reason why the managers reject this host, or "" if they do not. It can lag by the few
 // seconds between connection attempts.
 func (ps *Peers) Refused() string {
-	if len(ps.Live()) > 0 {
+	if len(ps.LiveManagers()) > 0 {
 		return ""
 	}
 
@@ -50,14 +54,16 @@ func (ps *Peers) Refused() string {
 	return strings.ReplaceAll(reason, "` on it", "` here")
 }
 
-// IsCopy reports whether the host at addr has the key of a member that is up elsewhere.
+// IsCopy reports whether the host at addr has the key of a member that is up elsewhere. Gossip says where it is up,
+// and any member can gossip, so the host at the recorded address is never the copy.
 func (ps *Peers) IsCopy(id node.ID, addr netip.AddrPort) bool {
 	s := ps.Session()
 	if s == nil {
 		return false
 	}
 	up, ok := s.Gossip.Address(string(id))
-	return id == ps.local.Self().ID || ok && up != addr
+	recorded, _ := ps.recorded(id)
+	return id == ps.local.Self().ID || ok && up != addr && recorded != addr
 }
 
 // errCopy is the error for a host that has the key of a member which is up at another address, as after cloning a

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
@@ -21,6 +22,7 @@ type Session struct {
 	Transport *transport.Transport
 	Gossip    *gossip.Gossip
 
+	peers   *Peers
 	client  *rpc.Client
 	servers []*rpc.Server
 	wg      sync.WaitGroup
@@ -32,8 +34,17 @@ func (s *Session) Client() *rpc.Client { return s.client }
 // Alive reports whether gossip considers a member alive.
 func (s *Session) Alive(id string) bool { return s.Gossip.Alive(id) }
 
-// Drop closes all connections to a member.
-func (s *Session) Drop(id string) { s.Transport.Drop(id) }
+// dropPatience is how long a manager has to show that gossip is wrong about it.
+const dropPatience = 250 * time.Millisecond
+
+// Drop closes all connections to a member that gossip has lost, unless it is a manager that answers: any member can
+// gossip, and must not cut raft's connections that way.
+func (s *Session) Drop(id string) {
+	if s.peers.local.IsManager(node.ID(id)) && s.peers.answers(node.ID(id), dropPatience) {
+		return
+	}
+	s.Transport.Drop(id)
+}
 
 // Calls returns the names of the calls that the session serves.
 func (s *Session) Calls() (names []string) {
@@ -74,7 +85,7 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		return nil, err
 	}
 
-	s := &Session{Transport: tr}
+	s := &Session{Transport: tr, peers: ps}
 	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return tr.Dial(ctx, id, transport.RPC) })
 	for protocol, register := range services.Calls {
 		server := ps.newServer(protocol, services.Streams)
@@ -147,6 +158,8 @@ type directory struct {
 }
 
 func (d directory) Address(id string) (netip.AddrPort, bool) { return d.peers.address(node.ID(id)) }
+
+func (d directory) Recorded(id string) (netip.AddrPort, bool) { return d.peers.recorded(node.ID(id)) }
 
 func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort) error {
 	if err := d.member(ctx, node.ID(id)); err != nil {

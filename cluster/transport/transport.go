@@ -41,6 +41,8 @@ type Peers interface {
 	Authorize(ctx context.Context, id string, addr netip.AddrPort) error
 	// Address returns a node's listening address.
 	Address(id string) (netip.AddrPort, bool)
+	// Recorded returns the address in a node's record, which may be outdated but is no hearsay.
+	Recorded(id string) (netip.AddrPort, bool)
 }
 
 // ErrCopy means that a host has the key of a node that is up elsewhere.
@@ -60,7 +62,7 @@ type Config struct {
 	// Untrusted is called when either end rejects the other's certificate. node is empty for an incoming connection.
 	Untrusted func(node string)
 	// Refused is called with a server's reason for rejecting this host as a non-member or a clone.
-	Refused func(reason string)
+	Refused func(node, reason string)
 }
 
 // Transport is a listening host's end of the cluster's connections.
@@ -264,19 +266,15 @@ func (t *Transport) met(node string, theirs hello) {
 	}
 }
 
-// Dial opens a connection to a member.
-func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, error) {
-	addr, ok := t.cfg.Peers.Address(id)
-	if !ok {
-		return nil, fmt.Errorf("dial node %s: no such member: %w", id, errdefs.ErrNotFound)
-	}
-	return t.DialAddr(ctx, id, addr.String(), p)
-}
-
 // DialAddr opens a connection to the node id, which is expected at addr.
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
+	defer func() {
+		if err != nil {
+			err = quoting{err}
+		}
+	}()
 
 	// Dial from the advertised address, which may be the only one that the peer's firewall allows.
 	conn, err := t.cfg.Wire.Dial(ctx, t.cfg.Addr.Addr(), addr)
@@ -296,7 +294,12 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 
 	deadline, _ := ctx.Deadline()
 	conn.SetDeadline(deadline)
-	if err := t.introduce(c); err != nil {
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	err = t.introduce(c)
+	if !stop() {
+		err = fmt.Errorf("%w: %w", ctx.Err(), errdefs.ErrUnavailable)
+	}
+	if err != nil {
 		conn.Close()
 		t.untrusted(id, p, err)
 		return nil, fmt.Errorf("dial node %s at %s: %w", id, addr, err)
@@ -336,7 +339,7 @@ func (t *Transport) introduce(c *Conn) error {
 			return fenced{fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)}
 		}
 		if t.cfg.Refused != nil {
-			t.cfg.Refused(a.Refused)
+			t.cfg.Refused(c.Peer, plain(a.Refused))
 		}
 		return fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)
 	}

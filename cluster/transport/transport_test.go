@@ -31,6 +31,8 @@ func (b book) Authorize(_ context.Context, id string, _ netip.AddrPort) error {
 
 func (b book) Address(id string) (netip.AddrPort, bool) { a, ok := b[id]; return a, ok }
 
+func (b book) Recorded(id string) (netip.AddrPort, bool) { return b.Address(id) }
+
 // pair of hosts, in one cluster unless told otherwise.
 func member(t *testing.T, ca *identity.Authority, fence Fence, peers book) (*Transport, string) {
 	t.Helper()
