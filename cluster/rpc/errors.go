@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
+	"unicode"
 
 	"github.com/containerd/errdefs"
 )
@@ -18,8 +20,10 @@ type Error struct {
 	Message string `json:"message"`
 }
 
-// Error implements error.
-func (e *Error) Error() string { return e.Message }
+// Error implements error. It leaves out what could command an operator's terminal.
+func (e *Error) Error() string {
+	return strings.Join(strings.FieldsFunc(e.Message, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }), " ")
+}
 
 // Unwrap returns the error's class, or errdefs.ErrUnknown for a class from a newer release.
 func (e *Error) Unwrap() error {
