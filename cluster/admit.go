@@ -173,7 +173,7 @@ func (ad *admission) checkRole(ctx context.Context, n Node) error {
 	case workers && !n.KnowsRoles():
 		return fmt.Errorf("the minictl on %s does not know workers: upgrade it, and join again: %w", n.Name, errdefs.ErrFailedPrecondition)
 	case n.IsWorker():
-		return cmp.Or(errOutdated(nodes), checkWorker(n, rpc.Source(ctx), nodes))
+		return cmp.Or(errOutdated(nodes, ad.local.Self()), checkWorker(n, rpc.Source(ctx), nodes))
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/trust"
 )
@@ -75,10 +76,11 @@ func (rs *Roles) Set(ctx context.Context, id NodeID, role Role) (confirmed bool,
 
 // Check returns the error with which Set would be refused, going by the local node table.
 func (rs *Roles) Check(id NodeID, role Role) error {
-	return checkRole(rs.local.Known(), id, role, rs.local.State().Store)
+	return checkRole(rs.local.Known(), id, role, rs.local.State())
 }
 
-func checkRole(nodes map[NodeID]Node, id NodeID, role Role, external string) error {
+func checkRole(nodes map[NodeID]Node, id NodeID, role Role, st statedir.State) error {
+	external := st.Store
 	refuse := func(format string, args ...any) error {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
 	}
@@ -104,7 +106,7 @@ func checkRole(nodes map[NodeID]Node, id NodeID, role Role, external string) err
 	case len(otherManagers(nodes, id)) == 0:
 		return refuse("attempting to demote the last manager of the swarm: promote another host first")
 	}
-	return errOutdated(nodes)
+	return errOutdated(nodes, st.Self)
 }
 
 // otherManagers returns the other hosts on which users can manage the cluster.
@@ -118,8 +120,9 @@ func otherManagers(nodes map[NodeID]Node, id NodeID) (out []NodeID) {
 }
 
 // errOutdated returns an error unless all managers can keep a worker to its rights.
-func errOutdated(nodes map[NodeID]Node) error {
-	names := node.Outdated(nodes)
+func errOutdated(nodes map[NodeID]Node, self Node) error {
+	// This host's record lags for a moment after its upgrade.
+	names := slices.DeleteFunc(node.Outdated(nodes), func(name string) bool { return name == self.Name })
 	if len(names) == 0 {
 		return nil
 	}
@@ -164,7 +167,7 @@ func (rs *Roles) serveRole(ctx context.Context, r roleRequest) (replica.Nodes, e
 			return table, nil
 		}
 
-		err = checkRole(nodes, r.ID, r.Role, rs.local.State().Store)
+		err = checkRole(nodes, r.ID, r.Role, rs.local.State())
 		if err == nil {
 			err = rs.commit(ctx, nodes[r.ID], r.Role)
 		}

@@ -350,6 +350,22 @@ func TestNoLeader(t *testing.T) {
 	})
 }
 
+func TestNewTaskWaitsForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.led.Store(false)
+		r.task(swarm.TaskStateRunning)
+		time.Sleep(time.Minute) //nolint:forbidigo // virtual time
+		if _, reported, err := store.Get(t.Context(), r.store, object.KeyStatus+"t", false); reported || err != nil {
+			t.Errorf("the task was taken up: %v", err)
+		}
+
+		r.led.Store(true)
+		time.Sleep(time.Second) //nolint:forbidigo // virtual time
+		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
+	})
+}
+
 // unresponsive is a store whose leader does not respond.
 type unresponsive struct {
 	store.Store

@@ -118,6 +118,13 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return true
 	}
 
+	// A worker can hear of a task from a manager that does not lead. The leader would not learn that it runs, and start it
+	// elsewhere too.
+	if action == prepare && r.reported.State == "" && !r.a.cfg.HasLeader() {
+		pause(ctx, leaderPause)
+		return true
+	}
+
 	r.report(t, o, st)
 	r.reportDown(t, o, down(action, o, r.reported.Down))
 	if now.Status = r.reported; now.Ended() && !o.alive() {

@@ -116,8 +116,11 @@ const minWorkerMTU = 1280
 
 // pathMTU returns the smallest MTU of the members' data paths.
 func (dp *DataPath) pathMTU() int {
-	smallest := dp.cfg.Cluster.Self().MTU
-	for _, m := range dp.cfg.Cluster.Members() {
+	return smallestMTU(dp.cfg.Cluster.Self().MTU, dp.cfg.Cluster.Members())
+}
+
+func smallestMTU(smallest int, members []cluster.Member) int {
+	for _, m := range members {
 		if m.IsWorker() && m.MTU > 0 {
 			m.MTU = max(m.MTU, minWorkerMTU)
 		}
