@@ -45,6 +45,7 @@ const (
 	ServicePrefix    = "service/"
 	ServiceNames     = "service-names"
 	ServiceLeader    = "service-leader"
+	ServiceElection  = "service-election" // only in an external store
 	SecretPrefix     = "secret/"
 	ConfigPrefix     = "config/"
 	ConfigDataPrefix = "config-data/"

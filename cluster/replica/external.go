@@ -128,3 +128,6 @@ func (rep *Replica) dropClusterOfOne(ctx context.Context) error {
 	}
 	return os.RemoveAll(rep.local.Dir().Raft())
 }
+
+// IsExternal reports whether this host is configured for an external store, whether it has joined there yet or not.
+func (rep *Replica) IsExternal() bool { return rep.cfg.External != nil }

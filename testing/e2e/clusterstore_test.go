@@ -119,8 +119,17 @@ func storeWorker(t *testing.T, w *walk, keys *keyServer) {
 	wantMatch(t, "ps on the worker", w.c.must(worker, "ps"), `web\.1\.`)
 	fails(t, w.h1, 1, keys.shown(), "node", "promote", "host3")
 
-	w.c.must(w.h1, "service", "rm", "web")
-	w.c.must(w.h1, "node", "rm", "--force", "host3")
+	w.h1.StopDaemon() // which has led services, as the first to come
+	w.c.must(w.h2, "service", "rm", "web")
+	w.l.Eventually(3*soon, func() error {
+		if out := w.c.must(worker, "ps", "-a"); strings.Contains(out, "web.") {
+			return errf("nobody removes the replica: %s", out)
+		}
+		return nil
+	})
+
+	w.h1.RestartDaemon()
+	w.c.must(w.h2, "node", "rm", "--force", "host3")
 }
 
 // storeAway checks that containers keep running without the store, also across a daemon restart. Changes fail at once

@@ -35,7 +35,7 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.H
 	l := leader.New(leader.Config{
 		Log: log, Store: cl.Replica.Store(), Node: func() string { return string(cl.View.Self().ID) },
 		NodesChanged: members, Addresses: h.Leases, Workers: func() []string { return workers(cl) },
-		Leads: func() bool { id, led := cl.Replica.Leader(); return led && id == cl.View.Self().ID },
+		Leads: leads(ctx, g, cl, log),
 		Nodes: func(ctx context.Context) ([]swarm.Node, error) {
 			nodes, err := h.Members.NodeList(ctx, nil)
 			return withoutDaemon(nodes, cl.View.Status().Shown), err
@@ -43,6 +43,30 @@ func lead(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, h *host.H
 	})
 	g.Go(func() error { return l.Run(ctx) })
 	return nil
+}
+
+// leads returns a function that reports whether this host runs the orchestrator: raft's leader does, or with an external store
+// the host that is elected there.
+func leads(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster, log *slog.Logger) func() bool {
+	if !cl.Replica.IsExternal() {
+		return func() bool { id, led := cl.Replica.Leader(); return led && id == cl.View.Self().ID }
+	}
+
+	election := leader.Election{
+		Log: log, Store: cl.Replica.Store(),
+		Node: func() string {
+			if !cl.View.Clustered() || !cl.Replica.HasLeader() {
+				return ""
+			}
+			return string(cl.View.Self().ID)
+		},
+		Alive: func(node string) bool {
+			return slices.ContainsFunc(cl.View.Members(), func(m cluster.Member) bool { return string(m.ID) == node && m.Alive && !m.IsWorker() })
+		},
+	}
+	g.Go(func() error { election.Run(ctx); return nil })
+
+	return func() bool { return election.Leads(ctx) }
 }
 
 // workers returns the IDs of the cluster's workers.

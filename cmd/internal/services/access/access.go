@@ -22,8 +22,9 @@ func Policy() authz.Policy {
 
 	return authz.Policy{
 		Keys: map[string]authz.Rule{
-			object.KeyNames:        {Manager: authz.Always},
-			keyspace.ServiceLeader: {Manager: authz.Always},
+			object.KeyNames:          {Manager: authz.Always},
+			keyspace.ServiceLeader:   {Manager: authz.Always},
+			keyspace.ServiceElection: {Manager: authz.Always},
 
 			object.KeyService:    filtered(nil),
 			object.KeySecret:     filtered(nil),
