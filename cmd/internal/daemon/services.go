@@ -103,6 +103,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Ports:      h.Ingress,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
+		Refused:    func() bool { return cl.Peers.Refused() != "" },
 		Alive: func(node string) bool {
 			return slices.ContainsFunc(cl.View.Members(), func(m cluster.Member) bool { return m.Alive && string(m.ID) == node })
 		},

@@ -73,6 +73,8 @@ type Config struct {
 	Files files.Tasks
 	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	HasLeader func() bool
+	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.
+	Refused func() bool
 	// Alive reports whether this host hears a node.
 	Alive func(node string) bool
 }

@@ -168,10 +168,11 @@ func (h *host) Withdraw(_ context.Context, id string) ([]string, error) {
 // rig is one host with its agent in a bubble of virtual time.
 type rig struct {
 	*host
-	t     *testing.T
-	store store.Store
-	led   atomic.Bool
-	end   func()
+	t       *testing.T
+	store   store.Store
+	led     atomic.Bool
+	refused atomic.Bool
+	end     func()
 }
 
 func newRig(t *testing.T) *rig {
@@ -190,7 +191,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Ports: r.host,
-		HasLeader: func() bool { return r.led.Load() }, Alive: func(string) bool { return true },
+		HasLeader: r.led.Load, Refused: r.refused.Load, Alive: func(string) bool { return true },
 	})
 	done := make(chan struct{})
 	go func() {

@@ -165,3 +165,25 @@ func TestUnhealthy(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+// A host is switched off and removed so that another can take over, and then switched on again.
+func TestRemovedHostRestartsNoWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.put(object.KeyTask+"t", object.Task{
+			ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: swarm.TaskStateRunning, SoleWriter: true,
+			Spec: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "web:1"}},
+		})
+		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
+
+		r.led.Store(false)
+		r.refused.Store(true)
+		r.exits(it, 1)
+		r.pass(time.Minute)
+		r.is(swarm.TaskStateRunning)
+
+		r.refused.Store(false)
+		r.pass(object.DefaultDelay)
+		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
+	})
+}
