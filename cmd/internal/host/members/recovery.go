@@ -34,7 +34,7 @@ func (ms *Members) ClusterRecover(ctx context.Context, dryRun bool) (r api.Clust
 // ClusterRejoin abandons this partition of a cluster that was recovered in several places.
 func (ms *Members) ClusterRejoin(ctx context.Context, via string) error {
 	if err := ms.cfg.Recovery.Rejoin(ctx, via); err != nil {
-		return err
+		return ms.cfg.Quorum.View().ExplainRejoin(err)
 	}
 	ms.cfg.Leases.Wake()
 	return ms.cfg.DataPath.Apply(ctx)

@@ -17,6 +17,20 @@ func (v View) workers() []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return !m.IsWorker() })
 }
 
+// onManager follows a command that workers refuse.
+func (v View) onManager() string {
+	if v.Self.IsWorker() {
+		return " on a manager"
+	}
+	return ""
+}
+
+// startOver is what to type when this host cannot get back into its cluster as the node that it is.
+func (v View) startOver() string {
+	return "run minictl cluster leave --force here, which stops the containers on overlay networks, " +
+		"then minictl node rm " + v.Self.Name + " on a manager, and join again"
+}
+
 // Roles names the hosts that have keys which their role does not call for. exposed are those that were demoted since the CA was
 // last replaced.
 func (v View) Roles(exposed []string) (out []string) {
@@ -51,7 +65,7 @@ func (v View) ifOnlyVoterDies(voter cluster.Member) []string {
 	switch {
 	case len(heirs) == 0:
 		return []string{fmt.Sprintf("If %s dies, %s until it is back or a backup is restored.%s", who, withoutLeader, then),
-			"No other host could take its place: minictl node promote makes a worker a manager."}
+			"No other host could take its place: minictl node promote" + v.onManager() + " makes a worker a manager."}
 	case voter.ID != v.Self.ID && !v.Self.IsWorker():
 		where = "here"
 	case len(v.workers()) == 0:
@@ -69,7 +83,7 @@ func (v View) witnessAdvice() []string {
 	case workers == 0:
 		return []string{"minictl witness, on any third machine, lets either host die without losing the quorum."}
 	}
-	return []string{"A third manager (minictl node promote), or minictl witness on any other machine, " +
+	return []string{"A third manager (minictl node promote" + v.onManager() + "), or minictl witness on any other machine, " +
 		"lets any one host die without losing the quorum."}
 }
 

@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/transport"
 )
 
 // viewOf returns what self sees of hosts. Their names begin with v for a voter, m for another manager, t for a trusted worker
@@ -43,6 +46,12 @@ func TestSummaryWithWorkers(t *testing.T) {
 		{"w", "v! m! w", false, "minictl cluster recover, on a manager that is left.", ", here."},
 		{"w", "v! w", false, "minictl cluster restore, with a backup", "recover"},
 
+		{"w", "v! w", false, "cannot find the new ones: run minictl cluster leave --force here", "rejoin"},
+		{"w", "m! w", false, "then minictl node rm w on a manager, and join again.", "rejoin"},
+		{"m", "v! m w", false, "minictl cluster recover, here.", "leave"},
+		{"w", "v w", true, "minictl node promote on a manager makes", "leave"},
+		{"w", "v m w", true, "(minictl node promote on a manager)", "leave"},
+
 		// With an external store, or after a restart while no manager answers.
 		{"w", "m1 m2 w", true, "3 hosts (1 worker).", "voter"},
 		{"w", "m! w", false, "m (192.0.2.1), which manages this cluster, has not been heard for 1s. Bring it back.", "recover"},
@@ -57,5 +66,34 @@ func TestSummaryWithWorkers(t *testing.T) {
 	got := viewOf("v", "v w", true).Roles([]string{"w"})
 	if len(got) != 1 || !strings.HasPrefix(got[0], "w had the key") || !strings.Contains(got[0], "minictl cluster ca rotate") {
 		t.Errorf("after a demotion: %q", got)
+	}
+}
+
+func TestHostInAnEarlierEpoch(t *testing.T) {
+	refusal := errdefs.ErrFailedPrecondition.WithMessage("there is nothing to join again")
+
+	for _, c := range []struct {
+		self, hosts, behind string
+		led                 bool
+		says, never         string
+	}{
+		{"w", "v! m! w", "m", false, "go back to m: minictl cluster rejoin, here.", "automatically"},
+		{"w", "v m! w", "m", true, "it rejoins automatically.", "minictl cluster rejoin"},
+		{"w", "v! w w2!", "w2", false, "it rejoins automatically.", "minictl cluster rejoin"},
+		{"v", "v m! w", "m", true, "they ignore this host: run minictl cluster leave --force here", "minictl cluster rejoin"},
+		{"v", "v w!", "w", true, "it rejoins automatically.", "leave"},
+	} {
+		v := viewOf(c.self, c.hosts, c.led)
+		v.Status.OtherEpochs = []cluster.OtherEpoch{{ID: cluster.NodeID(c.behind), How: transport.Behind}}
+
+		got := strings.Join(v.Summary(), " ")
+		if !strings.Contains(got, c.says) || strings.Contains(got, c.never) {
+			t.Errorf("%s of %s: want %q and no %q in: %s", c.self, c.hosts, c.says, c.never, got)
+		}
+
+		err := v.ExplainRejoin(refusal)
+		if !errdefs.IsFailedPrecondition(err) || strings.Contains(err.Error(), "leave --force") != strings.Contains(c.says, "leave --force") {
+			t.Errorf("%s of %s: rejoin: %v", c.self, c.hosts, err)
+		}
 	}
 }

@@ -64,9 +64,9 @@ func (v View) Summary() []string {
 			who = append(who, v.nameOf(string(id)))
 		}
 		slices.Sort(who)
-		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm removes %s, %s, "+
+		out = append(out, fmt.Sprintf("Not back yet: %s. Until %s, or minictl node rm%s removes %s, %s, "+
 			"and new ones are given from the middle of each network.",
-			strings.Join(who, ", "), plural(who, "it is", "they are"), plural(who, "it", "them"),
+			strings.Join(who, ", "), plural(who, "it is", "they are"), v.onManager(), plural(who, "it", "them"),
 			plural(who, "its addresses stay its own", "their addresses stay theirs")))
 	}
 
@@ -77,7 +77,7 @@ func (v View) Summary() []string {
 			"minictl cluster find NODE ADDRESS.")
 	}
 	out = append(out, v.stoppedWords()...)
-	return append(out, estrangedWords(v.Status.OtherEpochs, v.nameOf)...)
+	return append(out, v.estrangedWords()...)
 }
 
 func (v View) stoppedWords() []string {
@@ -210,6 +210,11 @@ func heardNames(list []cluster.Member) string {
 // noLeaderWords say why there is no leader, what works without one, and what to do.
 func (v View) noLeaderWords() []string {
 	o := v.findOutage()
+	if !o.soon && v.Self.IsWorker() && len(v.Status.OtherEpochs) == 0 { // it learns of new managers only from those it knows
+		o.says = append(o.says, "If the managers that this host knows were replaced while it was away, it cannot find the new ones: "+
+			v.startOver()+".")
+	}
+
 	if o.soon || v.Reserves == "" || v.Self.Witness {
 		return o.says
 	}

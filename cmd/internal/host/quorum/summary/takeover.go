@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -43,19 +45,26 @@ func Recovery(self cluster.Node, r cluster.RecoveryPlan, members []cluster.Membe
 }
 
 // estrangedWords name the hosts that are up and take no part in this cluster.
-func estrangedWords(list []cluster.OtherEpoch, name func(node string) string) []string {
+func (v View) estrangedWords() []string {
 	var out []string
 	var split []string
-	for _, x := range list {
-		who := name(string(x.ID))
-		switch x.How {
-		case transport.Split:
+	for _, x := range v.Status.OtherEpochs {
+		who := v.nameOf(string(x.ID))
+		switch {
+		case x.How == transport.Split:
 			split = append(split, fmt.Sprintf("%s (epoch %s)", who, x.Epoch))
-		case transport.Behind:
+		case x.How == transport.Behind && v.Self.IsWorker() && !v.Status.HasLeader && v.isManager(x.ID):
+			out = append(out, fmt.Sprintf("This cluster has gone on without %s, which is up, but no manager follows a worker. "+
+				"If the managers that took over are gone for good, go back to %[1]s: minictl cluster rejoin, here.", who))
+		case x.How == transport.Behind:
 			out = append(out, fmt.Sprintf("This cluster has gone on without %s, which is up: it rejoins automatically.", who))
-		case transport.Ahead:
+		case x.How == transport.Ahead:
 			out = append(out, fmt.Sprintf("This cluster has gone on without this host, on %s: this host rejoins automatically.", who))
 		}
+	}
+
+	if v.awaitsManagers() {
+		out = append(out, "If that does not happen, "+v.ifIgnored()+".")
 	}
 
 	if len(split) > 0 {
@@ -65,4 +74,30 @@ func estrangedWords(list []cluster.OtherEpoch, name func(node string) string) []
 			strings.Join(split, ", ")))
 	}
 	return out
+}
+
+// ExplainRejoin adds what to type to the refusal of a rejoin, if this host may be waiting for the others in vain.
+func (v View) ExplainRejoin(err error) error {
+	elsewhere := slices.ContainsFunc(v.Status.OtherEpochs, func(x cluster.OtherEpoch) bool { return x.How != transport.Behind })
+	if !errdefs.IsFailedPrecondition(err) || elsewhere || !v.awaitsManagers() {
+		return err
+	}
+	return fmt.Errorf("%w; the hosts from before the recovery should follow this one. If they do not, %s", err, v.ifIgnored())
+}
+
+// awaitsManagers reports whether this host is a manager that sees another in an earlier epoch. That one follows, unless it
+// has demoted or removed this host, which cannot be seen from here.
+func (v View) awaitsManagers() bool {
+	return !v.Self.IsWorker() && slices.ContainsFunc(v.Status.OtherEpochs, func(x cluster.OtherEpoch) bool {
+		return x.How == transport.Behind && v.isManager(x.ID)
+	})
+}
+
+// ifIgnored has the user look first: to leave gives up this host's state, and the others may only be slow.
+func (v View) ifIgnored() string {
+	return "see minictl cluster status there. If it lists this host as a worker or not at all, they ignore this host: " + v.startOver()
+}
+
+func (v View) isManager(id cluster.NodeID) bool {
+	return slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.ID == id && !m.IsWorker() })
 }
