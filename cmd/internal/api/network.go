@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/netip"
+	"strconv"
 
 	"github.com/moby/moby/api/types/network"
 )
@@ -27,4 +28,13 @@ type NetworkUpdateRequest struct {
 type NetworkUpdateResponse struct {
 	// CutOff lists the workers' containers that have lost the network, as "NAME on HOST".
 	CutOff []string `json:"CutOff,omitempty"`
+}
+
+// LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.
+const LabelWorkers = "io.minictl.workers"
+
+// ClosedToWorkers reports whether a network with this driver and these labels takes no containers of workers but tasks.
+func ClosedToWorkers(driver string, labels map[string]string) bool {
+	open, err := strconv.ParseBool(labels[LabelWorkers])
+	return err == nil && !open && driver == "overlay"
 }

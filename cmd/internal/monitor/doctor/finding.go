@@ -24,7 +24,7 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 	case KindDown:
 		f.Cause = fmt.Sprintf("%s (%s) does not respond: it is powered off or disconnected.", x.at, at.Addr.Addr())
 		f.On = ""
-		f.Advice = fmt.Sprintf("Start it, or check its link and address. If it is gone for good, run `minictl node rm %s`.", x.at)
+		f.Advice = fmt.Sprintf("Start it, or check its link and address. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
 	case KindCut:
 		f.Cause = fmt.Sprintf("%s cannot reach %s (%s), although other hosts can.", from, x.at, at.Addr.Addr())
 		f.On = ""

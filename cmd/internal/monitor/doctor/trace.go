@@ -23,6 +23,7 @@ const (
 	KindICC          = "icc-disabled"
 	KindBridgeFilter = "bridge-netfilter"
 	KindPromiscuous  = "promiscuous-mode"
+	KindClosed       = "network-closed"
 )
 
 // Container is a container as its host describes it.
@@ -32,6 +33,7 @@ type Container struct {
 	Running   bool             `json:"running"`
 	Endpoints []Endpoint       `json:"plugs"`
 	Listens   []netip.AddrPort `json:"listens,omitempty"` // TCP
+	Task      bool             `json:"task,omitempty"`    // it is a service's replica
 
 	// Nameserver is the first server in its /etc/resolv.conf, if that is not the embedded resolver.
 	Nameserver netip.Addr `json:"nameserver,omitzero"`
@@ -138,7 +140,7 @@ func (tr Trace) CheckSetup() []api.Finding {
 		}
 	}
 
-	f.Advice = fmt.Sprintf("Create one with `minictl network create -d overlay NETWORK`, then run "+
+	f.Advice = fmt.Sprintf("Create one with `minictl network create -d overlay NETWORK` on a manager, then run "+
 		"`minictl network connect NETWORK %s` on %s and `minictl network connect NETWORK %s` on %s.",
 		tr.From.Name, tr.From.Host, tr.To.Name, tr.To.Host)
 	return []api.Finding{f}

@@ -76,7 +76,7 @@ func (f Facts) FromWorker(worker Host, others []Host) Facts {
 
 // FromWorker returns what counts of a worker's description of its container.
 func (c Container) FromWorker(worker string) Container {
-	out := Container{Name: untrusted.Word(c.Name), Host: worker, Running: c.Running, Nameserver: c.Nameserver.WithZone("")}
+	out := Container{Name: untrusted.Word(c.Name), Host: worker, Running: c.Running, Task: c.Task, Nameserver: c.Nameserver.WithZone("")}
 	for _, p := range untrusted.First(c.Endpoints, maxSockets) {
 		p.Network, p.ID, p.Addr = untrusted.Word(p.Network), untrusted.Word(p.ID), p.Addr.WithZone("")
 		out.Endpoints = append(out.Endpoints, p)
@@ -126,4 +126,32 @@ func AskManager(req api.DoctorRequest, why, manager string) api.Finding {
 		Kind: KindAskManager, Severity: api.SeverityWarning, Cause: why + " This host is a worker and cannot look into the others.",
 		On: manager, Cure: strings.Join(strings.Fields("minictl doctor "+req.From+" "+req.To), " "),
 	}
+}
+
+// ClosedNetwork is the finding for a worker's own container on a network that is closed to those. It has no Undo, so that
+// --fix does not open the network.
+func ClosedNetwork(network string, c Container, manager string) []api.Finding {
+	return []api.Finding{{
+		Kind: KindClosed, Severity: api.SeverityError, Hosts: []string{c.Host},
+		Cause: fmt.Sprintf("Network %s is closed to workers' own containers, so %s on the worker %s is cut off from the other hosts.",
+			network, c.Name, c.Host),
+		Advice: fmt.Sprintf("Run %s on a manager or as a service, or open the network to all workers.", c.Name),
+		On:     manager, Cure: "minictl network update --workers=true " + network,
+	}}
+}
+
+// OnWorker adapts a finding to a reader on a worker, which refuses commands for services, and whose state ages without a leader.
+func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
+	if strings.HasPrefix(f.Cure, "minictl service ") {
+		f.On = manager
+	}
+
+	switch {
+	case hasLeader:
+	case f.Kind == KindNoReplica, f.Kind == KindNoService:
+		f.Cause += " But this worker has lost contact with the leader: replicas started since are unknown here until it reaches a manager."
+	case f.Kind == KindDown: // no host can be removed now
+		f.Advice = "Start it, or check its link and address. If it is gone for good, `minictl cluster status` says what to do."
+	}
+	return f
 }

@@ -3,18 +3,16 @@ package catalog
 import (
 	"strconv"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/netdriver"
 )
 
 // LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.
-const LabelWorkers = "io.minictl.workers"
+const LabelWorkers = api.LabelWorkers
 
 // ClosedToWorkers reports whether the network takes no containers of workers but tasks.
-func (n *Network) ClosedToWorkers() bool {
-	open, err := strconv.ParseBool(n.Labels[LabelWorkers])
-	return err == nil && !open && n.Driver == netdriver.TypeOverlay
-}
+func (n *Network) ClosedToWorkers() bool { return api.ClosedToWorkers(n.Driver, n.Labels) }
 
 // CheckWorkers refuses a value of LabelWorkers that would leave the network open although the user may have meant to close it.
 func (n *Network) CheckWorkers() error {

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Containers gives access to this host's containers and networks.
@@ -62,6 +63,8 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 	}
 
 	b := doctor.Container{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster.Self().Name, Running: c.State.Running}
+	b.Task = c.Config != nil && c.Config.Labels[object.LabelTaskID] != ""
+
 	for key, ep := range c.NetworkSettings.Networks {
 		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress}
 		if !p.Addr.IsValid() {

@@ -22,7 +22,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	}
 	if req.From != "" || req.To != "" {
 		err := t.refer(t.follow(ctx))
-		return t.report, err
+		return t.finish(), err
 	}
 
 	facts, err := t.hosts()
@@ -32,12 +32,12 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 
 	if s.cluster.Self().IsWorker() {
 		t.report.Steps = doctor.StepsOf(facts, t.report.Self)
-		t.skip("other hosts", "this host is a worker; run minictl doctor on "+s.manager())
+		t.skip("other hosts", s.askManager())
 	} else if t.report.Steps = doctor.Steps(facts); len(broken(facts)) == 0 {
 		t.checkMesh(ctx)
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)
-	return t.report, nil
+	return t.finish(), nil
 }
 
 // tracer writes the report for one request.

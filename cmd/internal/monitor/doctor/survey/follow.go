@@ -69,6 +69,11 @@ func (t *tracer) toContainer(ctx context.Context, tr doctor.Trace, name string) 
 	}
 
 	if tr.From.Host != tr.To.Host {
+		if closed := t.s.checkOpen(ctx, dst.ID, tr.From, tr.To); len(closed) > 0 {
+			t.step("from "+t.req.From+" to "+name, "", closed)
+			return nil
+		}
+
 		facts, err := t.hosts()
 		if err != nil || !t.step("from "+tr.From.Host+" to "+tr.To.Host, "", broken(facts.Between(tr.From.Host, tr.To.Host))) {
 			return err

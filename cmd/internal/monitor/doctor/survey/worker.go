@@ -94,6 +94,25 @@ func (t *tracer) refer(err error) error {
 	return nil
 }
 
+// finish returns the report, with advice that works on this host.
+func (t *tracer) finish() api.DoctorReport {
+	if t.s.cluster.Self().IsWorker() {
+		for i, f := range t.report.Findings {
+			t.report.Findings[i] = doctor.OnWorker(f, t.s.manager(), t.s.cluster.Status().HasLeader)
+		}
+	}
+	return t.report
+}
+
+// askManager says where the paths that a worker cannot see are checked.
+func (s *Survey) askManager() string {
+	name := s.manager()
+	if !s.member(name).Alive {
+		name = "a manager, once one is up"
+	}
+	return "this host is a worker; run minictl doctor on " + name
+}
+
 // manager names a manager that runs containers, a live one if possible.
 func (s *Survey) manager() (name string) {
 	for _, m := range slices.Backward(s.cluster.Members()) {
@@ -102,6 +121,22 @@ func (s *Survey) manager() (name string) {
 		}
 	}
 	return name
+}
+
+// checkOpen returns a finding if a network is closed to one of the containers. This host's own copy of the network says so,
+// because a worker's word must not get it opened.
+func (s *Survey) checkOpen(ctx context.Context, network string, ends ...doctor.Container) []api.Finding {
+	// An unseen container is known from a record that this host has believed.
+	i := slices.IndexFunc(ends, func(c doctor.Container) bool { return s.member(c.Host).IsWorker() && !c.Task && !c.Unseen })
+	if i < 0 || s.containers == nil {
+		return nil
+	}
+
+	n, err := s.containers.NetworkInspect(ctx, network, "", false)
+	if err != nil || !api.ClosedToWorkers(n.Driver, n.Labels) {
+		return nil
+	}
+	return doctor.ClosedNetwork(n.Name, ends[i], s.manager())
 }
 
 // neighbour describes a container of another host by the endpoints' records, which every member has. It looks only on the

@@ -1,0 +1,132 @@
+package survey
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// site is one host of a cluster of the manager m1, with the container mm, and the worker w1, with ww and the task tt.
+// All are on the network ov. The service web has no replica.
+type site struct {
+	Peers
+	fakeContainers
+
+	name    string
+	all     map[string]*Survey
+	led     bool   // m1 is up
+	workers string // the label of ov
+}
+
+func newSites(led bool, workers string) map[string]*Survey {
+	all := map[string]*Survey{}
+	for name, names := range map[string][]string{"m1": {"mm"}, "w1": {"ww", "tt"}} {
+		s := site{fakeContainers: fakeContainers{}, name: name, all: all, led: led, workers: workers}
+		for _, c := range names {
+			s.fakeContainers[c] = &container.InspectResponse{
+				Name: c, State: &container.State{Running: true},
+				NetworkSettings: &container.NetworkSettings{Networks: map[string]*network.EndpointSettings{"ov": {NetworkID: "n1", DNSNames: []string{c}}}},
+			}
+		}
+
+		if task := s.fakeContainers["tt"]; task != nil {
+			task.Config = &container.Config{Labels: map[string]string{object.LabelTaskID: "t"}}
+		}
+		all[name] = New(slog.New(slog.DiscardHandler), noRules{}, s, s, s, s)
+	}
+	return all
+}
+
+func (s site) Members() []cluster.Member {
+	addr := netip.MustParseAddrPort("192.0.2.1:7946")
+	return []cluster.Member{
+		{Node: cluster.Node{ID: "m1", Name: "m1", Role: cluster.Manager, Addr: addr}, Alive: s.led},
+		{Node: cluster.Node{ID: "w1", Name: "w1", Role: cluster.Worker, Addr: addr}, Alive: true},
+	}
+}
+
+func (s site) Self() cluster.Node {
+	return s.Members()[slices.IndexFunc(s.Members(), func(m cluster.Member) bool { return m.Name == s.name })].Node
+}
+
+func (s site) Status() cluster.Status { return cluster.Status{HasLeader: s.led} }
+
+func (s site) Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
+	b, err := json.Marshal(request)
+	if err != nil || name != streamContainer {
+		return nil, errdefs.ErrNotImplemented
+	}
+	return s.all[string(node)].serveContainer(ctx, b)
+}
+
+func (s site) NetworkInspect(context.Context, string, string, bool) (n api.NetworkInspect, _ error) {
+	n.Name, n.Driver, n.Scope, n.Labels = "ov", "overlay", "swarm", map[string]string{api.LabelWorkers: s.workers}
+	return n, nil
+}
+
+func (site) Records(string) []cluster.Owned {
+	return []cluster.Owned{{Owner: "m1", Record: cluster.Record{Name: "mm", Container: "c1"}}}
+}
+
+func (site) ServiceList(context.Context, api.Filters, bool) ([]swarm.Service, error) {
+	return []swarm.Service{{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}}, nil
+}
+
+func (site) TaskList(context.Context, api.Filters) ([]swarm.Task, error) { return nil, nil }
+
+func TestClosedNetwork(t *testing.T) {
+	closed := newSites(true, "false")
+	for _, c := range []struct{ on, from, to string }{{"m1", "mm", "ww"}, {"m1", "ww", "mm"}, {"w1", "ww", "mm"}} {
+		r, err := closed[c.on].Examine(t.Context(), api.DoctorRequest{From: c.from, To: c.to})
+		if err != nil || len(r.Findings) != 1 {
+			t.Fatalf("%v: %s, %v", c, text(r), err)
+		}
+
+		f := r.Findings[0]
+		if f.Kind != doctor.KindClosed || !strings.Contains(f.Cause, "ww on the worker w1") ||
+			f.On != "m1" || f.Cure != "minictl network update --workers=true ov" || f.Undo != "" {
+			t.Errorf("%v: %+v", c, f)
+		}
+	}
+
+	for name, s := range map[string]*Survey{"tt": closed["m1"], "mm": closed["m1"], "ww": newSites(true, "true")["m1"]} {
+		c, _ := s.find(t.Context(), name)
+		if found := s.checkOpen(t.Context(), "n1", c); c.Host == "" || len(found) > 0 {
+			t.Errorf("%+v: %+v", c, found)
+		}
+	}
+}
+
+func TestAdviceOnAWorker(t *testing.T) {
+	for _, led := range []bool{true, false} {
+		w1 := newSites(led, "true")["w1"]
+
+		r, err := w1.Examine(t.Context(), api.DoctorRequest{To: "web"})
+		if err != nil || len(r.Findings) != 1 || r.Findings[0].On != "m1" || strings.Contains(r.Findings[0].Cause, "unknown here") == led {
+			t.Errorf("with a leader: %v: %s, %v", led, text(r), err)
+		}
+		if got := w1.askManager(); strings.HasSuffix(got, "on m1") != led {
+			t.Errorf("with a leader: %v: %s", led, got)
+		}
+
+		facts := doctor.Facts{Hosts: []doctor.Host{{Name: "m1"}}, Paths: []doctor.Path{{From: "w1", To: "m1", Control: doctor.Silent}}}
+		if f := doctor.OnWorker(doctor.Diagnose(facts)[0], "m1", led); strings.Contains(f.Advice, "node rm m1` on a manager") != led {
+			t.Errorf("with a leader: %v: %+v", led, f)
+		}
+	}
+}
