@@ -36,6 +36,9 @@ func TestClusterBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"n1","Nodes":[{"ID":"n1","Name":"host1","NodeRole":"manager"},
+		{"ID":"n2","Name":"host2","NodeRole":"manager"},{"ID":"n3","Name":"host3","NodeRole":"worker"}]}`))
+
 	got := ""
 	d.Handle("POST /cluster/restore", func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
@@ -45,7 +48,8 @@ func TestClusterBackup(t *testing.T) {
 
 	r = clitest.RunInput(t, d, "from standard input\n", "cluster", "restore", "--advertise-addr", "eth0", file)
 	if r.Code != 0 || got != plain || !strings.Contains(r.Out, "This host is node host1 (n1) of the cluster as it was ") ||
-		!strings.Contains(r.Out, "Missing: host2, host3.") || !strings.Contains(r.Out, "minictl cluster rejoin") {
+		!strings.Contains(r.Out, "Missing: host2, host3.") || !strings.Contains(r.Out, "minictl cluster rejoin") ||
+		!strings.Contains(r.Out, "as a manager, with all keys: host2.\n") {
 		t.Errorf("got %+v; the daemon got %q", r, got)
 	}
 

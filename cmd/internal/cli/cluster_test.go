@@ -115,7 +115,7 @@ func TestClusterTokenAndLeave(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 
-	const rm = `if they still list it, run "minictl node rm h1" on one of them`
+	const rm = `if they still list it, run "minictl node rm h1" on a manager`
 	for _, c := range []struct {
 		others string
 		force  bool

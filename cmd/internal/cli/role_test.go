@@ -90,3 +90,70 @@ func TestRemovalAdvisesOnlyForHostsWithKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestDemoteThisHostLast(t *testing.T) {
+	for _, self := range []string{"m1", "self", "id1", "id"} {
+		d := clitest.Start(t)
+		d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"id1","Nodes":[{"ID":"id1","Name":"m1"},{"ID":"x2","Name":"i"}]}`))
+		d.Handle("POST /cluster/role", clitest.JSON(200, `{"Was":"manager","Confirmed":true}`))
+
+		want := "Manager i demoted in the swarm.\nManager " + self + " demoted in the swarm.\n"
+		if r := clitest.Run(t, d, "node", "demote", self, "i"); r.Code != 0 || r.Out != want {
+			t.Errorf("%s: %+v", self, r)
+		}
+	}
+}
+
+func TestDemoteWarnsOfClosedNetworks(t *testing.T) {
+	d := clitest.Start(t)
+	d.Handle("POST /cluster/role", clitest.JSON(200, `{"NodeName":"m","Was":"manager","Confirmed":true}`))
+	d.Handle("GET /networks", clitest.JSON(200, `[{"Name":"open","Driver":"overlay"},
+		{"Name":"ov","Driver":"overlay","Labels":{"io.minictl.workers":"false"}}]`))
+	d.Handle("GET /tasks", clitest.JSON(200, `[{"ID":"t1"}]`))
+	d.Handle("GET /cluster/containers", clitest.JSON(200, `[
+		{"Host":"m","Name":"own","State":"running","Networks":["open","ov"]},
+		{"Host":"m","Name":"web.1.t1","State":"running","Networks":["ov"]},
+		{"Host":"m","Name":"ended","State":"exited","Networks":["ov"]},
+		{"Host":"v","Name":"other","State":"running","Networks":["ov"]}]`))
+
+	r := clitest.Run(t, d, "node", "demote", "m")
+	if r.Code != 0 || strings.Count(r.Err, "Warning") != 1 || !strings.Contains(r.Err, "own on m keeps running, but is cut off from the other hosts on ov") {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestLeaveWarnsOfAbsentWorkers(t *testing.T) {
+	for self, want := range map[string]bool{"m": true, "w1": false} {
+		d := clitest.Start(t)
+		d.Handle("POST /cluster/leave", clitest.Empty(200))
+		d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"`+self+`","Nodes":[
+			{"ID":"m","Name":"m","Status":"Ready","NodeRole":"manager"},{"ID":"n","Name":"n","Status":"Down","NodeRole":"manager"},
+			{"ID":"w2","Name":"w2","Status":"Down","NodeRole":"worker"},{"ID":"w1","Name":"w1","Status":"Ready","NodeRole":"worker"}]}`))
+
+		if r := clitest.Run(t, d, "cluster", "leave"); r.Code != 0 || strings.Contains(r.Err, "these workers are down: w2. ") != want {
+			t.Errorf("on %s: %+v", self, r)
+		}
+	}
+}
+
+func TestAcceptNamesTheRole(t *testing.T) {
+	d := mixedNodes(t)
+	d.Handle("POST /cluster/accept", clitest.Empty(200))
+
+	for node, want := range map[string]string{"m": "as a manager", "t": "as a trusted worker", "w": "as a worker."} {
+		r := clitest.Run(t, d, "cluster", "accept", node)
+		if r.Out != node+" may come back: run minictl cluster rejoin on it\n" || !strings.Contains(r.Err, want) {
+			t.Errorf("%s: %+v", node, r)
+		}
+	}
+}
+
+func TestStatusDoesNotPrescribeItself(t *testing.T) {
+	d := clitest.Start(t)
+	d.Handle("GET /cluster/status", clitest.JSON(200,
+		`{"Verdict":"No leader","Findings":[{"Severity":"error","Cause":"No leader.","Cure":"minictl cluster status"}]}`))
+
+	if r := clitest.Run(t, d, "cluster", "status"); strings.Contains(r.Out, "minictl cluster status") || !strings.Contains(r.Out, "below the table") {
+		t.Errorf("got %+v", r)
+	}
+}

@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,13 +26,34 @@ func newAcceptCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, args []string) error {
+			st, _ := cl.Status(ctx) // only for the roles
+
 			for _, node := range args {
 				if err := cl.Accept(ctx, api.ClusterAcceptRequest{Node: node}); err != nil {
 					return err
 				}
 				fmt.Fprintf(c.Out, "%s may come back: run minictl cluster rejoin on it\n", node)
+				tellRole(c.Err, st, node)
 			}
 			return nil
 		}),
 	}
+}
+
+// tellRole says what a node returns as. Its role is the backup's, and so undoes a later demotion.
+func tellRole(w io.Writer, st api.ClusterStatus, node string) {
+	i := slices.IndexFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.Name == node || n.ID == node })
+	switch {
+	case i < 0:
+	case hasKeys(st.Nodes[i]):
+		fmt.Fprintf(w, "%s returns as a %s, with all keys. If it was demoted after the backup, run minictl node demote %[1]s now.\n",
+			node, strings.ReplaceAll(string(st.Nodes[i].NodeRole), "-", " "))
+	case st.Nodes[i].NodeRole == api.RoleWorker:
+		fmt.Fprintf(w, "%s returns as a worker.\n", node)
+	}
+}
+
+// hasKeys reports whether a node has a manager's keys. An older daemon does not say.
+func hasKeys(n api.ClusterNodeStatus) bool {
+	return n.NodeRole != "" && n.NodeRole != api.RoleWorker
 }

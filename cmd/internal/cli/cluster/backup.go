@@ -85,6 +85,7 @@ func runBackup(ctx context.Context, cl backupClient, c *console.Console, file, f
 
 // restoreClient is what restore needs of the daemon.
 type restoreClient interface {
+	statusClient
 	Restore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestoreResponse, error)
 }
 
@@ -146,6 +147,24 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file,
 			"then join it with the command that minictl cluster token prints.\n"+
 			"Hosts removed since the backup still know the CA key: replace it with minictl cluster ca rotate.\n",
 			strings.Join(res.Missing, ", "), strings.Join(res.Missing, " "))
+
+		st, _ := cl.Status(ctx) // only for the roles
+		warnOfOldRoles(c.Out, st)
 	}
 	return nil
+}
+
+// warnOfOldRoles names the other hosts to which a restored backup gives the cluster's keys.
+func warnOfOldRoles(w io.Writer, st api.ClusterStatus) {
+	var names []string
+	for _, n := range st.Nodes {
+		if n.ID != st.Self && hasKeys(n) {
+			names = append(names, n.Name)
+		}
+	}
+
+	if len(names) > 0 {
+		fmt.Fprintf(w, "Roles are as in the backup. Each of these returns as a manager, with all keys: %s.\n"+
+			"If one was demoted since, run minictl node demote NODE before you accept it.\n", strings.Join(names, ", "))
+	}
 }

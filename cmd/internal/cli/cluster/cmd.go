@@ -199,7 +199,7 @@ func newLeaveCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
-			return runLeave(ctx, cl, c.Out, force)
+			return runLeave(ctx, cl, c, force)
 		}),
 	}
 	cmd.Flags().BoolVarP(&force, "force", "f", false,
@@ -215,18 +215,40 @@ type leaveClient interface {
 
 // runLeave leaves the cluster. It warns that --cluster-store rejoins at the next start, or that the other hosts may not
 // have been notified.
-func runLeave(ctx context.Context, cl leaveClient, out io.Writer, force bool) error {
+func runLeave(ctx context.Context, cl leaveClient, c *console.Console, force bool) error {
 	before, _ := cl.Status(ctx) // only for the hints below
 	if err := cl.Leave(ctx, force); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "This host left the cluster.")
+
+	fmt.Fprintln(c.Out, "This host left the cluster.")
 	if before.Store != "" {
-		fmt.Fprintf(out, "A daemon started with --cluster-store %s joins it again.\n", before.Store)
+		fmt.Fprintf(c.Out, "A daemon started with --cluster-store %s joins it again.\n", before.Store)
 	} else if name := isolatedName(before); force && name != "" {
-		fmt.Fprintf(out, "The other hosts may not know that: if they still list it, run \"minictl node rm %s\" on one of them.\n", name)
+		fmt.Fprintf(c.Out, "The other hosts may not know that: if they still list it, run \"minictl node rm %s\" on a manager.\n", name)
 	}
+
+	warnOfAbsentWorkers(c.Err, before)
 	return nil
+}
+
+// warnOfAbsentWorkers names the workers that have missed a manager's leaving. They believe only the managers that they know.
+func warnOfAbsentWorkers(w io.Writer, st api.ClusterStatus) {
+	var down []string
+	for _, n := range st.Nodes {
+		switch {
+		case n.NodeRole != api.RoleWorker:
+		case n.ID == st.Self:
+			return
+		case n.Status != "Ready":
+			down = append(down, n.Name)
+		}
+	}
+
+	if len(down) > 0 {
+		fmt.Fprintf(w, "Warning: these workers are down: %s. One that knows none of the remaining managers cannot return:\n"+
+			"run minictl cluster leave --force on it, then minictl node rm NODE on a manager, and join it again.\n", strings.Join(down, ", "))
+	}
 }
 
 // isolatedName returns this host's name if it has peers but cannot notify them, because none is reachable or there is

@@ -29,7 +29,9 @@ func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 		for _, line := range f.Log {
 			fmt.Fprintf(c.Out, "    %s\n", c.Paint(console.Dim, "| "+line))
 		}
-		if f.Cure != "" && f.On != "" {
+		if f.Cure == "minictl cluster status" && f.On == "" { // meant for readers of the web page
+			fmt.Fprintln(c.Out, "    The text below the table says why, and what to do.")
+		} else if f.Cure != "" && f.On != "" {
 			fmt.Fprintf(c.Out, "    %s# %s\n", f.On, f.Cure)
 		} else if f.Cure != "" {
 			fmt.Fprintf(c.Out, "    %s\n", f.Cure)

@@ -43,6 +43,11 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 		var demoted []string
 		defer func() { adviseAfterDemotion(c.Err, demoted) }()
 
+		var cutOff map[string][]string
+		if role == swarm.NodeRoleWorker { // now, because this host may lose the right to ask
+			refs, cutOff = selfLast(ctx, cl, refs), onClosedNetworks(ctx, cl)
+		}
+
 		for _, ref := range refs {
 			res, err := clusterapi.New(cl).SetRole(ctx, api.ClusterRoleRequest{Node: ref, Role: role})
 			if err != nil {
@@ -57,6 +62,9 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 			default:
 				fmt.Fprintf(c.Out, "Manager %s demoted in the swarm.\n", ref)
 				demoted = append(demoted, res.NodeName)
+				for _, words := range cutOff[res.NodeName] {
+					fmt.Fprintf(c.Err, "Warning: %s.\n", words)
+				}
 			}
 
 			if !res.Confirmed {
@@ -66,6 +74,25 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 		return nil
 	})
 	return cmd
+}
+
+// selfLast moves this host to the end of a list of nodes. Once it is a worker, it cannot demote the rest.
+func selfLast(ctx context.Context, cl *client.Client, refs []string) []string {
+	if len(refs) < 2 {
+		return refs
+	}
+
+	var others, self []string
+	st, _ := clusterapi.New(cl).Status(ctx)
+	for _, ref := range refs {
+		i := slices.IndexFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.Name == ref })
+		if ref == "self" || i >= 0 && st.Nodes[i].ID == st.Self || i < 0 && ref != "" && strings.HasPrefix(st.Self, ref) {
+			self = append(self, ref)
+		} else {
+			others = append(others, ref)
+		}
+	}
+	return append(others, self...)
 }
 
 // warnOfSilence says what is left to do for a node that has not confirmed its role.
