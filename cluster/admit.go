@@ -206,7 +206,7 @@ func (ad *admission) errNameTaken(name string, holder NodeID) error {
 		at = " at " + n.Addr.Addr().String()
 	}
 	return fmt.Errorf("a node named %s is in the cluster already (%s%s): start this host's daemon with another name, "+
-		"`minictl daemon --node-name NAME`, or, if that node is gone for good, run `minictl node rm` for it on a member: %w",
+		"`minictl daemon --node-name NAME`, or, if that node is gone for good, run `minictl node rm` for it on a manager: %w",
 		name, holder, at, errdefs.ErrAlreadyExists)
 }
 

@@ -58,7 +58,7 @@ func (ms *Membership) Leave(ctx context.Context, force bool) error {
 	}
 	if err != nil {
 		if !force {
-			return errors.Join(fmt.Errorf("leave cluster: %w: to leave without the others' knowledge use --force", err), ms.setLeaving(false))
+			return errors.Join(fmt.Errorf("leave cluster: %w; to leave anyway, without telling the others, use --force", err), ms.setLeaving(false))
 		}
 		ms.log.Warn("left the cluster without the others' knowledge", "err", err)
 	}

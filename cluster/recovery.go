@@ -183,7 +183,7 @@ func (rec *Recovery) Find(ctx context.Context, node, addr string) error {
 	id := rec.local.Resolve(node)
 	at := rec.local.Known()[id].Addr
 	if id == "" || id == rec.local.Self().ID {
-		return fmt.Errorf("find %s: no other node of this cluster has that name or ID (minictl node ls): %w", node, errdefs.ErrNotFound)
+		return fmt.Errorf("find %s: no other node of this cluster has that name or ID (minictl cluster status): %w", node, errdefs.ErrNotFound)
 	}
 
 	if a, err := netip.ParseAddr(addr); err == nil {

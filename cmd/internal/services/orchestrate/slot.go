@@ -3,6 +3,7 @@ package orchestrate
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -14,8 +15,11 @@ import (
 // settleTime is how long a host must be back before its task statuses are trusted again.
 const settleTime = 5 * time.Second
 
-// ignored is why an unanswered task waits.
-const ignored = "its host does not take it up; is that disk full?"
+// ignored is why an unanswered task waits. An earlier release's leader may have written other causes after notTakenUp.
+const (
+	notTakenUp = "its host does not take it up"
+	ignored    = notTakenUp + "; is that disk full, or the host cut off from the leader?"
+)
 
 // slot is one replica of a service, or one node of a global service.
 type slot struct {
@@ -52,7 +56,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 				p.wait(t, ignored)
 			}
 		default:
-			if t.Waiting == ignored {
+			if strings.HasPrefix(t.Waiting, notTakenUp) {
 				p.wait(t, "")
 			}
 			present = append(present, t)

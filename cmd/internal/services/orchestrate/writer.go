@@ -110,5 +110,5 @@ func (p *plan) explainWait(t, before *object.Task) string {
 		p.replanAfter(wait)
 		return ""
 	}
-	return text + ", which does not stop it; is its disk full?"
+	return text + ", which does not stop it; is its disk full, or is it cut off from the leader?"
 }

@@ -59,7 +59,7 @@ func (r refusal) text(hosts int) string {
 	case unavailable:
 		return n + " not available for new tasks"
 	case stalled:
-		return n + " not taking up tasks, as with a full disk"
+		return n + " not taking up tasks, as with a full disk or no link to the leader"
 	case resources:
 		return "insufficient resources on " + n
 	case plugin:

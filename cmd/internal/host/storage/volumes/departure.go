@@ -56,7 +56,7 @@ func retired(r *volume.Volume) error {
 
 func unresolved(r *volume.Volume) error {
 	return apierror.Conflict("volume %s may be the only copy, because %s has not confirmed its move: "+
-		"bring that host back, or give it up with minictl node rm %[2]s", r.Name, r.MovedTo)
+		"bring that host back, or give it up with minictl node rm %[2]s on a manager", r.Name, r.MovedTo)
 }
 
 // Record returns the record that the volume gets on its new host.
