@@ -264,7 +264,8 @@ func TestWorkerLeaves(t *testing.T) {
 		a := managers(t, 1)[0]
 		w := newWorker(t, "w", a)
 
-		if err := a.Membership.Leave(t.Context(), false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "last manager") {
+		err := a.Membership.Leave(t.Context(), false)
+		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "last manager") || !strings.Contains(err.Error(), "; to leave anyway") {
 			t.Errorf("the last manager leaves: %v", err)
 		}
 		if err := w.Membership.Leave(t.Context(), false); err != nil {

@@ -55,6 +55,17 @@ func TestPastAFullDisk(t *testing.T) {
 	whole(t, w)
 }
 
+// The leader cannot tell a host with a full disk from one that does not reach it.
+func TestSilentHostHasTwoCauses(t *testing.T) {
+	w := newSim(t, 1)
+	w.full = "n1"
+	w.create("web", 1)
+	w.run(30 * time.Second)
+
+	wantWaiting(t, w, "web", "is that disk full, or the host cut off from the leader?")
+	wantWaiting(t, w, "web", "a full disk or no link to the leader")
+}
+
 func TestDeathDuringAnUpdate(t *testing.T) {
 	for after := range 20 {
 		for node := 1; node <= 3; node++ {
