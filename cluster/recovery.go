@@ -151,8 +151,9 @@ func (rec *Recovery) takeOver(ctx context.Context) error {
 		return err
 	}
 
+	live := rec.peers.Live()
 	rec.peers.StopSession()
-	rec.presence.SuspendRemote(ctx)
+	rec.presence.SuspendRemote(ctx, live...)
 	if err := rec.replica.CloseBackend(); err != nil {
 		rec.log.Warn("close the cluster's store", "err", err)
 	}

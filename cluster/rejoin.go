@@ -141,10 +141,11 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 	}
 
 	rec.log.Warn("rejoining after a takeover", "before", rec.local.State().Epoch, "epoch", r.Epoch, "node", via, "name", rec.local.NameOf(via))
+	live := rec.peers.Live()
 	rec.peers.StopSession()
-	rec.presence.SuspendRemote(ctx)
+	rec.presence.SuspendRemote(ctx, live...)
 	closed := rec.replica.Backend()
-	if err := rec.switchPartition(ctx, r); err != nil {
+	if err := rec.switchPartition(ctx, r, live); err != nil {
 		rec.lifecycle.reopenLater(closed, rec.lifecycle.openStore)
 		return pendingJoin{}, err
 	}
@@ -155,7 +156,7 @@ func (rec *Recovery) rejoin(ctx context.Context, via NodeID, discard bool) (pend
 
 // switchPartition replaces the replica with an empty one in the new epoch. After an error the store is closed, and
 // cluster.json names the epoch that this host is in.
-func (rec *Recovery) switchPartition(ctx context.Context, r admitReply) error {
+func (rec *Recovery) switchPartition(ctx context.Context, r admitReply, live []Node) error {
 	if err := rec.replica.CloseBackend(); err != nil {
 		rec.log.Warn("close the cluster's store", "err", err)
 	}
@@ -163,11 +164,13 @@ func (rec *Recovery) switchPartition(ctx context.Context, r admitReply) error {
 	err := rec.cfg.step("rejoin-keep", func() error { return rec.stashEpoch(ctx) })
 	if err == nil {
 		err = rec.cfg.step("rejoin-adopt", func() error { return rec.adoptEpoch(r) })
-		rec.presence.SuspendRemote(ctx) // the new node table may have more members
+		rec.presence.SuspendRemote(ctx, live...) // the new node table may have more members
 	}
 	if err != nil { // this host stays in its epoch and keeps its replica
 		return errors.Join(err, rec.stash.Replace(rec.local.State().Epoch, nil))
 	}
+
+	rec.replica.ExpectRefill(r.Rev)
 	return rec.cfg.step("rejoin-replica", rec.lifecycle.openStore)
 }
 

@@ -81,6 +81,58 @@ func TestMadeWhileJoiningAgain(t *testing.T) {
 	})
 }
 
+// TestTrafficOutlivesATakeover: what traffic depends on never vanishes on hosts that stay in touch, neither their records
+// nor the steady store's keys. A host that does not follow is suspended after all.
+func TestTrafficOutlivesATakeover(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a, b := pair(t)
+		follows, stuck := newWorker(t, "follows", a), newWorker(t, "stuck", a)
+		put(t, a, "x/kept", "1")
+		for i, h := range []*host{b, follows, stuck} {
+			if _, err := h.Endpoints.Publish(t.Context(), []Record{record(h.cfg.Name, h.cfg.Name, byte(2+i))}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := a.Replica.Synced(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		for h, other := range map[*host]*host{b: follows, follows: b} {
+			h.Start(Handlers{OnRecords: func(context.Context, []string) error {
+				if !h.Endpoints.Shows(other.id()) {
+					t.Errorf("%s has suspended %s", h.cfg.Name, other.cfg.Name)
+				}
+				return nil
+			}})
+		}
+
+		changes, err := follows.Replica.Steady().Watch(t.Context(), "x/")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if !stuck.ops.tryLock() { // keeps it from rejoining
+			t.Fatal("an operation is under way")
+		}
+		defer stuck.ops.unlock()
+
+		a.close(t)
+		b.recover(t)
+		put(t, b, "x/new", "1")
+
+		for seen := false; !seen; {
+			for _, e := range <-changes {
+				if e.Deleted {
+					t.Errorf("%s has vanished", e.Pair.Key)
+				}
+				seen = seen || e.Pair.Key == "x/new"
+			}
+		}
+
+		eventually(t, "who stays behind is suspended", func() bool { return !b.Endpoints.Shows(stuck.id()) && !follows.Endpoints.Shows(stuck.id()) })
+	})
+}
+
 // TestJoiningAgainFails: after a failure at any step, the host is in one of the two epochs and recovers automatically.
 func TestJoiningAgainFails(t *testing.T) {
 	for _, failing := range []string{"rejoin-keep", "rejoin-adopt", "rejoin-replica"} {

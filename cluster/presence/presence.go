@@ -181,10 +181,17 @@ func (r *Replicator) NodesChanged(ctx context.Context, old, next map[node.ID]nod
 }
 
 // SuspendRemote suspends the records of all other members until gossip reports them again.
-func (r *Replicator) SuspendRemote(ctx context.Context) {
+//
+// The members in expected are spared, so that traffic to them goes on while they follow into the next session. They are
+// probed instead, and have GossipGrace to turn up.
+func (r *Replicator) SuspendRemote(ctx context.Context, expected ...node.Node) {
 	self := r.host.Self().ID
 	for id := range r.host.Known() {
-		if id != self {
+		switch {
+		case id == self:
+		case slices.ContainsFunc(expected, func(n node.Node) bool { return n.ID == id }):
+			r.events.add(event{suspect: &suspect{id, true}})
+		default:
 			r.setAlive(ctx, id, false)
 		}
 	}

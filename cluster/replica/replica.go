@@ -30,13 +30,14 @@ type Config struct {
 }
 
 // Replica is this host's copy of the store. Its backend is replaced when the host enters another cluster or epoch.
-// It is safe for concurrent use, but callers must serialize Reopen, CloseBackend and Close.
+// It is safe for concurrent use, but callers must serialize ExpectRefill, Reopen, CloseBackend and Close.
 type Replica struct {
-	cfg   Config
-	log   *slog.Logger
-	local *local.Host
-	peers *peers.Peers
-	store *stable.Store
+	cfg    Config
+	log    *slog.Logger
+	local  *local.Host
+	peers  *peers.Peers
+	store  *stable.Store
+	steady steady
 
 	mu      sync.Mutex
 	backend Backend
@@ -63,6 +64,7 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 		return nil, err
 	}
 	rep.store = stable.New(rep.backend, rep.awaitLearner)
+	rep.steady.store = stable.New(rep.backend, nil)
 	return rep, nil
 }
 
@@ -129,12 +131,14 @@ func (rep *Replica) Reopen(ctx context.Context, bootstrap bool) error {
 	rep.backend, rep.streams = b, s
 	rep.mu.Unlock()
 	rep.store.Replace(b)
+	rep.steady.replace(b, bootstrap)
 	return nil
 }
 
 // Close closes the replica for good, and ends all watches.
 func (rep *Replica) Close() error {
 	rep.store.Close()
+	rep.steady.close()
 	return rep.CloseBackend()
 }
 

@@ -110,6 +110,7 @@ func (rep *Replica) Switch(ctx context.Context, toFeed bool, catchUp func(Backen
 	}
 
 	rep.store.Replace(next)
+	rep.steady.replace(next, true)
 	return errors.Join(old.Close(), rep.Erase())
 }
 

@@ -136,7 +136,7 @@ func (h *Host) buildEndpoints() {
 		Announcer:  h.Announcer,
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
-		Store:      cfg.Replica.Store(),
+		Store:      cfg.Replica.Steady(),
 		Mesh:       cfg.Mesh,
 		Allocator:  cfg.Ports,
 		Relayed:    cfg.Relayed,

@@ -6,6 +6,7 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
@@ -99,6 +100,9 @@ type (
 		leases.Replica
 		members.Replica
 		quorum.Replica
+
+		// Steady is Store without the empty moment of a rejoin.
+		Steady() store.Store
 	}
 
 	// Records is cluster/presence.

@@ -103,11 +103,12 @@ func (c *Catalog) LocalByID(id string) *Network {
 // Global returns the cluster's networks and the store's revision: from the leader if fresh, else from this host's
 // replica.
 func (c *Catalog) Global(ctx context.Context, fresh bool) ([]*Network, store.Revision, error) {
-	return c.stored(ctx, KeyNetwork, fresh)
+	return Read(ctx, c.cfg.Replica.Store(), KeyNetwork, fresh)
 }
 
-func (c *Catalog) stored(ctx context.Context, prefix string, fresh bool) ([]*Network, store.Revision, error) {
-	pairs, rev, err := c.cfg.Replica.Store().Range(ctx, prefix, fresh)
+// Read returns the networks that a store has below a prefix, and its revision.
+func Read(ctx context.Context, st store.Store, prefix string, fresh bool) ([]*Network, store.Revision, error) {
+	pairs, rev, err := st.Range(ctx, prefix, fresh)
 	if err != nil {
 		return nil, 0, fmt.Errorf("list networks: %w", err)
 	}

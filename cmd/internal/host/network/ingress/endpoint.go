@@ -28,7 +28,7 @@ func (in *Ingress) holder() string { return "ingress-" + string(in.cfg.Cluster.S
 
 // findNetwork returns the ingress network, or errdefs.ErrNotFound.
 func (in *Ingress) findNetwork(ctx context.Context, fresh bool) (*catalog.Network, error) {
-	all, _, err := in.cfg.Catalog.Global(ctx, fresh)
+	all, _, err := catalog.Read(ctx, in.cfg.Store, catalog.KeyNetwork, fresh)
 	if err != nil {
 		return nil, err
 	}

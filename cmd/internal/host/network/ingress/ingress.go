@@ -64,8 +64,8 @@ type Config struct {
 	Announcer  *announce.Announcer
 	Cluster    Cluster
 	Records    Records
-	Store      store.Store
-	Mesh       Mesh // nil: no ports are opened
+	Store      store.Store // must not pass through an empty state when the host rejoins: the ports would close
+	Mesh       Mesh        // nil: no ports are opened
 	Allocator  *portmap.Allocator
 	Relayed    bool // whether the daemon proxies what no rule can forward
 }
