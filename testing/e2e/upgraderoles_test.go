@@ -53,6 +53,7 @@ func upgradeRoles(t *testing.T) {
 	replicaStays("a third host has joined")
 
 	joinWorker(t, h1, worker)
+	h2.MustMinictl("secret", "create", "some", "/etc/hostname") // the first secret makes the key
 	if held := keysOf(h2); len(held) != 2 {
 		t.Fatalf("before its demotion, host2 has only %v", held)
 	}
