@@ -104,7 +104,8 @@ func (an *Announcer) writeSelf(ctx context.Context) {
 		return self.Equal(now)
 	}
 
-	for ctx.Err() == nil && an.local.Clustered() && current() {
+	// The first attempts often come before the leader is found. Workers are admitted only once the record shows this release.
+	for pause := joinPause; ctx.Err() == nil && an.local.Clustered() && current(); pause = min(2*pause, callTimeout) {
 		err := node.Update(ctx, an.store, now)
 		if err == nil {
 			return
@@ -112,7 +113,7 @@ func (an *Announcer) writeSelf(ctx context.Context) {
 
 		an.log.Debug("cannot update this host's node record", "err", err)
 		select {
-		case <-time.After(callTimeout):
+		case <-time.After(pause):
 		case <-ctx.Done():
 		}
 	}

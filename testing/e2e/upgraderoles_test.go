@@ -31,6 +31,8 @@ func upgradeRoles(t *testing.T) {
 		h.Use(w.next)
 		h.RestartDaemon()
 		oneCluster(t, w.l, h1, h2)
+		version := strings.TrimSpace(h.MustMinictl("version", "-f", "{{.Server.Version}}"))
+		w.prints(h1, h.Name()+" "+version, "node", "ls", "--format", "{{.Hostname}} {{.EngineVersion}}")
 		replicaStays(h.Name() + " is upgraded")
 	}
 
