@@ -120,7 +120,9 @@ func (p *player) observeObjects() {
 // observeEvents adds the cluster's events since the step began. A host's own depend on where the replicas are.
 func (p *player) observeEvents() {
 	// Swarm also updates a node when another scenario brings a network there.
-	ownsNodes := p.step.args[0] == "node" && p.scenario.exclusive()
+	ownsNodes := p.step.args[0] == "node" && !p.step.show && p.scenario.exclusive()
+	// For seconds after a change of role, it updates the managers without saying what has changed.
+	setsRole := slices.ContainsFunc(p.step.args, func(arg string) bool { return arg == "promote" || arg == "demote" || arg == "--role" })
 
 	created := map[string]bool{}
 	for _, m := range p.recorded()[p.firstEvent:] {
@@ -129,8 +131,8 @@ func (p *player) observeEvents() {
 			m.Action = "allocate"
 		}
 
-		name := m.Actor.Attributes["name"]
-		if m.Scope == "swarm" && (p.owns(name) || m.Type == events.NodeEventType && ownsNodes) {
+		name, bare := m.Actor.Attributes["name"], len(m.Actor.Attributes) == 1
+		if m.Scope == "swarm" && (p.owns(name) || m.Type == events.NodeEventType && ownsNodes && (!setsRole || !bare)) {
 			for key, value := range m.Actor.Attributes {
 				p.facts.add(fmt.Sprintf("event.%s[%s].%s.%s", m.Type, name, m.Action, key), value)
 			}
