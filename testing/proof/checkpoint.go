@@ -57,12 +57,16 @@ func (w *world) goal(service string) history.Goal {
 func (w *world) look(ctx context.Context) history.Checkpoint {
 	up := w.managersUp()
 	c := history.Checkpoint{Goals: []history.Goal{w.goal(db), w.goal(backup)}, Reasons: map[string]string{}, Gone: w.gone(ctx)}
-	if len(up) > hostCount/2 { // without a quorum, nobody replaces the other hosts' replicas
+	quorum := len(up) > hostCount/2
+	if quorum { // without a quorum, nobody replaces the other hosts' replicas
 		c.Goals = append(c.Goals, w.goal(web))
 	}
 
 	for _, h := range up {
 		c.Hosts, c.Reports = append(c.Hosts, h.Name()), append(c.Reports, h.reports(ctx)...)
+	}
+	for i := range c.Reports { // a power cut can cost a host the end of an update, which only a leader tells it again
+		c.Reports[i].Updating = c.Reports[i].Updating && quorum
 	}
 	c.Replicas, c.At = scan(w.hosts), w.seen.now()
 
