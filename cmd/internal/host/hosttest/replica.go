@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -17,36 +18,51 @@ type Replica struct {
 	store.Store
 	Stale  []store.Pair // if not nil, what reads return that do not ask for fresh data
 	Refuse string       // a key that can be neither written nor deleted
-	cut    bool
+
+	mu  sync.Mutex // lets Cut and Mend be called while the host's goroutines run
+	cut bool
 }
 
 // Cut freezes the replica. Writes and fresh reads fail from now on.
 func (r *Replica) Cut(t *testing.T) {
 	t.Helper()
-	var err error
-	if r.Stale, _, err = r.Store.Range(t.Context(), "", false); err != nil {
+	pairs, _, err := r.Store.Range(t.Context(), "", false)
+	if err != nil {
 		t.Fatal(err)
 	}
-	r.cut = true
+	r.set(pairs, true)
 }
 
 // Mend undoes Cut.
-func (r *Replica) Mend() { r.Stale, r.cut = nil, false }
+func (r *Replica) Mend() { r.set(nil, false) }
+
+func (r *Replica) set(stale []store.Pair, cut bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Stale, r.cut = stale, cut
+}
+
+func (r *Replica) get() (stale []store.Pair, cut bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.Stale, r.cut
+}
 
 // Range implements store.Store.
 func (r *Replica) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
-	if fresh && r.cut {
+	stale, cut := r.get()
+	if fresh && cut {
 		return nil, 0, errdefs.ErrUnavailable
 	}
-	if fresh || r.Stale == nil {
+	if fresh || stale == nil {
 		return r.Store.Range(ctx, prefix, fresh)
 	}
-	return slices.DeleteFunc(slices.Clone(r.Stale), func(p store.Pair) bool { return !strings.HasPrefix(p.Key, prefix) }), 1, nil
+	return slices.DeleteFunc(slices.Clone(stale), func(p store.Pair) bool { return !strings.HasPrefix(p.Key, prefix) }), 1, nil
 }
 
 // Txn implements store.Store.
 func (r *Replica) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
-	if r.cut {
+	if _, cut := r.get(); cut {
 		return 0, errdefs.ErrUnavailable
 	}
 	if slices.ContainsFunc(t.Then, func(op store.Op) bool { return r.Refuse != "" && op.Key == r.Refuse }) {
