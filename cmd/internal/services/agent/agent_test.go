@@ -356,13 +356,13 @@ func TestNewTaskWaitsForALeader(t *testing.T) {
 		r := newRig(t)
 		r.led.Store(false)
 		r.task(swarm.TaskStateRunning)
-		time.Sleep(time.Minute) //nolint:forbidigo // virtual time
+		r.pass(time.Minute)
 		if _, reported, err := store.Get(t.Context(), r.store, object.KeyStatus+"t", false); reported || err != nil {
 			t.Errorf("the task was taken up: %v", err)
 		}
 
 		r.led.Store(true)
-		time.Sleep(time.Second) //nolint:forbidigo // virtual time
+		r.pass(leaderPause)
 		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
 	})
 }

@@ -73,7 +73,7 @@ func (dp *DataPath) Apply(ctx context.Context) error {
 	self := dp.cfg.Cluster.Self()
 	var d netdriver.DataPath
 	if dp.cfg.Cluster.Clustered() {
-		d = netdriver.DataPath{Addr: self.DataPath, Port: self.DataPathPort, MTU: dp.pathMTU()}
+		d = netdriver.DataPath{Addr: self.DataPath, Port: self.DataPathPort, MTU: pathMTU(self.MTU, dp.cfg.Cluster.Members())}
 	}
 	err := dp.cfg.Overlay.SetDataPath(ctx, d)
 	if err != nil { // one network may have failed; the others must still work
@@ -115,11 +115,8 @@ func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error
 const minWorkerMTU = 1280
 
 // pathMTU returns the smallest MTU of the members' data paths.
-func (dp *DataPath) pathMTU() int {
-	return smallestMTU(dp.cfg.Cluster.Self().MTU, dp.cfg.Cluster.Members())
-}
-
-func smallestMTU(smallest int, members []cluster.Member) int {
+func pathMTU(own int, members []cluster.Member) int {
+	smallest := own
 	for _, m := range members {
 		if m.IsWorker() && m.MTU > 0 {
 			m.MTU = max(m.MTU, minWorkerMTU)

@@ -16,7 +16,7 @@ func TestWorkersMTU(t *testing.T) {
 		{cluster.Node{Role: cluster.Worker}, 1500},
 		{cluster.Node{Role: cluster.Manager, MTU: 1000}, 1000},
 	} {
-		if got := smallestMTU(1500, []cluster.Member{{Node: c.member}}); got != c.want {
+		if got := pathMTU(1500, []cluster.Member{{Node: c.member}}); got != c.want {
 			t.Errorf("beside a %s with %d: %d, want %d", c.member.Role, c.member.MTU, got, c.want)
 		}
 	}
