@@ -2,6 +2,7 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -35,6 +36,16 @@ type Node struct {
 	Arch         string         `json:"arch,omitempty"`
 	CPUs         int            `json:"cpus,omitempty"`
 	Memory       int64          `json:"memory,omitempty"` // bytes
+	// Bind and DataPathBind are the addresses on the host's interfaces, if NAT translates Addr and DataPath to them.
+	Bind         netip.AddrPort `json:"bind,omitzero"`
+	DataPathBind netip.Addr     `json:"dataPathBind,omitzero"`
+
+	// DialOut marks a host behind a router that forwards no port. Its Addr and DataPath are valid only on its own LAN, and
+	// need not be unique.
+	DialOut bool `json:"dialOut,omitempty"`
+
+	Tunnel Tunnel `json:"tunnel,omitzero"`
+
 	// Labels are the daemon's own, from its configuration.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Routes are the prefixes that the host routes elsewhere, sorted. No network may use them.
@@ -56,6 +67,12 @@ func (n Node) Equal(o Node) bool {
 	n.Routes, o.Routes = nil, nil
 	return routes && reflect.DeepEqual(n, o)
 }
+
+// LocalAddr returns the address that the host listens on.
+func (n Node) LocalAddr() netip.AddrPort { return cmp.Or(n.Bind, n.Addr) }
+
+// LocalDataPath returns the address that the host's tunnel packets leave from.
+func (n Node) LocalDataPath() netip.Addr { return cmp.Or(n.DataPathBind, n.DataPath) }
 
 // Decode parses and checks a node record.
 func Decode(b []byte) (Node, error) {
@@ -93,7 +110,7 @@ func checkName(name string) error {
 // Describe returns n with this machine's platform and resources, and this release's protocol, filled in.
 func Describe(n Node) Node {
 	n.OS, n.Arch, n.CPUs = runtime.GOOS, runtime.GOARCH, runtime.NumCPU()
-	n.Protocol = protocolRoles
+	n.Protocol = protocolTunnel
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err == nil {
 		n.Memory = int64(info.Totalram) * int64(info.Unit)

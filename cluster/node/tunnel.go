@@ -1,0 +1,37 @@
+package node
+
+import (
+	"crypto/sha256"
+	"net/netip"
+)
+
+// Tunnel is a host's end of the WireGuard tunnels. It is zero until the cluster begins to encrypt.
+type Tunnel struct {
+	Key        []byte `json:"key,omitempty"`        // public, X25519
+	Generation uint64 `json:"generation,omitempty"` // of Key
+
+	Userspace bool `json:"userspace,omitempty"` // its kernel lacks WireGuard
+	Encrypted bool `json:"encrypted,omitempty"` // it sends and accepts nothing in clear, until it leaves the cluster
+}
+
+// protocolTunnel is the value of Node.Protocol that stands for encryption, and for hosts behind NAT.
+const protocolTunnel = 2
+
+// KnowsTunnels reports whether the node's release can encrypt, and can reach a host that only dials out.
+func (n Node) KnowsTunnels() bool { return n.Protocol >= protocolTunnel }
+
+// TunnelAddr returns where other hosts send WireGuard's packets. The port follows the control port.
+func (n Node) TunnelAddr() netip.AddrPort { return netip.AddrPortFrom(n.DataPath, n.Addr.Port()+1) }
+
+// LocalTunnelAddr is TunnelAddr on the host's own LAN.
+func (n Node) LocalTunnelAddr() netip.AddrPort {
+	return netip.AddrPortFrom(n.LocalDataPath(), n.LocalAddr().Port()+1)
+}
+
+// Number returns the host's part of its addresses inside the tunnel: 24 bits, neither all zeros nor all ones. It follows from
+// the ID, so that nobody has to assign it and no host can claim another's. Admission keeps it unique.
+func (id ID) Number() uint32 {
+	sum := sha256.Sum256([]byte(id))
+
+	return 1 + (uint32(sum[0])<<16|uint32(sum[1])<<8|uint32(sum[2]))%(1<<24-2)
+}
