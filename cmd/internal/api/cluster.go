@@ -91,6 +91,18 @@ type ClusterNodeStatus struct {
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`
+
+	DialOut bool  `json:"DialOut,omitempty"` // it is behind a router that forwards no port
+	Path    *Path `json:"Path,omitempty"`    // from the host that answers; nil for that host itself, and for a witness
+}
+
+// Path is how containers' packets get from one host to another.
+type Path struct {
+	Encrypted bool          `json:"Encrypted"`
+	Down      bool          `json:"Down,omitempty"`      // the last probes were not answered
+	Relay     string        `json:"Relay,omitempty"`     // name of the manager that forwards them; empty: they go directly
+	RoundTrip time.Duration `json:"RoundTrip,omitempty"` // the median of recent probes, in nanoseconds; 0: none was answered
+	Loss      float64       `json:"Loss"`                // the share of recent probes that was not answered, 0 to 1
 }
 
 // NodeRole says how far a node is trusted. An older daemon sends none.
