@@ -17,13 +17,13 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
 	}
-	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().Addr.Addr(), addr.String(), timeout)
+	return transport.Probe(ctx, ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), timeout)
 }
 
 // answers reports whether a daemon answers at a member's recorded address.
 func (ps *Peers) answers(id node.ID, patience time.Duration) bool {
 	addr, ok := ps.recorded(id)
-	return ok && transport.Probe(context.Background(), ps.cfg.Wire, ps.local.Self().Addr.Addr(), addr.String(), patience) == nil
+	return ok && transport.Probe(context.Background(), ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience) == nil
 }
 
 // SendProbe sends one packet to a member's gossip port.

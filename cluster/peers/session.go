@@ -70,7 +70,8 @@ type Services struct {
 func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, services Services) (*Session, error) {
 	st := ps.local.State()
 	tr, err := transport.Listen(ctx, transport.Config{
-		Addr:        st.Self.Addr,
+		Addr:        st.Self.LocalAddr(),
+		Advertised:  st.Self.Addr,
 		Credentials: cred,
 		Fence:       st.Fence(),
 		Peers:       directory{ps, services.Authorize},

@@ -1,4 +1,4 @@
-// Package transport carries all control traffic between members through one port, bound to the advertised address only.
+// Package transport carries all control traffic between members through one port, bound to one address only.
 //
 // TCP carries TLS 1.3, and ALPN (RFC 7301) selects the Protocol. Except for Join and Renew, both ends need a
 // certificate from the cluster's CA. The client verifies the server's node ID rather than its address, and the server

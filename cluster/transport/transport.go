@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -51,6 +52,7 @@ var ErrCopy = errors.New("a copy of another node")
 // Config describes a transport. None of its functions may block; those that are nil are not called.
 type Config struct {
 	Addr        netip.AddrPort // to listen on, TCP and UDP; port 0 picks one
+	Advertised  netip.AddrPort // by which members know this host, if NAT translates it to Addr
 	Credentials *identity.Credentials
 	Fence       Fence
 	Peers       Peers
@@ -144,8 +146,10 @@ func (t *Transport) Credentials() *identity.Credentials { return t.cred.Load() }
 // SetFence updates the past epochs. The current epoch must not change during a Transport's life.
 func (t *Transport) SetFence(f Fence) { t.fence.Store(&f) }
 
-// Addr is where the transport listens.
-func (t *Transport) Addr() netip.AddrPort { return t.tcp.Addr().(*net.TCPAddr).AddrPort() }
+// Addr is where other hosts reach the transport.
+func (t *Transport) Addr() netip.AddrPort {
+	return cmp.Or(t.cfg.Advertised, t.tcp.Addr().(*net.TCPAddr).AddrPort())
+}
 
 // Packets is the UDP socket. Close closes it.
 func (t *Transport) Packets() net.PacketConn { return t.udp }
@@ -276,7 +280,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 		}
 	}()
 
-	// Dial from the advertised address, which may be the only one that the peer's firewall allows.
+	// Dial from the listening address, which may be the only one that the peer's firewall allows.
 	conn, err := t.cfg.Wire.Dial(ctx, t.cfg.Addr.Addr(), addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
