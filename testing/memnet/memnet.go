@@ -24,6 +24,10 @@ type Net struct {
 	sockets   map[netip.AddrPort]*socket
 	cuts      map[Link]bool
 	changed   chan struct{} // closed when cuts change
+
+	hidden []netip.Prefix      // routers and their LANs
+	open   map[netip.Addr]bool // routers that forward
+	gone   map[netip.Addr]bool // routers' former addresses
 }
 
 // Link is one direction between two hosts: from the first to the second.
@@ -31,7 +35,10 @@ type Link [2]netip.Addr
 
 // New returns a fully connected network.
 func New() *Net {
-	return &Net{listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, changed: make(chan struct{})}
+	return &Net{
+		listeners: map[netip.AddrPort]*listener{}, sockets: map[netip.AddrPort]*socket{}, cuts: map[Link]bool{}, changed: make(chan struct{}),
+		open: map[netip.Addr]bool{}, gone: map[netip.Addr]bool{},
+	}
 }
 
 // Change lets fn edit the set of cut links atomically.
@@ -46,7 +53,7 @@ func (n *Net) Change(fn func(cuts map[Link]bool)) {
 func (n *Net) state(from, to netip.Addr) (cut bool, changed chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cuts[Link{from, to}], n.changed
+	return n.cuts[Link{from, to}] || n.gone[from] || n.gone[to], n.changed
 }
 
 // Wire returns a host's attachment to the network.
@@ -101,7 +108,7 @@ func (w Wire) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, e
 	l := w.net.listeners[addr]
 	w.net.mu.Unlock()
 	if l == nil {
-		return nil, fmt.Errorf("dial %v: %w", addr, syscall.ECONNREFUSED)
+		return nil, w.net.refuse(ctx, addr)
 	}
 
 	a, b := newHalf(w.net, w.addr, addr.Addr()), newHalf(w.net, addr.Addr(), w.addr)
