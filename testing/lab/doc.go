@@ -21,5 +21,13 @@
 //	h2.Daemon()
 //	l.Partition(h1, h2)
 //
+// Hosts can also be on an internet, which is the same bridge with public addresses, routers and long cables:
+//
+//	cloud1, cloud2 := l.PublicHost("cloud1"), l.CloudHost("cloud2")
+//	flat := l.Router("flat")
+//	home1, home2 := flat.Host("home1"), flat.Host("home2")
+//	l.Distance(flat, 50*time.Millisecond, 1)
+//	wire := l.Capture()
+//
 // A test that needs links but no daemon should use the lighter netdrivertest.NewNS.
 package lab

@@ -13,10 +13,11 @@ import (
 
 // Host is one machine of the lab.
 type Host struct {
-	lab  *Lab
-	name string
-	addr netip.Addr
-	dir  string
+	cable
+	lab    *Lab
+	router *Router // nil on the underlay
+	addr   netip.Addr
+	dir    string
 
 	mu     sync.Mutex
 	init   *holder // nil while the host is down
@@ -27,23 +28,44 @@ type Host struct {
 	flags  []string // of the daemon's last start
 }
 
-func newHost(l *Lab, name string, octet int) *Host {
-	a := netip.AddrFrom4([4]byte{192, 168, 66, byte(octet)})
-	return &Host{lab: l, name: name, addr: a, dir: filepath.Join(l.dir, name)}
+func newHost(l *Lab, name string, addr netip.Addr, behind *Router) *Host {
+	h := &Host{cable: cable{name: name, bridge: wire}, lab: l, router: behind, addr: addr, dir: filepath.Join(l.dir, name)}
+	if behind != nil {
+		h.bridge = behind.lan
+	}
+	return h
 }
 
 // Name returns the host name.
 func (h *Host) Name() string { return h.name }
 
-// Addr returns eth0's address on the underlay.
+// Addr returns eth0's address.
 func (h *Host) Addr() netip.Addr { return h.addr }
 
-// Renumber changes eth0's address, as a DHCP server might.
+// PublicAddr returns the address that the underlay sees: the router's, if the host is behind one.
+func (h *Host) PublicAddr() netip.Addr {
+	if h.router != nil {
+		return h.router.public
+	}
+	return h.addr
+}
+
+// Renumber changes eth0's address, as a DHCP server might. Of a cloud host, it changes the public address instead.
 func (h *Host) Renumber(now netip.Addr) {
-	h.MustRun("ip", "addr", "del", h.addr.String()+"/24", "dev", "eth0")
-	h.MustRun("ip", "addr", "add", now.String()+"/24", "dev", "eth0")
-	h.MustRun("ip", "route", "replace", "default", "via", Gateway, "dev", "eth0")
+	h.lab.tb.Helper()
+	if h.router != nil && h.router.oneToOne {
+		h.router.Renumber(now)
+		return
+	}
+
+	if err := batch(h.pid(), readdress(h.addr, now)+h.lab.routes(now, h.router)); err != nil {
+		h.lab.tb.Fatalf("lab: renumber %s: %v", h.name, err)
+	}
+
 	h.addr = now
+	if len(h.lab.routers) > 0 {
+		h.lab.applyFaults() // those across a router name addresses
+	}
 }
 
 // Dir returns the host's directory on the real disk. It holds the logs, and the host's /var/lib/minictl as "data".

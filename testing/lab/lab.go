@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -25,6 +27,9 @@ type TB interface {
 // waitLimit is the timeout for operations that normally take milliseconds.
 const waitLimit = 20 * time.Second
 
+// firstOctet ends the first host's address in every subnet.
+const firstOctet = 11
+
 // Lab is one underlay and the hosts on it. Unlike a Host, it is not safe for concurrent use.
 type Lab struct {
 	tb  TB
@@ -37,8 +42,12 @@ type Lab struct {
 
 	underlay *underlay
 	hosts    []*Host
-	next     int // last octet of the next host's address
-	nextOut  int // the same for machines outside (Client)
+	routers  []*Router
+	attached []io.Closer // lines and captures
+
+	next       int // last octet of the next host's address
+	nextOut    int // the same for machines outside (Client)
+	nextPublic int // the same for the Internet
 
 	closing sync.Once
 }
@@ -54,7 +63,7 @@ func New(tb TB) *Lab {
 
 	var b [3]byte
 	rand.Read(b[:]) // never fails
-	l := &Lab{tb: tb, id: hex.EncodeToString(b[:]), next: 11, nextOut: 201}
+	l := &Lab{tb: tb, id: hex.EncodeToString(b[:]), next: firstOctet, nextOut: 201, nextPublic: firstOctet}
 	l.cg = hierarchies()
 
 	// Keep it short: unix socket paths are limited to 107 bytes.
@@ -98,7 +107,7 @@ func (l *Lab) Hosts() []*Host { return append([]*Host(nil), l.hosts...) }
 // the underlay, so 15 characters at most.
 func (l *Lab) Host(name string) *Host {
 	l.tb.Helper()
-	h := l.add(name, l.next)
+	h := l.add(name, withOctet(netip.MustParseAddr(Gateway), l.next), nil)
 	l.next++
 	return h
 }
@@ -106,14 +115,14 @@ func (l *Lab) Host(name string) *Host {
 // Client boots a machine that stays outside the cluster, with an address from 192.168.66.201 up.
 func (l *Lab) Client(name string) *Host {
 	l.tb.Helper()
-	h := l.add(name, l.nextOut)
+	h := l.add(name, withOctet(netip.MustParseAddr(Gateway), l.nextOut), nil)
 	l.nextOut++
 	return h
 }
 
-func (l *Lab) add(name string, octet int) *Host {
+func (l *Lab) add(name string, addr netip.Addr, behind *Router) *Host {
 	l.tb.Helper()
-	h := newHost(l, name, octet)
+	h := newHost(l, name, addr, behind)
 	l.hosts = append(l.hosts, h)
 	if err := h.boot(); err != nil {
 		l.tb.Fatalf("lab: boot host %s: %v", name, err)
@@ -136,6 +145,18 @@ func (l *Lab) close() {
 	for _, h := range l.hosts {
 		if err := h.halt(); err != nil {
 			l.tb.Errorf("lab: halt %s: %v", h.name, err)
+		}
+	}
+
+	for _, r := range l.routers {
+		if err := r.holder.stop(); err != nil {
+			l.tb.Errorf("lab: stop router %s: %v", r.name, err)
+		}
+	}
+
+	for _, a := range l.attached {
+		if err := a.Close(); err != nil {
+			l.tb.Errorf("lab: %v", err)
 		}
 	}
 

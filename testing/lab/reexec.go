@@ -22,6 +22,7 @@ const (
 
 const (
 	roleUnderlay = "underlay"  // the bridge's namespace and its DNS server
+	roleRouter   = "router"    // a router's namespace
 	roleBoot     = "host-boot" // a host's pid 1 before it has its cgroup namespace
 	roleHost     = "host"      // a host's pid 1
 )
@@ -44,6 +45,8 @@ func Reexec() {
 		return
 	case roleUnderlay:
 		err = underlayMain()
+	case roleRouter:
+		_, err = io.Copy(io.Discard, os.Stdin)
 	case roleBoot:
 		err = bootMain()
 	case roleHost:

@@ -54,10 +54,11 @@ func TestDiff(t *testing.T) {
 }
 
 func TestFaultTable(t *testing.T) {
-	if got, want := faultTable(nil, nil), "table bridge lab\ndelete table bridge lab\n"; got != want {
+	if got, want := new(underlay).faultTable(), "table bridge lab\ndelete table bridge lab\n"; got != want {
 		t.Errorf("no faults: %q", got)
 	}
-	got := faultTable(map[[2]string]bool{{"a", "b"}: true}, []string{"x drop"})
+	a, b := &Host{cable: cable{name: "a"}}, &Host{cable: cable{name: "b"}}
+	got := (&underlay{partitions: map[way]bool{{a, b}: true}, faults: []string{"x drop"}}).faultTable()
 	for _, want := range []string{`iifname "a" oifname "b" drop`, `iifname "b" oifname "a" drop`, "x drop"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %s in\n%s", want, got)
