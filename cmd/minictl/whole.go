@@ -14,17 +14,21 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/service"
 	"github.com/minictl/minictl/cmd/internal/daemon"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
+	"github.com/minictl/minictl/netdriver/wireguard/userspace"
 	"github.com/minictl/minictl/runtime/reaper"
 	"github.com/minictl/minictl/runtime/shim"
 )
 
 // daemonCommands returns the real daemon commands. A plain go build embeds no shim or init, so the daemon runs copies
-// of this binary instead. Such a copy recognizes its role by its name, and never returns from here.
+// of this binary instead, as it always does for WireGuard. Such a copy recognizes its role by its name, and never returns
+// from here.
 func daemonCommands() []*cobra.Command {
 	switch name := filepath.Base(os.Args[0]); {
 	case strings.HasPrefix(name, "minictl-shim-"):
 		shim.Main()
 		os.Exit(0)
+	case name == userspace.Program:
+		os.Exit(userspace.Main())
 	case name == "docker-init":
 		os.Exit(reaper.Main(os.Args[1:]))
 	}

@@ -38,7 +38,8 @@ func TestUnmanaged(t *testing.T) {
 
 		patterns := strings.FieldsFunc(string(found[1]), func(r rune) bool { return r == ' ' || r == '|' })
 		for name, want := range map[string]bool{
-			own.name: true, "mini0": true, "mini_gwbridge": true, "veth01234ab": true, "di-0123456789ab": true, "dm-0123456789ab": true,
+			own.name: true, "mini0": true, "mini_gwbridge": true, "mini_wg": true,
+			"veth01234ab": true, "di-0123456789ab": true, "dm-0123456789ab": true,
 			"eth0": false, "br-lan": false, "br0": false, "wlan0": false, "virbr0": false, "docker0": false, "veth0": false, "eth0.50": false,
 		} {
 			got := slices.ContainsFunc(patterns, func(p string) bool { ok, err := path.Match(p, name); return ok && err == nil })

@@ -236,6 +236,14 @@ func (c *Conn) AddVXLAN(name string, v VXLAN, mtu int, ns string) error {
 	})
 }
 
+// AddWireGuard creates a WireGuard device in the namespace at ns. Its UDP socket stays in the Conn's namespace. The error is
+// EOPNOTSUPP if the kernel has no WireGuard.
+func (c *Conn) AddWireGuard(name, ns string) error {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name = name
+	return c.addIn(ns, &netlink.Wireguard{LinkAttrs: attrs})
+}
+
 // addIn creates a device in the namespace at ns. It uses a random name and then renames the device, because kernels
 // before 6.14 reject a name that exists in the Conn's namespace, such as eth0.
 func (c *Conn) addIn(ns string, l netlink.Link) error {

@@ -28,6 +28,7 @@ var only = map[string][]string{
 	"github.com/moby/buildkit":                   {"runtime/ctrd/buildkit"},
 	"github.com/vishvananda/netlink":             {"netdriver/nl"},
 	"github.com/vishvananda/netns":               {"netdriver/nl"},
+	"golang.zx2c4.com/wireguard":                 {"netdriver/wireguard", "testing"},
 	"github.com/hashicorp/memberlist":            {"cluster/gossip"},
 	"github.com/hashicorp/raft":                  {"cluster/raft"},
 	"github.com/miekg/dns":                       {"dnsd", "testing"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"path/filepath"
 
@@ -35,6 +36,7 @@ import (
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
 	"github.com/minictl/minictl/netdriver/wire"
+	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/ctrd"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit"
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
@@ -192,11 +194,22 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 		cni.New(cni.Config{Log: d.log, Dir: filepath.Join(cfg.Root, "cni"), Step: failpoint.Hit}),
 	}
 	cfg.Overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
+	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir})
 
 	cfg.Routes, cfg.Addresses = routes, addresses
 	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, nl.WatchLinks, nl.WatchRules
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
+}
+
+// wireGuard returns this daemon's WireGuard device, whether or not it exists.
+func wireGuard(cfg config.Config, log *slog.Logger) *wireguard.Device {
+	return wireguard.New(wireguard.Config{
+		Log:      log,
+		NetnsDir: netnsDir,
+		RunDir:   filepath.Join(cfg.ExecRoot, "wireguard"),
+		StateDir: filepath.Join(cfg.DataRoot, "wireguard"),
+	})
 }
 
 func (d *daemon) buildImages(local *imagestore.Store) {

@@ -136,6 +136,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 	fw := firewall.New(log)
 	errs = append(errs,
 		overlay.New(overlay.Config{Log: log, NetnsDir: netnsDir}).Prune(ctx, nil),
+		wireGuard(cfg, log).Remove(ctx),
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
 		macvlan.New(wire.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),

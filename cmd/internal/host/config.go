@@ -31,6 +31,7 @@ import (
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
+	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
@@ -75,6 +76,7 @@ type Config struct {
 
 	Drivers   []netdriver.Driver
 	Overlay   Overlay
+	WireGuard *wireguard.Device
 	Plugins   *remote.Plugins
 	Firewall  *firewall.Firewall
 	Mesh      ingress.Mesh

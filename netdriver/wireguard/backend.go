@@ -1,0 +1,108 @@
+package wireguard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/wgctrl"
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/minictl/minictl/netdriver/nl"
+)
+
+// The kinds of link that can be the device.
+const (
+	kindKernel    = "wireguard"
+	kindUserspace = "tuntap"
+)
+
+// backend is an implementation of WireGuard.
+type backend interface {
+	Device(context.Context) (*wgtypes.Device, error)
+	Configure(context.Context, wgtypes.Config) error
+}
+
+func (d *Device) backend(link nl.Link) backend {
+	if link.Kind == kindKernel {
+		return kernel{d.namespace.path}
+	}
+	return d.process
+}
+
+// find returns the link and its configuration, or ErrNotFound if it has to be made anew.
+func (d *Device) find(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
+	link, err := in.Link(Name)
+	if err != nil {
+		return link, nil, err
+	}
+
+	have, err := d.backend(link).Device(ctx)
+	if !errdefs.IsUnavailable(err) {
+		return link, have, err
+	}
+
+	d.log.Warn("replacing the WireGuard process", "err", err)
+	if err := in.Delete(link.Index); err != nil {
+		return link, nil, err
+	}
+	return link, nil, errdefs.ErrNotFound
+}
+
+// create makes the link, which is down and has no configuration.
+func (d *Device) create(ctx context.Context, in *nl.Conn) (nl.Link, *wgtypes.Device, error) {
+	if words := d.process.LastWords(); words != "" {
+		d.log.Warn("the WireGuard process has failed", "err", words)
+	}
+	if err := d.process.Stop(ctx); err != nil { // one without a link may still have the port
+		return nl.Link{}, nil, err
+	}
+
+	err := error(unix.EOPNOTSUPP)
+	if !d.noKernel {
+		err = nl.With(func(host *nl.Conn) error { return host.AddWireGuard(Name, d.namespace.path) })
+	}
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		err = d.process.Start(ctx, Name, d.namespace.path)
+	}
+	if err != nil {
+		return nl.Link{}, nil, err
+	}
+
+	link, err := in.Link(Name)
+	return link, new(wgtypes.Device), err
+}
+
+// kernel is the kernel's WireGuard device in a namespace.
+type kernel struct{ namespace string }
+
+// Device returns the device's configuration and counters.
+func (k kernel) Device(context.Context) (have *wgtypes.Device, err error) {
+	err = k.with(func(c *wgctrl.Client) error {
+		have, err = c.Device(Name)
+		return err
+	})
+	return have, err
+}
+
+// Configure changes the device.
+func (k kernel) Configure(_ context.Context, change wgtypes.Config) error {
+	return k.with(func(c *wgctrl.Client) error { return c.ConfigureDevice(Name, change) })
+}
+
+func (k kernel) with(fn func(*wgctrl.Client) error) error {
+	err := nl.Enter(k.namespace, func() error {
+		c, err := wgctrl.New()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return fn(c)
+	})
+	if err != nil {
+		return fmt.Errorf("link %s: %w", Name, err)
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package userspace
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+	"golang.zx2c4.com/wireguard/tun"
+)
+
+const tunPath = "/dev/net/tun"
+
+// headerSize is that of the virtio_net_hdr before each packet, which lets wireguard-go write many packets as one.
+const headerSize = 10
+
+// createTun creates a TUN link in the calling thread's namespace. It lasts as long as the file is open.
+func createTun(path, name string) (*os.File, error) {
+	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("the kernel has no WireGuard, and its stand-in needs %s: %w: "+
+			"run `modprobe wireguard` or `modprobe tun`; in a container, pass the device in", path, err)
+	}
+
+	request, err := unix.NewIfreq(name)
+	if err == nil {
+		request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request)
+	}
+	if err != nil {
+		unix.Close(fd)
+		return nil, fmt.Errorf("add tun %s: %w", name, err)
+	}
+	return os.NewFile(uintptr(fd), path), nil
+}
+
+// link is wireguard-go's TUN device, adapted to lie in another namespace and to carry VXLAN.
+type link struct {
+	tun.Device
+	name   string
+	raw    syscall.RawConn
+	inside int // a socket in the link's namespace
+	events chan tun.Event
+}
+
+func openLink(fd, inside int) (*link, error) {
+	dev, name, err := tun.CreateUnmonitoredTUNFromFD(fd)
+	if err != nil {
+		return nil, err
+	}
+
+	// Read wants finished packets. The offloads cover only plain TCP and UDP, which the link does not carry.
+	if err := unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, 0); err != nil {
+		return nil, fmt.Errorf("turn off the offloads of %s: %w", name, err)
+	}
+
+	raw, err := dev.File().SyscallConn()
+	return &link{Device: dev, name: name, raw: raw, inside: inside, events: make(chan tun.Event, 1)}, err
+}
+
+// Read waits for a packet, and returns it with all that are queued behind it. wireguard-go's own returns a single one, which
+// then is encrypted, sent, received and delivered alone.
+func (l *link) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
+	var failed error
+	err = l.raw.Read(func(fd uintptr) (done bool) {
+		for ; n < len(bufs); n++ {
+			size, err := unix.Read(int(fd), bufs[n][offset-headerSize:])
+			if errors.Is(err, unix.EAGAIN) {
+				return n > 0
+			}
+			if err != nil {
+				failed = err
+				break
+			}
+			sizes[n] = size - headerSize
+		}
+		return true
+	})
+	if err != nil {
+		return n, err
+	}
+	return n, failed
+}
+
+// MTU returns the link's MTU, beyond which wireguard-go must not pad a packet.
+func (l *link) MTU() (int, error) {
+	request, err := unix.NewIfreq(l.name)
+	if err != nil {
+		return 0, err
+	}
+	err = unix.IoctlIfreq(l.inside, unix.SIOCGIFMTU, request)
+	return int(request.Uint32()), err
+}
+
+// Events tells of nothing but the MTU: the port and the sessions stay while the link is down.
+func (l *link) Events() <-chan tun.Event { return l.events }
+
+// checkMTU makes wireguard-go ask for the MTU again.
+func (l *link) checkMTU() {
+	select {
+	case l.events <- tun.EventMTUUpdate:
+	default:
+	}
+}
