@@ -317,6 +317,7 @@ func TestRepair(t *testing.T) {
 	})
 }
 
+// signal sends a signal to the process, and waits for its effect.
 func (h *host) signal(s unix.Signal) {
 	h.t.Helper()
 	pid, err := h.device.process.PID()
@@ -326,6 +327,7 @@ func (h *host) signal(s unix.Signal) {
 	if err := unix.Kill(pid, s); err != nil {
 		h.t.Fatal(err)
 	}
+	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil) // it may be reaped already
 }
 
 // TestNamespaceDeleted: a daemon that starts after `ip netns delete` finds the namespace again, with its sockets and sessions.

@@ -1,6 +1,7 @@
 package userspace
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -42,6 +43,8 @@ type link struct {
 	raw    syscall.RawConn
 	inside int // a socket in the link's namespace
 	events chan tun.Event
+
+	sending, receiving backlog
 }
 
 func openLink(fd, inside int) (*link, error) {
@@ -62,6 +65,8 @@ func openLink(fd, inside int) (*link, error) {
 // Read waits for a packet, and returns it with all that are queued behind it. wireguard-go's own returns a single one, which
 // then is encrypted, sent, received and delivered alone.
 func (l *link) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
+	l.sending.wait()
+
 	var failed error
 	err = l.raw.Read(func(fd uintptr) (done bool) {
 		for ; n < len(bufs); n++ {
@@ -77,10 +82,16 @@ func (l *link) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
 		}
 		return true
 	})
-	if err != nil {
-		return n, err
-	}
-	return n, failed
+
+	l.sending.add(n)
+	return n, cmp.Or(err, failed)
+}
+
+// Write delivers packets.
+func (l *link) Write(bufs [][]byte, offset int) (int, error) {
+	l.receiving.begin()
+	defer l.receiving.end(len(bufs))
+	return l.Device.Write(bufs, offset)
 }
 
 // MTU returns the link's MTU, beyond which wireguard-go must not pad a packet.

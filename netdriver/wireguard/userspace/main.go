@@ -43,7 +43,8 @@ func serve() error {
 		return err
 	}
 
-	dev := device.NewDevice(link, conn.NewStdNetBind(), device.NewLogger(device.LogLevelSilent, ""))
+	udp := &sockets{Bind: conn.NewStdNetBind(), sending: &link.sending, receiving: &link.receiving}
+	dev := device.NewDevice(link, udp, device.NewLogger(device.LogLevelSilent, ""))
 	if err := dev.Up(); err != nil {
 		return err
 	}
