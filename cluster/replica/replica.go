@@ -46,6 +46,7 @@ type Replica struct {
 
 	yield            atomic.Pointer[YieldFunc] // nil until ServeYield
 	skipLearnerUntil atomic.Int64              // Unix nanoseconds; see awaitLearner
+	handOverAt       atomic.Int64              // Unix nanoseconds; see ReconcileVoters
 	votersPaused     atomic.Bool
 	workersLeft      atomic.Uint64
 }

@@ -46,7 +46,8 @@ func (rep *Replica) Voters() (g voters.Group, ok bool) {
 func (rep *Replica) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
 	q, ok := b.(voters.Quorum)
 	alive := func(id string) bool { return s != nil && s.Alive(id) }
-	return voters.Group{Quorum: q, Self: string(rep.local.Self().ID), Alive: alive, Log: rep.log}, ok
+	dialsOut := func(id string) bool { n, _ := rep.local.Node(node.ID(id)); return n.DialOut }
+	return voters.Group{Quorum: q, Self: string(rep.local.Self().ID), Alive: alive, DialsOut: dialsOut, Log: rep.log}, ok
 }
 
 // ReconcileVoters takes one step toward the configuration that the members call for, if this host leads.
@@ -54,6 +55,7 @@ func (rep *Replica) ReconcileVoters(ctx context.Context) {
 	b, s := rep.Backend(), rep.peers.Session()
 	g, ok := rep.voterGroup(b, s)
 	if !ok || s == nil || rep.votersPaused.Load() || !leads(b) {
+		rep.handOverAt.Store(time.Now().Add(settleTime).UnixNano())
 		return
 	}
 
@@ -65,7 +67,16 @@ func (rep *Replica) ReconcileVoters(ctx context.Context) {
 	managers := node.DecodeAll(pairs, rep.log)
 	maps.DeleteFunc(managers, func(_ node.ID, n node.Node) bool { return n.IsWorker() })
 	g.Reconcile(ctx, managers)
+
+	if time.Now().UnixNano() > rep.handOverAt.Load() && g.LeadNearby(ctx) {
+		rep.handOverAt.Store(time.Now().Add(handOverPause).UnixNano())
+	}
 }
+
+const (
+	settleTime    = 15 * time.Second // before a new leader hands over: its predecessor may be on its way out
+	handOverPause = time.Minute      // after a failed attempt, since writes wait during each
+)
 
 // PauseVoters keeps ReconcileVoters from undoing what a leaving host does, until resume is called.
 func (rep *Replica) PauseVoters() (resume func()) {

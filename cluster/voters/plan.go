@@ -55,6 +55,39 @@ func planVoters(self string, peers []raft.Peer, alive func(id string) bool) (pro
 	return nil, ""
 }
 
+// planDialable amends planVoters, so that hosts that can be dialled vote in place of remote ones: two of those hear each other only
+// through a third host. A remote leader keeps its vote until it has handed over; see Group.LeadNearby.
+func planDialable(self string, peers []raft.Peer, alive, remote func(id string) bool) (promote []string, demote string) {
+	var voters int
+	var remoteVoters, candidates []string
+	for _, p := range peers {
+		switch {
+		case p.Voter && !alive(p.ID):
+			return planVoters(self, peers, alive) // that comes first
+		case p.Voter && remote(p.ID):
+			remoteVoters = append(remoteVoters, p.ID)
+			voters++
+		case p.Voter:
+			voters++
+		case alive(p.ID) && !remote(p.ID):
+			candidates = append(candidates, p.ID)
+		}
+	}
+
+	want := Target(len(peers))
+	if len(remoteVoters) == 0 || voters < want {
+		return planVoters(self, peers, alive)
+	}
+	if voters == want {
+		return candidates, "" // one too many then; a remote one goes in the next step
+	}
+
+	if i := slices.IndexFunc(remoteVoters, func(id string) bool { return id != self }); i >= 0 {
+		return nil, remoteVoters[i]
+	}
+	return nil, ""
+}
+
 // planPeers returns one step toward making raft's peers equal the members: a node to add or a peer to drop. They differ
 // after an interrupted leave or removal, which drops the peer first. A node that is down is added once it is up.
 func planPeers(self string, nodes map[node.ID]node.Node, peers []raft.Peer, alive func(id string) bool) (add, drop string) {
@@ -80,4 +113,11 @@ func witnessesFirst(peers []raft.Peer, nodes map[node.ID]node.Node) []raft.Peer 
 	return slices.Concat(
 		slices.DeleteFunc(slices.Clone(peers), func(p raft.Peer) bool { return !waits(p) }),
 		slices.DeleteFunc(slices.Clone(peers), waits))
+}
+
+// dialableFirst moves the hosts that only dial out to the back.
+func dialableFirst(peers []raft.Peer, dialsOut func(id string) bool) []raft.Peer {
+	return slices.Concat(
+		slices.DeleteFunc(slices.Clone(peers), func(p raft.Peer) bool { return dialsOut(p.ID) }),
+		slices.DeleteFunc(slices.Clone(peers), func(p raft.Peer) bool { return !dialsOut(p.ID) }))
 }

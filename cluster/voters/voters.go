@@ -41,6 +41,8 @@ type Group struct {
 	Self   string               // this host's node ID
 	Alive  func(id string) bool // gossip's view
 	Log    *slog.Logger
+
+	DialsOut func(id string) bool // see node.Node
 }
 
 // Reconcile takes one step toward the configuration that nodes, the store's managers, calls for. The leader calls it
@@ -50,7 +52,10 @@ func (g Group) Reconcile(ctx context.Context, nodes map[node.ID]node.Node) {
 		g.Log.Warn("cannot change raft's peers", "err", err)
 	}
 
-	promote, demote := planVoters(g.Self, witnessesFirst(g.Quorum.Configuration(), nodes), g.Alive)
+	peers := witnessesFirst(dialableFirst(g.Quorum.Configuration(), g.DialsOut), nodes)
+	remote := func(id string) bool { return g.DialsOut(id) && !nodes[node.ID(id)].Witness } // a witness is there to vote
+
+	promote, demote := planDialable(g.Self, peers, g.Alive, remote)
 	if err := g.changeVoter(ctx, promote, demote); err != nil {
 		g.Log.Warn("cannot change the voters", "promote", promote, "demote", demote, "err", err)
 	}
@@ -139,6 +144,19 @@ func (g Group) HandOver(ctx context.Context) {
 	}
 }
 
+// LeadNearby has a leader that only dials out hand over to a live voter that can be dialled. It reports whether there was one to try.
+func (g Group) LeadNearby(ctx context.Context) (tried bool) {
+	next := g.Successors(0)
+	if !g.DialsOut(g.Self) || len(next) == 0 || !next[0].Voter || g.DialsOut(next[0].ID) {
+		return false
+	}
+
+	if err := g.transferTo(ctx, next[0]); err != nil {
+		g.Log.Debug("leadership transfer failed", "node", next[0].ID, "err", err)
+	}
+	return true
+}
+
 // StepDown makes another live member the leader, promoting it if needed, so that this host can leave. It tries the
 // successors in rotating order until ctx ends. Reconcile later undoes needless promotions.
 func (g Group) StepDown(ctx context.Context) error {
@@ -178,10 +196,11 @@ func (g Group) transferTo(ctx context.Context, next raft.Peer) error {
 	return g.Quorum.TransferLeadership(ctx, next.ID)
 }
 
-// Successors returns the other live voters, rotated by first, followed by the live learners.
+// Successors returns the other live voters, rotated by first, followed by the live learners. Before the rotation, those
+// that can be dialled come first.
 func (g Group) Successors(first int) []raft.Peer {
 	var voters, learners []raft.Peer
-	for _, p := range g.Quorum.Configuration() {
+	for _, p := range dialableFirst(g.Quorum.Configuration(), g.DialsOut) {
 		switch {
 		case p.ID == g.Self || !g.Alive(p.ID):
 		case p.Voter:
