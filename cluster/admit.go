@@ -137,7 +137,7 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	if ad.peers.IsCopy(n.ID, n.Addr) {
+	if ad.peers.IsCopy(n.ID, n.Addr) || ad.peers.IsLinked(ctx, n.ID) {
 		return admitReply{Copy: true}, nil
 	}
 	if err := ad.cfg.Step("admit"); err != nil {

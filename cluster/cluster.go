@@ -58,6 +58,7 @@ func Open(ctx context.Context, cfg Config) (*Cluster, error) {
 // stored but not acknowledged. The first call of OnMembers must therefore apply all records.
 func (c *Cluster) Start(h Handlers) {
 	c.Peers.ServeStreams(h.Streams)
+	c.Peers.SetHostAnswers(h.HostAnswers)
 	c.Replica.ServeYield(h.Yield)
 	c.Endpoints.Start(presence.Handlers{OnRecords: h.OnRecords, OnMembers: h.OnMembers})
 }

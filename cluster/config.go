@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store/external"
@@ -99,6 +100,8 @@ type Handlers struct {
 	Yield replica.YieldFunc
 	// Streams are what members can read from this host, by name. Config.Policy says which members.
 	Streams map[string]StreamFunc
+	// HostAnswers keeps the records of a dial-out member in effect while only its daemon is away.
+	HostAnswers peers.HostAnswers
 }
 
 // Caller returns the member that a StreamFunc serves, or "" if this host asks itself.

@@ -67,6 +67,7 @@
 // Network:
 //
 //	transport   one port for all protocols, with mutual TLS and epoch fencing
+//	reverse     links that carry that port's traffic to the hosts that only dial out
 //	rpc         calls and streams between members
 //	gossip      failure detection
 //	connqueue   a listener for connections accepted elsewhere

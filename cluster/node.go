@@ -49,13 +49,18 @@ func Hosts(members []Member) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Witness })
 }
 
-// InitOptions are a node's addresses. Advertise is the one local address to listen on; port 0 means ControlPort.
+// InitOptions are a node's addresses. Advertise is where the others reach it; port 0 means ControlPort.
 // DataPath defaults to that address and DataPathPort to 4789.
 type InitOptions struct {
 	Advertise    netip.AddrPort
 	DataPath     netip.Addr
 	DataPathPort uint16
 	MTU          int
+
+	// Bind and DataPathBind are the local addresses to use, if they differ. See Node for these and DialOut.
+	Bind         netip.AddrPort
+	DataPathBind netip.Addr
+	DialOut      bool
 
 	// Prepare, if set, is called by Init once the addresses are in effect. If it fails, Init is undone and the store is kept.
 	Prepare func(context.Context) error
@@ -66,12 +71,13 @@ func (o InitOptions) node(self Node) Node {
 		o.Advertise = netip.AddrPortFrom(o.Advertise.Addr(), ControlPort)
 	}
 	if !o.DataPath.IsValid() {
-		o.DataPath = o.Advertise.Addr()
+		o.DataPath, o.DataPathBind = o.Advertise.Addr(), o.Bind.Addr()
 	}
 	if o.DataPathPort == 0 {
 		o.DataPathPort = DataPathPort
 	}
 	self.Addr, self.DataPath, self.DataPathPort, self.MTU = o.Advertise, o.DataPath, o.DataPathPort, o.MTU
+	self.Bind, self.DataPathBind, self.DialOut = o.Bind, o.DataPathBind, o.DialOut
 	self.Joined = time.Now().UTC().Truncate(time.Second)
 	return self
 }

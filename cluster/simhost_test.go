@@ -156,7 +156,21 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 	if err != nil {
 		return err
 	}
-	return c.Membership.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: InitOptions{Advertise: h.addr, MTU: 1500}})
+	return c.Membership.Join(ctx, JoinOptions{Token: token, Remote: via.addr.String(), InitOptions: h.initOptions(c)})
+}
+
+func (h *simHost) dialsOut() bool { return h.sim.size.dialOut && h.isWorker() }
+
+// simPrivate is the address of all hosts behind routers.
+func simPrivate() netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("192.168.1.10"), ControlPort) }
+
+// initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
+func (h *simHost) initOptions(c *Cluster) InitOptions {
+	c.local.SetSelf(func(n *Node) { n.Tunnel.Encrypted = h.sim.size.dialOut })
+	if h.dialsOut() {
+		return InitOptions{Advertise: simPrivate(), MTU: 1500, DialOut: true}
+	}
+	return InitOptions{Advertise: h.addr, MTU: 1500}
 }
 
 // use is what users and operators of the host do.

@@ -41,10 +41,13 @@ func TestSimulation(t *testing.T) {
 		seed = 1
 	}
 
-	sizes := []simSize{{2, 0}, {3, 0}, {4, 0}, {5, 0}, {7, 0}, {3, 2}, {4, 2}, {6, 3}}
+	sizes := []simSize{
+		{hosts: 2}, {hosts: 3}, {hosts: 4}, {hosts: 5}, {hosts: 7},
+		{hosts: 3, workers: 2}, {hosts: 4, workers: 2}, {hosts: 6, workers: 3}, {hosts: 4, workers: 2, dialOut: true},
+	}
 	if n, err := strconv.Atoi(os.Getenv("MINICTL_SIM_HOSTS")); err == nil {
 		workers, _ := strconv.Atoi(os.Getenv("MINICTL_SIM_WORKERS"))
-		sizes = []simSize{{n, workers}}
+		sizes = []simSize{{hosts: n, workers: workers}}
 	}
 
 	for i, size := range sizes {
@@ -59,7 +62,10 @@ func TestSimulation(t *testing.T) {
 }
 
 // simSize counts all hosts, and the workers among them, which come last.
-type simSize struct{ hosts, workers int }
+type simSize struct {
+	hosts, workers int
+	dialOut        bool // each worker is behind a router, whose address is its simHost.addr
+}
 
 // memDir returns a directory in memory, so that fifty hosts do not wait for a disk.
 func memDir(t *testing.T) string {
@@ -130,6 +136,9 @@ func (s *simulation) newHost(dir string, seed uint64, i int) *simHost {
 		Log: slog.New(slog.DiscardHandler), Wire: s.net.Wire(h.addr.Addr()), Step: s.step, Policy: testPolicy(),
 	}
 
+	if h.dialsOut() {
+		h.cfg.Wire = s.net.Router(h.addr.Addr(), netip.PrefixFrom(simPrivate().Addr(), 24)).Wire(simPrivate().Addr())
+	}
 	if os.Getenv("CLUSTER_TEST_LOG") != "" {
 		h.cfg.Log = testLog(s.t, h.cfg.Name)
 	}
@@ -145,7 +154,7 @@ func (s *simulation) add(dir string, seed uint64, i int) {
 	switch {
 	case err != nil:
 	case i == 0:
-		err = h.cluster.Membership.Init(s.t.Context(), InitOptions{Advertise: h.addr, MTU: 1500})
+		err = h.cluster.Membership.Init(s.t.Context(), h.initOptions(h.cluster))
 	default:
 		err = h.join(s.t.Context(), s.hosts[0])
 	}

@@ -67,6 +67,8 @@ func workerNode(r *Request, op store.Op) error {
 		return errNoRecord
 	case now.Role != was.Role || now.Name != was.Name || now.Witness != was.Witness:
 		return errors.New("a worker's name and role are not its own to change")
+	case now.DialOut != was.DialOut:
+		return errors.New("whether a worker only dials out is settled when it joins")
 	}
 
 	return CheckAddresses(now, r.From, r.Nodes)
@@ -74,10 +76,14 @@ func workerNode(r *Request, op store.Op) error {
 
 // CheckAddresses keeps a worker from claiming another node's address. An address may change hands, though: a connection from
 // one of the other node's addresses shows that its record is out of date.
+//
+// A host that only dials out owns no address, since every home has the same ones and it is found by its key. Its connections
+// show nothing either: they come from its router, which may forward ports to another member.
 func CheckAddresses(n node.Node, from netip.Addr, nodes map[node.ID]node.Node) error {
 	for _, a := range []netip.Addr{n.Addr.Addr(), n.DataPath} {
 		for id, o := range nodes {
-			if id != n.ID && hasAddress(o, a) && !hasAddress(nodes[n.ID], a) && !hasAddress(o, from) {
+			outdated := !n.DialOut && hasAddress(o, from)
+			if id != n.ID && !o.DialOut && hasAddress(o, a) && !hasAddress(nodes[n.ID], a) && !outdated {
 				return fmt.Errorf("the address %s is %s's; if that node is gone, remove it with `minictl node rm`", a, o.Name)
 			}
 		}

@@ -103,6 +103,13 @@ func (e *end) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 func (e *end) Streams() net.Listener   { return streamEnd{e} }
 func (e *end) Packets() net.PacketConn { return packetEnd{e} }
 
+func (e *end) DetouredPackets() <-chan []byte { return nil }
+
+func (e *end) SendPacket(_ string, addr netip.AddrPort, packet []byte) error {
+	_, err := e.Packets().WriteTo(packet, net.UDPAddrFromAddrPort(addr))
+	return err
+}
+
 func (e *end) close() error {
 	e.once.Do(func() {
 		close(e.done)

@@ -19,6 +19,10 @@ type Network interface {
 	Streams() net.Listener
 	// Packets is the socket for packets. Gossip closes it when it stops.
 	Packets() net.PacketConn
+	// DetouredPackets delivers the packets that arrive another way.
+	DetouredPackets() <-chan []byte
+	// SendPacket sends a packet to the node id, expected at addr. Private addresses are not unique.
+	SendPacket(id string, addr netip.AddrPort, packet []byte) error
 }
 
 // fabric adapts a Network to memberlist.
@@ -37,6 +41,7 @@ var _ memberlist.NodeAwareTransport = (*fabric)(nil)
 func newFabric(n Network, addr netip.AddrPort) *fabric {
 	f := &fabric{net: n, addr: addr, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), done: make(chan struct{})}
 	f.wg.Go(f.readPackets)
+	f.wg.Go(f.readDetoured)
 	f.wg.Go(f.acceptStreams)
 	return f
 }
@@ -57,6 +62,21 @@ func (f *fabric) readPackets() {
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:n]...), From: from, Timestamp: time.Now()}
 		select {
 		case f.packets <- p:
+		case <-f.done:
+			return
+		}
+	}
+}
+
+// readDetoured needs no sender's address: memberlist answers to the name inside the packet.
+func (f *fabric) readDetoured() {
+	for {
+		select {
+		case b := <-f.net.DetouredPackets():
+			select {
+			case f.packets <- &memberlist.Packet{Buf: b, From: &net.UDPAddr{}, Timestamp: time.Now()}:
+			case <-f.done:
+			}
 		case <-f.done:
 			return
 		}
@@ -91,8 +111,7 @@ func (f *fabric) WriteToAddress(b []byte, a memberlist.Address) (time.Time, erro
 	if err != nil {
 		return time.Time{}, fmt.Errorf("send gossip packet: %w", err)
 	}
-	_, err = f.net.Packets().WriteTo(b, net.UDPAddrFromAddrPort(to))
-	return time.Now(), err
+	return time.Now(), f.net.SendPacket(a.Name, to, b)
 }
 
 func (f *fabric) PacketCh() <-chan *memberlist.Packet { return f.packets }

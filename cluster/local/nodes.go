@@ -24,6 +24,13 @@ func (h *Host) Known() map[node.ID]node.Node {
 	return maps.Clone(h.nodes)
 }
 
+// NodesChanged returns a channel that is closed when the node table next follows the store.
+func (h *Host) NodesChanged() <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.nodesChanged
+}
+
 // Node returns an entry of the node table.
 func (h *Host) Node(id node.ID) (node.Node, bool) {
 	h.mu.Lock()

@@ -40,6 +40,7 @@ type Peers struct {
 	open        map[*served]struct{}      // the streams that members are reading
 	sightings   map[node.ID]sighting
 	lastRefusal refusal
+	hostAnswers HostAnswers
 }
 
 // New returns Peers without a session.

@@ -13,6 +13,10 @@ import (
 
 // Probe tries a member's control port, with the results of transport.Probe.
 func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) error {
+	if ps.dialsOut(id) {
+		return ps.probeLink(ctx, id, timeout)
+	}
+
 	addr, ok := ps.address(id)
 	if !ok {
 		return fmt.Errorf("node %s has no address", id)
@@ -22,6 +26,10 @@ func (ps *Peers) Probe(ctx context.Context, id node.ID, timeout time.Duration) e
 
 // answers reports whether a daemon answers at a member's recorded address.
 func (ps *Peers) answers(id node.ID, patience time.Duration) bool {
+	if ps.dialsOut(id) {
+		return ps.probeLink(context.Background(), id, 2*patience) == nil // as long as a connection and its answer may take
+	}
+
 	addr, ok := ps.recorded(id)
 	return ok && transport.Probe(context.Background(), ps.cfg.Wire, ps.local.Self().LocalAddr().Addr(), addr.String(), patience) == nil
 }

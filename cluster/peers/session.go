@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/reverse"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -20,11 +21,13 @@ import (
 // Session is the open control port and everything served on it. It has one identity, address and epoch.
 type Session struct {
 	Transport *transport.Transport
+	Links     *reverse.Links
 	Gossip    *gossip.Gossip
 
 	peers   *Peers
 	client  *rpc.Client
 	servers []*rpc.Server
+	unlink  context.CancelFunc
 	wg      sync.WaitGroup
 }
 
@@ -69,6 +72,7 @@ type Services struct {
 // Listen opens the port and starts gossip. The session takes effect with SetSession.
 func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, services Services) (*Session, error) {
 	st := ps.local.State()
+	links := reverse.New(st.Self, ps.local, ps.log)
 	tr, err := transport.Listen(ctx, transport.Config{
 		Addr:        st.Self.LocalAddr(),
 		Advertised:  st.Self.Addr,
@@ -78,6 +82,9 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		Log:         ps.log,
 		Now:         ps.cfg.Now,
 		Wire:        ps.cfg.Wire,
+		Detour:      detour{ps, links},
+		Release:     node.Describe(st.Self).Protocol,
+		Encrypted:   func() bool { return ps.local.Self().Tunnel.Encrypted },
 		Met:         ps.sighted,
 		Untrusted:   services.Untrusted,
 		Refused:     ps.refused,
@@ -86,7 +93,10 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		return nil, err
 	}
 
-	s := &Session{Transport: tr, peers: ps}
+	linked, unlink := context.WithCancel(context.Background())
+	s := &Session{Transport: tr, Links: links, peers: ps, unlink: unlink}
+	s.wg.Go(func() { links.Run(linked, tr) })
+
 	s.client = rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) { return tr.Dial(ctx, id, transport.RPC) })
 	for protocol, register := range services.Calls {
 		server := ps.newServer(protocol, services.Streams)
@@ -142,6 +152,7 @@ func (s *Session) close() error {
 	if s.Gossip != nil {
 		errs = append(errs, s.Gossip.Stop())
 	}
+	s.unlink()
 	errs = append(errs, s.Transport.Close())
 	for _, server := range s.servers {
 		errs = append(errs, server.Close())
@@ -173,12 +184,10 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 }
 
 // network implements gossip.Network with the transport.
-type network struct{ tr *transport.Transport }
+type network struct{ *transport.Transport }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
-	return n.tr.DialAddr(ctx, id, addr, transport.Gossip)
+	return n.DialAddr(ctx, id, addr, transport.Gossip)
 }
 
-func (n network) Streams() net.Listener { return n.tr.Listener(transport.Gossip) }
-
-func (n network) Packets() net.PacketConn { return n.tr.Packets() }
+func (n network) Streams() net.Listener { return n.Listener(transport.Gossip) }

@@ -21,7 +21,7 @@ func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, err
 	}
 
 	recorded, ok := t.cfg.Peers.Recorded(id)
-	if !ok || recorded == said {
+	if !ok || recorded == said || t.detours(id, p) {
 		return t.DialAddr(ctx, id, said.String(), p)
 	}
 	return t.dialEither(ctx, id, recorded.String(), said.String(), p)

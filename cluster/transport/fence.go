@@ -71,13 +71,17 @@ func (f Fence) Check(theirs Fence) error {
 type hello struct {
 	Fence
 	Addr netip.AddrPort `json:"addr,omitzero"` // the client's listening address, which may have changed
+
+	Release int    `json:"protocol,omitempty"` // see Config
+	Run     string `json:"run,omitempty"`      // see Conn
 }
 
 // answer is the server's reply to hello.
 type answer struct {
 	Refused string         `json:"refused,omitempty"`
-	Fence   *Fence         `json:"fence,omitempty"` // the server's, if it refuses a member
-	Addr    netip.AddrPort `json:"addr,omitzero"`   // the server's, sent with Fence
+	Fence   *Fence         `json:"fence,omitempty"`    // the server's, if it refuses a member
+	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
+	Release int            `json:"protocol,omitempty"` // see Config
 }
 
 // ErrFenced matches a refusal that is only due to the epoch. The refused host is still a member and can rejoin.

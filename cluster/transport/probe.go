@@ -66,7 +66,7 @@ func (t *Transport) SendProbe(id string, token ProbeToken) error {
 	if !ok {
 		return fmt.Errorf("send a probe to node %s: no such member: %w", id, errdefs.ErrNotFound)
 	}
-	if _, err := t.udp.WriteTo(append([]byte(probeMark), token[:]...), net.UDPAddrFromAddrPort(addr)); err != nil {
+	if err := t.SendPacket(id, addr, append([]byte(probeMark), token[:]...)); err != nil {
 		return fmt.Errorf("send a probe to node %s: %w", id, err)
 	}
 	return nil

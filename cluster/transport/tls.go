@@ -47,7 +47,7 @@ func (t *Transport) serverConfig() *tls.Config {
 			c.NextProtos = []string{name}
 			switch p {
 			case Join:
-			case Renew:
+			case Renew, Link:
 				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
 				c.ClientAuth = tls.RequireAndVerifyClientCert
@@ -81,7 +81,7 @@ func (t *Transport) clientConfig(id string, p Protocol) *tls.Config {
 		NextProtos:   []string{string(p)},
 		Time:         t.cfg.Now,
 		// The ID is a hash of the key, so checkKey authenticates the server without a common CA.
-		InsecureSkipVerify: p == Renew,
+		InsecureSkipVerify: p.byKey(),
 		VerifyConnection:   func(s tls.ConnectionState) error { return checkKey(s, id) },
 	}
 }

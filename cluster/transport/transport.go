@@ -3,6 +3,7 @@ package transport
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -31,7 +32,11 @@ const (
 	Join   Protocol = "minictl-join/1"
 	Rejoin Protocol = "minictl-rejoin/1" // for members from another epoch
 	Renew  Protocol = "minictl-renew/1"  // for members with an invalid certificate; authenticated by node keys alone
+	Link   Protocol = "minictl-link/1"   // carries the others to a host that only dials out; by node keys alone, in any epoch
 )
+
+// byKey reports whether the two ends authenticate each other without the CA.
+func (p Protocol) byKey() bool { return p == Renew || p == Link }
 
 const handshakeTimeout = 5 * time.Second
 
@@ -59,6 +64,10 @@ type Config struct {
 	Log         *slog.Logger
 	Wire        Wire             // nil: Kernel
 	Now         func() time.Time // the clock for certificates; nil: time.Now
+	Detour      Detour           // nil: all members can be dialled
+	Release     int              // this release's node.Node.Protocol
+	// Encrypted reports whether this host's containers' traffic is, which releases that name no number cannot do.
+	Encrypted func() bool
 	// Met is called for a member in another epoch, with its listening address.
 	Met func(node string, theirs Fence, addr netip.AddrPort)
 	// Untrusted is called when either end rejects the other's certificate. node is empty for an incoming connection.
@@ -74,6 +83,8 @@ type Transport struct {
 	udp       *probed
 	listeners map[Protocol]*connqueue.Listener
 	gate      gate
+	detoured  chan []byte
+	run       string // see Conn
 	done      chan struct{}
 	wg        sync.WaitGroup
 
@@ -89,6 +100,7 @@ type Transport struct {
 type Conn struct {
 	*tls.Conn
 	Peer     string
+	Run      string // of an incoming connection: random, and new each time the peer opens its port
 	protocol Protocol
 	owner    *Transport
 }
@@ -118,6 +130,8 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	t := &Transport{
 		cfg: cfg, tcp: tcp, udp: &probed{PacketConn: udp},
 		listeners: map[Protocol]*connqueue.Listener{},
+		detoured:  make(chan []byte, 256),
+		run:       rand.Text(),
 		done:      make(chan struct{}),
 		conns:     map[*Conn]struct{}{},
 		raw:       map[net.Conn]struct{}{},
@@ -128,7 +142,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 
 	t.cred.Store(cfg.Credentials)
 	t.fence.Store(&cfg.Fence)
-	for _, p := range []Protocol{Gossip, Raft, RPC, Join, Rejoin, Renew} {
+	for _, p := range []Protocol{Gossip, Raft, RPC, Join, Rejoin, Renew, Link} {
 		t.listeners[p] = connqueue.New(tcp.Addr())
 	}
 
@@ -207,7 +221,9 @@ func (t *Transport) serve(conn net.Conn) {
 		// Anybody can open a connection; that is nothing an operator acts upon.
 		t.cfg.Log.Debug("refused cluster connection", "remote", conn.RemoteAddr().String(), "err", err)
 		conn.Close()
-		t.untrusted("", "", err)
+		if Protocol(tc.ConnectionState().NegotiatedProtocol) != Link { // its caller expected another host at this address
+			t.untrusted("", "", err)
+		}
 		return
 	}
 
@@ -237,12 +253,13 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return err
 	}
 
+	c.Run = theirs.Run
 	own := *t.fence.Load()
 	relation, err, member := own.Compare(theirs.Fence), own.Check(theirs.Fence), false
 	if relation != Foreign {
-		unknown := t.cfg.Peers.Authorize(ctx, c.Peer, theirs.Addr)
+		unknown := t.authorize(ctx, c.Peer, theirs)
 		member = unknown == nil
-		if !member || p == Renew || p == Rejoin {
+		if !member || p == Renew || p == Rejoin || p == Link {
 			err = unknown
 		}
 		if !member && (relation == Behind || relation == Split) {
@@ -252,7 +269,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		}
 	}
 
-	var a answer
+	a := answer{Release: t.cfg.Release}
 	if err != nil {
 		a.Refused = err.Error()
 	}
@@ -263,6 +280,26 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	return errors.Join(err, writeFrame(c, a))
 }
 
+// authorize returns an error unless the caller is a member that this host can work with.
+func (t *Transport) authorize(ctx context.Context, id string, theirs hello) error {
+	if err := t.cfg.Peers.Authorize(ctx, id, theirs.Addr); err != nil {
+		return err
+	}
+	if err := t.checkRelease(id, theirs.Release); err != nil || t.cfg.Detour == nil {
+		return err
+	}
+	return t.cfg.Detour.CheckRun(ctx, id, theirs.Run)
+}
+
+// checkRelease keeps a release that cannot encrypt out of a cluster that does. It may have been started from an old disk.
+func (t *Transport) checkRelease(id string, release int) error {
+	if release > 0 || t.cfg.Encrypted == nil || !t.cfg.Encrypted() {
+		return nil
+	}
+	return fmt.Errorf("this cluster is encrypted, and node %s runs a release that would send containers' packets in clear: "+
+		"upgrade its minictl: %w", id, errdefs.ErrPermissionDenied)
+}
+
 // met reports a member in another epoch.
 func (t *Transport) met(node string, theirs hello) {
 	if own := *t.fence.Load(); t.cfg.Met != nil && own.Cluster == theirs.Cluster && own.Epoch != theirs.Epoch {
@@ -270,7 +307,7 @@ func (t *Transport) met(node string, theirs hello) {
 	}
 }
 
-// DialAddr opens a connection to the node id, which is expected at addr.
+// DialAddr opens a connection to the node id, which is expected at addr unless it takes the Detour.
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -280,8 +317,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 		}
 	}()
 
-	// Dial from the listening address, which may be the only one that the peer's firewall allows.
-	conn, err := t.cfg.Wire.Dial(ctx, t.cfg.Addr.Addr(), addr)
+	conn, err := t.connect(ctx, id, addr, p)
 	if err != nil {
 		return nil, fmt.Errorf("dial node %s: %w: %w", id, err, errdefs.ErrUnavailable)
 	}
@@ -322,13 +358,13 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 func (t *Transport) untrusted(id string, p Protocol, err error) {
 	var theirs *tls.CertificateVerificationError
 	var own *net.OpError
-	if t.cfg.Untrusted != nil && p != Renew && (errors.As(err, &theirs) || errors.As(err, &own) && own.Op == "remote error") {
+	if t.cfg.Untrusted != nil && !p.byKey() && (errors.As(err, &theirs) || errors.As(err, &own) && own.Op == "remote error") {
 		t.cfg.Untrusted(id)
 	}
 }
 
 func (t *Transport) introduce(c *Conn) error {
-	if err := writeFrame(c, hello{*t.fence.Load(), t.Addr()}); err != nil {
+	if err := writeFrame(c, hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run}); err != nil {
 		return err
 	}
 
@@ -337,9 +373,12 @@ func (t *Transport) introduce(c *Conn) error {
 		return err
 	}
 
+	if err := t.checkRelease(c.Peer, a.Release); err != nil {
+		return err
+	}
 	if a.Refused != "" {
 		if a.Fence != nil {
-			t.met(c.Peer, hello{*a.Fence, a.Addr})
+			t.met(c.Peer, hello{Fence: *a.Fence, Addr: a.Addr})
 			return fenced{fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)}
 		}
 		if t.cfg.Refused != nil {

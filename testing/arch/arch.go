@@ -31,6 +31,7 @@ var only = map[string][]string{
 	"golang.zx2c4.com/wireguard":                 {"netdriver/wireguard", "testing"},
 	"github.com/hashicorp/memberlist":            {"cluster/gossip"},
 	"github.com/hashicorp/raft":                  {"cluster/raft"},
+	"github.com/libp2p/go-yamux/v5":              {"cluster/reverse"},
 	"github.com/miekg/dns":                       {"dnsd", "testing"},
 	"github.com/containernetworking/cni":         {"netdriver/cni"},
 	Module + "/cmd/internal/host/storage/images": {"cmd/internal/daemon"},

@@ -1,0 +1,87 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/reverse"
+	"github.com/minictl/minictl/cluster/transport"
+)
+
+// HostAnswers reports whether a member's kernel answers by some way that needs no daemon there. known is false if this host has
+// no such way. It must not block.
+type HostAnswers func(id node.ID) (answers, known bool)
+
+// SetHostAnswers gives Probe a way to tell a dial-out host that is dead from one whose daemon is away. f may be nil.
+func (ps *Peers) SetHostAnswers(f HostAnswers) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.hostAnswers = f
+}
+
+func (ps *Peers) dialsOut(id node.ID) bool {
+	n, _ := ps.local.Node(id)
+
+	return n.DialOut
+}
+
+// probeLink is Probe for a dial-out member, whose kernel cannot be asked to refuse a connection.
+func (ps *Peers) probeLink(ctx context.Context, id node.ID, timeout time.Duration) error {
+	s := ps.Session()
+	if s == nil { // this daemon is starting, and nobody can have called it
+		return fmt.Errorf("node %s: %w", id, transport.ErrHung)
+	}
+
+	err := s.Links.Probe(ctx, id, timeout)
+	if err != nil && ps.hostIsUp(s.Links, id) {
+		return fmt.Errorf("node %s: %w", id, transport.ErrHung)
+	}
+	return err
+}
+
+func (ps *Peers) hostIsUp(links *reverse.Links, id node.ID) bool {
+	ps.mu.Lock()
+	ask := ps.hostAnswers
+	ps.mu.Unlock()
+
+	if links.Starting() {
+		return true
+	}
+	if ask != nil {
+		if answers, known := ask(id); known {
+			return answers
+		}
+	}
+	return links.HungUp(id)
+}
+
+// IsLinked reports whether a dial-out member's daemon answers on a link to this host.
+func (ps *Peers) IsLinked(ctx context.Context, id node.ID) bool {
+	s := ps.Session()
+
+	return s != nil && s.Links.Rival(ctx, id, "")
+}
+
+// detour implements transport.Detour.
+type detour struct {
+	peers *Peers
+	links *reverse.Links
+}
+
+func (d detour) Needed(id string) bool { return d.peers.dialsOut(node.ID(id)) }
+
+func (d detour) Dial(ctx context.Context, id string) (net.Conn, error) {
+	return d.links.Dial(ctx, node.ID(id))
+}
+
+func (d detour) Send(id string, packet []byte) bool { return d.links.Send(node.ID(id), packet) }
+
+func (d detour) CheckRun(ctx context.Context, id, run string) error {
+	if d.links.Rival(ctx, node.ID(id), run) {
+		return d.peers.errCopy(node.ID(id))
+	}
+	return nil
+}
