@@ -1,5 +1,5 @@
 // Package memnet is an in-memory network for tests that run whole clusters in virtual time. It carries streams and
-// packets, and its links can be cut in either direction.
+// packets, and its links can be cut in either direction, or made long and lossy.
 package memnet
 
 import (
@@ -24,6 +24,7 @@ type Net struct {
 	sockets   map[netip.AddrPort]*socket
 	cuts      map[Link]bool
 	changed   chan struct{} // closed when cuts change
+	far       distance
 
 	hidden []netip.Prefix      // routers and their LANs
 	open   map[netip.Addr]bool // routers that forward
@@ -102,6 +103,10 @@ func (w Wire) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn, e
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+	}
+
+	if err := w.net.handshake(ctx); err != nil {
+		return nil, err
 	}
 
 	w.net.mu.Lock()
@@ -192,10 +197,13 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	other := s.net.sockets[addr]
 	s.net.mu.Unlock()
 	if other != nil && !cut {
-		select {
-		case other.packets <- packet{bytes.Clone(b), s.addr}:
-		default: // the queue is full: drop it
-		}
+		p := packet{bytes.Clone(b), s.addr}
+		s.net.send(func() {
+			select {
+			case other.packets <- p:
+			default: // the queue is full: drop it
+			}
+		})
 	}
 	return len(b), nil
 }
@@ -222,7 +230,9 @@ type half struct {
 
 	mu       sync.Mutex
 	buf      bytes.Buffer
-	ended    bool // the writer has closed it
+	underway []arrival
+	closed   bool // the writer has closed it
+	ended    bool // and that has arrived
 	broken   bool // the reader has closed it
 	deadline time.Time
 	changed  chan struct{}
@@ -242,10 +252,11 @@ func (h *half) change(fn func()) {
 }
 
 func (h *half) write(b []byte) (int, error) {
-	err := net.ErrClosed
+	err, transit := net.ErrClosed, h.net.transit(len(b))
 	h.change(func() {
-		if !h.ended && !h.broken {
-			h.buf.Write(b)
+		if !h.closed && !h.broken {
+			sent := bytes.Clone(b)
+			h.after(transit, func() { h.buf.Write(sent) })
 			err = nil
 		}
 	})
@@ -309,7 +320,11 @@ func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }
 func (c *conn) Write(b []byte) (int, error) { return c.out.write(b) }
 
 func (c *conn) Close() error {
-	c.out.change(func() { c.out.ended = true })
+	transit := c.out.net.transit(0)
+	c.out.change(func() {
+		c.out.closed = true
+		c.out.after(transit, func() { c.out.ended = true })
+	})
 	c.in.change(func() { c.in.broken = true })
 	return nil
 }
