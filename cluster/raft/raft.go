@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	hraft "github.com/hashicorp/raft"
+
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -123,7 +124,7 @@ func (b *Backend) start(c Config) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 
-	b.trans, _ = newTransport(c.NodeID, c.Stream, conf.Logger)
+	b.trans = newTransport(c.NodeID, c.Stream, conf.Logger, b.running.Go)
 	if err := b.bootstrap(conf, snaps, c.Bootstrap); err != nil {
 		return err
 	}

@@ -21,6 +21,11 @@ const (
 	// so that there is no leader rather than two. The cost is a step-down when all followers stall for that long.
 	leaseTimeout = 700 * time.Millisecond
 
+	// hedgeAfter is how long a heartbeat may go unanswered before a copy follows it, up to hedgedCopies in all. With round
+	// trips of up to 200 ms, all of them must be lost for the lease to end.
+	hedgeAfter   = 120 * time.Millisecond
+	hedgedCopies = 3
+
 	// electionGrace is how long after losing its leader a host keeps its
 	// callers waiting for the next: three heartbeat time-outs until the death
 	// is noticed elsewhere, and two rounds of voting.

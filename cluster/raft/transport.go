@@ -109,21 +109,20 @@ func (nodeAddr) Network() string { return "node" }
 func (a nodeAddr) String() string { return string(a) }
 
 // newTransport returns raft's transport. Without a layer it is in memory only.
-func newTransport(node string, layer StreamLayer, log hclog.Logger) (hraft.Transport, *streams) {
+func newTransport(node string, layer StreamLayer, log hclog.Logger, spawn func(func())) hraft.Transport {
 	if layer == nil {
 		_, t := hraft.NewInmemTransport(hraft.ServerAddress(node))
-		return t, nil
+		return t
 	}
 
-	s := newStreams(node, layer)
-	return hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-		Stream:  s,
-		MaxPool: 4, // heartbeats, entries, nudges, reads
+	return hedged{spawn: spawn, NetworkTransport: hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
+		Stream:  newStreams(node, layer),
+		MaxPool: hedgedCopies + 3, // heartbeats; entries, nudges, reads
 		Timeout: ioTimeout,
 		Logger:  log,
 		// One request after another: raft's pipeline stops for ever, and with it
 		// Shutdown, when a follower refuses entries for want of room while the
 		// next are being sent.
 		MaxRPCsInFlight: 1,
-	}), s
+	})}
 }

@@ -1,0 +1,51 @@
+package raft
+
+import (
+	"time"
+
+	hraft "github.com/hashicorp/raft"
+)
+
+// hedged is a transport that repeats a late heartbeat on another connection, and takes the first answer.
+//
+// Raft sends one heartbeat at a time, and a lost packet stalls its connection for a round trip plus 200 ms, then for twice
+// that. Between distant hosts, this outlasts the lease every few minutes. Longer timeouts would slow every failover.
+type hedged struct {
+	*hraft.NetworkTransport
+	spawn func(func()) // starts a goroutine that the backend waits for
+}
+
+// AppendEntries implements raft.Transport.
+func (t hedged) AppendEntries(id hraft.ServerID, to hraft.ServerAddress, req *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse) error {
+	if req.PrevLogEntry != 0 || req.LeaderCommitIndex != 0 || len(req.Entries) > 0 {
+		return t.NetworkTransport.AppendEntries(id, to, req, resp)
+	}
+
+	type answer struct {
+		resp hraft.AppendEntriesResponse
+		err  error
+	}
+	answers, heartbeat := make(chan answer, hedgedCopies), *req // the slower copies outlive this call
+
+	late := time.NewTimer(hedgeAfter)
+	defer late.Stop()
+
+	for sent := 1; ; sent++ {
+		t.spawn(func() {
+			var a answer
+			a.err = t.NetworkTransport.AppendEntries(id, to, &heartbeat, &a.resp)
+			answers <- a
+		})
+		if sent == hedgedCopies {
+			late.Stop()
+		}
+
+		select {
+		case a := <-answers:
+			*resp = a.resp
+			return a.err
+		case <-late.C:
+			late.Reset(hedgeAfter)
+		}
+	}
+}
