@@ -214,6 +214,10 @@ test-swarm: test-deps build images bench-deps ## the same steps on a real Swarm 
 	CI=true $(GO) test -tags $(TAGS),swarm -count=1 -timeout 0 -v ./testing/swarm \
 	  $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS))
 
+.PHONY: test-distance
+test-distance: test-deps build images ## a service on hosts 100 ms apart with 1 % loss: make test-distance FOR=10m WITH='-encrypt -nat'
+	CI=true $(GO) test -tags $(TAGS),distance -count=1 -timeout 0 -v ./testing/e2e -run 'TestDistance$$' $(if $(FOR),-for $(FOR)) $(WITH)
+
 SYSTEMS := bullseye bookworm trixie
 test-systems: build images deb ## whole Debians, 11 to 13, in an emulator, from installation to removal
 	@testing/deps.sh systems
