@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/peers"
@@ -69,6 +70,17 @@ func (v *View) Members() []Member {
 		return strings.Compare(string(a.ID), string(b.ID))
 	})
 	return members
+}
+
+// Echo is the round trip and the loss on the path to a member.
+type Echo = gossip.Echo
+
+// Echo returns what gossip's probes have measured.
+func (v *View) Echo(id NodeID) Echo {
+	if s := v.peers.Session(); s != nil {
+		return s.Gossip.Echo(string(id))
+	}
+	return Echo{}
 }
 
 // Upgraded reports whether every member's release knows roles and sealed registry credentials.

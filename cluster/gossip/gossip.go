@@ -75,6 +75,7 @@ type Gossip struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	meta    []byte
+	echoes  echoes
 
 	mu       sync.Mutex
 	stopped  bool                      // suppresses further member events
@@ -134,6 +135,7 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.GossipInterval, c.GossipNodes = gossipInterval, gossipNodes
 	c.DeadNodeReclaimTime = time.Nanosecond // a dead member may come back with another address at once: the ID is its key
 	c.RequireNodeNames = true
+	c.Ping, c.DisableTcpPingsForNode = &g.echoes, g.echoes.missed
 	d := delegate{g}
 	c.Delegate, c.Events, c.Alive, c.Conflict = d, d, d, d
 	return c

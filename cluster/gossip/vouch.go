@@ -84,6 +84,10 @@ func (g *Gossip) settle(id string) {
 		g.alive[id] = addr
 	}
 
+	if is != was {
+		g.echoes.forget(id)
+	}
+
 	switch {
 	case is && !was:
 		close(g.memberUp)

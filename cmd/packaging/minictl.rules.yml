@@ -34,6 +34,14 @@ groups:
         annotations:
           summary: "The cluster reports errors"
           description: "minictl cluster status lists them with their cures."
+      - alert: MinictlPathLoss
+        # A host that is down has its own alert.
+        expr: minictl_path_loss_ratio > 0.05 and on (instance, host) minictl_host_up == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the probes from {{ $labels.instance }} to {{ $labels.host }} are lost"
+          description: "Connections between their containers are slow or fail. Run minictl doctor, and check the link."
       - alert: MinictlRecordsStale
         expr: max by (host) (minictl_records_age_seconds) > 60
         labels: {severity: warning}

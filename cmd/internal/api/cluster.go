@@ -74,6 +74,8 @@ type ClusterStatus struct {
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
+
+	Encryption string `json:"Encryption,omitempty"` // of containers' traffic: empty, "preparing" or "on"
 }
 
 // ClusterNodeStatus is one row of ClusterStatus.
@@ -94,6 +96,9 @@ type ClusterNodeStatus struct {
 
 	DialOut bool  `json:"DialOut,omitempty"` // it is behind a router that forwards no port
 	Path    *Path `json:"Path,omitempty"`    // from the host that answers; nil for that host itself, and for a witness
+
+	NAT    bool        `json:"NAT,omitempty"`    // the others see it at an address that is not its own
+	Tunnel *NodeTunnel `json:"Tunnel,omitempty"` // nil until it has a key
 }
 
 // Path is how containers' packets get from one host to another.

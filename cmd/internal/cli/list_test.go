@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -330,5 +331,21 @@ func TestSystemPruneGoesOn(t *testing.T) {
 	want := "Deleted Containers:\nc1\n\nDeleted Volumes:\nv1\n\nDeleted Images:\ndeleted: sha256:1\n\nTotal reclaimed space: 1.23kB\n"
 	if r.Out != want {
 		t.Errorf("%s\nwant\n%s", r.Out, want)
+	}
+}
+
+// TestPathColumn checks that node ls gains a last column in a cluster with tunnels.
+func TestPathColumn(t *testing.T) {
+	d := clitest.Start(t)
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"n1","Nodes":[{"ID":"n1","Name":"a","Tunnel":{}},
+		{"ID":"n2","Name":"b","Path":{"Encrypted":true,"RoundTrip":240000}},
+		{"ID":"n3","Name":"c","Path":{"Encrypted":true,"Relay":"b","RoundTrip":48200000,"Loss":0.012}},
+		{"ID":"n4","Name":"d","Path":{"Encrypted":true,"Down":true,"Loss":1}},{"ID":"n5","Name":"e","Path":{}}]}`))
+
+	want := `VERSION +PATH\n.* a +\n.* encrypted, direct, 0.2 ms, 0% loss\n.* encrypted, via b, 48 ms, 1% loss\n` +
+		`.* encrypted, down\n.* not encrypted, direct\n$`
+	if got := clitest.Run(t, d, "node", "ls").Out; !regexp.MustCompile(want).MatchString(got) {
+		t.Error(got)
 	}
 }

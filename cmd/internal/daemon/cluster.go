@@ -22,7 +22,7 @@ func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 
 // handlers returns how this host serves and follows the other members.
 func (d *daemon) handlers() cluster.Handlers {
-	reporter := &overview.Reporter{Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}}
+	reporter := &overview.Reporter{Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}, Paths: d.host.Members.Paths}
 	streams := map[string]cluster.StreamFunc{
 		images.StreamImage: d.images.ServeImage,
 		images.StreamBlob:  d.images.ServeBlob,

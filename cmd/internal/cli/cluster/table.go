@@ -25,6 +25,9 @@ func table(out io.Writer, st api.ClusterStatus) error {
 		if n.NodeRole == api.RoleTrustedWorker {
 			role += " (trusted worker)"
 		}
+		if n.DialOut {
+			n.Addr += " (dials out)"
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", name, n.ID, n.Status, role,
 			dash(n.Addr), dash(n.DataPathAddr), n.Endpoints, n.Version)
 	}

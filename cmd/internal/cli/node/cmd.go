@@ -157,9 +157,10 @@ func runList(ctx context.Context, st statusClient, specs specClient, out io.Writ
 		byID[n.ID], mixed = n, mixed || n.Spec.Role == swarm.NodeRoleWorker
 	}
 
+	far := slices.ContainsFunc(s.Nodes, func(n api.ClusterNodeStatus) bool { return n.NAT || n.Tunnel != nil })
 	nodes := slices.DeleteFunc(s.Nodes, func(n api.ClusterNodeStatus) bool { return !matches(want, n, byID[n.ID].Spec.Role) })
 	slices.SortStableFunc(nodes, func(a, b api.ClusterNodeStatus) int { return strings.Compare(a.Name, b.Name) })
-	ctxt := formatter.Context{Output: out, Format: listFormat(format, o.Quiet, mixed)}
+	ctxt := formatter.Context{Output: out, Format: listFormat(format, o.Quiet, mixed, far)}
 	return console.WriteRows(ctxt, header(), nodes, func(n api.ClusterNodeStatus) *row {
 		return &row{n: n, self: n.ID == s.Self, docker: byID[n.ID]}
 	})

@@ -10,24 +10,31 @@ import (
 const defaultTable = "table {{.ID}}{{if .Self}} *{{else}}  {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}" +
 	"\t{{.Role}}{{if .TrustedWorker}} (trusted worker){{end}}\t{{.Address}}\t{{.EngineVersion}}"
 
-// listFormat expands "table". mixed is whether there are workers, which the managers must be told from.
-func listFormat(format string, quiet, mixed bool) formatter.Format {
+// listFormat expands "table". mixed is whether there are workers, which the managers must be told from. far is whether there are
+// tunnels or NAT, without which all paths are alike.
+func listFormat(format string, quiet, mixed, far bool) formatter.Format {
 	switch {
-	case quiet && format == formatter.TableFormatKey:
+	case format != formatter.TableFormatKey:
+		return formatter.Format(format)
+	case quiet:
 		return formatter.DefaultQuietFormat
-	case mixed && format == formatter.TableFormatKey:
-		return defaultTable + "\t{{.ManagerStatus}}"
-	case format == formatter.TableFormatKey:
-		return defaultTable
 	}
-	return formatter.Format(format)
+
+	table := formatter.Format(defaultTable)
+	if mixed {
+		table += "\t{{.ManagerStatus}}"
+	}
+	if far {
+		table += "\t{{.Path}}"
+	}
+	return table
 }
 
 func header() *row {
 	return &row{HeaderContext: formatter.HeaderContext{Header: formatter.SubHeaderContext{
 		"ID": "ID", "Self": "", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
 		"Role": "ROLE", "ManagerStatus": "MANAGER STATUS", "Address": "ADDRESS", "DataPathAddress": "DATA PATH",
-		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION", "TrustedWorker": "",
+		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION", "TrustedWorker": "", "Path": "PATH", "DialOut": "DIAL-OUT",
 	}}}
 }
 
@@ -86,6 +93,17 @@ func (r *row) Address() string { return r.n.Addr }
 
 // DataPathAddress is where the containers' traffic goes.
 func (r *row) DataPathAddress() string { return r.n.DataPathAddr }
+
+// Path says how containers' packets get to the node from the daemon's own. It is empty for that one, and for a witness.
+func (r *row) Path() string {
+	if r.n.Path == nil {
+		return ""
+	}
+	return r.n.Path.String()
+}
+
+// DialOut reports whether the node is behind a router that forwards no port.
+func (r *row) DialOut() bool { return r.n.DialOut }
 
 // Endpoints counts the node's endpoints on global networks.
 func (r *row) Endpoints() int { return r.n.Endpoints }

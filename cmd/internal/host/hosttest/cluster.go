@@ -43,6 +43,7 @@ func (c *Cluster) Self() cluster.Node                    { return c.Node }
 func (c *Cluster) Members() []cluster.Member             { return c.Hosts }
 func (c *Cluster) Store() store.Store                    { return c.store }
 func (c *Cluster) Steady() store.Store                   { return c.store }
+func (c *Cluster) Echo(cluster.NodeID) cluster.Echo      { return cluster.Echo{} }
 func (c *Cluster) ExternalStore() string                 { return "" }
 func (c *Cluster) SetMTU(int)                            {}
 func (c *Cluster) CaughtUp(context.Context) error        { return nil }

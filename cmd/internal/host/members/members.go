@@ -34,6 +34,7 @@ type Cluster interface {
 	Members() []cluster.Member
 	Status() cluster.Status
 	ExternalStore() string
+	Echo(id cluster.NodeID) cluster.Echo
 }
 
 // Membership lets hosts enter and leave.

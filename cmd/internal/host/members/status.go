@@ -46,6 +46,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 		}
 		s.Nodes = append(s.Nodes, n)
 	}
+	ms.showPaths(s.Nodes, v.Members)
 
 	s.Summary = v.Summary()
 	ms.showStore(&s)

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/system"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/runtime/container"
@@ -110,6 +111,9 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	i.Images = len(images)
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.Networks.Warnings(ctx))
+	if cfg.Cluster.Self().Tunnel.Userspace {
+		i.Warnings = append(i.Warnings, "WARNING: "+api.UserspaceTunnel)
+	}
 
 	addKernel(&i, cfg.Host)
 	sys.addSettings(&i)

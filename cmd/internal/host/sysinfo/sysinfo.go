@@ -32,6 +32,7 @@ type Images interface {
 
 // Cluster knows this host and the other members.
 type Cluster interface {
+	Self() cluster.Node
 	Members() []cluster.Member
 }
 

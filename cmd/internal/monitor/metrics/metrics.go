@@ -61,6 +61,12 @@ var (
 	behind      = desc("decisions_behind", "Log entries by which a host's replica lags.", "host")
 	recordsAge  = desc("records_age_seconds", "Age of this host's oldest endpoint change that a live host has not acknowledged.", "host")
 
+	pathUp        = desc("path_up", "Whether a host answers the probes of this one.", "host")
+	pathEncrypted = desc("path_encrypted", "Whether containers' packets to a host are encrypted.", "host")
+	pathRelayed   = desc("path_relayed", "Whether containers' packets to a host go through a relay.", "host")
+	pathRoundTrip = desc("path_round_trip_seconds", "Median round trip of the recent probes to a host.", "host")
+	pathLoss      = desc("path_loss_ratio", "Share of the recent probes to a host that were not answered.", "host")
+
 	findings = desc("findings", "Problems listed by cluster status, by severity.", "severity")
 	wanted   = desc("service_replicas_wanted", "Desired replicas of a service.", "service")
 	running  = desc("service_replicas_running", "Replicas of a service that serve, or of a job that have completed.", "service")
@@ -161,9 +167,23 @@ func collectView(v overview.View, gauge gaugeFunc) {
 		if h.Behind != nil {
 			gauge(behind, float64(*h.Behind), h.Name)
 		}
+		if h.Path != nil {
+			collectPath(*h.Path, h.Name, gauge)
+		}
 		if h.ID == v.Status.Self && h.Report != nil {
 			collectSelf(*h.Report, gauge)
 		}
+	}
+}
+
+// collectPath exports the path from this host to another.
+func collectPath(p api.Path, host string, gauge gaugeFunc) {
+	gauge(pathUp, number(!p.Down), host)
+	gauge(pathEncrypted, number(p.Encrypted), host)
+	gauge(pathRelayed, number(p.Relay != ""), host)
+	gauge(pathLoss, p.Loss, host)
+	if p.RoundTrip > 0 {
+		gauge(pathRoundTrip, p.RoundTrip.Seconds(), host)
 	}
 }
 

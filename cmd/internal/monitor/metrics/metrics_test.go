@@ -83,6 +83,7 @@ func scrapeAs(t *testing.T, worker bool) string {
 	}
 
 	three := uint64(3)
+	path := api.Path{Encrypted: true, Relay: "host3", RoundTrip: 25 * time.Millisecond, Loss: 0.02}
 	heard := time.Unix(1700000000, 0)
 	v := overview.View{
 		Status: api.ClusterStatus{Self: "1", LastContact: heard},
@@ -91,7 +92,7 @@ func scrapeAs(t *testing.T, worker bool) string {
 				Disk:       overview.Capacity{Free: 1, Size: 4},
 				Containers: []overview.Container{{State: "running", Health: "unhealthy"}, {State: "running"}, {State: "exited"}},
 			}},
-			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
+			{ClusterNodeStatus: api.ClusterNodeStatus{ID: "2", Name: "host2", Status: "Down", Behind: &three, Path: &path}, Report: &overview.Report{Containers: []overview.Container{{State: "running"}}}},
 		},
 		Services: []overview.Service{{Name: "web", Count: tally.Count{Wanted: 3, Serving: 2}}},
 		Findings: []api.Finding{{Severity: api.SeverityError}, {Severity: api.SeverityError}},
@@ -127,6 +128,8 @@ func TestFigures(t *testing.T) {
 		`minictl_findings{severity="error"} 2`, `minictl_findings{severity="warning"} 0`,
 		`minictl_service_replicas_wanted{service="web"} 3`, `minictl_service_replicas_running{service="web"} 2`,
 		`minictl_containers{state="running"} 2`, `minictl_containers{state="dead"} 0`, `minictl_containers_health{health="unhealthy"} 1`,
+		`minictl_path_up{host="host2"} 1`, `minictl_path_encrypted{host="host2"} 1`, `minictl_path_relayed{host="host2"} 1`,
+		`minictl_path_round_trip_seconds{host="host2"} 0.025`, `minictl_path_loss_ratio{host="host2"} 0.02`,
 		`minictl_disk_free_bytes 1`, `minictl_disk_size_bytes 4`,
 		`minictl_dns_answers_total{from="containers"} 5`, `minictl_dns_answers_total{from="upstream"} 3`, `minictl_dns_errors_total{reason="upstream_silent"} 2`,
 		`minictl_container_exits_total{how="ok"} 2`, `minictl_container_exits_total{how="error"} 1`, `minictl_container_exits_total{how="out_of_memory"} 1`,

@@ -22,6 +22,8 @@ const (
 	undecided kind = iota
 	hostDown
 	witnessDown
+	noPath    // the tunnel between live hosts does not work
+	switching // the switch to encryption is unfinished
 	unhealthy
 	restarting
 	lacking  // a service lacks replicas
@@ -30,6 +32,8 @@ const (
 	fullDisk
 	fullMemory
 	warned        // a warning from a host's info
+	inClear       // hosts on the internet do not encrypt
+	userspace     // hosts encrypt with wireguard-go
 	mixedVersions // hosts run different versions
 	duplicateName // containers on one network share a name
 )
@@ -101,6 +105,7 @@ func findFaults(v View) []fault {
 		add(mixedVersions, "", api.Finding{Severity: api.SeverityNote, Cause: "Hosts have different versions: " + strings.Join(words, "; ") + "."})
 	}
 
+	findPathFaults(v, add)
 	findWarnings(v.Hosts, add)
 	findDuplicates(v.Hosts, add)
 	return out
@@ -205,7 +210,12 @@ func hostFaults(h Host, now time.Time, add func(kind, string, api.Finding)) {
 	}
 }
 
-// findWarnings adds the warnings from each host's info. It merges equal warnings and skips notices of past repairs.
+// harmless reports whether a warning from info is no problem: a notice of a past repair, or one that has a note of its own.
+func harmless(warning string) bool {
+	return strings.HasPrefix(warning, api.Repaired) || warning == api.UserspaceTunnel
+}
+
+// findWarnings adds the warnings from each host's info, and merges equal ones.
 func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 	var texts []string
 	by := map[string][]string{}
@@ -215,7 +225,7 @@ func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 		}
 		for _, w := range h.Report.Warnings {
 			w = strings.TrimPrefix(w, "WARNING: ")
-			if strings.HasPrefix(w, api.Repaired) {
+			if harmless(w) {
 				continue
 			}
 			if by[w] == nil {
@@ -269,6 +279,8 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 	say(undecided, "no leader")
 	say(hostDown, fmt.Sprintf("%d of %s down", n[hostDown], count(hosts, "host", "hosts")))
 	say(witnessDown, "the witness is down")
+	say(noPath, "some hosts' containers cannot reach each other")
+	say(switching, "the switch to encryption is unfinished")
 	say(unhealthy, count(n[unhealthy], "container", "containers")+" unhealthy")
 	say(restarting, count(n[restarting], "container", "containers")+" restarting")
 	say(lacking, count(n[lacking], "service lacks", "services lack")+" replicas")

@@ -31,6 +31,8 @@ type Report struct {
 	Memory     Capacity    `json:"memory"`
 	Warnings   []string    `json:"warnings,omitempty"` // from info
 	Containers []Container `json:"containers,omitempty"`
+
+	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
 }
 
 // Capacity is the size and free space of a disk or of memory, in bytes. A Size of 0 means unknown.
@@ -324,7 +326,7 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []
 		wg.Go(func() {
 			f, err := o.cfg.Ask(ctx, n.ID)
 			if other && h.Worker {
-				f = f.fromWorker()
+				f = f.fromWorker(nodes)
 			}
 			if err != nil {
 				out[i].Silent = untrusted.Line(apierror.Sentence(err))

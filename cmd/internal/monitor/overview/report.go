@@ -38,6 +38,7 @@ type Engine interface {
 type Reporter struct {
 	Engine Engine
 	Root   string // the data root
+	Paths  func() map[string]api.Path
 
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
@@ -80,7 +81,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 
-	f := Report{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings}
+	f := Report{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings, Paths: t.Paths()}
 	list, err := t.Engine.ContainerList(ctx, api.ListOptions{All: true})
 	if err != nil {
 		return Report{}, err

@@ -17,10 +17,16 @@ const (
 )
 
 // fromWorker returns what counts of a worker's report: names that are safe in a command, and text in quotation marks.
-func (f Report) fromWorker() Report {
-	out := Report{Disk: f.Disk, Memory: f.Memory}
+func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
+	out := Report{Disk: f.Disk, Memory: f.Memory, Paths: map[string]api.Path{}}
+	for _, n := range nodes {
+		if p, ok := f.Paths[n.ID]; ok {
+			out.Paths[n.ID] = untrusted.Path(p)
+		}
+	}
+
 	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
-		if w = strings.TrimPrefix(w, "WARNING: "); !strings.HasPrefix(w, api.Repaired) {
+		if w = strings.TrimPrefix(w, "WARNING: "); !harmless(w) {
 			out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(w))
 		}
 	}

@@ -4,7 +4,10 @@ package untrusted
 
 import (
 	"strings"
+	"time"
 	"unicode"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // Limits in characters.
@@ -49,6 +52,13 @@ func Word(s string) string {
 		}
 	}
 	return string(word)
+}
+
+// Path returns a path whose figures are possible and whose relay is a Word.
+func Path(p api.Path) api.Path {
+	p.Relay, p.RoundTrip, p.Loss = Word(p.Relay), min(max(p.RoundTrip, 0), time.Minute), min(max(p.Loss, 0), 1)
+
+	return p
 }
 
 // First returns at most n elements of a list.

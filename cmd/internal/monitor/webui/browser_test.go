@@ -78,8 +78,10 @@ func TestBrowser(t *testing.T) {
 				return
 			}
 			if *folder != "" && strings.HasPrefix(tt.name, "crowded") {
-				p.Eval(`document.getElementById("networks").scrollIntoView()`, nil)
-				write(t, filepath.Join(*folder, tt.name+"-networks.png"), p.Picture(false))
+				for _, part := range []string{"paths", "networks"} {
+					p.Eval(`document.getElementById("`+part+`").scrollIntoView()`, nil)
+					write(t, filepath.Join(*folder, tt.name+"-"+part+".png"), p.Picture(false))
+				}
 			}
 
 			var width int

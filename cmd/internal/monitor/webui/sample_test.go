@@ -57,6 +57,18 @@ func (c *cluster) network(name, subnet string) {
 	}})
 }
 
+// connect has each host report its paths to the others.
+func (c *cluster) connect(path func(from, to int) api.Path) {
+	for from, a := range c.status.Nodes {
+		f := c.facts[a.ID]
+		f.Paths = map[string]api.Path{}
+		for to, b := range c.status.Nodes {
+			f.Paths[b.ID] = path(from, to)
+		}
+		c.facts[a.ID] = f
+	}
+}
+
 // service adds a service with replicas on the given nodes.
 func (c *cluster) service(name, image string, port uint32, replicas ...[2]string) {
 	s := tally.Service{Service: &object.Service{ID: "id-" + name}, Count: tally.Count{Wanted: uint64(len(replicas))}}
@@ -142,6 +154,9 @@ func shop(now time.Time) *cluster {
 		running("cache", "valkey:9", day, at("back", "10.0.2.8")),
 	}})
 	c.service("shop", "shop:2.4", 8080, [2]string{"host1", ""}, [2]string{"host2", ""}, [2]string{"host3", ""})
+	c.connect(func(from, to int) api.Path {
+		return api.Path{Encrypted: true, RoundTrip: time.Duration(from+to) * 12 * time.Millisecond}
+	})
 	return c
 }
 
@@ -169,6 +184,9 @@ func nasty(now time.Time) *cluster {
 		running("容器容器容器容器容器容器容器容器容器容器容器", "x", now, at("网络网络网络网络网络网络网络网络网络网络", "10.0.4.2")),
 	}})
 
+	c.host(strings.Repeat("g", 63), overview.Report{})
+	c.connect(func(int, int) api.Path { return api.Path{Relay: evil, RoundTrip: time.Second, Loss: 0.5} })
+
 	c.service(evil, evil, 80, [2]string{"", evil + long})
 	c.found = []api.Finding{{Severity: api.SeverityError, Cause: evil, Cure: "iptables -I " + long}}
 	return c
@@ -189,6 +207,17 @@ func crowded(now time.Time) *cluster {
 		f.Containers[0].Networks = append(f.Containers[0].Networks, at("data", fmt.Sprintf("10.1.0.%d", h+2)))
 		c.host(fmt.Sprintf("host%02d", h+1), f)
 	}
+
+	c.connect(func(from, to int) api.Path {
+		p := api.Path{Encrypted: true, RoundTrip: time.Duration(from+to) * time.Millisecond}
+		switch {
+		case min(from, to) >= 47:
+			p.Relay = "host01"
+		case from == 20 && to == 10:
+			p.Loss = 0.03
+		}
+		return p
+	})
 	return c
 }
 

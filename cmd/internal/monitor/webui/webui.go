@@ -1,4 +1,4 @@
-// Package webui serves the cluster's status page: problems first, then hosts, services, containers and networks. The
+// Package webui serves the cluster's status page: problems first, then hosts, paths, services, containers and networks. The
 // page is read-only, loads no external resources and works without JavaScript; with JavaScript it updates in place. All
 // text from users and containers is escaped.
 package webui
@@ -84,6 +84,7 @@ type content struct {
 	Version    string
 	Style      template.CSS
 	Script     template.JS
+	Paths      paths
 	Containers []row
 	Silent     []overview.Host // up, but without a report
 	Pictures   []picture
@@ -154,7 +155,7 @@ func show(cfg Config, v overview.View) content {
 		}
 	}
 
-	c.Pictures = draw(v, skip)
+	c.Paths, c.Pictures = showPaths(v), draw(v, skip)
 	return c
 }
 

@@ -42,6 +42,7 @@ func TestPage(t *testing.T) {
 		"Host host3 is down; it was running 2 containers. (for 12 min)",
 		"Container search is unhealthy: curl: (7) Failed to connect to localhost port 9200. (for 20 min) on host2: minictl logs search",
 		"Hosts", "host1 (this host) up voter, leader 3 39 % 39 % of 100GiB", "host3 down seen 12 min ago",
+		"Paths 1", "host1 and host2 encrypted direct 12 ms 0 %",
 		"Services 1", "shop 2 of 3 shop.3 waiting : no suitable node",
 		"Containers 9", "cache host3 is down host3 valkey:9", "proxy running 26 h host1 traefik:3.5 80→80 443→443",
 		"Networks", "back 10.0.2.0/24", "search 10.0.2.5", "metrics 10.0.3.0/24", "Built-in networks", "bridge",
@@ -51,6 +52,20 @@ func TestPage(t *testing.T) {
 			t.Fatalf("the page lacks %q behind %q", want, text[:from])
 		}
 		from += i
+	}
+}
+
+// TestManyPairs checks that a large cluster's notable pairs are listed, and the others summed up.
+func TestManyPairs(t *testing.T) {
+	text := strings.Join(strings.Fields(tag.ReplaceAllString(get(look(t, crowded, 0, nil), nil).Body.String(), " ")), " ")
+	for _, want := range []string{
+		"Paths 1225 Between Traffic Way Round trip Loss host11 and host21 encrypted direct 30 ms 3 % host49 and host50 encrypted via host01 97 ms",
+		"1210 more pairs: 1210 encrypted, 0 relayed, 0 down; at most 91 ms and 0 % loss.",
+	} {
+		if !strings.Contains(text, want) {
+			_, section, _ := strings.Cut(text, "Paths")
+			t.Errorf("the page lacks %q: %.1200s", want, section)
+		}
 	}
 }
 

@@ -21,7 +21,18 @@ tests:
       - {series: 'minictl_disk_size_bytes{instance="h2"}', values: '10000000000000x30'}
       - {series: 'minictl_findings{severity="error",instance="h1"}', values: '0x5 1x25'}
       - {series: 'minictl_records_age_seconds{host="h2",instance="h1"}', values: '0x5 0+60x25'}
+      - {series: 'minictl_host_up{host="h2",instance="h1"}', values: '1x30'}
+      - {series: 'minictl_path_loss_ratio{host="h2",instance="h1"}', values: '0.01x5 0.2x25'}
+      - {series: 'minictl_path_loss_ratio{host="h3",instance="h1"}', values: '0x5 1x25'}
     alert_rule_test:
+      - {eval_time: 12m, alertname: MinictlPathLoss, exp_alerts: []}
+      - eval_time: 20m
+        alertname: MinictlPathLoss
+        exp_alerts:
+          - exp_labels: {severity: warning, host: h2, instance: h1}
+            exp_annotations:
+              summary: "20% of the probes from h1 to h2 are lost"
+              description: "Connections between their containers are slow or fail. Run minictl doctor, and check the link."
       - {eval_time: 10m, alertname: MinictlErrors, exp_alerts: []}
       - eval_time: 20m
         alertname: MinictlErrors

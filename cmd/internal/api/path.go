@@ -1,0 +1,64 @@
+package api
+
+import (
+	"fmt"
+	"math"
+	"net/netip"
+	"time"
+)
+
+// NodeTunnel is a node's end of the WireGuard tunnels.
+type NodeTunnel struct {
+	Encrypted bool `json:"Encrypted"`           // it sends nothing in clear any more
+	Userspace bool `json:"Userspace,omitempty"` // its kernel lacks WireGuard
+	Silent    bool `json:"Silent,omitempty"`    // it does not answer the host that was asked through the tunnel
+}
+
+// UserspaceTunnel is the warning of a host whose kernel lacks WireGuard.
+const UserspaceTunnel = "this host's kernel lacks WireGuard, so wireguard-go encrypts its containers' traffic, which is several times slower; " +
+	"Linux has WireGuard since 5.6"
+
+// String returns a form such as "encrypted, via host1, 12 ms, 0% loss".
+func (p Path) String() string {
+	s := "not encrypted, "
+	if p.Encrypted {
+		s = "encrypted, "
+	}
+
+	switch {
+	case p.Down:
+		return s + "down"
+	case p.Relay != "":
+		s += "via " + p.Relay
+	default:
+		s += "direct"
+	}
+
+	if p.RoundTrip > 0 {
+		s += ", " + p.Delay()
+	}
+	if p.RoundTrip > 0 || p.Loss > 0 {
+		s += fmt.Sprintf(", %d%% loss", p.Percent())
+	}
+	return s
+}
+
+// Delay returns the round trip in milliseconds, or "" if it is unknown.
+func (p Path) Delay() string {
+	ms := float64(p.RoundTrip) / float64(time.Millisecond)
+	switch {
+	case ms <= 0:
+		return ""
+	case ms < 1:
+		return fmt.Sprintf("%.1f ms", max(ms, 0.1))
+	}
+	return fmt.Sprintf("%.0f ms", ms)
+}
+
+// Percent returns the loss in percent.
+func (p Path) Percent() int { return int(math.Round(100 * p.Loss)) }
+
+// Public reports whether an address is one of the internet's. Carriers' NAT and Tailscale share a range that is not (RFC 6598).
+func Public(a netip.Addr) bool {
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !netip.MustParsePrefix("100.64.0.0/10").Contains(a.Unmap())
+}
