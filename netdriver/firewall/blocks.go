@@ -20,6 +20,8 @@ type Block struct {
 	Bridge string // empty if Port is set
 	Port   uint16 // the tunnels' UDP port
 	Owner  string // the program that manages the chain: firewalld, ufw, docker, iptables or nft
+
+	WireGuard bool // Port is WireGuard's
 }
 
 // String describes the problem and its fix.
@@ -27,6 +29,10 @@ func (b Block) String() string { return b.Cause() + "; type: " + b.Help() }
 
 // Cause describes what is dropped and what stops working as a result.
 func (b Block) Cause() string {
+	if b.WireGuard { // a tunnel that this host begins gets its answers
+		return fmt.Sprintf("the chain %s of table %s %s lets UDP port %d in from no member: other hosts cannot begin a WireGuard tunnel to this one",
+			b.Chain, b.Family, b.Table, b.Port)
+	}
 	if b.Port != 0 {
 		return fmt.Sprintf("packets of other hosts' containers are dropped by the chain %s of table %s %s, which lets UDP port %d in from no member: "+
 			"containers of two hosts do not reach each other", b.Chain, b.Family, b.Table, b.Port)
@@ -144,6 +150,15 @@ func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	return out, nil
 }
 
+// ExpectWireGuard has Blocks check WireGuard's port instead of VXLAN's, with packets from the given hosts. A host that nobody
+// dials gives none. A port of 0 goes back to VXLAN's. The table does not change.
+func (f *Firewall) ExpectWireGuard(udpPort uint16, from []netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.wireGuard = guard{port: udpPort, members: sortedAddrs(from)}
+}
+
 // passCheck lists packets that must pass a hook, and the Block to report if they do not.
 type passCheck struct {
 	hook    *nftables.ChainHook
@@ -156,17 +171,22 @@ func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 	for _, b := range f.spec.sortedBridges() {
 		out = append(out, passCheck{nftables.ChainHookForward, packetsOf(b, uplinkNames), Block{Bridge: b.Interface}})
 	}
-	if len(f.spec.guard.members) < 2 {
+
+	g, encrypted := f.spec.guard, f.wireGuard.port != 0
+	if encrypted {
+		g = f.wireGuard
+	}
+	if len(g.members) < 2 {
 		return out
 	}
 
-	tunnels := passCheck{hook: nftables.ChainHookInput, block: Block{Port: f.spec.guard.port}}
-	for _, m := range f.spec.guard.members {
+	tunnels := passCheck{hook: nftables.ChainHookInput, block: Block{Port: g.port, WireGuard: encrypted}}
+	for _, m := range g.members {
 		uplink := uplinkNames[0]
 		if m.Is6() {
 			uplink = uplinkNames[1]
 		}
-		tunnels.packets = append(tunnels.packets, packet{in: uplink, six: m.Is6(), port: f.spec.guard.port, from: m})
+		tunnels.packets = append(tunnels.packets, packet{in: uplink, six: m.Is6(), port: g.port, from: m, tracked: encrypted})
 	}
 	return append(out, tunnels)
 }

@@ -170,6 +170,17 @@ func TestBlockedByIptables(t *testing.T) {
 	if blocks, err := f.Blocks(t.Context()); err != nil || len(blocks) != 0 {
 		t.Errorf("cured: %v, %v", blocks, err)
 	}
+
+	netdrivertest.MustRun(t, "", "iptables -F ufw-user-input")
+	f.ExpectWireGuard(7947, addrs("192.168.66.11", "192.168.66.12"))
+	if blocks, err := f.Blocks(t.Context()); err != nil || len(blocks) != 1 || blocks[0].Help() != "ufw allow 7947/udp" {
+		t.Errorf("encrypted: %v, %v", blocks, err)
+	}
+
+	f.ExpectWireGuard(7947, nil)
+	if blocks, err := f.Blocks(t.Context()); err != nil || len(blocks) != 0 {
+		t.Errorf("a host that nobody dials: %v, %v", blocks, err)
+	}
 }
 
 // TestBlocks names the foreign chains that drop our bridges' packets, of every family, and what to type, until that has been done.

@@ -4,8 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 
+	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
 
@@ -13,7 +15,7 @@ import (
 func htons(v uint16) uint16 { return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, v)) }
 
 // sniff opens a socket that captures one protocol on all interfaces of the current namespace (packet(7)).
-func sniff(kind int, protocol uint16, program []unix.SockFilter) (*os.File, error) {
+func sniff(kind int, protocol uint16, program []bpf.RawInstruction) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0) // captures nothing until bound
 	if err != nil {
 		return nil, fmt.Errorf("open packet socket: %w", err)
@@ -21,7 +23,7 @@ func sniff(kind int, protocol uint16, program []unix.SockFilter) (*os.File, erro
 
 	err = unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_AUXDATA, 1)
 	if err == nil && len(program) > 0 {
-		err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+		err = attach(fd, program)
 	}
 	if err == nil {
 		err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: htons(protocol)})
@@ -30,6 +32,49 @@ func sniff(kind int, protocol uint16, program []unix.SockFilter) (*os.File, erro
 		return nil, errors.Join(fmt.Errorf("set up packet socket: %w", err), unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), "packets"), nil
+}
+
+// attach sets a socket's filter.
+func attach(fd int, rules []bpf.RawInstruction) error {
+	program := make([]unix.SockFilter, len(rules))
+	for i, r := range rules {
+		program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
+	}
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+}
+
+// sniffWire opens a socket that captures the probes to a port before the firewall sees them.
+func sniffWire(at netip.AddrPort) (*os.File, error) {
+	protocol := uint16(unix.ETH_P_IP)
+	if at.Addr().Is6() {
+		protocol = unix.ETH_P_IPV6
+	}
+
+	rules, err := filter(at.Port(), at.Addr().Is6())
+	if err != nil {
+		return nil, err
+	}
+	return sniff(unix.SOCK_DGRAM, protocol, rules)
+}
+
+// readWire reports the probes on a socket from sniffWire until it is closed.
+func readWire(wire *os.File, t Token, seen func(Arrival)) {
+	readPackets(wire, func(packet []byte, _ bool) {
+		from, frame := outer(packet)
+		if size, ok := read(frame, t); ok {
+			seen(Arrival{Size: size, From: from})
+		}
+	})
+}
+
+// closeAll closes those of the sockets that were opened.
+func closeAll(sockets ...*os.File) (err error) {
+	for _, f := range sockets {
+		if f != nil {
+			err = errors.Join(err, f.Close())
+		}
+	}
+	return err
 }
 
 // readPackets calls do for each packet until the socket is closed. trusted means that the kernel would not verify the

@@ -28,6 +28,7 @@ type Arrival struct {
 }
 
 // Port is this host's VXLAN port, shared by any number of Watches and Senders. The zero value is ready to use.
+// All of them must be opened from the same network namespace.
 type Port struct {
 	mu    sync.Mutex
 	users int
@@ -67,32 +68,13 @@ func (p *Port) Listen(at netip.AddrPort, t Token) (_ *Watch, err error) {
 		return nil, err
 	}
 
-	protocol := uint16(unix.ETH_P_IP)
-	if at.Addr().Is6() {
-		protocol = unix.ETH_P_IPV6
-	}
-	rules, err := filter(at.Port(), at.Addr().Is6())
-	if err != nil {
-		return nil, err
-	}
-	program := make([]unix.SockFilter, len(rules))
-	for i, r := range rules {
-		program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
-	}
-	w.wire, err = sniff(unix.SOCK_DGRAM, protocol, program)
+	w.wire, err = sniffWire(at)
 	return w, err
 }
 
 // Close ends the watch and makes Run return.
 func (w *Watch) Close() (err error) {
-	w.close.Do(func() {
-		for _, f := range []*os.File{w.wire, w.accepted, w.offloaded} {
-			if f != nil {
-				err = errors.Join(err, f.Close())
-			}
-		}
-		err = errors.Join(err, w.port.release())
-	})
+	w.close.Do(func() { err = errors.Join(closeAll(w.wire, w.accepted, w.offloaded), w.port.release()) })
 	return err
 }
 
@@ -141,14 +123,7 @@ func (w *Watch) Run(ctx context.Context, seen func(Arrival)) {
 	defer context.AfterFunc(ctx, func() { w.Close() })()
 
 	var wg sync.WaitGroup
-	wg.Go(func() {
-		readPackets(w.wire, func(packet []byte, _ bool) {
-			from, frame := outer(packet)
-			if size, ok := read(frame, w.token); ok {
-				report(Arrival{Size: size, From: from})
-			}
-		})
-	})
+	wg.Go(func() { readWire(w.wire, w.token, report) })
 
 	wg.Go(func() {
 		readPackets(w.accepted, func(frame []byte, _ bool) {

@@ -36,6 +36,8 @@ type DoctorRequest struct {
 	From string `json:"From,omitempty"` // container or service whose packet to follow; empty: a client of To's published ports
 	To   string `json:"To,omitempty"`   // container or service, with or without a port: bbox1:5432
 	Host string `json:"Host,omitempty"` // address of a host outside this cluster
+
+	Encrypt bool `json:"Encrypt,omitempty"` // with Host: check the ports of an encrypted cluster
 }
 
 // DoctorReport lists the checks that ran and the problems they found.

@@ -125,7 +125,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer h.Close()
 
-	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil)
+	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
 	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: look.Streams()})
 
 	if join.Remote == "" && !cl.View.Clustered() {

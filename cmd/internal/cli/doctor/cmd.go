@@ -54,6 +54,8 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 			switch {
 			case len(args) > 0 && req.Host != "":
 				return console.Exit(exitError, errors.New("--host cannot be combined with container names"))
+			case req.Encrypt && req.Host == "":
+				return console.Exit(exitError, errors.New("--encrypt needs --host; to encrypt this cluster, run minictl cluster update --encrypt"))
 			case len(args) == 1:
 				req.To = args[0]
 			case len(args) == 2:
@@ -88,6 +90,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 	fs.BoolVar(&fix, "fix", false, "Run the reversible cures for this host, asking before each")
 	fs.StringVar(&bundle, "report", "", "Write the findings and the cluster's state to a support bundle `file` (.tgz)")
 	fs.StringVar(&req.Host, "host", "", "Check whether this host could form a cluster with the one at `address`")
+	fs.BoolVar(&req.Encrypt, "encrypt", false, "With --host, check the ports of an encrypted cluster")
 	return cmd
 }
 
@@ -164,12 +167,13 @@ func write(out *streams.Out, paint func(color, text string) string, report api.D
 	if len(report.Steps) > 0 {
 		fmt.Fprintln(out)
 	}
-	if len(report.Findings) == 0 {
+	fine := exitCode(report) == nil && (len(report.Findings) == 0 || req.Host != "") // a note on NAT is no verdict
+	if fine {
 		fmt.Fprintln(out, wrap(allClear(report, req), width))
 	}
 
 	for i, f := range report.Findings {
-		if i > 0 {
+		if i > 0 || fine {
 			fmt.Fprintln(out)
 		}
 		fmt.Fprintln(out, wrap(f.Cause, width))

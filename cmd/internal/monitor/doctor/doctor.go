@@ -46,6 +46,10 @@ type fault struct {
 	rumour   bool   // only workers' word speaks against at
 	path     Path   // the first path it was found on
 	from, to []string
+
+	wireGuard bool // it concerns WireGuard's packets, not VXLAN's
+	limps     bool // containers' packets still arrive, by a relay or in clear
+	effect    bool // a fault of another path explains it
 }
 
 // Diagnose returns the problems of the hosts and of the paths between them, the worst first.
@@ -59,8 +63,11 @@ func Diagnose(f Facts) []api.Finding {
 	var out []api.Finding
 	for _, x := range faults {
 		found := x.finding(hosts)
+		if x.limps {
+			found.Severity, found.Cause = api.SeverityWarning, found.Cause+x.meanwhile()
+		}
 		if x.rumour {
-			x.attribute(&found)
+			x.attribute(&found, hosts)
 		}
 		out = append(out, found)
 	}
@@ -86,7 +93,7 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 	var out []fault
 	for _, w := range paths {
 		x, bad := classify(w, hosts, paths)
-		if !bad {
+		if !bad || x.effect {
 			continue
 		}
 		if x.kind == KindPathMTU {
@@ -101,6 +108,7 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 		case out[i].rumour && !x.rumour:
 			out[i].rumour, out[i].path = false, w
 		}
+		out[i].limps = out[i].limps && x.limps
 		out[i].from, out[i].to = append(out[i].from, w.From), append(out[i].to, w.To)
 	}
 
@@ -114,9 +122,9 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 // same reports whether two faults have the same cause.
 func (x fault) same(o fault) bool {
 	if x.kind == KindPathMTU {
-		return o.kind == x.kind && o.path.PathMTU == x.path.PathMTU
+		return o.kind == x.kind && o.path.PathMTU == x.path.PathMTU && o.path.Inside == x.path.Inside
 	}
-	return o.kind == x.kind && o.at == x.at && o.outbound == x.outbound
+	return o.kind == x.kind && o.at == x.at && o.outbound == x.outbound && o.wireGuard == x.wireGuard
 }
 
 func sorted(names []string) []string {
@@ -130,6 +138,8 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 	reaches := func(o Path) bool { return o.To == w.To && o.Control == Answered && !hosts[o.From].Worker }
 	heard := slices.ContainsFunc(all, reaches) || hosts[w.To].Responded
 	switch {
+	case w.Control != Answered && hosts[w.To].DialOut:
+		return classifySilence(w, heard, hosts, all), true
 	case w.Control == Closed && !heard:
 		x.kind = KindStopped
 	case w.Control != Answered && (w.Pings || w.Control == Closed || hosts[w.To].Refuses(Port{"tcp", hosts[w.To].Addr.Port()}, false)):
@@ -146,13 +156,15 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 		x.kind = KindRefused
 	case w.Gossip.lost():
 		x.kind, x.outbound = KindGossip, w.Gossip.BlockedOut
-	case w.Tunnel.lost():
+	case w.Tunnel.lost() && !w.Inside:
 		x.kind, x.outbound = KindTunnel, w.Tunnel.BlockedOut
 		if own := hosts[w.From].DataPath.Addr(); w.Tunnel.Arrived && own.IsValid() && w.Tunnel.Source != own {
 			x.kind, x.at = KindTranslated, w.From
 		} else if w.Tunnel.RPFiltered {
 			x.kind = KindReversePath
 		}
+	case w.Troubled(hosts[w.From], hosts[w.To]):
+		x = classifyWireGuard(w, hosts, all)
 	case w.PathMTU > 0 && w.PathMTU < w.MTU:
 		x.kind = KindPathMTU
 	case w.BadChecksum:
@@ -167,11 +179,24 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 		x.at = w.From
 	}
 
-	arrived := x.kind == KindTunnel && w.Tunnel.Arrived
+	arrived := x.kind == KindTunnel && (x.wireGuard && w.Knock.Arrived || !x.wireGuard && w.Tunnel.Arrived)
 	if p, is := x.port(hosts); is && !x.outbound && !arrived && !hosts[x.at].Refuses(p, false) {
 		x.between, x.at = true, ""
 	}
 	return x, true
+}
+
+// classifySilence returns the fault of a path to a host that only dials out, and has no connection to From. It is that host which
+// connects, so the cause lies on the way back or, if From only dials out too, on the way of either to the managers.
+func classifySilence(w Path, heard bool, hosts map[string]Host, all []Path) fault {
+	if !heard {
+		return fault{kind: KindDown, at: w.To, path: w}
+	}
+
+	return fault{kind: KindCut, at: w.To, path: w, effect: slices.ContainsFunc(all, func(o Path) bool {
+		needed := o.From == w.To && o.To == w.From || hosts[w.From].DialOut && (o.From == w.From || o.From == w.To)
+		return needed && o.Control != Answered && !hosts[o.To].DialOut
+	})}
 }
 
 // port returns the blocked port, if the fault is about one.
@@ -183,9 +208,23 @@ func (x fault) port(hosts map[string]Host) (p Port, is bool) {
 	case KindGossip:
 		return Port{"udp", to.Addr.Port()}, true
 	case KindTunnel:
+		if x.wireGuard {
+			return Port{"udp", to.WireGuard.Port()}, true
+		}
 		return Port{"udp", to.DataPath.Port()}, true
 	}
 	return p, false
+}
+
+// dataPorts returns the ports on which the host takes containers' traffic: both while the switch to encryption is prepared.
+func (h Host) dataPorts() (out []Port) {
+	if !h.Encrypted {
+		out = append(out, Port{"udp", h.DataPath.Port()})
+	}
+	if h.WireGuard.IsValid() {
+		out = append(out, Port{"udp", h.WireGuard.Port()})
+	}
+	return out
 }
 
 // Refuses reports whether the host's firewall is known to drop incoming packets to p, or outgoing ones if out is set.

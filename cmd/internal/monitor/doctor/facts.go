@@ -8,6 +8,8 @@ package doctor
 import (
 	"net/netip"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // Facts holds what hosts report about themselves and the results of the probes between them. Hosts exchange it as JSON,
@@ -44,6 +46,10 @@ type Host struct {
 	Worker    bool           `json:"worker,omitempty"`  // its word counts only against itself; unset in a host's own report
 	MTU       int            `json:"mtu,omitempty"`     // of the interface that has DataPath, in bytes
 	Device    string         `json:"device,omitempty"`  // that interface
+
+	DialOut   bool           `json:"dialOut,omitempty"`   // no packet reaches its addresses from outside its LAN
+	WireGuard netip.AddrPort `json:"wireGuard,omitzero"`  // UDP; unset until it has a key
+	Encrypted bool           `json:"encrypted,omitempty"` // its VXLAN port is inside the tunnel
 
 	// ClockOffset is how far the host's clock is ahead of the asking host's.
 	ClockOffset time.Duration `json:"ahead,omitempty"`
@@ -99,7 +105,14 @@ type Path struct {
 	Tunnel     Packets `json:"tunnel"`          // UDP to the VXLAN port
 	WatchError string  `json:"blind,omitempty"` // why To could not watch for probes
 
-	// MTU is the smaller of the two interfaces' MTUs. PathMTU is the size of the largest packet that arrived.
+	Measured  api.Path `json:"measured,omitzero"`   // by the daemon's continual probes
+	WireGuard bool     `json:"wireGuard,omitempty"` // both ends have a tunnel, and Measured describes that
+	Knock     Packets  `json:"knock,omitzero"`      // UDP to WireGuard's port
+	Inside    bool     `json:"inside,omitempty"`    // Tunnel's probes went through WireGuard
+	Switching bool     `json:"switching,omitempty"` // only one end encrypts, so Tunnel was not tried
+	NoRelay   bool     `json:"noRelay,omitempty"`   // both ends only dial out, and no live host can relay
+
+	// MTU is the smaller of the two interfaces' MTUs, or the cluster's if Inside. PathMTU is the size of the largest packet that arrived.
 	MTU     int `json:"mtu,omitempty"`
 	PathMTU int `json:"carries,omitempty"`
 

@@ -25,10 +25,18 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 		f.Cause = fmt.Sprintf("%s (%s) does not respond: it is powered off or disconnected.", x.at, at.Addr.Addr())
 		f.On = ""
 		f.Advice = fmt.Sprintf("Start it, or check its link and address. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
+		if at.DialOut {
+			f.Cause = fmt.Sprintf("%s only dials out, and has not: it is powered off or disconnected, or its daemon is not running.", x.at)
+			f.Advice = fmt.Sprintf("Run minictl doctor there. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
+		}
 	case KindCut:
 		f.Cause = fmt.Sprintf("%s cannot reach %s (%s), although other hosts can.", from, x.at, at.Addr.Addr())
 		f.On = ""
 		f.Advice = fmt.Sprintf("Check the link between them, and the output of `ip route get %s` on %s.", at.Addr.Addr(), from)
+		if at.DialOut {
+			f.Cause = fmt.Sprintf("%s only dials out, and has no connection to %s, although it has to other hosts.", x.at, from)
+			f.Advice = fmt.Sprintf("Run minictl doctor on %s.", x.at)
+		}
 	case KindRefused:
 		f.Cause = fmt.Sprintf("%s rejects connections from %s: %s.", x.at, from, strings.TrimSuffix(x.path.Refused, "."))
 		f.On = ""
@@ -47,6 +55,8 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 		} else {
 			x.explainHostBlock(&f, hosts)
 		}
+	case KindTunnelDown, KindNoRelay:
+		x.explainWireGuard(&f)
 	default:
 		x.explainDataPath(&f, at)
 	}
@@ -59,13 +69,19 @@ func (x fault) explainDataPath(f *api.Finding, at Host) {
 	case KindTranslated:
 		f.Cause = fmt.Sprintf("%s drops container traffic from %s because it arrives from %s instead of %s: there is NAT between the hosts.",
 			x.path.To, x.at, x.path.Tunnel.Source, at.DataPath.Addr())
-		f.Advice = fmt.Sprintf("Have %s leave the cluster and rejoin with --data-path-addr set to an address that is not translated.", x.at)
+		f.Advice = fmt.Sprintf("Have %s leave the cluster and rejoin with --data-path-addr set to the address that the others see. "+
+			"Behind a router that forwards no port, it needs an encrypted cluster.", x.at)
 	case KindReversePath:
 		f.Cause = fmt.Sprintf("%s drops container traffic from %s because its route back uses another interface (rp_filter).",
 			x.at, list(x.from))
 		key := "net.ipv4.conf." + strings.ReplaceAll(at.Device, ".", "/") + ".rp_filter" // sysctl(8) spells eth0.10 as eth0/10
 		f.Cure, f.Undo = "sysctl -w "+key+"=2", "sysctl -w "+key+"=1"
 	case KindPathMTU:
+		if x.path.Inside {
+			x.explainTunnelMTU(f)
+			return
+		}
+
 		f.Cause = fmt.Sprintf("The path between %s loses packets larger than %d bytes, but the interfaces have an MTU of %d.",
 			list(f.Hosts), x.path.PathMTU, x.path.MTU)
 		link := "ip link set dev " + at.Device + " mtu "
@@ -86,25 +102,32 @@ func (x fault) traffic() string {
 	return map[string]string{KindControl: "control connections", KindGossip: "gossip", KindTunnel: "container traffic"}[x.kind]
 }
 
+// direction names the ends of the fault's paths.
+func (x fault) direction() string {
+	if slices.Equal(x.from, x.to) {
+		return "between " + list(x.from)
+	}
+	return fmt.Sprintf("from %s to %s", list(x.from), list(x.to))
+}
+
 // explainNetworkBlock describes a port that is blocked somewhere between the hosts.
 func (x fault) explainNetworkBlock(f *api.Finding, hosts map[string]Host) {
 	p, _ := x.port(hosts)
-	direction := fmt.Sprintf("from %s to %s", list(x.from), list(x.to))
-	if slices.Equal(x.from, x.to) {
-		direction = "between " + list(x.from)
-	}
+	direction := x.direction()
 	f.Cause = fmt.Sprintf("%s, which carries %s, is blocked %s.", p, x.traffic(), direction)
 
 	if i := slices.IndexFunc(x.to, func(name string) bool { return !hosts[name].Responded }); i >= 0 {
 		f.Advice = fmt.Sprintf("Run minictl doctor on %s to check its own firewall. ", x.to[i])
 	}
 
-	ports := p.String()
+	ports := []string{p.String()}
 	if x.kind == KindControl { // the other ports would be the next findings
-		ports = list([]string{ports, Port{"udp", p.Number}.String(), Port{"udp", hosts[x.path.To].DataPath.Port()}.String()})
+		for _, next := range append([]Port{{"udp", p.Number}}, hosts[x.path.To].dataPorts()...) {
+			ports = append(ports, next.String())
+		}
 	}
-	f.Advice += fmt.Sprintf("Open %s %s in the cloud's security group or the network's firewall.", ports, direction)
-	if x.kind == KindTunnel {
+	f.Advice += fmt.Sprintf("Open %s %s in the cloud's security group or the network's firewall.", list(ports), direction)
+	if x.kind == KindTunnel && !x.wireGuard && !hosts[x.path.To].Encrypted {
 		f.Advice += " If the network uses that port itself, as VMware NSX does, create the cluster with another --data-path-port."
 	}
 }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -39,28 +40,46 @@ func pair(a, b string, paths []Path, hosts map[string]Host) api.DoctorStep {
 	}
 
 	step := api.DoctorStep{What: a + " - " + b, Result: api.StepSkipped, Detail: "neither host responded"}
-	tried, size := 0, 0
+	var shown Path // of the two directions, the one that loses more
+	var failure string
 	for _, w := range paths {
 		if !(w.From == a && w.To == b || w.From == b && w.To == a) {
 			continue
 		}
-		if x, bad := classify(w, hosts, paths); bad && x.kind != KindOld {
+
+		switch x, bad := classify(w, hosts, paths); {
+		case bad && x.effect:
+			failure = x.kind // unless the other direction has the cause
+		case bad && x.kind != KindOld:
 			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind}
-		} else if bad {
+		case bad:
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " has an older minictl"}
-		}
-		tried++
-		size = w.PathMTU
-		if w.WatchError != "" {
+		case w.WatchError != "":
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot watch for probes: " + w.WatchError}
+		case w.Switching:
+			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: "only one of them has switched to encryption"}
+		case shown.From == "" || w.Measured.Loss > shown.Measured.Loss:
+			shown = w
 		}
 	}
 
-	if tried > 0 {
-		step.Result, step.Detail = api.StepOK, ""
-	}
-	if size > 0 {
-		step.Detail = fmt.Sprintf("packets of %d bytes", size)
+	switch {
+	case failure != "":
+		step.Result, step.Detail = api.StepFailed, failure
+	case shown.From != "":
+		step.Result, step.Detail = api.StepOK, shown.describe()
 	}
 	return step
+}
+
+// describe returns the figures of a path that works.
+func (w Path) describe() string {
+	var words []string
+	if w.PathMTU > 0 {
+		words = append(words, fmt.Sprintf("packets of %d bytes", w.PathMTU))
+	}
+	if w.Measured != (api.Path{}) {
+		words = append(words, w.Measured.String())
+	}
+	return strings.Join(words, ", ")
 }

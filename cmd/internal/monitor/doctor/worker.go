@@ -23,7 +23,7 @@ const (
 func (h Host) ForWorker() Host {
 	return Host{
 		Name: h.Name, Responded: h.Responded, Addr: h.Addr, DataPath: h.DataPath, Witness: h.Witness, MTU: h.MTU, Device: h.Device,
-		Refusals: h.Refusals, NoTunnel: h.NoTunnel,
+		Refusals: h.Refusals, NoTunnel: h.NoTunnel, DialOut: h.DialOut, WireGuard: h.WireGuard, Encrypted: h.Encrypted,
 	}
 }
 
@@ -32,6 +32,7 @@ func (h Host) ForWorker() Host {
 func (h Host) FromWorker(known Host) Host {
 	out := known
 	out.Worker, out.Responded, out.NoForward, out.NoLeader = true, h.Responded, h.NoForward, h.NoLeader
+	out.Encrypted = h.Encrypted
 	out.MTU, out.Device = min(max(h.MTU, 0), 1<<16), untrusted.Word(h.Device)
 	if h.NoTunnel == KindPortInUse || h.NoTunnel == KindModule {
 		out.NoTunnel = h.NoTunnel
@@ -69,6 +70,7 @@ func (f Facts) FromWorker(worker Host, others []Host) Facts {
 		w := f.Paths[i]
 		w.Refused, w.WatchError = untrusted.Quote(w.Refused), untrusted.Quote(w.WatchError)
 		w.Gossip.Source, w.Tunnel.Source = netip.Addr{}, w.Tunnel.Source.WithZone("") // a zone is free text
+		w.Knock.Source, w.Measured = netip.Addr{}, untrusted.Path(w.Measured)
 		out.Hosts, out.Paths = append(out.Hosts, to), append(out.Paths, w)
 	}
 	return out
@@ -102,6 +104,10 @@ func (a Attempt) FromWorker() Attempt {
 
 // hearsay reports whether only a worker's word speaks against the host that a fault of one path blames.
 func (x fault) hearsay(hosts map[string]Host) bool {
+	if x.kind == KindPathMTU && x.path.Inside { // the cure changes every host
+		return x.path.PathMTU < minWorkerMTU && (hosts[x.path.From].Worker || hosts[x.path.To].Worker)
+	}
+
 	otherWorker := func(name string) bool { return name != x.at && hosts[name].Worker }
 	if x.between || !otherWorker(x.path.From) && !otherWorker(x.path.To) {
 		return false
@@ -113,8 +119,12 @@ func (x fault) hearsay(hosts map[string]Host) bool {
 }
 
 // attribute takes the cure out of a finding that rests on workers' word, with which they could have another host changed.
-func (x fault) attribute(f *api.Finding) {
-	workers := slices.DeleteFunc(sorted(slices.Concat(x.from, x.to)), func(name string) bool { return name == x.at })
+func (x fault) attribute(f *api.Finding, hosts map[string]Host) {
+	if x.kind == KindPathMTU && x.path.Inside {
+		x.at = "the cluster"
+	}
+
+	workers := slices.DeleteFunc(sorted(slices.Concat(x.from, x.to)), func(name string) bool { return name == x.at || !hosts[name].Worker })
 	f.On, f.Cure, f.Undo = "", "", ""
 	f.Advice = fmt.Sprintf("Only workers say so (%s), so doctor prints no command for %s. The manual lists the cure for %s.",
 		strings.Join(workers, ", "), x.at, x.kind)
@@ -140,9 +150,9 @@ func ClosedNetwork(network string, c Container, manager string) []api.Finding {
 	}}
 }
 
-// OnWorker adapts a finding to a reader on a worker, which refuses commands for services, and whose state ages without a leader.
+// OnWorker adapts a finding to a reader on a worker, which refuses the managers' commands, and whose state ages without a leader.
 func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
-	if strings.HasPrefix(f.Cure, "minictl service ") {
+	if strings.HasPrefix(f.Cure, "minictl service ") || strings.HasPrefix(f.Cure, "minictl cluster update ") {
 		f.On = manager
 	}
 

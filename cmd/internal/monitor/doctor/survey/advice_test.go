@@ -47,7 +47,7 @@ func newSites(led bool, workers string) map[string]*Survey {
 		if task := s.fakeContainers["tt"]; task != nil {
 			task.Config = &container.Config{Labels: map[string]string{object.LabelTaskID: "t"}}
 		}
-		all[name] = New(slog.New(slog.DiscardHandler), noRules{}, s, s, s, s)
+		all[name] = New(slog.New(slog.DiscardHandler), noRules{}, s, s, nil, s, s)
 	}
 	return all
 }
@@ -64,7 +64,8 @@ func (s site) Self() cluster.Node {
 	return s.Members()[slices.IndexFunc(s.Members(), func(m cluster.Member) bool { return m.Name == s.name })].Node
 }
 
-func (s site) Status() cluster.Status { return cluster.Status{HasLeader: s.led} }
+func (s site) Status() cluster.Status         { return cluster.Status{HasLeader: s.led} }
+func (site) Echo(cluster.NodeID) cluster.Echo { return cluster.Echo{} }
 
 func (s site) Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error) {
 	b, err := json.Marshal(request)

@@ -24,6 +24,8 @@ type attemptRequest struct {
 	At   doctor.Endpoint `json:"at"`   // the destination's endpoint
 	Port uint16          `json:"port"` // 0: none
 	Host netip.Addr      `json:"host"` // VTEP of the destination; invalid if it is on the same host
+	// Node is the destination's host. Only the source's host knows which of its addresses it sends to.
+	Node string `json:"node,omitempty"`
 }
 
 func (s *Survey) serveAttempt(ctx context.Context, request json.RawMessage) (io.ReadCloser, error) {
@@ -38,6 +40,10 @@ func (s *Survey) serveAttempt(ctx context.Context, request json.RawMessage) (io.
 	}
 	if !slices.ContainsFunc(from.Endpoints, func(p doctor.Endpoint) bool { return p.ID == req.At.ID }) || !s.covers(ctx, req.At) {
 		return nil, fmt.Errorf("%s is on no network with %s: %w", req.From, req.At.Addr, errdefs.ErrPermissionDenied)
+	}
+
+	if to := s.member(req.Node); to.ID != "" {
+		req.Host = s.tunnels.VTEP(to.Node)
 	}
 
 	return answer(ctx, func(ctx context.Context, emit func(any) error) error {

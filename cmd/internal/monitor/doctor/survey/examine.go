@@ -13,7 +13,7 @@ import (
 // Examine implements server.DoctorBackend.
 func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error) {
 	if req.Host != "" {
-		return s.preflight(ctx, req.Host)
+		return s.preflight(ctx, req.Host, req.Encrypt || s.cluster.Self().Tunnel.Encrypted)
 	}
 
 	t := &tracer{

@@ -99,7 +99,7 @@ func (s *Survey) requestAttempt(ctx context.Context, tr doctor.Trace) (doctor.At
 	req := attemptRequest{From: tr.From.Name, To: tr.To.Name, Port: tr.Port}
 	req.At, _ = tr.Destination()
 	if tr.From.Host != tr.To.Host {
-		req.Host = s.member(tr.To.Host).DataPath
+		req.Host, req.Node = s.member(tr.To.Host).DataPath, tr.To.Host
 	}
 
 	host := s.member(tr.From.Host).ID

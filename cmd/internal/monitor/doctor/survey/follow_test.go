@@ -110,7 +110,7 @@ func TestFollow(t *testing.T) {
 	netdrivertest.MustRun(t, all["bbox1"].NetworkSettings.SandboxKey, "iptables -A INPUT -p tcp --dport 82 -j DROP")
 
 	host := &alone{}
-	s := New(slog.New(slog.DiscardHandler), noRules{}, host, host, all, nil)
+	s := New(slog.New(slog.DiscardHandler), noRules{}, host, host, nil, all, nil)
 	host.s = s
 	for _, c := range []struct{ from, to, want string }{
 		{"bbox2", "bbox1", ""},

@@ -20,7 +20,10 @@ import (
 
 // host returns this host's report about itself.
 func (s *Survey) host(ctx context.Context) doctor.Host {
-	return s.hostAmong(ctx, s.cluster.Self(), s.others())
+	self := s.cluster.Self()
+	self.Tunnel.Encrypted = s.vtep().encrypted() // the record follows a moment later
+
+	return s.hostAmong(ctx, self, s.others())
 }
 
 // hostAmong returns the report for this host as the node self, with peers at the addresses in others.
@@ -28,7 +31,7 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 	h := identity(self)
 	h.Responded, h.Worker = true, false
 	h.NoLeader = !s.cluster.Status().HasLeader
-	if h.Device, h.MTU = deviceOf(self.DataPath); h.MTU == 0 {
+	if h.Device, h.MTU = deviceOf(self.LocalDataPath()); h.MTU == 0 {
 		h.MTU = self.MTU
 	}
 
@@ -36,7 +39,9 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 		s.log.Debug("read the packet rules", "err", err)
 	} else {
 		for _, r := range refusals {
-			h.Refusals = append(h.Refusals, refusal(r))
+			if r.Out || !self.DialOut { // nobody connects to such a host
+				h.Refusals = append(h.Refusals, refusal(r))
+			}
 		}
 	}
 	if self.Witness {
@@ -103,10 +108,17 @@ func spansHosts(n network.Network) bool {
 
 // identity returns what every member knows about a node without asking it.
 func identity(n cluster.Node) doctor.Host {
-	return doctor.Host{
+	h := doctor.Host{
 		Name: n.Name, Addr: n.Addr, DataPath: netip.AddrPortFrom(n.DataPath, n.DataPathPort), Witness: n.Witness, Worker: n.IsWorker(), MTU: n.MTU,
+		DialOut: n.DialOut, Encrypted: n.Tunnel.Encrypted,
 	}
+	if hasWireGuard(n) {
+		h.WireGuard = n.TunnelAddr()
+	}
+	return h
 }
+
+func hasWireGuard(n cluster.Node) bool { return len(n.Tunnel.Key) > 0 || n.Tunnel.Encrypted }
 
 // others returns the control and data path addresses of the other members.
 func (s *Survey) others() []netip.Addr {
@@ -126,7 +138,15 @@ func (s *Survey) others() []netip.Addr {
 
 // wanted returns the ports that must be open between members.
 func wanted(n cluster.Node) []firewall.Wanted {
-	return []firewall.Wanted{{TCP: true, Port: n.Addr.Port()}, {Port: n.Addr.Port()}, {Port: n.DataPathPort, Untracked: true}}
+	control := n.LocalAddr().Port()
+	ports := []firewall.Wanted{{TCP: true, Port: control}, {Port: control}}
+	if !n.Tunnel.Encrypted && !n.Witness {
+		ports = append(ports, firewall.Wanted{Port: n.DataPathPort, Untracked: true})
+	}
+	if hasWireGuard(n) {
+		ports = append(ports, firewall.Wanted{Port: n.LocalTunnelAddr().Port()})
+	}
+	return ports
 }
 
 func refusal(r firewall.Refusal) doctor.Refusal {

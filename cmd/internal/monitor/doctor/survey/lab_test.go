@@ -52,7 +52,7 @@ func member(args []string) error {
 		return err
 	}
 
-	s := New(log, fw, c.View, c.Peers, nil, nil)
+	s := New(log, fw, c.View, c.Peers, nil, nil, nil)
 	s.now = func() time.Time {
 		if _, err := os.Stat(lateFile); err == nil {
 			return time.Now().Add(-time.Hour)
@@ -357,17 +357,20 @@ func TestPreflight(t *testing.T) {
 	for _, c := range []struct {
 		at           *lab.Host
 		breaks, want string
+		encrypt      bool
 	}{
-		{h2, "", ""},
-		{h1.Host, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " host1"},
-		{h2, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " "},
-		{h2, "iptables -A INPUT -p udp --dport 7946 -j DROP", doctor.KindGossip + " "},
-		{h2, "iptables -A INPUT -p tcp --dport 7946 -j DROP", doctor.KindControl + " "},
+		{h2, "", "", false},
+		{h1.Host, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " host1", false},
+		{h1.Host, "iptables -A INPUT -p udp --dport 7947 -j DROP", doctor.KindTunnel + " host1", true},
+		{h2, "iptables -A INPUT -p udp --dport 4789 -j DROP", doctor.KindTunnel + " ", false},
+		{h2, "", "", true},
+		{h2, "iptables -A INPUT -p udp --dport 7946 -j DROP", doctor.KindGossip + " ", false},
+		{h2, "iptables -A INPUT -p tcp --dport 7946 -j DROP", doctor.KindControl + " ", false},
 	} {
 		h1.MustRun("iptables", "-F")
 		c.at.MustRun("sh", "-c", c.breaks)
 		var r api.DoctorReport
-		h1.ask(l, http.MethodPost, "/cluster/doctor", api.DoctorRequest{Host: h2.Addr().String()}, &r)
+		h1.ask(l, http.MethodPost, "/cluster/doctor", api.DoctorRequest{Host: h2.Addr().String(), Encrypt: c.encrypt}, &r)
 		got := ""
 		for _, f := range r.Findings {
 			got += f.Kind + " " + f.On

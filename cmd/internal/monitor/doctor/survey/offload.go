@@ -20,7 +20,7 @@ func (t *prober) checkOffloads(ctx context.Context) {
 	// One probe of each kind settles it on a healthy path.
 	for round, copies := 0, 1; round < rounds && !done(); round, copies = round+1, offloadCopies {
 		for range copies {
-			if err := t.sender.Send(t.peer.DataPath.Addr(), t.token); err != nil {
+			if err := t.sender.Send(t.s.tunnels.VTEP(t.to.Node), t.token); err != nil {
 				t.s.log.Debug("send offload probes", "err", err)
 				return
 			}

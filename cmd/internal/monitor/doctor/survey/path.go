@@ -30,24 +30,26 @@ const (
 	callTime  = 2500 * time.Millisecond // TCP connect timeout; allows for one retransmitted SYN
 )
 
+// handshakeRounds outlast the five seconds after which WireGuard repeats a handshake.
+const handshakeRounds = 14
+
 // probePath probes the path to a member. It also returns the member's report, or its last one if it does not respond.
 // Offloads are probed only if sender is not nil.
 func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Member, sender *probe.Sender) (doctor.Path, doctor.Host) {
 	w := doctor.Path{From: self.Name, To: to.Name}
-	pinged := make(chan bool, 1)
-	go func() { pinged <- len(ping(ctx, self.Addr.Addr(), to.Addr.Addr(), []int{0})) > 0 }()
-	if w.Control = contact(ctx, self.Addr.Addr(), to.Addr); w.Control != doctor.Answered {
-		w.Pings = <-pinged
-	}
+	from := s.cluster.Self().LocalAddr().Addr()
+	w.Control, w.Pings = approach(ctx, from, to)
 
-	t := prober{s: s, path: &w, self: self, to: to, sender: sender, events: make(chan watchEvent), intact: map[probe.Offload]int{}}
+	t := prober{s: s, path: &w, self: self, to: to, vtep: s.vtep(), sender: sender, events: make(chan watchEvent), intact: map[probe.Offload]int{}}
 	rand.Read(t.token[:])
 	watching, cancel := context.WithTimeout(ctx, watchTime)
 	defer cancel()
 
 	if w.Control != doctor.Answered { // an existing connection still works if the firewall blocks only new ones
 		timeout := callTime
-		if !w.Pings {
+		if to.DialOut && to.Alive {
+			timeout = 2 * callTime // the way may lead through a manager
+		} else if !w.Pings {
 			timeout = roundTime // the host is probably off
 		}
 		dead := time.AfterFunc(timeout, cancel)
@@ -64,6 +66,10 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		err = untrusted.Error(err)
 	}
 
+	if to.DialOut && (err == nil || errdefs.IsPermissionDenied(err) || errdefs.IsResourceExhausted(err)) {
+		w.Control = doctor.Answered
+	}
+
 	switch {
 	case err == nil:
 		defer r.Close()
@@ -78,7 +84,7 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		w.WatchError = err.Error()
 		if errors.Is(err, context.DeadlineExceeded) { // the TLS handshake may exceed the path MTU
 			w.MTU = min(self.MTU, to.MTU)
-			w.PathMTU = searchMTU(w.MTU, func(sizes []int) []int { return ping(ctx, self.Addr.Addr(), to.Addr.Addr(), sizes) })
+			w.PathMTU = searchMTU(w.MTU, func(sizes []int) []int { return ping(ctx, from, to.Addr.Addr(), sizes) })
 		}
 	}
 
@@ -87,6 +93,20 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		return w, t.peer
 	}
 	return w, s.recall(identity(to.Node))
+}
+
+// approach tries a member's control port, and pings the member if that fails. The address of a host that only dials out may be
+// any other machine's here, so nothing is sent to it: only its own connection can answer.
+func approach(ctx context.Context, from netip.Addr, to cluster.Member) (c doctor.Contact, pings bool) {
+	if to.DialOut {
+		return doctor.Silent, false
+	}
+
+	pinged := make(chan bool, 1)
+	go func() { pinged <- len(ping(ctx, from, to.Addr.Addr(), []int{0})) > 0 }()
+
+	c = contact(ctx, from, to.Addr)
+	return c, c != doctor.Answered && <-pinged
 }
 
 func (s *Survey) remember(h doctor.Host) {
@@ -118,6 +138,7 @@ type prober struct {
 	peer   doctor.Host
 	alive  func() // called when the peer first responds; may be nil
 
+	vtep   vtep
 	sender *probe.Sender
 	intact map[probe.Offload]int // number of VXLAN probes that the peer accepted
 }
@@ -159,34 +180,66 @@ func (t *prober) run(ctx context.Context) {
 	t.peer.ClockOffset = hello.Time.Sub(asked.Add(t.s.now().Sub(asked) / 2))
 
 	w := t.path
-	w.MTU = min(t.self.MTU, t.peer.MTU)
-	w.Gossip.Tried, w.WatchError = true, hello.WatchError
-	w.Tunnel.Tried = hello.WatchError == "" && !t.self.Witness && !t.peer.Witness && t.peer.DataPath.IsValid()
-
-	done := func() bool { return w.Gossip.Accepted && (!w.Tunnel.Tried || w.Tunnel.Accepted && w.PathMTU >= w.MTU) }
-	for i := 0; i < rounds && !done() && ctx.Err() == nil; i++ {
-		if !w.Gossip.Accepted {
-			err := t.s.peers.SendProbe(t.to.ID, transport.ProbeToken(t.token))
-			w.Gossip.BlockedOut = errors.Is(err, unix.EPERM)
-		}
-		if w.Tunnel.Tried && (!w.Tunnel.Accepted || w.PathMTU < w.MTU) {
-			t.send([]int{0, w.MTU})
-		}
-		t.await(ctx, roundTime, done)
-	}
+	t.plan(hello)
+	t.exchange(ctx)
 
 	switch {
 	case !w.Tunnel.Accepted || ctx.Err() != nil:
 	case w.PathMTU < w.MTU:
 		w.PathMTU = searchMTU(w.MTU, t.trySizes(ctx))
-	case hello.Offloads && t.sender != nil:
+	case hello.Offloads && t.sender != nil && !w.Inside: // the card sees nothing of what WireGuard carries
 		t.checkOffloads(ctx)
+	}
+
+	if w.Inside {
+		toUnderlay(w, t.to.DataPath.Is6())
+	}
+}
+
+// plan decides which probes to send.
+func (t *prober) plan(hello watchEvent) {
+	w := t.path
+	w.MTU, w.WatchError = min(t.self.MTU, t.peer.MTU), hello.WatchError
+	w.Gossip.Tried = !t.self.DialOut && !t.to.DialOut // theirs travels in the connections
+	t.measure()
+
+	hosts := !t.self.Witness && !t.peer.Witness && t.peer.DataPath.IsValid()
+	w.Switching = hosts && t.vtep.encrypted() != t.peer.Encrypted
+	w.Tunnel.Tried = hosts && hello.WatchError == "" && !w.Switching && (t.vtep.encrypted() || !t.to.DialOut)
+	w.Knock.Tried = w.WireGuard && hello.Door && !t.to.DialOut
+
+	if w.Inside = w.Tunnel.Tried && t.vtep.encrypted(); w.Inside {
+		w.MTU = t.s.tunnels.TunnelMTU()
+	}
+}
+
+// exchange sends the probes in rounds. A tunnel whose port is open gets the time for a handshake.
+func (t *prober) exchange(ctx context.Context) {
+	w := t.path
+	tunnelDone := func() bool { return !w.Tunnel.Tried || w.Tunnel.Accepted && w.PathMTU >= w.MTU }
+	troubled := func() bool { return w.Troubled(t.self, t.peer) }
+	done := func() bool { return (!w.Gossip.Tried || w.Gossip.Accepted) && tunnelDone() && !troubled() }
+
+	for i := 0; !done() && ctx.Err() == nil && (i < rounds || i < handshakeRounds && troubled() && w.Knock.Accepted); i++ {
+		if w.Gossip.Tried && !w.Gossip.Accepted {
+			err := t.s.peers.SendProbe(t.to.ID, transport.ProbeToken(t.token))
+			w.Gossip.BlockedOut = errors.Is(err, unix.EPERM)
+		}
+		if w.Knock.Tried && !w.Knock.Accepted {
+			t.knock()
+		}
+		if !tunnelDone() {
+			t.send([]int{0, w.MTU})
+		}
+
+		t.await(ctx, roundTime, done)
+		t.measure()
 	}
 }
 
 func (t *prober) send(sizes []int) {
-	left, err := probe.Send(t.self.DataPath.Addr(), t.peer.DataPath, t.token, sizes)
-	t.path.Tunnel.BlockedOut = err == nil && !slices.Contains(left, true)
+	to := netip.AddrPortFrom(t.s.tunnels.VTEP(t.to.Node), t.peer.DataPath.Port())
+	t.path.Tunnel.BlockedOut = t.vtep.send(to, t.token, sizes)
 }
 
 // await processes the peer's events until enough reports true or d has passed.
@@ -213,6 +266,11 @@ func (t *prober) record(n watchEvent) {
 	w := t.path
 	w.Gossip.Accepted = w.Gossip.Accepted || n.Gossip
 	w.Tunnel.RPFiltered = w.Tunnel.RPFiltered || n.RPFiltered
+	w.Knock.RPFiltered = w.Knock.Tried && w.Tunnel.RPFiltered
+	if a := n.Knock; a != nil {
+		w.Knock.Arrived, w.Knock.Accepted = true, w.Knock.Accepted || a.Accepted
+	}
+
 	if a := n.Tunnel; a != nil && a.Accepted {
 		w.Tunnel.Accepted, w.PathMTU = true, max(w.PathMTU, a.Size)
 		t.intact[a.Offload]++

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 
 // preflight checks whether this host could form a cluster with another. The other daemon cannot be asked, so the check
 // relies on its kernel: a port is reachable if the kernel reports it as closed.
-func (s *Survey) preflight(ctx context.Context, host string) (api.DoctorReport, error) {
+func (s *Survey) preflight(ctx context.Context, host string, encrypt bool) (api.DoctorReport, error) {
 	report := api.DoctorReport{At: time.Now(), Self: s.cluster.Self().Name}
 	to, err := netip.ParseAddr(host)
 	if err != nil {
@@ -30,18 +31,16 @@ func (s *Survey) preflight(ctx context.Context, host string) (api.DoctorReport, 
 		return report, err
 	}
 
-	node := s.cluster.Self()
-	node.Addr, node.DataPath, node.DataPathPort = netip.AddrPortFrom(from, cluster.ControlPort), from, cluster.DataPathPort
-	self := s.hostAmong(ctx, node, []netip.Addr{to})
-	if !s.cluster.Self().DataPath.IsValid() && !self.Witness { // a member's port is checked by every survey
-		s.openSender(&self).Close()
+	member := s.cluster.Self()
+	own := candidate(member.Name, from, encrypt)
+	own.Witness, own.DialOut, own.Routes = member.Witness, member.DialOut, member.Routes
+	self := s.hostAmong(ctx, own, []netip.Addr{to})
+	if !member.DataPath.IsValid() && !self.Witness && !encrypt { // a member's port is checked by every survey
+		s.openSender(&self, vtep{at: self.DataPath, port: &s.port}).Close()
 	}
-	peer := doctor.Host{
-		Name:     host,
-		MTU:      self.MTU,
-		Addr:     netip.AddrPortFrom(to, cluster.ControlPort),
-		DataPath: netip.AddrPortFrom(to, cluster.DataPathPort),
-	}
+
+	peer := identity(candidate(host, to, encrypt))
+	peer.MTU = self.MTU
 
 	w := doctor.Path{From: self.Name, To: host, MTU: self.MTU}
 	var wg sync.WaitGroup
@@ -63,7 +62,26 @@ func (s *Survey) preflight(ctx context.Context, host string) (api.DoctorReport, 
 
 	facts := doctor.Facts{Hosts: []doctor.Host{self, peer}, Paths: []doctor.Path{w, expected(peer, self)}}
 	report.Steps, report.Findings = doctor.Steps(facts), doctor.Diagnose(facts)
+	for i, f := range report.Findings {
+		if f.Kind == doctor.KindTunnel && !encrypt {
+			report.Findings[i].Advice = strings.TrimSpace(f.Advice + " An encrypted cluster uses another port, which --encrypt checks.")
+		}
+	}
+
+	if !member.DataPath.IsValid() && !api.Public(from) && api.Public(to) {
+		report.Findings = append(report.Findings, doctor.BehindNAT(self.Name, from, to))
+	}
 	return report, nil
+}
+
+// candidate returns the record of a host that joins with the default ports. Seen from outside, WireGuard's port is then just the
+// one that carries containers' traffic, in the place of VXLAN's.
+func candidate(name string, at netip.Addr, encrypt bool) cluster.Node {
+	n := cluster.Node{Name: name, Addr: netip.AddrPortFrom(at, cluster.ControlPort), DataPath: at, DataPathPort: cluster.DataPathPort}
+	if n.Tunnel.Encrypted = encrypt; encrypt {
+		n.DataPathPort = n.TunnelAddr().Port()
+	}
+	return n
 }
 
 // expected predicts the path from another host to this one from this host's firewall rules.

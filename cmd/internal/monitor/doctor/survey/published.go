@@ -115,13 +115,14 @@ func (t *tracer) checkMesh(ctx context.Context) {
 }
 
 // planPorts returns a trace for each port on each host that has it. The client is a host without a replica if possible,
-// since only its connections are treated like an outside client's.
+// since only its connections are treated like an outside client's. A host that only dials out is its own client and nobody else's:
+// no other reaches it, and its router changes the port by which a connection is traced.
 func planPorts(service doctor.Service, ports []doctor.PublishedPort, members []cluster.Member) (out []doctor.PortTrace) {
 	members = slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Witness || !m.Alive })
 	for _, entry := range members {
 		client := entry.Name
 		for _, m := range members {
-			if m.ID != entry.ID && (client == entry.Name || !service.RunsOn(m.Name)) {
+			if m.ID != entry.ID && !m.DialOut && !entry.DialOut && (client == entry.Name || !service.RunsOn(m.Name)) {
 				client = m.Name
 			}
 		}
@@ -213,13 +214,18 @@ func (s *Survey) serveConnect(ctx context.Context, request json.RawMessage) (io.
 	if err != nil {
 		return nil, err
 	}
-	to := netip.AddrPortFrom(s.member(req.Host).Addr.Addr(), req.Port)
-	published := len(found) > 0 && found[0].Publishes(req.Port) || s.cluster.Self().IsWorker() // which knows only some ports
+	self, entry := s.cluster.Self(), s.member(req.Host)
+	to := netip.AddrPortFrom(entry.Addr.Addr(), req.Port)
+	if entry.ID == self.ID { // NAT may not lead back in
+		to = netip.AddrPortFrom(self.LocalAddr().Addr(), req.Port)
+	}
+
+	published := len(found) > 0 && found[0].Publishes(req.Port) || self.IsWorker() // which knows only some ports
 	if !published || !to.IsValid() {
 		return nil, fmt.Errorf("%s does not publish port %d on %s: %w", req.Service, req.Port, req.Host, errdefs.ErrPermissionDenied)
 	}
 
-	from, err := freePort(s.cluster.Self().Addr.Addr())
+	from, err := freePort(self.LocalAddr().Addr())
 	if err != nil {
 		return nil, err
 	}

@@ -47,6 +47,7 @@ type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
 	Status() cluster.Status
+	Echo(id cluster.NodeID) cluster.Echo
 }
 
 // Peers reaches the other members.
@@ -71,7 +72,9 @@ type Survey struct {
 	peers      Peers
 	containers Containers
 	services   Services
-	port       probe.Port
+	tunnels    Tunnels
+
+	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's
 
 	now     func() time.Time
 	running sync.Mutex // held for the duration of a survey
@@ -82,10 +85,14 @@ type Survey struct {
 	known   map[string]doctor.Host // each host's last report, which may explain why it is silent now
 }
 
-// New returns a Survey. containers and services are nil on a witness.
-func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, containers Containers, services Services) *Survey {
+// New returns a Survey. tunnels, containers and services are nil on a witness.
+func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, tunnels Tunnels, containers Containers, services Services) *Survey {
+	if tunnels == nil {
+		tunnels = noTunnels{}
+	}
+
 	return &Survey{
-		log: log, rules: rules, cluster: c, peers: peers, containers: containers, services: services,
+		log: log, rules: rules, cluster: c, peers: peers, tunnels: tunnels, containers: containers, services: services,
 		now: time.Now, watches: map[cluster.NodeID]int{}, known: map[string]doctor.Host{},
 	}
 }
@@ -128,7 +135,7 @@ func (s *Survey) surveyLocal(ctx context.Context) (doctor.Facts, error) {
 	self := s.host(bounded)
 	var sender *probe.Sender
 	if self.DataPath.IsValid() && !self.Witness && len(s.others()) > 0 {
-		sender = s.openSender(&self)
+		sender = s.openSender(&self, s.vtep())
 		defer sender.Close()
 	}
 
@@ -156,8 +163,8 @@ func (s *Survey) surveyLocal(ctx context.Context) (doctor.Facts, error) {
 }
 
 // openSender opens this host's VXLAN port for offload probes. On failure it records the reason in self and returns nil.
-func (s *Survey) openSender(self *doctor.Host) *probe.Sender {
-	sender, err := s.port.Sender(self.DataPath)
+func (s *Survey) openSender(self *doctor.Host, end vtep) *probe.Sender {
+	sender, err := end.sender()
 	if err != nil {
 		s.log.Debug("open the probe device", "err", err)
 		self.NoTunnel = tunnelFailure(err)

@@ -41,6 +41,8 @@ type watchEvent struct {
 	Offloads   bool           `json:"offloads,omitempty"` // with Host: this version recognises offload probes
 	Gossip     bool           `json:"gossip,omitempty"`
 	Tunnel     *probe.Arrival `json:"tunnel,omitempty"`
+	Door       bool           `json:"door,omitempty"` // with Host: it watches WireGuard's port
+	Knock      *probe.Arrival `json:"knock,omitempty"`
 	RPFiltered bool           `json:"astray,omitempty"` // rp_filter has dropped packets during the watch
 }
 
@@ -95,9 +97,9 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, forWorker bool, e
 
 	hello := watchEvent{Host: &host, Time: s.now(), Offloads: true}
 	var w *probe.Watch
-	if at := host.DataPath; at.IsValid() && !host.Witness {
+	if host.DataPath.IsValid() && !host.Witness {
 		var err error
-		if w, err = s.port.Listen(at, token); err != nil {
+		if w, err = s.vtep().listen(token); err != nil {
 			hello.WatchError, host.NoTunnel = err.Error(), tunnelFailure(err)
 		}
 	}
@@ -105,19 +107,26 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, forWorker bool, e
 		defer w.Close()
 	}
 
+	door := s.watchDoor(host, token)
+	if hello.Door = door != nil; hello.Door {
+		defer door.Close()
+	}
+
 	before := rpFilterDrops()
+	sighted := func(a probe.Arrival, n watchEvent) {
+		report(n)
+		if !a.Accepted && rpFilterDrops() > before {
+			report(watchEvent{RPFiltered: true})
+		}
+	}
 	report(hello)
 
 	var wg sync.WaitGroup
 	if w != nil {
-		wg.Go(func() {
-			w.Run(ctx, func(a probe.Arrival) {
-				report(watchEvent{Tunnel: &a})
-				if !a.Accepted && rpFilterDrops() > before {
-					report(watchEvent{RPFiltered: true})
-				}
-			})
-		})
+		wg.Go(func() { w.Run(ctx, func(a probe.Arrival) { sighted(a, watchEvent{Tunnel: &a}) }) })
+	}
+	if door != nil {
+		wg.Go(func() { door.Run(ctx, func(a probe.Arrival) { sighted(a, watchEvent{Knock: &a}) }) })
 	}
 
 	for done := false; !done; {
@@ -129,6 +138,19 @@ func (s *Survey) watch(ctx context.Context, token probe.Token, forWorker bool, e
 		}
 	}
 	wg.Wait()
+}
+
+// watchDoor watches this host's WireGuard port. It returns nil if there is none that others could send to.
+func (s *Survey) watchDoor(self doctor.Host, token probe.Token) *probe.Door {
+	if !self.WireGuard.IsValid() || self.DialOut {
+		return nil
+	}
+
+	door, err := probe.ListenAtDoor(s.cluster.Self().LocalTunnelAddr(), token)
+	if err != nil {
+		s.log.Debug("watch WireGuard's port", "err", err)
+	}
+	return door
 }
 
 // enter counts a watch for a worker, or for the managers if worker is empty. No worker can use up the others' share.

@@ -69,7 +69,7 @@ func (s *Survey) serveWayBack(ctx context.Context, worker cluster.Member, req su
 		self := s.host(ctx)
 		var sender *probe.Sender
 		if self.DataPath.IsValid() && !self.Witness {
-			sender = s.openSender(&self)
+			sender = s.openSender(&self, s.vtep())
 			defer sender.Close()
 		}
 

@@ -1,0 +1,126 @@
+package survey
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/probe"
+)
+
+// Tunnels is this host's data path.
+type Tunnels interface {
+	// Paths returns the state of WireGuard's tunnel to each other host, or nil if the cluster has none.
+	Paths() map[cluster.NodeID]api.Path
+	// TunnelNamespace returns where the VXLAN sockets are, or "" while this host sends in clear.
+	TunnelNamespace() string
+	// VTEP returns where this host sends VXLAN packets for a node at the moment.
+	VTEP(n cluster.Node) netip.Addr
+	// TunnelMTU returns the size of the largest VXLAN packet that fits into WireGuard's tunnel.
+	TunnelMTU() int
+}
+
+// noTunnels is the data path of a witness.
+type noTunnels struct{}
+
+func (noTunnels) Paths() map[cluster.NodeID]api.Path { return nil }
+func (noTunnels) TunnelNamespace() string            { return "" }
+func (noTunnels) VTEP(n cluster.Node) netip.Addr     { return n.DataPath }
+func (noTunnels) TunnelMTU() int                     { return 0 }
+
+// vtep is this host's end of VXLAN. Probes start and end there, so they travel as containers' packets do.
+type vtep struct {
+	namespace string // empty for the host's own
+	at        netip.AddrPort
+	port      *probe.Port
+}
+
+// vtep returns the present end of VXLAN. Inside the tunnel, the route to each path chooses the source address.
+func (s *Survey) vtep() vtep {
+	self := s.cluster.Self()
+	if ns := s.tunnels.TunnelNamespace(); ns != "" {
+		return vtep{ns, netip.AddrPortFrom(netip.IPv4Unspecified(), self.DataPathPort), &s.tunnelPort}
+	}
+	return vtep{"", netip.AddrPortFrom(self.LocalDataPath(), self.DataPathPort), &s.port}
+}
+
+func (v vtep) encrypted() bool { return v.namespace != "" }
+
+// do runs fn where the VXLAN sockets are.
+func (v vtep) do(fn func() error) error {
+	if !v.encrypted() {
+		return fn()
+	}
+	return nl.Enter(v.namespace, fn)
+}
+
+func (v vtep) listen(token probe.Token) (w *probe.Watch, err error) {
+	err = v.do(func() (err error) {
+		w, err = v.port.Listen(v.at, token)
+		return err
+	})
+	return w, err
+}
+
+func (v vtep) sender() (s *probe.Sender, err error) {
+	err = v.do(func() (err error) {
+		s, err = v.port.Sender(v.at)
+		return err
+	})
+	return s, err
+}
+
+// send sends VXLAN probes, and reports whether this host's firewall dropped them all.
+func (v vtep) send(to netip.AddrPort, token probe.Token, sizes []int) (blocked bool) {
+	var left []bool
+	err := v.do(func() (err error) {
+		left, err = probe.Send(v.at.Addr(), to, token, sizes)
+		return err
+	})
+	return err == nil && !slices.Contains(left, true)
+}
+
+// measure fills in what the daemon's continual probes say of the path.
+func (t *prober) measure() {
+	w := t.path
+	if t.self.Witness || t.to.Witness {
+		return
+	}
+
+	tunnel, has := t.s.tunnels.Paths()[t.to.ID]
+	if w.WireGuard = has && t.peer.WireGuard.IsValid(); !w.WireGuard {
+		echo := t.s.cluster.Echo(t.to.ID)
+		w.Measured = api.Path{RoundTrip: echo.RoundTrip, Loss: echo.Loss}
+		return
+	}
+
+	relays := func(m cluster.Member) bool { return m.Alive && !m.IsWorker() && !m.Witness && !m.DialOut }
+	w.Measured, w.NoRelay = tunnel, t.self.DialOut && t.to.DialOut && !slices.ContainsFunc(t.s.cluster.Members(), relays)
+}
+
+// knock sends a probe to the peer's WireGuard port. It holds nothing but its token, and WireGuard ignores it.
+func (t *prober) knock() {
+	left, err := probe.Send(t.s.cluster.Self().LocalDataPath(), t.to.TunnelAddr(), t.token, []int{0})
+	t.path.Knock.BlockedOut = err == nil && !left[0]
+}
+
+// What WireGuard adds to a packet, in bytes. The cluster always leaves room for IPv6.
+const (
+	wireGuardOverhead4 = 60
+	wireGuardOverhead6 = 80
+)
+
+// toUnderlay converts the sizes that were measured inside the tunnel to those on the wire.
+func toUnderlay(w *doctor.Path, six bool) {
+	overhead := wireGuardOverhead4
+	if six || w.PathMTU >= w.MTU {
+		overhead = wireGuardOverhead6
+	}
+
+	if w.MTU += wireGuardOverhead6; w.PathMTU > 0 {
+		w.PathMTU += overhead
+	}
+}

@@ -1,0 +1,90 @@
+package doctor
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Kinds of findings about WireGuard's tunnels and NAT. A blocked port is KindTunnel, as it is for VXLAN.
+const (
+	KindTunnelDown = "tunnel-down"
+	KindNoRelay    = "no-relay"
+	KindBehindNAT  = "behind-nat"
+)
+
+// minWorkerMTU is the least MTU that a worker's word may recommend to the whole cluster. It could announce as much itself.
+const minWorkerMTU = 1280
+
+// Troubled reports whether WireGuard's tunnel on a path is not all it should be. A relay between two hosts that only dial out is.
+func (w Path) Troubled(from, to Host) bool {
+	return w.WireGuard && (w.cutOff() || w.Measured.Down || w.Measured.Relay != "" && !(from.DialOut && to.DialOut))
+}
+
+// cutOff reports whether containers depend on WireGuard's tunnel, and nothing gets through it.
+func (w Path) cutOff() bool { return w.Inside && (w.Measured.Down || w.Tunnel.lost()) }
+
+// classifyWireGuard returns the fault of a Troubled path.
+func classifyWireGuard(w Path, hosts map[string]Host, all []Path) fault {
+	x := fault{at: w.To, path: w, wireGuard: true, limps: !w.cutOff()}
+	if w.Knock.lost() {
+		x.kind, x.outbound = KindTunnel, w.Knock.BlockedOut
+		if w.Knock.RPFiltered {
+			x.kind = KindReversePath
+		}
+		return x
+	}
+
+	x.kind, x.between, x.at = KindTunnelDown, true, ""
+	if w.NoRelay {
+		x.kind = KindNoRelay
+	}
+
+	// A tunnel needs both directions, and a relayed one needs both ends' tunnels to the relay.
+	relayed := hosts[w.From].DialOut && hosts[w.To].DialOut
+	x.effect = slices.ContainsFunc(all, func(o Path) bool {
+		needed := o.From == w.To && o.To == w.From || relayed && (o.From == w.From || o.From == w.To)
+		return needed && o.Knock.lost() && o.Troubled(hosts[o.From], hosts[o.To])
+	})
+	return x
+}
+
+// explainWireGuard describes a tunnel that fails although no port is known to be blocked.
+func (x fault) explainWireGuard(f *api.Finding) {
+	if x.kind == KindNoRelay {
+		f.Cause = fmt.Sprintf("Containers on %s cannot reach each other: these hosts only dial out, and there is no relay.", list(f.Hosts))
+		f.Advice = "A relay is a manager that runs containers and can be dialled. Start one, or make one with `minictl node promote`."
+		return
+	}
+
+	f.Cause = fmt.Sprintf("The WireGuard tunnel %s does not work, although no blocked port was found.", x.direction())
+	f.Advice = "After a change it needs some seconds. If this lasts, read the daemon's log on those hosts, and check that no clock was set back."
+}
+
+// meanwhile says how containers fare while a tunnel limps.
+func (x fault) meanwhile() string {
+	if !x.path.Inside {
+		return " The switch to encryption needs this tunnel."
+	}
+	return fmt.Sprintf(" The traffic takes a detour through %s.", x.path.Measured.Relay)
+}
+
+// explainTunnelMTU describes a path that loses WireGuard's large packets. The interfaces are not to blame, since the narrow link
+// is somewhere between them.
+func (x fault) explainTunnelMTU(f *api.Finding) {
+	f.Cause = fmt.Sprintf("The path between %s loses encrypted packets larger than about %d bytes, but the cluster sends up to %d: "+
+		"connections open, and transfers stall.", list(f.Hosts), x.path.PathMTU, x.path.MTU)
+	f.On, f.Cure = "", fmt.Sprintf("minictl cluster update --data-path-mtu %d", x.path.PathMTU)
+}
+
+// BehindNAT is the note for a host that would join a host on the internet from a private address.
+func BehindNAT(name string, from, to netip.Addr) api.Finding {
+	return api.Finding{
+		Kind: KindBehindNAT, Severity: api.SeverityNote, Hosts: []string{name},
+		Cause: fmt.Sprintf("%s reaches %s from the private address %s, so it is probably behind NAT.", name, to, from),
+		Advice: "If a public address leads to this host, as in a cloud, give that as --advertise-addr. " +
+			"Otherwise the host can only dial out: it needs an encrypted cluster, and no open port of its own.",
+	}
+}

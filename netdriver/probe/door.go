@@ -1,0 +1,87 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"sync"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+// Door watches for probes to a UDP port that another program holds and that ignores them, such as WireGuard's. A raw socket
+// takes the place of the VXLAN device: the kernel gives it a copy of each packet that has passed the firewall (raw(7)).
+type Door struct {
+	token          Token
+	six            bool
+	wire, accepted *os.File
+	close          sync.Once
+}
+
+// ListenAtDoor starts to watch a port, in the IP version of its address.
+func ListenAtDoor(at netip.AddrPort, t Token) (_ *Door, err error) {
+	d := &Door{token: t, six: at.Addr().Is6()}
+	if d.wire, err = sniffWire(at); err == nil {
+		d.accepted, err = sniffAccepted(at)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("watch for probes at %s: %w", at, errors.Join(err, d.Close()))
+	}
+	return d, nil
+}
+
+// Run calls seen for each probe until ctx ends. The calls may be concurrent.
+func (d *Door) Run(ctx context.Context, seen func(Arrival)) {
+	defer context.AfterFunc(ctx, func() { d.Close() })()
+
+	var wg sync.WaitGroup
+	wg.Go(func() { readWire(d.wire, d.token, seen) })
+
+	readPackets(d.accepted, func(packet []byte, _ bool) {
+		_, frame := outer(packet)
+		if d.six {
+			frame = packet[min(len(packet), udpHeader+tunnelHeader):]
+		}
+
+		if size, ok := read(frame, d.token); ok {
+			seen(Arrival{Size: size, Accepted: true})
+		}
+	})
+	wg.Wait()
+}
+
+// Close ends the watch and makes Run return.
+func (d *Door) Close() (err error) {
+	d.close.Do(func() { err = closeAll(d.wire, d.accepted) })
+
+	return err
+}
+
+// sniffAccepted opens a raw socket for the probes to a port. Its packets start with the IP header only in IPv4.
+func sniffAccepted(at netip.AddrPort) (*os.File, error) {
+	family := unix.AF_INET
+	rules, err := filter(at.Port(), false)
+	if at.Addr().Is6() {
+		family = unix.AF_INET6
+		rules, err = bpf.Assemble([]bpf.Instruction{
+			bpf.LoadAbsolute{Off: 2, Size: 2}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(at.Port()), SkipTrue: 3},
+			bpf.LoadAbsolute{Off: udpHeader + 4, Size: 4}, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vni << 8, SkipTrue: 1},
+			bpf.RetConstant{Val: 1 << 16}, bpf.RetConstant{},
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_UDP)
+	if err != nil {
+		return nil, fmt.Errorf("open raw socket: %w", err)
+	}
+	if err := attach(fd, rules); err != nil {
+		return nil, errors.Join(fmt.Errorf("set up raw socket: %w", err), unix.Close(fd))
+	}
+	return os.NewFile(uintptr(fd), "packets"), nil
+}
