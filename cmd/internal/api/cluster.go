@@ -66,6 +66,8 @@ type ClusterStatus struct {
 	Self      string `json:"Self"`  // node ID
 	Leader    string `json:"Leader,omitempty"`
 	Store     string `json:"Store,omitempty"` // address of the external store; empty with raft
+	// Encryption is "on" once every host encrypts, "preparing" until then, and empty if nobody has asked for it.
+	Encryption string `json:"Encryption,omitempty"`
 	// LastContact is when this host last heard from another host as leader. It is zero if that has not happened since
 	// the daemon started.
 	LastContact time.Time           `json:"LastContact,omitzero"`
@@ -74,8 +76,6 @@ type ClusterStatus struct {
 	// Verdict summarizes the cluster's health in one line. Findings are the problems behind it, worst first.
 	Verdict  string    `json:"Verdict,omitempty"`
 	Findings []Finding `json:"Findings,omitempty"`
-
-	Encryption string `json:"Encryption,omitempty"` // of containers' traffic: empty, "preparing" or "on"
 }
 
 // ClusterNodeStatus is one row of ClusterStatus.

@@ -50,6 +50,7 @@ type Host struct {
 	DialOut   bool           `json:"dialOut,omitempty"`   // no packet reaches its addresses from outside its LAN
 	WireGuard netip.AddrPort `json:"wireGuard,omitzero"`  // UDP; unset until it has a key
 	Encrypted bool           `json:"encrypted,omitempty"` // its VXLAN port is inside the tunnel
+	Fault     string         `json:"fault,omitempty"`     // why it could not set WireGuard up
 
 	// ClockOffset is how far the host's clock is ahead of the asking host's.
 	ClockOffset time.Duration `json:"ahead,omitempty"`

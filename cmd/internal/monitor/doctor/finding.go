@@ -188,6 +188,14 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 		})
 	}
 
+	if h.Fault != "" {
+		add(api.Finding{
+			Kind:   KindTunnelDown,
+			Cause:  fmt.Sprintf("%s has no WireGuard tunnel: %s.", h.Name, h.Fault),
+			Advice: fmt.Sprintf("The daemon keeps trying. `ss -ulpn sport = :%d` shows whether another program has the port.", h.Addr.Port()+1),
+		})
+	}
+
 	if h.NoForward {
 		add(api.Finding{
 			Kind:  KindForwarding,

@@ -44,7 +44,7 @@ func classifyWireGuard(w Path, hosts map[string]Host, all []Path) fault {
 
 	// A tunnel needs both directions, and a relayed one needs both ends' tunnels to the relay.
 	relayed := hosts[w.From].DialOut && hosts[w.To].DialOut
-	x.effect = slices.ContainsFunc(all, func(o Path) bool {
+	x.effect = hosts[w.From].Fault != "" || hosts[w.To].Fault != "" || slices.ContainsFunc(all, func(o Path) bool {
 		needed := o.From == w.To && o.To == w.From || relayed && (o.From == w.From || o.From == w.To)
 		return needed && o.Knock.lost() && o.Troubled(hosts[o.From], hosts[o.To])
 	})

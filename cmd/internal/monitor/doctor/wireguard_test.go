@@ -67,6 +67,10 @@ func TestDiagnoseWireGuard(t *testing.T) {
 			f.both("host1", "host2", func(w *Path) { w.Measured.Down, w.Knock = true, Packets{Tried: true} })
 		}, []string{"warning tunnel-port", "The switch to encryption needs", "Open UDP port 7947 between host1 and host2"}},
 		{"an open port, and no handshake", func(f Facts) { f.both("host1", "host2", down) }, []string{"error tunnel-down", "between host1 and host2"}},
+		{"a host without a tunnel", func(f Facts) {
+			f.both("host2", "", down)
+			f.Hosts[1].Fault = "address in use"
+		}, []string{"error tunnel-down host2 has no WireGuard tunnel: address in use."}},
 		{"no relay", func(f Facts) { f.both("host3", "host4", func(w *Path) { down(w); w.NoRelay = true }) }, []string{"error no-relay"}},
 		{"a narrow link", func(f Facts) { f.both("host2", "host3", func(w *Path) { w.PathMTU = 1388 }) },
 			[]string{"error path-mtu", "Type: minictl cluster update --data-path-mtu 1388"}},

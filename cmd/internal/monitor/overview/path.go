@@ -84,13 +84,13 @@ func findPathFaults(v View, add func(kind, string, api.Finding)) {
 
 // unfinished describes a switch to encryption that some host has not completed.
 func unfinished(v View) (api.Finding, bool) {
-	lagging := names(v.Hosts, func(h Host) bool { return h.Tunnel == nil || !h.Tunnel.Encrypted })
+	lagging := names(v.Hosts, func(h Host) bool { return !h.encrypts() })
 	if v.Status.Encryption == "" || len(lagging) == 0 {
 		return api.Finding{}, false
 	}
 
 	f := api.Finding{Severity: api.SeverityWarning, Cure: "minictl doctor"}
-	if v.Status.Encryption == "on" {
+	if slices.ContainsFunc(v.Hosts, Host.encrypts) {
 		f.Hosts = lagging
 		f.Cause = fmt.Sprintf("The switch to encryption waits for %s, whose containers are cut off from the other hosts until then.", list(lagging))
 		return f, true
@@ -116,12 +116,11 @@ func unfinished(v View) (api.Finding, bool) {
 // findBrokenPairs adds the pairs of live hosts whose tunnel does not work. A host that has lost many gets one finding.
 func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
 	relays := names(v.Hosts, func(h Host) bool { return h.Up() && !h.Worker && !h.DialOut })
-	switched := func(h Host) bool { return h.Tunnel != nil && h.Tunnel.Encrypted } // the others have their own finding
 
 	lost, stranded := map[string][]string{}, map[string]bool{}
 	for _, p := range v.Pairs() {
 		switch a, b := p.A.Name, p.B.Name; {
-		case !p.Down || !switched(p.A) || !switched(p.B):
+		case !p.Down || !p.A.encrypts() || !p.B.encrypts(): // an unfinished switch has its own finding
 		case p.A.DialOut && p.B.DialOut && len(relays) == 0:
 			stranded[a], stranded[b] = true, true
 		default:
@@ -153,6 +152,8 @@ func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
 		}
 	}
 }
+
+func (h Host) encrypts() bool { return h.Tunnel != nil && h.Tunnel.Encrypted }
 
 // names returns the hosts that run containers and match.
 func names(hosts []Host, match func(Host) bool) (out []string) {

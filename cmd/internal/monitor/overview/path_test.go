@@ -45,10 +45,11 @@ func TestPathFaults(t *testing.T) {
 		}, []string{well, "b encrypts with wireguard-go"}},
 		{"preparing", func(c *cluster, n []api.ClusterNodeStatus) {
 			c.status.Encryption, n[1].Tunnel, n[2].Tunnel = "preparing", nil, &api.NodeTunnel{Silent: true}
+			n[0].Tunnel.Encrypted, n[3].Tunnel.Encrypted = false, false
 		}, []string{"The switch to encryption is unfinished",
 			"Containers' traffic is not encrypted yet: the switch waits for b (no tunnel yet) and for c (no answer through the tunnel)."}},
 		{"one has not switched", func(c *cluster, n []api.ClusterNodeStatus) {
-			n[3].Tunnel.Encrypted = false
+			c.status.Encryption, n[3].Tunnel.Encrypted = "preparing", false
 			c.cut("bd")
 		}, []string{"The switch to encryption is unfinished", "The switch to encryption waits for d,"}},
 		{"one host loses all", func(c *cluster, _ []api.ClusterNodeStatus) { c.cut("ca", "cb", "bc", "dc", "bd") },

@@ -21,7 +21,7 @@ import (
 // host returns this host's report about itself.
 func (s *Survey) host(ctx context.Context) doctor.Host {
 	self := s.cluster.Self()
-	self.Tunnel.Encrypted = s.vtep().encrypted() // the record follows a moment later
+	self.Tunnel.Encrypted = s.vtep().encrypted // the record follows a moment later
 
 	return s.hostAmong(ctx, self, s.others())
 }
@@ -50,6 +50,9 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 
 	if forward, err := nl.Sysctl(nl.Forwarding); err == nil && forward == "0" && bridged() {
 		h.NoForward = true
+	}
+	if err := s.tunnels.Fault(); err != nil {
+		h.Fault = err.Error()
 	}
 	h.Overlaps = s.overlaps(ctx, self.Routes)
 

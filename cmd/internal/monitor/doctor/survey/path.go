@@ -120,7 +120,7 @@ func (s *Survey) recall(h doctor.Host) doctor.Host {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if known, ok := s.known[h.Name]; ok && known.Addr == h.Addr {
-		known.Responded, known.ClockOffset, known.NoLeader, known.NoTunnel = false, 0, false, ""
+		known.Responded, known.ClockOffset, known.NoLeader, known.NoTunnel, known.Fault = false, 0, false, "", ""
 		known.Worker = h.Worker
 		return known
 	}
@@ -204,12 +204,15 @@ func (t *prober) plan(hello watchEvent) {
 	t.measure()
 
 	hosts := !t.self.Witness && !t.peer.Witness && t.peer.DataPath.IsValid()
-	w.Switching = hosts && t.vtep.encrypted() != t.peer.Encrypted
-	w.Tunnel.Tried = hosts && hello.WatchError == "" && !w.Switching && (t.vtep.encrypted() || !t.to.DialOut)
+	w.Switching = hosts && t.vtep.encrypted != t.peer.Encrypted
+	w.Tunnel.Tried = hosts && hello.WatchError == "" && !w.Switching && (t.vtep.encrypted || !t.to.DialOut)
 	w.Knock.Tried = w.WireGuard && hello.Door && !t.to.DialOut
 
-	if w.Inside = w.Tunnel.Tried && t.vtep.encrypted(); w.Inside {
-		w.MTU = t.s.tunnels.TunnelMTU()
+	w.Inside = w.Tunnel.Tried && t.vtep.encrypted
+	if inner := t.s.tunnels.TunnelMTU(); w.Inside {
+		w.MTU = inner
+	} else if inner > 0 { // --data-path-mtu holds in clear too
+		w.MTU = min(w.MTU, inner+wireGuardOverhead6)
 	}
 }
 

@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -19,8 +20,10 @@ type Tunnels interface {
 	TunnelNamespace() string
 	// VTEP returns where this host sends VXLAN packets for a node at the moment.
 	VTEP(n cluster.Node) netip.Addr
-	// TunnelMTU returns the size of the largest VXLAN packet that fits into WireGuard's tunnel.
+	// TunnelMTU returns the size of the largest VXLAN packet that fits into WireGuard's tunnel, whether or not there is one.
 	TunnelMTU() int
+	// Fault returns why WireGuard could not be set up, or nil.
+	Fault() error
 }
 
 // noTunnels is the data path of a witness.
@@ -30,10 +33,12 @@ func (noTunnels) Paths() map[cluster.NodeID]api.Path { return nil }
 func (noTunnels) TunnelNamespace() string            { return "" }
 func (noTunnels) VTEP(n cluster.Node) netip.Addr     { return n.DataPath }
 func (noTunnels) TunnelMTU() int                     { return 0 }
+func (noTunnels) Fault() error                       { return nil }
 
 // vtep is this host's end of VXLAN. Probes start and end there, so they travel as containers' packets do.
 type vtep struct {
-	namespace string // empty for the host's own
+	encrypted bool
+	namespace string // of the tunnel; empty if there is none
 	at        netip.AddrPort
 	port      *probe.Port
 }
@@ -41,18 +46,19 @@ type vtep struct {
 // vtep returns the present end of VXLAN. Inside the tunnel, the route to each path chooses the source address.
 func (s *Survey) vtep() vtep {
 	self := s.cluster.Self()
-	if ns := s.tunnels.TunnelNamespace(); ns != "" {
-		return vtep{ns, netip.AddrPortFrom(netip.IPv4Unspecified(), self.DataPathPort), &s.tunnelPort}
+	if ns := s.tunnels.TunnelNamespace(); ns != "" || self.Tunnel.Encrypted && !self.Witness {
+		return vtep{true, ns, netip.AddrPortFrom(netip.IPv4Unspecified(), self.DataPathPort), &s.tunnelPort}
 	}
-	return vtep{"", netip.AddrPortFrom(self.LocalDataPath(), self.DataPathPort), &s.port}
+	return vtep{false, "", netip.AddrPortFrom(self.LocalDataPath(), self.DataPathPort), &s.port}
 }
-
-func (v vtep) encrypted() bool { return v.namespace != "" }
 
 // do runs fn where the VXLAN sockets are.
 func (v vtep) do(fn func() error) error {
-	if !v.encrypted() {
+	switch {
+	case !v.encrypted:
 		return fn()
+	case v.namespace == "":
+		return errors.New("it has no tunnel")
 	}
 	return nl.Enter(v.namespace, fn)
 }
