@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/reach"
 	"github.com/minictl/minictl/cluster/statedir"
 )
 
@@ -26,7 +28,7 @@ type Addresses interface {
 // row, because it can vanish briefly while an interface is reconfigured.
 const addressCheck = time.Second
 
-// addressWatcher follows this host's interfaces to new addresses.
+// addressWatcher follows this host to new addresses.
 type addressWatcher struct {
 	cfg       *Config
 	log       *slog.Logger
@@ -36,6 +38,7 @@ type addressWatcher struct {
 	presence  *presence.Replicator
 	announcer *Announcer
 	lifecycle *lifecycle
+	reach     *reach.Checker
 }
 
 // keepAddress moves this host to its interface's new address, for example after a new DHCP lease.
@@ -63,6 +66,11 @@ func (w *addressWatcher) keepAddress(ctx context.Context) {
 	}
 }
 
+// keepPublicAddress moves a host behind 1:1 NAT to its new public address.
+func (w *addressWatcher) keepPublicAddress(ctx context.Context) {
+	w.reach.Follow(ctx, func(was, now netip.Addr) { w.move(ctx, map[netip.Addr]netip.Addr{was: now}) })
+}
+
 // recordInterfaces records the interfaces right away, because the address may change before the next periodic check.
 func (w *addressWatcher) recordInterfaces() {
 	if w.cfg.Addresses != nil {
@@ -83,7 +91,8 @@ func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 		at = map[netip.Addr]string{}
 	}
 
-	for _, a := range []netip.Addr{st.Self.Addr.Addr(), st.Self.DataPath} {
+	own := []netip.Addr{st.Self.LocalAddr().Addr(), st.Self.LocalDataPath()}
+	for _, a := range own {
 		if name, ok := w.cfg.Addresses.Interface(a); ok {
 			at[a] = name
 		} else if now, ok := w.cfg.Addresses.Address(at[a], a); ok && at[a] != "" {
@@ -91,7 +100,7 @@ func (w *addressWatcher) checkInterfaces() map[netip.Addr]netip.Addr {
 		}
 	}
 
-	maps.DeleteFunc(at, func(a netip.Addr, _ string) bool { return a != st.Self.Addr.Addr() && a != st.Self.DataPath })
+	maps.DeleteFunc(at, func(a netip.Addr, _ string) bool { return !slices.Contains(own, a) })
 	err := w.local.Update(func(now *statedir.State) {
 		if now.Self.ID == st.Self.ID && !maps.Equal(at, now.Interfaces) {
 			now.Interfaces = at
@@ -129,7 +138,7 @@ func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Ad
 	now := w.local.Self()
 
 	w.log.Warn("this host's address has changed",
-		"was", was.Addr.String(), "addr", now.Addr.String(), "dataPath", now.DataPath.String(), "err", err)
+		"was", was.Addr.String(), "addr", now.Addr.String(), "bind", now.LocalAddr().String(), "dataPath", now.DataPath.String(), "err", err)
 	w.lifecycle.resume()
 	w.ops.spawn(w.announcer.writeSelf)
 	w.presence.NotifyMembers()
@@ -140,7 +149,8 @@ func (w *addressWatcher) move(ctx context.Context, moved map[netip.Addr]netip.Ad
 func replaceAddresses(st *statedir.State, moved map[netip.Addr]netip.Addr) {
 	current := func(a netip.Addr) netip.Addr { return cmp.Or(moved[a], a) }
 	st.Self.Addr = netip.AddrPortFrom(current(st.Self.Addr.Addr()), st.Self.Addr.Port())
-	st.Self.DataPath = current(st.Self.DataPath)
+	st.Self.Bind = netip.AddrPortFrom(current(st.Self.Bind.Addr()), st.Self.Bind.Port())
+	st.Self.DataPath, st.Self.DataPathBind = current(st.Self.DataPath), current(st.Self.DataPathBind)
 
 	at := map[netip.Addr]string{} // the address may change again before the next check
 	for a, name := range st.Interfaces {

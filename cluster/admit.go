@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/peers"
+	"github.com/minictl/minictl/cluster/reach"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/takeover"
@@ -126,13 +127,9 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	if self := ad.local.Self(); n.DataPath.Is4() != self.DataPath.Is4() {
-		return admitReply{}, fmt.Errorf("the data path of %s, %s, and those of this cluster, such as %s, "+
-			"are of different IP families, and a tunnel cannot mix them: "+
-			"join with --advertise-addr or --data-path-addr of the cluster's: %w",
-			n.Name, n.DataPath, self.DataPath, errdefs.ErrInvalidArgument)
+	if err := reach.Admissible(n, ad.local.Self(), ad.local.Known()); err != nil {
+		return admitReply{}, err
 	}
-
 	if err := ad.checkRole(ctx, n); err != nil {
 		return admitReply{}, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/reach"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/sealing"
 	"github.com/minictl/minictl/cluster/statedir"
@@ -81,9 +82,12 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 		cfg: cfg, log: log, local: c.local, peers: c.Peers, store: st, ring: ring, authority: authority, ledger: ledger,
 		partitions: c.Partitions,
 	}
+	dialer := reach.New(reach.Config{
+		Wire: cfg.Wire, Log: log, Local: c.local, Peers: c.Peers, Leader: c.Replica.Leader, CheckToken: authority.CheckToken,
+	})
 	srv := &server{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints,
-		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter,
+		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter, reach: dialer,
 	}
 	c.lifecycle = &lifecycle{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring,
@@ -92,7 +96,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 
 	c.addresses = &addressWatcher{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, presence: c.Endpoints, announcer: c.Announcer,
-		lifecycle: c.lifecycle,
+		lifecycle: c.lifecycle, reach: dialer,
 	}
 	c.enlister = &enlister{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, store: st, presence: c.Endpoints,

@@ -88,6 +88,7 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.Roles.own.follow)
 	c.ops.spawn(c.roster.watchVoters)
 	c.ops.spawn(c.addresses.keepAddress)
+	c.ops.spawn(c.addresses.keepPublicAddress)
 	c.ops.spawn(c.Recovery.followTakeovers)
 	c.Endpoints.Resume()
 

@@ -44,6 +44,7 @@
 //	takeover    tracks missing hosts and merges partitions after a lost quorum
 //	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
 //	sealing     encrypts secrets with keys that managers share
+//	reach       dials a joining host back, and follows a changed public address
 //	authz       what a member may call, write and read
 //	backup      the backup file
 //	contents    what users would lose with a store

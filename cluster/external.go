@@ -107,6 +107,11 @@ func (en *enlister) readdress() {
 		return
 	}
 
+	// An address that an interface had before is late at boot, not translated by NAT.
+	if was := en.local.Self(); o.Bind.IsValid() && was.LocalAddr() == o.Advertise {
+		return
+	}
+
 	err = en.local.Update(func(st *statedir.State) {
 		now := o.node(st.Self)
 		now.Joined = st.Self.Joined

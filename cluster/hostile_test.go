@@ -61,7 +61,7 @@ func TestEveryCallHasARule(t *testing.T) {
 // the cluster stays as it is.
 func TestWorkerCallsEverything(t *testing.T) {
 	open := []string{ // to workers
-		"applied", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "snapshots", "txn", "yield",
+		"applied", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots", "txn", "yield",
 	}
 
 	bubble(t, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestWorkerCallsEverything(t *testing.T) {
 		}
 
 		for _, to := range []*host{a, b, v} {
-			for _, name := range slices.DeleteFunc(to.Peers.Session().Calls(), func(name string) bool { return name == callAdmit }) {
+			for _, name := range slices.DeleteFunc(to.Peers.Session().Calls(), func(name string) bool { return name == callAdmit || name == "dial-back" }) {
 				for _, req := range []everything{
 					{ID: b.id(), Role: Worker, Then: []store.Op{{Key: keyspace.CA, Delete: true}}, Owner: b.id(), Rev: 1 << 40},
 					{ID: v.id(), Role: Manager, Prefix: keyspace.CA},

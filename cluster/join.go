@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/contents"
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/reach"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/statedir"
@@ -29,6 +30,9 @@ type JoinOptions struct {
 
 	// Availability is the node's first; see NodeSpec. A member of an earlier release ignores it.
 	Availability string
+
+	// Guessed means that no operator has chosen Advertise. Behind NAT the host then advertises its public address, or only dials out.
+	Guessed bool
 
 	InitOptions
 }
@@ -89,11 +93,11 @@ func (ms *Membership) Join(ctx context.Context, o JoinOptions) error {
 	defer cancel()
 
 	if err := ms.enter(ctx, reply, cred); err != nil {
-		return errors.Join(fmt.Errorf("join cluster: %w", err), ms.undoJoin(before, reply.Member))
+		return errors.Join(fmt.Errorf("join cluster: %w", err), ms.undoJoin(before, reply.Member, remoteAddr(o.Remote)))
 	}
 
 	// An older release that admits a host drops the fields that it does not know.
-	if ms.local.SetSelf(func(self *Node) { self.Role = cmp.Or(self.Role, Manager) }) {
+	if ms.local.SetSelf(func(self *Node) { self.Role = cmp.Or(self.Role, Manager) }) || self.Bind.IsValid() || self.DataPathBind.IsValid() {
 		ms.announcer.describeSelf()
 		ms.ops.spawn(ms.announcer.writeSelf)
 	}
@@ -131,18 +135,20 @@ func (ms *Membership) awaitAdmission(
 		return errors.As(err, &answer) && errdefs.IsUnavailable(answer)
 	}
 	err = retry(retries, leaderless, func() (err error) {
-		reply, cred, err = ms.askAdmission(ctx, remoteAddr(o.Remote), tok, admitRequest{Node: self, Availability: o.Availability})
+		reply, cred, err = ms.askAdmission(ctx, o, tok, self)
 		return err
 	})
 	return reply, cred, err
 }
 
-// askAdmission authenticates the cluster by the token's digest, then sends r with the token's secret and a certificate
-// request.
+// askAdmission authenticates the cluster by the token's digest, has this host dialled back, and then sends its record with
+// the token's secret and a certificate request.
 func (ms *Membership) askAdmission(
-	ctx context.Context, addr string, tok identity.Token, r admitRequest,
+	ctx context.Context, o JoinOptions, tok identity.Token, self Node,
 ) (admitReply, *identity.Credentials, error) {
 	fail := func(err error) (admitReply, *identity.Credentials, error) { return admitReply{}, nil, err }
+	addr := remoteAddr(o.Remote)
+
 	var invalid x509.CertificateInvalidError
 	conn, err := transport.DialJoin(ctx, ms.cfg.Wire, addr, tok.Digest, ms.cfg.Now())
 	switch {
@@ -158,8 +164,9 @@ func (ms *Membership) askAdmission(
 			"or its certificate has ended: set the clocks right: %w",
 			ms.cfg.Now().Format(time.RFC3339), addr, err))
 	case err != nil:
-		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port 7946 (tcp and udp) open? %w",
-			addr, err))
+		_, port, _ := net.SplitHostPort(addr)
+		return fail(fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, and is port %s (tcp and udp) open to %s? %w",
+			addr, port, self.Name, err))
 	}
 
 	csr, err := ms.local.Key().Request()
@@ -171,7 +178,12 @@ func (ms *Membership) askAdmission(
 	client := rpc.NewClient(func(context.Context, string) (net.Conn, error) { return conn, nil })
 	defer conn.Close()
 
-	r.Secret, r.Request = tok.Secret, csr
+	trial := reach.Join{Wire: ms.cfg.Wire, Now: ms.cfg.Now(), Token: tok, Self: self, Guessed: o.Guessed, Conn: conn, Client: client}
+	if self, err = trial.Try(ctx); err != nil {
+		return fail(err)
+	}
+
+	r := admitRequest{Secret: tok.Secret, Request: csr, Node: self, Availability: o.Availability}
 	reply, err := rpc.Call[admitRequest, admitReply](ctx, client, "member", callAdmit, r, false)
 	if err != nil {
 		return fail(err)
@@ -182,6 +194,12 @@ func (ms *Membership) askAdmission(
 
 	if err := reply.check(); err != nil {
 		return fail(err)
+	}
+
+	for i, n := range reply.Nodes {
+		if n.ID == self.ID { // an older release drops them
+			reply.Nodes[i].Bind, reply.Nodes[i].DataPathBind = self.Bind, self.DataPathBind
+		}
 	}
 
 	cred, err := ms.local.Key().Credentials(reply.Certificate, reply.Authority)
@@ -243,13 +261,17 @@ func (ms *Membership) adoptState(r admitReply) error {
 	})
 }
 
-// undoJoin returns to a cluster of one after a failed Join. It asks the admitting member to delete the node record. If
-// that fails, this host's next Join reuses the record.
-func (ms *Membership) undoJoin(before statedir.State, member NodeID) error {
+// undoJoin returns to a cluster of one after a failed Join. It asks the admitting member to delete the node record, at
+// the address that is known to work. If that fails, this host's next Join reuses the record.
+func (ms *Membership) undoJoin(before statedir.State, member NodeID, addr string) error {
 	if s := ms.peers.Session(); s != nil {
 		ctx, cancel := context.WithTimeout(ms.ops.ctx, callTimeout)
-		err := replica.AskForget(ctx, s.Client(), member, ms.local.Self().ID)
+		client := rpc.NewClient(func(ctx context.Context, id string) (net.Conn, error) {
+			return s.Transport.DialAddr(ctx, id, addr, transport.RPC)
+		})
+		err := replica.AskForget(ctx, client, member, ms.local.Self().ID)
 		cancel()
+		client.Close()
 		if err != nil {
 			ms.log.Warn("cannot undo the failed join on the admitting member", "node", member, "err", err)
 		}

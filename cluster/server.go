@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/presence"
+	"github.com/minictl/minictl/cluster/reach"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
 	"github.com/minictl/minictl/cluster/sealing"
@@ -19,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/trust"
 )
 
-// Names of the calls that this package serves. Packages replica, feed, presence, sealing and trust define further ones.
+// Names of the calls that this package serves. Packages replica, feed, presence, reach, sealing and trust define further ones.
 const (
 	callAdmit  = "admit"
 	callRejoin = "rejoin"
@@ -44,6 +45,7 @@ type server struct {
 	roster    *roster
 	roles     *Roles
 	admission *admission
+	reach     *reach.Checker
 }
 
 // listen starts the session of the cluster that cluster.json names.
@@ -58,7 +60,7 @@ func (srv *server) listen() error {
 	return srv.startSession(cred)
 }
 
-// keepListening is listen, retried in the background. At boot the advertised address may not exist yet.
+// keepListening is listen, retried in the background. At boot its address may not exist yet.
 func (srv *server) keepListening() {
 	if err := srv.listen(); err != nil {
 		srv.log.Warn("cannot listen on the cluster port yet, trying again", "err", err)
@@ -81,7 +83,7 @@ func (srv *server) startSession(cred *identity.Credentials) error {
 	s, err := srv.peers.Listen(srv.ops.ctx, cred, peers.Services{
 		Calls: map[transport.Protocol]func(*rpc.Server){
 			transport.RPC:    srv.handleCalls,
-			transport.Join:   func(s *rpc.Server) { rpc.Handle(s, callAdmit, srv.admission.admit) },
+			transport.Join:   srv.handleJoin,
 			transport.Rejoin: func(s *rpc.Server) { rpc.Handle(s, callRejoin, srv.admission.serveRejoin) },
 			transport.Renew:  func(s *rpc.Server) { rpc.Handle(s, trust.CallRenew, srv.trust.serveRenew) },
 		},
@@ -111,12 +113,19 @@ func (srv *server) setSession(s *peers.Session) {
 	}
 }
 
+// handleJoin registers the calls for hosts that have only a join token.
+func (srv *server) handleJoin(s *rpc.Server) {
+	srv.reach.RegisterJoin(s)
+	rpc.Handle(s, callAdmit, srv.admission.admit)
+}
+
 // handleCalls registers the calls for members of the same epoch. Config.Policy says who may make which.
 func (srv *server) handleCalls(s *rpc.Server) {
 	srv.replica.Register(s)
 	srv.presence.Register(s)
 	srv.sealer.Register(s)
 	srv.authority.Register(s)
+	srv.reach.Register(s)
 	srv.feeds().Register(s)
 	rpc.Handle(s, callMet, srv.roster.serveMet)
 	rpc.Handle(s, callRole, srv.roles.serveRole)

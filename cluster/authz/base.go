@@ -50,6 +50,10 @@ func Base() Policy {
 			"renew":  Members,
 			"met":    Members,
 
+			"dial-back":   Anyone, // with a join token
+			"dial-joiner": Managers,
+			"seen":        Members,
+
 			"txn":     Members,
 			"yield":   Members,
 			"applied": Members,

@@ -68,6 +68,7 @@ func TestWorkerAllowed(t *testing.T) {
 		{"to a manager's address", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.1") }), "the address 10.0.0.1 is host1's"},
 		{"to the address that it calls from", record(w, func(n *node.Node) { *n = at(*n, "10.0.0.3") }), ""},
 		{"its tunnel does", record(w, func(n *node.Node) { n.DataPath = netip.MustParseAddr("::ffff:10.0.0.1") }), "is host1's"},
+		{"it begins to only dial out", record(w, func(n *node.Node) { n.DialOut = true }), "settled when it joins"},
 		{"it promotes itself", record(w, func(n *node.Node) { n.Role = node.Manager }), "not its own to change"},
 		{"it drops its role", record(w, func(n *node.Node) { n.Role = "" }), "not its own to change"},
 		{"it takes a name that constraints ask for", record(w, func(n *node.Node) { n.Name = "db" }), "not its own to change"},
@@ -249,4 +250,27 @@ func FuzzWorkersValues(f *testing.F) {
 			t.Errorf("%s: %v", plain, err)
 		}
 	})
+}
+
+func TestAddressesOfHostsThatOnlyDialOut(t *testing.T) {
+	at := func(id node.ID, addr string, dialOut bool) node.Node {
+		a := netip.MustParseAddr(addr)
+		return node.Node{ID: id, Name: string(id), Addr: netip.AddrPortFrom(a, 7946), DataPath: a, DialOut: dialOut}
+	}
+	const router, home = "203.0.113.1", "192.168.1.10"
+	nodes := map[node.ID]node.Node{"forwarded": at("forwarded", router, false), "home": at("home", home, true)}
+
+	for _, c := range []struct {
+		what    string
+		n       node.Node
+		allowed bool
+	}{
+		{"another home has the same address", at("w", home, true), true},
+		{"a home keeps nobody from an address", at("w", home, false), true},
+		{"its router's address leads to another member", at("w", router, true), false},
+	} {
+		if err := CheckAddresses(c.n, netip.MustParseAddr(router), nodes); (err == nil) != c.allowed {
+			t.Errorf("%s: %v", c.what, err)
+		}
+	}
 }

@@ -93,6 +93,10 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		return nil, err
 	}
 
+	if st.Self.Bind.IsValid() {
+		ps.log.Info("listening on another address than the advertised one", "bind", st.Self.Bind.String(), "addr", st.Self.Addr.String())
+	}
+
 	linked, unlink := context.WithCancel(context.Background())
 	s := &Session{Transport: tr, Links: links, peers: ps, unlink: unlink}
 	s.wg.Go(func() { links.Run(linked, tr) })

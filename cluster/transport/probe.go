@@ -15,6 +15,18 @@ type ProbeToken [16]byte
 // probeMark starts every probe. No gossip packet starts with it.
 const probeMark = "minictl probe "
 
+// Packet returns the probe with this token.
+func (t ProbeToken) Packet() []byte { return append([]byte(probeMark), t[:]...) }
+
+// ParseProbe returns the token of a packet that is a probe.
+func ParseProbe(packet []byte) (ProbeToken, bool) {
+	rest, is := bytes.CutPrefix(packet, []byte(probeMark))
+	if !is || len(rest) != len(ProbeToken{}) {
+		return ProbeToken{}, false
+	}
+	return ProbeToken(rest), true
+}
+
 // probed is the UDP socket, with probes filtered out of its reads.
 type probed struct {
 	net.PacketConn
@@ -33,13 +45,13 @@ func (p *probed) ReadFrom(b []byte) (int, net.Addr, error) {
 }
 
 func (p *probed) takes(packet []byte) bool {
-	rest, is := bytes.CutPrefix(packet, []byte(probeMark))
-	if !is || len(rest) != len(ProbeToken{}) {
+	token, is := ParseProbe(packet)
+	if !is {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if heard := p.awaited[ProbeToken(rest)]; heard != nil {
+	if heard := p.awaited[token]; heard != nil {
 		heard()
 	}
 	return true
@@ -66,7 +78,7 @@ func (t *Transport) SendProbe(id string, token ProbeToken) error {
 	if !ok {
 		return fmt.Errorf("send a probe to node %s: no such member: %w", id, errdefs.ErrNotFound)
 	}
-	if err := t.SendPacket(id, addr, append([]byte(probeMark), token[:]...)); err != nil {
+	if err := t.SendPacket(id, addr, token.Packet()); err != nil {
 		return fmt.Errorf("send a probe to node %s: %w", id, err)
 	}
 	return nil

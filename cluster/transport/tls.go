@@ -117,13 +117,19 @@ func otherRelease(p Protocol, err error) error {
 		p, err, errdefs.ErrNotImplemented)
 }
 
+// joinDialTimeout outlasts two lost SYNs, and lets a join to a host that drops packets fail within five seconds.
+const joinDialTimeout = 3500 * time.Millisecond
+
 // DialJoin connects a joining host to the member at addr. The member needs a manager's valid certificate from the CA
 // with the given digest; see identity.Token. Another CA is ErrForeign, and a worker ErrWorker.
 func DialJoin(ctx context.Context, w Wire, addr string, digest [32]byte, now time.Time) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 
-	conn, err := w.Dial(ctx, netip.Addr{}, addr)
+	dial, stop := context.WithTimeout(ctx, joinDialTimeout)
+	defer stop()
+
+	conn, err := w.Dial(dial, netip.Addr{}, addr)
 	if err != nil { // which names the address
 		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrUnavailable)
 	}
