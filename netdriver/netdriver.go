@@ -7,6 +7,7 @@ package netdriver
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 )
@@ -187,6 +188,9 @@ type PeerSetter interface {
 	// this host.
 	SetPeers(ctx context.Context, id NetworkID, peers []Peer) error
 }
+
+// ErrNoRoomForIPv6 means that the path between the hosts leaves a network less than the MTU that IPv6 needs.
+var ErrNoRoomForIPv6 = errors.New("the MTU is too small for IPv6")
 
 // Sizer is implemented by drivers that know their endpoints' MTU.
 type Sizer interface {

@@ -81,15 +81,20 @@ func (d *Driver) Type() string { return netdriver.TypeOverlay }
 // Options returns the names of the supported options.
 func (d *Driver) Options() []string { return []string{optionMTU, OptionVNI, guard.Option} }
 
-// Check rejects a network without a VNI or subnet, or with a bad option value.
+// Check rejects a network without a VNI or subnet, with a bad option value, or with too small an MTU for IPv6.
 func (d *Driver) Check(n netdriver.Network) error {
-	_, err := parse(n)
-	return err
+	o, err := parse(n)
+	if err != nil {
+		return err
+	}
+
+	path, _ := d.dataPath()
+	return checkIPv6(n, o.mtu, path)
 }
 
 // Ensure creates or repairs the network's namespace, bridge, tunnel device and peer entries.
 func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
-	if err := d.Check(n); err != nil { // never store an invalid spec
+	if _, err := parse(n); err != nil { // never store an invalid spec
 		return fmt.Errorf("set up network %s: %w", n.Name, err)
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
@@ -153,6 +154,10 @@ func setIPv6(device string, want deviceSpec) error {
 	if slices.ContainsFunc(want.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		off = "0"
 	}
+	if off == "0" && want.mtu < minIPv6MTU {
+		return fmt.Errorf("%w: it needs %d bytes, and the tunnels carry %d", netdriver.ErrNoRoomForIPv6, minIPv6MTU, want.mtu)
+	}
+
 	conf := "net/ipv6/conf/" + device
 	err := errors.Join(nl.SetSysctl(conf+"/addr_gen_mode", "1"), nl.SetSysctl(conf+"/accept_dad", "0"), nl.SetSysctl(conf+"/accept_ra", "0"),
 		nl.SetSysctl(conf+"/disable_ipv6", off))

@@ -66,19 +66,14 @@ func (in *Ingress) awaitNetwork(ctx context.Context) error {
 }
 
 // createNetwork creates the ingress network, unless another host is faster.
-// Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
 func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) {
-	n := &catalog.Network{
-		ID:         state.NewID(),
-		Name:       catalog.IngressName,
-		Created:    time.Now().UTC(),
-		Scope:      catalog.ScopeGlobal,
-		Driver:     netdriver.TypeOverlay,
-		EnableIPv6: true,
-		Ingress:    true,
-		Options:    map[string]string{guard.Option: "false"},
-	}
+	n := newNetwork(true)
 	err := in.cfg.Networks.CreateGlobal(ctx, n)
+	if errors.Is(err, netdriver.ErrNoRoomForIPv6) { // nobody has asked for IPv6
+		n = newNetwork(false)
+		err = in.cfg.Networks.CreateGlobal(ctx, n)
+	}
+
 	if errdefs.IsConflict(err) {
 		other, ferr := in.findNetwork(ctx, true)
 		if errdefs.IsNotFound(ferr) {
@@ -93,6 +88,21 @@ func (in *Ingress) createNetwork(ctx context.Context) (*catalog.Network, error) 
 
 	in.cfg.Networks.Event(n, events.ActionCreate)
 	return in.findNetwork(ctx, true)
+}
+
+// newNetwork describes the ingress network.
+// Its ports are not guarded, because hosts forward packets with the clients' source addresses. No container can join it.
+func newNetwork(ipv6 bool) *catalog.Network {
+	return &catalog.Network{
+		ID:         state.NewID(),
+		Name:       catalog.IngressName,
+		Created:    time.Now().UTC(),
+		Scope:      catalog.ScopeGlobal,
+		Driver:     netdriver.TypeOverlay,
+		EnableIPv6: ipv6,
+		Ingress:    true,
+		Options:    map[string]string{guard.Option: "false"},
+	}
 }
 
 // join gives this host an endpoint if it has none, and publishes it: other hosts drop packets from unknown sources.
