@@ -8,10 +8,10 @@ import (
 )
 
 // ClusterInitRequest is the body of POST /cluster/init. Addresses may be an IP address or an interface's name; empty
-// means the address that routes to the outside.
+// means the address that routes to the outside. An advertised address need not be on an interface.
 type ClusterInitRequest struct {
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
-	ListenAddr    string `json:"ListenAddr,omitempty"`   // docker's; completes AdvertiseAddr
+	ListenAddr    string `json:"ListenAddr,omitempty"`   // default: AdvertiseAddr, if an interface has it
 	DataPathAddr  string `json:"DataPathAddr,omitempty"` // default: AdvertiseAddr
 	DataPathPort  uint16 `json:"DataPathPort,omitempty"` // UDP; default 4789
 	// AddrPools are the ranges for overlay subnets (default 10.0.0.0/8). AddrPoolBits is the prefix length of each
@@ -27,7 +27,8 @@ type ClusterInitResponse struct {
 	NodeID      string       `json:"NodeID"`
 	NodeName    string       `json:"NodeName"`
 	Token       ClusterToken `json:"Token"`
-	JoinCommand string       `json:"JoinCommand"` // complete, to be pasted on another host
+	JoinCommand string       `json:"JoinCommand"`      // complete, to be pasted on another host
+	Notice      string       `json:"Notice,omitempty"` // a sentence about addresses behind NAT
 }
 
 // ClusterJoinRequest is the body of POST /cluster/join.
@@ -35,8 +36,9 @@ type ClusterJoinRequest struct {
 	Token         string `json:"Token"`
 	Remote        string `json:"Remote"` // HOST or HOST:PORT of any manager
 	AdvertiseAddr string `json:"AdvertiseAddr,omitempty"`
-	ListenAddr    string `json:"ListenAddr,omitempty"` // docker's; completes AdvertiseAddr
+	ListenAddr    string `json:"ListenAddr,omitempty"` // default: AdvertiseAddr, if an interface has it
 	DataPathAddr  string `json:"DataPathAddr,omitempty"`
+	DialOut       bool   `json:"DialOut,omitempty"` // the other members cannot dial this host
 
 	Availability swarm.NodeAvailability `json:"-"` // from docker's request
 }
@@ -48,6 +50,7 @@ type ClusterJoinResponse struct {
 	ClusterID string   `json:"ClusterID"`
 	Nodes     int      `json:"Nodes"`
 	NodeRole  NodeRole `json:"NodeRole,omitempty"`
+	Notice    string   `json:"Notice,omitempty"` // a sentence about addresses behind NAT
 }
 
 // ClusterToken is what a host needs to join.
@@ -166,6 +169,7 @@ type ClusterRecoverResponse struct {
 // addresses default to those in the backup, if this host has them.
 type ClusterRestoreRequest struct {
 	AdvertiseAddr string
+	ListenAddr    string
 	DataPathAddr  string
 }
 
@@ -175,8 +179,9 @@ type ClusterRestoreResponse struct {
 	NodeName  string    `json:"NodeName"`
 	ClusterID string    `json:"ClusterID"`
 	Epoch     string    `json:"Epoch"`
-	Made      time.Time `json:"Made"`    // when the backup was taken
-	Missing   []string  `json:"Missing"` // names of the other nodes in the backup
+	Made      time.Time `json:"Made"`             // when the backup was taken
+	Missing   []string  `json:"Missing"`          // names of the other nodes in the backup
+	Notice    string    `json:"Notice,omitempty"` // a sentence about addresses behind NAT
 }
 
 // ClusterRotation is the body of GET /cluster/ca.

@@ -80,6 +80,8 @@ func WitnessCommand(version string) *cobra.Command {
 	cmd.Flags().StringVar(&join.Remote, "join", "", "HOST[:PORT] of any manager of the cluster")
 	cmd.Flags().StringVar(&join.Token, "token", "", "its join token: minictl cluster token, on a manager, prints it")
 	cmd.Flags().StringVar(&join.AdvertiseAddr, "advertise-addr", "", "address or interface that the others reach this machine by")
+	cmd.Flags().StringVar(&join.ListenAddr, "listen-addr", "", "address or interface to listen on, if it differs")
+	cmd.Flags().BoolVar(&join.DialOut, "dial-out", false, "the others cannot dial this machine")
 	return cmd
 }
 

@@ -159,7 +159,9 @@ func (s *server) clusterRestore(w http.ResponseWriter, c *call) error {
 	}
 	ctx, cancel := c.detached()
 	defer cancel()
-	req := api.ClusterRestoreRequest{AdvertiseAddr: c.text("advertise-addr"), DataPathAddr: c.text("data-path-addr")}
+	req := api.ClusterRestoreRequest{
+		AdvertiseAddr: c.text("advertise-addr"), ListenAddr: c.text("listen-addr"), DataPathAddr: c.text("data-path-addr"),
+	}
 	res, err := s.Cluster.ClusterRestore(ctx, req, c.Body)
 	if err != nil {
 		return err

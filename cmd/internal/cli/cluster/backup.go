@@ -110,6 +110,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
 		"Address or interface advertised to other hosts (default: the one in the backup, or that of the default route)")
+	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
 	passphraseFlag(cmd, &from)
@@ -141,6 +142,7 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file,
 
 	fmt.Fprintf(c.Out, "This host is node %s (%s) of the cluster as it was %s, in epoch %s.\n", res.NodeName, res.NodeID,
 		res.Made.Local().Format("2006-01-02 15:04:05"), res.Epoch)
+	writeNotice(c.Out, res.Notice)
 	if len(res.Missing) > 0 {
 		fmt.Fprintf(c.Out, "Missing: %s. To bring these hosts back, run minictl cluster accept %s here,\n"+
 			"then minictl cluster rejoin on each. If a host is no longer in a cluster, run minictl node rm NODE here,\n"+

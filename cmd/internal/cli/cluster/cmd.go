@@ -72,6 +72,7 @@ func newInitCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
 		"Address or interface advertised to other hosts (default: that of the default route)")
+	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
 	fs.IPNetSliceVar(&pools, "default-addr-pool", nil,
@@ -89,12 +90,24 @@ func runInit(ctx context.Context, cl initClient, out io.Writer, req api.ClusterI
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "Cluster initialized: node %s (%s)%s.\n\n", res.NodeName, res.NodeID, advertised(ctx, cl, res.NodeID))
+	fmt.Fprintf(out, "Cluster initialized: node %s (%s)%s.\n", res.NodeName, res.NodeID, advertised(ctx, cl, res.NodeID))
+	writeNotice(out, res.Notice)
+	fmt.Fprintln(out)
 	writeJoin(out, "host", res.Token.Expires, cmp.Or(res.JoinCommand, res.Token.JoinCommand))
 	if res.Token.Role != "" { // an older daemon has no workers
 		fmt.Fprintln(out, "\nThat host becomes a manager. For a worker: minictl cluster token --role worker")
 	}
 	return nil
+}
+
+func listenFlag(cmd *cobra.Command, addr *string) {
+	cmd.Flags().StringVar(addr, "listen-addr", "", "Address or interface to listen on (default: --advertise-addr, if an interface has it)")
+}
+
+func writeNotice(out io.Writer, notice string) {
+	if notice != "" {
+		fmt.Fprintln(out, notice)
+	}
 }
 
 // writeJoin prints the join command on a line of its own, for easy copying.
@@ -161,7 +174,9 @@ func newJoinCommand(c *console.Console) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&req.Token, "token", "", "Token for entry into the cluster")
 	fs.StringVar(&req.AdvertiseAddr, "advertise-addr", "",
-		"Address or interface advertised to other hosts (default: that of the route to HOST)")
+		"Address or interface advertised to other hosts (default: that of the route to HOST, or the public one behind NAT)")
+	fs.BoolVar(&req.DialOut, "dial-out", false, "Other hosts cannot dial this one; needs an encrypted cluster")
+	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
 	return cmd
@@ -179,6 +194,7 @@ func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJ
 		as = "worker"
 	}
 	fmt.Fprintf(out, "This host joined the cluster as %s %s (%s): %s.\n", as, res.NodeName, res.NodeID, nodes(res.Nodes))
+	writeNotice(out, res.Notice)
 	return nil
 }
 

@@ -133,7 +133,9 @@ func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 // Restore gives the daemon's host the state and identity in the backup.
 func (c *Client) Restore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (out api.ClusterRestoreResponse, err error) {
 	q := url.Values{}
-	for key, v := range map[string]string{"advertise-addr": req.AdvertiseAddr, "data-path-addr": req.DataPathAddr} {
+	for key, v := range map[string]string{
+		"advertise-addr": req.AdvertiseAddr, "listen-addr": req.ListenAddr, "data-path-addr": req.DataPathAddr,
+	} {
 		if v != "" {
 			q.Set(key, v)
 		}

@@ -3,8 +3,8 @@ package members
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
-	"net/netip"
 
 	"github.com/containerd/errdefs"
 
@@ -50,6 +50,7 @@ func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreReq
 		ClusterID: ms.cfg.Cluster.ID(),
 		Epoch:     ms.cfg.Cluster.Epoch(),
 		Made:      b.Made,
+		Notice:    advertise.Notice(self),
 	}
 	for _, id := range ms.cfg.Cluster.Status().Missing {
 		r.Missing = append(r.Missing, ms.nodeName(string(id)))
@@ -57,18 +58,24 @@ func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreReq
 	return r, ms.cfg.DataPath.Apply(ctx)
 }
 
-// restoreOptions returns the addresses to advertise: by default those in the backup, if this host has them.
+// restoreOptions returns the addresses to advertise: by default those in the backup, if this host has the one it listened on.
 func restoreOptions(req api.ClusterRestoreRequest, was cluster.Node) (cluster.InitOptions, error) {
-	address := req.AdvertiseAddr
-	if _, here := (advertise.Host{}).Interface(was.Addr.Addr()); here && address == "" {
-		address = was.Addr.String()
-		if _, here := (advertise.Host{}).Interface(was.DataPath); here {
-			req.DataPathAddr = cmp.Or(req.DataPathAddr, was.DataPath.String())
-		}
+	f := advertise.Flags{Advertise: req.AdvertiseAddr, Listen: req.ListenAddr, DataPath: req.DataPathAddr, DataPathPort: was.DataPathPort}
+	if f.Advertise != "" || f.Listen != "" {
+		return f.Options()
 	}
-	o, err := advertise.Options(address, req.DataPathAddr, was.DataPathPort)
-	if err == nil && address == "" {
-		o.Advertise = netip.AddrPortFrom(o.Advertise.Addr(), was.Addr.Port())
+
+	if _, here := (advertise.Host{}).Interface(was.LocalAddr().Addr()); !here {
+		f.Listen = fmt.Sprintf(":%d", was.Addr.Port())
+		return f.Options()
 	}
+
+	f.Advertise, f.Listen = was.Addr.String(), was.LocalAddr().String()
+	if _, here := (advertise.Host{}).Interface(was.LocalDataPath()); here {
+		f.DataPath = cmp.Or(f.DataPath, was.DataPath.String())
+	}
+
+	o, err := f.Options()
+	o.DialOut = was.DialOut
 	return o, err
 }

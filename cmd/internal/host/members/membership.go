@@ -1,8 +1,10 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -29,12 +31,9 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, err
 	}
 
-	address, err := advertise.WithListen(req.AdvertiseAddr, req.ListenAddr, "")
-	if err != nil {
-		return r, err
-	}
-
-	o, err := advertise.Options(address, req.DataPathAddr, req.DataPathPort)
+	o, err := advertise.Flags{
+		Advertise: req.AdvertiseAddr, Listen: req.ListenAddr, DataPath: req.DataPathAddr, DataPathPort: req.DataPathPort,
+	}.Options()
 	if err != nil {
 		return r, err
 	}
@@ -66,7 +65,9 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 	}
 
 	self := ms.cfg.Cluster.Self()
-	return api.ClusterInitResponse{NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand}, nil
+	return api.ClusterInitResponse{
+		NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand, Notice: advertise.Notice(self),
+	}, nil
 }
 
 // ClusterJoin makes this host a member of another host's cluster.
@@ -78,24 +79,11 @@ func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) 
 		return r, apierror.Invalid("no member's address given: minictl cluster token, on a manager, prints the whole command")
 	}
 
-	address, err := advertise.WithListen(req.AdvertiseAddr, req.ListenAddr, advertise.AddressTo(req.Remote))
+	join, err := joinOptions(req)
 	if err != nil {
 		return r, err
 	}
 
-	o, err := advertise.Options(address, req.DataPathAddr, 0)
-	if err != nil {
-		return r, err
-	}
-
-	if err := advertise.CheckReached(o.Advertise.Addr(), "--advertise-addr"); err != nil {
-		return r, err
-	}
-	if err := advertise.CheckReached(o.DataPath, "--data-path-addr"); err != nil {
-		return r, err
-	}
-
-	join := cluster.JoinOptions{Token: req.Token, Remote: req.Remote, Availability: string(req.Availability), InitOptions: o}
 	if err := ms.cfg.Membership.Join(ctx, join); err != nil {
 		return r, err
 	}
@@ -104,6 +92,39 @@ func (ms *Members) ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) 
 		return r, err
 	}
 	return ms.joined(ctx), nil
+}
+
+func joinOptions(req api.ClusterJoinRequest) (join cluster.JoinOptions, err error) {
+	o, err := advertise.Flags{Advertise: req.AdvertiseAddr, Listen: req.ListenAddr, DataPath: req.DataPathAddr, Towards: req.Remote}.Options()
+	if err != nil {
+		return join, err
+	}
+
+	err = cmp.Or(advertise.CheckReached(o.Advertise.Addr(), "--advertise-addr"), advertise.CheckReached(o.DataPath, "--data-path-addr"),
+		advertise.CheckReached(o.Bind.Addr(), "--listen-addr"))
+	if err != nil {
+		return join, err
+	}
+
+	if o.DialOut = req.DialOut; o.DialOut && (o.Bind.IsValid() || o.DataPathBind.IsValid()) {
+		return join, apierror.Invalid("with --dial-out a host has only the addresses of its own interfaces: " +
+			"leave out --advertise-addr and --data-path-addr, or --dial-out")
+	}
+
+	return cluster.JoinOptions{
+		Token: req.Token, Remote: req.Remote, Availability: string(req.Availability), Guessed: req.AdvertiseAddr == "", InitOptions: o,
+	}, nil
+}
+
+// joinNotice says how the others reach a host that has joined, unless that is simply at its own address.
+func joinNotice(self cluster.Node) string {
+	switch {
+	case self.DialOut:
+		return "This host only dials out: the others reach it through the connections that it opens."
+	case self.Bind.IsValid():
+		return fmt.Sprintf("This host advertises %s, which leads to %s.", self.Addr, self.Bind)
+	}
+	return advertise.Notice(self)
 }
 
 // joined describes the cluster that this host has joined.
@@ -116,6 +137,7 @@ func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
 	self := ms.cfg.Cluster.Self()
 	return api.ClusterJoinResponse{
 		NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes, NodeRole: api.NodeRole(self.Role),
+		Notice: joinNotice(self),
 	}
 }
 

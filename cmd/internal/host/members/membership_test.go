@@ -98,7 +98,7 @@ func TestClusterOnLoopback(t *testing.T) {
 		t.Errorf("data path: %v", err)
 	}
 
-	if _, err := advertise.Options("lo", "", 0); err != nil { // as docker swarm init --advertise-addr 127.0.0.1
+	if _, err := (advertise.Flags{Advertise: "lo"}).Options(); err != nil { // as docker swarm init --advertise-addr 127.0.0.1
 		t.Errorf("the first of a cluster: %v", err)
 	}
 }

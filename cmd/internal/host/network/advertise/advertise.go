@@ -1,7 +1,9 @@
-// Package advertise finds the addresses by which other hosts reach this one, among what its interfaces have.
+// Package advertise finds the addresses by which other hosts reach this one, and the ones on its interfaces that they lead to.
 package advertise
 
 import (
+	"cmp"
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -10,30 +12,101 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// Options resolves what the user calls an address: an IP of this host, an interface, or nothing for the one that
-// leads outside.
-func Options(advertise, dataPath string, port uint16) (o cluster.InitOptions, err error) {
-	if port != 0 && (port < 1024 || port > 49151) {
+// Flags are a host's addresses as a user gives them: each an IP address or an interface, or empty.
+type Flags struct {
+	// Advertise and Listen may have a port. Each supplies what the other leaves out.
+	Advertise, Listen string
+	DataPath          string
+	DataPathPort      uint16
+
+	// Towards is a host whose route selects the default address. Empty means the outside.
+	Towards string
+}
+
+// Options resolves the flags. An advertised address that no interface has is taken to be translated by NAT.
+func (f Flags) Options() (o cluster.InitOptions, err error) {
+	if port := f.DataPathPort; port != 0 && (port < 1024 || port > 49151) {
 		return o, apierror.Invalid("data path port %d is outside of docker's range: choose one from 1024 to 49151, or leave it out for 4789",
 			port)
 	}
 
-	a, err := localAddress(advertise, "--advertise-addr")
+	advertised, bound, err := f.control("--advertise-addr")
 	if err != nil {
 		return o, err
-	}
-	d := a
-	if dataPath != "" {
-		if d, err = localAddress(dataPath, "--data-path-addr"); err != nil {
-			return o, err
-		}
 	}
 
-	mtu, err := MTU(d.Addr())
+	dataPath, err := parse(f.DataPath, "--data-path-addr")
 	if err != nil {
 		return o, err
 	}
-	return cluster.InitOptions{Advertise: a, DataPath: d.Addr(), DataPathPort: port, MTU: mtu}, nil
+
+	return options(advertised, bound, cmp.Or(dataPath.Addr(), advertised.Addr()), f.DataPathPort)
+}
+
+// control returns the control port as it is advertised, and as it is bound. flag is the name of Advertise.
+func (f Flags) control(flag string) (advertised, bound netip.AddrPort, err error) {
+	if advertised, err = parse(f.Advertise, flag); err != nil {
+		return advertised, bound, err
+	}
+	if bound, err = parse(f.Listen, "--listen-addr"); err != nil {
+		return advertised, bound, err
+	}
+
+	public, own := advertised.Addr(), bound.Addr()
+	switch {
+	case own.IsValid() && !own.IsUnspecified():
+		_, err = interfaceOf(own)
+	case isLocal(public):
+		own = public
+	case public.IsValid():
+		own, err = defaultAddress(f.Towards, public, "--listen-addr")
+	default:
+		own, err = defaultAddress(f.Towards, public, flag)
+	}
+
+	advertised = netip.AddrPortFrom(cmp.Or(public, own), cmp.Or(advertised.Port(), bound.Port(), cluster.ControlPort))
+	return advertised, netip.AddrPortFrom(own, cmp.Or(bound.Port(), advertised.Port())), err
+}
+
+func options(advertised, bound netip.AddrPort, dataPath netip.Addr, port uint16) (o cluster.InitOptions, err error) {
+	o = cluster.InitOptions{Advertise: advertised, DataPath: dataPath, DataPathPort: port}
+	if bound != advertised {
+		o.Bind = bound
+	}
+	if !isLocal(dataPath) {
+		o.DataPathBind = bound.Addr()
+	}
+
+	local := cmp.Or(o.DataPathBind, dataPath)
+	if err := cmp.Or(checkTranslated(advertised.Addr(), bound.Addr()), checkTranslated(dataPath, local)); err != nil {
+		return o, err
+	}
+
+	o.MTU, err = MTU(local)
+	return o, err
+}
+
+// checkTranslated refuses an address that NAT cannot lead to own.
+func checkTranslated(public, own netip.Addr) error {
+	switch {
+	case public.Is4() != own.Is4():
+		return apierror.Invalid("%s cannot lead to %s, which this host would listen on: they are of different IP families", public, own)
+	case !public.IsGlobalUnicast():
+		_, err := interfaceOf(public)
+		return err
+	}
+	return nil
+}
+
+// Notice says which of a host's advertised addresses no interface has, since that may be a typing error. It is empty if none.
+func Notice(n cluster.Node) string {
+	switch {
+	case n.Bind.IsValid() && !isLocal(n.Addr.Addr()):
+		return fmt.Sprintf("No interface has the address %s: this host listens on %s, to which NAT must lead it.", n.Addr.Addr(), n.Bind)
+	case n.DataPathBind.IsValid():
+		return fmt.Sprintf("No interface has the address %s: container traffic uses %s, to which NAT must lead it.", n.DataPath, n.DataPathBind)
+	}
+	return ""
 }
 
 // CheckReached refuses a loopback address for a host that joins others: they would wait for it in vain. The first host of a
@@ -46,36 +119,53 @@ func CheckReached(a netip.Addr, flag string) error {
 		"give %s an address or an interface that others reach; this host's interfaces are %s", a, flag, interfaceNames())
 }
 
-// AddressTo returns this host's address on the way to another: the natural one to advertise there. It is empty if no route leads
-// there. No packet is sent.
-func AddressTo(remote string) string {
-	host, _, err := net.SplitHostPort(remote)
-	if err != nil {
-		host = remote
-	}
-	c, err := net.Dial("udp", net.JoinHostPort(host, "9"))
-	if err != nil {
-		return ""
-	}
-	defer c.Close()
-	return netip.MustParseAddrPort(c.LocalAddr().String()).Addr().Unmap().String()
-}
-
-// ForStore resolves --cluster-advertise: an address or interface of this host, with the control port if it is not
-// 7946; or nothing, for the address that leads to the store's server.
+// ForStore resolves --cluster-advertise: an address or interface, with the control port if it is not 7946; or nothing, for
+// the address that leads to the store's server.
 func ForStore(advertise, server string) (cluster.InitOptions, error) {
 	// Ports of dockerd's API, which its --cluster-advertise named. Nothing of a cluster listens there.
 	advertise = strings.TrimSuffix(strings.TrimSuffix(advertise, ":2375"), ":2376")
-	if advertise == "" {
-		advertise = AddressTo(server)
-	}
-	a, err := localAddress(advertise, "--cluster-advertise")
+
+	advertised, bound, err := Flags{Advertise: advertise, Towards: server}.control("--cluster-advertise")
 	if err != nil {
 		return cluster.InitOptions{}, err
 	}
-	mtu, err := MTU(a.Addr())
-	if err != nil {
-		return cluster.InitOptions{}, err
+	return options(advertised, bound, advertised.Addr(), 0)
+}
+
+// defaultAddress returns this host's address on the way to another, or else to the outside. If public is valid, the result must
+// be one that NAT can lead it to.
+func defaultAddress(towards string, public netip.Addr, flag string) (netip.Addr, error) {
+	if a := addressTo(towards); a.IsValid() && (!public.IsValid() || a.Is4() == public.Is4() && !a.IsLoopback()) {
+		return a, nil
 	}
-	return cluster.InitOptions{Advertise: a, MTU: mtu}, nil
+
+	outside := "192.0.2.1" // for documentation (RFC 5737, RFC 3849): any address outside will do
+	if public.Is6() {
+		outside = "2001:db8::1"
+	}
+	if a := addressTo(outside); a.IsValid() {
+		return a, nil
+	}
+
+	a, err := netip.ParseAddr(onlyAddress(net.Interfaces()))
+	if err != nil {
+		return a, apierror.Invalid("this host has no route to the outside to tell its address by: give %s an address or an interface", flag)
+	}
+	return a, nil
+}
+
+// addressTo returns this host's address on the way to another. It is invalid if no route leads there. No packet is sent.
+func addressTo(remote string) netip.Addr {
+	host, _ := split(remote)
+	if host == "" {
+		return netip.Addr{}
+	}
+
+	c, err := net.Dial("udp", net.JoinHostPort(host, "9"))
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer c.Close()
+
+	return netip.MustParseAddrPort(c.LocalAddr().String()).Addr().Unmap()
 }

@@ -1,6 +1,7 @@
 package advertise
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -8,49 +9,41 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// localAddress resolves an IP (with or without a port), an interface's name, or nothing, to an address of this host.
-func localAddress(s, flag string) (netip.AddrPort, error) {
-	none := netip.AddrPort{}
-	if s == "" {
-		a := AddressTo("192.0.2.1") // TEST-NET-1 (RFC 5737): any address outside will do, nothing is sent
-		if a == "" {
-			a = onlyAddress(net.Interfaces())
-		}
-		if a == "" {
-			return none, apierror.Invalid("this host has no route to the outside to tell its address by: give %s an address or an interface", flag)
-		}
-		s = a
-	}
-
-	port := uint16(cluster.ControlPort)
-	if ap, err := netip.ParseAddrPort(s); err == nil {
-		s, port = ap.Addr().String(), ap.Port()
-	}
-
-	if a, err := netip.ParseAddr(s); err == nil {
-		if _, err := interfaceOf(a.Unmap()); err != nil {
-			return none, err
-		}
-		return netip.AddrPortFrom(a.Unmap(), port), nil
-	}
-
-	if name, p, err := net.SplitHostPort(s); err == nil { // eth0:7946
-		n, err := strconv.ParseUint(p, 10, 16)
-		if err != nil || n == 0 {
-			return none, apierror.Invalid("%s %s: %q is not a port", flag, s, p)
-		}
-		s, port = name, uint16(n)
-	}
-
-	a, err := interfaceAddress(s, flag)
+// parse resolves an IP address or an interface's name, with or without a port. What s leaves out is zero.
+func parse(s, flag string) (netip.AddrPort, error) {
+	host, digits := split(s)
+	port, err := strconv.ParseUint(cmp.Or(digits, "0"), 10, 16)
 	if err != nil {
-		return none, err
+		return netip.AddrPort{}, apierror.Invalid("%s %s: %q is not a port", flag, s, digits)
 	}
-	return netip.AddrPortFrom(a, port), nil
+
+	a, err := netip.ParseAddr(host)
+	if err != nil && host != "" {
+		if a, err = interfaceAddress(host, flag); err != nil {
+			return netip.AddrPort{}, err
+		}
+	}
+	if a.Zone() != "" {
+		return netip.AddrPort{}, apierror.Invalid("%s %s: an address with a zone means nothing to other hosts", flag, s)
+	}
+	return netip.AddrPortFrom(a.Unmap(), uint16(port)), nil
+}
+
+// split cuts off the port, if there is one.
+func split(addr string) (host, port string) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return strings.Trim(addr, "[]"), ""
+	}
+	return host, port
+}
+
+func isLocal(a netip.Addr) bool {
+	_, err := interfaceOf(a)
+	return err == nil
 }
 
 // interfaceAddress returns the one address of the interface named s: its IPv4 address or, without any, its IPv6 address.

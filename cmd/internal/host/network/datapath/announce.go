@@ -41,7 +41,7 @@ func (dp *DataPath) announceMTU() {
 	if !dp.cfg.Cluster.Clustered() || !self.DataPath.IsValid() {
 		return
 	}
-	if mtu, err := advertise.MTU(self.DataPath); err == nil { // while the interface is gone, the last value stays
+	if mtu, err := advertise.MTU(self.LocalDataPath()); err == nil { // while the interface is gone, the last value stays
 		dp.cfg.Announcer.SetMTU(mtu)
 	}
 }
