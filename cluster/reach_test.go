@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/transport"
@@ -237,22 +236,17 @@ func TestDialBackSparesThirdParties(t *testing.T) {
 	})
 }
 
-// admitted runs a join up to its admission, and returns the record and how long that took. What follows is the transport's affair.
-func admitted(t *testing.T, h *host, o JoinOptions) (Node, time.Duration) {
+// wantDialOut checks that a join without flags makes h a host that only dials out, within a second.
+func wantDialOut(t *testing.T, h natHost, token string, via *host) {
 	t.Helper()
-	tok, err := identity.ParseToken(o.Token)
-	if err != nil {
-		t.Fatal(err)
-	}
-
 	began := time.Now()
-	reply, _, err := h.Membership.awaitAdmission(t.Context(), o, tok, o.node(h.local.Self()))
-	if err != nil {
+	if err := h.Membership.Join(t.Context(), h.guessing(token, via)); err != nil {
 		t.Fatal(err)
 	}
 
-	n, _ := reply.node(h.id())
-	return n, time.Since(began)
+	if n, took := recordOf(via, h.host), time.Since(began); !n.DialOut || n.Addr != h.addr || n.Bind.IsValid() || took > time.Second {
+		t.Errorf("after %v: %+v", took, n)
+	}
 }
 
 func TestWhoMayOnlyDialOut(t *testing.T) {
@@ -267,21 +261,15 @@ func TestWhoMayOnlyDialOut(t *testing.T) {
 
 		rewriteSelf(t, w, func(n *Node) { *n = node.Describe(*n) })
 		wantRefusedJoin(t, one.host, a, one.guessing(a.workerToken(t), a), "--encrypt") // a worker's word does not count
-		if n, _ := admitted(t, witness.host, witness.guessing(a.token(t), a)); !n.DialOut {
-			t.Errorf("the witness: %+v", n)
-		}
+		wantDialOut(t, witness, a.token(t), a)
 
 		old := newHost(t, "old")
 		old.local.SetSelf(func(n *Node) { n.Protocol = 1 })
 		wantRefusedJoin(t, old, a, old.options(a.token(t), a), "the minictl on old cannot reach witness")
 
 		rewriteSelf(t, a, func(n *Node) { n.Tunnel.Encrypted = true })
-		for _, h := range []natHost{one, two} {
-			n, took := admitted(t, h.host, h.guessing(a.workerToken(t), a))
-			if !n.DialOut || n.Addr != h.addr || n.Bind.IsValid() || took > time.Second {
-				t.Errorf("after %v: %+v", took, n)
-			}
-		}
+		wantDialOut(t, one, a.workerToken(t), a)
+		wantDialOut(t, two, a.workerToken(t), a)
 	})
 }
 
