@@ -98,9 +98,6 @@ func (srv *server) startSession(cred *identity.Credentials) error {
 	}
 
 	srv.setSession(s)
-	if srv.local.Self().DialOut {
-		srv.ops.spawn(func(ctx context.Context) { srv.roster.seekLeader(ctx, s) })
-	}
 	return nil
 }
 
