@@ -74,7 +74,7 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 		if s := r.host.Session(); s != nil {
 			wg.Go(func() { s.Drop(string(ev.down)) }) // calls to it fail now instead of timing out
 		}
-		wg.Go(func() { r.probe(ctx, ev.down, true, 0) })
+		wg.Go(func() { r.probe(ctx, ev.down, true) })
 	case ev.gone != "":
 		if s := r.host.Session(); s == nil || !s.Alive(string(ev.gone)) { // it may have just returned
 			r.setAlive(ctx, ev.gone, false)
@@ -83,7 +83,7 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 	case ev.behind != "":
 		r.events.coalesce(wg, ev.behind, func(more <-chan struct{}) { r.catchUp(ctx, ev.behind, more) })
 	case ev.suspect != nil:
-		wg.Go(func() { r.probe(ctx, ev.suspect.id, ev.suspect.shown, GossipGrace) })
+		wg.Go(func() { r.probe(ctx, ev.suspect.id, ev.suspect.shown) })
 	case ev.versions != nil:
 		wg.Go(func() { r.compare(ctx, *ev.versions) })
 	}

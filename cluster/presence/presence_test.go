@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cluster/connqueue"
@@ -144,6 +145,30 @@ func TestOneBringsAMemberUpToDate(t *testing.T) {
 	if n := len(began); n != 2 {
 		t.Error("not brought up to date when it was late again")
 	}
+}
+
+// unseen is a host whose gossip sees nobody, although the daemons answer.
+type unseen struct{ testHost }
+
+func (h unseen) Session() Session { return h }
+func (unseen) Alive(string) bool  { return false }
+
+// TestLateVerdict: gossip may declare a daemon dead just after the next one has started. Its names must not vanish meanwhile.
+func TestLateVerdict(t *testing.T) {
+	dir := statedir.Dir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		nodes := map[node.ID]node.Node{"a": {ID: "a"}, "b": {ID: "b"}}
+		r := New(unseen{testHost{id: "a", nodes: nodes}}, Config{Dir: dir, Log: slog.New(slog.DiscardHandler)})
+
+		began := time.Now()
+		var probing sync.WaitGroup
+		r.handle(t.Context(), &probing, event{down: "b"})
+		probing.Wait()
+
+		if events := r.events.take(); len(events) != 1 || events[0].gone != "b" || time.Since(began) < GossipGrace {
+			t.Errorf("after %v: %+v", time.Since(began), events)
+		}
+	})
 }
 
 func FuzzDecodeVersions(f *testing.F) {

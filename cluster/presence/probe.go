@@ -16,7 +16,7 @@ const (
 	SilenceGrace = 3 * time.Second
 	// startGrace is how long gossip has to find a member whose daemon listens again. Its startup may be slow.
 	startGrace = time.Minute
-	// GossipGrace is how long gossip has to find a listening member that it has not seen yet. After that, the listener is
+	// GossipGrace is how long gossip has to find a listening member that it has lost or not seen yet. After that, the listener is
 	// assumed not to belong to this cluster.
 	GossipGrace = 5 * time.Second
 	// probeTimeout bounds one probe. It can be short because the remote kernel answers.
@@ -37,9 +37,10 @@ func (r *Replicator) ProbeUnseen(members map[node.ID]node.Node) {
 // probe probes a member until gossip sees it or it is found to be gone, which suspends its records.
 //
 // A host that is up without a working daemon is kept if its records are shown. A host whose daemon answers is gone if
-// gossip has not found it after the duration listening. A host that misses two probes is gone.
-func (r *Replicator) probe(ctx context.Context, id node.ID, shown bool, listening time.Duration) {
-	answered, silent, patience := time.Now(), 0, time.Duration(0)
+// gossip does not find it in time, but never at once: gossip's verdict takes seconds, and may be on the daemon before this
+// one. A host that misses two probes is gone.
+func (r *Replicator) probe(ctx context.Context, id node.ID, shown bool) {
+	answered, silent, patience, listening := time.Now(), 0, time.Duration(0), GossipGrace
 	for {
 		s := r.host.Session()
 		if ctx.Err() != nil || s != nil && s.Alive(string(id)) {
