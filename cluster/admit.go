@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/local"
@@ -66,7 +67,7 @@ type admitReply struct {
 
 	// Sealing holds the keys that seal secrets, for a manager. An older release sends none; they are fetched later.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
-	// Copy means that a node with the same key is up elsewhere. The host must generate a new key and retry.
+	// Copy means that a node with the same key is up elsewhere, or one has the same number. The host must generate a new key and retry.
 	Copy bool `json:"copy,omitempty"`
 }
 
@@ -134,7 +135,11 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
-	if ad.peers.IsCopy(n.ID, n.Addr) || ad.peers.IsLinked(ctx, n.ID) {
+	if n.Tunnel, err = encryption.Admit(ctx, ad.store, n, ad.local.Known()); err != nil {
+		return admitReply{}, err
+	}
+
+	if ad.peers.IsCopy(n.ID, n.Addr) || ad.peers.IsLinked(ctx, n.ID) || encryption.NumberTaken(n.ID, ad.local.Known()) {
 		return admitReply{Copy: true}, nil
 	}
 	if err := ad.cfg.Step("admit"); err != nil {

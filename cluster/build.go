@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
@@ -60,6 +61,10 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 	c.Announcer = &Announcer{cfg: cfg, log: log, ops: c.ops, local: c.local, store: st, presence: c.Endpoints}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
+	c.Encryption = encryption.New(encryption.Config{
+		Host: host, Store: st, Log: log, Leads: c.Replica.Leads,
+		Away: func(id NodeID) bool { return !c.Peers.Alive(id) && c.Endpoints.Shows(id) },
+	})
 	c.Partitions = &Partitions{log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, ledger: ledger}
 	c.Trust = &Trust{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, authority: authority,
@@ -88,6 +93,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	srv := &server{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints,
 		sealer: sealer, authority: authority, trust: c.Trust, roster: c.roster, roles: c.Roles, admission: admitter, reach: dialer,
+		encryption: c.Encryption,
 	}
 	c.lifecycle = &lifecycle{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, presence: c.Endpoints, ring: ring,
@@ -114,7 +120,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 }
 
-// connectedHost implements presence.Host, sealing.Members and trust.Host.
+// connectedHost implements presence.Host, sealing.Members, trust.Host and encryption.Host.
 type connectedHost struct {
 	*local.Host
 	*peers.Peers

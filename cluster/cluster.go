@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/local"
 	"github.com/minictl/minictl/cluster/peers"
@@ -26,6 +27,7 @@ type Cluster struct {
 	Partitions *Partitions
 	Trust      *Trust
 	Roles      *Roles
+	Encryption *encryption.Keeper
 	Membership *Membership
 	Recovery   *Recovery
 
@@ -61,6 +63,7 @@ func (c *Cluster) Start(h Handlers) {
 	c.Peers.SetHostAnswers(h.HostAnswers)
 	c.Replica.ServeYield(h.Yield)
 	c.Endpoints.Start(presence.Handlers{OnRecords: h.OnRecords, OnMembers: h.OnMembers})
+	c.Encryption.Start(h.Tunnel)
 }
 
 // run launches the background goroutines, and listens if this host is clustered.
@@ -84,6 +87,7 @@ func (c *Cluster) run() error {
 	c.ops.spawn(c.Trust.keepCertificate)
 	c.ops.spawn(c.Trust.keepSigned)
 	c.ops.spawn(c.Secrets.fetchMissed)
+	c.ops.spawn(c.Encryption.Run)
 	c.ops.spawn(c.Roles.keepVoters)
 	c.ops.spawn(c.Roles.own.follow)
 	c.ops.spawn(c.roster.watchVoters)

@@ -66,7 +66,12 @@ func testPolicy() authz.Policy {
 func (h *host) open(t *testing.T) {
 	t.Helper()
 	h.openOnly(t)
-	h.Start(Handlers{OnRecords: h.apply, OnMembers: func() {
+	tunnel := h.newTunnel()
+	h.Start(Handlers{Tunnel: tunnel, OnRecords: h.apply, OnMembers: func() {
+		if tunnel != nil {
+			tunnel.ApplyKeys(t.Context())
+		}
+
 		select {
 		case h.members <- struct{}{}:
 		default:

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
@@ -98,6 +99,9 @@ type Handlers struct {
 	OnMembers func()
 	// Yield commits or refuses another member's transaction that takes addresses from this host.
 	Yield replica.YieldFunc
+	// Tunnel follows the cluster's encryption.
+	Tunnel encryption.Tunnel
+
 	// Streams are what members can read from this host, by name. Config.Policy says which members.
 	Streams map[string]StreamFunc
 	// HostAnswers keeps the records of a dial-out member in effect while only its daemon is away.

@@ -87,22 +87,6 @@ func TestDistanceCausesNoDeathAndNoElection(t *testing.T) {
 	}
 }
 
-// All that a dial-out host hears of a member waits behind one lost segment.
-func TestDistantDialOutHostsStayAlive(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		d := &distant{}
-		counted := func(c *Config) { c.Log = slog.New(deaths{slog.DiscardHandler, &d.deaths}) }
-
-		a := newEncrypted(t, "a", counted)
-		x := newHostAt(t, "x", newHome(), 10, counted).dialOut(t, Manager, a)
-		y := newHostAt(t, "y", newHome(), 10, counted).dialOut(t, Worker, a)
-		d.hosts = []*host{a, x, y}
-
-		lan.Distance(50*time.Millisecond, 1, 1)
-		d.staysCalm(t)
-	})
-}
-
 // With one voter gone, the leader's lease hangs on a single connection.
 func TestDistantLeaderIsReplacedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {

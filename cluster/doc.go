@@ -23,6 +23,7 @@
 //	View                 the members and the status, read only
 //	Announcer            writes this host's node record
 //	Secrets              seals and opens secrets
+//	encryption.Keeper    whether containers' packets are encrypted, and the hosts' keys for that
 //	Partitions           what remains to be merged after a takeover
 //	Trust                join tokens, the CA and this host's certificate
 //	roster, admission    who is a member; letting hosts in
@@ -45,6 +46,7 @@
 //	trust       join tokens, certificate renewal, rotation of the CA and the gossip key
 //	sealing     encrypts secrets with keys that managers share
 //	reach       dials a joining host back, and follows a changed public address
+//	encryption  switches WireGuard on, and replaces its keys
 //	authz       what a member may call, write and read
 //	backup      the backup file
 //	contents    what users would lose with a store

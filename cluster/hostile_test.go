@@ -61,7 +61,8 @@ func TestEveryCallHasARule(t *testing.T) {
 // the cluster stays as it is.
 func TestWorkerCallsEverything(t *testing.T) {
 	open := []string{ // to workers
-		"applied", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots", "txn", "yield",
+		"applied", "feed-barrier", "feed-status", "forget", "members", "met", "records", "rejoin", "renew", "seen", "snapshots",
+		"tunnel-key", "tunnel-report", "txn", "yield",
 	}
 
 	bubble(t, func(t *testing.T) {

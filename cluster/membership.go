@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyring"
 	"github.com/minictl/minictl/cluster/keyspace"
@@ -72,7 +73,7 @@ func (ms *Membership) Init(ctx context.Context, o InitOptions) error {
 	}
 
 	before := ms.local.State()
-	if err := ms.bootstrap(ctx, self, o.Prepare); err != nil {
+	if err := ms.bootstrap(ctx, self, o); err != nil {
 		ms.peers.StopSession()
 		ms.local.SetState(before)
 		return fmt.Errorf("init cluster: %w", err)
@@ -83,7 +84,7 @@ func (ms *Membership) Init(ctx context.Context, o InitOptions) error {
 }
 
 // bootstrap creates the CA, the gossip key and the first node record, and starts listening.
-func (ms *Membership) bootstrap(ctx context.Context, self Node, prepare func(context.Context) error) error {
+func (ms *Membership) bootstrap(ctx context.Context, self Node, o InitOptions) error {
 	now := ms.cfg.Now()
 	ca, err := identity.NewAuthority(ms.local.State().Cluster, now)
 	if err != nil {
@@ -104,7 +105,11 @@ func (ms *Membership) bootstrap(ctx context.Context, self Node, prepare func(con
 
 	key := trust.NewGossipKey()
 	st := ms.local.State()
-	st.Self, st.Nodes, st.Keys, st.Clustered = self, []Node{self}, [][]byte{key}, true
+	if st.Self = self; o.Encrypt {
+		encryption.FromStart(&st)
+		self = st.Self
+	}
+	st.Nodes, st.Keys, st.Clustered = []Node{self}, [][]byte{key}, true
 	ms.local.SetState(st)
 
 	if err := ms.server.startSession(cred); err != nil { // before the Store is written: the address may be wrong
@@ -114,8 +119,8 @@ func (ms *Membership) bootstrap(ctx context.Context, self Node, prepare func(con
 		return err
 	}
 
-	if prepare != nil {
-		if err := prepare(ctx); err != nil {
+	if o.Prepare != nil {
+		if err := o.Prepare(ctx); err != nil {
 			return err
 		}
 	}

@@ -56,6 +56,7 @@ type InitOptions struct {
 	DataPath     netip.Addr
 	DataPathPort uint16
 	MTU          int
+	Encrypt      bool // for Init only
 
 	// Bind and DataPathBind are the local addresses to use, if they differ. See Node for these and DialOut.
 	Bind         netip.AddrPort

@@ -46,7 +46,7 @@ func (or *ownRole) confirm(ctx context.Context) error {
 }
 
 // follow takes up a role that changed while this host was away. A demoted host gets nothing more from raft, so without a
-// leader it asks the managers. That is also how a dial-out host learns of a new leader, which cannot call it.
+// leader it asks the managers.
 func (or *ownRole) follow(ctx context.Context) {
 	said := ""
 	everySecond(ctx, func() (done bool) {

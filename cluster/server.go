@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/feed"
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
@@ -32,20 +33,21 @@ const (
 
 // server opens the control port, and routes what arrives there.
 type server struct {
-	cfg       *Config
-	log       *slog.Logger
-	ops       *operations
-	local     *local.Host
-	peers     *peers.Peers
-	replica   *replica.Replica
-	presence  *presence.Replicator
-	sealer    *sealing.Sealer
-	authority *trust.Manager
-	trust     *Trust
-	roster    *roster
-	roles     *Roles
-	admission *admission
-	reach     *reach.Checker
+	cfg        *Config
+	log        *slog.Logger
+	ops        *operations
+	local      *local.Host
+	peers      *peers.Peers
+	replica    *replica.Replica
+	presence   *presence.Replicator
+	sealer     *sealing.Sealer
+	authority  *trust.Manager
+	trust      *Trust
+	roster     *roster
+	roles      *Roles
+	admission  *admission
+	encryption *encryption.Keeper
+	reach      *reach.Checker
 }
 
 // listen starts the session of the cluster that cluster.json names.
@@ -98,6 +100,9 @@ func (srv *server) startSession(cred *identity.Credentials) error {
 	}
 
 	srv.setSession(s)
+	if srv.local.Self().DialOut {
+		srv.ops.spawn(func(ctx context.Context) { srv.roster.seekLeader(ctx, s) })
+	}
 	return nil
 }
 
@@ -123,6 +128,7 @@ func (srv *server) handleCalls(s *rpc.Server) {
 	srv.sealer.Register(s)
 	srv.authority.Register(s)
 	srv.reach.Register(s)
+	srv.encryption.Register(s)
 	srv.feeds().Register(s)
 	rpc.Handle(s, callMet, srv.roster.serveMet)
 	rpc.Handle(s, callRole, srv.roles.serveRole)

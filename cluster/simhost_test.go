@@ -167,15 +167,10 @@ func simPrivate() netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr
 // initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
 func (h *simHost) initOptions(c *Cluster) InitOptions {
 	c.local.SetSelf(func(n *Node) { n.Tunnel.Encrypted = h.sim.size.dialOut })
-
-	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut()}
-}
-
-func (h *simHost) advertised() netip.AddrPort {
 	if h.dialsOut() {
-		return simPrivate()
+		return InitOptions{Advertise: simPrivate(), MTU: 1500, DialOut: true}
 	}
-	return h.addr
+	return InitOptions{Advertise: h.addr, MTU: 1500}
 }
 
 // use is what users and operators of the host do.

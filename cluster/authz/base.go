@@ -25,6 +25,8 @@ func Base() Policy {
 			keyspace.Takeover: {Manager: Always, Worker: workerSettles, Read: Public},
 			keyspace.Epochs:   public,
 
+			keyspace.Encryption: public,
+
 			keyspace.TokenPrefix:       hidden,
 			keyspace.WorkerTokenPrefix: hidden,
 			keyspace.CA:                hidden,
@@ -61,6 +63,9 @@ func Base() Policy {
 
 			"records":   Members,
 			"snapshots": Members,
+
+			"tunnel-key":    Members,
+			"tunnel-report": Members,
 
 			"feed-status":  Members,
 			"feed-barrier": Members,

@@ -13,6 +13,8 @@ const (
 	Takeover = "takeover" // a takeover.Record, if there ever was a takeover
 	Epochs   = "epochs"   // the past epochs
 
+	Encryption = "encryption" // an encryption.Settings
+
 	TokenPrefix = "token/" // + ID: a manager's join token
 	// WorkerTokenPrefix is apart from TokenPrefix, because earlier releases give every right to a token there.
 	WorkerTokenPrefix = "worker-token/"

@@ -7,11 +7,17 @@ import (
 
 // Tunnel is a host's end of the WireGuard tunnels. It is zero until the cluster begins to encrypt.
 type Tunnel struct {
-	Key        []byte `json:"key,omitempty"`        // public, X25519
-	Generation uint64 `json:"generation,omitempty"` // of Key
+	TunnelKey
 
 	Userspace bool `json:"userspace,omitempty"` // its kernel lacks WireGuard
 	Encrypted bool `json:"encrypted,omitempty"` // it sends and accepts nothing in clear, until it leaves the cluster
+}
+
+// TunnelKey is the public half of a host's key; see package encryption.
+type TunnelKey struct {
+	Key        []byte `json:"key,omitempty"`
+	Proof      []byte `json:"proof,omitempty"` // that the host holds the private half
+	Generation uint64 `json:"generation,omitempty"`
 }
 
 // protocolTunnel is the value of Node.Protocol that stands for encryption, and for hosts behind NAT.

@@ -67,6 +67,10 @@ func (d Dir) Load() (State, error) {
 
 // Save replaces cluster.json atomically and durably.
 func (d Dir) Save(st State) error {
+	if st.Self.Tunnel.Encrypted {
+		st.Version = versionEncrypted
+	}
+
 	b, err := json.MarshalIndent(st, "", "\t")
 	if err != nil {
 		return fmt.Errorf("encode cluster state: %w", err)

@@ -15,8 +15,12 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Version is the format version of cluster.json.
-const Version = 1
+// Version is the format version of cluster.json. A host that encrypts writes versionEncrypted, so that an older release,
+// which would send in clear, refuses to start.
+const (
+	Version          = 1
+	versionEncrypted = 2
+)
 
 // State is the content of cluster.json: what a host must know before it can contact other members.
 type State struct {
@@ -45,6 +49,9 @@ type State struct {
 	// NodesRev is the revision at which Nodes was read. An older table is ignored, or replaying the log would give a demoted
 	// node its rights back for a moment.
 	NodesRev store.Revision `json:"nodesRev,omitempty"`
+
+	TunnelKey []byte `json:"tunnelKey,omitempty"` // the private half of Self.Tunnel's
+	PathMTU   int    `json:"pathMTU,omitempty"`   // a copy of encryption.Settings.MTU
 }
 
 func freshState() State {
@@ -56,9 +63,12 @@ func decodeState(b []byte) (State, error) {
 	if err := json.Unmarshal(b, &st); err != nil {
 		return State{}, fmt.Errorf("decode cluster state: %w: %w", err, errdefs.ErrDataLoss)
 	}
+	if st.Version == versionEncrypted {
+		st.Version = Version // Save goes by the content
+	}
 	if st.Version != Version {
-		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows %d: %w",
-			st.Version, Version, errdefs.ErrFailedPrecondition)
+		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows up to %d: %w",
+			st.Version, versionEncrypted, errdefs.ErrFailedPrecondition)
 	}
 	return st, nil
 }

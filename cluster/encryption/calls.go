@@ -1,0 +1,115 @@
+package encryption
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+)
+
+const (
+	callKey    = "tunnel-key"
+	callReport = "tunnel-report"
+)
+
+// callTimeout bounds a call to a member.
+const callTimeout = 2 * time.Second
+
+// Report is the state of one host's tunnel.
+type Report struct {
+	Userspace bool      `json:"userspace,omitempty"`
+	Fault     string    `json:"fault,omitempty"`   // why it is not up
+	Reached   []node.ID `json:"reached,omitempty"` // the members that answer through it
+}
+
+// Register adds the Keeper's calls to a server.
+func (k *Keeper) Register(s *rpc.Server) {
+	rpc.Handle(s, callKey, k.serveKey)
+	rpc.Handle(s, callReport, k.serveReport)
+}
+
+// serveKey takes the caller's own new key, and returns once the tunnel has it.
+func (k *Keeper) serveKey(ctx context.Context, key node.TunnelKey) (struct{}, error) {
+	id := node.ID(rpc.Peer(ctx))
+	if _, ok := publicKey(id, key); !ok {
+		return struct{}{}, fmt.Errorf("that is no tunnel key of node %s: %w", id, errdefs.ErrInvalidArgument)
+	}
+
+	k.mu.Lock()
+	k.told[id] = key
+	k.mu.Unlock()
+
+	if t := k.device(); t != nil {
+		t.ApplyKeys(context.WithoutCancel(ctx))
+	}
+
+	select {
+	case k.wake <- struct{}{}: // it may be this host's turn now
+	default:
+	}
+
+	return struct{}{}, nil
+}
+
+func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {
+	t := k.device()
+	if t == nil {
+		return Report{}, rpc.ErrStarting
+	}
+
+	return t.Report(), nil
+}
+
+// tell gives this host's key to the live hosts. One that misses it finds it in the record.
+func (k *Keeper) tell(ctx context.Context, key node.TunnelKey) {
+	callAll[node.TunnelKey, struct{}](ctx, k, callKey, key)
+}
+
+// ask returns the reports of the hosts that answer, including this one.
+func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
+	reports := callAll[struct{}, Report](ctx, k, callReport, struct{}{})
+	if t := k.device(); t != nil {
+		reports[k.cfg.Host.State().Self.ID] = t.Report()
+	}
+
+	return reports
+}
+
+// callAll calls the other live hosts at once, and returns the answers that arrive in time.
+func callAll[Req, Resp any](ctx context.Context, k *Keeper, name string, req Req) map[node.ID]Resp {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+
+	var (
+		mu      sync.Mutex
+		wg      sync.WaitGroup
+		answers = map[node.ID]Resp{}
+	)
+
+	client, self := k.cfg.Host.Client(), k.cfg.Host.State().Self.ID
+	for _, n := range hosts(k.cfg.Host.Known()) {
+		if client == nil || n.ID == self || !k.cfg.Host.Alive(n.ID) {
+			continue
+		}
+
+		wg.Go(func() {
+			answer, err := rpc.Call[Req, Resp](ctx, client, string(n.ID), name, req, true)
+			if err != nil {
+				k.cfg.Log.Debug("a member does not answer", "call", name, "node", n.ID, "err", err)
+				return
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+			answers[n.ID] = answer
+		})
+	}
+	wg.Wait()
+
+	return answers
+}

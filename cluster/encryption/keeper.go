@@ -1,0 +1,211 @@
+package encryption
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/statedir"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Host is this host's state, and its view of the others.
+type Host interface {
+	State() statedir.State
+	ChangeState(change func(*statedir.State)) error
+	Known() map[node.ID]node.Node
+	Alive(id node.ID) bool
+	Client() *rpc.Client // nil while this host is not listening
+}
+
+// Tunnel is the daemon's WireGuard device. A witness has none.
+type Tunnel interface {
+	// ApplyKeys puts Keeper.Keys into effect at once.
+	ApplyKeys(ctx context.Context)
+	// Apply also moves the containers' packets to where Keeper.Keys says.
+	Apply(ctx context.Context) error
+	Report() Report
+}
+
+// Config is what a Keeper is built from.
+type Config struct {
+	Host  Host
+	Store store.Store
+	Log   *slog.Logger
+
+	Leads func() bool
+	// Away reports whether a member's daemon is down while its containers may still run.
+	Away func(id node.ID) bool
+}
+
+// Keeper makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.
+type Keeper struct {
+	cfg  Config
+	wake chan struct{}
+
+	// turn is held for one round of following. It is a channel because testing/synctest does not advance time while a
+	// goroutine waits for a mutex.
+	turn  chan struct{}
+	queue queue // guarded by turn
+
+	mu     sync.Mutex
+	tunnel Tunnel                     // nil until Start
+	told   map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
+}
+
+// New returns a Keeper, which does nothing until Run.
+func New(cfg Config) *Keeper {
+	return &Keeper{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}}
+}
+
+// Start connects the daemon's tunnel, which may be nil.
+func (k *Keeper) Start(t Tunnel) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	k.tunnel = t
+}
+
+func (k *Keeper) device() Tunnel {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	return k.tunnel
+}
+
+// Keys is what this host's tunnel is made from.
+type Keys struct {
+	Encrypted bool // no packet may take the plain path, even while there is no tunnel
+	Ready     bool // this host has a key, so the tunnel must be up
+	Private   Key
+	Public    map[node.ID]Key // of the other members that have one
+	MTU       int             // see Settings
+}
+
+// Keys needs neither the store nor other members, so that a host encrypts from the moment it boots.
+func (k *Keeper) Keys() Keys {
+	st := k.cfg.Host.State()
+	if !st.Clustered {
+		return Keys{}
+	}
+
+	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted, Ready: hasKey(st), MTU: st.PathMTU}
+	if !keys.Ready {
+		return keys
+	}
+
+	keys.Private, keys.Public = privateKey(st.TunnelKey), map[node.ID]Key{}
+	for id, n := range k.nodes() {
+		if key, ok := publicKey(id, n.Tunnel.TunnelKey); ok && id != st.Self.ID {
+			keys.Public[id] = key
+		}
+	}
+
+	return keys
+}
+
+// nodes returns the members, each with the newest key that this host has heard of.
+func (k *Keeper) nodes() map[node.ID]node.Node {
+	nodes, self := k.cfg.Host.Known(), k.cfg.Host.State().Self
+	nodes[self.ID] = self
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	for id, told := range k.told {
+		n, member := nodes[id]
+		if !member || n.Tunnel.Key != nil && n.Tunnel.Generation >= told.Generation {
+			delete(k.told, id)
+			continue
+		}
+
+		n.Tunnel.TunnelKey = told
+		nodes[id] = n
+	}
+
+	return nodes
+}
+
+// Update changes the settings. The hosts follow in the background; see Progress.
+func (k *Keeper) Update(ctx context.Context, c Change) error {
+	for {
+		set, unchanged, _, err := read(ctx, k.cfg.Store, true)
+		if err != nil {
+			return err
+		}
+
+		if set, err = set.with(c, k.nodes()); err != nil {
+			return err
+		}
+
+		if err := write(ctx, k.cfg.Store, set, unchanged); !errdefs.IsConflict(err) {
+			return err
+		}
+	}
+}
+
+// Phase returns the cluster's phase by this host's knowledge. It is On only when every host has confirmed it.
+func (k *Keeper) Phase(ctx context.Context) Phase {
+	set, _, _, _ := read(ctx, k.cfg.Store, false) // without the store, the records tell
+	nodes := k.nodes()
+
+	encrypted := 0
+	all := hosts(nodes)
+	for _, n := range all {
+		if n.Tunnel.Encrypted {
+			encrypted++
+		}
+	}
+
+	switch {
+	case encrypted > 0 && encrypted == len(all):
+		return On
+	case set.given(nodes).Phase != Off || k.cfg.Host.State().Self.Tunnel.Encrypted:
+		return Preparing
+	}
+
+	return Off
+}
+
+// Run follows the settings until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	changes, err := k.cfg.Store.Watch(ctx, keyspace.Encryption)
+	if err != nil {
+		k.cfg.Log.Warn("cannot watch the encryption settings; will read them every second", "err", err)
+	}
+
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+
+	for said := ""; ; {
+		select {
+		case <-tick.C:
+		case <-k.wake:
+		case _, open := <-changes:
+			if !open {
+				changes = nil
+			}
+		case <-ctx.Done():
+			return
+		}
+
+		err := k.Follow(ctx)
+		if err == nil && k.cfg.Leads() {
+			err = k.advance(ctx)
+		}
+
+		switch {
+		case err == nil:
+			said = ""
+		case ctx.Err() == nil && err.Error() != said && !errdefs.IsUnavailable(err) && !errdefs.IsConflict(err):
+			said = err.Error()
+			k.cfg.Log.Warn("cannot follow the encryption settings yet, will retry", "err", err)
+		}
+	}
+}

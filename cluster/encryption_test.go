@@ -1,0 +1,324 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdh"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/encryption"
+	"github.com/minictl/minictl/cluster/keyspace"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// tunnels are the fake WireGuard devices of the current bubble; nil unless the test has called withTunnels.
+var tunnels *fakeTunnels
+
+type fakeTunnels struct {
+	mu      sync.Mutex
+	keys    map[NodeID]encryption.Keys // as last applied; they outlive a daemon
+	blocked map[NodeID]bool
+}
+
+func withTunnels(t *testing.T) {
+	t.Helper()
+	tunnels = &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}}
+	t.Cleanup(func() { tunnels = nil })
+}
+
+func (f *fakeTunnels) block(h *host, on bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.blocked[h.id()] = on
+}
+
+func (f *fakeTunnels) of(h *host) encryption.Keys {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	return f.keys[h.id()]
+}
+
+// reached returns the hosts with which a handshake would succeed.
+func (f *fakeTunnels) reached(from NodeID) (ids []NodeID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	knows := func(a, b NodeID) bool {
+		private, public := f.keys[b].Private, f.keys[a].Public[b]
+		key, _ := ecdh.X25519().NewPrivateKey(private[:])
+
+		return !f.blocked[b] && bytes.Equal(key.PublicKey().Bytes(), public[:])
+	}
+	for to := range f.keys {
+		if knows(from, to) && knows(to, from) {
+			ids = append(ids, to)
+		}
+	}
+
+	return ids
+}
+
+// fakeTunnel implements encryption.Tunnel.
+type fakeTunnel struct {
+	all *fakeTunnels
+	c   *Cluster
+}
+
+func (h *host) newTunnel() encryption.Tunnel {
+	if tunnels == nil {
+		return nil
+	}
+
+	return fakeTunnel{tunnels, h.Cluster}
+}
+
+func (f fakeTunnel) ApplyKeys(context.Context) {
+	f.all.mu.Lock()
+	defer f.all.mu.Unlock()
+	f.all.keys[f.c.View.Self().ID] = f.c.Encryption.Keys()
+}
+
+func (f fakeTunnel) Apply(ctx context.Context) error { f.ApplyKeys(ctx); return nil }
+
+func (f fakeTunnel) Report() encryption.Report {
+	return encryption.Report{Reached: f.all.reached(f.c.View.Self().ID)}
+}
+
+func encrypt(t *testing.T, h *host, on bool) error {
+	t.Helper()
+
+	return h.Encryption.Update(t.Context(), encryption.Change{Encrypt: &on})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func waiting(t *testing.T, h *host) string {
+	t.Helper()
+	waits, err := h.Encryption.Progress(t.Context())
+	if err != nil {
+		return err.Error()
+	}
+
+	return strings.Join(waits, "\n")
+}
+
+// allEncrypt waits until the hosts say that they are done, encrypt and reach each other.
+func allEncrypt(t *testing.T, hosts ...*host) {
+	t.Helper()
+	within(t, time.Minute, "all hosts encrypt and reach each other", func() bool {
+		return waiting(t, hosts[0]) == "" && !slices.ContainsFunc(hosts, func(h *host) bool {
+			reached := tunnels.reached(h.id())
+			missing := slices.ContainsFunc(hosts, func(o *host) bool { return o != h && !slices.Contains(reached, o.id()) })
+
+			return missing || !tunnels.of(h).Encrypted || h.Encryption.Phase(t.Context()) != encryption.On
+		})
+	})
+}
+
+func TestEncryptionWaitsForEveryHost(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		all := managers(t, 3)
+		a, c := all[0], all[2]
+		w := newWorker(t, "w", a)
+
+		tunnels.block(w, true)
+		must(t, encrypt(t, c, true))
+		pass(time.Minute)
+		if got := waiting(t, c); !strings.Contains(got, "w does not answer a, b, c through the tunnel: is UDP port 7947 open") {
+			t.Errorf("with a blocked port: %s", got)
+		}
+
+		must(t, encrypt(t, a, false))
+		eventually(t, "calling it off removes the keys", func() bool { return !tunnels.of(w).Ready && !tunnels.of(a).Ready })
+
+		tunnels.block(w, false)
+		w.close(t)
+		must(t, encrypt(t, a, true))
+		pass(time.Minute)
+		if got := waiting(t, c); !strings.Contains(got, "w does not answer: start it") || tunnels.of(a).Encrypted {
+			t.Errorf("with a host down: %s", got)
+		}
+
+		w.open(t)
+		allEncrypt(t, append(all, w)...)
+
+		if err := encrypt(t, a, false); !errdefs.IsFailedPrecondition(err) {
+			t.Errorf("turning it off: %v", err)
+		}
+	})
+}
+
+func TestEncryptionOutlivesTheLeader(t *testing.T) {
+	for _, after := range []time.Duration{0, 500 * time.Millisecond, time.Second, 1001 * time.Millisecond, 2 * time.Second} {
+		t.Run(after.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				withTunnels(t)
+				all := managers(t, 3)
+				leader := all[slices.IndexFunc(all, func(h *host) bool { return h.Replica.Leads() })]
+
+				must(t, encrypt(t, leader, true))
+				pass(after)
+				unplug(leader, true, all...)
+				pass(30 * time.Second)
+				unplug(leader, false, all...)
+
+				allEncrypt(t, all...)
+			})
+		})
+	}
+}
+
+func TestOldReleaseBlocksEncryption(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		all := managers(t, 2)
+		a, b := all[0], all[1]
+		asReleased(t, a, func(n *Node) { n.Protocol = 1 }, b)
+		pass(time.Second)
+
+		if err := encrypt(t, a, true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "the minictl on b ") {
+			t.Errorf("beside an old member: %v", err)
+		}
+
+		asReleased(t, a, func(*Node) {}, b)
+		pass(time.Second)
+		must(t, encrypt(t, a, true))
+
+		old := newHost(t, "old")
+		old.local.SetSelf(func(n *Node) { n.Protocol = 1 })
+		if err := old.Membership.Join(t.Context(), old.options(a.token(t), a)); err == nil || !strings.Contains(err.Error(), "upgrade it") {
+			t.Errorf("an old host joins: %v", err)
+		}
+	})
+}
+
+// encryptedCluster returns n managers, of which the first was encrypted from its start.
+func encryptedCluster(t *testing.T, n int) []*host {
+	t.Helper()
+	withTunnels(t)
+
+	all := []*host{newHost(t, "a")}
+	must(t, all[0].Membership.Init(t.Context(), InitOptions{Advertise: all[0].addr, Encrypt: true}))
+	for i := 1; i < n; i++ {
+		h := newHost(t, string(rune('a'+i)))
+		if h.join(t, all[0]); !h.Encryption.Keys().Encrypted {
+			t.Error("a host that has just joined would send in clear")
+		}
+		all = append(all, h)
+	}
+
+	allEncrypt(t, all...)
+
+	return all
+}
+
+func TestEncryptionIsForGood(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := encryptedCluster(t, 2)
+		a, b := all[0], all[1]
+		before := b.Encryption.Keys()
+
+		// As in a store from before the switch.
+		must(t, store.PutJSON(t.Context(), a.Replica.Store(), nil, map[string]any{keyspace.Encryption: encryption.Settings{}}))
+		asReleased(t, a, func(n *Node) { n.Tunnel = node.Tunnel{} }, a, b)
+		pass(5 * time.Second)
+		allEncrypt(t, all...)
+
+		a.close(t)
+		b.close(t)
+		b.openOnly(t)
+		if now := b.Encryption.Keys(); !now.Encrypted || now.Private != before.Private || len(now.Public) != 1 {
+			t.Errorf("alone after a boot: encrypted %v, %d peers", now.Encrypted, len(now.Public))
+		}
+
+		var file struct{ Version int }
+		text, err := os.ReadFile(b.local.Dir().StateFile())
+		if must(t, err); json.Unmarshal(text, &file) != nil || file.Version == 1 {
+			t.Error("an older release would open cluster.json")
+		}
+
+		must(t, b.Membership.Leave(t.Context(), true))
+		if now := b.Encryption.Keys(); now.Encrypted || now.Ready {
+			t.Error("a host that has left keeps its key")
+		}
+	})
+}
+
+func TestKeysRotateOneAtATime(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := encryptedCluster(t, 3)
+		all = append(all, newWorker(t, "w", all[0]))
+		allEncrypt(t, all...)
+
+		before := map[*host]encryption.Key{}
+		for _, h := range all {
+			before[h] = tunnels.of(h).Private
+		}
+
+		began := time.Now()
+		must(t, all[1].Encryption.Update(t.Context(), encryption.Change{RotateKeys: true}))
+		for waiting(t, all[0]) != "" && time.Since(began) < 30*time.Second {
+			// The network here takes no time, so there is no moment between a host's switch and the others' hearing of it.
+			for _, h := range all {
+				if reached := tunnels.reached(h.id()); len(reached) != len(all)-1 {
+					t.Fatalf("%s reaches %d hosts", h.cfg.Name, len(reached))
+				}
+			}
+			pass(7 * time.Millisecond)
+			synctest.Wait()
+		}
+
+		for _, h := range all {
+			if tunnels.of(h).Private == before[h] {
+				t.Errorf("%s has its old key", h.cfg.Name)
+			}
+		}
+	})
+}
+
+func TestWorkerTakesNoKey(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := encryptedCluster(t, 2)
+		a, b := all[0], all[1]
+		w := newWorker(t, "w", a)
+		allEncrypt(t, a, b, w)
+
+		stolen := b.View.Self().Tunnel.TunnelKey
+		stolen.Generation++
+		if _, err := call(t, w, a, "tunnel-key", stolen); !errdefs.IsInvalidArgument(err) {
+			t.Errorf("a worker tells another host's key: %v", err)
+		}
+
+		record := b.View.Self()
+		record.Tunnel = w.View.Self().Tunnel
+		for key, value := range map[string]any{node.Key(b.id()): record, keyspace.Encryption: encryption.Settings{}} {
+			if err := store.PutJSON(t.Context(), w.Replica.Store(), nil, map[string]any{key: value}); !errdefs.IsPermissionDenied(err) {
+				t.Errorf("a worker writes %s: %v", key, err)
+			}
+		}
+
+		w.local.SetSelf(func(n *Node) { n.Tunnel.TunnelKey = stolen })
+		eventually(t, "a copied key in a worker's record counts for nothing", func() bool {
+			return fmt.Sprint(slices.Collect(maps.Keys(a.Encryption.Keys().Public))) == fmt.Sprint([]NodeID{b.id()})
+		})
+	})
+}
