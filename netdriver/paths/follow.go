@@ -1,0 +1,151 @@
+package paths
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// Run pings the peers until ctx ends. It calls changed after an Address has changed.
+func (p *Paths) Run(ctx context.Context, changed func()) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-tick.C:
+			p.round(ctx)
+		case <-p.answered:
+		case <-ctx.Done():
+			return
+		}
+
+		if lanes, other := p.chooseLanes(); other {
+			changed()
+			p.save(lanes)
+		}
+	}
+}
+
+func (p *Paths) round(ctx context.Context) {
+	p.op.Lock()
+	defer p.op.Unlock()
+
+	if p.pinger == nil {
+		return
+	}
+
+	for id, endpoint := range p.nextEndpoints() {
+		if err := p.cfg.Device.Aim(ctx, id, endpoint); err != nil {
+			p.cfg.Log.Debug("cannot try another endpoint", "node", id, "err", err)
+		}
+	}
+
+	p.ping()
+}
+
+// ping sends one round: to each peer directly, and through the relays while it may need one. Callers hold op.
+func (p *Paths) ping() {
+	p.mu.Lock()
+	p.seq++
+	seq, now, pinged := p.seq, time.Now(), map[netip.Addr]*history{}
+	for _, peer := range p.spec.Peers {
+		_, lost := p.history(direct.address(peer.Number)).recent(now)
+		sure := p.lanes[peer.ID] == direct && lost == 0 && p.history(direct.address(peer.Number)).works(now)
+
+		for _, l := range p.spec.lanesTo(peer.ID) {
+			if a := l.address(peer.Number); l == direct || !sure {
+				pinged[a] = p.history(a)
+				pinged[a].send(seq, now)
+			}
+		}
+	}
+	p.histories = pinged
+	p.mu.Unlock()
+
+	for a := range pinged {
+		p.pinger.send(a, seq)
+	}
+}
+
+func (p *Paths) noteAnswer(from netip.Addr, seq uint16) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	h, now := p.history(from), time.Now()
+	worked := h.works(now)
+	if h.answer(seq, now); worked {
+		return
+	}
+
+	select {
+	case p.answered <- struct{}{}:
+	default:
+	}
+}
+
+// tryFor is how many rounds a silent peer is tried at one endpoint: enough for WireGuard to repeat its handshake.
+const tryFor = 6
+
+// nextEndpoints returns where to try the peers that have been silent for long enough. Their last packet may have come from an
+// address that is no longer theirs.
+func (p *Paths) nextEndpoints() map[string]netip.AddrPort {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	next, silent, now := map[string]netip.AddrPort{}, map[string]int{}, time.Now()
+	for _, peer := range p.spec.Peers {
+		if len(peer.Endpoints) == 0 || p.history(direct.address(peer.Number)).works(now) {
+			continue
+		}
+
+		n := p.silent[peer.ID] + 1
+		if silent[peer.ID] = n; n%tryFor == 0 {
+			next[peer.ID] = peer.Endpoints[n/tryFor%len(peer.Endpoints)]
+		}
+	}
+	p.silent = silent
+
+	return next
+}
+
+// chooseLanes returns the lanes that are not direct, and whether they are others than before.
+func (p *Paths) chooseLanes() (lanes map[string]lane, other bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	lanes, now := map[string]lane{}, time.Now()
+	for _, peer := range p.spec.Peers {
+		of := func(l lane) *history { return p.history(l.address(peer.Number)) }
+
+		l := choose(p.lanes[peer.ID], p.spec.lanesTo(peer.ID), of, now)
+		if l != direct {
+			lanes[peer.ID] = l
+		}
+		if l != p.lanes[peer.ID] {
+			p.cfg.Log.Info("the path to a host has changed", "node", peer.ID, "relay", p.spec.relayOf(l))
+		}
+	}
+
+	other = !maps.Equal(lanes, p.lanes)
+	p.lanes = maps.Clone(lanes)
+
+	return lanes, other
+}
+
+// save only logs a failure: the next daemon then sends directly until its first pings are answered.
+func (p *Paths) save(lanes map[string]lane) {
+	b, _ := json.Marshal(lanes)
+
+	err := os.MkdirAll(filepath.Dir(p.cfg.File), 0o700)
+	if err == nil {
+		err = os.WriteFile(p.cfg.File, b, 0o600)
+	}
+	if err != nil {
+		p.cfg.Log.Warn("cannot save the paths to other hosts", "err", err)
+	}
+}
