@@ -180,6 +180,8 @@ type Peer struct {
 	Address netip.Addr
 	MAC     net.HardwareAddr
 	VTEP    netip.Addr // the other host's data-path address
+
+	EncryptedVTEP netip.Addr // replaces VTEP in a DataPath's Namespace
 }
 
 // PeerSetter is implemented by drivers whose networks span hosts.
@@ -209,4 +211,8 @@ type DataPath struct {
 	Addr netip.Addr
 	Port uint16 // UDP
 	MTU  int    // bytes, of the interface that holds Addr
+
+	// Namespace, if set, is the path of the network namespace that the packets leave from, in place of the host's. It has no
+	// way out but an encrypted one. Addr is unspecified then, because its routes choose the source.
+	Namespace string
 }

@@ -3,6 +3,7 @@ package firewall
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+
+	"github.com/minictl/minictl/netdriver/nft"
 )
 
 // Tunnel is the VXLAN packets that one host sends into one network.
@@ -20,10 +23,70 @@ type Tunnel struct {
 
 // SetBarred drops the packets of some tunnels, although they come from members. It has an effect only together with SetMembers.
 func (f *Firewall) SetBarred(ctx context.Context, tunnels []Tunnel) error {
-	return f.change(ctx, "bar tunnels", func(sp *spec) error {
+	err := f.change(ctx, "bar tunnels", func(sp *spec) error {
 		sp.barred = slices.Clone(tunnels)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	return f.barInside()
+}
+
+// GuardTunnel has SetBarred apply in another network namespace too, where the overlays' packets arrive decrypted on a UDP
+// port. An empty path ends that.
+func (f *Firewall) GuardTunnel(_ context.Context, namespace string, udpPort uint16) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.inside = inside{namespace: namespace, port: udpPort}
+	if f.held && len(f.spec.barred) == 0 {
+		return nil // an earlier daemon's rules stay until Sync
+	}
+
+	return f.barInside()
+}
+
+// inside is the namespace that GuardTunnel has named.
+type inside struct {
+	namespace string
+	port      uint16
+}
+
+// barInside replaces the table in that namespace. There is none while nothing is barred. Callers hold mu.
+func (f *Firewall) barInside() error {
+	if f.inside.namespace == "" {
+		return nil
+	}
+
+	c, err := nft.DialAt(f.inside.namespace)
+	if err != nil {
+		return fmt.Errorf("bar tunnels: %w", err)
+	}
+	defer c.CloseInBackground()
+
+	t := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
+	c.AddTable(t)
+	c.DelTable(t)
+
+	var l layout
+	if rules := l.barredRules(t, families[0], f.inside.port, f.spec.barred); len(rules) > 0 {
+		l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
+		c.AddTable(t)
+		err = errors.Join(queueCounters(c.Conn, t, true), l.queue(c.Conn, t))
+	}
+	if err == nil {
+		err = c.Flush()
+	}
+	if err != nil {
+		return fmt.Errorf("bar tunnels in %s: %w", f.inside.namespace, err)
+	}
+
+	return nil
 }
 
 // The VNI is 3 bytes of the VXLAN header, which follows UDP's 8 (RFC 7348 section 5).

@@ -29,6 +29,7 @@ type Firewall struct {
 	mu      sync.Mutex
 	kernel  kernel
 	spec    spec
+	inside  inside
 	held    bool   // between Hold and Sync
 	written bool   // this process has written or adopted the table
 	ignored string // a difference that remains after rewriting; see Repair
@@ -62,6 +63,10 @@ func (f *Firewall) Hold() {
 func (f *Firewall) Sync(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
+	if err := f.barInside(); err != nil {
+		f.log.WarnContext(ctx, "the rules inside the tunnel stay as they were", "err", err)
+	}
 
 	if f.adopt() {
 		f.held, f.written = false, true

@@ -1,6 +1,7 @@
 package nl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -35,7 +36,7 @@ type Link struct {
 type VXLAN struct {
 	VNI   uint32
 	Port  uint16     // UDP, of both ends
-	Local netip.Addr // outer source address
+	Local netip.Addr // outer source address; 0.0.0.0: the routes choose
 	// Static reports, in a listed Link, that the proxy, miss and learning flags are as AddVXLAN sets them.
 	Static bool
 }
@@ -117,7 +118,7 @@ func read(l netlink.Link) Link {
 	if v, ok := l.(*netlink.Vxlan); ok {
 		local, _ := netip.AddrFromSlice(v.SrcAddr)
 		r.VXLAN = VXLAN{
-			VNI: uint32(v.VxlanId), Port: uint16(v.Port), Local: local.Unmap(),
+			VNI: uint32(v.VxlanId), Port: uint16(v.Port), Local: cmp.Or(local.Unmap(), netip.IPv4Unspecified()),
 			Static: v.Proxy && v.L2miss && v.L3miss && !v.Learning,
 		}
 	}

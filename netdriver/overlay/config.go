@@ -21,8 +21,16 @@ const optionMTU = "com.docker.network.driver.mtu"
 // OptionVNI selects the VXLAN identifier. Docker takes one per subnet, but here all subnets of a network share one.
 const OptionVNI = "com.docker.network.driver.overlay.vxlanid_list"
 
-// optionEncrypted is rejected instead of ignored, so that a network never falsely appears encrypted.
+// optionEncrypted demands what an encrypted cluster gives to all its networks.
 const optionEncrypted = "encrypted"
+
+// Encrypted reports whether a network's packets must never travel in clear. As in docker, the option needs no value.
+func Encrypted(options map[string]string) bool {
+	text, ok := options[optionEncrypted]
+	on, err := strconv.ParseBool(text)
+
+	return ok && (on || err != nil)
+}
 
 // The outer headers of RFC 7348: Ethernet 14, IP 20 or 40, UDP 8, VXLAN 8.
 const (
@@ -55,12 +63,6 @@ func parse(n netdriver.Network) (o options, err error) {
 			return o, fmt.Errorf("option %s: %q is not an MTU in %d … %d: %w", optionMTU, text, minMTU, maxMTU, errdefs.ErrInvalidArgument)
 		}
 		o.mtu = mtu
-	}
-
-	if text, ok := n.Options[optionEncrypted]; ok && text != "false" {
-		return o, fmt.Errorf("option %s: minictl does not encrypt what goes between hosts; leave it out, "+
-			"and let the hosts reach each other by a VPN if their network is not to be trusted: %w",
-			optionEncrypted, errdefs.ErrNotImplemented)
 	}
 
 	switch asked, err := askedVNI(n); {
@@ -104,6 +106,7 @@ type deviceSpec struct {
 	mtu      int              // bytes
 	open     bool             // the ports are not guarded
 	tunnel   nl.VXLAN         // its Local is invalid while there is no data path
+	home     string           // the namespace of the tunnel's socket; empty: the daemon's
 	keep     bool             // the data path is not known yet, so keep an existing tunnel
 }
 
@@ -132,7 +135,8 @@ func (d *Driver) deviceSpec(nw *network) (deviceSpec, error) {
 	}
 	want.mac = ipam.MAC(first)
 
-	if path.Addr.IsValid() {
+	if path.Addr.IsValid() && (path.Namespace != "" || !Encrypted(n.Options)) {
+		want.home = path.Namespace
 		want.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}
 	}
 	return want, nil

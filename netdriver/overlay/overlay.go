@@ -79,7 +79,9 @@ func New(c Config) *Driver {
 func (d *Driver) Type() string { return netdriver.TypeOverlay }
 
 // Options returns the names of the supported options.
-func (d *Driver) Options() []string { return []string{optionMTU, OptionVNI, guard.Option} }
+func (d *Driver) Options() []string {
+	return []string{optionMTU, OptionVNI, optionEncrypted, guard.Option}
+}
 
 // Check rejects a network without a VNI or subnet, with a bad option value, or with too small an MTU for IPv6.
 func (d *Driver) Check(n netdriver.Network) error {

@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,6 +68,9 @@ func (d *Driver) open(ctx context.Context, want *deviceSpec) (*nl.Conn, error) {
 	}
 
 	if err = adopt(c, want); err == nil {
+		err = dropWrongTunnel(c, *want)
+	}
+	if err == nil {
 		err = setBridge(ctx, c, *want)
 	}
 	if err == nil {
@@ -179,56 +183,69 @@ func bypassNetfilter() error {
 	return nil
 }
 
-// setTunnel creates the tunnel device, or removes it if there is no data path. It recreates a device that differs,
-// because most VXLAN parameters are immutable.
-func setTunnel(c *nl.Conn, want deviceSpec) error {
+// dropWrongTunnel deletes a tunnel device that differs, because most VXLAN parameters are immutable. It comes before all
+// other steps, so that none that fails can leave packets going out in clear.
+func dropWrongTunnel(c *nl.Conn, want deviceSpec) error {
 	have, err := c.Link(tunnelName)
-	if err != nil && !errdefs.IsNotFound(err) {
+	if want.keep || errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 
-	if want.keep {
-		return nil
+	if same, err := tunnelMatches(c, have, want); same || err != nil {
+		return err
 	}
 
-	if have.Index != 0 {
-		same, err := tunnelMatches(c, have, want)
-		if err != nil {
-			return err
-		}
-		if same {
-			return repairTunnel(c, have, want)
-		}
-		if err := c.Delete(have.Index); err != nil {
-			return err
-		}
-	}
-
-	if !want.tunnel.Local.IsValid() {
-		return nil
-	}
-	return addTunnel(c, want)
+	return c.Delete(have.Index)
 }
 
-// tunnelMatches reports whether have is the desired tunnel. A tunnel whose socket is in another namespace is an error:
+// tunnelMatches reports whether have is the desired tunnel. A plain tunnel whose socket is in another namespace is an error:
 // it belongs to a second daemon that shares the directory, whose containers would be cut off.
 func tunnelMatches(c *nl.Conn, have nl.Link, want deviceSpec) (bool, error) {
 	if have.Kind != "vxlan" {
 		return false, nil
 	}
-	home, err := c.NSID(nl.Self)
-	if err != nil {
-		return false, err
+
+	if !have.VXLAN.Local.IsUnspecified() {
+		daemons, err := c.NSID(nl.Self)
+		if err == nil && have.PeerNS != daemons {
+			err = fmt.Errorf("namespace %s is in use by a daemon in another network namespace; "+
+				"give each daemon a directory of its own: %w",
+				want.file, errdefs.ErrConflict)
+		}
+
+		return err == nil && have.VXLAN == want.tunnel, err
 	}
-	if have.PeerNS != home {
-		return false, fmt.Errorf("namespace %s is in use by a daemon in another network namespace; "+
-			"give each daemon a directory of its own: %w",
-			want.file, errdefs.ErrConflict)
+
+	if have.VXLAN != want.tunnel {
+		return false, nil
 	}
-	return have.VXLAN == want.tunnel, nil
+
+	home, err := c.NSID(want.home)
+
+	return err == nil && have.PeerNS == home, err
 }
 
-// addTunnel creates the tunnel device. The request is made in the daemon's namespace, which keeps the UDP socket. The
+// setTunnel creates or repairs the tunnel device, if there is a data path.
+func setTunnel(c *nl.Conn, want deviceSpec) error {
+	if want.keep || !want.tunnel.Local.IsValid() {
+		return nil
+	}
+
+	have, err := c.Link(tunnelName)
+	if errdefs.IsNotFound(err) {
+		return addTunnel(c, want)
+	}
+	if err != nil {
+		return err
+	}
+
+	return repairTunnel(c, have, want)
+}
+
+// addTunnel creates the tunnel device. The request is made in the namespace that is to keep the UDP socket. The
 // device starts under a unique name, because some kernels check names in that namespace too.
 func addTunnel(c *nl.Conn, want deviceSpec) error {
 	tempName := "vx-" + strconv.FormatUint(uint64(want.tunnel.VNI), 16) + "-" + string(want.id[:min(5, len(want.id))])
@@ -238,7 +255,13 @@ func addTunnel(c *nl.Conn, want deviceSpec) error {
 		}
 	}
 
-	err := nl.With(func(host *nl.Conn) error { return host.AddVXLAN(tempName, want.tunnel, want.mtu, want.file) })
+	home, err := nl.At(cmp.Or(want.home, nl.Self))
+	if err != nil {
+		return err
+	}
+	defer home.Close()
+
+	err = home.AddVXLAN(tempName, want.tunnel, want.mtu, want.file)
 	if errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("VNI %d on UDP port %d is taken by another VXLAN device of this host, `ip -d link show type vxlan` "+
 			"in each of `ip netns list` finds it: %w", want.tunnel.VNI, want.tunnel.Port, err)

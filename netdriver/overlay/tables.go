@@ -20,7 +20,7 @@ import (
 type topology struct {
 	peers []netdriver.Peer
 	local []netip.Addr // addresses of endpoints on this host
-	self  netip.Addr   // this host's data-path address
+	self  netip.Addr   // this host's data-path address; unspecified if that is encrypted
 }
 
 // tables holds a tunnel device's FDB (MAC → host) and neighbour table (address → MAC).
@@ -42,6 +42,12 @@ type plan struct {
 // or on this host, are skipped.
 func derive(topo topology) tables {
 	peers := slices.Clone(topo.peers)
+	if topo.self.IsUnspecified() {
+		for i, p := range peers {
+			peers[i].VTEP = p.EncryptedVTEP
+		}
+	}
+
 	slices.SortFunc(peers, func(a, b netdriver.Peer) int {
 		return cmp.Or(a.Address.Compare(b.Address), bytes.Compare(a.MAC, b.MAC), a.VTEP.Compare(b.VTEP))
 	})

@@ -183,8 +183,7 @@ func TestCheck(t *testing.T) {
 	}
 
 	for want, options := range map[string]map[string]string{
-		"name one only":    {OptionVNI: "7,8"},
-		"does not encrypt": {optionEncrypted: ""},
+		"name one only": {OptionVNI: "7,8"},
 	} {
 		n := change(func(n *netdriver.Network) { n.Options = options })
 		if err := New(Config{Log: netdrivertest.Quiet()}).Check(n); !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), want) {

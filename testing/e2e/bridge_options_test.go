@@ -90,7 +90,7 @@ func TestBridgeOptions(t *testing.T) {
 		fails(t, h, 1, c.pattern, "network", "create", "-o", c.option, "refused")
 	}
 
-	fails(t, h, 1, `option encrypted: minictl does not encrypt`, "network", "create", "-d", "overlay", "-o", "encrypted", "refused")
+	fails(t, h, 1, `option encrypted: .* run: minictl cluster init --encrypt`, "network", "create", "-d", "overlay", "-o", "encrypted", "refused")
 	_, errOut, code := h.Minictl("network", "create", "-o", "com.docker.network.bridge.typo=1", "odd")
 	if code != 0 || !strings.Contains(errOut, "does not know, and keeps without effect: com.docker.network.bridge.typo") {
 		t.Errorf("an unknown option: code %d, %s", code, errOut)

@@ -73,18 +73,18 @@ func TestNetworkCommands(t *testing.T) {
 		}
 
 		for want, args := range map[string][]string{
-			"holds only addresses and driver options":      {"--config-only", "--internal"},
-			`configuration network "a1" does not exist`:    {"--config-from", "a1"},
-			"does not support --ingress":                   {"-d", "overlay", "--ingress"},
-			"requested ipvlan mode 'l4' is not valid":      {"-d", "ipvlan", "-o", "parent=eth0", "-o", "ipvlan_mode=l4"},
-			"option encrypted: minictl does not encrypt":   {"-d", "overlay", "--opt", "encrypted"},
-			"is not a VXLAN identifier":                    {"-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=0"},
-			"all subnets of a network share one":           {"-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=8,9"},
-			"network with name a1 already exists":          {},
-			"operation is not permitted on predefined":     {"bridge"},
-			`only one instance of "host" network`:          {"-d", "host"},
-			"nosuch":                                       {"-d", "nosuch"},
-			"Pool overlaps with other one on this address": {"--subnet", "172.17.3.0/24"},
+			"holds only addresses and driver options":         {"--config-only", "--internal"},
+			`configuration network "a1" does not exist`:       {"--config-from", "a1"},
+			"does not support --ingress":                      {"-d", "overlay", "--ingress"},
+			"requested ipvlan mode 'l4' is not valid":         {"-d", "ipvlan", "-o", "parent=eth0", "-o", "ipvlan_mode=l4"},
+			"option encrypted: this cluster is not encrypted": {"-d", "overlay", "--opt", "encrypted"},
+			"is not a VXLAN identifier":                       {"-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=0"},
+			"all subnets of a network share one":              {"-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=8,9"},
+			"network with name a1 already exists":             {},
+			"operation is not permitted on predefined":        {"bridge"},
+			`only one instance of "host" network`:             {"-d", "host"},
+			"nosuch":                                          {"-d", "nosuch"},
+			"Pool overlaps with other one on this address":    {"--subnet", "172.17.3.0/24"},
 		} {
 			name := "a1"
 			if len(args) == 1 && args[0] == "bridge" {

@@ -39,7 +39,7 @@ type visitors struct {
 func visit(client *lab.Host, hosts []*lab.Host, port int) *visitors {
 	v := &visitors{stop: make(chan struct{})}
 	for _, h := range hosts {
-		url := fmt.Sprintf("http://%s:%d/", h.Addr(), port)
+		url := fmt.Sprintf("http://%s:%d/", h.PublicAddr(), port)
 		v.wg.Go(func() {
 			web := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: client.Dial}}
 			for {

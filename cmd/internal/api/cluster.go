@@ -20,6 +20,22 @@ type ClusterInitRequest struct {
 	AddrPoolBits int            `json:"AddrPoolBits,omitempty"`
 
 	Settings swarm.Spec `json:"Settings,omitzero"`
+
+	Encrypt     bool `json:"Encrypt,omitempty"`
+	DataPathMTU int  `json:"DataPathMTU,omitempty"` // see ClusterUpdateRequest
+}
+
+// ClusterUpdateRequest is the body of POST /cluster/update. Fields that are left out change nothing.
+type ClusterUpdateRequest struct {
+	Encrypt    *bool `json:"Encrypt,omitempty"` // false calls off a switch that is still being prepared
+	RotateKeys bool  `json:"RotateKeys,omitempty"`
+	// DataPathMTU is the largest IP packet that passes between the hosts, in bytes. 0 means what their interfaces say.
+	DataPathMTU *int `json:"DataPathMTU,omitempty"`
+}
+
+// ClusterUpdateProgress is the body of GET /cluster/update.
+type ClusterUpdateProgress struct {
+	Waiting []string `json:"Waiting"` // what keeps the last update from being complete, a sentence each
 }
 
 // ClusterInitResponse is the response of POST /cluster/init.
@@ -51,6 +67,8 @@ type ClusterJoinResponse struct {
 	Nodes     int      `json:"Nodes"`
 	NodeRole  NodeRole `json:"NodeRole,omitempty"`
 	Notice    string   `json:"Notice,omitempty"` // a sentence about addresses behind NAT
+
+	Unreached []string `json:"Unreached,omitempty"` // live hosts that do not answer through the tunnel, each as NAME (IP:PORT)
 }
 
 // ClusterToken is what a host needs to join.

@@ -16,7 +16,7 @@ import (
 func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	cfg.View, cfg.Replica, cfg.Records, cfg.Announcer = cl.View, cl.Replica, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
-	cfg.Roles = cl.Roles
+	cfg.Roles, cfg.Encryption = cl.Roles, cl.Encryption
 	return cfg
 }
 
@@ -33,8 +33,10 @@ func (d *daemon) handlers() cluster.Handlers {
 	maps.Copy(streams, d.survey.Streams())
 
 	return cluster.Handlers{
-		Streams: streams,
-		Yield:   d.host.Leases.Yield,
+		Streams:     streams,
+		Yield:       d.host.Leases.Yield,
+		Tunnel:      d.host.DataPath,
+		HostAnswers: d.host.Tunnel.Answers,
 		OnRecords: func(ctx context.Context, networks []string) error {
 			return d.host.RecordsChanged(ctx, cluster.Caller(ctx), networks)
 		},

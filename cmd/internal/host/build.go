@@ -62,6 +62,15 @@ func (h *Host) buildRecords() (err error) {
 // buildNetworks builds the networks, and the ports and names on them.
 func (h *Host) buildNetworks() {
 	cfg := &h.cfg
+	h.Tunnel = datapath.NewTunnel(datapath.TunnelConfig{
+		Log:     h.log("tunnel"),
+		Cluster: cfg.View,
+		Keys:    cfg.Encryption,
+		Device:  cfg.WireGuard,
+		Guard:   cfg.Firewall,
+		File:    filepath.Join(cfg.ExecRoot, "paths.json"),
+	})
+
 	h.Networks = networks.New(networks.Config{
 		Log:        h.log("networks"),
 		NodeName:   cfg.NodeName,
@@ -78,6 +87,7 @@ func (h *Host) buildNetworks() {
 		Records:    cfg.Records,
 		Store:      cfg.Replica.Store(),
 		Recovery:   cfg.Partitions,
+		Tunnel:     h.Tunnel,
 		CutOff:     h.Vet.CutOff,
 		Drivers:    cfg.Drivers,
 		Overlay:    cfg.Overlay,
@@ -189,6 +199,7 @@ func (h *Host) buildUpkeep() {
 		Announcer:   cfg.Announcer,
 		Overlay:     cfg.Overlay,
 		Firewall:    cfg.Firewall,
+		Tunnel:      h.Tunnel,
 		Routes:      cfg.Routes,
 		WatchRoutes: cfg.WatchRoutes,
 		WatchLinks:  cfg.WatchLinks,
@@ -246,6 +257,7 @@ func (h *Host) buildCommands() {
 		Recovery:   cfg.Recovery,
 		Trust:      cfg.Trust,
 		Roles:      cfg.Roles,
+		Encryption: cfg.Encryption,
 		Events:     cfg.Events,
 		Quorum:     h.Quorum,
 		Leases:     h.Leases,

@@ -31,7 +31,6 @@ import (
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/portmap"
 	"github.com/minictl/minictl/netdriver/remote"
-	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
@@ -62,6 +61,7 @@ type Config struct {
 	Recovery   members.Recovery
 	Trust      members.Trust
 	Roles      members.Roles
+	Encryption Encryption
 
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool
@@ -76,7 +76,7 @@ type Config struct {
 
 	Drivers   []netdriver.Driver
 	Overlay   Overlay
-	WireGuard *wireguard.Device
+	WireGuard datapath.Device
 	Plugins   *remote.Plugins
 	Firewall  *firewall.Firewall
 	Mesh      ingress.Mesh
@@ -118,6 +118,12 @@ type (
 	Partitions interface {
 		leases.Takeover
 		networks.Recovery
+	}
+
+	// Encryption is cluster/encryption.
+	Encryption interface {
+		datapath.Keys
+		members.Encryption
 	}
 
 	// Runtime is containerd.

@@ -42,6 +42,7 @@ type Host struct {
 	Directory  *directory.Directory
 	Vet        *vet.Vet
 	Leases     *leases.Leases
+	Tunnel     *datapath.Tunnel
 	Networks   *networks.Networks
 	Ports      *ports.Ports
 	Names      *discovery.Names
@@ -101,6 +102,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Members.Run)
 	h.background.Loop(h.DataPath.FollowRoutes)
 	h.background.Loop(h.DataPath.FollowMTU)
+	h.background.Loop(h.DataPath.FollowTunnel)
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.Names.Run)

@@ -147,6 +147,9 @@ type ClusterBackend interface {
 	// for lagging hosts.
 	ClusterRotateCA(ctx context.Context, finish bool) error
 	ClusterRotation(ctx context.Context) (api.ClusterRotation, error)
+	// ClusterUpdate returns once the change is stored. The hosts follow in the background.
+	ClusterUpdate(ctx context.Context, req api.ClusterUpdateRequest) error
+	ClusterUpdateProgress(ctx context.Context) (api.ClusterUpdateProgress, error)
 	// SwarmUpdate replaces the cluster's settings if version is still current, or is 0.
 	SwarmUpdate(ctx context.Context, version uint64, spec swarm.Spec) error
 	// ClusterRole promotes or demotes a node. Unlike NodeUpdate, it also demotes a trusted worker.

@@ -31,6 +31,8 @@ func (s *server) clusterRoutes() []route {
 		{"POST", "/cluster/restore", s.clusterRestore},
 		{"GET", "/cluster/ca", s.clusterCA},
 		{"POST", "/cluster/ca", s.clusterRotateCA},
+		{"GET", "/cluster/update", s.clusterUpdateProgress},
+		{"POST", "/cluster/update", s.clusterUpdate},
 		{"POST", "/cluster/doctor", s.clusterDoctor},
 		{"GET", "/cluster/findings", s.clusterFindings},
 	}
@@ -207,4 +209,22 @@ func (s *server) clusterContainers(w http.ResponseWriter, c *call) error {
 		return errdefs.ErrNotImplemented.WithMessage("this host runs no containers, and knows of none")
 	}
 	return writeJSON(w, http.StatusOK, orEmpty(s.Overview.Everywhere(c.Context())))
+}
+
+// clusterUpdate returns once the change is stored, because completing it may have to wait for other hosts.
+func (s *server) clusterUpdate(w http.ResponseWriter, c *call) error {
+	var req api.ClusterUpdateRequest
+	if err := c.body(w, &req); err != nil {
+		return err
+	}
+	return c.do(w, http.StatusOK, func(ctx context.Context) error { return s.Cluster.ClusterUpdate(ctx, req) })
+}
+
+func (s *server) clusterUpdateProgress(w http.ResponseWriter, c *call) error {
+	p, err := s.Cluster.ClusterUpdateProgress(c.Context())
+	if err != nil {
+		return err
+	}
+	p.Waiting = orEmpty(p.Waiting)
+	return writeJSON(w, http.StatusOK, p)
 }

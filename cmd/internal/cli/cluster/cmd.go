@@ -29,7 +29,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
 		newPsCommand(c), newFindCommand(c), newRecoverCommand(c), newRejoinCommand(c),
-		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c))
+		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c))
 	return cmd
 }
 
@@ -81,6 +81,8 @@ func newInitCommand(c *console.Console) *cobra.Command {
 	fs.IntVar(&req.AddrPoolBits, "default-addr-pool-mask-length", 0,
 		"Prefix length of subnets from --default-addr-pool (default 24; 64 for IPv6)")
 	fs.Uint16Var(&req.DataPathPort, "data-path-port", 0, "UDP port for container traffic (default 4789)")
+	fs.IntVar(&req.DataPathMTU, "data-path-mtu", 0, mtuUsage)
+	fs.BoolVar(&req.Encrypt, "encrypt", false, encryptUsage)
 	return cmd
 }
 
@@ -195,6 +197,10 @@ func runJoin(ctx context.Context, cl joinClient, out io.Writer, req api.ClusterJ
 	}
 	fmt.Fprintf(out, "This host joined the cluster as %s %s (%s): %s.\n", as, res.NodeName, res.NodeID, nodes(res.Nodes))
 	writeNotice(out, res.Notice)
+	if len(res.Unreached) > 0 {
+		fmt.Fprintf(out, "Warning: the containers of these hosts cannot be reached yet: %s. Is that UDP port open? minictl doctor says more.\n",
+			strings.Join(res.Unreached, ", "))
+	}
 	return nil
 }
 

@@ -163,6 +163,17 @@ func (c *Client) Rotation(ctx context.Context) (out api.ClusterRotation, err err
 	return out, err
 }
 
+// Update changes the cluster's encryption or MTU. The hosts follow in the background.
+func (c *Client) Update(ctx context.Context, req api.ClusterUpdateRequest) error {
+	return c.do(ctx, http.MethodPost, "/cluster/update", nil, req, nil)
+}
+
+// UpdateProgress returns what the last Update waits for.
+func (c *Client) UpdateProgress(ctx context.Context) (out api.ClusterUpdateProgress, err error) {
+	err = c.do(ctx, http.MethodGet, "/cluster/update", nil, nil, &out)
+	return out, err
+}
+
 // Doctor runs the connectivity checks.
 func (c *Client) Doctor(ctx context.Context, req api.DoctorRequest) (out api.DoctorReport, err error) {
 	err = c.do(ctx, http.MethodPost, "/cluster/doctor", nil, req, &out)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
@@ -72,3 +73,10 @@ func (m *Mesh) Port(t *testing.T, number uint16) mesh.Port {
 	}
 	return m.Desired.Ports[i]
 }
+
+// Unencrypted is the encryption of a cluster that has none.
+type Unencrypted struct{ host.Encryption }
+
+func (Unencrypted) Keys() encryption.Keys                  { return encryption.Keys{} }
+func (Unencrypted) Follow(context.Context) error           { return nil }
+func (Unencrypted) Phase(context.Context) encryption.Phase { return encryption.Off }

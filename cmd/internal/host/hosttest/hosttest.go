@@ -76,6 +76,7 @@ func New(t *testing.T, st store.Store, name string) *Host {
 			Records:    h.Cluster,
 			Announcer:  h.Cluster,
 			Partitions: h.Cluster,
+			Encryption: Unencrypted{},
 			Overlay:    Overlay{},
 			Firewall:   rules,
 			Mesh:       h.Mesh,

@@ -91,6 +91,7 @@ type Config struct {
 	Recovery   Recovery
 	Trust      Trust
 	Roles      Roles
+	Encryption Encryption
 
 	Events     *eventlog.Feed
 	Quorum     *quorum.Quorum

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
@@ -27,7 +28,7 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 			"run minictl cluster init on a host that runs containers")
 	}
 
-	if err := checkSettings(req.Settings); err != nil {
+	if err := cmp.Or(checkSettings(req.Settings), encryption.CheckMTU(req.DataPathMTU)); err != nil {
 		return r, err
 	}
 
@@ -46,7 +47,8 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 		return r, err
 	}
 
-	o.Prepare = ms.cfg.DataPath.Apply // within Init, since to leave again would delete this host's overlay networks
+	o.Encrypt = req.Encrypt
+	o.Prepare = ms.applyDataPath // within Init, since to leave again would delete this host's overlay networks
 	if err := ms.cfg.Membership.Init(ctx, o); err != nil {
 		forget()
 		ctx, cancel := undo.Detach(ctx)
@@ -57,6 +59,12 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 
 	if err := ms.initSettings(ctx, req.Settings); err != nil {
 		return r, err
+	}
+
+	if req.DataPathMTU != 0 {
+		if err := ms.ClusterUpdate(ctx, api.ClusterUpdateRequest{DataPathMTU: &req.DataPathMTU}); err != nil {
+			return r, err
+		}
 	}
 
 	token, err := ms.ClusterToken(ctx, swarm.NodeRoleManager, false)
@@ -137,20 +145,27 @@ func (ms *Members) joined(ctx context.Context) api.ClusterJoinResponse {
 	self := ms.cfg.Cluster.Self()
 	return api.ClusterJoinResponse{
 		NodeID: string(self.ID), NodeName: self.Name, ClusterID: ms.cfg.Cluster.ID(), Nodes: nodes, NodeRole: api.NodeRole(self.Role),
-		Notice: joinNotice(self),
+		Notice:    joinNotice(self),
+		Unreached: ms.unreached(ctx),
 	}
 }
 
 // enterCluster sets up the data path of a cluster that this host has just joined. If that fails, the host leaves again.
 func (ms *Members) enterCluster(ctx context.Context) error {
-	err := ms.cfg.DataPath.Apply(ctx)
+	err := ms.cfg.Encryption.Follow(ctx)
+	if errdefs.IsUnavailable(err) || errdefs.IsConflict(err) || errors.Is(err, context.DeadlineExceeded) {
+		err = nil // its record follows in the background, and the others have been told its key
+	}
+	if err == nil {
+		err = ms.applyDataPath(ctx)
+	}
 	if err == nil {
 		ms.cfg.Announcer.RepublishAll()
 		return nil
 	}
 	ctx, cancel := undo.Detach(ctx)
 	defer cancel()
-	return errors.Join(err, ms.cfg.Membership.Leave(ctx, true))
+	return errors.Join(err, ms.cfg.Membership.Leave(ctx, true), ms.cfg.DataPath.Apply(ctx))
 }
 
 // ClusterLeave takes this host out of its cluster.

@@ -28,6 +28,7 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	}
 	if v.Clustered {
 		s.State, s.LastContact = "cluster", v.Status.Heard
+		s.Encryption = string(ms.cfg.Encryption.Phase(ctx))
 	}
 
 	if id, ok := ms.cfg.Replica.Leader(); ok {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"sync"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
@@ -52,6 +53,7 @@ type Config struct {
 	Announcer Announcer
 	Overlay   Overlay
 	Firewall  *firewall.Firewall
+	Tunnel    *Tunnel
 
 	// Routes returns the prefixes that this host routes elsewhere.
 	Routes      func() ([]netip.Prefix, error)
@@ -60,7 +62,13 @@ type Config struct {
 }
 
 // DataPath is this host's end of the tunnels.
-type DataPath struct{ cfg Config }
+type DataPath struct {
+	cfg Config
+
+	mu    sync.Mutex // held while the overlays change their path
+	path  netdriver.DataPath
+	stuck bool // an overlay could not follow
+}
 
 // New returns the DataPath of a host.
 func New(cfg Config) *DataPath { return &DataPath{cfg: cfg} }
@@ -70,27 +78,43 @@ func (dp *DataPath) Apply(ctx context.Context) error {
 	if dp.cfg.Witness {
 		return nil
 	}
-	self := dp.cfg.Cluster.Self()
-	var d netdriver.DataPath
-	if dp.cfg.Cluster.Clustered() {
-		d = netdriver.DataPath{Addr: self.DataPath, Port: self.DataPathPort, MTU: pathMTU(self.MTU, dp.cfg.Cluster.Members())}
-	}
-	err := dp.cfg.Overlay.SetDataPath(ctx, d)
-	if err != nil { // one network may have failed; the others must still work
-		err = fmt.Errorf("set up the data path: %w", err)
-	}
+	err := dp.setPath(ctx)
+
 	dp.announceRoutes() // leaving a cluster clears them
 	return errors.Join(err, dp.applyMembers(ctx))
+}
+
+// setPath sets the tunnel up, if there is to be one, and points the overlays at it or at the host's own address.
+func (dp *DataPath) setPath(ctx context.Context) error {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+
+	was := dp.path
+	dp.path = netdriver.DataPath{}
+	if tunnel := dp.cfg.Tunnel.apply(ctx); dp.cfg.Cluster.Clustered() {
+		dp.path = tunnel.dataPath(dp.cfg.Cluster.Self())
+	}
+
+	err := dp.cfg.Overlay.SetDataPath(ctx, dp.path)
+	if dp.path.MTU != was.MTU {
+		dp.cfg.Ingress.MembersChanged() // it limits the size of clients' segments
+	}
+
+	if dp.stuck = err != nil; dp.stuck { // one network may have failed; the others must still work
+		return fmt.Errorf("set up the data path: %w", err)
+	}
+
+	return nil
 }
 
 // applyMembers passes the members to the firewall, and all remote endpoints to the overlay driver.
 func (dp *DataPath) applyMembers(ctx context.Context) error {
 	var port uint16
 	var members []netip.Addr
-	if dp.cfg.Cluster.Clustered() {
-		port = dp.cfg.Cluster.Self().DataPathPort
+	if self := dp.cfg.Cluster.Self(); dp.cfg.Cluster.Clustered() {
+		port = self.DataPathPort
 		for _, m := range dp.cfg.Cluster.Members() {
-			if m.DataPath.IsValid() && !m.Witness {
+			if m.DataPath.IsValid() && !m.Witness && !self.Tunnel.Encrypted { // else the port is closed to all
 				members = append(members, m.DataPath)
 			}
 		}

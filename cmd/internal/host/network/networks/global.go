@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
+	"github.com/minictl/minictl/netdriver/overlay"
 )
 
 // The range of VXLAN identifiers that are chosen automatically.
@@ -131,7 +132,25 @@ func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others [
 			return err
 		}
 	}
+	if err := ns.checkEncrypted(n); err != nil {
+		return err
+	}
+
 	return ns.Driver(n).Check(n.ForDriver())
+}
+
+// checkEncrypted refuses a network that would only look encrypted.
+func (ns *Networks) checkEncrypted(n *catalog.Network) error {
+	if n.Driver != netdriver.TypeOverlay || !overlay.Encrypted(n.Options) || ns.cfg.Cluster.Self().Tunnel.Encrypted {
+		return nil
+	}
+
+	command := "minictl cluster update --encrypt"
+	if !ns.cfg.Cluster.Clustered() {
+		command = "minictl cluster init --encrypt"
+	}
+
+	return apierror.Invalid("option encrypted: this cluster is not encrypted: to encrypt all its networks, run: %s", command)
 }
 
 // chooseVNI returns the requested VXLAN identifier if it is free, or a free one if none was requested.

@@ -67,6 +67,11 @@ type Defaults struct {
 	GatewayBridge string                       // the name of the gateway bridge, and of its link
 }
 
+// Tunnel knows the way to each host in an encrypted cluster.
+type Tunnel interface {
+	Address(id cluster.NodeID) netip.Addr
+}
+
 // Config is what [Networks] is built from.
 type Config struct {
 	Log      *slog.Logger
@@ -85,6 +90,7 @@ type Config struct {
 	Records    Records
 	Store      store.Store
 	Recovery   Recovery
+	Tunnel     Tunnel
 
 	Drivers []netdriver.Driver // the built-in ones except Overlay
 	Overlay Overlay            // nil on a witness

@@ -33,7 +33,7 @@ func (ns *Networks) peers(networkID string) []netdriver.Peer {
 			continue
 		}
 		for _, p := range r.Addresses() {
-			out = append(out, netdriver.Peer{Address: p.Addr(), MAC: mac, VTEP: r.VTEP})
+			out = append(out, netdriver.Peer{Address: p.Addr(), MAC: mac, VTEP: r.VTEP, EncryptedVTEP: ns.cfg.Tunnel.Address(r.Owner)})
 		}
 	}
 	return out

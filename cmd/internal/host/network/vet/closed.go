@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/paths"
 )
 
 // Firewall filters the tunnels' packets.
@@ -95,6 +96,8 @@ func (v *Vet) Bar(ctx context.Context) error {
 
 // barred returns the tunnels from workers into the closed networks on which they have no task.
 func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels []firewall.Tunnel) {
+	encrypts := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == self && m.Tunnel.Key != nil })
+
 	for id, n := range f.networks.all {
 		if !n.ClosedToWorkers() {
 			continue
@@ -104,15 +107,29 @@ func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels [
 		allowed := map[netip.Addr]bool{}
 		for _, m := range members {
 			if !m.IsWorker() || m.ID == self || slices.ContainsFunc(f.onHost[m.ID], func(t *object.Task) bool { return attachment(t, id) != nil }) {
-				allowed[m.DataPath.Unmap()] = true
+				for _, from := range sources(m.Node, encrypts) {
+					allowed[from] = true
+				}
 			}
 		}
 
 		for _, m := range members {
-			if from := m.DataPath.Unmap(); from.IsValid() && !allowed[from] {
-				tunnels = append(tunnels, firewall.Tunnel{From: from, VNI: n.VNI})
+			for _, from := range sources(m.Node, encrypts) {
+				if from.IsValid() && !allowed[from] {
+					tunnels = append(tunnels, firewall.Tunnel{From: from, VNI: n.VNI})
+				}
 			}
 		}
 	}
 	return tunnels
+}
+
+// sources returns the addresses that a node's VXLAN packets may come from.
+func sources(n cluster.Node, encrypts bool) []netip.Addr {
+	all := []netip.Addr{n.DataPath.Unmap()}
+	if encrypts {
+		all = append(all, paths.Addresses(n.ID.Number())...)
+	}
+
+	return all
 }

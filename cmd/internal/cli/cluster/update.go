@@ -1,0 +1,153 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+const (
+	encryptUsage = "Encrypt containers' traffic between hosts with WireGuard"
+	mtuUsage     = "Largest packet that passes between the hosts (default: their interfaces' MTU)"
+)
+
+// updateClient is what update needs of the daemon.
+type updateClient interface {
+	Update(ctx context.Context, req api.ClusterUpdateRequest) error
+	UpdateProgress(ctx context.Context) (api.ClusterUpdateProgress, error)
+}
+
+func newUpdateCommand(c *console.Console) *cobra.Command {
+	var (
+		req             api.ClusterUpdateRequest
+		encrypt, detach bool
+		mtu             int
+	)
+
+	cmd := &cobra.Command{
+		Use:   "update [OPTIONS]",
+		Short: "Encrypt the cluster, replace its keys or set its MTU",
+		Long: "Encrypt the cluster, replace its keys or set its MTU.\n\n" +
+			"With --encrypt the hosts first set up their tunnels, on UDP port 7947. They switch once each reaches all others.\n" +
+			"Until then --encrypt=false calls it off; afterwards it is for good.",
+		Example:               "  minictl cluster update --encrypt\n  minictl cluster update --rotate-keys\n  minictl cluster update --data-path-mtu 1400",
+		Args:                  console.NoArgs,
+		ValidArgsFunction:     complete.None,
+		DisableFlagsInUseLine: true,
+	}
+
+	fs := cmd.Flags()
+	fs.BoolVar(&encrypt, "encrypt", false, encryptUsage)
+	fs.BoolVar(&req.RotateKeys, "rotate-keys", false, "Have every host replace its WireGuard key")
+	fs.IntVar(&mtu, "data-path-mtu", 0, mtuUsage)
+	fs.BoolVarP(&detach, "detach", "d", false, "Do not wait for the hosts")
+
+	cmd.RunE = withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
+		if fs.Changed("encrypt") {
+			req.Encrypt = &encrypt
+		}
+		if fs.Changed("data-path-mtu") {
+			req.DataPathMTU = &mtu
+		}
+
+		return runUpdate(ctx, cl, c, req, detach)
+	})
+
+	return cmd
+}
+
+func runUpdate(ctx context.Context, cl updateClient, c *console.Console, req api.ClusterUpdateRequest, detach bool) error {
+	if req == (api.ClusterUpdateRequest{}) {
+		return errors.New("nothing to update: give --encrypt, --rotate-keys or --data-path-mtu")
+	}
+
+	if err := cl.Update(ctx, req); err != nil {
+		return err
+	}
+
+	encrypt := req.Encrypt != nil && *req.Encrypt
+	if encrypt || req.RotateKeys {
+		if detach {
+			fmt.Fprintln(c.Out, "The update has begun and continues in the background.")
+			return nil
+		}
+
+		if err := awaitUpdate(ctx, cl, c); err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case encrypt:
+		fmt.Fprintln(c.Out, "The cluster is encrypted.")
+	case req.Encrypt != nil:
+		fmt.Fprintln(c.Out, "The cluster stays unencrypted.")
+	}
+
+	if req.RotateKeys {
+		fmt.Fprintln(c.Out, "Every host that is up has a new key.")
+	}
+
+	switch mtu := req.DataPathMTU; {
+	case mtu == nil:
+	case *mtu == 0:
+		fmt.Fprintln(c.Out, "The data path's MTU follows the hosts' interfaces.")
+	default:
+		fmt.Fprintf(c.Out, "The data path's MTU is at most %d.\n", *mtu)
+	}
+
+	return nil
+}
+
+const (
+	// An update that has stood still for updateQuiet says what it waits for. A repeated handshake takes five seconds.
+	updateQuiet = 7 * time.Second
+	// After updatePatience it gives up. That outlasts the minute for which a host waits its turn to replace its key.
+	updatePatience = 75 * time.Second
+)
+
+// awaitUpdate waits until the hosts have followed, also through an election.
+func awaitUpdate(ctx context.Context, cl updateClient, c *console.Console) error {
+	tick := time.NewTicker(250 * time.Millisecond)
+	defer tick.Stop()
+
+	var waiting []string
+	for since, said := time.Now(), false; ; {
+		p, err := cl.UpdateProgress(ctx)
+		switch {
+		case errdefs.IsUnavailable(err):
+			p.Waiting = []string{"the cluster has no leader"}
+		case err != nil || len(p.Waiting) == 0:
+			return err
+		}
+
+		if !slices.Equal(p.Waiting, waiting) {
+			waiting, since, said = p.Waiting, time.Now(), false
+		}
+
+		switch still := time.Since(since); {
+		case still > updatePatience:
+			return fmt.Errorf("the update is unfinished, and continues by itself once this is mended:\n  %s", strings.Join(waiting, "\n  "))
+		case still > updateQuiet && !said:
+			fmt.Fprintf(c.Err, "Waiting, also if you interrupt this command:\n  %s\n", strings.Join(waiting, "\n  "))
+			said = true
+		}
+
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package datapath
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/encryption"
+)
+
+// ApplyKeys implements encryption.Tunnel.
+func (dp *DataPath) ApplyKeys(ctx context.Context) { dp.cfg.Tunnel.apply(ctx) }
+
+// Report implements encryption.Tunnel.
+func (dp *DataPath) Report() encryption.Report { return dp.cfg.Tunnel.Report() }
+
+// TunnelFault returns why the tunnel is not as it should be, or nil. Apply does not, so that a daemon starts without one.
+func (dp *DataPath) TunnelFault() error { return dp.cfg.Tunnel.Fault() }
+
+// tunnelCheck is how often the tunnel is compared with the kernel, and a data path that failed is applied again.
+const tunnelCheck = 2 * time.Second
+
+// FollowTunnel keeps the tunnel in repair, and the overlays on its best paths, until ctx ends.
+func (dp *DataPath) FollowTunnel(ctx context.Context) {
+	t := dp.cfg.Tunnel
+	defer t.paths.Close()
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		t.paths.Run(ctx, func() { dp.failed(ctx, dp.cfg.Networks.SetPeers(ctx, dp.cfg.Networks.Attached())) })
+	})
+
+	tick := time.NewTicker(tunnelCheck)
+	defer tick.Stop()
+
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+
+		if moved := t.repair(ctx); moved || dp.behind() {
+			dp.failed(ctx, dp.Apply(ctx))
+		}
+	}
+}
+
+// behind reports whether an overlay may be on another path than the tunnel's state calls for.
+func (dp *DataPath) behind() bool {
+	dp.mu.Lock()
+	defer dp.mu.Unlock()
+
+	now := dp.cfg.Tunnel.current()
+
+	return now.encrypted && (dp.stuck || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
+}
+
+func (dp *DataPath) failed(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		dp.cfg.Log.Error("follow the tunnel", "err", err)
+	}
+}
+
+// pathsWait bounds AwaitPaths. It covers a handshake that has to be repeated.
+const pathsWait = 8 * time.Second
+
+// AwaitPaths waits until the live hosts answer through the tunnel, so that the next container reaches theirs. It returns those
+// that still do not.
+func (dp *DataPath) AwaitPaths(ctx context.Context) []cluster.Member {
+	ctx, cancel := context.WithTimeout(ctx, pathsWait)
+	defer cancel()
+
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+
+	for {
+		all := dp.cfg.Tunnel.Paths()
+		silent := slices.DeleteFunc(dp.cfg.Cluster.Members(), func(m cluster.Member) bool { return !m.Alive || !all[m.ID].Down })
+		if len(silent) == 0 {
+			return nil
+		}
+
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return silent
+		}
+	}
+}
