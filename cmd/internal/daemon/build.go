@@ -70,7 +70,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.buildImages(rt.ImageStore())
 	d.mover = d.newMover()
 	d.services = d.newServices()
-	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, nil,
+	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
 		doctorHost{d.host.Engine, d.host.Networks, d.cluster.Endpoints}, d.reporter())
 
 	d.cluster.Start(d.handlers())

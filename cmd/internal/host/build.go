@@ -266,6 +266,7 @@ func (h *Host) buildCommands() {
 		Announcer:  h.Announcer,
 		Ingress:    h.Ingress,
 		DataPath:   h.DataPath,
+		Tunnel:     h.Tunnel,
 		Engine:     h.Engine,
 		Repairer:   h.Repairer,
 	})

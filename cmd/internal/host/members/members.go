@@ -101,6 +101,7 @@ type Config struct {
 	Announcer  *announce.Announcer
 	Ingress    *ingress.Ingress
 	DataPath   *datapath.DataPath
+	Tunnel     *datapath.Tunnel
 	Engine     *engine.Engine
 	Repairer   *repair.Repairer
 }

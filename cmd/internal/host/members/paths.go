@@ -6,7 +6,7 @@ import (
 )
 
 // Paths says how containers' packets get from this host to each other one, by node ID.
-func (ms *Members) Paths() map[string]api.Path { return ms.paths(ms.tunnels()) }
+func (ms *Members) Paths() map[string]api.Path { return ms.paths(ms.cfg.Tunnel.Paths()) }
 
 // paths takes the tunnels' own measurements where they carry the packets, and gossip's elsewhere.
 func (ms *Members) paths(tunnels map[cluster.NodeID]api.Path) map[string]api.Path {
@@ -31,13 +31,9 @@ func (ms *Members) paths(tunnels map[cluster.NodeID]api.Path) map[string]api.Pat
 	return out
 }
 
-func (ms *Members) tunnels() map[cluster.NodeID]api.Path {
-	return nil // TUNNELS
-}
-
 // showPaths adds to each node how it is reached. The nodes are in the order of members.
 func (ms *Members) showPaths(nodes []api.ClusterNodeStatus, members []cluster.Member) {
-	tunnels := ms.tunnels()
+	tunnels := ms.cfg.Tunnel.Paths()
 	paths := ms.paths(tunnels)
 
 	for i, m := range members {

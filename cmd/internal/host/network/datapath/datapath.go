@@ -120,12 +120,26 @@ func (dp *DataPath) applyMembers(ctx context.Context) error {
 		}
 	}
 
+	dp.cfg.Firewall.ExpectWireGuard(callers(dp.cfg.Cluster.Self(), dp.cfg.Cluster.Members()))
+
 	err := dp.cfg.Firewall.SetMembers(ctx, port, members)
 	if err != nil {
 		err = fmt.Errorf("let members' packets in: %w", err)
 	}
 
 	return errors.Join(err, dp.RecordsChanged(ctx, dp.cfg.Networks.Attached()))
+}
+
+// callers returns the port and the addresses from which other hosts begin tunnels to this one, if it encrypts and can be dialled.
+func callers(self cluster.Node, members []cluster.Member) (port uint16, from []netip.Addr) {
+	if !self.Tunnel.Encrypted || self.DialOut {
+		return 0, nil
+	}
+
+	for _, m := range cluster.Hosts(members) {
+		from = append(from, m.DataPath)
+	}
+	return self.LocalTunnelAddr().Port(), from
 }
 
 // RecordsChanged applies other hosts' changed records to this host's names, overlays and services.
