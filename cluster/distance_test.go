@@ -110,3 +110,23 @@ func TestDistantLeaderIsReplacedOnce(t *testing.T) {
 		d.staysCalm(t)
 	})
 }
+
+func TestPatienceFollowsDistance(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := managers(t, 2)
+		a := all[0]
+		if got := a.View.Patience(time.Second); got != time.Second {
+			t.Errorf("on a LAN: %v", got)
+		}
+
+		lan.Distance(100*time.Millisecond, 0, 0)
+		pass(time.Minute)
+		a.Peers.Client().Close() // the next call has to connect first
+		if lags := a.Replica.Lags(t.Context()); len(lags) != 2 {
+			t.Errorf("the distant host was not waited for: %v", lags)
+		}
+
+		all[1].close(t)
+		eventually(t, "a dead host does not count", func() bool { return a.View.Patience(time.Second) == time.Second })
+	})
+}

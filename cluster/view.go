@@ -83,6 +83,9 @@ func (v *View) Echo(id NodeID) Echo {
 	return Echo{}
 }
 
+// Patience lengthens the timeout of a call to members if some are far away.
+func (v *View) Patience(onLAN time.Duration) time.Duration { return v.peers.Patience(onLAN) }
+
 // Upgraded reports whether every member's release knows roles and sealed registry credentials.
 func (v *View) Upgraded() bool { return len(node.Outdated(v.local.Known())) == 0 }
 

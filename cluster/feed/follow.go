@@ -102,7 +102,7 @@ func (f *Follower) read(source node.ID) error {
 
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()
-	watchdog := time.AfterFunc(deadAfter, cancel)
+	watchdog := time.AfterFunc(f.cfg.Patience(source, deadAfter), cancel)
 	defer watchdog.Stop()
 
 	stream, err := rpc.Stream(ctx, client, string(source), Stream, request{f.cfg.Key, f.AppliedIndex()})
@@ -112,7 +112,7 @@ func (f *Follower) read(source node.ID) error {
 	defer stream.Close()
 
 	lines := json.NewDecoder(readerFunc(func(b []byte) (int, error) {
-		watchdog.Reset(deadAfter)
+		watchdog.Reset(f.cfg.Patience(source, deadAfter))
 		return stream.Read(b)
 	}))
 

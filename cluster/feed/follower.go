@@ -27,6 +27,8 @@ type Config struct {
 	Managers func() []node.ID
 	// Client returns the RPC client, or nil while this host is not listening.
 	Client func() *rpc.Client
+	// Patience lengthens a timeout if a manager is far away.
+	Patience func(id node.ID, onLAN time.Duration) time.Duration
 	// Commit has the leader apply a transaction.
 	Commit func(ctx context.Context, leader string, t store.Txn) (store.Revision, error)
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/raft"
 )
 
@@ -83,12 +84,12 @@ func (f *Follower) Leader() (id string, ok bool) {
 
 // LeaderState estimates whether a request would be answered now.
 func (f *Follower) LeaderState() raft.LeaderState {
-	l := &f.leader
+	l, patience := &f.leader, f.cfg.Patience(node.ID(f.LastLeader()), silence)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	switch {
-	case l.id != "" && time.Since(l.heard) > silence:
+	case l.id != "" && time.Since(l.heard) > patience:
 		return raft.LeaderSuspect
 	case l.id != "", l.heard.IsZero() && time.Now().Before(l.giveUp): // or it is too early to say
 		return raft.LeaderReachable

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/rpc"
@@ -78,7 +79,8 @@ func openAlone(t *testing.T, content string) (*Follower, *strings.Builder) {
 	}
 
 	f := Open(Config{
-		File: path, Log: slog.New(slog.NewTextHandler(log, nil)),
+		Patience: func(_ node.ID, d time.Duration) time.Duration { return d },
+		File:     path, Log: slog.New(slog.NewTextHandler(log, nil)),
 		Managers: func() []node.ID { return nil }, Client: func() *rpc.Client { return nil },
 	})
 	if err := f.Close(); err != nil {

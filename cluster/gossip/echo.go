@@ -31,7 +31,10 @@ func (g *Gossip) Echo(id string) Echo {
 	g.echoes.mu.Lock()
 	defer g.echoes.mu.Unlock()
 
-	all := g.echoes.probes[id]
+	return summarize(g.echoes.probes[id])
+}
+
+func summarize(all []time.Duration) Echo {
 	if len(all) == 0 {
 		return Echo{}
 	}
@@ -51,10 +54,17 @@ func (e *echoes) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []b
 }
 
 // missed is memberlist's DisableTcpPingsForNode, the only hook that it calls when a probe gets no direct answer.
+//
+// A ping by TCP takes four round trips. A distant member would only log that it was broken off, for every lost packet. It is
+// still tried after two misses in a row, when memberlist allows it more time.
 func (e *echoes) missed(id string) (disable bool) {
-	e.add(id, lost)
+	e.mu.Lock()
+	all := e.probes[id]
+	disable = 4*summarize(all).RoundTrip > probeInterval-probeTimeout && all[len(all)-1] != lost
+	e.mu.Unlock()
 
-	return false
+	e.add(id, lost)
+	return disable
 }
 
 func (e *echoes) add(id string, rtt time.Duration) {

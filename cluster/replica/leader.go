@@ -24,6 +24,9 @@ func (rep *Replica) Leads() bool { return leads(rep.Backend()) }
 // HasLeader reports whether store requests can be expected to succeed.
 func (rep *Replica) HasLeader() bool { return leaderState(rep.Backend()) == raft.LeaderReachable }
 
+// Patience lengthens the timeout of a store request if some members are far away.
+func (rep *Replica) Patience(onLAN time.Duration) time.Duration { return rep.peers.Patience(onLAN) }
+
 // leaderCheck is how often WithLeader checks the leader.
 const leaderCheck = 50 * time.Millisecond
 

@@ -29,7 +29,7 @@ func (rep *Replica) awaitLearner(ctx context.Context, rev store.Revision) {
 	if other == "" || !s.Alive(other) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, learnerWait)
+	ctx, cancel := context.WithTimeout(ctx, rep.Patience(learnerWait))
 	defer cancel()
 	if _, err := rpc.Call[appliedBody, appliedBody](ctx, s.Client(), other, callApplied, appliedBody{Index: uint64(rev)}, true); err != nil {
 		rep.skipLearnerUntil.Store(time.Now().Add(learnerPause).UnixNano())

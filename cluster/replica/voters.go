@@ -184,7 +184,7 @@ const pingTimeout = time.Second
 
 // ping reports whether a member responds within pingTimeout.
 func (rep *Replica) ping(ctx context.Context, client *rpc.Client, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, rep.peers.PatienceWith(node.ID(id), pingTimeout))
 	defer cancel()
 	_, err := rpc.Call[appliedBody, appliedBody](ctx, client, id, callApplied, appliedBody{}, true)
 	return err == nil

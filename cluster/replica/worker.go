@@ -29,6 +29,7 @@ func (rep *Replica) openFeed() (Backend, error) {
 		Log:      rep.cfg.Log.With("component", "feed"),
 		Managers: func() []node.ID { return rep.local.Managers() },
 		Client:   rep.peers.Client,
+		Patience: rep.peers.PatienceWith,
 		Commit:   forwarder{rep.peers}.Txn,
 	}), nil
 }

@@ -52,7 +52,7 @@ type Config struct {
 	State  *state.DB
 
 	// The objects of package cluster.
-	View       members.Cluster
+	View       View
 	Replica    Replica
 	Records    Records
 	Announcer  datapath.Announcer
@@ -97,6 +97,12 @@ type Config struct {
 
 // These interfaces only collect what several packages ask of one part. Each package is handed its own share.
 type (
+	// View is cluster.View.
+	View interface {
+		members.Cluster
+		announce.Cluster
+	}
+
 	// Replica is cluster/replica.
 	Replica interface {
 		leases.Replica

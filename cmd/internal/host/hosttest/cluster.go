@@ -68,6 +68,8 @@ func (c *Cluster) Status() cluster.Status {
 	return cluster.Status{HasLeader: !c.NoLeader, Since: time.Now()}
 }
 
+func (c *Cluster) Patience(onLAN time.Duration) time.Duration { return onLAN }
+
 func (c *Cluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if c.NoLeader {

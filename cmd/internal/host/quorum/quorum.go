@@ -26,6 +26,7 @@ type Cluster interface {
 type Replica interface {
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
 	Synced(ctx context.Context) error
+	Patience(onLAN time.Duration) time.Duration
 }
 
 // Quorum answers for one cluster.
@@ -63,7 +64,7 @@ func (q *Quorum) Explain(what string, err error) error { return q.View().Explain
 
 // Synced waits briefly until the live hosts have applied the last write. A lagging host catches up later, which is no error.
 func (q *Quorum) Synced(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	ctx, cancel := context.WithTimeout(ctx, q.replica.Patience(syncTimeout))
 	defer cancel()
 
 	if err := q.replica.Synced(ctx); err != nil {

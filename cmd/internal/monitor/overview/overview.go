@@ -155,6 +155,8 @@ type Config struct {
 	Workers func() []string
 	// Ask fetches the Report of a member, which may be this host.
 	Ask func(ctx context.Context, node string) (Report, error)
+	// Patience lengthens a timeout if some members are far away. It may be nil.
+	Patience func(onLAN time.Duration) time.Duration
 	// Tail fetches the last n lines of a task's output from its host.
 	Tail func(ctx context.Context, task string, n int) string
 	// Changed receives a value when a host joins, leaves or dies.
@@ -248,7 +250,7 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 		return o.last
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 5*o.askTime())
 	defer cancel()
 
 	v := View{}
@@ -290,10 +292,17 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	return v
 }
 
+func (o *Overview) askTime() time.Duration {
+	if o.cfg.Patience == nil {
+		return askTimeout
+	}
+	return o.cfg.Patience(askTimeout)
+}
+
 // ask fetches the reports of all live hosts concurrently. The other hosts keep their last report. A worker asks only
 // itself.
 func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []string) []Host {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, o.askTime())
 	defer cancel()
 
 	nodes, onWorker := status.Nodes, slices.Contains(workers, status.Self)

@@ -113,7 +113,7 @@ func (s Service) culprit() tally.Replica {
 // withLogs returns the findings with the last output of the tasks that they name. Output may hold secrets, so it is no part
 // of a View, which the page shows without a login.
 func (o *Overview) withLogs(ctx context.Context, findings []api.Finding) []api.Finding {
-	ctx, cancel := context.WithTimeout(ctx, 2*askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*o.askTime())
 	defer cancel()
 
 	findings = slices.Clone(findings)

@@ -24,6 +24,7 @@ const publishTimeout = 500 * time.Millisecond
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
+	Patience(onLAN time.Duration) time.Duration
 }
 
 // Records holds the endpoint records of all hosts.
@@ -101,14 +102,15 @@ func (an *Announcer) Publish(ctx context.Context, put []cluster.Record, del []st
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	patience := an.cfg.Cluster.Patience(publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 
 	var warnings []string
 	if missing := an.Send(ctx, put, del); len(missing) > 0 {
 		an.cfg.Log.Warn("some hosts do not have the endpoint's record yet", "nodes", strings.Join(missing, ","))
 		warnings = append(warnings, fmt.Sprintf("%s did not confirm the container's address within %s; names may resolve there a moment later",
-			strings.Join(missing, ", "), publishTimeout))
+			strings.Join(missing, ", "), patience))
 	}
 
 	if names := an.Unattended(put); len(names) > 0 {

@@ -32,6 +32,8 @@ type Replica interface {
 	Store() store.Store
 	// WithLeader returns a context for requests to the store. It ends once it is clear that there is no leader.
 	WithLeader(ctx context.Context, doubt time.Duration) (context.Context, context.CancelFunc)
+	// Patience lengthens a timeout if some members are far away.
+	Patience(onLAN time.Duration) time.Duration
 }
 
 // Config is what a [Catalog] is built of.

@@ -52,7 +52,7 @@ func (u *Unconfirmed) Unwrap() error { return errdefs.ErrNotFound }
 
 // Refresh waits until this host's replica has all committed networks. It fails if no leader answers in time.
 func (c *Catalog) Refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Replica.Patience(freshTimeout))
 	defer cancel()
 	ctx, stop := c.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
 	defer stop()

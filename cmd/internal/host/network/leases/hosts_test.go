@@ -122,6 +122,8 @@ func (c *fakeCluster) Yield(ctx context.Context, owner cluster.NodeID, t store.T
 	}
 	return c.yield(ctx, owner, t)
 }
+func (c *fakeCluster) Patience(onLAN time.Duration) time.Duration { return onLAN }
+
 func (c *fakeCluster) WithLeader(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if !c.leader {

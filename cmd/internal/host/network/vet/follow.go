@@ -35,7 +35,7 @@ func (v *Vet) Await(ctx context.Context, from cluster.NodeID, networks []string)
 			}
 		}
 
-		left := time.Until(v.newestDoubt(from, networks).Add(storeLag))
+		left := time.Until(v.newestDoubt(from, networks).Add(v.cfg.Cluster.Patience(storeLag)))
 		if left <= 0 {
 			return
 		}

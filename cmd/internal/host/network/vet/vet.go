@@ -24,6 +24,7 @@ type Cluster interface {
 	Epoch() string
 	Self() cluster.Node
 	Members() []cluster.Member
+	Patience(onLAN time.Duration) time.Duration
 }
 
 // Records holds the endpoint records of all hosts, as their owners have published them.

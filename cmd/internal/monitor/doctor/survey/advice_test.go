@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -64,7 +65,9 @@ func (s site) Self() cluster.Node {
 	return s.Members()[slices.IndexFunc(s.Members(), func(m cluster.Member) bool { return m.Name == s.name })].Node
 }
 
-func (s site) Status() cluster.Status         { return cluster.Status{HasLeader: s.led} }
+func (s site) Status() cluster.Status                   { return cluster.Status{HasLeader: s.led} }
+func (site) Patience(onLAN time.Duration) time.Duration { return onLAN }
+
 func (site) Echo(cluster.NodeID) cluster.Echo { return cluster.Echo{} }
 
 func (s site) Stream(ctx context.Context, node cluster.NodeID, name string, request any) (io.ReadCloser, error) {

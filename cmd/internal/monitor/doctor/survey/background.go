@@ -63,7 +63,7 @@ func (s *Survey) Findings(ctx context.Context) []api.Finding {
 	own := s.found.snapshot()
 	surveys, since := map[cluster.NodeID]doctor.Facts{self: own.Facts}, own.Since
 	claimed := map[string]time.Time{} // by workers; it dates only what no manager has found
-	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.Patience(findingsTimeout))
 	defer cancel()
 
 	var mu sync.Mutex

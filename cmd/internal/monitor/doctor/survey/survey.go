@@ -46,6 +46,7 @@ const (
 type Cluster interface {
 	Self() cluster.Node
 	Members() []cluster.Member
+	Patience(onLAN time.Duration) time.Duration
 	Status() cluster.Status
 	Echo(id cluster.NodeID) cluster.Echo
 }
