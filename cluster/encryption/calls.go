@@ -65,14 +65,14 @@ func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {
 	return t.Report(), nil
 }
 
-// tell gives this host's key to the live hosts. One that misses it finds it in the record.
+// tell gives this host's key to all hosts, since gossip may not have found them yet. One that misses it finds it in the record.
 func (k *Keeper) tell(ctx context.Context, key node.TunnelKey) {
-	callAll[node.TunnelKey, struct{}](ctx, k, callKey, key)
+	callAll[node.TunnelKey, struct{}](ctx, k, func(node.ID) bool { return true }, callKey, key)
 }
 
 // ask returns the reports of the hosts that answer, including this one.
 func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
-	reports := callAll[struct{}, Report](ctx, k, callReport, struct{}{})
+	reports := callAll[struct{}, Report](ctx, k, k.cfg.Host.Alive, callReport, struct{}{})
 	if t := k.device(); t != nil {
 		reports[k.cfg.Host.State().Self.ID] = t.Report()
 	}
@@ -80,8 +80,8 @@ func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
 	return reports
 }
 
-// callAll calls the other live hosts at once, and returns the answers that arrive in time.
-func callAll[Req, Resp any](ctx context.Context, k *Keeper, name string, req Req) map[node.ID]Resp {
+// callAll calls the other hosts that are wanted, all at once, and returns the answers that arrive in time.
+func callAll[Req, Resp any](ctx context.Context, k *Keeper, wanted func(node.ID) bool, name string, req Req) map[node.ID]Resp {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 
@@ -93,7 +93,7 @@ func callAll[Req, Resp any](ctx context.Context, k *Keeper, name string, req Req
 
 	client, self := k.cfg.Host.Client(), k.cfg.Host.State().Self.ID
 	for _, n := range hosts(k.cfg.Host.Known()) {
-		if client == nil || n.ID == self || !k.cfg.Host.Alive(n.ID) {
+		if client == nil || n.ID == self || !wanted(n.ID) {
 			continue
 		}
 

@@ -65,6 +65,11 @@ func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) err
 		return nil
 	}
 
+	// A host that is still joining could tell nobody.
+	if _, joined, err := store.Get(ctx, k.cfg.Store, node.Key(st.Self.ID), false); err != nil || !joined || k.cfg.Host.Client() == nil {
+		return err
+	}
+
 	// WireGuard repeats a handshake only after five seconds, and two that cross both fail. So the side that learns last must be
 	// the one to begin: this host with its first key, and the others with a later one.
 	seed, public := newKey(st.Self.ID, set.Generation)

@@ -45,7 +45,7 @@ func TestHostsAnywhere(t *testing.T) {
 		awaitListener(t, l, h, "on-"+h.Name(), 80)
 	}
 	for _, h := range hosts {
-		out := h.MustMinictl("exec", "on-"+h.Name(), "sh", "-c", "for h in cloud public home1 home2 far; do wget -T 60 -qO- on-$h/bulk; done | wc -c")
+		out := h.MustMinictl("exec", "on-"+h.Name(), "sh", "-c", "for h in cloud public home1 home2 far; do timeout 60 wget -qO- http://on-$h/bulk; done | wc -c")
 		wantMatch(t, "the bytes that "+h.Name()+" has fetched", out, `^1500000\n`)
 	}
 

@@ -79,15 +79,15 @@ func TestEncryption(t *testing.T) {
 	joinWorker(t, h1, worker)
 	before := worker.Snapshot()
 
-	h1.MustMinictl("network", "create", "-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=5000", "ov")
-	h1.MustMinictl("run", "-d", "--name", "server", "--network", "ov", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "serve", "7000")
+	h1.MustMinictl("network", "create", "-d", "overlay", "-o", "com.docker.network.driver.overlay.vxlanid_list=5000", "ov_net1")
+	h1.MustMinictl("run", "-d", "--name", "server", "--network", "ov_net1", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "serve", "7000")
 	awaitListener(t, l, h1, "server", 7000)
 	server := addressOf(h1, "server")
 
 	plain := l.Capture()
-	h2.MustMinictl(append([]string{"run", "-d", "--name", "pinger", "--restart", "always", "--network", "ov"}, markedPing(server)...)...)
-	h2.MustMinictl("run", "-d", "--name", "stream", "--network", "ov", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "stream", server+":7000")
-	worker.MustMinictl("run", "-d", "--name", "own", "--network", "ov", "busybox", "sleep", "9999")
+	h2.MustMinictl(append([]string{"run", "-d", "--name", "pinger", "--restart", "always", "--network", "ov_net1"}, markedPing(server)...)...)
+	h2.MustMinictl("run", "-d", "--name", "stream", "--network", "ov_net1", "-v", self(t)+":/traffic:ro", "busybox", "/traffic", traffic, "stream", server+":7000")
+	worker.MustMinictl("run", "-d", "--name", "own", "--network", "ov_net1", "busybox", "sleep", "9999")
 	awaitPing(t, l, h2, "pinger", "server")
 	if !plain.Contains(marker) || !injects(t, l, h2, h1) {
 		t.Fatal("the checks do not see an unencrypted cluster's packets")
@@ -109,7 +109,7 @@ func TestEncryption(t *testing.T) {
 	h2.MustMinictl("stop", "-t", "200", "stream")
 	wantMatch(t, "the connection from before", h2.MustMinictl("inspect", "-f", "{{.State.ExitCode}}", "stream"), `^0`)
 
-	losesNothing(t, l, h2, "ov", server, "a daemon's restart", func() {
+	losesNothing(t, l, h2, "ov_net1", server, "a daemon's restart", func() {
 		h1.KillDaemon()
 		h1.RestartDaemon()
 		oneCluster(t, l, h1, h2)
@@ -117,7 +117,7 @@ func TestEncryption(t *testing.T) {
 
 	keys := func() string { return h1.MustRun("grep", `"key"`, "/var/lib/minictl/cluster/cluster.json") }
 	was := keys()
-	losesNothing(t, l, h2, "ov", server, "new keys", func() { h1.MustMinictl("cluster", "update", "--rotate-keys") })
+	losesNothing(t, l, h2, "ov_net1", server, "new keys", func() { h1.MustMinictl("cluster", "update", "--rotate-keys") })
 	for _, key := range lines(was) {
 		if strings.Contains(keys(), key) {
 			t.Errorf("still in use: %s", key)
@@ -172,7 +172,7 @@ func TestEncryption(t *testing.T) {
 	h1.RestartDaemon()
 	oneCluster(t, l, h1, h2)
 
-	h1.MustMinictl("network", "update", "--workers=false", "ov")
+	h1.MustMinictl("network", "update", "--workers=false", "ov_net1")
 	l.Eventually(soon, func() error {
 		if rules := h1.MustRun("ip", "netns", "exec", "mini_wg", "nft", "list", "ruleset"); !strings.Contains(rules, "@barred") {
 			return errf("a closed network takes the worker's packets: %s", rules)

@@ -224,12 +224,14 @@ func rank(m cluster.Member) int {
 // endpoints returns where self may find a peer. The address on the peer's own LAN is tried only if self may be on it too,
 // behind a router that does not lead back inside.
 func endpoints(self, peer cluster.Node) []netip.AddrPort {
+	near := netip.PrefixFrom(self.LocalDataPath(), 16).Contains(peer.LocalDataPath())
+
 	switch {
 	case peer.DialOut && !self.DialOut:
 		return nil
 	case peer.DialOut:
 		return []netip.AddrPort{peer.LocalTunnelAddr()}
-	case self.DialOut || self.DataPath == peer.DataPath:
+	case near && (self.DialOut || self.DataPath == peer.DataPath):
 		return slices.Compact([]netip.AddrPort{peer.TunnelAddr(), peer.LocalTunnelAddr()})
 	}
 
