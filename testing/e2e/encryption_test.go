@@ -112,7 +112,7 @@ func TestEncryption(t *testing.T) {
 	losesNothing(t, l, h2, "ov_net1", server, "a daemon's restart", func() {
 		h1.KillDaemon()
 		h1.RestartDaemon()
-		oneCluster(t, l, h1, h2)
+		oneCluster(t, l, h1, h2, worker)
 	})
 
 	keys := func() string { return h1.MustRun("grep", `"key"`, "/var/lib/minictl/cluster/cluster.json") }
@@ -170,7 +170,7 @@ func TestEncryption(t *testing.T) {
 		t.Error("a member's plain VXLAN is accepted")
 	}
 	h1.RestartDaemon()
-	oneCluster(t, l, h1, h2)
+	oneCluster(t, l, h1, h2, worker)
 
 	h1.MustMinictl("network", "update", "--workers=false", "ov_net1")
 	l.Eventually(soon, func() error {
