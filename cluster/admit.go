@@ -69,6 +69,8 @@ type admitReply struct {
 	Sealing []keyring.Key `json:"sealing,omitempty"`
 	// Copy means that a node with the same key is up elsewhere, or one has the same number. The host must generate a new key and retry.
 	Copy bool `json:"copy,omitempty"`
+
+	unreached error // of the responder's advertised address; the joining host can only undo its admission
 }
 
 // node returns a member's record.

@@ -202,6 +202,10 @@ func (ms *Membership) askAdmission(
 		}
 	}
 
+	if admitting, ok := reply.node(reply.Member); ok {
+		reply.unreached = trial.TryOlder(ctx, admitting)
+	}
+
 	cred, err := ms.local.Key().Credentials(reply.Certificate, reply.Authority)
 	if err != nil {
 		return fail(err)
@@ -231,6 +235,9 @@ func (ms *Membership) enter(ctx context.Context, r admitReply, cred *identity.Cr
 	}
 	if err := ms.cfg.step("join-listen", func() error { return ms.server.startSession(cred) }); err != nil {
 		return err
+	}
+	if r.unreached != nil { // only now can undoJoin have the record deleted
+		return r.unreached
 	}
 	if err := ms.cfg.step("join-replica", func() error { return ms.replica.Reopen(ctx, false) }); err != nil {
 		return err

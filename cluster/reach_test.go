@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -305,6 +306,25 @@ func (w detourWire) Dial(ctx context.Context, from netip.Addr, to string) (net.C
 	return w.out.Dial(ctx, from, to)
 }
 
+// passOn pipes the connections that l accepts to h.
+func passOn(l net.Listener, h natHost) {
+	for {
+		in, err := l.Accept()
+		if err != nil {
+			return
+		}
+
+		out, err := h.router.Wire(h.addr.Addr()).Dial(context.Background(), netip.Addr{}, h.addr.String())
+		if err != nil {
+			in.Close()
+			continue
+		}
+		for _, ends := range [][2]net.Conn{{in, out}, {out, in}} {
+			go func() { io.Copy(ends[0], ends[1]); ends[0].Close() }()
+		}
+	}
+}
+
 func TestPublicAddressStays(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := managers(t, 1)[0], newNATHost(t, "b", 1).oneToOne()
@@ -315,7 +335,15 @@ func TestPublicAddressStays(t *testing.T) {
 
 		b.close(t)
 		other := lan.Router(netip.MustParseAddr("203.0.113.2"), netip.MustParsePrefix("192.168.1.0/24"))
-		b.cfg.Wire = detourWire{b.cfg.Wire, other.Wire(b.addr.Addr())}
+		detour := other.Forward(b.addr.Addr()).Wire(b.addr.Addr())
+		l, _, err := detour.Listen(t.Context(), b.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		go passOn(l, b)
+
+		b.cfg.Wire = detourWire{b.cfg.Wire, detour}
 		b.open(t)
 
 		stays := func(why string) {
@@ -324,8 +352,9 @@ func TestPublicAddressStays(t *testing.T) {
 				t.Fatalf("b has moved to %s although %s", b.View.Self().Addr, why)
 			}
 		}
-		stays("the old address works")
+		stays("the old address works, too")
 
+		l.Close()
 		b.router.SetPublic(netip.MustParseAddr("203.0.113.3"))
 		stays("the new address does not lead to it")
 	})

@@ -56,6 +56,15 @@ func (j Join) Try(ctx context.Context) (node.Node, error) {
 	return v.apply(j.Self), j.dialManagers(ctx, v.Managers)
 }
 
+// TryOlder makes up for Try as far as possible after a manager of an older release has admitted the host: it dials that manager
+// at the address in its record.
+func (j Join) TryOlder(ctx context.Context, admitting node.Node) error {
+	if admitting.KnowsTunnels() {
+		return nil
+	}
+	return j.dialManagers(ctx, []node.Node{admitting})
+}
+
 // dialManagers dials the managers at the addresses that they advertise. The first is the admitting one.
 func (j Join) dialManagers(ctx context.Context, managers []node.Node) error {
 	remote := addrOf(j.Conn.RemoteAddr())
