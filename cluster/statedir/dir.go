@@ -67,7 +67,7 @@ func (d Dir) Load() (State, error) {
 
 // Save replaces cluster.json atomically and durably.
 func (d Dir) Save(st State) error {
-	if st.Self.Tunnel.Encrypted {
+	if n := st.Self; n.Tunnel.Encrypted || n.Bind.IsValid() || n.DataPathBind.IsValid() || n.DialOut {
 		st.Version = versionEncrypted
 	}
 

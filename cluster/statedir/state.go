@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Version is the format version of cluster.json. A host that encrypts writes versionEncrypted, so that an older release,
-// which would send in clear, refuses to start.
+// Version is the format version of cluster.json. A host that encrypts or is behind NAT writes versionEncrypted, so that an
+// older release, which would send in clear or forget where to listen, refuses to start.
 const (
 	Version          = 1
 	versionEncrypted = 2
