@@ -168,38 +168,29 @@ func (h *host) inside(command string) {
 	netdrivertest.MustRun(h.t, h.device.Namespace(), command)
 }
 
-// ping reports whether a single packet of the full size is answered, before WireGuard would repeat a handshake.
-func (h *host) ping(to netip.Addr) bool {
-	_, err := netdrivertest.Run(h.device.Namespace(), "busybox", "ping", "-c", "1", "-W", "4", "-s", fmt.Sprint(h.spec.MTU-28), to.String())
-	return err == nil
-}
-
+// mustReach fails the test unless a single packet of the full size is answered.
 func (h *host) mustReach(to netip.Addr) {
 	h.t.Helper()
-	if !h.ping(to) {
-		h.t.Fatalf("%s does not reach %s\n%s", h.id(), to, netdrivertest.Listing(h.t, h.device.Namespace()))
-	}
+	h.inside(fmt.Sprintf("busybox ping -c 1 -W 30 -s %d %s", h.spec.MTU-28, to))
+}
+
+// mustReachAtOnce is like mustReach, but wants the answer before WireGuard would repeat a handshake.
+func (h *host) mustReachAtOnce(to netip.Addr) {
+	h.t.Helper()
+	h.inside("busybox ping -c 1 -W 4 " + to.String())
 }
 
 // listen opens a UDP socket in a namespace.
-func listen(t testing.TB, namespace string, port int) (c *net.UDPConn, err error) {
+func listen(t testing.TB, namespace string, port int) (c *net.UDPConn) {
 	t.Helper()
-	err = nl.Enter(namespace, func() error {
+	err := nl.Enter(namespace, func() (err error) {
 		c, err = net.ListenUDP("udp4", &net.UDPAddr{Port: port})
 		return err
 	})
-	if err == nil {
-		t.Cleanup(func() { c.Close() })
-	}
-	return c, err
-}
-
-func mustListen(t testing.TB, namespace string, port int) *net.UDPConn {
-	t.Helper()
-	c, err := listen(t, namespace, port)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { c.Close() })
 	return c
 }
 

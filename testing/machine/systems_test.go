@@ -27,7 +27,7 @@ var (
 )
 
 // onEveryKernel are the packages that use nftables and conntrack, where kernels differ most.
-var onEveryKernel = []string{"netdriver/firewall", "netdriver/balance", "netdriver/mesh", "netdriver/probe"}
+var onEveryKernel = []string{"netdriver/firewall", "netdriver/balance", "netdriver/mesh", "netdriver/probe", "netdriver/wireguard"}
 
 // onOneKernel are the other packages that use the kernel. To save time, they are divided among the releases.
 var onOneKernel = []string{

@@ -16,6 +16,10 @@ const tunPath = "/dev/net/tun"
 // headerSize is that of the virtio_net_hdr before each packet, which lets wireguard-go write many packets as one.
 const headerSize = 10
 
+// queueLength is how many packets the kernel keeps while the process waits for a processor. With the usual 500, one TCP stream
+// loses one packet in a hundred.
+const queueLength = 4000
+
 // createTun creates a TUN link in the calling thread's namespace. It lasts as long as the file is open.
 func createTun(path, name string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC, 0)
@@ -56,6 +60,15 @@ func openLink(fd, inside int) (*link, error) {
 	// Read wants finished packets. The offloads cover only plain TCP and UDP, which the link does not carry.
 	if err := unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, 0); err != nil {
 		return nil, fmt.Errorf("turn off the offloads of %s: %w", name, err)
+	}
+
+	request, err := unix.NewIfreq(name)
+	if err != nil {
+		return nil, err
+	}
+	request.SetUint32(queueLength)
+	if err := unix.IoctlIfreq(inside, unix.SIOCSIFTXQLEN, request); err != nil {
+		return nil, fmt.Errorf("set the queue length of %s: %w", name, err)
 	}
 
 	raw, err := dev.File().SyscallConn()

@@ -40,13 +40,13 @@ const (
 	fdLock     // lockFile
 )
 
-// startTime is how long a busy host may take to load the program, or to end it.
-const startTime = 30 * time.Second
+// longWait is how long a busy host may take to start, change or end the process.
+const longWait = 30 * time.Second
 
 // Process is a handle on the process, whether or not it runs.
 type Process struct {
 	Dir      string        // for its files; only root may enter it
-	Patience time.Duration // a process that takes longer to answer counts as hung
+	Patience time.Duration // a process that takes longer to report its state counts as hung
 }
 
 // Start creates a link in a namespace, and starts the process for it in the calling thread's. No process may be running.
@@ -71,7 +71,7 @@ func (p Process) start(ctx context.Context, link, namespace string) error {
 	}
 	go func() { _ = cmd.Wait() }() // only reaps it
 
-	p.Patience = startTime
+	p.Patience = longWait
 	if _, err := p.Device(ctx); err != nil {
 		_ = cmd.Process.Kill() // it may have ended
 		if words := p.LastWords(); words != "" {
@@ -188,7 +188,7 @@ func (p Process) kill(ctx context.Context) error {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+	ctx, cancel := context.WithTimeout(ctx, longWait)
 	defer cancel()
 	for ctx.Err() == nil {
 		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(handle), Events: unix.POLLIN}}, 100); n > 0 {

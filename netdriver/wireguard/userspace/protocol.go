@@ -32,6 +32,8 @@ func (p Process) Device(ctx context.Context) (*wgtypes.Device, error) {
 
 // Configure changes the device. It ignores ReplacePeers and UpdateOnly.
 func (p Process) Configure(ctx context.Context, change wgtypes.Config) error {
+	p.Patience = longWait // removing a peer waits for its packets
+
 	lines, err := p.ask(ctx, "set=1\n"+format(change)+"\n")
 	if err == nil {
 		_, err = parse(lines)
