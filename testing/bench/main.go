@@ -122,6 +122,7 @@ func (b *bench) parts() []part {
 		{"pull", b.pull},
 		{"names", b.names},
 		{"net", b.network},
+		{"encrypted", b.encrypted},
 		{"dns", b.dns},
 		{"services-address", b.serviceAddress},
 		{"services-change", b.serviceChange},

@@ -58,7 +58,7 @@ func metrics() []metric {
 // cpuOf returns the key of a metric's CPU time sample.
 func cpuOf(kind string) string { return kind + " cpu" }
 
-// network measures the data path. All paths take turns with all metrics, so that a passing load hits all of them alike.
+// network measures the data path.
 func (b *bench) network() error {
 	self, err := os.Executable()
 	if err != nil {
@@ -75,7 +75,7 @@ func (b *bench) network() error {
 	}
 
 	paths := []*path{{what: "host to host", target: b.h2.Addr().String(), client: onHost(b.h1, self)}}
-	hand, err := b.handMade(self)
+	hand, err := b.handMade(self, []*lab.Host{b.h1, b.h2}, []string{b.h1.Addr().String(), b.h2.Addr().String()}, "1450")
 	if err != nil {
 		return fmt.Errorf("hand-made VXLAN: %w", err)
 	}
@@ -100,15 +100,8 @@ func (b *bench) network() error {
 		paths = append(paths, p)
 	}
 
-	for i := range netRepeats {
-		for _, m := range metrics() {
-			for k := range paths { // rotate the order, which affects the results
-				p := paths[(i+k)%len(paths)]
-				if err := p.measure(m.kind); err != nil {
-					return fmt.Errorf("%s, %s: %w", p.what, m.what, err)
-				}
-			}
-		}
+	if err := takeTurns(paths, metrics()); err != nil {
+		return err
 	}
 
 	for _, m := range metrics() {
@@ -134,6 +127,21 @@ func (b *bench) network() error {
 		}
 		return err
 	})
+}
+
+// takeTurns measures all paths with all metrics in turn, so that a passing load hits all of them alike.
+func takeTurns(paths []*path, kinds []metric) error {
+	for i := range netRepeats {
+		for _, m := range kinds {
+			for k := range paths { // rotate the order, which affects the results
+				p := paths[(i+k)%len(paths)]
+				if err := p.measure(m.kind); err != nil {
+					return fmt.Errorf("%s, %s: %w", p.what, m.what, err)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // second returns a client for an engine's other host.
@@ -203,24 +211,24 @@ func onHost(h *lab.Host, self string, prefix ...string) func(args ...string) (st
 }
 
 // handMade builds the baseline: a bridge and a VXLAN device on each host, with static entries and no packet rules.
-func (b *bench) handMade(self string) (*path, error) {
-	for i, h := range []*lab.Host{b.h1, b.h2} {
-		other := []*lab.Host{b.h2, b.h1}[i]
+func (b *bench) handMade(self string, hosts []*lab.Host, addrs []string, mtu string) (*path, error) {
+	for i, h := range hosts {
 		mac, otherMAC := fmt.Sprintf("02:99:00:00:00:0%d", i+1), fmt.Sprintf("02:99:00:00:00:0%d", 2-i)
 		for _, c := range []string{
 			"ip netns add hand", "ip netns add handbox", "ip netns exec hand sysctl -qe -w net.bridge.bridge-nf-call-iptables=0", "ip -n hand link add br0 type bridge", "ip -n hand link set br0 up",
-			"ip link add hand0 type vxlan id 9999 dstport 4788 local " + h.Addr().String() + " nolearning", "ip link set hand0 netns hand",
-			"ip -n hand link set hand0 mtu 1450 master br0 up", "bridge -n hand fdb replace " + otherMAC + " dev hand0 dst " + other.Addr().String() + " self permanent",
-			"ip -n hand link add port type veth peer name eth0 netns handbox", "ip -n hand link set port mtu 1450 master br0 up",
-			"ip -n handbox link set eth0 mtu 1450 address " + mac, fmt.Sprintf("ip -n handbox addr add 10.99.0.%d/24 dev eth0", i+1), "ip -n handbox link set eth0 up",
+			"ip link add hand0 type vxlan id 9999 dstport 4788 local " + addrs[i] + " nolearning", "ip link set hand0 netns hand",
+			"ip -n hand link set hand0 mtu " + mtu + " master br0 up", "bridge -n hand fdb replace " + otherMAC + " dev hand0 dst " + addrs[1-i] + " self permanent",
+			"ip -n hand link add port type veth peer name eth0 netns handbox", "ip -n hand link set port mtu " + mtu + " master br0 up",
+			"ip -n handbox link set eth0 mtu " + mtu + " address " + mac, fmt.Sprintf("ip -n handbox addr add 10.99.0.%d/24 dev eth0", i+1), "ip -n handbox link set eth0 up",
 			"ip -n handbox link set lo up", fmt.Sprintf("ip -n handbox neigh replace 10.99.0.%d lladdr %s dev eth0 nud permanent", 2-i, otherMAC),
 		} {
 			h.MustRun(strings.Fields(c)...)
 		}
 	}
 
-	b.h2.Start("ip", "netns", "exec", "handbox", self, "probe", "serve")
-	return &path{what: "hand-made VXLAN", target: "10.99.0.2", client: onHost(b.h1, self, "ip", "netns", "exec", "handbox")}, b.awaitProbe(onHost(b.h1, self, "ip", "netns", "exec", "handbox"), "10.99.0.2")
+	hosts[1].Start("ip", "netns", "exec", "handbox", self, "probe", "serve")
+	p := &path{what: "hand-made VXLAN", target: "10.99.0.2", client: onHost(hosts[0], self, "ip", "netns", "exec", "handbox")}
+	return p, b.awaitProbe(p.client, p.target)
 }
 
 // awaitProbe waits until a server answers.

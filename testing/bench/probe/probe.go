@@ -53,14 +53,16 @@ func at(host, port string) string {
 func clientCPU() int { return 0 }
 func serverCPU() int { return runtime.NumCPU() - 1 }
 
-// Main runs a probe. "serve" and "desk" start servers. "visit RATE SECONDS ADDRESS..." prints [Visits]. "KIND TARGET
-// SECONDS" prints the results of one measurement.
+// Main runs a probe. "serve" and "desk" start servers. "visit RATE SECONDS ADDRESS..." prints [Visits]. "wireguard
+// first|second PEER" runs one end of a tunnel. "KIND TARGET SECONDS" prints the results of one measurement.
 func Main(args []string) error {
 	switch {
 	case len(args) == 1 && args[0] == "serve":
 		return serve()
 	case len(args) == 1 && args[0] == "desk":
 		return desk()
+	case len(args) == 3 && args[0] == "wireguard":
+		return wireGuard(args[1] == "first", args[2])
 	case len(args) > 3 && args[0] == "visit":
 		return visit(args[1], args[2], args[3:])
 	}
