@@ -79,6 +79,10 @@ func TestHostsAnywhere(t *testing.T) {
 		t.Errorf("%d of %d requests were not answered:\n%s", len(failures), asked, strings.Join(failures, "\n"))
 	}
 
+	wantMatch(t, "doctor", cloud.MustMinictl("doctor"), `(?s)far - home1 +ok: [^\n]*encrypted, via cloud.*forwarded ports +ok\n\nNothing is wrong`)
+	wantMatch(t, "doctor between containers", home1.MustMinictl("doctor", "on-home1", "on-far:80"), `\n\nNothing is wrong`)
+	wantMatch(t, "doctor on a service", cloud.MustMinictl("doctor", "web"), `\n\nNothing is wrong`)
+
 	out, errOut, _ := public.Docker("service", "logs", "web")
 	wantMatch(t, "the client's address in the replicas' logs", out+errOut, regexp.QuoteMeta(client.Addr().String()))
 

@@ -189,7 +189,10 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 // classifySilence returns the fault of a path to a host that only dials out, and has no connection to From. It is that host which
 // connects, so the cause lies on the way back or, if From only dials out too, on the way of either to the managers.
 func classifySilence(w Path, heard bool, hosts map[string]Host, all []Path) fault {
-	if !heard {
+	switch {
+	case !heard && slices.ContainsFunc(all, func(o Path) bool { return o.To == w.To && o.Pings && !hosts[o.From].Worker }):
+		return fault{kind: KindStopped, at: w.To, path: w}
+	case !heard:
 		return fault{kind: KindDown, at: w.To, path: w}
 	}
 

@@ -21,13 +21,17 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 		f.Cause = fmt.Sprintf("The minictl daemon on %s is not running: port %d refuses connections. "+
 			"Its containers keep running but cannot be managed.", x.at, at.Addr.Port())
 		f.Cure = "systemctl start minictl"
+		if at.DialOut {
+			f.Cause = fmt.Sprintf("%s answers through the tunnel, but its daemon has not connected. Its containers cannot be managed.", x.at)
+			f.Advice = "If the daemon is running, minictl doctor there says why it cannot connect."
+		}
 	case KindDown:
 		f.Cause = fmt.Sprintf("%s (%s) does not respond: it is powered off or disconnected.", x.at, at.Addr.Addr())
 		f.On = ""
 		f.Advice = fmt.Sprintf("Start it, or check its link and address. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
 		if at.DialOut {
-			f.Cause = fmt.Sprintf("%s only dials out, and has not: it is powered off or disconnected, or its daemon is not running.", x.at)
-			f.Advice = fmt.Sprintf("Run minictl doctor there. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
+			f.Cause = fmt.Sprintf("%s only dials out, and has no connection to the cluster: it is powered off or disconnected.", x.at)
+			f.Advice = fmt.Sprintf("Start it, or run minictl doctor there. If it is gone for good, run `minictl node rm %s` on a manager.", x.at)
 		}
 	case KindCut:
 		f.Cause = fmt.Sprintf("%s cannot reach %s (%s), although other hosts can.", from, x.at, at.Addr.Addr())

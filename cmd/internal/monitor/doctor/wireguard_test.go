@@ -82,6 +82,11 @@ func TestDiagnoseWireGuard(t *testing.T) {
 			f.Hosts[3].Responded = false
 			f.each("", "host4", silent)
 		}, []string{"host-down host4 only dials out"}},
+		{"only its daemon is", func(f Facts) {
+			f.Hosts[3].Responded = false
+			f.each("", "host4", silent)
+			f.each("host1", "host4", func(w *Path) { w.Pings = true })
+		}, []string{"daemon-stopped host4 answers through the tunnel"}},
 		{"it cannot connect to one host", func(f Facts) {
 			f.both("host4", "host2", silent)
 			f.each("host4", "host2", func(w *Path) { w.Pings = true })

@@ -38,7 +38,7 @@ const handshakeRounds = 14
 func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Member, sender *probe.Sender) (doctor.Path, doctor.Host) {
 	w := doctor.Path{From: self.Name, To: to.Name}
 	from := s.cluster.Self().LocalAddr().Addr()
-	w.Control, w.Pings = approach(ctx, from, to)
+	w.Control, w.Pings = s.approach(ctx, from, to)
 
 	t := prober{s: s, path: &w, self: self, to: to, vtep: s.vtep(), sender: sender, events: make(chan watchEvent), intact: map[probe.Offload]int{}}
 	rand.Read(t.token[:])
@@ -67,7 +67,7 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 	}
 
 	if to.DialOut && (err == nil || errdefs.IsPermissionDenied(err) || errdefs.IsResourceExhausted(err)) {
-		w.Control = doctor.Answered
+		w.Control, w.Pings = doctor.Answered, false
 	}
 
 	switch {
@@ -96,10 +96,11 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 }
 
 // approach tries a member's control port, and pings the member if that fails. The address of a host that only dials out may be
-// any other machine's here, so nothing is sent to it: only its own connection can answer.
-func approach(ctx context.Context, from netip.Addr, to cluster.Member) (c doctor.Contact, pings bool) {
+// any other machine's here, so nothing is sent to it: only its own connection and its tunnel can answer.
+func (s *Survey) approach(ctx context.Context, from netip.Addr, to cluster.Member) (c doctor.Contact, pings bool) {
 	if to.DialOut {
-		return doctor.Silent, false
+		tunnel, has := s.tunnels.Paths()[to.ID]
+		return doctor.Silent, has && !tunnel.Down
 	}
 
 	pinged := make(chan bool, 1)
