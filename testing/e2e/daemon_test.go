@@ -310,6 +310,7 @@ echo moved; exec sleep 600`)
 	// The next daemon finds what a reboot would have left it.
 	h.Daemon()
 	wantMatch(t, "ps -a", h.MustMinictl("ps", "-a", "--format", "{{.Names}} {{.Status}}"), `bbox1 Exited \(255\)`)
+	h.MustMinictl("cluster", "update", "--encrypt") // adds a namespace, and perhaps a process
 	h.MustMinictl("start", "web1")
 	h.MustMinictl("stop", "-t", "0", "web1")
 	h.StopDaemon()
