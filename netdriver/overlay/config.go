@@ -119,7 +119,7 @@ func (d *Driver) deviceSpec(nw *network) (deviceSpec, error) {
 		return deviceSpec{}, err
 	}
 
-	want := deviceSpec{file: d.file(n.ID), id: n.ID, mtu: innerMTU(o.mtu, path), open: o.open, keep: !isSet}
+	want := deviceSpec{file: d.file(n.ID), id: n.ID, mtu: networkMTU(n, o.mtu, path), open: o.open, keep: !isSet}
 	for _, s := range n.Subnets {
 		want.subnets = append(want.subnets, s.Prefix.Masked())
 		if s.Gateway.IsValid() {

@@ -254,7 +254,7 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	path, _ := d.dataPath()
-	return innerMTU(o.mtu, path), err
+	return networkMTU(n, o.mtu, path), err
 }
 
 // refresh repeats Ensure for a network that is present on this host.

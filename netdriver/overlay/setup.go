@@ -13,7 +13,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
@@ -157,9 +156,6 @@ func setIPv6(device string, want deviceSpec) error {
 	off := "1"
 	if slices.ContainsFunc(want.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		off = "0"
-	}
-	if off == "0" && want.mtu < minIPv6MTU {
-		return fmt.Errorf("%w: it needs %d bytes, and the tunnels carry %d", netdriver.ErrNoRoomForIPv6, minIPv6MTU, want.mtu)
 	}
 
 	conf := "net/ipv6/conf/" + device

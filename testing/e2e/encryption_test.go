@@ -172,6 +172,21 @@ func TestEncryption(t *testing.T) {
 	h1.RestartDaemon()
 	oneCluster(t, l, h1, h2, worker)
 
+	// A path that leaves less than IPv6 needs.
+	h1.MustDocker("network", "create", "-d", "overlay", "--ipv6", "six")
+	h1.MustMinictl("network", "connect", "--alias", "server6", "six", "server")
+	h2.MustMinictl("network", "connect", "six", "pinger")
+	h1.MustMinictl("cluster", "update", "--data-path-mtu", "1380")
+	for h, name := range map[*lab.Host]string{h1: "server", h2: "pinger"} {
+		l.Eventually(soon, func() error {
+			if links := h.MustMinictl("exec", name, "ip", "link"); !strings.Contains(links, "mtu 1250") || !strings.Contains(links, "mtu 1280") {
+				return errf("the links of %s: %s", name, links)
+			}
+			return nil
+		})
+	}
+	h2.MustMinictl("exec", "pinger", "ping", "-6", "-c1", "-s", "1232", "server6")
+
 	h1.MustMinictl("network", "update", "--workers=false", "ov_net1")
 	l.Eventually(soon, func() error {
 		if rules := h1.MustRun("ip", "netns", "exec", "mini_wg", "nft", "list", "ruleset"); !strings.Contains(rules, "@barred") {
@@ -182,7 +197,7 @@ func TestEncryption(t *testing.T) {
 
 	// The worker's own containers are cut off already, so its kernel asks.
 	address := regexp.MustCompile(`248\.\d+\.\d+\.\d+`).FindString(h1.MustRun("ip", "-n", "mini_wg", "addr"))
-	ping := []string{"ip", "netns", "exec", "mini_wg", "ping", "-c1", "-W2", address}
+	ping := []string{"ip", "netns", "exec", "mini_wg", "busybox", "ping", "-c1", "-W2", address}
 	worker.MustRun(ping...)
 	h1.MustMinictl("node", "rm", "--force", "host3")
 	l.Eventually(soon, func() error {
