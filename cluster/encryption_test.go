@@ -30,11 +30,12 @@ type fakeTunnels struct {
 	mu      sync.Mutex
 	keys    map[NodeID]encryption.Keys // as last applied; they outlive a daemon
 	blocked map[NodeID]bool
+	moved   map[NodeID]bool // its packets take the tunnel
 }
 
 func withTunnels(t *testing.T) {
 	t.Helper()
-	tunnels = &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}}
+	tunnels = &fakeTunnels{keys: map[NodeID]encryption.Keys{}, blocked: map[NodeID]bool{}, moved: map[NodeID]bool{}}
 	t.Cleanup(func() { tunnels = nil })
 }
 
@@ -91,7 +92,17 @@ func (f fakeTunnel) ApplyKeys(context.Context) {
 	f.all.keys[f.c.View.Self().ID] = f.c.Encryption.Keys()
 }
 
-func (f fakeTunnel) Apply(ctx context.Context) error { f.ApplyKeys(ctx); return nil }
+// Apply takes a while, as it does with many networks.
+func (f fakeTunnel) Apply(ctx context.Context) error {
+	<-time.After(300 * time.Millisecond)
+	f.ApplyKeys(ctx)
+
+	f.all.mu.Lock()
+	defer f.all.mu.Unlock()
+	f.all.moved[f.c.View.Self().ID] = f.c.Encryption.Keys().Encrypted
+
+	return nil
+}
 
 func (f fakeTunnel) Report() encryption.Report {
 	return encryption.Report{Reached: f.all.reached(f.c.View.Self().ID)}
@@ -163,6 +174,22 @@ func TestEncryptionWaitsForEveryHost(t *testing.T) {
 
 		if err := encrypt(t, a, false); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("turning it off: %v", err)
+		}
+	})
+}
+
+func TestEncryptionIsReportedLast(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		a := managers(t, 1)[0]
+
+		must(t, encrypt(t, a, true))
+		within(t, time.Minute, "the switch is reported", func() bool { return waiting(t, a) == "" })
+
+		tunnels.mu.Lock()
+		defer tunnels.mu.Unlock()
+		if !tunnels.moved[a.id()] {
+			t.Error("the switch is reported while packets still leave in clear")
 		}
 	})
 }

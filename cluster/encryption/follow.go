@@ -108,12 +108,20 @@ func (k *Keeper) followPhase(ctx context.Context, tunnel Tunnel, set Settings) e
 		return nil
 	}
 
-	if err := k.change(was.Self.ID, follow); err != nil || tunnel == nil {
-		return err
+	// Users act on the word that a host encrypts, so its packets move first.
+	if tunnel != nil && now.Self.Tunnel.Encrypted && !was.Self.Tunnel.Encrypted {
+		k.mu.Lock()
+		k.switched = was.Self.ID
+		k.mu.Unlock()
+
+		if err := tunnel.Apply(ctx); err != nil {
+			return err
+		}
+		k.cfg.Log.Info("this host encrypts from now on")
 	}
 
-	if now.Self.Tunnel.Encrypted && !was.Self.Tunnel.Encrypted {
-		k.cfg.Log.Info("this host encrypts from now on")
+	if err := k.change(was.Self.ID, follow); err != nil || tunnel == nil {
+		return err
 	}
 
 	return tunnel.Apply(ctx)

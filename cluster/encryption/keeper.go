@@ -54,9 +54,10 @@ type Keeper struct {
 	turn  chan struct{}
 	queue queue // guarded by turn
 
-	mu     sync.Mutex
-	tunnel Tunnel                     // nil until Start
-	told   map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
+	mu       sync.Mutex
+	tunnel   Tunnel                     // nil until Start
+	told     map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
+	switched node.ID                    // this host, from when it begins to move its packets
 }
 
 // New returns a Keeper, which does nothing until Run.
@@ -95,7 +96,11 @@ func (k *Keeper) Keys() Keys {
 		return Keys{}
 	}
 
-	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted, Ready: hasKey(st), MTU: st.PathMTU}
+	k.mu.Lock()
+	switched := k.switched == st.Self.ID
+	k.mu.Unlock()
+
+	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted || switched, Ready: hasKey(st), MTU: st.PathMTU}
 	if !keys.Ready {
 		return keys
 	}

@@ -109,6 +109,15 @@ func TestEncryption(t *testing.T) {
 	h2.MustMinictl("stop", "-t", "200", "stream")
 	wantMatch(t, "the connection from before", h2.MustMinictl("inspect", "-f", "{{.State.ExitCode}}", "stream"), `^0`)
 
+	clean := func(when string) {
+		t.Helper()
+		if wire.Contains(marker) || wire.Count("udp", 4789) > 0 || wire.Count("udp", 7947) == 0 {
+			t.Fatalf("on the wire %s: the marker %v, %d packets of VXLAN, %d of WireGuard",
+				when, wire.Contains(marker), wire.Count("udp", 4789), wire.Count("udp", 7947))
+		}
+	}
+	clean("after the switch")
+
 	losesNothing(t, l, h2, "ov_net1", server, "a daemon's restart", func() {
 		h1.KillDaemon()
 		h1.RestartDaemon()
@@ -148,6 +157,7 @@ func TestEncryption(t *testing.T) {
 
 		h2.RestartDaemon()
 		awaitPing(t, l, h2, "pinger", "server")
+		clean("after " + damage)
 	}
 
 	h2.MustRun("ip", "-n", "mini_wg", "link", "delete", "mini_wg")
@@ -158,10 +168,7 @@ func TestEncryption(t *testing.T) {
 	h2.Daemon()
 	awaitPing(t, l, h2, "pinger", "server")
 
-	if wire.Contains(marker) || wire.Count("udp", 4789) > 0 || wire.Count("udp", 7947) == 0 {
-		t.Errorf("on the wire: the marker %v, %d packets of VXLAN, %d of WireGuard",
-			wire.Contains(marker), wire.Count("udp", 4789), wire.Count("udp", 7947))
-	}
+	clean("after a boot")
 	wire.Close()
 
 	h1.StopDaemon()
