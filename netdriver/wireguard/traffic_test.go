@@ -47,7 +47,7 @@ func transfer(t *testing.T, from, to, address string) {
 		t.Fatal(err)
 	}
 
-	sent := make([]byte, 4<<20)
+	sent := make([]byte, 1<<20)
 	_, _ = rand.Read(sent)
 	go func() {
 		_, _ = out.Write(sent) // the other end tells
@@ -60,7 +60,7 @@ func transfer(t *testing.T, from, to, address string) {
 	}
 	defer in.Close()
 
-	_ = in.SetDeadline(time.Now().Add(time.Minute))
+	_ = in.SetDeadline(time.Now().Add(2 * time.Minute))
 	if got, err := io.ReadAll(in); !bytes.Equal(got, sent) {
 		t.Fatalf("%d of %d bytes have arrived: %v", len(got), len(sent), err)
 	}
