@@ -74,6 +74,7 @@
 //	rpc         calls and streams between members
 //	gossip      failure detection
 //	connqueue   a listener for connections accepted elsewhere
+//	plain       other hosts' text without control characters
 //
 // # Locks
 //

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strings"
-	"unicode"
+
+	"github.com/minictl/minictl/cluster/plain"
 )
 
 var errControl = errors.New("its text holds a control character")
 
-// CheckText refuses a JSON value whose strings could command the terminal of an operator who lists them.
+// CheckText refuses a JSON value whose strings could command the terminal of an operator who lists them; see plain.Text.
 func CheckText(value []byte) error {
 	tokens := json.NewDecoder(bytes.NewReader(value))
 	tokens.UseNumber() // a number too large for a float must not end the search
@@ -21,18 +21,11 @@ func CheckText(value []byte) error {
 		if err != nil {
 			return nil //nolint:nilerr // the end; the key's rule refuses what is unreadable
 		}
-		if text, ok := token.(string); ok && strings.ContainsFunc(text, isControl) {
+		if text, ok := token.(string); ok && !plain.Is(text) {
 			return errControl
 		}
 	}
 }
-
-// PlainText returns text as CheckText accepts it.
-func PlainText(text string) string {
-	return strings.Join(strings.FieldsFunc(text, isControl), " ")
-}
-
-func isControl(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }
 
 // Readable decodes a worker's value into v, and reports whether hosts can also encode it again. Go reads times that it
 // cannot write, such as one with the offset +24:00.

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/plain"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
@@ -245,9 +246,9 @@ func FuzzWorkersValues(f *testing.F) {
 			t.Errorf("the fields are %q, want %q", got, all)
 		}
 
-		plain, _ := json.Marshal(PlainText(value))
-		if err := CheckText(plain); err != nil {
-			t.Errorf("%s: %v", plain, err)
+		cleaned, _ := json.Marshal(plain.Text(value))
+		if err := CheckText(cleaned); err != nil {
+			t.Errorf("%s: %v", cleaned, err)
 		}
 	})
 }

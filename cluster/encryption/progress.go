@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/plain"
 )
 
 // Progress says, a sentence each, what keeps the last Update from being complete.
@@ -75,7 +75,7 @@ func obstacles(nodes map[node.ID]node.Node, reports map[node.ID]Report) (out []s
 		case !answered:
 			out = append(out, fmt.Sprintf("%[1]s does not answer: start it or, if it is gone for good, run `minictl node rm %[1]s`", n.Name))
 		case r.Fault != "":
-			out = append(out, fmt.Sprintf("%s cannot set up its tunnel: %.300s", n.Name, strings.Join(strings.Fields(authz.PlainText(r.Fault)), " ")))
+			out = append(out, fmt.Sprintf("%s cannot set up its tunnel: %.300s", n.Name, plain.Line(r.Fault)))
 		default:
 			up = append(up, n)
 		}

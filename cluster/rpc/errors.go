@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
-	"unicode"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/plain"
 )
 
 // maxText bounds an error's text that another host sends.
@@ -21,9 +21,7 @@ type Error struct {
 }
 
 // Error implements error. It leaves out what could command an operator's terminal.
-func (e *Error) Error() string {
-	return strings.Join(strings.FieldsFunc(e.Message, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' }), " ")
-}
+func (e *Error) Error() string { return plain.Text(e.Message) }
 
 // Unwrap returns the error's class, or errdefs.ErrUnknown for a class from a newer release.
 func (e *Error) Unwrap() error {

@@ -1,15 +1,9 @@
 package transport
 
-import (
-	"strings"
-	"unicode"
-)
+import "github.com/minictl/minictl/cluster/plain"
 
 // quoting is an error that may quote another host: its refusal, or the names in its certificate.
 type quoting struct{ error }
 
-func (q quoting) Error() string { return plain(q.error.Error()) }
+func (q quoting) Error() string { return plain.Line(q.error.Error()) }
 func (q quoting) Unwrap() error { return q.error }
-
-// plain returns text without the characters that command a terminal.
-func plain(text string) string { return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ") }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/connqueue"
 	"github.com/minictl/minictl/cluster/identity"
+	"github.com/minictl/minictl/cluster/plain"
 )
 
 // Protocol is the ALPN name of what a connection carries.
@@ -382,7 +383,7 @@ func (t *Transport) introduce(c *Conn) error {
 			return fenced{fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)}
 		}
 		if t.cfg.Refused != nil {
-			t.cfg.Refused(c.Peer, plain(a.Refused))
+			t.cfg.Refused(c.Peer, plain.Line(a.Refused))
 		}
 		return fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)
 	}
