@@ -21,8 +21,8 @@ const (
 	deadAfter = 5 * time.Second // of silence; TCP gets four tries at a lost segment over 100 ms
 )
 
-// A stream buffers at most window bytes, so these bound what a peer can make this host hold. A larger window would make transfers
-// faster over long distances, but raft's heartbeats would wait behind them on a slow uplink.
+// A stream buffers at most window bytes, so these bound what a peer can make this host hold. It also limits a transfer to
+// that much in each round trip.
 const (
 	window         = 256 << 10
 	workerStreams  = 512
@@ -79,7 +79,7 @@ func (ls *Links) serve(ctx context.Context, port Port, conn *transport.Conn, dia
 	}
 
 	wg.Go(func() { defer end(); ls.readFrames(port, l, control) })
-	wg.Go(func() { defer end(); ls.writeFrames(ctx, l, control) })
+	wg.Go(func() { defer end(); ls.writeFrames(ctx, l, l.stream(control)) })
 
 	ls.log.Debug("link is up", "node", l.peer)
 	for {
@@ -88,7 +88,7 @@ func (ls *Links) serve(ctx context.Context, port Port, conn *transport.Conn, dia
 			ls.log.Debug("link is down", "node", l.peer, "err", err)
 			return
 		}
-		wg.Go(func() { ls.serveStream(ctx, port, l, &stream{s}) })
+		wg.Go(func() { ls.serveStream(ctx, port, l, l.stream(s)) })
 	}
 }
 
@@ -105,7 +105,8 @@ func newLink(conn *transport.Conn, dialled bool, peer node.Node) (*link, error) 
 		start = yamux.Client
 	}
 
-	w := &wire{Conn: conn}
+	limitUnsent(conn.NetConn())
+	w := &wire{Conn: conn, backlog: newBacklog()}
 	w.heard.Store(new(time.Now()))
 	mux, err := start(w, cfg, nil)
 
@@ -165,8 +166,9 @@ func (l *link) send(f frame, limit int) {
 // wire is the connection below a link. Any byte counts as a sign of life, since a heartbeat may wait behind a transfer.
 type wire struct {
 	*transport.Conn
-	heard  atomic.Pointer[time.Time]
-	hungUp atomic.Bool // the other host's kernel has ended the connection
+	backlog *backlog
+	heard   atomic.Pointer[time.Time]
+	hungUp  atomic.Bool // the other host's kernel has ended the connection
 }
 
 // Read implements net.Conn.
@@ -183,8 +185,16 @@ func (w *wire) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// Write implements net.Conn.
+func (w *wire) Write(b []byte) (int, error) {
+	defer w.backlog.remove(len(b) - muxHeader)
+
+	return w.Conn.Write(b)
+}
+
 // Close implements net.Conn. Unlike a TLS close, it does not wait to write to a dead host.
 func (w *wire) Close() error {
+	w.backlog.close()
 	err := w.NetConn().Close()
 	w.Conn.Close()
 

@@ -15,7 +15,20 @@ import (
 const openTimeout = 2 * time.Second
 
 // stream stands in for a TCP connection.
-type stream struct{ *yamux.Stream }
+type stream struct {
+	*yamux.Stream
+	backlog *backlog
+}
+
+func (l *link) stream(s *yamux.Stream) *stream { return &stream{s, l.wire.backlog} }
+
+// Write implements net.Conn.
+func (s *stream) Write(b []byte) (int, error) {
+	n, err := s.Stream.Write(b)
+	s.backlog.add(n)
+
+	return n, err
+}
 
 // Close implements net.Conn. As with TCP, the other end can read what was written, and its writes fail instead of blocking.
 func (s *stream) Close() error {
@@ -39,7 +52,7 @@ func (l *link) begin(ctx context.Context, to node.ID) (*stream, error) {
 		return nil, err
 	}
 
-	s := &stream{opened}
+	s := l.stream(opened)
 	if _, err := s.Write(frame{kind: kindOpen, to: to}.encode()); err != nil {
 		s.Close()
 		return nil, err

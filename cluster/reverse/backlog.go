@@ -1,0 +1,69 @@
+package reverse
+
+import (
+	"net"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	muxHeader = 12       // the bytes that yamux puts before each write to the wire
+	bulk      = 4 << 10  // a write from this size on is part of a transfer
+	unsent    = 16 << 10 // what the kernel may hold beyond the packets in flight
+)
+
+// backlog counts the streams' bytes that wait for a link's wire. yamux sends them in order of arrival and would take each
+// stream's whole window, so that on a slow uplink heartbeats would wait for seconds behind an image.
+type backlog struct {
+	mu           sync.Mutex
+	moved        sync.Cond
+	queued, sent int64
+	closed       bool
+}
+
+func newBacklog() *backlog {
+	b := new(backlog)
+	b.moved.L = &b.mu
+
+	return b
+}
+
+// add counts a write that yamux has taken. If it is part of a transfer, add returns only once it has been sent.
+func (b *backlog) add(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.queued += int64(n)
+	for end := b.queued; n >= bulk && b.sent < end && !b.closed; {
+		b.moved.Wait()
+	}
+}
+
+func (b *backlog) remove(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.sent += int64(n)
+	b.moved.Broadcast()
+}
+
+func (b *backlog) close() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.closed = true
+	b.moved.Broadcast()
+}
+
+// limitUnsent keeps the backlog from moving into the socket's buffer. A link works without it, so errors are ignored.
+func limitUnsent(conn net.Conn) {
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return
+	}
+
+	if raw, err := tcp.SyscallConn(); err == nil {
+		raw.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsent) })
+	}
+}
