@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -175,7 +176,14 @@ func (ms *Membership) askAdmission(
 		return fail(err)
 	}
 
-	client := rpc.NewClient(func(context.Context, string) (net.Conn, error) { return conn, nil })
+	var used atomic.Bool
+	client := rpc.NewClient(func(ctx context.Context, _ string) (net.Conn, error) {
+		if used.Swap(true) { // on a busy host, net/http may close it between two calls
+			return transport.DialJoin(ctx, ms.cfg.Wire, addr, tok.Digest, ms.cfg.Now())
+		}
+		return conn, nil
+	})
+	defer client.Close()
 	defer conn.Close()
 
 	trial := reach.Join{Wire: ms.cfg.Wire, Now: ms.cfg.Now(), Token: tok, Self: self, Guessed: o.Guessed, Conn: conn, Client: client}

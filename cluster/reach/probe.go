@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,7 +20,8 @@ const (
 	// patience bounds a probe. It outlasts two lost SYNs, and lets a join fail within five seconds.
 	patience = 3500 * time.Millisecond
 	// haste ends a probe that has had no sign of life, where that is to be expected: most routers drop what they do not forward.
-	haste = 750 * time.Millisecond
+	// It is counted in pauses between packets and not by the clock, which also runs while a busy manager does not.
+	haste = (1 + 2 + 4) * firstResend
 	// firstResend is the pause after the first packet. It doubles, so that a probe has six packets at most.
 	firstResend = 100 * time.Millisecond
 )
@@ -59,9 +61,6 @@ func (c *Checker) probe(ctx context.Context, tr *transport.Transport, t target, 
 	defer wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	silent := time.AfterFunc(silence, cancel)
-	defer silent.Stop()
-	stirred := func() { silent.Stop() }
 
 	if t.Addr.Addr() != t.Seen {
 		release, ok := c.takeSlot(ctx)
@@ -71,10 +70,17 @@ func (c *Checker) probe(ctx context.Context, tr *transport.Transport, t target, 
 		defer func() { release(err != nil) }()
 	}
 
-	heard := make(chan bool, 1)
-	wg.Go(func() { heard <- askByUDP(ctx, tr, t, stirred) })
+	var connected atomic.Bool
+	unanswered := func(waited time.Duration) {
+		if waited >= silence && !connected.Load() {
+			cancel()
+		}
+	}
 
-	if err := c.askByTCP(ctx, t, stirred); err != nil {
+	heard := make(chan bool, 1)
+	wg.Go(func() { heard <- askByUDP(ctx, tr, t, unanswered) })
+
+	if err := c.askByTCP(ctx, t, &connected); err != nil {
 		return fail("TCP", reason(err))
 	}
 	if !<-heard {
@@ -102,14 +108,14 @@ func (c *Checker) takeSlot(ctx context.Context) (release func(failed bool), ok b
 
 var errStranger = errors.New("something else answers there")
 
-func (c *Checker) askByTCP(ctx context.Context, t target, stirred func()) error {
+func (c *Checker) askByTCP(ctx context.Context, t target, connected *atomic.Bool) error {
 	conn, err := c.cfg.Wire.Dial(ctx, c.cfg.Local.Self().LocalAddr().Addr(), t.Addr.String())
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	stirred()
+	connected.Store(true)
 
 	question, answer := t.Secret.challenge()
 	got := make([]byte, probeSize())
@@ -126,8 +132,9 @@ func (c *Checker) askByTCP(ctx context.Context, t target, stirred func()) error 
 	return errStranger
 }
 
-// askByUDP asks from the control port, as gossip will, until it hears the answer or ctx ends.
-func askByUDP(ctx context.Context, tr *transport.Transport, t target, stirred func()) bool {
+// askByUDP asks from the control port, as gossip will, until it hears the answer or ctx ends. After each pause it
+// calls unanswered with the sum of them.
+func askByUDP(ctx context.Context, tr *transport.Transport, t target, unanswered func(time.Duration)) bool {
 	question, answer := t.Secret.challenge()
 	heard := make(chan struct{})
 	defer tr.HearProbes(answer, sync.OnceFunc(func() { close(heard) }))()
@@ -137,11 +144,11 @@ func askByUDP(ctx context.Context, tr *transport.Transport, t target, stirred fu
 
 		select {
 		case <-heard:
-			stirred()
 			return true
 		case <-ctx.Done():
 			return false
 		case <-time.After(pause):
+			unanswered(2*pause - firstResend)
 		}
 	}
 }
