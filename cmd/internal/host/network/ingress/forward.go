@@ -89,7 +89,8 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) erro
 func (in *Ingress) addressesOf(id cluster.NodeID) []netip.Addr {
 	for _, m := range in.cfg.Cluster.Members() {
 		if m.ID == id {
-			return slices.DeleteFunc([]netip.Addr{m.DataPath, m.Addr.Addr()}, func(a netip.Addr) bool { return !a.IsValid() })
+			own := []netip.Addr{m.DataPath, m.Addr.Addr(), m.LocalDataPath(), m.LocalAddr().Addr()}
+			return slices.DeleteFunc(own, func(a netip.Addr) bool { return !a.IsValid() })
 		}
 	}
 	return nil

@@ -162,11 +162,16 @@ func TestSpreadPorts(t *testing.T) {
 	other := r[0]
 	other.ID, other.Address, other.Address6 = "other", netip.MustParseAddr("10.0.0.99"), netip.Addr{}
 	h.Cluster.Remote = []cluster.Owned{{Record: other, Owner: "b", Alive: true}, {Record: other, Owner: "c"}}
+	behindNAT := cluster.Node{ID: "b", DataPath: netip.MustParseAddr("203.0.113.2"), DataPathBind: netip.MustParseAddr("172.31.0.2")}
+	h.Cluster.Hosts = append(h.Cluster.Hosts, cluster.Member{Node: behindNAT})
 	if err := h.Ingress.Forward(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := m.Port(t, 80).Others; len(got) != 1 || got[0] != (mesh.Count{Host: other.Address, Four: 1}) {
 		t.Errorf("another host's containers: %+v", got)
+	}
+	if own := m.Desired.Others[0].Own; !slices.Contains(own, behindNAT.DataPathBind) {
+		t.Errorf("a host behind NAT would get its own connections back from its own address: %v", own)
 	}
 
 	// While others are told that the container serves no more, this host still leads them there.
