@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
@@ -184,5 +185,23 @@ func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	})
 	if _, err := h.Networks.NetworkPrune(t.Context(), api.Filters{}); !errdefs.IsResourceExhausted(err) {
 		t.Errorf("when nobody uses it: %v", err)
+	}
+}
+
+// Two homes may give their hosts the same address.
+func TestPeersWithOneAddress(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	if _, err := h.Networks.NetworkCreate(t.Context(), network.CreateRequest{Name: "ov", Driver: "overlay"}); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, id := range []cluster.NodeID{"c", "b"} {
+		record := cluster.Record{ID: string(id), Container: string(id), MAC: "02:42:0a:00:00:02"}
+		h.Cluster.Remote = append(h.Cluster.Remote, cluster.Owned{Record: record, Owner: id, VTEP: netip.MustParseAddr("192.168.1.2"), Alive: true})
+	}
+
+	got, err := h.Networks.NetworkInspect(t.Context(), "ov", "", false)
+	if want := "[{b 192.168.1.2} {c 192.168.1.2}]"; err != nil || fmt.Sprint(got.Peers) != want {
+		t.Errorf("the peers are %v (%v), want %s", got.Peers, err, want)
 	}
 }

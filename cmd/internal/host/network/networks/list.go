@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -143,7 +144,7 @@ func usage(subnets []netdriver.Subnet, used []netip.Addr) network.SubnetStatuses
 }
 
 func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
-	peers := map[netip.Addr]string{}
+	peers := map[cluster.NodeID]netip.Addr{} // hosts behind routers may have the same address
 	for _, rec := range ns.cfg.Records.Records(n.ID) {
 		if !rec.Alive {
 			continue
@@ -165,14 +166,15 @@ func (ns *Networks) globalEndpoints(n *catalog.Network, r *network.Inspect) {
 
 		r.Containers[rec.Container] = c
 		if rec.VTEP.IsValid() {
-			peers[rec.VTEP] = cluster.NameOf(ns.cfg.Cluster.Members(), string(rec.Owner))
+			peers[rec.Owner] = rec.VTEP
 		}
 	}
 
-	for ip, name := range peers {
-		r.Peers = append(r.Peers, network.PeerInfo{Name: name, IP: ip})
+	members := ns.cfg.Cluster.Members()
+	for id, ip := range peers {
+		r.Peers = append(r.Peers, network.PeerInfo{Name: cluster.NameOf(members, string(id)), IP: ip})
 	}
-	slices.SortFunc(r.Peers, func(a, b network.PeerInfo) int { return a.IP.Compare(b.IP) })
+	slices.SortFunc(r.Peers, func(a, b network.PeerInfo) int { return cmp.Or(a.IP.Compare(b.IP), cmp.Compare(a.Name, b.Name)) })
 }
 
 // tasks returns the endpoints as a verbose inspect shows them: with their hosts, and with the plugin's information on local
