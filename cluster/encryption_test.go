@@ -160,6 +160,9 @@ func TestEncryptionWaitsForEveryHost(t *testing.T) {
 
 		must(t, encrypt(t, a, false))
 		eventually(t, "calling it off removes the keys", func() bool { return !tunnels.of(w).Ready && !tunnels.of(a).Ready })
+		if got := waiting(t, c); !strings.Contains(got, "not encrypted") {
+			t.Errorf("whoever still waits for the switch hears %q", got)
+		}
 
 		tunnels.block(w, false)
 		w.close(t)
@@ -347,5 +350,58 @@ func TestWorkerTakesNoKey(t *testing.T) {
 		eventually(t, "a copied key in a worker's record counts for nothing", func() bool {
 			return fmt.Sprint(slices.Collect(maps.Keys(a.Encryption.Keys().Public))) == fmt.Sprint([]NodeID{b.id()})
 		})
+	})
+}
+
+func TestFailedInitLeavesNoEncryption(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		a := newHost(t, "a")
+
+		slowFailure := func(context.Context) error { <-time.After(3 * time.Second); return errdefs.ErrUnavailable }
+		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, Encrypt: true, Prepare: slowFailure}); err == nil {
+			t.Fatal("init succeeds without a tunnel")
+		}
+
+		a.init(t)
+		if pass(3 * time.Second); a.Encryption.Phase(t.Context()) != encryption.Off {
+			t.Error("the next init is encrypted, unasked")
+		}
+	})
+}
+
+func TestExternalHostEncryptsFromItsStart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		a, b, r := externalPair(t)
+		must(t, encrypt(t, a, true))
+		allEncrypt(t, a, b)
+
+		c := externalHost(t, "c", r)
+		if c.openOnly(t); !c.Encryption.Keys().Encrypted { // the daemon sets its networks up before Start
+			t.Error("a host that comes in through the store would send in clear")
+		}
+
+		c.reopen(t)
+		allEncrypt(t, a, b, c)
+	})
+}
+
+func TestEncryptionNamesAnUnwritableState(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		all := managers(t, 2)
+		file := all[1].local.Dir().StateFile()
+		must(t, os.Remove(file))
+		must(t, os.Mkdir(file, 0o700))
+
+		must(t, encrypt(t, all[0], true))
+		pass(5 * time.Second)
+		if got := waiting(t, all[0]); !strings.Contains(got, "b cannot set up its tunnel: save") {
+			t.Error(got)
+		}
+
+		must(t, os.Remove(file))
+		allEncrypt(t, all...)
 	})
 }

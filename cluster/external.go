@@ -13,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/encryption"
 	"github.com/minictl/minictl/cluster/gossip"
 	"github.com/minictl/minictl/cluster/identity"
 	"github.com/minictl/minictl/cluster/keyspace"
@@ -169,6 +170,10 @@ func (en *enlister) enlist(ctx context.Context) error {
 
 	f, ca, err := en.loadOrCreateCluster(ctx)
 	if err != nil {
+		return err
+	}
+
+	if self.Tunnel, err = encryption.Admit(ctx, en.store, self, nil); err != nil {
 		return err
 	}
 

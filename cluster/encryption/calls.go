@@ -1,6 +1,7 @@
 package encryption
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -62,7 +63,19 @@ func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {
 		return Report{}, rpc.ErrStarting
 	}
 
-	return t.Report(), nil
+	return k.report(t), nil
+}
+
+// report adds to the tunnel's own what keeps this host from following, such as a full disk.
+func (k *Keeper) report(t Tunnel) Report {
+	r := t.Report()
+
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	r.Fault = cmp.Or(r.Fault, k.fault)
+
+	return r
 }
 
 // tell gives this host's key to all hosts, since gossip may not have found them yet. One that misses it finds it in the record.
@@ -74,7 +87,7 @@ func (k *Keeper) tell(ctx context.Context, key node.TunnelKey) {
 func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
 	reports := callAll[struct{}, Report](ctx, k, k.cfg.Host.Alive, callReport, struct{}{})
 	if t := k.device(); t != nil {
-		reports[k.cfg.Host.State().Self.ID] = t.Report()
+		reports[k.cfg.Host.State().Self.ID] = k.report(t)
 	}
 
 	return reports

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/ecdh"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,6 +49,9 @@ func TestChanges(t *testing.T) {
 	encrypting.Tunnel.Encrypted = true
 	worker.Tunnel.Encrypted, worker.Role = true, node.Worker
 
+	ahead, greedy := worker, worker
+	ahead.Tunnel.Generation, greedy.Tunnel.Generation = 3, math.MaxUint64
+
 	for _, c := range []struct {
 		was    Settings
 		member node.Node
@@ -63,6 +67,9 @@ func TestChanges(t *testing.T) {
 		{Settings{}, old, Change{MTU: new(1400)}, "the minictl on b "},
 		{Settings{}, now, Change{Encrypt: new(true), RotateKeys: true}, "no keys to rotate"},
 		{Settings{Phase: On, MTU: 1400}, now, Change{RotateKeys: true}, "{on 1 1400}"},
+		{Settings{Phase: On}, old, Change{RotateKeys: true}, "{on 1 0}"},
+		{Settings{Phase: On, Generation: 1}, ahead, Change{RotateKeys: true}, "{on 4 0}"},
+		{Settings{Phase: On, Generation: 1}, greedy, Change{RotateKeys: true}, "{on 2 0}"},
 		{Settings{MTU: 1400}, now, Change{MTU: new(0)}, "{ 0 0}"},
 		{Settings{}, now, Change{MTU: new(140)}, "want 706 to 9216"},
 	} {
@@ -104,17 +111,36 @@ func TestQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var q queue
 		for ahead := 3; ahead > 0; ahead-- {
-			if q.due(ahead) {
+			if q.due(ahead, false) {
 				t.Fatalf("due behind %d hosts in a queue that moves", ahead)
 			}
 			<-time.After(patience - time.Second)
 		}
 
-		if <-time.After(time.Second); !q.due(1) {
+		if <-time.After(time.Second); !q.due(1, false) {
 			t.Error("a host that stands still holds the others up for good")
 		}
-		if q.due(1) || !q.due(0) {
+		if q.due(1, false) || !q.due(0, false) {
 			t.Error("the next rotation does not begin afresh")
+		}
+	})
+}
+
+func TestQueueWaitsOnceForADaemon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var first, second queue
+		for range patience / time.Second {
+			if first.due(0, true) || second.due(1, true) {
+				t.Fatal("due while a daemon has only just gone")
+			}
+			<-time.After(time.Second)
+		}
+
+		if !first.due(0, true) || second.due(1, true) {
+			t.Error("after the wait the hosts do not take turns")
+		}
+		if !second.due(0, true) {
+			t.Error("the second host waits for the daemon again")
 		}
 	})
 }

@@ -28,6 +28,11 @@ func (k *Keeper) Follow(ctx context.Context) error {
 		return nil
 	}
 
+	recorded, err := k.recorded(ctx)
+	if err != nil || !recorded && st.Self.Tunnel.Encrypted { // it is safe as it is
+		return err
+	}
+
 	set, _, found, err := read(ctx, k.cfg.Store, false)
 	if err != nil {
 		return err
@@ -44,7 +49,7 @@ func (k *Keeper) Follow(ctx context.Context) error {
 		set.MTU = st.PathMTU
 	}
 
-	if tunnel != nil {
+	if tunnel != nil && recorded && k.cfg.Host.Client() != nil { // else it could tell nobody
 		if err := k.followKey(ctx, tunnel, set); err != nil {
 			return err
 		}
@@ -57,17 +62,19 @@ func (k *Keeper) Follow(ctx context.Context) error {
 	return k.publish(ctx)
 }
 
+// recorded reports whether this host's copy of the store has its record. Until then an init or a join may still be undone.
+func (k *Keeper) recorded(ctx context.Context) (bool, error) {
+	_, found, err := store.Get(ctx, k.cfg.Store, node.Key(k.cfg.Host.State().Self.ID), false)
+
+	return found, err
+}
+
 // followKey makes this host's first key, or replaces an old one when it is this host's turn.
 func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) error {
 	st := k.cfg.Host.State()
 	first := set.Phase != Off && !hasKey(st)
 	if !first && (set.Phase != On || st.Self.Tunnel.Generation >= set.Generation || !k.queue.due(k.ahead(set.Generation))) {
 		return nil
-	}
-
-	// A host that is still joining could tell nobody.
-	if _, joined, err := store.Get(ctx, k.cfg.Store, node.Key(st.Self.ID), false); err != nil || !joined || k.cfg.Host.Client() == nil {
-		return err
 	}
 
 	// WireGuard repeats a handshake only after five seconds, and two that cross both fail. So the side that learns last must be
@@ -160,35 +167,43 @@ func (k *Keeper) publish(ctx context.Context) error {
 	return node.Update(ctx, k.cfg.Store, self)
 }
 
-// ahead counts the hosts that this one waits for before it replaces its key. Two that do so at once would find each other only
-// after five seconds, and one whose daemon is away would not hear of it.
-func (k *Keeper) ahead(generation uint64) (count int) {
+// ahead counts the hosts that replace their keys before this one: two that do so at once would find each other only after five
+// seconds. away reports whether some host's daemon is away, and would not hear of a new key.
+func (k *Keeper) ahead(generation uint64) (count int, away bool) {
 	self := k.cfg.Host.State().Self.ID
 	for _, n := range hosts(k.nodes()) {
-		if n.ID < self && k.cfg.Host.Alive(n.ID) && n.Tunnel.Generation < generation || n.ID != self && k.cfg.Away(n.ID) {
+		if n.ID < self && k.cfg.Host.Alive(n.ID) && n.Tunnel.Generation < generation {
 			count++
 		}
+		away = away || n.ID != self && k.cfg.Away(n.ID)
 	}
 
-	return count
+	return count, away
 }
 
-// patience is how long a host waits in a queue that does not move. No member may keep the others from replacing their keys.
+// patience is how long a host waits for a daemon that is away, and in a queue that does not move. No member may keep the others
+// from replacing their keys.
 const patience = time.Minute
 
 // queue is this host's place among those that replace their keys.
 type queue struct {
-	ahead int
-	since time.Time
+	ahead        int
+	began, moved time.Time
 }
 
-// due reports whether it is this host's turn.
-func (q *queue) due(ahead int) bool {
-	if ahead > 0 && (q.since.IsZero() || ahead < q.ahead) {
-		q.ahead, q.since = ahead, time.Now()
+// due reports whether it is this host's turn. All hosts wait for a daemon during the same minute, and keep their order after it.
+func (q *queue) due(ahead int, away bool) bool {
+	now := time.Now()
+	if q.began.IsZero() {
+		*q = queue{ahead: ahead, began: now, moved: now}
 	}
 
-	if ahead > 0 && time.Since(q.since) < patience {
+	held := away && now.Sub(q.began) < patience
+	if held || ahead < q.ahead {
+		q.ahead, q.moved = ahead, now
+	}
+
+	if held || ahead > 0 && now.Sub(q.moved) < patience {
 		return false
 	}
 

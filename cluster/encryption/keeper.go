@@ -58,6 +58,7 @@ type Keeper struct {
 	tunnel   Tunnel                     // nil until Start
 	told     map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
 	switched node.ID                    // this host, from when it begins to move its packets
+	fault    string                     // why Follow fails
 }
 
 // New returns a Keeper, which does nothing until Run.
@@ -188,7 +189,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 
-	for said := ""; ; {
+	for {
 		select {
 		case <-tick.C:
 		case <-k.wake:
@@ -201,16 +202,24 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 
 		err := k.Follow(ctx)
-		if err == nil && k.cfg.Leads() {
-			err = k.advance(ctx)
+		if k.noteFault(ctx, err); err == nil && k.cfg.Leads() {
+			if err := k.advance(ctx); err != nil {
+				k.cfg.Log.Debug("cannot switch encryption on yet", "err", err)
+			}
 		}
+	}
+}
 
-		switch {
-		case err == nil:
-			said = ""
-		case ctx.Err() == nil && err.Error() != said && !errdefs.IsUnavailable(err) && !errdefs.IsConflict(err):
-			said = err.Error()
-			k.cfg.Log.Warn("cannot follow the encryption settings yet, will retry", "err", err)
-		}
+// noteFault keeps the outcome of Follow for the reports, and logs a new failure. Waiting for a leader is none.
+func (k *Keeper) noteFault(ctx context.Context, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	switch {
+	case err == nil:
+		k.fault = ""
+	case ctx.Err() == nil && err.Error() != k.fault && !errdefs.IsUnavailable(err) && !errdefs.IsConflict(err):
+		k.fault = err.Error()
+		k.cfg.Log.Warn("cannot follow the encryption settings yet, will retry", "err", err)
 	}
 }

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/plain"
 )
 
-// Progress says, a sentence each, what keeps the last Update from being complete.
+// Progress says, a sentence each, what keeps the last Update from being complete. It fails if that was called off.
 func (k *Keeper) Progress(ctx context.Context) ([]string, error) {
 	set, _, _, err := read(ctx, k.cfg.Store, true)
 	if err != nil {
@@ -30,7 +32,8 @@ func (k *Keeper) Progress(ctx context.Context) ([]string, error) {
 	case Off:
 	}
 
-	return nil, nil
+	return nil, errdefs.ErrFailedPrecondition.WithMessage("the cluster is not encrypted, and no switch is under way: " +
+		"`minictl cluster update --encrypt` begins one")
 }
 
 func (k *Keeper) isUp(id node.ID) bool {
@@ -41,6 +44,10 @@ func (k *Keeper) isUp(id node.ID) bool {
 func (k *Keeper) advance(ctx context.Context) error {
 	set, unchanged, _, err := read(ctx, k.cfg.Store, false)
 	if err != nil || set.Phase == On || !k.cfg.Host.State().Clustered {
+		return err
+	}
+
+	if recorded, err := k.recorded(ctx); !recorded {
 		return err
 	}
 

@@ -3,6 +3,7 @@ package encryption
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -82,7 +83,7 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 			return set, errdefs.ErrFailedPrecondition.WithMessage("this cluster is not encrypted, so it has no keys to rotate: " +
 				"run `minictl cluster update --encrypt` first")
 		}
-		set.Generation++
+		set.Generation = max(set.Generation, newestKey(nodes)) + 1
 	}
 
 	if c.MTU != nil {
@@ -92,11 +93,24 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 		set.MTU = *c.MTU
 	}
 
-	if set == was || set.Phase == Off && set.MTU == 0 {
+	// Once the cluster encrypts, a member that claims an old release must not keep it from replacing its keys.
+	if set == was || set.Phase == On || set.Phase == Off && set.MTU == 0 {
 		return set, nil
 	}
 
 	return set, checkMembers(nodes)
+}
+
+// newestKey returns the highest generation of the hosts' keys, which is ahead of a store that was restored. It ignores a record
+// that would use the numbers up.
+func newestKey(nodes map[node.ID]node.Node) (generation uint64) {
+	for _, n := range nodes {
+		if n.Tunnel.Generation < math.MaxUint32 {
+			generation = max(generation, n.Tunnel.Generation)
+		}
+	}
+
+	return generation
 }
 
 // CheckMTU returns an error unless Settings.MTU can have that value.
