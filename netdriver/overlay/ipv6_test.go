@@ -30,3 +30,10 @@ func TestIPv6NeedsRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestMTUIsWhatPassesWhole(t *testing.T) {
+	d := &Driver{path: netdriver.DataPath{Addr: netip.IPv4Unspecified(), Namespace: "tunnel", MTU: 1320}}
+	if mtu, err := d.MTU(dualNetwork(0)); mtu != 1270 || err != nil {
+		t.Errorf("%d, %v", mtu, err)
+	}
+}

@@ -250,11 +250,12 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 	return errors.Join(errs...)
 }
 
-// MTU returns the configured MTU, capped at what the tunnels carry.
+// MTU returns the configured MTU, capped at what the tunnels carry in one piece. The links of an IPv6 network may have more, but
+// forwarded clients' segments must not: those forbid fragments, and the ICMP error often does not reach them.
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	path, _ := d.dataPath()
-	return networkMTU(n, o.mtu, path), err
+	return innerMTU(o.mtu, path), err
 }
 
 // refresh repeats Ensure for a network that is present on this host.
