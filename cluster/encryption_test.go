@@ -31,6 +31,7 @@ type fakeTunnels struct {
 	keys    map[NodeID]encryption.Keys // as last applied; they outlive a daemon
 	blocked map[NodeID]bool
 	moved   map[NodeID]bool // its packets take the tunnel
+	stuck   error           // what Apply returns
 }
 
 func withTunnels(t *testing.T) {
@@ -101,7 +102,7 @@ func (f fakeTunnel) Apply(ctx context.Context) error {
 	defer f.all.mu.Unlock()
 	f.all.moved[f.c.View.Self().ID] = f.c.Encryption.Keys().Encrypted
 
-	return nil
+	return f.all.stuck
 }
 
 func (f fakeTunnel) Report() encryption.Report {
@@ -184,6 +185,7 @@ func TestEncryptionWaitsForEveryHost(t *testing.T) {
 func TestEncryptionIsReportedLast(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		withTunnels(t)
+		tunnels.stuck = errdefs.ErrInternal // one network that cannot be set up does not hold the switch up
 		a := managers(t, 1)[0]
 
 		must(t, encrypt(t, a, true))

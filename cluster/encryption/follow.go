@@ -121,9 +121,8 @@ func (k *Keeper) followPhase(ctx context.Context, tunnel Tunnel, set Settings) e
 		k.switched = was.Self.ID
 		k.mu.Unlock()
 
-		if err := tunnel.Apply(ctx); err != nil {
-			return err
-		}
+		// A network that fails has lost its plain path all the same, and must not keep the host from encrypting after a boot.
+		_ = tunnel.Apply(ctx)
 		k.cfg.Log.Info("this host encrypts from now on")
 	}
 
