@@ -42,16 +42,11 @@ func (k *Keeper) serveKey(ctx context.Context, key node.TunnelKey) (struct{}, er
 	}
 
 	k.mu.Lock()
-	k.told[id] = key
+	k.told[id], k.heard = key, time.Now()
 	k.mu.Unlock()
 
 	if t := k.device(); t != nil {
 		t.ApplyKeys(context.WithoutCancel(ctx))
-	}
-
-	select {
-	case k.wake <- struct{}{}: // it may be this host's turn now
-	default:
 	}
 
 	return struct{}{}, nil

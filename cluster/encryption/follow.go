@@ -177,8 +177,19 @@ func (k *Keeper) ahead(generation uint64) (count int, away bool) {
 		away = away || n.ID != self && k.cfg.Away(n.ID)
 	}
 
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	if time.Since(k.heard) < settle {
+		count++
+	}
+
 	return count, away
 }
+
+// settle is how long a host's turn lasts after it has told its key. The next key would drop the packets that still wait for
+// the handshakes.
+const settle = 2 * time.Second
 
 // patience is how long a host waits for a daemon that is away, and in a queue that does not move. No member may keep the others
 // from replacing their keys.

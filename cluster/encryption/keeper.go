@@ -46,8 +46,7 @@ type Config struct {
 
 // Keeper makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.
 type Keeper struct {
-	cfg  Config
-	wake chan struct{}
+	cfg Config
 
 	// turn is held for one round of following. It is a channel because testing/synctest does not advance time while a
 	// goroutine waits for a mutex.
@@ -57,13 +56,14 @@ type Keeper struct {
 	mu       sync.Mutex
 	tunnel   Tunnel                     // nil until Start
 	told     map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
+	heard    time.Time                  // when one last did
 	switched node.ID                    // this host, from when it begins to move its packets
 	fault    string                     // why Follow fails
 }
 
 // New returns a Keeper, which does nothing until Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}}
+	return &Keeper{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}}
 }
 
 // Start connects the daemon's tunnel, which may be nil.
@@ -192,7 +192,6 @@ func (k *Keeper) Run(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-		case <-k.wake:
 		case _, open := <-changes:
 			if !open {
 				changes = nil
