@@ -67,6 +67,7 @@ type DataPath struct {
 
 	mu    sync.Mutex // held while the overlays change their path
 	path  netdriver.DataPath
+	made  int  // see tunnelState
 	stuck bool // an overlay could not follow
 }
 
@@ -92,7 +93,7 @@ func (dp *DataPath) setPath(ctx context.Context) error {
 	was := dp.path
 	dp.path = netdriver.DataPath{}
 	if tunnel := dp.cfg.Tunnel.apply(ctx); dp.cfg.Cluster.Clustered() {
-		dp.path = tunnel.dataPath(dp.cfg.Cluster.Self())
+		dp.path, dp.made = tunnel.dataPath(dp.cfg.Cluster.Self()), tunnel.made
 	}
 
 	err := dp.cfg.Overlay.SetDataPath(ctx, dp.path)

@@ -43,7 +43,7 @@ func (dp *DataPath) FollowTunnel(ctx context.Context) {
 			return
 		}
 
-		if moved := t.repair(ctx); moved || dp.behind() {
+		if t.repair(ctx); dp.behind() {
 			dp.failed(ctx, dp.Apply(ctx))
 		}
 	}
@@ -56,7 +56,7 @@ func (dp *DataPath) behind() bool {
 
 	now := dp.cfg.Tunnel.current()
 
-	return now.encrypted && (dp.stuck || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
+	return now.encrypted && (dp.stuck || dp.made != now.made || dp.path != now.dataPath(dp.cfg.Cluster.Self()))
 }
 
 func (dp *DataPath) failed(ctx context.Context, err error) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -61,6 +60,7 @@ type tunnelState struct {
 	wanted    bool
 	encrypted bool
 	namespace string // empty until it exists and is guarded
+	made      int    // how often it was made anew
 	mtu       int    // of the paths between hosts
 	userspace bool
 	fault     error
@@ -88,33 +88,29 @@ func (t *Tunnel) apply(ctx context.Context) tunnelState {
 
 	now := t.current()
 	now.wanted, now.encrypted, now.mtu = keys.Ready, keys.Encrypted, mtu
-	now, _ = t.ensure(ctx, now)
-
-	return now
+	return t.ensure(ctx, now)
 }
 
 // defaultMTU is assumed until an interface has told its own.
 const defaultMTU = 1500
 
-// repair undoes outside changes, and reports whether the overlays need the data path again.
-func (t *Tunnel) repair(ctx context.Context) (moved bool) {
+// repair undoes outside changes.
+func (t *Tunnel) repair(ctx context.Context) {
 	t.op.Lock()
 	defer t.op.Unlock()
 
-	_, moved = t.ensure(ctx, t.current())
-
-	return moved
+	t.ensure(ctx, t.current())
 }
 
 // ensure implements apply and repair. Callers hold op.
-func (t *Tunnel) ensure(ctx context.Context, now tunnelState) (_ tunnelState, moved bool) {
+func (t *Tunnel) ensure(ctx context.Context, now tunnelState) tunnelState {
 	was := now
 
 	switch {
 	case t.cfg.Device == nil:
 	case t.spec != nil:
 		t.clean = false
-		moved = t.setUp(ctx, &now)
+		t.setUp(ctx, &now)
 	case !t.clean:
 		now.namespace, now.userspace = "", false
 		now.fault = errors.Join(t.cfg.Guard.GuardTunnel(ctx, "", 0), t.paths.Clear(ctx))
@@ -133,11 +129,11 @@ func (t *Tunnel) ensure(ctx context.Context, now tunnelState) (_ tunnelState, mo
 
 	t.state = now
 
-	return now, moved
+	return now
 }
 
-// setUp sets the device, and reports whether its namespace is a new one.
-func (t *Tunnel) setUp(ctx context.Context, now *tunnelState) (moved bool) {
+// setUp sets the device, and guards its namespace if that is a new one.
+func (t *Tunnel) setUp(ctx context.Context, now *tunnelState) {
 	changes, err := t.paths.Set(ctx, *t.spec)
 	if changes.Repaired > 0 {
 		now.repaired += changes.Repaired
@@ -145,27 +141,24 @@ func (t *Tunnel) setUp(ctx context.Context, now *tunnelState) (moved bool) {
 	}
 
 	// A device that fails leaves the overlays in its namespace, where their packets have nowhere to go.
-	if changes.Namespace || now.namespace == "" {
-		now.namespace, moved = "", changes.Namespace
+	fresh := changes.Namespace || now.namespace == ""
+	if fresh {
+		now.namespace = ""
 		if err == nil {
 			err = t.cfg.Guard.GuardTunnel(ctx, t.cfg.Device.Namespace(), t.cfg.Cluster.Self().DataPathPort)
 		}
 		if err == nil {
-			now.namespace, moved = t.cfg.Device.Namespace(), true
+			now.namespace, now.made = t.cfg.Device.Namespace(), now.made+1
 		}
 	}
 
-	if err == nil && (moved || changes.Repaired > 0) {
+	if err == nil && (fresh || changes.Repaired > 0) {
 		var status wireguard.Status
 		status, err = t.cfg.Device.Status()
 		now.userspace = status.Userspace
 	}
 
-	if now.fault = nil; err != nil {
-		now.fault = fmt.Errorf("set up the tunnel to other hosts: %w", err)
-	}
-
-	return moved
+	now.fault = err
 }
 
 func (t *Tunnel) current() tunnelState {
