@@ -162,7 +162,9 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 func (h *simHost) dialsOut() bool { return h.sim.size.dialOut && h.isWorker() }
 
 // simPrivate is the address of all hosts behind routers.
-func simPrivate() netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("192.168.1.10"), ControlPort) }
+func simPrivate() netip.AddrPort {
+	return netip.AddrPortFrom(netip.MustParseAddr("192.168.1.10"), ControlPort)
+}
 
 // initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
 func (h *simHost) initOptions(c *Cluster) InitOptions {

@@ -25,7 +25,7 @@ func TestBacklog(t *testing.T) {
 		b.add(1)
 		b.begin()
 		go func() {
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			b.end(maxBacklog)
 		}()
 		check("behind a slow delivery", time.Second)
