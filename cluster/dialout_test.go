@@ -196,14 +196,14 @@ func TestRelayHoldsOnlySoManyStreams(t *testing.T) {
 		talk(t, a, x, y)
 
 		var open []io.Closer
-		for len(open) < 100 {
+		for len(open) < 200 {
 			s, err := x.Peers.Session().Links.Dial(t.Context(), y.id())
 			if err != nil {
 				break
 			}
 			open = append(open, s)
 		}
-		if len(open) < 50 || len(open) > 64 {
+		if len(open) < 128 || len(open) > 160 {
 			t.Errorf("x has %d streams to y", len(open))
 		}
 

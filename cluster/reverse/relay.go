@@ -8,13 +8,12 @@ import (
 	"sync"
 
 	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/cluster/rpc"
 )
 
-// splicesPerPair keeps one host from using up the streams that a relay can open to another.
-const splicesPerPair = 64
-
-// relays reports whether a member carries other members' traffic. A worker could drop it at will.
-func relays(n node.Node) bool { return n.ID != "" && !n.IsWorker() && !n.DialOut }
+// splicesPerPair keeps one host from using up the streams that a relay can open to another. It leaves room for calls, raft
+// and gossip beside all of rpc's streams, so that a user meets rpc's limit, which explains itself.
+const splicesPerPair = rpc.MaxStreams + 32
 
 // announce has every link tell its peer whom this host reaches. A worker does so too, since it may be promoted. The caller holds
 // ls.mu.
@@ -40,7 +39,7 @@ func (ls *Links) reached() []node.ID {
 
 // onward returns the link on which this host relays from one member to another, or nil. The caller holds ls.mu.
 func (ls *Links) onward(from *link, to node.ID) *link {
-	if _, member := ls.members[from.peer]; !member || !ls.members[to].DialOut || !relays(ls.members[ls.self.ID]) {
+	if _, member := ls.members[from.peer]; !member || !ls.members[to].DialOut || !ls.members[ls.self.ID].Relays() {
 		return nil
 	}
 	return ls.accepted[to]

@@ -108,7 +108,7 @@ func (ls *Links) watchRoute(id node.ID) (l *link, changed <-chan struct{}) {
 func (ls *Links) route(id node.ID) *link {
 	var relayed []*link
 	for _, l := range ls.dialled {
-		if relays(ls.members[l.peer]) && slices.Contains(l.reaches, id) {
+		if ls.members[l.peer].Relays() && slices.Contains(l.reaches, id) {
 			relayed = append(relayed, l)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// maxStreams is how many streams one host may have open at a time on another: each takes a connection and some 100
+	// MaxStreams is how many streams one host may have open at a time on another: each takes a connection and some 100
 	// KiB.
-	maxStreams = 128
+	MaxStreams = 128
 	// streamBuffer is how many bytes go out together.
 	streamBuffer = 64 << 10
 	// trailerError is the HTTP trailer that carries a stream's error.
@@ -41,7 +41,7 @@ func HandleStreams(s *Server, fn func(ctx context.Context, name string, request 
 		peer := Peer(r.Context())
 		if !s.streams.enter(peer) {
 			respond(w, http.StatusInternalServerError, toError(fmt.Errorf("%s: %d streams are open to that host already: %w",
-				name, maxStreams, errdefs.ErrResourceExhausted)))
+				name, MaxStreams, errdefs.ErrResourceExhausted)))
 			return
 		}
 		defer s.streams.leave(peer)
@@ -146,7 +146,7 @@ type streamCount struct {
 func (c *streamCount) enter(peer string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open[peer] == maxStreams {
+	if c.open[peer] == MaxStreams {
 		return false
 	}
 	if c.open == nil {

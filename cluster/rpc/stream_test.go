@@ -17,7 +17,7 @@ import (
 // streamFrom serves a stream named "bytes" and returns a client for it.
 func streamFrom(t *testing.T, fn StreamFunc) *Client {
 	t.Helper()
-	l := &pipes{conns: make(chan net.Conn, maxStreams+2), done: make(chan struct{})}
+	l := &pipes{conns: make(chan net.Conn, MaxStreams+2), done: make(chan struct{})}
 	s := NewServer(func(net.Conn) string { return "peer1" }, allowAll, slog.New(slog.DiscardHandler))
 	HandleStreams(s, func(ctx context.Context, name string, request json.RawMessage) (io.ReadCloser, error) {
 		if name != "bytes" {
@@ -135,7 +135,7 @@ func TestOneHostHasSoManyStreams(t *testing.T) {
 		r, _ := io.Pipe()
 		return r, nil
 	})
-	for range maxStreams {
+	for range MaxStreams {
 		r, err := Stream(t.Context(), c, "node1", "bytes", question{})
 		if err != nil {
 			t.Fatal(err)
