@@ -33,6 +33,9 @@ func (ms *Membership) Leave(ctx context.Context, force bool) error {
 	if !ms.local.Clustered() {
 		return fmt.Errorf("leave cluster: this host is not in a cluster with others: %w", errdefs.ErrFailedPrecondition)
 	}
+	if err := ms.peers.CheckSpare(ms.local.Self().ID); err != nil && !force && !ms.local.State().Leaving {
+		return fmt.Errorf("leave cluster: %w; to leave anyway, use --force", err)
+	}
 	if err := ms.cfg.Step("leave-cluster"); err != nil {
 		return fmt.Errorf("leave cluster: %w", err)
 	}

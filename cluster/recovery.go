@@ -127,7 +127,11 @@ func (rec *Recovery) mayRecover(ctx context.Context, now time.Time) (RecoveryPla
 	}
 
 	if who, how, ok := rec.replica.LeaderElsewhere(ctx); ok {
-		return refuse("%s is the leader, %s, and this host does not hear it: look at the link from here to %s", who, how, who)
+		way := "the link from here to " + who
+		if n, _ := rec.local.Node(rec.local.Resolve(who)); n.DialOut && rec.local.Self().DialOut {
+			way = "the links from both to the managers that can be dialled"
+		}
+		return refuse("%s is the leader, %s, and this host does not hear it: look at %s", who, how, way)
 	}
 	return r, nil
 }
@@ -174,7 +178,8 @@ func (rec *Recovery) takeOver(ctx context.Context) error {
 const findTimeout = 10 * time.Second
 
 // Find contacts a member, given by name or ID, at addr, in which the port is optional. It is needed when all members
-// changed address at once. Gossip spreads the new addresses from there.
+// changed address at once. Gossip spreads the new addresses from there. It also succeeds if the member is in another
+// epoch, and Status then lists it as such.
 func (rec *Recovery) Find(ctx context.Context, node, addr string) error {
 	s := rec.peers.Session()
 	if s == nil {
@@ -199,7 +204,11 @@ func (rec *Recovery) Find(ctx context.Context, node, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 
+	began := time.Now()
 	if _, err := s.Gossip.Join(ctx, []gossip.Peer{{ID: string(id), Addr: at}}); err != nil {
+		if rec.peers.SightedSince(id, began) {
+			return nil
+		}
 		return fmt.Errorf("find %s at %s: %w", node, at, err)
 	}
 	if err := s.Gossip.Await(ctx, string(id)); err != nil {

@@ -71,6 +71,7 @@ func (rec *Recovery) abandonPartition(ctx context.Context, via string) (pendingJ
 		return pendingJoin{}, err
 	}
 
+	rec.peers.Revisit(ctx)
 	to, err := rec.otherPartition(via)
 	if err != nil {
 		return pendingJoin{}, fmt.Errorf("rejoin cluster: %w", err)
@@ -116,8 +117,8 @@ func (rec *Recovery) otherPartition(via string) (NodeID, error) {
 	case len(to) == 0 && via != "":
 		return "", fmt.Errorf("%s has not been seen in another partition of this cluster: %w", via, errdefs.ErrFailedPrecondition)
 	case len(to) == 0:
-		return "", fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again: %w",
-			errdefs.ErrFailedPrecondition)
+		return "", fmt.Errorf("no host has been seen in another partition of this cluster: there is nothing to join again; "+
+			"if one has another address now, run `minictl cluster find NODE ADDRESS` first: %w", errdefs.ErrFailedPrecondition)
 	case len(epochs) > 1:
 		return "", fmt.Errorf("there are several other partitions: name a host of the one to join: %s: %w",
 			strings.Join(names, ", "), errdefs.ErrInvalidArgument)

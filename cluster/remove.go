@@ -75,9 +75,12 @@ func (ms *Membership) revoke(ctx context.Context, n Node) error {
 // mayRemove returns an error if m must not be removed.
 func (ms *Membership) mayRemove(m Member, members []Member, force bool) error {
 	met := slices.ContainsFunc(ms.peers.OtherEpochs(), func(e OtherEpoch) bool { return e.ID == m.ID })
+	needed := ms.peers.CheckSpare(m.ID)
 	switch {
 	case m.ID == ms.local.Self().ID:
 		return fmt.Errorf("it is this host: run `minictl cluster leave`: %w", errdefs.ErrFailedPrecondition)
+	case m.Alive && needed != nil: // even with force: the voters might lose each other before its credentials are replaced
+		return fmt.Errorf("%w; if it is compromised, you can also switch it off, and run `minictl cluster recover` here", needed)
 	case m.Alive && !force:
 		return fmt.Errorf("it is alive: run `minictl cluster leave` on it, or, if it is compromised, remove it with --force: %w",
 			errdefs.ErrFailedPrecondition)

@@ -76,7 +76,10 @@ func (rs *Roles) Set(ctx context.Context, id NodeID, role Role) (confirmed bool,
 
 // Check returns the error with which Set would be refused, going by the local node table.
 func (rs *Roles) Check(id NodeID, role Role) error {
-	return checkRole(rs.local.Known(), id, role, rs.local.State())
+	if err := checkRole(rs.local.Known(), id, role, rs.local.State()); err != nil || role != Worker {
+		return err
+	}
+	return rs.peers.CheckSpare(id)
 }
 
 func checkRole(nodes map[NodeID]Node, id NodeID, role Role, st statedir.State) error {
@@ -211,11 +214,11 @@ func (rs *Roles) commit(ctx context.Context, n Node, role Role) error {
 	return err
 }
 
-// checkSuccessor refuses to leave the cluster to managers that are all down.
+// checkSuccessor refuses to leave the cluster to managers that are all down, or without a relay that it needs.
 func (rs *Roles) checkSuccessor(n Node) error {
 	self := rs.local.Self().ID
 	if slices.ContainsFunc(otherManagers(rs.local.Known(), n.ID), func(id NodeID) bool { return id == self || rs.peers.Alive(id) }) {
-		return nil
+		return rs.peers.CheckSpare(n.ID)
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(n.Name + " is the only manager that is up: start or promote another one first")
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/reverse"
@@ -26,6 +29,27 @@ func (ps *Peers) dialsOut(id node.ID) bool {
 	n, _ := ps.local.Node(id)
 
 	return n.DialOut
+}
+
+// CheckSpare returns an error if members that only dial out would lose each other without a member as their relay.
+func (ps *Peers) CheckSpare(id node.ID) error {
+	var members []node.Member
+	for _, n := range ps.local.Known() {
+		members = append(members, node.Member{Node: n, Alive: ps.Alive(n.ID)})
+	}
+
+	cut := node.CutWithout(members, id)
+	if len(cut.Hosts) == 0 {
+		return nil
+	}
+
+	what, who := "manager that is up and can be dialled", strings.Join(cut.Hosts, ", ")
+	if !cut.Control {
+		what, who = what+" (a witness relays no containers' packets)", "the containers on "+who
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s is the last %s: without it, %s, which only dial out, "+
+		"would lose each other. First join or promote another manager that can be dialled, or let those hosts leave",
+		ps.local.NameOf(id), what, who))
 }
 
 // probeLink is Probe for a dial-out member, whose kernel cannot be asked to refuse a connection.

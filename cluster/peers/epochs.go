@@ -2,8 +2,11 @@ package peers
 
 import (
 	"cmp"
+	"context"
+	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cluster/node"
@@ -81,6 +84,34 @@ func (ps *Peers) SightedAt(id node.ID) netip.AddrPort {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	return ps.sightings[id].addr
+}
+
+// SightedSince reports whether a member has been met in another epoch at or after t.
+func (ps *Peers) SightedSince(id node.ID, t time.Time) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return !ps.sightings[id].at.Before(t)
+}
+
+// Revisit renews the sightings of members that have moved. Nothing else does if they cannot call this host.
+func (ps *Peers) Revisit(ctx context.Context) {
+	ps.mu.Lock()
+	s, sightings := ps.sess, maps.Clone(ps.sightings)
+	ps.mu.Unlock()
+
+	var wg sync.WaitGroup
+	for id, m := range sightings {
+		if recorded, _ := ps.recorded(id); s == nil || !m.addr.IsValid() || m.addr == recorded {
+			continue
+		}
+
+		wg.Go(func() {
+			if conn, err := s.Transport.DialAddr(ctx, string(id), m.addr.String(), transport.RPC); err == nil {
+				conn.Close() // a refusal is what counts as a sighting
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // ForgetSighting is called when a member is up in this host's epoch.

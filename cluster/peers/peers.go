@@ -117,8 +117,9 @@ func (ps *Peers) mayCall(peer, name string) error {
 }
 
 // address prefers gossip's address: a member that has moved cannot update its node record until the leader reaches it.
+// That does not hold for one that dials out; see gossipAddr.
 func (ps *Peers) address(id node.ID) (netip.AddrPort, bool) {
-	if s := ps.Session(); s != nil {
+	if s := ps.Session(); s != nil && !ps.dialsOut(id) {
 		if addr, ok := s.Gossip.Address(string(id)); ok {
 			return addr, true
 		}

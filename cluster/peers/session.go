@@ -111,7 +111,7 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	s.wg.Go(func() { services.Raft(tr.Listener(transport.Raft)) })
 
 	s.Gossip, err = gossip.Start(gossip.Config{
-		ID: string(st.Self.ID), Addr: st.Self.Addr, Keys: st.Keys,
+		ID: string(st.Self.ID), Addr: gossipAddr(st.Self), Keys: st.Keys,
 		Meta:    gossip.Meta{Cluster: st.Cluster, Epoch: st.Epoch, Name: st.Self.Name, Version: st.Self.Version},
 		Network: network{tr}, Layer: services.Gossip, Log: ps.cfg.Log.With("component", "gossip"),
 	})
@@ -119,6 +119,15 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		return nil, errors.Join(err, s.close())
 	}
 	return s, nil
+}
+
+// gossipAddr is a constant for a dial-out host, which is reached by its ID. Otherwise it would go on answering for its old address
+// after a new DHCP lease, and gossip would take the new one for a clone's.
+func gossipAddr(self node.Node) netip.AddrPort {
+	if self.DialOut {
+		return netip.AddrPortFrom(netip.IPv4Unspecified(), self.Addr.Port())
+	}
+	return self.Addr
 }
 
 func (ps *Peers) newServer(protocol transport.Protocol, streams map[string]rpc.StreamFunc) *rpc.Server {
@@ -180,6 +189,9 @@ func (d directory) Recorded(id string) (netip.AddrPort, bool) { return d.peers.r
 func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort) error {
 	if err := d.member(ctx, node.ID(id)); err != nil {
 		return err
+	}
+	if d.peers.dialsOut(node.ID(id)) && node.ID(id) != d.peers.local.Self().ID {
+		return nil // its address proves nothing; see detour.CheckRun
 	}
 	if addr.IsValid() && d.peers.IsCopy(node.ID(id), addr) {
 		return d.peers.errCopy(node.ID(id))
