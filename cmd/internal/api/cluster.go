@@ -213,6 +213,11 @@ type ClusterAcceptRequest struct {
 	Node string `json:"Node"` // name or ID
 }
 
+// ClusterFindResponse answers POST /cluster/find. Earlier releases send no body.
+type ClusterFindResponse struct {
+	Notice string `json:"Notice,omitempty"` // what happens next, if the node is in another partition
+}
+
 // ClusterFindRequest is the body of POST /cluster/find.
 type ClusterFindRequest struct {
 	Node string `json:"Node"` // name or ID

@@ -195,6 +195,12 @@ func TestClusterFind(t *testing.T) {
 	if b := d.Find(t, "POST", "/cluster/find").Body; b != `{"Node":"host2","Addr":"192.0.2.2"}` {
 		t.Errorf("body %s", b)
 	}
+
+	d = clitest.Start(t)
+	d.Handle("POST /cluster/find", clitest.JSON(200, `{"Notice":"It is elsewhere."}`))
+	if r := clitest.Run(t, d, "cluster", "find", "host2", "192.0.2.2"); r.Code != 0 || r.Out != "Found host2.\nIt is elsewhere.\n" {
+		t.Errorf("%+v", r)
+	}
 }
 
 func TestClusterAccept(t *testing.T) {

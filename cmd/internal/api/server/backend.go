@@ -138,7 +138,7 @@ type ClusterBackend interface {
 	// ClusterAccept lets a member of a restored backup, by name or ID, come back.
 	ClusterAccept(ctx context.Context, node string) error
 	// ClusterFind contacts a member, given by name or ID, at its new address.
-	ClusterFind(ctx context.Context, node, addr string) error
+	ClusterFind(ctx context.Context, node, addr string) (api.ClusterFindResponse, error)
 	// ClusterBackup writes the cluster's state, including private keys. It writes nothing if it fails.
 	ClusterBackup(ctx context.Context, w io.Writer) error
 	// ClusterRestore gives this host, which must be alone, the state and identity in the backup.

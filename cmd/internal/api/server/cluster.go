@@ -137,11 +137,12 @@ func (s *server) clusterFind(w http.ResponseWriter, c *call) error {
 	if err := c.body(w, &req); err != nil {
 		return err
 	}
-	if err := s.Cluster.ClusterFind(c.Context(), req.Node, req.Addr); err != nil {
+
+	res, err := s.Cluster.ClusterFind(c.Context(), req.Node, req.Addr)
+	if err != nil {
 		return err
 	}
-	w.WriteHeader(http.StatusOK)
-	return nil
+	return writeJSON(w, http.StatusOK, res)
 }
 
 // clusterBackup sends the backup unencrypted, since API clients are root anyway. The CLI encrypts it before saving.

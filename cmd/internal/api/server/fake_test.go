@@ -260,11 +260,11 @@ func (f *fakeCluster) ClusterAccept(_ context.Context, node string) error {
 	}
 	return nil
 }
-func (f *fakeCluster) ClusterFind(_ context.Context, node, addr string) error {
+func (f *fakeCluster) ClusterFind(_ context.Context, node, addr string) (r api.ClusterFindResponse, err error) {
 	if node != "host2" || addr != "192.0.2.2" {
-		return errdefs.ErrNotFound
+		return r, errdefs.ErrNotFound
 	}
-	return nil
+	return r, nil
 }
 func (f *fakeCluster) Managers() []string                                       { return []string{"host2", "host1"} }
 func (f *fakeCluster) ClusterRejoin(_ context.Context, remote string) error     { return f.rejoin(remote) }

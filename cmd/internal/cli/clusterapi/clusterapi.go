@@ -121,8 +121,12 @@ func (c *Client) Accept(ctx context.Context, req api.ClusterAcceptRequest) error
 }
 
 // Find tells the host where another member is now.
-func (c *Client) Find(ctx context.Context, req api.ClusterFindRequest) error {
-	return c.do(ctx, http.MethodPost, "/cluster/find", nil, req, nil)
+func (c *Client) Find(ctx context.Context, req api.ClusterFindRequest) (out api.ClusterFindResponse, err error) {
+	err = c.do(ctx, http.MethodPost, "/cluster/find", nil, req, &out)
+	if errors.Is(err, io.EOF) { // an earlier release sends no body
+		err = nil
+	}
+	return out, err
 }
 
 // Backup returns the cluster's state, including keys, in the form that Restore takes. The caller must close it.

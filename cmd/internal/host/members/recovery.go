@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
 )
@@ -50,6 +51,15 @@ func (ms *Members) ClusterAccept(ctx context.Context, node string) error {
 }
 
 // ClusterFind contacts a member at its new address.
-func (ms *Members) ClusterFind(ctx context.Context, node, addr string) error {
-	return ms.cfg.Recovery.Find(ctx, node, addr)
+func (ms *Members) ClusterFind(ctx context.Context, node, addr string) (r api.ClusterFindResponse, err error) {
+	if err := ms.cfg.Recovery.Find(ctx, node, addr); err != nil {
+		return r, err
+	}
+
+	for _, e := range ms.cfg.Cluster.Status().OtherEpochs {
+		if name := cluster.NameOf(ms.cfg.Cluster.Members(), string(e.ID)); name == node || string(e.ID) == node {
+			r.Notice = summary.Found(name, e.How)
+		}
+	}
+	return r, nil
 }

@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -26,7 +27,7 @@ func (ms *Members) ClusterToken(ctx context.Context, role swarm.NodeRole, rotate
 		return t, err
 	}
 
-	addr := ms.cfg.Cluster.Self().Addr
+	addr := entrance(ms.cfg.Cluster.Self(), ms.cfg.Cluster.Members()).Addr
 	remote := addr.Addr().String()
 	if addr.Port() != cluster.ControlPort {
 		remote = addr.String()
@@ -34,6 +35,14 @@ func (ms *Members) ClusterToken(ctx context.Context, role swarm.NodeRole, rotate
 
 	t.Role, t.JoinCommand = role, "minictl cluster join --token "+t.Token+" "+remote
 	return t, nil
+}
+
+// entrance returns the manager that a new host should dial: this one, unless it only dials out and another can stand in.
+func entrance(self cluster.Node, members []cluster.Member) cluster.Node {
+	if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Alive && m.Relays() }); self.DialOut && i >= 0 {
+		return members[i].Node
+	}
+	return self
 }
 
 // JoinTokens returns both roles' tokens. With an external store, managers join by its credentials and have none.

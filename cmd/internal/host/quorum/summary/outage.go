@@ -73,14 +73,14 @@ func (v View) findOutage() outage {
 	case now.Sub(st.Since) <= electing:
 		return election(voters, others, st, now)
 	}
-	return cutOff(others, up, st, now)
+	return v.cutOff(others, up, st, now)
 }
 
 // majorityGone: too few voters are up.
 func (v View) majorityGone(down []cluster.Member) outage {
 	command, where := v.remedy()
 	is := plural(down, "it is", "they are")
-	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", v.Status.Since, v.Now)
+	why := silentWords(down, plural(down, "votes", "vote")+" in this cluster", v.Status.Since, v.Now) + v.mayBeUp(down)
 	return outage{
 		why:  why,
 		hint: fmt.Sprintf("bring %s back, or, if %s gone for good, run \"%s\" %s", plural(down, "it", "them"), is, command, where),
@@ -108,14 +108,12 @@ func election(voters, others []cluster.Member, st cluster.Status, now time.Time)
 }
 
 // cutOff: enough voters are up, and their leader is not heard here; unless they are up since a moment ago.
-func cutOff(others, up []cluster.Member, st cluster.Status, now time.Time) outage {
+func (v View) cutOff(others, up []cluster.Member, st cluster.Status, now time.Time) outage {
 	to := led(up, st)
 	if len(to) == 0 {
 		to = up
 	}
-	hint := fmt.Sprintf("%s %s up: if it stays so, look at the link between this host and %s",
-		strings.Join(Names(up), ", "), plural(up, "is", "are"),
-		strings.Join(Names(to), ", "))
+	hint := fmt.Sprintf("%s %s up: if it stays so, %s", strings.Join(Names(up), ", "), plural(up, "is", "are"), v.whereToLook(to))
 	why := leaderWords(others, st, now)
 	return outage{why: why, hint: hint, says: []string{fmt.Sprintf("This host has no leader: %s, and %s.", why, hint)}}
 }

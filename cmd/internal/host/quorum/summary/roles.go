@@ -80,6 +80,8 @@ func (v View) witnessAdvice() []string {
 	switch {
 	case len(Managers(v.Members)) != 2 || len(v.Members) != 2+workers:
 		return nil
+	case slices.ContainsFunc(Managers(v.Members), func(m cluster.Member) bool { return m.DialOut }):
+		return []string{"minictl witness, on a third machine that can be dialled, lets either manager die without losing the quorum."}
 	case workers == 0:
 		return []string{"minictl witness, on any third machine, lets either host die without losing the quorum."}
 	}

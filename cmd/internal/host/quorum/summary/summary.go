@@ -42,6 +42,7 @@ func (v View) Summary() []string {
 		out = append(out, v.noLeaderWords()...)
 	case len(cluster.Hosts(v.Members)) > 1:
 		out = append(out, v.ifOneDies(voters)...)
+		out = append(out, v.relayWords()...)
 	}
 	if len(voters) > 0 || !v.Self.IsWorker() { // an external store has no log
 		out = append(out, v.lagWords()...)
@@ -184,6 +185,9 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 		next = "If this host dies now, the others choose a leader within seconds."
 	}
 
+	relays := len(v.relays(true))
+	dialOut := slices.ContainsFunc(voters, func(m cluster.Member) bool { return m.DialOut })
+
 	switch spare := up - majority; {
 	case spare < 0: // a daemon that has just started
 		return []string{fmt.Sprintf("Of these, %s heard here until now.", heardNames(voters))}
@@ -191,6 +195,8 @@ func (v View) ifOneDies(voters []cluster.Member) []string {
 		return []string{fmt.Sprintf("If either of them dies, %s.", fmt.Sprintf(afterDeath, "it is"))}
 	case spare == 0:
 		return []string{fmt.Sprintf("Only %d of them are up: none of these may die now. With more gone, %s.", up, then)}
+	case dialOut && relays > 0 && relays <= spare:
+		return v.ifRelaysDie(spare, next)
 	case spare == 1:
 		return []string{fmt.Sprintf("Any one of them may die; with more gone, %s.", then), next}
 	default:

@@ -76,6 +76,17 @@ func (v View) estrangedWords() []string {
 	return out
 }
 
+// Found says what follows after cluster find has met a member in another epoch.
+func Found(name string, how transport.Relation) string {
+	switch how {
+	case transport.Ahead:
+		return "It has gone on without this host, which rejoins automatically."
+	case transport.Behind:
+		return "This cluster has gone on without it: minictl cluster status says how it comes back."
+	}
+	return "It is in another partition of this cluster. To abandon this one's state and join that: minictl cluster rejoin " + name
+}
+
 // ExplainRejoin adds what to type to the refusal of a rejoin, if this host may be waiting for the others in vain.
 func (v View) ExplainRejoin(err error) error {
 	elsewhere := slices.ContainsFunc(v.Status.OtherEpochs, func(x cluster.OtherEpoch) bool { return x.How != transport.Behind })

@@ -1,0 +1,39 @@
+package members_test
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+)
+
+type oneToken struct{ noAuthority }
+
+func (oneToken) Token(context.Context, cluster.Role, bool) (string, time.Time, error) {
+	return "T", time.Time{}, nil
+}
+
+func TestJoinCommandNamesAManagerThatCanBeDialled(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "home")
+	h.Reconfigure(t, func(c *host.Config) { c.Trust = oneToken{} })
+	h.Cluster.Node.DialOut = true
+	h.Cluster.Hosts = []cluster.Member{
+		{Node: h.Cluster.Node, Alive: true},
+		{Node: cluster.Node{ID: "down", Addr: netip.MustParseAddrPort("203.0.113.1:7946")}},
+		{Node: cluster.Node{ID: "worker", Role: cluster.Worker, Addr: netip.MustParseAddrPort("203.0.113.2:7946")}, Alive: true},
+		{Node: cluster.Node{ID: "cloud", Addr: netip.MustParseAddrPort("203.0.113.3:7946")}, Alive: true},
+	}
+
+	got, err := h.Members.ClusterToken(t.Context(), swarm.NodeRoleWorker, false)
+	if err != nil || !strings.HasSuffix(got.JoinCommand, " T 203.0.113.3") {
+		t.Errorf("%q, %v", got.JoinCommand, err)
+	}
+}
