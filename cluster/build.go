@@ -61,10 +61,7 @@ func (c *Cluster) assemble(cfg *Config, log *slog.Logger) {
 	}
 	c.Announcer = &Announcer{cfg: cfg, log: log, ops: c.ops, local: c.local, store: st, presence: c.Endpoints}
 	c.Secrets = &Secrets{ops: c.ops, sealer: sealer}
-	c.Encryption = encryption.New(encryption.Config{
-		Host: host, Store: st, Log: log, Leads: c.Replica.Leads,
-		Away: func(id NodeID) bool { return !c.Peers.Alive(id) && c.Endpoints.Shows(id) },
-	})
+	c.Encryption = encryption.New(encryption.Config{Host: host, Store: st, Log: log, Leads: c.Replica.Leads})
 	c.Partitions = &Partitions{log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, ledger: ledger}
 	c.Trust = &Trust{
 		cfg: cfg, log: log, ops: c.ops, local: c.local, peers: c.Peers, replica: c.Replica, authority: authority,

@@ -308,7 +308,8 @@ func TestKeysRotateOneAtATime(t *testing.T) {
 
 		began := time.Now()
 		must(t, all[1].Encryption.Update(t.Context(), encryption.Change{RotateKeys: true}))
-		for waiting(t, all[0]) != "" && time.Since(began) < 30*time.Second {
+		old := func(h *host) bool { return tunnels.of(h).Private == before[h] }
+		for slices.ContainsFunc(all, old) && time.Since(began) < 30*time.Second {
 			// The network here takes no time, so there is no moment between a host's switch and the others' hearing of it.
 			for _, h := range all {
 				if reached := tunnels.reached(h.id()); len(reached) != len(all)-1 {
@@ -320,10 +321,51 @@ func TestKeysRotateOneAtATime(t *testing.T) {
 		}
 
 		for _, h := range all {
-			if tunnels.of(h).Private == before[h] {
+			if old(h) {
 				t.Errorf("%s has its old key", h.cfg.Name)
 			}
 		}
+		allEncrypt(t, all...)
+	})
+}
+
+func TestKeysWaitForADaemonThatHasJustStopped(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := encryptedCluster(t, 2)
+		a, w := all[0], newWorker(t, "w", all[0])
+		allEncrypt(t, append(all, w)...)
+		before := tunnels.of(a).Private
+
+		w.close(t)
+		unplug(w, true, all...) // as behind NAT, where no port is seen to be closed
+		must(t, a.Encryption.Update(t.Context(), encryption.Change{RotateKeys: true}))
+
+		pass(50 * time.Second)
+		if tunnels.of(a).Private != before {
+			t.Error("a host replaces its key while another, whose containers run, cannot hear of it")
+		}
+		if got := waiting(t, a); !strings.HasPrefix(got, "the daemon on w does not answer") || strings.Contains(got, "\n") {
+			t.Errorf("the command waits for: %s", got)
+		}
+
+		within(t, 20*time.Second, "the wait ends", func() bool { return waiting(t, a) == "" })
+	})
+}
+
+func TestJoinDuringTheSwitch(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		withTunnels(t)
+		a, b := pair(t)
+		tunnels.block(b, true)
+		must(t, encrypt(t, a, true))
+		pass(5 * time.Second)
+
+		home := newNATHost(t, "home", 1)
+		o := home.guessing(a.token(t), a)
+		wantRefusedJoin(t, home.host, a, o, node.SwitchUnderWay)
+
+		o.DialOut = true
+		wantRefusedJoin(t, home.host, a, o, node.SwitchUnderWay)
 	})
 }
 

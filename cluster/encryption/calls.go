@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -86,6 +87,27 @@ func (k *Keeper) ask(ctx context.Context) map[node.ID]Report {
 	}
 
 	return reports
+}
+
+// away names the hosts that answer through the tunnel while their daemons do not, and so would not hear of a new key. Gossip
+// alone cannot tell: it notices a stop late, and takes a host that only dials out for gone.
+func (k *Keeper) away(ctx context.Context) (names []string) {
+	t := k.device()
+	if t == nil {
+		return nil
+	}
+
+	self, reached := k.cfg.Host.State().Self.ID, t.Report().Reached
+	runs := func(id node.ID) bool { return id != self && (slices.Contains(reached, id) || k.cfg.Host.Alive(id)) }
+	answers := callAll[struct{}, Report](ctx, k, runs, callReport, struct{}{})
+
+	for _, n := range hosts(k.cfg.Host.Known()) {
+		if _, answered := answers[n.ID]; runs(n.ID) && !answered {
+			names = append(names, n.Name)
+		}
+	}
+
+	return names
 }
 
 // callAll calls the other hosts that are wanted, all at once, and returns the answers that arrive in time.

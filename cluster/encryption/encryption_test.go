@@ -66,6 +66,7 @@ func TestChanges(t *testing.T) {
 		{Settings{}, old, Change{Encrypt: new(true)}, "the minictl on b "},
 		{Settings{}, old, Change{MTU: new(1400)}, "the minictl on b "},
 		{Settings{}, now, Change{Encrypt: new(true), RotateKeys: true}, "no keys to rotate"},
+		{Settings{Phase: Preparing}, now, Change{RotateKeys: true}, "is under way"},
 		{Settings{Phase: On, MTU: 1400}, now, Change{RotateKeys: true}, "{on 1 1400}"},
 		{Settings{Phase: On}, old, Change{RotateKeys: true}, "{on 1 0}"},
 		{Settings{Phase: On, Generation: 1}, ahead, Change{RotateKeys: true}, "{on 4 0}"},

@@ -73,7 +73,7 @@ func (k *Keeper) recorded(ctx context.Context) (bool, error) {
 func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) error {
 	st := k.cfg.Host.State()
 	first := set.Phase != Off && !hasKey(st)
-	if !first && (set.Phase != On || st.Self.Tunnel.Generation >= set.Generation || !k.queue.due(k.ahead(set.Generation))) {
+	if !first && (set.Phase != On || st.Self.Tunnel.Generation >= set.Generation || !k.hasTurn(ctx, set.Generation)) {
 		return nil
 	}
 
@@ -82,8 +82,6 @@ func (k *Keeper) followKey(ctx context.Context, tunnel Tunnel, set Settings) err
 	seed, public := newKey(st.Self.ID, set.Generation)
 	if first {
 		k.tell(ctx, public)
-	} else {
-		k.ask(ctx) // opens the connections, for packets wait from the switch until the others are told
 	}
 
 	if err := k.change(st.Self.ID, func(st *statedir.State) { st.TunnelKey, st.Self.Tunnel.TunnelKey = seed, public }); err != nil {
@@ -166,15 +164,22 @@ func (k *Keeper) publish(ctx context.Context) error {
 	return node.Update(ctx, k.cfg.Store, self)
 }
 
+// hasTurn reports whether this host may replace its key now. Its calls also open the connections, for packets wait from the
+// switch until the others are told.
+func (k *Keeper) hasTurn(ctx context.Context, generation uint64) bool {
+	away := k.away(ctx)
+
+	return k.queue.due(k.ahead(generation), len(away) > 0)
+}
+
 // ahead counts the hosts that replace their keys before this one: two that do so at once would find each other only after five
-// seconds. away reports whether some host's daemon is away, and would not hear of a new key.
-func (k *Keeper) ahead(generation uint64) (count int, away bool) {
+// seconds.
+func (k *Keeper) ahead(generation uint64) (count int) {
 	self := k.cfg.Host.State().Self.ID
 	for _, n := range hosts(k.nodes()) {
 		if n.ID < self && k.cfg.Host.Alive(n.ID) && n.Tunnel.Generation < generation {
 			count++
 		}
-		away = away || n.ID != self && k.cfg.Away(n.ID)
 	}
 
 	k.mu.Lock()
@@ -184,7 +189,7 @@ func (k *Keeper) ahead(generation uint64) (count int, away bool) {
 		count++
 	}
 
-	return count, away
+	return count
 }
 
 // settle is how long a host's turn lasts after it has told its key. The next key would drop the packets that still wait for

@@ -40,8 +40,6 @@ type Config struct {
 	Log   *slog.Logger
 
 	Leads func() bool
-	// Away reports whether a member's daemon is down while its containers may still run.
-	Away func(id node.ID) bool
 }
 
 // Keeper makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.

@@ -28,7 +28,7 @@ func (k *Keeper) Progress(ctx context.Context) ([]string, error) {
 
 		return []string{"the hosts are about to switch"}, nil
 	case On:
-		return laggards(nodes, set.Generation, k.isUp), nil
+		return k.lagging(ctx, nodes, set.Generation), nil
 	case Off:
 	}
 
@@ -105,16 +105,29 @@ func obstacles(nodes map[node.ID]node.Node, reports map[node.ID]Report) (out []s
 	return out
 }
 
-// laggards names the hosts that have yet to encrypt, or to replace their keys. One that is down gets a new key when it returns.
-func laggards(nodes map[node.ID]node.Node, generation uint64, up func(node.ID) bool) (out []string) {
+// lagging names the hosts that have yet to encrypt, or to replace their keys, or else the daemons for which those wait. A host
+// that is down gets a new key when it returns.
+func (k *Keeper) lagging(ctx context.Context, nodes map[node.ID]node.Node, generation uint64) (out []string) {
+	var old []string
 	for _, n := range hosts(nodes) {
 		switch {
 		case !n.Tunnel.Encrypted:
 			out = append(out, n.Name+" has not switched yet")
-		case n.Tunnel.Generation < generation && up(n.ID):
-			out = append(out, n.Name+" has not replaced its key yet")
+		case n.Tunnel.Generation < generation && k.isUp(n.ID):
+			old = append(old, n.Name+" has not replaced its key yet")
 		}
 	}
 
-	return out
+	if len(old) == 0 {
+		return out
+	}
+
+	away := k.away(ctx)
+	if len(away) == 0 {
+		return append(out, old...)
+	}
+
+	// The count shows that the hosts move on after the minute.
+	return append(out, fmt.Sprintf("the daemon on %s does not answer: start it, for after a minute the other hosts replace their keys, "+
+		"which cuts its containers off until it is back (keys left: %d)", strings.Join(away, ", "), len(old)))
 }

@@ -79,6 +79,9 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 	}
 
 	if c.RotateKeys {
+		if was.Phase == Preparing {
+			return set, errdefs.ErrFailedPrecondition.WithMessage("there are no keys to rotate yet: " + node.SwitchUnderWay)
+		}
 		if was.Phase != On {
 			return set, errdefs.ErrFailedPrecondition.WithMessage("this cluster is not encrypted, so it has no keys to rotate: " +
 				"run `minictl cluster update --encrypt` first")

@@ -13,6 +13,12 @@ type Tunnel struct {
 	Encrypted bool `json:"encrypted,omitempty"` // it sends and accepts nothing in clear, until it leaves the cluster
 }
 
+// Preparing reports whether the host has begun the switch to encryption, and still sends in clear.
+func (t Tunnel) Preparing() bool { return t.Key != nil && !t.Encrypted }
+
+// SwitchUnderWay is what a user is told who needs encryption while the hosts are Preparing.
+const SwitchUnderWay = "the switch to encryption is under way, and `minictl cluster status` says what it waits for"
+
 // TunnelKey is the public half of a host's key; see package encryption.
 type TunnelKey struct {
 	Key        []byte `json:"key,omitempty"`

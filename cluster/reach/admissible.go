@@ -30,9 +30,8 @@ func Admissible(n, self node.Node, nodes map[node.ID]node.Node) error {
 			return fmt.Errorf("the minictl on %s cannot reach %s, which only dials out: upgrade it, and join again: %w",
 				n.Name, o.Name, errdefs.ErrFailedPrecondition)
 		case shareRouter(n, o) && !encrypted(nodes):
-			return fmt.Errorf("%s and %s share the public address %s, where only one can get the containers' packets: "+
-				"run `minictl cluster update --encrypt` on a manager, and join again: %w",
-				n.Name, o.Name, n.DataPath, errdefs.ErrFailedPrecondition)
+			return fmt.Errorf("%s and %s share the public address %s, where only one can get the containers' packets: %s; then join again: %w",
+				n.Name, o.Name, n.DataPath, howToEncrypt(nodes), errdefs.ErrFailedPrecondition)
 		}
 	}
 	return nil
@@ -57,9 +56,19 @@ func dialOutObstacle(n node.Node, nodes map[node.ID]node.Node) string {
 		steps = append(steps, "minictl must be upgraded on "+strings.Join(old, ", "))
 	}
 	if !n.Witness && !encrypted(nodes) {
-		steps = append(steps, "the cluster must be encrypted: run `minictl cluster update --encrypt` on a manager")
+		steps = append(steps, "the cluster must be encrypted: "+howToEncrypt(nodes))
 	}
 	return strings.Join(steps, ", and ")
+}
+
+// howToEncrypt says what a cluster in clear needs.
+func howToEncrypt(nodes map[node.ID]node.Node) string {
+	for _, n := range nodes {
+		if n.Tunnel.Preparing() && !n.IsWorker() {
+			return node.SwitchUnderWay
+		}
+	}
+	return "run `minictl cluster update --encrypt` on a manager"
 }
 
 // encrypted takes only a manager's word.

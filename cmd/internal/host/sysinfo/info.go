@@ -111,7 +111,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 	i.Images = len(images)
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: cfg.Networks.DriverTypes(ctx), Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.Networks.Warnings(ctx))
-	if cfg.Cluster.Self().Tunnel.Userspace {
+	if t := cfg.Cluster.Self().Tunnel; t.Userspace && t.Encrypted {
 		i.Warnings = append(i.Warnings, "WARNING: "+api.UserspaceTunnel)
 	}
 

@@ -68,7 +68,7 @@ func findPathFaults(v View, add func(kind, string, api.Finding)) {
 		})
 	}
 
-	if slow := names(v.Hosts, func(h Host) bool { return h.Tunnel != nil && h.Tunnel.Userspace }); len(slow) > 0 {
+	if slow := names(v.Hosts, func(h Host) bool { return h.encrypts() && h.Tunnel.Userspace }); len(slow) > 0 {
 		add(userspace, "", api.Finding{
 			Severity: api.SeverityNote, Hosts: slow,
 			Cause: fmt.Sprintf("%s with wireguard-go, which is several times slower than the WireGuard in Linux 5.6 and later.",

@@ -46,6 +46,7 @@ func TestPathFaults(t *testing.T) {
 		{"preparing", func(c *cluster, n []api.ClusterNodeStatus) {
 			c.status.Encryption, n[1].Tunnel, n[2].Tunnel = "preparing", nil, &api.NodeTunnel{Silent: true}
 			n[0].Tunnel.Encrypted, n[3].Tunnel.Encrypted = false, false
+			n[3].Tunnel.Userspace = true
 		}, []string{"The switch to encryption is unfinished",
 			"Containers' traffic is not encrypted yet: the switch waits for b (no tunnel yet) and for c (no answer through the tunnel)."}},
 		{"one has not switched", func(c *cluster, n []api.ClusterNodeStatus) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -143,6 +144,10 @@ func (ns *Networks) fillGlobal(ctx context.Context, n *catalog.Network, others [
 func (ns *Networks) checkEncrypted(n *catalog.Network) error {
 	if n.Driver != netdriver.TypeOverlay || !overlay.Encrypted(n.Options) || ns.cfg.Cluster.Self().Tunnel.Encrypted {
 		return nil
+	}
+
+	if ns.cfg.Cluster.Self().Tunnel.Preparing() {
+		return apierror.Invalid("option encrypted: this cluster is not encrypted yet: %s", node.SwitchUnderWay)
 	}
 
 	command := "minictl cluster update --encrypt"

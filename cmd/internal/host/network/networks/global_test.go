@@ -205,3 +205,13 @@ func TestPeersWithOneAddress(t *testing.T) {
 		t.Errorf("the peers are %v (%v), want %s", got.Peers, err, want)
 	}
 }
+
+func TestEncryptedOptionDuringTheSwitch(t *testing.T) {
+	e := hosttest.New(t, memstore.New(), "host1")
+	e.Cluster.Node.Tunnel.Key = []byte{1}
+
+	_, err := e.Networks.NetworkCreate(t.Context(), network.CreateRequest{Name: "n", Driver: "overlay", Options: map[string]string{"encrypted": ""}})
+	if err == nil || !strings.Contains(err.Error(), "is under way") {
+		t.Error(err)
+	}
+}
