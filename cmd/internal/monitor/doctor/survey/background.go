@@ -26,23 +26,59 @@ const (
 // findingsTimeout bounds the wait for the other hosts' findings.
 const findingsTimeout = 300 * time.Millisecond
 
+// glanceInterval is how often a host looks whether the next check should come sooner.
+const glanceInterval = 2 * time.Second
+
 // Run checks in the background until ctx ends. Each problem is logged once when it begins and once when it ends.
 func (s *Survey) Run(ctx context.Context) {
-	wait := recheckInterval
-	for {
+	schedule(ctx, s.found.troubled, s.outages, func() { _, _ = s.surveyLocal(ctx) }) // it fails only when ctx ends
+}
+
+// schedule calls check from time to time. Trouble, which doctor may have found as well, brings the next check forward, and the
+// end of an outage brings it on at once, so that no finding outlives its cause.
+func schedule(ctx context.Context, troubled func() bool, outages func() []string, check func()) {
+	// Jitter spreads out hosts that started together.
+	about := func(d time.Duration) time.Time { return time.Now().Add(d/2 + rand.N(d)) }
+
+	var was []string
+	for next := about(recheckInterval); ; {
 		select {
-		case <-time.After(wait/2 + rand.N(wait)): // jitter spreads out hosts that started together
+		case <-time.After(glanceInterval):
 		case <-ctx.Done():
 			return
 		}
-		wait = checkInterval
-		if _, err := s.surveyLocal(ctx); err != nil {
-			continue // ctx has ended
-		}
-		if s.found.troubled() {
-			wait = recheckInterval
+
+		is := outages()
+		ended := slices.ContainsFunc(was, func(o string) bool { return !slices.Contains(is, o) })
+		was = is
+
+		switch {
+		case time.Now().After(next), ended && troubled():
+			check()
+			next = about(checkInterval)
+		case troubled() && time.Until(next) > recheckInterval*3/2:
+			next = about(recheckInterval)
 		}
 	}
+}
+
+// outages lists what the daemon knows to be out of order without a survey: members, tunnels, and direct paths.
+func (s *Survey) outages() (out []string) {
+	for _, m := range s.cluster.Members() {
+		if !m.Alive {
+			out = append(out, "member "+string(m.ID))
+		}
+	}
+
+	for id, p := range s.tunnels.Paths() {
+		if p.Down {
+			out = append(out, "tunnel "+string(id))
+		}
+		if p.Down || p.Relay != "" {
+			out = append(out, "direct "+string(id))
+		}
+	}
+	return out
 }
 
 // note records the result of a survey and logs what changed.
@@ -114,6 +150,7 @@ func (s *Survey) serveFound(ctx context.Context, _ json.RawMessage) (io.ReadClos
 type tracker struct {
 	mu       sync.Mutex
 	suspects map[string]bool // findings of the last survey, by key
+	silence  bool            // some host did not answer it
 	confirmed
 }
 
@@ -127,6 +164,8 @@ type confirmed struct {
 func (l *tracker) record(f doctor.Facts, now time.Time) (begun, over []api.Finding) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	l.silence = slices.ContainsFunc(f.Paths, func(w doctor.Path) bool { return w.Control != doctor.Answered })
 
 	was, is := lasting(l.Facts), lasting(f)
 	known, sure := l.suspects, true
@@ -160,11 +199,12 @@ func (l *tracker) record(f doctor.Facts, now time.Time) (begun, over []api.Findi
 	return begun, over
 }
 
-// troubled reports whether the last survey found anything, confirmed or not.
+// troubled reports whether the last survey found anything, confirmed or not. A silent host counts: once that is back, its
+// own survey and this one would add up to a cut.
 func (l *tracker) troubled() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.suspects) > 0
+	return len(l.suspects) > 0 || l.silence
 }
 
 func (l *tracker) snapshot() confirmed {

@@ -1,7 +1,9 @@
 package survey
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
@@ -39,5 +41,48 @@ func TestTracker(t *testing.T) {
 		if l.troubled() != c.look.Hosts[0].NoForward {
 			t.Errorf("look %d: troubled is %t", i, l.troubled())
 		}
+	}
+}
+
+// TestSilenceIsCheckedAgain has doctor find a host silent between two background checks.
+func TestSilenceIsCheckedAgain(t *testing.T) {
+	facts := func(c doctor.Contact) doctor.Facts {
+		return doctor.Facts{Hosts: []doctor.Host{{Name: "a"}, {Name: "b"}}, Paths: []doctor.Path{{From: "a", To: "b", Control: c}}}
+	}
+
+	for _, c := range []struct {
+		name   string
+		outage []string
+		within time.Duration
+	}{
+		{"the daemon sees it return", []string{"member b"}, glanceInterval},
+		{"the daemon never missed it", nil, recheckInterval * 3 / 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var l tracker
+			var healed atomic.Bool
+			outages := func() []string {
+				if healed.Load() {
+					return nil
+				}
+				return c.outage
+			}
+
+			checked := make(chan struct{}, 1)
+			go schedule(t.Context(), l.troubled, outages, func() {
+				l.record(facts(doctor.Answered), time.Now())
+				checked <- struct{}{}
+			})
+
+			<-checked
+			l.record(facts(doctor.Silent), time.Now())
+			<-time.After(2*glanceInterval + time.Millisecond)
+			healed.Store(true)
+
+			began := time.Now()
+			if <-checked; time.Since(began) > c.within || l.troubled() {
+				t.Errorf("%s: checked again after %s", c.name, time.Since(began))
+			}
+		})
 	}
 }
