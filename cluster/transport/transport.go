@@ -380,12 +380,12 @@ func (t *Transport) introduce(c *Conn) error {
 	if a.Refused != "" {
 		if a.Fence != nil {
 			t.met(c.Peer, hello{Fence: *a.Fence, Addr: a.Addr})
-			return fenced{fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)}
+			return fenced{Refusal(a.Refused)}
 		}
 		if t.cfg.Refused != nil {
 			t.cfg.Refused(c.Peer, plain.Line(a.Refused))
 		}
-		return fmt.Errorf("%s: %w", a.Refused, errdefs.ErrPermissionDenied)
+		return Refusal(a.Refused)
 	}
 	return nil
 }
@@ -478,3 +478,9 @@ func setKeepAlive(conn net.Conn) {
 		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3})
 	}
 }
+
+// Refusal is the reason that a node gave for rejecting this one.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) + ": " + errdefs.ErrPermissionDenied.Error() }
+func (r Refusal) Unwrap() error { return errdefs.ErrPermissionDenied }

@@ -50,6 +50,7 @@ type fault struct {
 	wireGuard bool // it concerns WireGuard's packets, not VXLAN's
 	limps     bool // containers' packets still arrive, by a relay or in clear
 	effect    bool // a fault of another path explains it
+	narrow    bool // the paths of at are narrower than those between the others
 }
 
 // Diagnose returns the problems of the hosts and of the paths between them, the worst first.
@@ -98,6 +99,7 @@ func merge(paths []Path, hosts map[string]Host) []fault {
 		}
 		if x.kind == KindPathMTU {
 			x.at = bottleneck(paths, hosts, w.PathMTU)
+			x.narrow = onlyNarrow(x.at, paths, w.PathMTU)
 		}
 		x.rumour = x.hearsay(hosts)
 
@@ -190,6 +192,8 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 // connects, so the cause lies on the way back or, if From only dials out too, on the way of either to the managers.
 func classifySilence(w Path, heard bool, hosts map[string]Host, all []Path) fault {
 	switch {
+	case w.NoRelay: // it may well be running. On one LAN containers need no relay, and the relay's own fault is all there is to say.
+		return fault{kind: KindNoRelay, between: true, wireGuard: true, path: w, effect: w.Pings}
 	case !heard && slices.ContainsFunc(all, func(o Path) bool { return o.To == w.To && o.Pings && !hosts[o.From].Worker }):
 		return fault{kind: KindStopped, at: w.To, path: w}
 	case !heard:
@@ -254,4 +258,11 @@ func bottleneck(paths []Path, hosts map[string]Host, size int) string {
 		}
 	}
 	return slices.MaxFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(n[a], n[b]), cmp.Compare(b, a)) })
+}
+
+// onlyNarrow reports whether all paths that are limited to a size are one host's, while some path between others carries more.
+func onlyNarrow(host string, paths []Path, size int) bool {
+	others := slices.DeleteFunc(slices.Clone(paths), func(w Path) bool { return w.From == host || w.To == host })
+	return slices.ContainsFunc(others, func(w Path) bool { return w.PathMTU > size }) &&
+		!slices.ContainsFunc(others, func(w Path) bool { return w.PathMTU == size })
 }

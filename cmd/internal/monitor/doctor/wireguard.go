@@ -74,8 +74,15 @@ func (x fault) meanwhile() string {
 // explainTunnelMTU describes a path that loses WireGuard's large packets. The interfaces are not to blame, since the narrow link
 // is somewhere between them.
 func (x fault) explainTunnelMTU(f *api.Finding) {
-	f.Cause = fmt.Sprintf("The path between %s loses encrypted packets larger than about %d bytes, but the cluster sends up to %d: "+
-		"connections open, and transfers stall.", list(f.Hosts), x.path.PathMTU, x.path.MTU)
+	loss := fmt.Sprintf("encrypted packets larger than about %d bytes, but the cluster sends up to %d: connections open, and transfers stall.",
+		x.path.PathMTU, x.path.MTU)
+	f.Cause = fmt.Sprintf("The path between %s loses %s", list(f.Hosts), loss)
+
+	if others := slices.DeleteFunc(slices.Clone(f.Hosts), func(name string) bool { return name == x.at }); x.narrow && len(others) > 1 {
+		f.Cause = fmt.Sprintf("The paths from %[1]s to %[2]s lose %[3]s Other paths carry more, so the narrow link is probably %[1]s's.",
+			x.at, list(others), loss)
+	}
+
 	f.On, f.Cure = "", fmt.Sprintf("minictl cluster update --data-path-mtu %d", x.path.PathMTU)
 }
 

@@ -72,8 +72,16 @@ func TestDiagnoseWireGuard(t *testing.T) {
 			f.Hosts[1].Fault = "address in use"
 		}, []string{"error tunnel-down host2 has no WireGuard tunnel: address in use."}},
 		{"no relay", func(f Facts) { f.both("host3", "host4", func(w *Path) { down(w); w.NoRelay = true }) }, []string{"error no-relay"}},
+		{"no relay, and so no answer", func(f Facts) {
+			f.Hosts[3].Responded = false
+			f.each("", "host4", func(w *Path) { *w = Path{From: "host3", To: "host4", Control: Silent, NoRelay: true} })
+		}, []string{"error no-relay Containers on host3 and host4 "}},
+		{"one host's narrow link", func(f Facts) { f.both("host3", "", func(w *Path) { w.PathMTU = 1388 }) },
+			[]string{"The paths from host3 to host1, host2 and host4 lose", "the narrow link is probably host3's."}},
+		{"narrow links everywhere", func(f Facts) { f.each("", "", func(w *Path) { w.PathMTU = 1388 }) },
+			[]string{"The path between host1, host2, host3 and host4 loses"}},
 		{"a narrow link", func(f Facts) { f.both("host2", "host3", func(w *Path) { w.PathMTU = 1388 }) },
-			[]string{"error path-mtu", "Type: minictl cluster update --data-path-mtu 1388"}},
+			[]string{"error path-mtu The path between host2 and host3 ", "Type: minictl cluster update --data-path-mtu 1388"}},
 		{"a worker would cripple the cluster", func(f Facts) {
 			f.Hosts[2].Worker = true
 			f.both("host2", "host3", func(w *Path) { w.PathMTU = 300 })

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/plain"
 	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
@@ -36,7 +37,7 @@ const handshakeRounds = 14
 // probePath probes the path to a member. It also returns the member's report, or its last one if it does not respond.
 // Offloads are probed only if sender is not nil.
 func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Member, sender *probe.Sender) (doctor.Path, doctor.Host) {
-	w := doctor.Path{From: self.Name, To: to.Name}
+	w := doctor.Path{From: self.Name, To: to.Name, NoRelay: s.lacksRelay(to)}
 	from := s.cluster.Self().LocalAddr().Addr()
 	w.Control, w.Pings = s.approach(ctx, from, to)
 
@@ -78,8 +79,8 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 	case errdefs.IsNotImplemented(err):
 		w.Old = true
 	case w.Control == doctor.Answered && errdefs.IsPermissionDenied(err):
-		w.Refused = err.Error()
-		w.Clone = strings.Contains(w.Refused, transport.ErrCopy.Error()) // only the text crosses the wire
+		w.Refused = whyRefused(err, s.cluster.Self(), to)
+		w.Clone = strings.Contains(err.Error(), transport.ErrCopy.Error()) // only the text crosses the wire
 	case w.Control == doctor.Answered:
 		w.WatchError = err.Error()
 		if errors.Is(err, context.DeadlineExceeded) { // the TLS handshake may exceed the path MTU
@@ -93,6 +94,25 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		return w, t.peer
 	}
 	return w, s.recall(identity(to.Node))
+}
+
+// whyRefused returns the reason for which a member rejects this host, without the call that met it and the error's classes.
+func whyRefused(err error, self cluster.Node, by cluster.Member) string {
+	said, ok := errors.AsType[transport.Refusal](err)
+	if !ok {
+		return err.Error()
+	}
+
+	reason := plain.Line(string(said))
+	for _, class := range []error{errdefs.ErrPermissionDenied, transport.ErrCopy} {
+		reason = strings.TrimSuffix(reason, ": "+class.Error())
+	}
+
+	reason = strings.ReplaceAll(reason, "node "+string(self.ID), self.Name)
+	if by.IsWorker() {
+		return untrusted.Quote(reason)
+	}
+	return reason
 }
 
 // approach tries a member's control port, and pings the member if that fails. The address of a host that only dials out may be

@@ -103,8 +103,13 @@ func (t *prober) measure() {
 		return
 	}
 
+	w.Measured = tunnel
+}
+
+// lacksRelay reports whether this host and another only dial out, and no live host can relay between them.
+func (s *Survey) lacksRelay(to cluster.Member) bool {
 	relays := func(m cluster.Member) bool { return m.Alive && !m.IsWorker() && !m.Witness && !m.DialOut }
-	w.Measured, w.NoRelay = tunnel, t.self.DialOut && t.to.DialOut && !slices.ContainsFunc(t.s.cluster.Members(), relays)
+	return s.cluster.Self().DialOut && to.DialOut && !slices.ContainsFunc(s.cluster.Members(), relays)
 }
 
 // knock sends a probe to the peer's WireGuard port. It holds nothing but its token, and WireGuard ignores it.
