@@ -179,14 +179,16 @@ func TestExternalComesLate(t *testing.T) {
 
 		<-h.members // from Start
 		r.Down(false)
-		select {
-		case <-h.members:
-		case <-time.After(20 * time.Second):
-			t.Fatal("it never came in")
+		for in := false; !in; in = h.View.Clustered() { // its own record is news too, and comes first
+			select {
+			case <-h.members:
+			case <-time.After(20 * time.Second):
+				t.Fatal("it never came in")
+			}
 		}
 
-		if !h.View.Clustered() || h.alive() != "h" {
-			t.Errorf("clustered %v, alive %q", h.View.Clustered(), h.alive())
+		if h.alive() != "h" {
+			t.Errorf("alive %q", h.alive())
 		}
 	})
 }
