@@ -154,7 +154,7 @@ func TestEncryptionWaitsForEveryHost(t *testing.T) {
 
 		tunnels.block(w, true)
 		must(t, encrypt(t, c, true))
-		pass(time.Minute)
+		pass(15 * time.Second)
 		if got := waiting(t, c); !strings.Contains(got, "w does not answer a, b, c through the tunnel: is UDP port 7947 open") {
 			t.Errorf("with a blocked port: %s", got)
 		}
@@ -168,7 +168,7 @@ func TestEncryptionWaitsForEveryHost(t *testing.T) {
 		tunnels.block(w, false)
 		w.close(t)
 		must(t, encrypt(t, a, true))
-		pass(time.Minute)
+		pass(15 * time.Second)
 		if got := waiting(t, c); !strings.Contains(got, "w does not answer: start it") || tunnels.of(a).Encrypted {
 			t.Errorf("with a host down: %s", got)
 		}
@@ -210,7 +210,7 @@ func TestEncryptionOutlivesTheLeader(t *testing.T) {
 				must(t, encrypt(t, leader, true))
 				pass(after)
 				unplug(leader, true, all...)
-				pass(30 * time.Second)
+				pass(10 * time.Second)
 				unplug(leader, false, all...)
 
 				allEncrypt(t, all...)
@@ -316,7 +316,7 @@ func TestKeysRotateOneAtATime(t *testing.T) {
 					t.Fatalf("%s reaches %d hosts", h.cfg.Name, len(reached))
 				}
 			}
-			pass(7 * time.Millisecond)
+			pass(170 * time.Millisecond)
 			synctest.Wait()
 		}
 

@@ -161,6 +161,13 @@ func (h *simHost) join(ctx context.Context, via *simHost) error {
 
 func (h *simHost) dialsOut() bool { return h.sim.size.dialOut && h.isWorker() }
 
+func (h *simHost) advertised() netip.AddrPort {
+	if h.dialsOut() {
+		return simPrivate()
+	}
+	return h.addr
+}
+
 // simPrivate is the address of all hosts behind routers.
 func simPrivate() netip.AddrPort {
 	return netip.AddrPortFrom(netip.MustParseAddr("192.168.1.10"), ControlPort)
@@ -169,10 +176,7 @@ func simPrivate() netip.AddrPort {
 // initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
 func (h *simHost) initOptions(c *Cluster) InitOptions {
 	c.local.SetSelf(func(n *Node) { n.Tunnel.Encrypted = h.sim.size.dialOut })
-	if h.dialsOut() {
-		return InitOptions{Advertise: simPrivate(), MTU: 1500, DialOut: true}
-	}
-	return InitOptions{Advertise: h.addr, MTU: 1500}
+	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut()}
 }
 
 // use is what users and operators of the host do.

@@ -397,7 +397,7 @@ func (s *simulation) published() []string {
 	var out []string
 	for _, h := range s.hosts {
 		for addr := range h.holds {
-			out = append(out, fmt.Sprintf("%s at %s true", addr, h.addr.Addr()))
+			out = append(out, fmt.Sprintf("%s at %s true", addr, h.advertised().Addr()))
 		}
 	}
 	slices.Sort(out)
