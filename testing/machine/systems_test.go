@@ -47,7 +47,7 @@ func TestMain(m *testing.M) { lab.Main(m) }
 func TestSystems(t *testing.T) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer table.Flush()
-	fmt.Fprintln(table, "system\tkernel\tsteps\tfailed\thost1 down in\thost2 down in")
+	fmt.Fprintln(table, "system\tstory\tkernel\tsteps\tfailed\thost1 down in\thost2 down in")
 
 	t.Run("native/start", nativeStartTime)
 
@@ -56,10 +56,11 @@ func TestSystems(t *testing.T) {
 		for _, w := range []*walk{
 			{story: "life", system: suite},
 			{story: "beside", system: suite + "-beside", rebootParams: "ipv6.disable=1"},
+			{story: "encrypted", system: suite, rebootParams: "module_blacklist=wireguard"},
 		} {
 			t.Run(suite+"/"+w.story, func(t *testing.T) {
 				w.run(t)
-				fmt.Fprintf(table, "%s\t%s\t%d\t%d\t%v\t%v\n", w.system, w.kernel, w.ok+w.failed, w.failed, w.shutdown[0], w.shutdown[1])
+				fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%d\t%v\t%v\n", suite, w.story, w.kernel, w.ok+w.failed, w.failed, w.shutdown[0], w.shutdown[1])
 			})
 		}
 
@@ -180,6 +181,7 @@ func (w *walk) machine(host, boot int) Machine {
 			"-virtfs", "local,path=" + w.shared + ",mount_tag=x,security_model=none",
 			"-netdev", "socket,id=cable,udp=" + w.cable[2-host] + ",localaddr=" + w.cable[host-1],
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=cable,mac=52:54:00:00:00:%02x", host),
+			"-object", fmt.Sprintf("filter-dump,id=dump,netdev=cable,file=%s/cable%d.pcap", w.shared, host),
 		},
 	}
 }

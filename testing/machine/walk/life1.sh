@@ -1,8 +1,6 @@
 # First boot: install the package, follow the README, and go down with containers running.
 name_host
-printf '[Match]\nName=eth0\n[Network]\nAddress=10.9.9.%s/24\n' "$host" >/etc/systemd/network/eth0.network
-systemctl -q enable --now systemd-networkd
-step 'network' soon has_address
+connect
 
 not_loaded() { ! grep -E '^(nf_tables|overlay|bridge|veth|vxlan) ' /proc/modules; }
 step 'the modules are not loaded yet' not_loaded
@@ -18,19 +16,7 @@ if [ "$host" = 1 ]; then
 fi
 meet measured
 
-# The README's images, each serving its own name. Both hosts load the same archive.
-build_shops() {
-  local tag
-  minictl create --name shop httpd || return
-  for tag in shop:1 shop:2; do
-    echo $tag >/root/index.html
-    minictl cp /root/index.html shop:/var/www/ && minictl commit shop $tag || return
-  done
-  minictl rm shop && minictl save shop:1 shop:2 >shop.tar
-}
-[ "$host" = 2 ] || step 'commit and save shop:1 and shop:2' build_shops
-meet shops
-[ "$host" = 1 ] || step 'load them' minictl load -q -i shop.tar
+shops
 
 # The README's first screen as typed, except for the token. Each host waits while the other runs its line.
 line=0

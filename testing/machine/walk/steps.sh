@@ -56,6 +56,29 @@ name_host() {
 has_address() { ip -o -4 addr show eth0 | grep -q 10.9.9; }
 load() { minictl load -q -i busybox.tar && minictl load -q -i httpd.tar; }
 
+# connect gives the host its address, in this boot and the next.
+connect() {
+  printf '[Match]\nName=eth0\n[Network]\nAddress=10.9.9.%s/24\n' "$host" >/etc/systemd/network/eth0.network
+  systemctl -q enable --now systemd-networkd
+  step 'network' soon has_address
+}
+
+# shops gives both hosts the README's images, each of which serves its own name.
+shops() {
+  [ "$host" = 2 ] || step 'commit and save shop:1 and shop:2' build_shops
+  meet shops
+  [ "$host" = 1 ] || step 'load them' minictl load -q -i shop.tar
+}
+build_shops() {
+  local tag
+  minictl create --name shop httpd || return
+  for tag in shop:1 shop:2; do
+    echo $tag >/root/index.html
+    minictl cp /root/index.html shop:/var/www/ && minictl commit shop $tag || return
+  done
+  minictl rm shop && minictl save shop:1 shop:2 >shop.tar
+}
+
 # has_api CONTAINER asks the daemon through the container's /docker.sock.
 has_api() { minictl -H "unix:///proc/$(minictl inspect -f '{{.State.Pid}}' "$1")/root/docker.sock" ps; }
 
