@@ -58,6 +58,9 @@ type Task struct {
 	exit   exit
 }
 
+// newTaskTimeout bounds the start of a shim and "runc create", which nothing else interrupts.
+const newTaskTimeout = 5 * time.Minute
+
 // NewTask runs "runc create": it creates the namespaces, and the process waits for Start. It stores o.Spec in the
 // container's record.
 func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task, error) {
@@ -88,6 +91,10 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
 	t.tty = o.TTY
+
+	// containerd loses track of a shim whose start is canceled. The caller deletes a task that it no longer wants.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), newTaskTimeout)
+	defer cancel()
 
 	done := r.cgroups.holdParents(t.cgroup)
 	t.task, err = c.NewTask(ctx, func(string) (cio.IO, error) {

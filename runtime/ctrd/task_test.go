@@ -2,6 +2,7 @@ package ctrd
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -394,5 +395,41 @@ func TestOOM(t *testing.T) {
 	st := waitExit(t, exit)
 	if st.Code != 137 || !st.OOM {
 		t.Errorf("exit %+v", st)
+	}
+}
+
+// A start that is given up at any moment leaves no shim behind, and does not disturb the next.
+func TestCanceledNewTask(t *testing.T) {
+	t.Parallel()
+	h := newHost(t)
+	r := h.start(t)
+	id, task := create(t, r, h, busybox(t, r), TaskOptions{}, "true")
+
+	remove := func() {
+		if task == nil {
+			return
+		}
+
+		_ = task.Kill(t.Context(), syscall.SIGKILL, true) // else Delete waits for its output
+		if _, err := task.Delete(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+	defer remove()
+
+	// The time grows until it is enough, so that every step is hit however slow the machine is.
+	for after, done := time.Millisecond, false; !done; after += after / 16 {
+		remove()
+		task = nil
+		eventually(t, fmt.Sprint("the shim ends before the start that is given ", after), func() bool { return len(r.shimsOf(id)) == 0 })
+
+		ctx, cancel := context.WithTimeout(t.Context(), after)
+		var err error
+		task, err = r.NewTask(ctx, id, TaskOptions{Spec: h.spec(id, "true")})
+		if err != nil && ctx.Err() == nil {
+			t.Fatalf("given %v: %v", after, err)
+		}
+		done = ctx.Err() == nil
+		cancel()
 	}
 }
