@@ -35,6 +35,7 @@ type line struct {
 	bridge string // joins the veth and the first TAP
 	port   string // the second TAP
 	taps   []*os.File
+	closed chan struct{}
 	done   sync.WaitGroup
 
 	mu      sync.Mutex
@@ -60,7 +61,7 @@ func (l *Lab) lineOf(m Machine) *line {
 	}
 
 	n := len(l.attached)
-	ln := &line{bridge: fmt.Sprint("line.", n), port: fmt.Sprint("port.", n)}
+	ln := &line{bridge: fmt.Sprint("line.", n), port: fmt.Sprint("port.", n), closed: make(chan struct{})}
 	l.attached = append(l.attached, ln)
 	if err := ln.splice(l.underlay.pid(), c, fmt.Sprint("tap.", n)); err != nil {
 		l.tb.Fatalf("lab: lengthen the cable of %s: %v", c.name, err)
@@ -145,8 +146,11 @@ func (ln *line) carry(from, to *os.File) {
 
 	ln.done.Go(func() {
 		for d := range queue {
-			time.Sleep(time.Until(d.due)) //nolint:forbidigo // this is the delay
-			_, _ = to.Write(d.frame)      // a cable reports no loss
+			select {
+			case <-time.After(time.Until(d.due)):
+				_, _ = to.Write(d.frame) // a cable reports no loss
+			case <-ln.closed: // keep draining: the reader may be waiting for room
+			}
 		}
 	})
 }
@@ -156,8 +160,9 @@ func (q quality) passes(frame []byte) bool {
 	return !tooLarge && rand.Float64()*100 >= q.loss
 }
 
-// Close removes the devices.
+// Close removes the devices, and drops the frames that are under way.
 func (ln *line) Close() (err error) {
+	close(ln.closed)
 	for _, tap := range ln.taps {
 		err = errors.Join(err, tap.Close())
 	}
