@@ -54,10 +54,8 @@ func write(ctx context.Context, s store.Store, set Settings, unchanged store.Con
 
 // given returns the settings in effect: a manager that encrypts outweighs a store that has forgotten it.
 func (set Settings) given(nodes map[node.ID]node.Node) Settings {
-	for _, n := range nodes {
-		if n.Tunnel.Encrypted && !n.IsWorker() {
-			set.Phase = On
-		}
+	if node.ManagerEncrypts(nodes) {
+		set.Phase = On
 	}
 
 	return set

@@ -47,3 +47,14 @@ func (id ID) Number() uint32 {
 
 	return 1 + (uint32(sum[0])<<16|uint32(sum[1])<<8|uint32(sum[2]))%(1<<24-2)
 }
+
+// ManagerEncrypts reports whether a manager sends only through its tunnel. A worker's word does not make a cluster encrypted.
+func ManagerEncrypts(nodes map[ID]Node) bool {
+	for _, n := range nodes {
+		if n.Tunnel.Encrypted && !n.IsWorker() {
+			return true
+		}
+	}
+
+	return false
+}

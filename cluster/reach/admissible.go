@@ -29,7 +29,7 @@ func Admissible(n, self node.Node, nodes map[node.ID]node.Node) error {
 		case o.DialOut && !n.KnowsTunnels():
 			return fmt.Errorf("the minictl on %s cannot reach %s, which only dials out: upgrade it, and join again: %w",
 				n.Name, o.Name, errdefs.ErrFailedPrecondition)
-		case shareRouter(n, o) && !encrypted(nodes):
+		case shareRouter(n, o) && !node.ManagerEncrypts(nodes):
 			return fmt.Errorf("%s and %s share the public address %s, where only one can get the containers' packets: %s; then join again: %w",
 				n.Name, o.Name, n.DataPath, howToEncrypt(nodes), errdefs.ErrFailedPrecondition)
 		}
@@ -55,7 +55,7 @@ func dialOutObstacle(n node.Node, nodes map[node.ID]node.Node) string {
 	if len(old) > 0 {
 		steps = append(steps, "minictl must be upgraded on "+strings.Join(old, ", "))
 	}
-	if !n.Witness && !encrypted(nodes) {
+	if !n.Witness && !node.ManagerEncrypts(nodes) {
 		steps = append(steps, "the cluster must be encrypted: "+howToEncrypt(nodes))
 	}
 	return strings.Join(steps, ", and ")
@@ -69,14 +69,4 @@ func howToEncrypt(nodes map[node.ID]node.Node) string {
 		}
 	}
 	return "run `minictl cluster update --encrypt` on a manager"
-}
-
-// encrypted takes only a manager's word.
-func encrypted(nodes map[node.ID]node.Node) bool {
-	for _, n := range nodes {
-		if n.Tunnel.Encrypted && !n.IsWorker() {
-			return true
-		}
-	}
-	return false
 }

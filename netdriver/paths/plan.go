@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/netdriver/wireguard"
 )
 
-// MaxRelays is the number of hosts that may forward packets between others.
-const MaxRelays = 3
+// maxRelays is the number of hosts that may forward packets between others.
+const maxRelays = 3
 
 // Overhead is what WireGuard adds to a packet over IPv6, in bytes. Over IPv4 the 20 to spare cover PPPoE and the like.
 const Overhead = 80
@@ -21,7 +21,7 @@ type Spec struct {
 
 	Self   Host
 	Peers  []Host
-	Relays []string // IDs, in the same order on every host; at most MaxRelays count
+	Relays []string // IDs, in the same order on every host; at most maxRelays count
 }
 
 // Host is one end of a tunnel.
@@ -52,21 +52,18 @@ func (l lane) prefix() netip.Prefix { return netip.PrefixFrom(l.address(0), 8) }
 
 // Addresses returns the addresses that a host's packets may come from inside the tunnel.
 func Addresses(number uint32) (all []netip.Addr) {
-	for l := range lane(MaxRelays + 1) {
+	for l := range lane(maxRelays + 1) {
 		all = append(all, l.address(number))
 	}
 
 	return all
 }
 
-// Direct returns the address at which a host is reached without a relay.
-func Direct(number uint32) netip.Addr { return direct.address(number) }
-
 // laneOf returns the lane that a host relays. ok is false if it is no relay.
 func (s Spec) laneOf(id string) (l lane, ok bool) {
 	i := slices.Index(s.Relays, id)
 
-	return lane(i + 1), 0 <= i && i < MaxRelays
+	return lane(i + 1), 0 <= i && i < maxRelays
 }
 
 // relayOf returns the ID of a lane's relay, or "".

@@ -31,9 +31,7 @@ func newFindCommand(c *console.Console) *cobra.Command {
 			}
 
 			fmt.Fprintf(c.Out, "Found %s.\n", args[0])
-			if r.Notice != "" {
-				fmt.Fprintln(c.Out, r.Notice)
-			}
+			writeNotice(c.Out, r.Notice)
 			return nil
 		}),
 	}

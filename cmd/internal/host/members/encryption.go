@@ -46,7 +46,7 @@ func (ms *Members) ClusterUpdateProgress(ctx context.Context) (p api.ClusterUpda
 
 // applyDataPath is for a host that enters a cluster, and should rather not if it can have no tunnel.
 func (ms *Members) applyDataPath(ctx context.Context) error {
-	return errors.Join(ms.cfg.DataPath.Apply(ctx), ms.cfg.DataPath.TunnelFault())
+	return errors.Join(ms.cfg.DataPath.Apply(ctx), ms.cfg.Tunnel.Fault())
 }
 
 // unreached waits for the tunnels of a host that has just joined, and names the hosts that do not answer.

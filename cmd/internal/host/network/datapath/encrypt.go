@@ -16,9 +16,6 @@ func (dp *DataPath) ApplyKeys(ctx context.Context) { dp.cfg.Tunnel.apply(ctx) }
 // Report implements encryption.Tunnel.
 func (dp *DataPath) Report() encryption.Report { return dp.cfg.Tunnel.Report() }
 
-// TunnelFault returns why the tunnel is not as it should be, or nil. Apply does not, so that a daemon starts without one.
-func (dp *DataPath) TunnelFault() error { return dp.cfg.Tunnel.Fault() }
-
 // tunnelCheck is how often the tunnel is compared with the kernel, and a data path that failed is applied again.
 const tunnelCheck = 2 * time.Second
 

@@ -64,7 +64,6 @@ type tunnelState struct {
 	mtu       int    // of the paths between hosts
 	userspace bool
 	fault     error
-	repaired  int
 }
 
 // NewTunnel returns the Tunnel of a host. It does not touch the kernel.
@@ -136,7 +135,6 @@ func (t *Tunnel) ensure(ctx context.Context, now tunnelState) tunnelState {
 func (t *Tunnel) setUp(ctx context.Context, now *tunnelState) {
 	changes, err := t.paths.Set(ctx, *t.spec)
 	if changes.Repaired > 0 {
-		now.repaired += changes.Repaired
 		t.cfg.Log.Warn("repaired the tunnel to other hosts: another program has changed it", "count", changes.Repaired)
 	}
 
@@ -194,7 +192,7 @@ func tunnelSpec(self cluster.Node, members []cluster.Member, keys encryption.Key
 	})
 
 	for _, m := range members {
-		if !m.IsWorker() && !m.DialOut {
+		if m.Relays() {
 			s.Relays = append(s.Relays, string(m.ID))
 		}
 
@@ -257,11 +255,8 @@ func (t *Tunnel) TunnelNamespace() string {
 // TunnelMTU returns the size of the largest IP packet that the tunnel takes, in bytes.
 func (t *Tunnel) TunnelMTU() int { return t.current().mtu - paths.Overhead }
 
-// Fault returns why the tunnel is not as it should be, or nil.
+// Fault returns why the tunnel is not as it should be, or nil. [DataPath.Apply] does not, so that a daemon starts without one.
 func (t *Tunnel) Fault() error { return t.current().fault }
-
-// Repaired returns how many outside changes to the tunnel have been undone.
-func (t *Tunnel) Repaired() int { return t.current().repaired }
 
 // Paths returns the paths through the tunnel to the other hosts, or nil while there is no tunnel.
 func (t *Tunnel) Paths() map[cluster.NodeID]api.Path {

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/transport"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/netdriver/paths"
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
@@ -233,7 +234,7 @@ func (t *prober) plan(hello watchEvent) {
 	if inner := t.s.tunnels.TunnelMTU(); w.Inside {
 		w.MTU = inner
 	} else if inner > 0 { // --data-path-mtu holds in clear too
-		w.MTU = min(w.MTU, inner+wireGuardOverhead6)
+		w.MTU = min(w.MTU, inner+paths.Overhead)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/paths"
 	"github.com/minictl/minictl/netdriver/probe"
 )
 
@@ -108,7 +109,7 @@ func (t *prober) measure() {
 
 // lacksRelay reports whether this host and another only dial out, and no live host can relay between them.
 func (s *Survey) lacksRelay(to cluster.Member) bool {
-	relays := func(m cluster.Member) bool { return m.Alive && !m.IsWorker() && !m.Witness && !m.DialOut }
+	relays := func(m cluster.Member) bool { return m.Alive && m.Relays() && !m.Witness }
 	return s.cluster.Self().DialOut && to.DialOut && !slices.ContainsFunc(s.cluster.Members(), relays)
 }
 
@@ -118,20 +119,17 @@ func (t *prober) knock() {
 	t.path.Knock.BlockedOut = err == nil && !left[0]
 }
 
-// What WireGuard adds to a packet, in bytes. The cluster always leaves room for IPv6.
-const (
-	wireGuardOverhead4 = 60
-	wireGuardOverhead6 = 80
-)
+// wireGuardOverhead4 is what WireGuard adds to a packet over IPv4, in bytes. The cluster always leaves room for IPv6.
+const wireGuardOverhead4 = 60
 
 // toUnderlay converts the sizes that were measured inside the tunnel to those on the wire.
 func toUnderlay(w *doctor.Path, six bool) {
 	overhead := wireGuardOverhead4
 	if six || w.PathMTU >= w.MTU {
-		overhead = wireGuardOverhead6
+		overhead = paths.Overhead
 	}
 
-	if w.MTU += wireGuardOverhead6; w.PathMTU > 0 {
+	if w.MTU += paths.Overhead; w.PathMTU > 0 {
 		w.PathMTU += overhead
 	}
 }
