@@ -311,13 +311,13 @@ func TestKeysRotateOneAtATime(t *testing.T) {
 		old := func(h *host) bool { return tunnels.of(h).Private == before[h] }
 		for slices.ContainsFunc(all, old) && time.Since(began) < 30*time.Second {
 			// The network here takes no time, so there is no moment between a host's switch and the others' hearing of it.
+			synctest.Wait()
 			for _, h := range all {
 				if reached := tunnels.reached(h.id()); len(reached) != len(all)-1 {
 					t.Fatalf("%s reaches %d hosts", h.cfg.Name, len(reached))
 				}
 			}
 			pass(170 * time.Millisecond)
-			synctest.Wait()
 		}
 
 		for _, h := range all {
