@@ -40,11 +40,28 @@ type execStdio struct {
 	once   sync.Once
 }
 
-// execOutput is one output stream, with docker's stream number and whether the client pings for it.
+// execOutput is one output stream, with docker's stream number and whether the client asked for it.
 type execOutput struct {
 	file   *os.File
 	number byte
 	wanted bool
+}
+
+// Read implements io.Reader. Past the deadline it still returns what the FIFO holds: on a busy machine, output that
+// looks idle may only be unread.
+func (o execOutput) Read(p []byte) (int, error) {
+	n, err := o.file.Read(p)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return n, err
+	}
+
+	if raw, rawErr := o.file.SyscallConn(); rawErr == nil {
+		_ = raw.Control(func(fd uintptr) { n, _ = syscall.Read(int(fd), p) })
+	}
+	if n > 0 {
+		return n, nil
+	}
+	return 0, err
 }
 
 func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
@@ -116,7 +133,7 @@ func (s *execStdio) pump(o execOutput) {
 
 	buf := make([]byte, header+32<<10)
 	for {
-		n, err := o.file.Read(buf[header:])
+		n, err := o.Read(buf[header:])
 		if n > 0 {
 			s.moved.Add(1)
 			if o.wanted {
@@ -203,10 +220,19 @@ func (s *execStdio) drain(ping func() error) {
 		}
 
 		if s.silent(moved) {
+			s.stopWaiting()
+			<-s.ended
 			s.close()
 			return
 		}
 		moved = s.moved.Load()
+	}
+}
+
+// stopWaiting makes each pump end as soon as its FIFO is empty.
+func (s *execStdio) stopWaiting() {
+	for _, o := range s.out {
+		_ = o.file.SetReadDeadline(time.Now())
 	}
 }
 
@@ -251,7 +277,7 @@ func (e *execStream) Read(p []byte) (int, error) { return e.s.r.Read(p) }
 // Write implements io.Writer: the process's stdin. Before Start it waits.
 func (e *execStream) Write(p []byte) (int, error) {
 	if e.s.cfg.Stdin == "" {
-		return len(p), nil // not pings for: docker drops it
+		return len(p), nil // not asked for: docker drops it
 	}
 	<-e.s.ready
 	if e.s.stdin == nil {

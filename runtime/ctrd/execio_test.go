@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Output that the shim of a busy machine delivers late is not lost.
-func TestLateOutput(t *testing.T) {
-	t.Parallel()
+// terminalStdio returns the streams of an exec with a terminal, and the shim's end of its output.
+func terminalStdio(t *testing.T) (*execStdio, *os.File) {
+	t.Helper()
 	s, err := newExecStdio(t.TempDir(), ExecOptions{TTY: true, Stdout: true})
 	if err != nil {
 		t.Fatal(err)
@@ -17,9 +17,16 @@ func TestLateOutput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer shim.Close()
-	s.start()
+	t.Cleanup(func() { shim.Close() })
 	s.opened()
+	return s, shim
+}
+
+// Output that the shim of a busy machine delivers late is not lost.
+func TestLateOutput(t *testing.T) {
+	t.Parallel()
+	s, shim := terminalStdio(t)
+	s.start()
 
 	asked := 0
 	go s.drain(func() error {
@@ -30,6 +37,23 @@ func TestLateOutput(t *testing.T) {
 	})
 	got, err := io.ReadAll(s.r)
 	if string(got) != "late" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// Nor is output that the daemon of a busy machine has not read when it stops waiting for more.
+func TestUnreadOutput(t *testing.T) {
+	t.Parallel()
+	s, shim := terminalStdio(t)
+	if _, err := shim.WriteString("unread"); err != nil {
+		t.Fatal(err)
+	}
+
+	s.stopWaiting()
+	s.start()
+
+	got, err := io.ReadAll(s.r)
+	if string(got) != "unread" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
 }
