@@ -1,5 +1,10 @@
 package api
 
+import (
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+)
+
 // Binding says which copy of a local volume a replica runs on. It is a minictl extension.
 type Binding struct {
 	Service  string // name
@@ -24,3 +29,24 @@ type ServiceOptions struct {
 	RegistryAuthFrom string // where an update without RegistryAuth takes it from: spec or previous-spec
 	Rollback         string // "previous" restores the spec from before the last update
 }
+
+// LabelRunOptions is the container label of a service that holds its RunOptions as JSON. As a label, they survive updates by
+// clients that know only Swarm's fields.
+const LabelRunOptions = "io.minictl.run-options"
+
+// RunOptions are the settings of docker run that Swarm's services lack. The fields that are set apply on top of the service's
+// own. They are a minictl extension.
+type RunOptions struct {
+	// Name is the container's name. It needs a single replica.
+	Name string `json:",omitempty"`
+	// Config has Domainname, ExposedPorts and the like. An Entrypoint of one empty string clears the image's.
+	Config *container.Config `json:",omitempty"`
+	// HostConfig has Privileged, Devices, ShmSize, Tmpfs and the like. PortBindings open only on the replica's host.
+	// NetworkMode, PidMode and IpcMode also take service:NAME, and VolumesFrom takes service:NAME[:ro].
+	HostConfig *container.HostConfig `json:",omitempty"`
+	// Endpoints holds fixed addresses and priorities, by the name of one of the service's networks.
+	Endpoints map[string]*network.EndpointSettings `json:",omitempty"`
+}
+
+// LabelArchive marks a config whose data is a gzipped tar archive. A service gets it unpacked, as a read-only directory.
+const LabelArchive = "io.minictl.archive"

@@ -1,0 +1,78 @@
+package compose
+
+import (
+	"io"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+)
+
+// Application is a project in the cluster's terms. Everything has its full name and the stack's label, and is referred to
+// by name. The same files on the same Site give the same Application.
+type Application struct {
+	Name     string
+	Services []Service // each after those that it depends on
+	Networks []Network
+	Volumes  []Volume
+	// Secrets and Configs are named after their content, so a changed file changes the services that use it.
+	Secrets []swarm.SecretSpec
+	Configs []swarm.ConfigSpec
+
+	// Inactive are the services that the files define under a profile that is off. They are no orphans.
+	Inactive []string
+	// Notes tell the user what was decided for them, such as why a service stays on one host.
+	Notes []string
+}
+
+// Service is one service of the files. A one-shot service is a replicated job.
+type Service struct {
+	// Spec has the image as the files name it. Its references to secrets and configs lack their IDs.
+	Spec      swarm.ServiceSpec
+	DependsOn []Dependency
+	Pull      string // compose's pull_policy; empty means missing
+	Platform  string
+	Build     *Build // nil if the image is not built here
+}
+
+// Dependency is one entry of depends_on.
+type Dependency struct {
+	Service   string // full name
+	Condition string // compose's: service_started, service_healthy or service_completed_successfully
+	Required  bool
+	Restart   bool // updating the dependency restarts the dependent
+}
+
+// Build is a service's build section, as the arguments of minictl build.
+type Build struct {
+	Args       []string // flags, then the context
+	Dockerfile string   // dockerfile_inline, for standard input
+}
+
+// Network is a network that the services use.
+type Network struct {
+	Name     string
+	External bool
+	Options  client.NetworkCreateOptions
+}
+
+// Volume is a volume that needs something done before a service mounts it. Hosts create all others on demand.
+type Volume struct {
+	Name     string
+	External bool // it must exist
+
+	// Path is the relative mount that the volume stands for, and Seed writes the tar archive that fills it once.
+	Path string
+	Seed func(io.Writer) error
+}
+
+// Site is where an application is deployed.
+type Site struct {
+	// Home is the host that stands in for compose's one machine. What belongs to a machine stays there: devices, absolute
+	// paths, ports on one address. It is the host that the stack was first deployed to.
+	Home string
+	// Folder is the project's folder on Home, if the stack was first deployed from there. Writable relative mounts are then
+	// that folder's files, and otherwise volumes.
+	Folder string
+	// Here is set if this command runs on Home.
+	Here bool
+}
