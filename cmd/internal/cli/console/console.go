@@ -56,6 +56,9 @@ func (c *Console) Host() string {
 	return t.Host
 }
 
+// Local reports whether commands go to this very machine's daemon, so that a path means the same file to both.
+func (c *Console) Local() bool { return strings.HasPrefix(c.Host(), "unix://") }
+
 // Client returns the daemon's client. It does not connect before the first request, so help works without a daemon.
 func (c *Console) Client() (*client.Client, error) {
 	if c.client != nil {

@@ -96,7 +96,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 
 // repair runs the reversible cures for this host, asking before each.
 func repair(ctx context.Context, c *console.Console, report api.DoctorReport) error {
-	if !strings.HasPrefix(c.Host(), "unix://") {
+	if !c.Local() {
 		return console.Exit(exitError, fmt.Errorf("--fix must be run on the daemon's host, but %s is remote", c.Host()))
 	}
 
