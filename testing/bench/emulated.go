@@ -43,9 +43,10 @@ func onKernel(ctx context.Context, kernel string) error {
 		}
 	}
 
-	// Swarm needs the IPVS modules and loads the others itself. /tmp holds the hosts' image layers, so it cannot stay
-	// on the overlay root.
-	script := fmt.Sprintf("for m in ip_vs ip_vs_rr xt_ipvs; do busybox modprobe $m; done\nmount -t tmpfs tmpfs /tmp\nexport TMPDIR=/tmp\ncd '%s'\n'%s'", root, self)
+	// Swarm needs the IPVS modules and loads the others itself. The hosts' image layers cannot lie on the overlay root, and
+	// a mount on /tmp would hide a checkout there.
+	script := "for m in ip_vs ip_vs_rr xt_ipvs; do busybox modprobe $m; done\n" +
+		"mkdir /labs\nmount -t tmpfs tmpfs /labs\nexport TMPDIR=/labs\n" + fmt.Sprintf("cd '%s'\n'%s'", root, self)
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name != "kernel" {
 			script += fmt.Sprintf(" '-%s=%v'", f.Name, f.Value)
