@@ -46,6 +46,7 @@ type Dependency struct {
 type Build struct {
 	Args       []string // flags, then the context
 	Dockerfile string   // dockerfile_inline, for standard input
+	Env        []string // NAME=VALUE for the secrets that Args take from the environment; .env may be all that has them
 }
 
 // Network is a network that the services use.

@@ -1,0 +1,214 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/mount"
+)
+
+// folder decides what becomes of relative mounts: read-only ones travel with their service, and all others stay on one host.
+// Its paths are this client's, and absolute.
+type folder struct {
+	t *translation
+	// live are the paths that some service writes, or that overlap those. Inactive services count, so that a profile does not
+	// change which volume a path is in.
+	live  []string
+	seeds map[string]*tree // by topmost path
+}
+
+func newFolder(t *translation) *folder {
+	f := &folder{t: t, seeds: map[string]*tree{}}
+	var written, read []string
+	for _, s := range t.model.AllServices() {
+		for _, v := range s.Volumes {
+			device := t.model.Volumes[v.Source].DriverOpts
+			if v.Type == types.VolumeTypeVolume && binds(device["o"]) {
+				v.Type, v.Source = types.VolumeTypeBind, device["device"]
+			}
+
+			switch {
+			case v.Type != types.VolumeTypeBind || absolute(v.Source):
+			case v.ReadOnly:
+				read = append(read, f.local(v.Source))
+			default:
+				written = append(written, f.local(v.Source))
+			}
+		}
+	}
+
+	f.live = slices.Concat(written, slices.DeleteFunc(read, func(p string) bool {
+		return !slices.ContainsFunc(written, func(w string) bool { return within(p, w) || within(w, p) })
+	}))
+	return f
+}
+
+func (f *folder) local(source string) string { return filepath.Join(f.t.Dir, source) }
+
+// written returns a path as a file would have it.
+func (f *folder) written(local string) string {
+	rel := below(f.t.Dir, local)
+	if rel == "." || rel == ".." || strings.HasPrefix(rel, "../") {
+		return rel
+	}
+	return "./" + rel
+}
+
+// below returns the way from dir to p.
+func below(dir, p string) string {
+	rel, _ := filepath.Rel(dir, p) // both are absolute, and on one drive
+	return filepath.ToSlash(rel)
+}
+
+func (s *service) mountRelative(v types.ServiceVolumeConfig) {
+	f := s.t.folder
+	source := tree{root: f.local(v.Source), points: s.mountPoints(v.Target)}
+	info, err := os.Stat(source.root)
+	missing := errors.Is(err, fs.ErrNotExist)
+
+	var why string
+	switch propagation := value(v.Bind).Propagation; {
+	case !v.ReadOnly && err == nil && info.Mode().IsRegular():
+		why = "it is writable (add :ro if it should travel with the service)"
+	case !v.ReadOnly:
+		why = "it is writable"
+	case slices.Contains(f.live, source.root):
+		why = "a service writes there"
+	case propagation != "" && !strings.HasSuffix(propagation, "private"):
+		why = "it receives the host's mounts"
+	case missing:
+		why = "it does not exist here"
+	default:
+		if err = s.travel(source, v); err == nil {
+			return
+		}
+		why = err.Error()
+	}
+
+	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
+	if s.t.site.Folder != "" {
+		s.mountFromHome(v, why)
+		return
+	}
+
+	switch {
+	case missing && !creates(v):
+		s.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.root))
+	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
+		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
+	}
+	s.mountCopy(source, v, why)
+}
+
+// mountPoints returns where the service mounts something below a directory, relative to it, and whether that is a directory.
+func (s *service) mountPoints(dir string) map[string]bool {
+	points := map[string]bool{}
+	add := func(target string, isDir bool) {
+		if target = path.Join("/", target); target != dir && within(target, dir) {
+			points[strings.TrimPrefix(target, dir+"/")] = isDir
+		}
+	}
+
+	for _, v := range s.Volumes {
+		source := v.Source
+		if !absolute(source) {
+			source = s.t.folder.local(source)
+		}
+		info, err := os.Stat(source)
+		add(v.Target, v.Type != types.VolumeTypeBind || err != nil || info.IsDir())
+	}
+	for _, entry := range s.Tmpfs {
+		target, _, _ := strings.Cut(entry, ":")
+		add(target, true)
+	}
+	for _, r := range s.references() {
+		add(r.Target, false)
+	}
+	return points
+}
+
+// travel mounts a file or a directory as a config. Its error says why it cannot.
+func (s *service) travel(source tree, v types.ServiceVolumeConfig) error {
+	c, err := readContent(source, maxConfig)
+	if err != nil {
+		return err
+	}
+
+	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, maxObjectName), c)
+	s.addConfigReference(name, c.target(v.Target))
+	return nil
+}
+
+// mountFromHome binds a path of the project's folder on Home.
+func (s *service) mountFromHome(v types.ServiceVolumeConfig, why string) {
+	site, shown := s.t.site, s.t.folder.written(s.t.folder.local(v.Source))
+	source := path.Join(site.Folder, v.Source)
+	s.need(true, "it mounts "+shown)
+	s.bindMount(v, source)
+
+	if site.Here && site.Folder == filepath.ToSlash(s.t.Dir) {
+		s.t.note("%s stays on %s, because %s", shown, site.Home, why)
+	} else {
+		s.t.note("%s stays on %s, because %s. It is %s there, and nothing is copied from this folder", shown, site.Home, why, source)
+	}
+}
+
+// mountCopy mounts a path from a volume that starts as a copy of it, or of the topmost mounted directory that it is in.
+func (s *service) mountCopy(source tree, v types.ServiceVolumeConfig, why string) {
+	f, top := s.t.folder, source.root
+	if slices.Contains(f.live, top) {
+		for _, p := range f.live {
+			if within(top, p) {
+				top = p
+			}
+		}
+	}
+	if f.seeds[top] == nil {
+		f.seeds[top] = &tree{root: top, points: map[string]bool{}}
+	}
+
+	subpath := below(top, source.root)
+	if info, err := os.Stat(top); err == nil && !info.IsDir() {
+		subpath = filepath.Base(top)
+	} else {
+		f.seeds[top].points[subpath] = true
+		for point, isDir := range source.points {
+			f.seeds[top].points[path.Join(subpath, point)] = isDir
+		}
+	}
+	if subpath == "." {
+		subpath = ""
+	}
+
+	name := f.volumeName(top)
+	s.ties = appendNew(s.ties, tie{kind: copied, name: name})
+	s.mount(v, mount.Mount{
+		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: s.t.labels(nil)},
+	})
+	s.t.note("%s stays in the volume %s, because %s. It is copied there once: later changes in this folder do not reach it",
+		f.written(source.root), name, why)
+}
+
+func (f *folder) volumeName(top string) string { return nameAfter(f.t.Name, below(f.t.Dir, top)) }
+
+// volumes returns the volumes that stand for paths.
+func (f *folder) volumes() (out []Volume) {
+	for _, top := range slices.Sorted(maps.Keys(f.seeds)) {
+		out = append(out, Volume{Name: f.volumeName(top), Path: f.written(top), Seed: func(w io.Writer) error {
+			if err := f.seeds[top].pack(w, wholly); err != nil {
+				return fmt.Errorf("read %s: %w", f.written(top), err)
+			}
+			return nil
+		}})
+	}
+	return out
+}

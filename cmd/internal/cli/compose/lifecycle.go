@@ -1,0 +1,143 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// restartDelay is nearer to docker's 100 ms than Swarm's 5 s are.
+const restartDelay = time.Second
+
+// setMode chooses between replicas and a job.
+func (s *service) setMode() {
+	mode, n := cmp.Or(s.deploy().Mode, "replicated"), uint64(s.GetScale())
+	if s.awaited() && !strings.HasSuffix(mode, "-job") {
+		mode += "-job"
+	}
+
+	switch mode {
+	case "replicated":
+		s.spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n}
+	case "replicated-job":
+		s.spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(max(n, 1)), TotalCompletions: &n}
+	case "global":
+		s.spec.Mode.Global = &swarm.GlobalService{}
+	case "global-job":
+		s.spec.Mode.GlobalJob = &swarm.GlobalJob{}
+	default:
+		s.refuse("deploy.mode", "%q is unknown: choose replicated, global, replicated-job or global-job", s.Deploy.Mode)
+	}
+
+	if s.global() && n != 1 {
+		s.refuse("deploy.replicas", "a global service has one replica on each host: leave it out")
+	}
+}
+
+// awaited reports whether another service waits for this one to complete. Inactive ones count, as a service cannot change
+// its mode.
+func (s *service) awaited() bool {
+	for _, other := range s.t.model.AllServices() {
+		if other.DependsOn[s.Name].Condition == types.ServiceConditionCompletedSuccessfully {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *service) job() bool { return s.spec.Mode.ReplicatedJob != nil || s.spec.Mode.GlobalJob != nil }
+
+func (s *service) global() bool { return s.spec.Mode.Global != nil || s.spec.Mode.GlobalJob != nil }
+
+// setRestart translates restart, or deploy.restart_policy if there is one.
+func (s *service) setRestart() {
+	policy := &swarm.RestartPolicy{Delay: new(restartDelay)}
+	s.spec.TaskTemplate.RestartPolicy = policy
+
+	key := "restart"
+	condition, attempts, limited := strings.Cut(cmp.Or(s.Restart, "no"), ":")
+	if p := s.deploy().RestartPolicy; p != nil {
+		key, condition = "deploy.restart_policy.condition", cmp.Or(p.Condition, "any")
+		policy.MaxAttempts, policy.Window = p.MaxAttempts, (*time.Duration)(p.Window)
+		policy.Delay = cmp.Or((*time.Duration)(p.Delay), policy.Delay)
+	} else if limited {
+		n, err := strconv.ParseUint(attempts, 10, 32)
+		if err != nil || condition != "on-failure" {
+			condition = s.Restart
+		}
+		policy.MaxAttempts = &n
+	}
+
+	switch condition {
+	case "no", "none", "false":
+		policy.Condition = swarm.RestartPolicyConditionNone
+	case "on-failure":
+		policy.Condition = swarm.RestartPolicyConditionOnFailure
+	case "always", "unless-stopped", "any":
+		policy.Condition = swarm.RestartPolicyConditionAny
+		if s.job() {
+			policy.Condition = swarm.RestartPolicyConditionOnFailure
+		}
+	default:
+		s.refuse(key, `%q is unknown: choose "no", always, unless-stopped, on-failure or on-failure:5`, condition)
+	}
+}
+
+// noteRestarts names the services that nothing brings back. On one machine that is less of a surprise.
+func (t *translation) noteRestarts(all []*service) {
+	var names []string
+	for _, s := range all {
+		if !s.job() && s.GetScale() > 0 && s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone {
+			names = append(names, s.Name)
+		}
+	}
+
+	if slices.Sort(names); len(names) > 0 {
+		t.note("%s will not come back after an exit, a reboot or the loss of a host: add restart: unless-stopped to what should",
+			strings.Join(names, ", "))
+	}
+}
+
+// setUpdates chooses how replicas are replaced. What the files say wins, key by key.
+func (s *service) setUpdates() {
+	if s.job() {
+		return
+	}
+
+	update := swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
+	if s.exclusive {
+		update.Order = swarm.UpdateOrderStopFirst
+	}
+	if s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
+		update.FailureAction = swarm.UpdateFailureActionContinue // it may be meant to exit, which counts as a failure
+	}
+	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
+
+	// A rollback that pauses would leave the bad version running.
+	rollback := swarm.UpdateConfig{Parallelism: 1, Order: s.spec.UpdateConfig.Order, FailureAction: swarm.UpdateFailureActionContinue}
+	s.spec.RollbackConfig = s.override("deploy.rollback_config", rollback, s.deploy().RollbackConfig)
+}
+
+func (s *service) override(key string, u swarm.UpdateConfig, given *types.UpdateConfig) *swarm.UpdateConfig {
+	if given == nil {
+		return &u
+	}
+
+	u.Parallelism = *cmp.Or(given.Parallelism, &u.Parallelism)
+	u.Delay, u.Monitor, u.MaxFailureRatio = time.Duration(given.Delay), time.Duration(given.Monitor), given.MaxFailureRatio
+	u.Order = cmp.Or(swarm.UpdateOrder(given.Order), u.Order)
+	u.FailureAction = cmp.Or(swarm.FailureAction(given.FailureAction), u.FailureAction)
+
+	if !slices.Contains([]string{"", "pause", "continue", "rollback"}, given.FailureAction) {
+		s.refuse(key+".failure_action", "%q is unknown: choose pause, continue or rollback", given.FailureAction)
+	}
+	if u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1 {
+		s.refuse(key+".max_failure_ratio", "%v is no fraction: choose one from 0 to 1", u.MaxFailureRatio)
+	}
+	return &u
+}

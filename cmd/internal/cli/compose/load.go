@@ -1,0 +1,197 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/runtime/textfile"
+)
+
+// Options are docker compose's flags that choose a project.
+type Options struct {
+	Files    []string
+	Name     string
+	Dir      string // --project-directory
+	Profiles []string
+	EnvFiles []string
+	Stdin    io.Reader // for -f -
+}
+
+// Project is a set of compose files, merged and with their variables filled in.
+type Project struct {
+	Name     string
+	Dir      string
+	Warnings []string
+
+	model    *types.Project // a mount's source is relative if it was written so; all other paths are absolute
+	files    []types.ConfigFile
+	problems []problem // found while loading, and reported with those of the translation
+}
+
+// Load reads a project as docker compose does, which includes the process's environment and working directory.
+func Load(ctx context.Context, o Options) (*Project, error) {
+	p := &Project{}
+	var err error
+	p.Warnings = warningsOf(func() { err = p.load(ctx, o) })
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *Project) load(ctx context.Context, o Options) error {
+	found, err := find(o)
+	if err != nil {
+		return err
+	}
+	if p.Dir, err = found.GetWorkingDir(); err != nil {
+		return err
+	}
+	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
+		return err
+	}
+
+	env := found.Environment
+	profiles := o.Profiles
+	if len(profiles) == 0 {
+		profiles = list(env[consts.ComposeProfiles])
+	}
+	name := cmp.Or(o.Name, env[consts.ComposeProjectName])
+
+	model, err := parse(ctx, types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}, func(o *loader.Options) {
+		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(p.Dir))), name != "")
+		o.Profiles = profiles
+	})
+	if err != nil {
+		return err
+	}
+
+	p.Name, p.model = model.Name, model
+	for name, s := range model.Services {
+		p.readEnvFiles(&s)
+		p.readLabelFiles(&s)
+		model.Services[name] = s
+	}
+	return nil
+}
+
+// find chooses the files and reads the variables, in docker compose's order.
+func find(o Options) (*cli.ProjectOptions, error) {
+	pwd, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	envFiles := o.EnvFiles
+	if len(envFiles) == 0 {
+		envFiles = list(os.Getenv("COMPOSE_ENV_FILES"))
+	}
+
+	found, err := cli.NewProjectOptions(o.Files,
+		cli.WithWorkingDirectory(o.Dir), cli.WithEnv([]string{"PWD=" + pwd}), cli.WithOsEnv,
+		cli.WithEnvFiles(envFiles...), withDotEnv, // it may set COMPOSE_FILE
+		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
+		cli.WithEnvFiles(envFiles...), withDotEnv, // the project may be in another folder
+	)
+	if err == nil && len(found.ConfigPaths) == 0 {
+		err = fmt.Errorf("no compose.yaml or docker-compose.yml in %s or above: change to the project's folder, or name its file with -f",
+			cmp.Or(o.Dir, pwd))
+	}
+	return found, err
+}
+
+// list splits a variable's value at commas.
+func list(text string) []string {
+	return strings.FieldsFunc(strings.ReplaceAll(text, ", ", ","), func(r rune) bool { return r == ',' })
+}
+
+func readFiles(paths []string, stdin io.Reader) ([]types.ConfigFile, error) {
+	var files []types.ConfigFile
+	for _, path := range paths {
+		f, err := readFile(path, stdin)
+		if err != nil {
+			return nil, fmt.Errorf("read the compose file: %w", err)
+		}
+		if len(f.Content) == 0 {
+			f.Content = []byte{} // for nil, the loader would read the file itself
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+func readFile(path string, stdin io.Reader) (f types.ConfigFile, err error) {
+	switch {
+	case remote{}.Accept(path):
+		return f, errRemote(path)
+	case path != "-":
+		if f.Filename, err = filepath.Abs(path); err == nil {
+			f.Content, err = textfile.Read(f.Filename)
+		}
+		return f, err
+	case stdin == nil:
+		return f, errors.New("there is no standard input")
+	}
+
+	text, err := io.ReadAll(stdin)
+	if err == nil {
+		text, err = textfile.Decode(text)
+	}
+	return types.ConfigFile{Filename: path, Content: text}, err
+}
+
+// parse merges the files into a project. It leaves env_file and label_file unread.
+func parse(ctx context.Context, details types.ConfigDetails, choose func(*loader.Options)) (_ *types.Project, err error) {
+	defer func() {
+		if r := recover(); r != nil { // the loader merges and includes before it checks types
+			err = fmt.Errorf("%s: a key has the wrong kind of value: %v", details.ConfigFiles[0].Filename, r)
+		}
+	}()
+
+	var options *loader.Options
+	origin := &origins{dir: details.WorkingDir, pwd: details.Environment["PWD"]}
+	tree, err := loader.LoadModelWithContext(ctx, details, choose, func(o *loader.Options) {
+		o.ResolvePaths, o.SkipResolveEnvironment, o.SkipResolveLabels = false, true, true
+		o.Interpolate.Substitute = origin.substitute
+		o.ResourceLoaders = []loader.ResourceLoader{remote{}}
+		options = o
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	if err := origin.resolve(tree); err != nil {
+		return nil, err
+	}
+	return loader.ModelToProject(tree, options, details)
+}
+
+// remote refuses the files that docker compose would download.
+type remote struct{}
+
+// Accept implements loader.ResourceLoader.
+func (remote) Accept(path string) bool {
+	return slices.ContainsFunc([]string{"oci://", "https://", "http://", "git://", "ssh://", "git@"},
+		func(prefix string) bool { return strings.HasPrefix(path, prefix) })
+}
+
+// Load implements loader.ResourceLoader.
+func (remote) Load(_ context.Context, path string) (string, error) { return "", errRemote(path) }
+
+// Dir implements loader.ResourceLoader.
+func (remote) Dir(path string) string { return path }
+
+func errRemote(path string) error {
+	return fmt.Errorf("%s: compose files from git or a registry are not supported: download it, and name the copy", path)
+}

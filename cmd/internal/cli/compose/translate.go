@@ -1,0 +1,137 @@
+package compose
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// The labels of docker's stacks.
+const (
+	labelStack = "com.docker.stack.namespace"
+	labelImage = "com.docker.stack.image"
+)
+
+// translation is the work of turning a Project into an Application.
+type translation struct {
+	*Project
+	site     Site
+	app      Application
+	problems []problem
+
+	services map[string]*service // the active ones, by the files' names
+	folder   *folder
+}
+
+// Application says what the project means on a site. Its error lists all that cannot be honoured.
+func (p *Project) Application(site Site) (*Application, error) {
+	t := &translation{Project: p, site: site, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
+	t.folder = newFolder(t)
+	t.services = map[string]*service{}
+	for name, config := range p.model.Services {
+		t.services[name] = &service{ServiceConfig: config, t: t}
+	}
+
+	ordered := t.ordered()
+	for _, s := range ordered {
+		s.translate()
+	}
+	t.addNetworks()
+	t.place(ordered)
+	t.refuseConflicts(ordered)
+	for name := range p.model.Jobs {
+		t.refuse([]string{"jobs", name}, "jobs are not supported: make it a service with deploy.mode: replicated-job")
+	}
+
+	for _, s := range ordered {
+		t.app.Services = append(t.app.Services, s.finish())
+	}
+	if len(t.problems) > 0 {
+		return nil, p.refusal(t.problems)
+	}
+
+	for name := range sorted(p.model.DisabledServices) {
+		t.app.Inactive = append(t.app.Inactive, t.fullName(name))
+	}
+	t.app.Volumes = append(t.app.Volumes, t.folder.volumes()...)
+	t.noteRestarts(ordered)
+	return &t.app, nil
+}
+
+// ordered returns the services, each after those that it depends on or is built from.
+func (t *translation) ordered() (out []*service) {
+	begun := map[*service]bool{}
+
+	var visit func(s *service)
+	visit = func(s *service) {
+		if s == nil || begun[s] {
+			return
+		}
+		begun[s] = true
+
+		for _, name := range slices.Concat(slices.Sorted(maps.Keys(s.DependsOn)), s.builtFrom()) {
+			other := t.services[name]
+			if visit(other); other != nil && !slices.Contains(out, other) {
+				s.refuse("depends_on", "%s and %s wait for each other, through depends_on and build.additional_contexts: remove one", s.Name, name)
+			}
+		}
+		out = append(out, s)
+	}
+
+	for _, s := range sorted(t.services) {
+		visit(s)
+	}
+	return out
+}
+
+// fullName returns the name of a service in the cluster, where it cannot have dots.
+func (t *translation) fullName(service string) string {
+	return t.Name + "_" + strings.ReplaceAll(service, ".", "-")
+}
+
+// labels returns a copy of some labels with the stack's.
+func (t *translation) labels(own map[string]string) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, own)
+	out[labelStack] = t.Name
+	return out
+}
+
+func (t *translation) refuse(key []string, format string, args ...any) {
+	t.problems = append(t.problems, problem{key, fmt.Sprintf(format, args...)})
+}
+
+func (t *translation) note(format string, args ...any) {
+	t.app.Notes = appendNew(t.app.Notes, fmt.Sprintf(format, args...))
+}
+
+// appendNew appends the values that a list does not have yet.
+func appendNew[T comparable](list []T, values ...T) []T {
+	for _, v := range values {
+		if !slices.Contains(list, v) {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// sorted iterates over a map in the order of its keys, so that the same files give the same Application.
+func sorted[M ~map[string]V, V any](m M) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, key := range slices.Sorted(maps.Keys(m)) {
+			if !yield(key, m[key]) {
+				return
+			}
+		}
+	}
+}
+
+// value returns what p points to, or the zero value.
+func value[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}

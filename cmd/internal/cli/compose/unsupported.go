@@ -1,0 +1,71 @@
+package compose
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// refuseUnsupported refuses the keys that mean nothing here, whatever their value.
+func (s *service) refuseUnsupported() {
+	const (
+		gpus     = "GPUs cannot be requested: list their files under devices, such as /dev/dri"
+		windows  = "it is for Windows containers: leave it out"
+		realTime = "real-time CPU limits are not supported: leave it out, or use cpus"
+	)
+	limits, reserved := value(s.deploy().Resources.Limits), value(s.deploy().Resources.Reservations)
+
+	for _, k := range []struct {
+		key    string
+		given  bool
+		advice string
+	}{
+		{"gpus", len(s.Gpus) > 0, gpus},
+		{"deploy.resources.reservations.devices", len(reserved.Devices) > 0, gpus},
+		{"deploy.resources.limits.devices", len(limits.Devices) > 0, gpus},
+		{"deploy.resources.reservations.generic_resources", len(reserved.GenericResources)+len(limits.GenericResources) > 0,
+			"no host offers any: label the hosts, and use deploy.placement.constraints"},
+		{"deploy.resources.reservations.pids", reserved.Pids != 0, "processes cannot be reserved: move it to limits"},
+		{"cpu_rt_period", s.CPURTPeriod != 0, realTime},
+		{"cpu_rt_runtime", s.CPURTRuntime != 0, realTime},
+		{"cpu_count", s.CPUCount != 0, windows},
+		{"cpu_percent", s.CPUPercent != 0, windows},
+		{"credential_spec", s.CredentialSpec != nil, windows},
+		{"isolation", s.Isolation != "" && s.Isolation != "default", windows},
+		{"storage_opt", len(s.StorageOpt) > 0, "a container's own files have no quota: leave it out"},
+		{"models", len(s.Models) > 0, "there is no model runner: run the model's server as a service"},
+		{"provider", s.Provider != nil, "providers are not supported: create the resource yourself, and pass its address in environment"},
+		{"use_api_socket", s.UseAPISocket, "it is not supported: mount /var/run/docker.sock, and give registry credentials as a secret"},
+		{"pre_start", len(s.PreStart) > 0,
+			"hooks are not supported: make it a service, and depend on that with condition: service_completed_successfully"},
+		{"post_start", len(s.PostStart) > 0, "hooks are not supported: run the command from the entrypoint, or in a service that depends on this"},
+		{"pre_stop", len(s.PreStop) > 0, "hooks are not supported: run the command when the entrypoint gets the stop signal"},
+	} {
+		if k.given {
+			s.refuse(k.key, "%s", k.advice)
+		}
+	}
+}
+
+// refuseConflicts refuses what two services cannot both have.
+func (t *translation) refuseConflicts(all []*service) {
+	owners := map[string]string{}
+	for _, s := range all {
+		claim := func(key, what string) {
+			if owner, taken := owners[what]; taken {
+				s.refuse(key, "%s has %s too: change one of them", owner, what)
+			}
+			owners[what] = s.Name
+		}
+
+		claim("", "the name "+s.spec.Name)
+		if s.ContainerName != "" {
+			claim("container_name", "the container name "+s.ContainerName)
+		}
+		for _, p := range s.spec.EndpointSpec.Ports {
+			if p.PublishedPort != 0 && p.PublishMode == swarm.PortConfigPublishModeIngress {
+				claim("ports", fmt.Sprintf("port %d/%s", p.PublishedPort, p.Protocol))
+			}
+		}
+	}
+}
