@@ -137,6 +137,12 @@ func (ad *admission) admit(ctx context.Context, r admitRequest) (admitReply, err
 		return admitReply{}, err
 	}
 
+	if ad.cfg.Admit != nil {
+		if err := ad.cfg.Admit(ctx, ad.store, n); err != nil {
+			return admitReply{}, err
+		}
+	}
+
 	if n.Tunnel, err = encryption.Admit(ctx, ad.store, n, ad.local.Known()); err != nil {
 		return admitReply{}, err
 	}

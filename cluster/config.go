@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/peers"
 	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/rpc"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
 	"github.com/minictl/minictl/cluster/transport"
 )
@@ -37,6 +38,8 @@ type Config struct {
 	External *External
 	// Policy holds the rules for the daemon's keys and streams, beyond authz.Base. Whatever has no rule is denied.
 	Policy authz.Policy
+	// Admit, if set, may refuse a host that asks to join.
+	Admit func(ctx context.Context, s store.Store, n Node) error
 	// Wire is the network between members. Nil means the kernel's.
 	Wire transport.Wire
 }
