@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // Binding says which copy of a local volume a replica runs on. It is a minictl extension.
@@ -39,14 +40,29 @@ const LabelRunOptions = "io.minictl.run-options"
 type RunOptions struct {
 	// Name is the container's name. It needs a single replica.
 	Name string `json:",omitempty"`
-	// Config has Domainname, ExposedPorts and the like. An Entrypoint of one empty string clears the image's.
+	// Config has Domainname and ExposedPorts. An Entrypoint or Cmd of one empty string clears the image's.
 	Config *container.Config `json:",omitempty"`
 	// HostConfig has Privileged, Devices, ShmSize, Tmpfs and the like. PortBindings open only on the replica's host.
 	// NetworkMode, PidMode and IpcMode also take service:NAME, and VolumesFrom takes service:NAME[:ro].
 	HostConfig *container.HostConfig `json:",omitempty"`
-	// Endpoints holds fixed addresses and priorities, by the name of one of the service's networks.
+	// Endpoints holds fixed addresses and priorities, by the name of one of the service's networks. An address needs a single replica.
 	Endpoints map[string]*network.EndpointSettings `json:",omitempty"`
 }
 
 // LabelArchive marks a config whose data is a gzipped tar archive. A service gets it unpacked, as a read-only directory.
 const LabelArchive = "io.minictl.archive"
+
+// LabelEmpty marks a secret or config that has no data. Without it docker's API refuses one.
+const LabelEmpty = "io.minictl.empty"
+
+// TaskStarted reports whether a task's container has been started, be it ready or not. The state starting does not tell: it
+// begins before the container does.
+func TaskStarted(t swarm.Task) bool {
+	switch t.Status.State {
+	case swarm.TaskStateRunning, swarm.TaskStateComplete:
+		return true
+	case swarm.TaskStateStarting:
+		return t.Status.ContainerStatus != nil && t.Status.ContainerStatus.PID > 0
+	}
+	return false
+}

@@ -112,6 +112,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
 		Policy:    policy(),
+		Admit:     admitForServices,
 		Step:      failpoint.Hit,
 	})
 	if err == nil {

@@ -2,16 +2,20 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/members"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
 
@@ -26,7 +30,32 @@ func (d *daemon) newServices() *control.Control {
 		Images:    d.images,
 		Workers:   func() []string { return workers(d.cluster) },
 		MaySeal:   func() bool { return d.cluster.View.Upgraded() && !d.cluster.View.Self().IsWorker() },
+
+		WithoutOptions: func() []string { return withoutOptions(d.cluster.View.Members()) },
 	})
+}
+
+// withoutOptions returns the names of the members whose release would ignore services' run options.
+func withoutOptions(members []cluster.Member) (names []string) {
+	for _, m := range members {
+		if !m.KnowsOptions() {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// admitForServices keeps such a release out of a cluster that has any.
+func admitForServices(ctx context.Context, s store.Store, n cluster.Node) error {
+	if n.KnowsOptions() {
+		return nil
+	}
+
+	what, err := object.NeedsOptions(ctx, s)
+	if what != "" {
+		err = fmt.Errorf("the minictl on %s is too old for %s: upgrade it, and join again: %w", n.Name, what, errdefs.ErrFailedPrecondition)
+	}
+	return err
 }
 
 // clusterAPI adds the services lost in a recovery to the cluster's status.

@@ -104,6 +104,13 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Refused:    func() bool { return cl.Peers.Refused() != "" },
+		NetworkName: func(ctx context.Context, id string) (string, error) {
+			n, err := h.Catalog.Find(ctx, id)
+			if err != nil {
+				return "", err
+			}
+			return n.Name, nil
+		},
 		Alive: func(node string) bool {
 			return slices.ContainsFunc(cl.View.Members(), func(m cluster.Member) bool { return m.Alive && string(m.ID) == node })
 		},

@@ -99,7 +99,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
-		Addresses: advertise.Host{}, Policy: policy(),
+		Addresses: advertise.Host{}, Policy: policy(), Admit: admitForServices,
 	})
 	if err != nil {
 		return err

@@ -279,6 +279,10 @@ func (h *host) exits(ctx context.Context, ref string, code int) error {
 	return nil
 }
 
+func (h *host) ContainerRename(context.Context, string, string) error {
+	return errdefs.ErrNotImplemented
+}
+
 func (h *host) ContainerRemove(ctx context.Context, ref string, _, _ bool) error {
 	h.publish(ctx, nil, []string{ref})
 	h.mu.Lock()
@@ -451,13 +455,13 @@ const keyAddresses = "address/" + shop + "/"
 // leased is an address's value, as far as the cluster reads it.
 const leased = `{"node":"","endpoint":%q}`
 
-func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out []netip.Prefix, take store.Txn, err error) {
+func (h *host) ServiceAddresses(ctx context.Context, _ string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
 	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, true)
 	if err != nil {
 		return nil, take, err
 	}
 
-	value := fmt.Sprintf(leased, service)
+	value := fmt.Sprintf(leased, s.ID)
 	taken := map[string]store.Pair{}
 	a := netip.MustParseAddr("10.0.0.2")
 	for _, p := range held {
@@ -475,6 +479,9 @@ func (h *host) ServiceAddresses(ctx context.Context, _, service, _ string) (out 
 	take = store.Txn{If: []store.Cond{{Key: key, Rev: taken[key].Rev}}, Then: []store.Op{{Key: key, Value: []byte(value)}}}
 	return []netip.Prefix{netip.PrefixFrom(a, 24)}, take, nil
 }
+
+func (h *host) CheckFixed(context.Context, string, netip.Addr, func(string) bool) error { return nil }
+func (h *host) Bequeath(context.Context, *object.Task, func(string, string) bool) error { return nil }
 
 func (h *host) FreeServiceAddresses(ctx context.Context, uses func(network, service string) bool) error {
 	held, _, err := h.cluster.Replica.Store().Range(ctx, keyAddresses, false)

@@ -1,8 +1,12 @@
 package access
 
 import (
+	"encoding/json"
+
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -37,17 +41,42 @@ func taskOutline(t *object.Task, withImage bool) object.Task {
 	}
 }
 
-// specOutline keeps the networks and aliases. The image is for a worker that runs the same one, and may be asked for it.
+// specOutline keeps the networks, names and addresses. The image is for a worker that runs the same one, and may be asked for it.
 func specOutline(s swarm.TaskSpec, withImage bool) swarm.TaskSpec {
 	out := swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{}}
 	if withImage {
 		out.ContainerSpec.Image = imageOf(s)
 	}
 
+	out.ContainerSpec.Labels = optionsOutline(object.OptionsOf(s))
+
 	for _, n := range s.Networks {
 		out.Networks = append(out.Networks, swarm.NetworkAttachmentConfig{Target: n.Target, Aliases: n.Aliases})
 	}
 	return out
+}
+
+// optionsOutline returns the labels for the container's name and fixed addresses, if it has any.
+func optionsOutline(o object.Options) map[string]string {
+	if o.Name == "" && len(o.Addresses) == 0 {
+		return nil
+	}
+
+	out := api.RunOptions{Name: o.Name, Endpoints: map[string]*network.EndpointSettings{}}
+	for name, addrs := range o.Addresses {
+		fixed := &network.EndpointIPAMConfig{}
+		for _, a := range addrs {
+			if a.Is4() {
+				fixed.IPv4Address = a
+			} else {
+				fixed.IPv6Address = a
+			}
+		}
+		out.Endpoints[name] = &network.EndpointSettings{IPAMConfig: fixed}
+	}
+
+	label, _ := json.Marshal(out) // names and addresses always encode
+	return map[string]string{api.LabelRunOptions: string(label)}
 }
 
 func imageOf(s swarm.TaskSpec) string {

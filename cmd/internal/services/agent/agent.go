@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -38,6 +37,7 @@ type Containers interface {
 	ContainerStop(ctx context.Context, ref string, signal string, timeout *int) error
 	// ContainerEnd reports whether an exited container was told to stop, and whether its host went down under it.
 	ContainerEnd(id string) (stopped, interrupted bool)
+	ContainerRename(ctx context.Context, ref, name string) error
 	ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 }
@@ -71,6 +71,8 @@ type Config struct {
 	Ports      Ports
 	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks
+	// NetworkName returns the name of the network that a spec has by its ID.
+	NetworkName func(ctx context.Context, id string) (string, error)
 	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
 	HasLeader func() bool
 	// Refused reports whether the managers reject this host, as they do once it is removed. Optional.
@@ -155,8 +157,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// containers returns this host's task containers, by task ID. The labels alone prove nothing: a user's container inherits
-// them from an image that was committed from a replica.
+// containers returns this host's task containers, by task ID.
 func (a *Agent) containers(ctx context.Context) (map[string]container.Summary, error) {
 	list, err := a.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {object.LabelTaskID: true}}})
 	if err != nil {
@@ -164,9 +165,8 @@ func (a *Agent) containers(ctx context.Context) (map[string]container.Summary, e
 	}
 	found := map[string]container.Summary{}
 	for _, c := range list {
-		task, name := c.Labels[object.LabelTaskID], c.Labels[object.LabelTaskName]
-		if strings.HasSuffix(name, "."+task) && slices.Contains(c.Names, "/"+name) {
-			found[task] = c
+		if slices.ContainsFunc(c.Names, func(name string) bool { return object.IsTaskContainer(name, c.Labels) }) {
+			found[c.Labels[object.LabelTaskID]] = c
 		}
 	}
 	return found, nil

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -33,6 +34,7 @@ type host struct {
 	deeds      []string
 	listeners  []chan events.Message
 	broken     error // of the next start
+	pid        int   // that it gets
 	volumes    []volume.Copy
 	closed     []object.ClosedPort
 }
@@ -52,8 +54,31 @@ func (h *host) ContainerCreate(_ context.Context, name string, _ api.CreateOptio
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.did("create %s", name)
-	h.containers[name] = &container.InspectResponse{ID: name, Config: req.Config, State: &container.State{Status: container.StateCreated}}
+	h.containers[name] = &container.InspectResponse{
+		ID: name, Name: "/" + name, Config: req.Config, HostConfig: req.HostConfig, State: &container.State{Status: container.StateCreated},
+	}
 	return container.CreateResponse{ID: name}, nil
+}
+
+func (h *host) ContainerRename(_ context.Context, ref, name string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.named(name) != nil {
+		return errdefs.ErrConflict
+	}
+	h.did("rename %s %s", ref, name)
+	h.containers[ref].Name = "/" + name
+	return nil
+}
+
+// named finds a container by its present name; callers hold mu.
+func (h *host) named(name string) *container.InspectResponse {
+	for _, c := range h.containers {
+		if c.Name == "/"+name {
+			return c
+		}
+	}
+	return nil
 }
 
 func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summary, error) {
@@ -61,7 +86,7 @@ func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summ
 	defer h.mu.Unlock()
 	var out []container.Summary
 	for _, c := range h.containers {
-		out = append(out, container.Summary{ID: c.ID, Names: []string{"/" + c.ID}, Labels: c.Config.Labels, State: c.State.Status})
+		out = append(out, container.Summary{ID: c.ID, Names: []string{cmp.Or(c.Name, "/"+c.ID)}, Labels: c.Config.Labels, State: c.State.Status})
 	}
 	return out, nil
 }
@@ -69,7 +94,7 @@ func (h *host) ContainerList(context.Context, api.ListOptions) ([]container.Summ
 func (h *host) ContainerInspect(_ context.Context, ref string, _ bool) (container.InspectResponse, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := h.containers[ref]
+	c := cmp.Or(h.containers[ref], h.named(ref))
 	if c == nil {
 		return container.InspectResponse{}, errdefs.ErrNotFound
 	}
@@ -85,6 +110,7 @@ func (h *host) ContainerStart(_ context.Context, ref string) ([]string, error) {
 	if h.broken != nil {
 		return nil, h.broken
 	}
+	h.containers[ref].State.Pid = h.pid
 	h.set(ref, container.StateRunning, 0)
 	return nil, nil
 }

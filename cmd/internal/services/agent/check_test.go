@@ -18,7 +18,7 @@ func TestCheckPassesWhatAHostCanRun(t *testing.T) {
 			LogDriver:     &swarm.Driver{Name: "json-file", Options: map[string]string{"max-buffer-size": "4m"}},
 		},
 	} {
-		if err := Check(spec); err != nil {
+		if err := Check(spec, nil); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -87,10 +87,10 @@ func (a *Agent) serviceExists(ctx context.Context, id string) bool {
 }
 
 // endpoints returns a container's network attachments and host ports.
-func (a *Agent) endpoints(id string) ([]object.Attached, []swarm.PortConfig) {
+func (a *Agent) endpoints(id string, t *object.Task) ([]object.Attached, []swarm.PortConfig) {
 	c, err := a.cfg.Containers.ContainerInspect(context.Background(), id, false)
 	if err != nil || c.NetworkSettings == nil {
 		return nil, nil
 	}
-	return attached(c.NetworkSettings), published(c.NetworkSettings.Ports)
+	return attached(c.NetworkSettings), published(withoutPrivate(c.NetworkSettings.Ports, t))
 }

@@ -93,7 +93,10 @@ func (r *reporter) compare(known map[string]*object.Task) {
 }
 
 func behind(stored, reported object.Status) bool {
-	return object.Rank(stored.State) < object.Rank(reported.State) || stored.State == reported.State && stored.Down != reported.Down
+	if stored.State == reported.State {
+		return stored.Down != reported.Down || stored.PID != reported.PID
+	}
+	return object.Rank(stored.State) < object.Rank(reported.State)
 }
 
 func (r *reporter) run(ctx context.Context) {

@@ -184,7 +184,7 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
 	adopted := r.reported.State == swarm.TaskStateRunning && r.reported.Down == ""
 	if o.health == "" && !adopted && isolated(t) && reachable(t) {
-		if !awaitServer(ctx, o.pid, ingress(t.Endpoint.Ports), r.a.monitor(ctx, t.Service)) {
+		if !awaitServer(ctx, o.pid, awaited(t), r.a.monitor(ctx, t.Service)) {
 			return false
 		}
 	}
@@ -201,11 +201,22 @@ func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again b
 }
 
 // isolated reports whether a task has its own network namespace, so that its sockets can be identified.
-func isolated(t *object.Task) bool { return networkMode(t) != network.NetworkHost }
+func isolated(t *object.Task) bool {
+	return networkMode(t) != network.NetworkHost && !object.OptionsOf(t.Spec).SharesNetwork
+}
 
 // reachable reports whether a task can receive load-balanced traffic.
 func reachable(t *object.Task) bool {
-	return len(t.Spec.Networks) > 0 || len(ingress(t.Endpoint.Ports)) > 0
+	return len(t.Spec.Networks) > 0 || len(awaited(t)) > 0
+}
+
+// awaited returns the ports that a task must listen on to be ready: those published on all hosts, and those of its options.
+func awaited(t *object.Task) []swarm.PortConfig {
+	ports := ingress(t.Endpoint.Ports)
+	for _, p := range object.OptionsOf(t.Spec).Ports {
+		ports = append(ports, p.PortConfig)
+	}
+	return ports
 }
 
 // ingress returns the ports that are published on all hosts.
@@ -241,10 +252,11 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 	r.report(t, o, st)
 }
 
-// report sends a status to the reporter if it advances the task's state, or names another container.
+// report sends a status to the reporter if it advances the task's state, names another container, or shows that it has started.
 func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	prepared := st.State == r.reported.State && r.container != r.reported.Container && st.State != ""
-	if object.Rank(st.State) <= object.Rank(r.reported.State) && !prepared {
+	started := st.State == swarm.TaskStateStarting && r.reported.State == st.State && r.reported.PID == 0 && o.pid != 0
+	if object.Rank(st.State) <= object.Rank(r.reported.State) && !prepared && !started {
 		return
 	}
 	st.Node, st.Time = t.Node, time.Now().UTC()
@@ -252,7 +264,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
 	st.Started = r.reported.Started
 	if st.State == swarm.TaskStateRunning {
-		st.Networks, st.Ports = r.a.endpoints(r.container)
+		st.Networks, st.Ports = r.a.endpoints(r.container, t)
 		st.Started = st.Time
 	}
 	r.reported = st
@@ -267,7 +279,7 @@ func (r *runner) reportDown(t *object.Task, o observed, why string) {
 
 	r.reported.Down, r.reported.PID = why, o.pid
 	if why == "" { // a restarted container may have other addresses
-		r.reported.Networks, r.reported.Ports = r.a.endpoints(r.container)
+		r.reported.Networks, r.reported.Ports = r.a.endpoints(r.container, t)
 	}
 	r.a.reporter.put(t.ID, r.reported)
 }

@@ -206,6 +206,19 @@ func attached(c *container.NetworkSettings) []object.Attached {
 	return out
 }
 
+// withoutPrivate leaves out the ports that a task's options open on one address. Docker's API would show them as open on all.
+func withoutPrivate(ports network.PortMap, t *object.Task) network.PortMap {
+	private, out := object.OptionsOf(t.Spec).Ports, network.PortMap{}
+	for port, bindings := range ports {
+		out[port] = slices.DeleteFunc(slices.Clone(bindings), func(b network.PortBinding) bool {
+			return slices.ContainsFunc(private, func(p object.HostPort) bool {
+				return p.Addr.IsValid() && p.Addr == b.HostIP.Unmap() && p.TargetPort == uint32(port.Num()) && p.Protocol == port.Proto()
+			})
+		})
+	}
+	return out
+}
+
 // published returns the host ports that are bound to the container.
 func published(ports network.PortMap) []swarm.PortConfig {
 	var out []swarm.PortConfig

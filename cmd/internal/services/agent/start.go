@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -22,12 +24,19 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 	if err := r.a.checkVolumes(t); err != nil {
 		return err
 	}
+	if _, err := r.a.nameHolder(ctx, t); err != nil { // before the predecessor is stopped
+		return err
+	}
 	filled, err := r.a.cfg.Files.Fill(ctx, t)
 	if err != nil {
 		return err
 	}
 
-	c, err := r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, request(r.a.withDefaults(filled)))
+	var c container.CreateResponse
+	req, err := r.a.request(ctx, filled)
+	if err == nil {
+		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, req)
+	}
 	if err != nil {
 		r.a.removeFiles(t.ID)
 		return err
@@ -63,6 +72,10 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 		defer done()
 	}
 	if err := r.a.checkVolumes(t); err != nil {
+		return err
+	}
+
+	if err := r.takeName(ctx, t); err != nil {
 		return err
 	}
 

@@ -142,10 +142,7 @@ func named(t *object.Task) []mount.Mount {
 }
 
 func mounts(spec swarm.TaskSpec, keep func(mount.Mount) bool) (out []mount.Mount) {
-	if spec.ContainerSpec == nil {
-		return nil
-	}
-	for _, m := range spec.ContainerSpec.Mounts {
+	for _, m := range object.Mounts(spec) {
 		if keep(m) {
 			out = append(out, m)
 		}

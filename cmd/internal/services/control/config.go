@@ -2,7 +2,9 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -53,8 +56,11 @@ func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
-	if len(spec.Data) == 0 || len(spec.Data) >= maxConfig {
+	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= maxConfig {
 		return "", rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", maxConfig)
+	}
+	if err := cmp.Or(c.checkMarks("config", spec.Annotations, spec.Data), checkArchive(spec)); err != nil {
+		return "", err
 	}
 
 	now := time.Now().UTC()
@@ -69,13 +75,27 @@ func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 	return s.ID, err
 }
 
+func checkArchive(spec swarm.ConfigSpec) error {
+	if !object.Marked(spec.Annotations, api.LabelArchive) {
+		return nil
+	}
+	if driverName(spec.Templating) != "" {
+		return invalid("config %s is an archive, and so cannot be a template", spec.Name)
+	}
+
+	if err := files.CheckArchive(spec.Data); err != nil {
+		return fmt.Errorf("config %s: %w", spec.Name, err)
+	}
+	return nil
+}
+
 // ConfigUpdate changes a config's labels.
 func (c *Control) ConfigUpdate(ctx context.Context, ref string, version uint64, spec swarm.ConfigSpec) error {
 	s, err := configKind.one(ctx, c, ref)
 	if err != nil {
 		return err
 	}
-	if s.Spec.Name != spec.Name || retemplated(s.Spec.Templating, spec.Templating) ||
+	if s.Spec.Name != spec.Name || retemplated(s.Spec.Templating, spec.Templating) || remarked(s.Spec.Annotations, spec.Annotations) ||
 		spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
 		return immutable("config", s.Spec.Name)
 	}

@@ -40,7 +40,10 @@ type Cluster interface {
 type Addresses interface {
 	// ServiceAddresses returns a service's stable virtual IPs on a network, and the transaction that claims them. The
 	// caller must commit it together with the service.
-	ServiceAddresses(ctx context.Context, networkID, serviceID, name string) (addrs []netip.Prefix, take store.Txn, err error)
+	ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (addrs []netip.Prefix, take store.Txn, err error)
+	// CheckFixed refuses an address that a replica could not take on the network of that name. own tells the names of the
+	// containers that it may take it from.
+	CheckFixed(ctx context.Context, network string, a netip.Addr, own func(name string) bool) error
 }
 
 // Sealer encrypts secrets for the store.
@@ -67,6 +70,8 @@ type Config struct {
 	MaySeal func() bool
 	// Workers returns the IDs of the cluster's workers. Optional.
 	Workers func() []string
+	// WithoutOptions returns the names of the hosts whose release does not know api.RunOptions. Optional.
+	WithoutOptions func() []string
 }
 
 // Control is the stateless API back end.

@@ -47,18 +47,26 @@ type addresses struct{ store store.Store }
 
 func addressKey(networkID, serviceID string) string { return "address/" + networkID + "/" + serviceID }
 
-func (a addresses) ServiceAddresses(ctx context.Context, networkID, serviceID, _ string) (out []netip.Prefix, take store.Txn, err error) {
+func (a addresses) ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
 	held, _, err := a.store.Range(ctx, "address/", true)
 	if err != nil {
 		return nil, take, err
 	}
-	key := addressKey(networkID, serviceID)
+	key := addressKey(networkID, s.ID)
 	i := slices.IndexFunc(held, func(p store.Pair) bool { return p.Key == key })
 	if i >= 0 {
 		return []netip.Prefix{netip.MustParsePrefix(string(held[i].Value))}, take, nil
 	}
 	p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(2 + len(held))}), 24)
 	return []netip.Prefix{p}, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: []byte(p.String())}}}, nil
+}
+
+// CheckFixed refuses what is not of the networks' one subnet.
+func (addresses) CheckFixed(_ context.Context, _ string, a netip.Addr, _ func(string) bool) error {
+	if !netip.MustParsePrefix("10.0.0.0/24").Contains(a) {
+		return invalid("no subnet contains %s", a)
+	}
+	return nil
 }
 
 type seal struct{}

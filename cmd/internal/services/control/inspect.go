@@ -79,6 +79,10 @@ func serviceView(s *object.Service) swarm.Service {
 
 // serviceStatus converts a count to its API form, in which a job's desired tasks are those that may run at once.
 func serviceStatus(s tally.Service) *swarm.ServiceStatus {
+	if !isJob(&s.Spec) {
+		return &swarm.ServiceStatus{RunningTasks: s.Serving, DesiredTasks: s.Wanted}
+	}
+
 	st := &swarm.ServiceStatus{RunningTasks: s.Serving, CompletedTasks: s.Completed, DesiredTasks: s.Wanted - s.Completed}
 	if job := s.Spec.Mode.ReplicatedJob; job != nil {
 		st.DesiredTasks = *job.MaxConcurrent

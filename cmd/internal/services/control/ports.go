@@ -19,7 +19,7 @@ const (
 
 // held returns a service's published ports, both requested and assigned.
 func held(s *object.Service) []swarm.PortConfig {
-	ports := append([]swarm.PortConfig(nil), s.Endpoint.Ports...)
+	ports := append(boundPorts(&s.Spec), s.Endpoint.Ports...)
 	if s.Spec.EndpointSpec != nil {
 		ports = append(ports, s.Spec.EndpointSpec.Ports...)
 	}
@@ -53,15 +53,16 @@ func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 	return nil
 }
 
-// choosePorts assigns numbers to the ingress ports that have none, reusing earlier assignments.
-func choosePorts(ports, before []swarm.PortConfig, others []*object.Service) ([]swarm.PortConfig, error) {
+// choosePorts assigns numbers to the ingress ports that have none, reusing earlier assignments. The service's options
+// have the bound ones.
+func choosePorts(ports, before, bound []swarm.PortConfig, others []*object.Service) ([]swarm.PortConfig, error) {
 	taken := map[port]bool{}
 	for _, o := range others {
 		for _, p := range held(o) {
 			taken[portOf(p)] = true
 		}
 	}
-	for _, p := range ports {
+	for _, p := range slices.Concat(ports, bound) {
 		taken[portOf(p)] = true
 	}
 

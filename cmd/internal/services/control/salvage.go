@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -55,7 +56,7 @@ func (c *Control) keepSecret(ctx context.Context, s *object.Secret) error {
 }
 
 func (c *Control) keepConfig(ctx context.Context, s *object.Config) error {
-	if len(s.Spec.Data) == 0 { // the cluster has seen it, and only its labels are new
+	if len(s.Spec.Data) == 0 && !object.Marked(s.Spec.Annotations, api.LabelEmpty) { // the cluster has seen it, and only its labels are new
 		return nil
 	}
 

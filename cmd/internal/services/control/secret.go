@@ -76,9 +76,13 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	if spec.Driver != nil {
 		return "", unsupported("secret drivers are not supported; give the secret its data")
 	}
-	if len(spec.Data) == 0 || len(spec.Data) >= maxSecret {
+	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= maxSecret {
 		return "", rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", maxSecret)
 	}
+	if err := c.checkMarks("secret", spec.Annotations, spec.Data); err != nil {
+		return "", err
+	}
+
 	sealed, err := c.Sealer.Seal(spec.Data)
 	if err != nil {
 		return "", err
@@ -104,7 +108,7 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 		return err
 	}
 
-	same := s.Spec.Name == spec.Name && !retemplated(s.Spec.Templating, spec.Templating)
+	same := s.Spec.Name == spec.Name && !retemplated(s.Spec.Templating, spec.Templating) && !remarked(s.Spec.Annotations, spec.Annotations)
 	if same && spec.Data != nil {
 		data, err := c.Sealer.Open(s.Sealed)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		err = check(&spec)
 	}
 	if err == nil {
-		err = cmp.Or(checkRunnable(&spec, nil), checkAuth(o.RegistryAuth))
+		err = cmp.Or(c.checkRunnable(ctx, &spec, nil), checkAuth(o.RegistryAuth))
 	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
@@ -49,9 +50,10 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 }
 
 // checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
-func checkRunnable(s *swarm.ServiceSpec, was *object.Service) error {
-	if was != nil && sameJSON(asSent(was).TaskTemplate, s.TaskTemplate) {
-		return nil
+func (c *Control) checkRunnable(ctx context.Context, s *swarm.ServiceSpec, was *object.Service) error {
+	networks, err := c.checkOptions(ctx, s)
+	if err != nil || was != nil && sameJSON(asSent(was).TaskTemplate, s.TaskTemplate) {
+		return err
 	}
 
 	// A missing volume plugin only gets a warning, so that the rest of a stack deploys, as on a Swarm without the plugin.
@@ -59,7 +61,7 @@ func checkRunnable(s *swarm.ServiceSpec, was *object.Service) error {
 	task.ContainerSpec = new(*task.ContainerSpec)
 	task.ContainerSpec.Mounts = slices.DeleteFunc(slices.Clone(task.ContainerSpec.Mounts), needsPlugin)
 
-	if err := agent.Check(task); err != nil {
+	if err := agent.Check(task, networks); err != nil {
 		return fmt.Errorf("service %s: %w", s.Name, err)
 	}
 	return checkVolumes(s)
@@ -73,7 +75,7 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if err := c.fits(ctx, s, others, fresh); err != nil {
+		if err := c.fits(ctx, s, nil, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
 		if slices.ContainsFunc(others, func(o *object.Service) bool { return strings.EqualFold(o.Spec.Name, name) }) {
@@ -114,7 +116,7 @@ func (c *Control) ServiceUpdate(
 
 	var pinned pinning
 	if o.Rollback != "previous" {
-		if err := checkRunnable(&spec, was); err != nil {
+		if err := c.checkRunnable(ctx, &spec, was); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
 		pinned = c.pin(ctx, &spec, was, auth)
@@ -143,10 +145,13 @@ func (c *Control) ServiceUpdate(
 			if conds, err = c.networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
 			}
+			if _, err := c.checkOptions(ctx, &requested.spec); err != nil {
+				return store.Txn{}, err
+			}
 		}
 
 		next, replaces = requested.apply(was, time.Now().UTC())
-		if err := c.fits(ctx, next, others, fresh); err != nil {
+		if err := c.fits(ctx, next, was, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
 
@@ -181,7 +186,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s.Spec, s.Auth, s.Resolved, s.Inferred = c.spec, c.auth, c.resolved, c.inferred
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.Version, s.Updated = was.Version+1, now
-	if was.Job != nil {
+	if was.Job != nil && !relabelled(was.Spec, c.spec) {
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}
 	}
 
@@ -195,6 +200,13 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 		s.Update = nil
 	}
 	return &s, replaces
+}
+
+// relabelled reports whether two specs differ in their labels, and in nothing else. That is no reason to run a job again.
+func relabelled(was, now swarm.ServiceSpec) bool {
+	differ := !maps.Equal(was.Labels, now.Labels)
+	was.Labels = now.Labels
+	return differ && sameJSON(was, now)
 }
 
 // unfinished reports whether an update has left tasks of an older spec.
@@ -410,8 +422,11 @@ func (c *Control) overlaysOf(ctx context.Context, s *swarm.ServiceSpec) ([]strin
 	return ids, err
 }
 
-// fits rejects port conflicts with other services, and references to missing secrets and configs.
-func (c *Control) fits(ctx context.Context, s *object.Service, others []*object.Service, fresh bool) error {
+// fits rejects conflicts with other services, and references to missing secrets and configs. was is nil for a new service.
+func (c *Control) fits(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) error {
+	if err := cmp.Or(portsFree(boundPorts(&s.Spec), others), c.checkClaims(ctx, s, was, others)); err != nil {
+		return err
+	}
 	if s.Spec.EndpointSpec != nil {
 		if err := portsFree(s.Spec.EndpointSpec.Ports, others); err != nil {
 			return err
@@ -436,7 +451,7 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 	if spec := s.Spec.EndpointSpec; spec != nil {
 		e.Spec = *spec
 		var err error
-		if e.Ports, err = choosePorts(spec.Ports, ports, others); err != nil {
+		if e.Ports, err = choosePorts(spec.Ports, ports, boundPorts(&s.Spec), others); err != nil {
 			return store.Txn{}, err
 		}
 	}
@@ -449,7 +464,7 @@ func (c *Control) write(ctx context.Context, s, was *object.Service, others []*o
 		}
 
 		for _, id := range overlays {
-			addrs, take, err := c.Addresses.ServiceAddresses(ctx, id, s.ID, s.Spec.Name)
+			addrs, take, err := c.Addresses.ServiceAddresses(ctx, id, s)
 			if err != nil {
 				return store.Txn{}, fmt.Errorf("choose an address for service %s: %w", s.Spec.Name, err)
 			}

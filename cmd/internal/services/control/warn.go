@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // warnings returns advice on a service that was just written. was is nil for a new one.
@@ -16,7 +17,7 @@ func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, rep
 	if replaces {
 		out = append(out, downtime(now)...)
 	}
-	if len(now.TaskTemplate.ContainerSpec.Mounts) == 0 {
+	if len(object.Mounts(now.TaskTemplate)) == 0 {
 		return out
 	}
 
@@ -39,12 +40,13 @@ func (c *Control) warnings(ctx context.Context, was, now *swarm.ServiceSpec, rep
 	return out
 }
 
-// downtime returns advice if updating with docker's defaults would drop requests. It skips services with writable
-// mounts, where two concurrent tasks could corrupt data.
+// downtime returns advice if updating with docker's defaults would drop requests. It skips services whose tasks
+// cannot run side by side, or could corrupt data if they did.
 func downtime(s *swarm.ServiceSpec) []string {
 	r := s.Mode.Replicated
 	startFirst := s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-	if r == nil || *r.Replicas != 1 || startFirst || !loadBalanced(s) || writes(s) {
+	o := object.OptionsOf(s.TaskTemplate)
+	if r == nil || *r.Replicas != 1 || startFirst || o.Exclusive || o.SharesData || len(o.Ports) > 0 || !loadBalanced(s) || writes(s) {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has one replica, and an update stops it before the next one runs: requests fail meanwhile. "+
@@ -65,7 +67,7 @@ func loadBalanced(s *swarm.ServiceSpec) bool {
 }
 
 func writes(s *swarm.ServiceSpec) bool {
-	for _, m := range s.TaskTemplate.ContainerSpec.Mounts {
+	for _, m := range object.Mounts(s.TaskTemplate) {
 		if !m.ReadOnly && m.Type != mount.TypeTmpfs {
 			return true
 		}

@@ -1,4 +1,4 @@
-// Package files provides a task's secrets and configs to its container as read-only files in memory.
+// Package files provides a task's secrets and configs to its container as read-only files and directories in memory.
 //
 // A Source reads them from the store, and decrypts secrets on the host that runs the task. Place writes the files and
 // returns their mounts, and Remove deletes them. Tasks combines these steps for the agent.
@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
@@ -33,6 +34,8 @@ type File struct {
 	UID, GID int
 	Mode     fs.FileMode
 	Content  []byte
+	// Archive is set if Content is a directory's gzipped tar archive, which has its own owners and modes.
+	Archive bool
 }
 
 // Source reads secrets and configs.
@@ -66,13 +69,14 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 		if r.File == nil {
 			continue // a runtime target, which only Windows uses
 		}
-		content, templating, err := s.config(ctx, r.ConfigID)
+		config, err := s.config(ctx, r.ConfigID)
 		if err == nil {
-			out, err = s.add(ctx, out, file(*r.File), configsDir, content, templating, t, c)
+			out, err = s.add(ctx, out, file(*r.File), configsDir, config.Data, config.Templating, t, c)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("config %s: %w", r.ConfigName, err)
 		}
+		out[len(out)-1].Archive = object.Marked(config.Annotations, api.LabelArchive)
 	}
 	return out, nil
 }
@@ -133,8 +137,8 @@ func (s Source) expand(ctx context.Context, content []byte, by *swarm.Driver, t 
 	config := func(target string) (string, error) {
 		for _, r := range spec.Configs {
 			if r.File != nil && r.File.Name == target {
-				b, _, err := s.config(ctx, r.ConfigID)
-				return string(b), err
+				config, err := s.config(ctx, r.ConfigID)
+				return string(config.Data), err
 			}
 		}
 		return "", fmt.Errorf("config target %s not found", target)
@@ -152,13 +156,14 @@ func (s Source) secret(ctx context.Context, id string) ([]byte, *swarm.Driver, e
 	return b, v.Spec.Templating, err
 }
 
-func (s Source) config(ctx context.Context, id string) ([]byte, *swarm.Driver, error) {
+func (s Source) config(ctx context.Context, id string) (swarm.ConfigSpec, error) {
 	var v object.Config
 	if err := s.read(ctx, object.KeyConfig+id, &v); err != nil {
-		return nil, nil, err
+		return v.Spec, err
 	}
 	p, _, err := store.Get(ctx, s.Store, object.KeyConfigData+id, false) // written in the same transaction
-	return p.Value, v.Spec.Templating, err
+	v.Spec.Data = p.Value
+	return v.Spec, err
 }
 
 // read decodes a key from the local replica, or from the leader if the replica does not have it yet.

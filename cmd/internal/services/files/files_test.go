@@ -80,8 +80,8 @@ func TestFiles(t *testing.T) {
 	}
 
 	want := []File{
-		{"/run/secrets/pw", 0, 0, 0o444, []byte("password")}, {"/etc/pw", 0, 0, 0o444, []byte("password")},
-		{"/app.conf", 5, 7, 0o550, []byte("3 password b")}, {"/etc/x", 0, 7, 0o550, []byte("{{plain}}")},
+		{"/run/secrets/pw", 0, 0, 0o444, []byte("password"), false}, {"/etc/pw", 0, 0, 0o444, []byte("password"), false},
+		{"/app.conf", 5, 7, 0o550, []byte("3 password b"), false}, {"/etc/x", 0, 7, 0o550, []byte("{{plain}}"), false},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
@@ -156,7 +156,7 @@ func TestPlace(t *testing.T) {
 
 		files := []File{{Path: "/run/secrets/a", Mode: 0o400, UID: 5, GID: 6, Content: []byte("x")}, {Path: "/b", Mode: 0o444}}
 		for range 2 { // an agent that failed half way comes again
-			mounts, err := Place(dir, files)
+			mounts, err := Place(t.Context(), dir, files)
 			want := []mount.Mount{
 				{Type: mount.TypeBind, Source: dir + "/0", Target: "/run/secrets/a", ReadOnly: true},
 				{Type: mount.TypeBind, Source: dir + "/1", Target: "/b", ReadOnly: true},
@@ -191,7 +191,7 @@ func TestPlace(t *testing.T) {
 		}
 	}
 
-	if mounts, err := Place("/proc/nowhere", nil); mounts != nil || err != nil {
+	if mounts, err := Place(t.Context(), "/proc/nowhere", nil); mounts != nil || err != nil {
 		t.Errorf("no files: %v, %v", mounts, err)
 	}
 }

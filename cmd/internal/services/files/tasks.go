@@ -39,7 +39,7 @@ func (f Tasks) Fill(ctx context.Context, t *object.Task) (*object.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	mounts, err := Place(dir, all)
+	mounts, err := Place(ctx, dir, all)
 	spec.Mounts = append(spec.Mounts, mounts...)
 	return &filled, err
 }

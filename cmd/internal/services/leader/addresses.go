@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,10 +14,34 @@ import (
 // freeEvery is how often unused virtual IPs are collected.
 const freeEvery = 5 * time.Second
 
-// Addresses manages the virtual IPs of services.
+// Addresses manages the virtual IPs of services, and the fixed addresses of their replicas.
 type Addresses interface {
 	// FreeServiceAddresses releases the addresses for which uses returns false.
 	FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error
+	// Bequeath gives a task its fixed addresses if a host that is down holds them for an earlier container.
+	Bequeath(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error
+}
+
+// bequeath sees to the fixed addresses of the tasks that a plan lets start. Only a manager may take one from another host.
+func (l *Leader) bequeath(ctx context.Context, tasks []*object.Task) (err error) {
+	for _, t := range tasks {
+		was := l.view.Tasks[t.ID]
+		if was == nil || !was.Gated || t.Gated || len(object.OptionsOf(t.Spec).Addresses) == 0 {
+			continue
+		}
+
+		// Its task may have left the history, and the service may have had another name.
+		earlier := func(container, name string) bool {
+			for _, o := range l.view.Tasks {
+				if o.Status.Container == container && container != "" {
+					return o.Name == t.Name || !o.Wanted()
+				}
+			}
+			return object.TaskOf(name) != "" || t.Called(name)
+		}
+		err = errors.Join(err, l.cfg.Addresses.Bequeath(ctx, t, earlier))
+	}
+	return err
 }
 
 // attachment identifies a service on a network.

@@ -215,6 +215,11 @@ func (l *Leader) planAndCommit(ctx context.Context) (time.Duration, error) {
 		Bindings: slices.Collect(maps.Values(l.view.Bindings)), Holds: slices.Collect(maps.Values(l.view.Holds)), Settings: l.view.Settings,
 		Now: now.UTC(), Since: func(t *object.Task) time.Duration { return now.Sub(l.seen[t.ID].at) }, NewID: object.NewID,
 	})
+	// One service's address must not hold up the others: its task fails to start, and the next one tries again.
+	if err := l.bequeath(ctx, changes.Tasks); err != nil {
+		l.log.Warn("cannot give a replica its fixed address", "err", err)
+	}
+
 	all, err := l.transactions(changes, nodes)
 	if err != nil {
 		return 0, err

@@ -314,3 +314,5 @@ func TestLeftovers(t *testing.T) {
 		}
 	})
 }
+
+func (w *world) Bequeath(context.Context, *object.Task, func(string, string) bool) error { return nil }

@@ -1,5 +1,7 @@
 package object
 
+import "strings"
+
 // Docker's labels on a task's container.
 const (
 	LabelTask        = "com.docker.swarm.task"
@@ -12,3 +14,13 @@ const (
 
 // LabelStack names the stack that a service or its container belongs to.
 const LabelStack = "com.docker.stack.namespace"
+
+// LabelName on a task's container is the name that it takes when it starts, if its service has chosen one.
+const LabelName = "io.minictl.container-name"
+
+// IsTaskContainer reports whether a container of that name is a task's. Its labels alone prove nothing: a user's container
+// may have inherited them from an image that was committed from a replica.
+func IsTaskContainer(name string, labels map[string]string) bool {
+	name = strings.TrimPrefix(name, "/")
+	return strings.HasSuffix(labels[LabelTaskName], "."+labels[LabelTaskID]) && (name == labels[LabelTaskName] || name == labels[LabelName])
+}

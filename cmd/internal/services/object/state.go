@@ -51,6 +51,18 @@ func (t *Task) Place() string {
 // ContainerName returns web.1.TASK, or web.NODE.TASK for a global service.
 func (t *Task) ContainerName() string { return t.Name + "." + t.Place() + "." + t.ID }
 
+// Called reports whether the task's container goes by a name: its ContainerName, or the one that its service has chosen.
+func (t *Task) Called(name string) bool {
+	return name == t.ContainerName() || name != "" && name == OptionsOf(t.Spec).Name
+}
+
+// Finished reports whether the task has exited with code 0, and its restart policy leaves it at that.
+func (t *Task) Finished() bool {
+	p := t.Spec.RestartPolicy
+	return t.State() == swarm.TaskStateComplete && !t.Displaced && p != nil &&
+		(p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure)
+}
+
 // TaskOf returns the task ID in a ContainerName, or "" for a name of another form.
 func TaskOf(containerName string) string {
 	if parts := strings.Split(containerName, "."); len(parts) == 3 && len(parts[2]) == idLength {

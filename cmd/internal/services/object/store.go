@@ -61,8 +61,8 @@ func Configs(ctx context.Context, s store.Store, fresh bool) ([]*Config, error) 
 		c.Spec.Data = data[c.ID]
 	}
 
-	// Configs are never empty, so one without data was removed between the two reads.
-	return slices.DeleteFunc(configs, func(c *Config) bool { return len(c.Spec.Data) == 0 }), nil
+	// One without its data's key was removed between the two reads.
+	return slices.DeleteFunc(configs, func(c *Config) bool { _, there := data[c.ID]; return !there }), nil
 }
 
 // Tasks returns all tasks with their statuses.

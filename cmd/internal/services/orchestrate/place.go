@@ -20,7 +20,7 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 		node, waiting = p.pick(s, t)
 	}
 
-	beside := before == nil || before.Ended() || node != "" && (node != before.Node || !onHostNetwork(t))
+	beside := before == nil || before.Ended() || node != "" && (node != before.Node || !sharesNetwork(t))
 	if node == "" && before != nil {
 		p.hosts.Release(before)
 		node, waiting = p.pick(s, t)
@@ -35,6 +35,7 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	p.changed = true
 	p.hosts.Take(t)
 	p.data.Bind(s, t)
+	p.join(t)
 	p.unended[t.Name] = append(p.unended[t.Name], t)
 	t.SoleWriter = p.soleWriter(s, t)
 	if t.Gated = t.SoleWriter; t.Gated || !beside {
@@ -42,13 +43,22 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	}
 }
 
-// onHostNetwork reports whether two such tasks on one host would compete for their ports.
-func onHostNetwork(t *object.Task) bool {
-	return slices.ContainsFunc(t.Spec.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
+// sharesNetwork reports whether two such tasks on one host would compete for their ports.
+func sharesNetwork(t *object.Task) bool {
+	return object.OptionsOf(t.Spec).SharesNetwork ||
+		slices.ContainsFunc(t.Spec.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
 }
 
 // pick returns the node for a task, or else why it waits.
 func (p *plan) pick(s *object.Service, t *object.Task) (node, waiting string) {
+	tied, waiting := p.joinable(t)
+	if waiting != "" {
+		return "", waiting
+	}
+	if tied == nil {
+		tied = p.sharedHosts(s, t)
+	}
+
 	v := p.data.Where(s, t, p.age(t))
 	switch {
 	case v.Wait != "":
@@ -66,20 +76,27 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node, waiting string) {
 	if v.Rank == nil {
 		v.Rank = p.stay(s, t)
 	}
-	if node, waiting = p.hosts.Place(t, v.Limits); node != "" {
+	if node, waiting = p.hosts.Place(t, within(v.Limits, tied)); node != "" {
 		return node, ""
 	}
-	if why := v.Explain(func(node string) string { return p.hosts.Fits(t, node) }); why != "" {
+
+	why := v.Explain(func(node string) string { return p.hosts.Fits(t, node) })
+	fitsElsewhere := func(n object.Node) bool { return p.hosts.Fits(t, n.ID) == "" && (v.Allow == nil || v.Allow(n)) }
+	if len(tied) > 0 && slices.ContainsFunc(p.Nodes, fitsElsewhere) {
+		why = p.explainTie(s, t, p.nodes[tied[0]], v)
+	}
+	if why != "" {
 		waiting = schedule.Unsuitable(why)
 	}
 	return "", waiting
 }
 
-// stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, or whatever
-// made the last attempt fail.
+// stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, a device,
+// or whatever made the last attempt fail.
 func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
 	before := p.tasks[t.Replaces]
-	if before == nil || s == p.rebalancing || !bind.MountsHostPath(t.Spec) && (len(t.Failures) == 0 || !running(before)) {
+	local := bind.MountsHostPath(t.Spec) || object.OptionsOf(t.Spec).OfHost
+	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
 		return nil
 	}
 	return func(n object.Node) int { return first(n.ID == before.Node, true) }

@@ -80,10 +80,12 @@ type plan struct {
 	compared    map[versions]differences
 	hosts       *schedule.Scheduler
 	data        *bind.Table
-	unended     map[string][]*object.Task // the assigned ones, by service name
-	leaving     map[string]string         // reasons by ID, for tasks that must leave their node
-	rebalancing *object.Service           // the one service being rebalanced
-	changed     bool                      // by this pass
+	unended     map[string][]*object.Task    // the assigned ones, by service name
+	joiners     map[string][]*object.Service // by the name of the service that they join
+	lenders     map[string][]*object.Task    // those that have a container, by service name
+	leaving     map[string]string            // reasons by ID, for tasks that must leave their node
+	rebalancing *object.Service              // the one service being rebalanced
+	changed     bool                         // by this pass
 	again       time.Duration
 }
 
@@ -120,6 +122,7 @@ func (p *plan) pass() bool {
 	p.hosts = schedule.New(p.Nodes, tasks)
 	p.markLost(tasks)
 	p.survey(tasks)
+	p.surveyJoins(tasks)
 	p.data.Reconcile(tasks)
 	p.findLeaving(tasks)
 	p.pickRebalance()

@@ -17,6 +17,7 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 
 	for _, t := range tasks {
 		p.checkVolumes(s, t)
+		p.checkJoins(s, t)
 	}
 
 	var slots []*slot
@@ -57,6 +58,7 @@ func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
 	p.handOver(s, sl)
 	if live(sl.head) {
 		p.start(s, sl.head)
+		p.disown(sl)
 		p.evict(s, sl)
 	}
 }

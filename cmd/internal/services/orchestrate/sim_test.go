@@ -218,6 +218,7 @@ func (w *sim) step() {
 				st.Container = t.ID
 				w.prepare(t)
 			case swarm.TaskStateStarting:
+				st.PID = 100
 				w.starts(t)
 			case swarm.TaskStateRunning:
 				st.Started = w.now

@@ -131,6 +131,9 @@ func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
 func (p *plan) handOver(s *object.Service, sl *slot) {
 	head, successor := sl.head, sl.successor
 	if successor == nil {
+		if last := sl.newest(); last.Replaces == head.ID && last.Finished() { // it did its work before it was seen to run
+			p.end(head, "")
+		}
 		return
 	}
 	why, leaving := p.leaving[head.ID]

@@ -27,7 +27,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
-			if failed(t) && (t.Status.Started.IsZero() || t.Status.Time.Sub(t.Status.Started) <= monitor) {
+			if failed(t) && !t.Finished() && (t.Status.Started.IsZero() || t.Status.Time.Sub(t.Status.Started) <= monitor) {
 				pr.failed = append(pr.failed, t)
 			}
 		}
@@ -230,7 +230,7 @@ func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 		if !outcomeKnown(t) {
 			return
 		}
-		if wait := c.Monitor - p.since(t); wait > 0 {
+		if wait := c.Monitor - p.since(t); wait > 0 && !t.Finished() {
 			p.replanAfter(wait)
 			return
 		}

@@ -13,7 +13,16 @@ import (
 // soleWriter reports whether a task must never run beside an earlier one of its replica. Such a task is always assigned as
 // ready, so that only start lets it run.
 func (p *plan) soleWriter(s *object.Service, t *object.Task) bool {
-	return t.SoleWriter || len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t.Spec)) > 0
+	o := object.OptionsOf(t.Spec)
+	return t.SoleWriter || o.Exclusive || o.SharesData || len(bind.Local(t, p.nodes[t.Node])) > 0 || stopFirst(s) && len(bind.Writable(t.Spec)) > 0
+}
+
+// disown stops the task of a host that is down, once its fixed address has gone to a successor. It would otherwise be the one to
+// stay when that host returns.
+func (p *plan) disown(sl *slot) {
+	if gone := sl.unreachable; gone != nil && released(sl.head) && len(object.OptionsOf(sl.head.Spec).Addresses) > 0 {
+		p.end(gone, "its address has moved to another host")
+	}
 }
 
 // released reports whether a task's host may have been told to start it, perhaps by a leader whose writes were lost.
@@ -97,6 +106,10 @@ func (p *plan) stopsBefore(s *object.Service, t, o *object.Task) bool {
 func (p *plan) explainWait(t, before *object.Task) string {
 	n := p.nodes[before.Node]
 	text := fmt.Sprintf("task %s may still write to the same data on %s", before.ID, n.Name())
+	if object.OptionsOf(t.Spec).Exclusive && len(bind.Writable(t.Spec)) == 0 {
+		text = fmt.Sprintf("task %s may still have the same name or address on %s", before.ID, n.Name())
+	}
+
 	switch {
 	case n.Status.State == swarm.NodeStateDown:
 		return fmt.Sprintf("%s, which is down; once that host is switched off, `minictl node rm %s` lets this task start", text, n.Name())

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -120,7 +119,7 @@ func (h *host) others(t *object.Task) uint64 {
 	return n
 }
 
-// portTaken reports whether a task that has not ended holds one of t's host-mode ports.
+// portTaken reports whether a task that has not ended holds one of the ports that t opens on its host.
 func (h *host) portTaken(t *object.Task) bool {
 	want := hostPorts(t)
 	for _, o := range h.tasks {
@@ -131,7 +130,7 @@ func (h *host) portTaken(t *object.Task) bool {
 			continue
 		}
 		for _, p := range hostPorts(o) {
-			if slices.Contains(want, p) {
+			if slices.ContainsFunc(want, p.Collides) {
 				return true
 			}
 		}
@@ -139,16 +138,11 @@ func (h *host) portTaken(t *object.Task) bool {
 	return false
 }
 
-type port struct {
-	protocol network.IPProtocol
-	number   uint32
-}
-
-func hostPorts(t *object.Task) []port {
-	var out []port
+func hostPorts(t *object.Task) []object.HostPort {
+	out := slices.Clip(object.OptionsOf(t.Spec).Ports)
 	for _, p := range t.Endpoint.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-			out = append(out, port{cmp.Or(p.Protocol, network.TCP), p.PublishedPort})
+			out = append(out, object.HostPort{PortConfig: p})
 		}
 	}
 	return out

@@ -17,7 +17,7 @@ type State string
 // The states of a replica.
 const (
 	Serving   State = "serving"
-	Completed State = "completed" // a job's work is done
+	Completed State = "completed" // its work is done, and it is not meant to restart
 	Starting  State = "starting"
 	Waiting   State = "waiting" // for a host, its data or its predecessor
 	Failing   State = "failing" // it has exited, and will be tried again
@@ -53,6 +53,8 @@ func (f Facts) replica(name string, tasks []*object.Task) Replica {
 		r = f.at(tasks[i], Completed, "")
 	} else if i := slices.IndexFunc(tasks, f.Serves); i >= 0 {
 		r = f.serving(tasks[:i], tasks[i], tasks[i+1:])
+	} else if len(tasks) > 0 && tasks[0].Finished() {
+		r = f.at(tasks[0], Completed, "")
 	} else if len(tasks) > 0 {
 		r = f.missing(tasks[0], tasks[1:])
 	}

@@ -16,7 +16,7 @@ import (
 // cannot hide a missing one.
 type Count struct {
 	Serving   uint64
-	Completed uint64 // of a job
+	Completed uint64 // of a job, or of a service whose replicas are not restarted
 	Wanted    uint64 // for a job: those that should serve or have completed by now
 	Replicas  []Replica
 }

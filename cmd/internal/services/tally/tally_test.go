@@ -54,6 +54,8 @@ func parse(f Facts, text string) (tasks []*object.Task) {
 				t.Status.Time = f.Now.AddDate(0, 0, -1)
 			case "updated":
 				t.Version++
+			case "once":
+				t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 			case "job":
 				t.Iteration = &swarm.Version{}
 			default:
@@ -159,4 +161,11 @@ func TestJob(t *testing.T) {
 	check(t, facts(), spec, "0 up complete running job", "1/1")
 	check(t, facts(), spec, "0 up complete complete job, 1 up shutdown failed job oom", "1/2, stopped: oom")
 	check(t, facts(), spec, "0 up complete complete job, 1 dead complete complete job", "2/2")
+}
+
+// A replica that is not meant to restart is not missing once it has done its work.
+func TestFinishedReplica(t *testing.T) {
+	check(t, facts(), twoReplicas(), "1 up shutdown complete once, 2 dead shutdown failed once, 2 dead shutdown complete once", "2/2")
+	check(t, facts(), twoReplicas(), "1 up shutdown complete, 2 up shutdown complete once, 2 up shutdown failed once exit",
+		"0/2, stopped: its program exited with code 0, stopped: exit")
 }

@@ -53,7 +53,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 	var err error
 	var held map[netip.Addr]lease // nil: to be read
 	lost := false                 // held has entries for races that were lost
-	requested := l.requested(n)
+	requested := l.spared(ctx, n)
 	for range attempts {
 		if held == nil {
 			if held, err = l.committed(ctx, n.ID); err != nil {

@@ -10,7 +10,7 @@
 //
 // One rule ensures that no address is assigned twice: only the host that a key names deletes the key, and it strikes
 // the address off its own list first. So whichever messages are lost or late, an address on a host's list is that
-// host's in the store.
+// host's in the store. The exception is a service's fixed address, which follows its replica off a dead host (fixed.go).
 //
 // After a crash, a time without a leader or a recovery, a Reconciler compares keys, containers and the list, and corrects
 // the differences. It applies the result of plan.go, which is pure.

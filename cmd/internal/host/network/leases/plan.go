@@ -14,6 +14,7 @@ type view struct {
 	held      map[netip.Addr]lease // in the store
 	uses      map[netip.Addr]lease // what this host's containers have or, without an endpoint, request
 	reserve   map[netip.Addr]lease // this host's list
+	fixed     map[netip.Addr]bool  // services' addresses, which no reserve gets
 	busy      func(container string) bool
 	pools     []ipam.Pool
 	size      func(ipam.Pool) int // the desired size of the pool's reserve
@@ -137,7 +138,7 @@ func planReserve(v view, pool ipam.Pool, all []netip.Addr) (steps []step) {
 		_, held := v.held[a]
 		_, used := v.uses[a]
 		_, listed := v.reserve[a]
-		return held || used || listed
+		return held || used || listed || v.fixed[a]
 	}
 
 	chosen := map[netip.Addr]bool{}

@@ -240,7 +240,7 @@ func (l *Leases) reconcileNetwork(
 			}
 			return p.ReserveSize(len(cluster.Hosts(l.cfg.Cluster.Members())))
 		},
-		partition: l.Partition(),
+		partition: l.Partition(), fixed: l.fixed(ctx, n),
 	}
 	steps, found := plan(v)
 

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
@@ -28,7 +29,8 @@ func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
 //
 // The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
 // so that a concurrent attempt to free them fails.
-func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, name string) (out []netip.Prefix, take store.Txn, err error) {
+func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
+	serviceID, name := s.ID, s.Spec.Name
 	if serviceID == "" {
 		return nil, take, apierror.Invalid("an address for no service")
 	}
@@ -57,11 +59,16 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
 
+	spared := l.spared(ctx, n)
+	for _, a := range object.OptionsOf(s.Spec.TaskTemplate).Addresses[n.Name] { // the store does not have this spec yet
+		spared[a] = true
+	}
+
 	take.If = []store.Cond{n.Unchanged()}
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
 		if !has {
-			a, err = l.next(pool, held, l.requested(n))
+			a, err = l.next(pool, held, spared)
 		}
 		if err != nil {
 			if a, err = l.fromReserves(ctx, n, pool, held, serviceLease(serviceID, name)); err != nil {
@@ -75,8 +82,8 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID, serviceID, nam
 		}
 		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
 		take.Then = append(take.Then, store.Op{Key: addressKey(n.ID, a), Value: value})
-		s, _ := pool.Holding(a)
-		out = append(out, netip.PrefixFrom(a, s.Prefix.Bits()))
+		subnet, _ := pool.Holding(a)
+		out = append(out, netip.PrefixFrom(a, subnet.Prefix.Bits()))
 	}
 	return out, take, nil
 }

@@ -9,12 +9,15 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // serviceTakes gives a service its addresses on a network, as the API does with the service itself.
 func (h *host) serviceTakes(ctx context.Context, networkID, serviceID, name string) ([]netip.Prefix, error) {
 	for {
-		addrs, take, err := h.ServiceAddresses(ctx, networkID, serviceID, name)
+		addrs, take, err := h.ServiceAddresses(ctx, networkID, &object.Service{ID: serviceID, Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}})
 		if err == nil {
 			_, err = h.cfg.Replica.Store().Txn(ctx, take)
 		}

@@ -126,7 +126,7 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 		}
 
 		// No service wants the replicas that are left, and their hosts cannot say that they have ended.
-		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return object.TaskOf(u.Name) != "" && ns.down(n, u.Node) })
+		users = slices.DeleteFunc(users, func(u leases.Holder) bool { return ns.down(n, u.Node) && ns.isReplica(ctx, u) })
 		if len(users) > 0 {
 			var holders []string
 			for _, u := range users {
@@ -157,6 +157,16 @@ func (ns *Networks) removeGlobal(ctx context.Context, n *catalog.Network) error 
 		return ns.cfg.Quorum.Synced(ctx)
 	}
 	return apierror.Unavailable("remove network %s: it keeps being used; try again", n.Name)
+}
+
+// isReplica reports whether the holder of an address is a task's container.
+func (ns *Networks) isReplica(ctx context.Context, u leases.Holder) bool {
+	if object.TaskOf(u.Name) != "" {
+		return true
+	}
+
+	tasks, _ := object.Tasks(ctx, ns.cfg.Store, false) // without them it counts as a user's
+	return slices.ContainsFunc(tasks, func(t *object.Task) bool { return t.Node == u.Node && t.Called(u.Name) })
 }
 
 // NetworkPrune removes the unused networks that match the filters. A failure, such as a missing leader, does not stop the

@@ -19,15 +19,18 @@ func (ns *Networks) byService(ctx context.Context, n *catalog.Network, endpoints
 		return nil, ns.cfg.Quorum.Explain("list the services of network "+n.Name, err)
 	}
 
-	out := map[string]network.ServiceInfo{}
+	out, chosen := map[string]network.ServiceInfo{}, map[string]string{}
 	for _, s := range services {
 		if attached(&s.Spec.TaskTemplate, n.ID) {
 			out[s.Spec.Name] = serviceInfo(s, n.ID)
+			if name := object.OptionsOf(s.Spec.TaskTemplate).Name; name != "" {
+				chosen[name] = s.Spec.Name
+			}
 		}
 	}
 
 	for _, ep := range endpoints {
-		var name string
+		name := chosen[ep.Name]
 		if object.TaskOf(ep.Name) != "" {
 			name, _, _ = strings.Cut(ep.Name, ".")
 		}

@@ -39,7 +39,7 @@ func (v *Vet) Admit(ctx context.Context, n *catalog.Network, container string) e
 	}
 
 	if slices.ContainsFunc(tasks, func(t *object.Task) bool {
-		return t.Node == string(self.ID) && t.ContainerName() == container && !t.Ended() && attachment(t, n.ID) != nil
+		return t.Node == string(self.ID) && t.Called(container) && !t.Ended() && attachment(t, n.ID) != nil
 	}) {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (v *Vet) CutOff(network string) (containers []string) {
 
 	f, members := v.current(), v.cfg.Cluster.Members()
 	for _, r := range v.cfg.Records.Records(network) {
-		if r.Worker && attachment(f.taskOf(r.Owner, r.Name), network) == nil {
+		if r.Worker && attachment(f.taskOf(r), network) == nil {
 			containers = append(containers, printable(r.Name)+" on "+cluster.NameOf(members, string(r.Owner)))
 		}
 	}

@@ -26,7 +26,8 @@ type facts struct {
 	tasks    table[object.Task]
 	statuses table[object.Status]
 
-	running  map[string]*object.Task // the tasks that have a host and have not ended, by lower-case container name
+	running  map[string]*object.Task   // the tasks that have a host and have not ended, by lower-case container name
+	named    map[string][]*object.Task // those of them whose service has chosen the container's name, by that name
 	onHost   map[cluster.NodeID][]*object.Task
 	reserved reserved
 }
@@ -74,7 +75,7 @@ func newFacts(pairs []store.Pair, old *facts) *facts {
 		tasks:    old.tasks.next(pairs, object.KeyTask),
 		statuses: old.statuses.next(pairs, object.KeyStatus),
 
-		running: old.running, onHost: old.onHost, reserved: old.reserved,
+		running: old.running, named: old.named, onHost: old.onHost, reserved: old.reserved,
 	}
 
 	if f.tasks.changed || f.statuses.changed {
@@ -88,6 +89,7 @@ func newFacts(pairs []store.Pair, old *facts) *facts {
 
 func (f *facts) indexTasks() {
 	f.running, f.onHost = map[string]*object.Task{}, map[cluster.NodeID][]*object.Task{}
+	f.named = map[string][]*object.Task{}
 	for id, stored := range f.tasks.all {
 		t := *stored
 		if st := f.statuses.get(id); st != nil && st.Node == t.Node {
@@ -96,6 +98,9 @@ func (f *facts) indexTasks() {
 
 		if host := cluster.NodeID(t.Node); host != "" && !t.Ended() {
 			f.running[fold(t.ContainerName())], f.onHost[host] = &t, append(f.onHost[host], &t)
+			if name := object.OptionsOf(t.Spec).Name; name != "" {
+				f.named[name] = append(f.named[name], &t)
+			}
 		}
 	}
 }
@@ -105,10 +110,16 @@ func (f *facts) holder(network string, a netip.Addr) *lease {
 	return f.leases.get(network + "/" + a.String())
 }
 
-// taskOf returns the task that a host runs in the container of that name, or nil.
-func (f *facts) taskOf(host cluster.NodeID, name string) *object.Task {
-	if t := f.running[fold(name)]; t != nil && t.Node == string(host) {
+// taskOf returns the task that a record's host runs in its container, or nil.
+func (f *facts) taskOf(r cluster.Owned) *object.Task {
+	if t := f.running[fold(r.Name)]; t != nil && t.Node == string(r.Owner) {
 		return t
+	}
+
+	for _, t := range f.named[r.Name] { // a successor is to have the same name
+		if t.Node == string(r.Owner) && t.Status.Container == r.Container {
+			return t
+		}
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func (h *hearing) refuse(r cluster.Owned) (why string) {
 		return ""
 	case h.network == nil:
 		return "the cluster has no such network"
-	case h.network.ClosedToWorkers() && attachment(h.taskOf(r.Owner, r.Name), h.key) == nil:
+	case h.network.ClosedToWorkers() && attachment(h.taskOf(r), h.key) == nil:
 		return "the network is closed to workers' own containers"
 	case r.Address.Is6() || r.Address6.Is4() || r.Address6.Is4In6() || r.Address6.Zone() != "":
 		return "an address is malformed"
@@ -158,7 +158,7 @@ func (h *hearing) refuseMAC(r cluster.Owned) (why string) {
 
 // trim returns a record without the service, names and ports that its owner's tasks do not account for, and says which those are.
 func (h *hearing) trim(r cluster.Owned) (kept *cluster.Record, why string) {
-	t := h.taskOf(r.Owner, r.Name)
+	t := h.taskOf(r)
 	if h.taken[t] { // more endpoints would get more of the service's connections
 		t = nil
 	} else if t != nil {

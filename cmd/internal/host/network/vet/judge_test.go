@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
@@ -246,6 +247,25 @@ func TestReplicas(t *testing.T) {
 		{"one task twice", "open", append(task("web.1.runs", serves), record("w1", "web.1.runs", "10.0.0.11", serves)),
 			"web.1.runs serves, web.1.runs", "no such task"},
 		{"without leases", "macvlan/eth0/lan", of(record("w1", "web.1.runs", "192.0.2.1", serves)), "web.1.runs", "no such task"},
+	})
+}
+
+// A container with a name that its service has chosen is known by its ID.
+func TestReplicaWithAChosenName(t *testing.T) {
+	w := newWorld()
+	spec := swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: `{"Name": "front"}`}},
+		Networks:      []swarm.NetworkAttachmentConfig{{Target: "open", Aliases: []string{"www"}}},
+	}
+	vips := swarm.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{{NetworkID: "open", Addr: netip.MustParsePrefix("10.0.0.2/16")}}}
+	put(w, object.KeyService+"web-id", object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}, TaskTemplate: spec}})
+	put(w, object.KeyTask+"runs", object.Task{ID: "runs", Service: "web-id", Name: "web", Node: "w1", Desired: "running", Spec: spec, Endpoint: vips})
+	put(w, object.KeyStatus+"runs", object.Status{Node: "w1", State: "running", Container: "c10.0.0.10"})
+
+	check(t, w.facts(), []judged{
+		{"its task", "open", of(record("w1", "front", "10.0.0.10", serves)), "front serves", ""},
+		{"another container", "open", of(record("w1", "front", "10.0.0.11", serves)), "(c10.0.0.11)", "no such task"},
+		{"another host", "open", of(record("w2", "front", "10.0.0.20")), "(c10.0.0.20)", "belongs to a service"},
 	})
 }
 

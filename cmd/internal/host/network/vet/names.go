@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -31,6 +33,14 @@ func (f *facts) spellings(names []string, network string) (plain, qualified []st
 	return plain, qualified
 }
 
+// withChosen adds the name that a service has chosen for its container.
+func withChosen(names []string, spec swarm.TaskSpec) []string {
+	if name := object.OptionsOf(spec).Name; name != "" {
+		return append(names, name)
+	}
+	return names
+}
+
 func (f *facts) reserveNames() reserved {
 	out := reserved{map[string]map[string]bool{}, map[string]bool{}, map[string][]string{}}
 	for _, s := range f.services.all {
@@ -39,7 +49,7 @@ func (f *facts) reserveNames() reserved {
 				out.plain[on.Target] = map[string]bool{}
 			}
 
-			plain, qualified := f.spellings(append([]string{s.Spec.Name}, on.Aliases...), on.Target)
+			plain, qualified := f.spellings(withChosen(append([]string{s.Spec.Name}, on.Aliases...), s.Spec.TaskTemplate), on.Target)
 			for _, name := range plain {
 				out.plain[on.Target][name] = true
 			}
@@ -106,7 +116,8 @@ func (f *facts) answersTo(t *object.Task, name string) bool {
 	}
 
 	for _, on := range t.Spec.Networks {
-		if plain, qualified := f.spellings(attachment(t, on.Target), on.Target); slices.Contains(plain, name) || slices.Contains(qualified, name) {
+		plain, qualified := f.spellings(withChosen(attachment(t, on.Target), t.Spec), on.Target)
+		if slices.Contains(plain, name) || slices.Contains(qualified, name) {
 			return true
 		}
 	}

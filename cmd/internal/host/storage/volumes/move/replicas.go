@@ -40,7 +40,7 @@ func (m *Mover) users(ctx context.Context, volumes ...string) (users []user, err
 	for _, c := range all {
 		u := user{Name: strings.TrimPrefix(c.Names[0], "/")}
 		u.Running = c.State == container.StateRunning || c.State == container.StatePaused || c.State == container.StateRestarting
-		if u.Name == c.Labels[object.LabelTaskName] { // labels alone can come from a committed image
+		if object.IsTaskContainer(u.Name, c.Labels) {
 			u.Service = c.Labels[object.LabelServiceName]
 		}
 		users = append(users, u)

@@ -1,0 +1,101 @@
+package leases
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A service may fix its replica's address. The replica's container then requests and takes it like any other with --ip. What
+// is here covers the times when no such container exists, or its host is down.
+
+// fixed returns the addresses that services have fixed on a network.
+func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	pairs, _, _ := l.cfg.Replica.Store().Range(ctx, object.KeyService, false) // this host's copy always answers
+	for _, p := range pairs {
+		var s object.Service
+		if !bytes.Contains(p.Value, []byte("IPAMConfig")) || json.Unmarshal(p.Value, &s) != nil { // every start comes through here
+			continue
+		}
+		for _, a := range object.OptionsOf(s.Spec.TaskTemplate).Addresses[n.Name] {
+			out[a] = true
+		}
+	}
+	return out
+}
+
+// spared returns the addresses of a global network that are never chosen automatically.
+func (l *Leases) spared(ctx context.Context, n *catalog.Network) map[netip.Addr]bool {
+	out := l.fixed(ctx, n)
+	maps.Copy(out, l.requested(n))
+	return out
+}
+
+// CheckFixed refuses an address that a service's replica could not take on a network. own tells its containers by their names.
+// One that another container has chosen passes, since that may be the replica of a service that was just removed.
+func (l *Leases) CheckFixed(ctx context.Context, network string, a netip.Addr, own func(name string) bool) error {
+	ctx, cancel := l.cfg.Replica.WithLeader(ctx, cluster.LongLeaderWait)
+	defer cancel()
+
+	all, _, err := l.cfg.Networks.Global(ctx, true)
+	if err != nil {
+		return l.cfg.Explain("look up the address "+a.String(), err)
+	}
+
+	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Name == network && n.IPAM == "" })
+	if i < 0 {
+		return nil // each host or a plugin has the say
+	}
+	if _, err := all[i].Pool(a); err != nil {
+		return err
+	}
+
+	held, err := l.committed(ctx, all[i].ID)
+	if err != nil {
+		return l.cfg.Explain("look up the address "+a.String(), err)
+	}
+	if h := held[a]; h.service() || h.Endpoint != "" && !h.Static && !own(h.Name) {
+		return l.heldElsewhere(all[i], a, h)
+	}
+	return nil
+}
+
+// Bequeath gives a task that is about to start its fixed addresses, if an earlier replica's host holds them and is down. A live
+// host yields them by itself. If the host is only cut off, it finds the conflict on its return, and hides that endpoint.
+func (l *Leases) Bequeath(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error {
+	all, _, err := l.cfg.Networks.Global(ctx, false)
+	if err != nil {
+		return err
+	}
+
+	for _, n := range all {
+		for _, a := range object.OptionsOf(t.Spec).Addresses[n.Name] {
+			h, held := l.knownAt(ctx, n.ID, a)
+			if !held || h.service() || h.Node == t.Node || l.alive(h.Node) || !earlier(h.Container, h.Name) {
+				continue
+			}
+
+			value, err := heir{t.Node, t.Status.Container, t.ContainerName()}.lease().over(h)
+			if err != nil {
+				return err
+			}
+
+			key := addressKey(n.ID, a)
+			txn := store.Txn{If: []store.Cond{{Key: key, Rev: h.rev}}, Then: []store.Op{{Key: key, Value: value}}}
+			if _, err := l.cfg.Replica.Store().Txn(ctx, txn); err != nil {
+				return fmt.Errorf("take the address %s on network %s from %s: %w", a, n.Name, l.nodeName(h.Node), err)
+			}
+		}
+	}
+	return nil
+}

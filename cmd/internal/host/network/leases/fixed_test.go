@@ -1,0 +1,79 @@
+package leases
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func fixedAt(address string) swarm.TaskSpec {
+	label := `{"Endpoints": {"ov": {"IPAMConfig": {"IPv4Address": "` + address + `"}}}}`
+	return swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: label}}}
+}
+
+func stores[T any](t *testing.T, h *host, key string, v T) {
+	t.Helper()
+	op, err := object.Put(key, v)
+	if err == nil {
+		_, err = h.fake.Store().Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Nobody is given an address that a service has fixed, although no container has it yet.
+func TestFixedAddressesAreSpared(t *testing.T) {
+	ctx := t.Context()
+	hosts, ov := newHosts(t, 1)
+	h := hosts[0]
+
+	s := &object.Service{ID: "s1", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "dns"}, TaskTemplate: fixedAt("10.0.0.2")}}
+	vip, take, err := h.ServiceAddresses(ctx, ov, s)
+	if err == nil {
+		_, err = h.fake.Store().Txn(ctx, take)
+	}
+	if err != nil || vip[0].String() != "10.0.0.3/26" {
+		t.Fatalf("the service has %v, %v", vip, err)
+	}
+
+	stores(t, h, object.KeyService+s.ID, s)
+	if a, err := h.run(ctx, ov, "box"); err != nil || a.String() != "10.0.0.4" {
+		t.Errorf("a container has %v, %v", a, err)
+	}
+
+	for a, want := range map[string]string{"10.0.0.2": "", "10.0.0.3": "service dns", "10.0.0.4": "container box", "10.9.0.1": "10.9.0.1"} {
+		err := h.CheckFixed(ctx, "ov", netip.MustParseAddr(a), func(string) bool { return false })
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", a, err, want)
+		}
+	}
+}
+
+// An address is taken only from a host that is down, and only from an earlier replica.
+func TestBequeath(t *testing.T) {
+	ctx, a := t.Context(), netip.MustParseAddr("10.0.0.9")
+	hosts, ov := newHosts(t, 2)
+	old, leader := hosts[0], hosts[1]
+	if err := old.connect(ctx, ov, "dns", a); err != nil {
+		t.Fatal(err)
+	}
+
+	next := &object.Task{Node: "host2", Spec: fixedAt(a.String()), Status: object.Status{Container: "c2"}}
+	for _, c := range []struct {
+		alive, earlier bool
+		holder         string
+	}{{true, true, "host1"}, {false, false, "host1"}, {false, true, "host2"}} {
+		leader.fake.members[0].Alive = c.alive
+		err := leader.Bequeath(ctx, next, func(_, name string) bool { return c.earlier && name == "dns" })
+		if h, _ := leader.knownAt(ctx, ov, a); err != nil || h.Node != c.holder {
+			t.Errorf("%+v: %+v, %v", c, h, err)
+		}
+	}
+}

@@ -1,0 +1,226 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// checkUpgraded refuses what a host of an earlier release would ignore.
+func (c *Control) checkUpgraded(what string) error {
+	if c.WithoutOptions == nil {
+		return nil
+	}
+
+	if hosts := c.WithoutOptions(); len(hosts) > 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s, which the minictl on %s does not know: upgrade it there first",
+			what, strings.Join(hosts, ", ")))
+	}
+	return nil
+}
+
+// checkOptions validates a spec's api.RunOptions against the rest of it and against the networks. agent.Check sees to the
+// container itself, and needs the IDs of the service's networks by name, which this returns.
+func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec) (ids map[string]string, err error) {
+	if !object.HasOptions(s.TaskTemplate) {
+		return nil, nil
+	}
+	if err := c.checkUpgraded("service " + s.Name + " has settings of docker run"); err != nil {
+		return nil, err
+	}
+
+	run, err := object.RunOptions(s.TaskTemplate)
+	if err != nil {
+		return nil, invalid("service %s: invalid label %s: %v", s.Name, api.LabelRunOptions, err)
+	}
+	for _, part := range []func(*swarm.ServiceSpec, api.RunOptions) error{checkExclusive, checkJoins, checkNetworkMode, checkBindings, checkBinds} {
+		if err := part(s, run); err != nil {
+			return nil, err
+		}
+	}
+
+	ids = map[string]string{}
+	mode := string(run.HostConfig.NetworkMode)
+	err = c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+		for _, n := range all {
+			if (n.Global || n.PerHost) && (n.Spec.Name == mode || n.ID == mode) {
+				return invalid("service %s: its NetworkMode is the cluster's network %s: list that among its networks", s.Name, n.Spec.Name)
+			}
+			if slices.Contains(networksOf(s), n.ID) {
+				ids[n.Spec.Name] = n.ID
+			}
+		}
+		return nil
+	})
+	return ids, err
+}
+
+func checkExclusive(s *swarm.ServiceSpec, run api.RunOptions) error {
+	what := "a fixed address"
+	if run.Name != "" {
+		what = "the container name " + run.Name
+		if !container.ValidName(run.Name) || object.TaskOf(run.Name) != "" {
+			return invalid("service %s: invalid container name %q: want two or more of [a-zA-Z0-9_.-], first a letter or digit", s.Name, run.Name)
+		}
+	}
+
+	for name, e := range run.Endpoints {
+		if e == nil || e.IPAMConfig == nil {
+			continue
+		}
+		if v4, v6 := e.IPAMConfig.IPv4Address, e.IPAMConfig.IPv6Address; v4.Is6() || v6.Is4() || v6.Is4In6() || v6.Zone() != "" {
+			return invalid("service %s: an address on network %s is not of the family that its field names", s.Name, name)
+		}
+	}
+
+	if object.OptionsOf(s.TaskTemplate).Exclusive && !bind.Single(s) {
+		return invalid("service %s has %s, and so can run only one replica: remove that to scale it", s.Name, what)
+	}
+	return nil
+}
+
+func checkJoins(s *swarm.ServiceSpec, _ api.RunOptions) error {
+	for _, j := range object.OptionsOf(s.TaskTemplate).Joins {
+		if j.Service == s.Name || !dnsName.MatchString(j.Service) {
+			return invalid("service %s cannot join \"service:%s\": name another service", s.Name, j.Service)
+		}
+	}
+	return nil
+}
+
+// checkNetworkMode refuses networks and ports for a container without a network of its own.
+func checkNetworkMode(s *swarm.ServiceSpec, run api.RunOptions) error {
+	mode, o := run.HostConfig.NetworkMode, object.OptionsOf(s.TaskTemplate)
+	if slices.ContainsFunc(s.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }) {
+		if mode != "" || len(o.Ports) > 0 {
+			return invalid("service %s is on its hosts' own network, where it opens its ports itself: leave out NetworkMode and PortBindings", s.Name)
+		}
+	}
+
+	switch {
+	case !o.SharesNetwork && !mode.IsNone():
+	case len(s.TaskTemplate.Networks) > 0:
+		return invalid("service %s has the network mode %s, and so can be on no other network", s.Name, mode)
+	case len(o.Ports) > 0 || s.EndpointSpec != nil && len(s.EndpointSpec.Ports) > 0:
+		return invalid("service %s has the network mode %s, and so can publish no ports itself", s.Name, mode)
+	}
+	return nil
+}
+
+func checkBindings(s *swarm.ServiceSpec, run api.RunOptions) error {
+	for port, bindings := range run.HostConfig.PortBindings {
+		if !slices.Contains([]network.IPProtocol{network.TCP, network.UDP, network.SCTP}, port.Proto()) || port.Num() == 0 {
+			return invalid("service %s: invalid port %q", s.Name, port)
+		}
+		for _, b := range bindings {
+			if _, err := network.ParsePortRange(b.HostPort); err != nil && b.HostPort != "" {
+				return invalid("service %s: invalid host port %q: %v", s.Name, b.HostPort, err)
+			}
+		}
+	}
+
+	// 0.0.0.0 and :: may both be bound, so only the spec's own ports are sure to collide.
+	for _, p := range object.OptionsOf(s.TaskTemplate).Ports {
+		collides := func(own swarm.PortConfig) bool { return p.Collides(object.HostPort{PortConfig: own}) }
+		if s.EndpointSpec != nil && slices.ContainsFunc(s.EndpointSpec.Ports, collides) {
+			return invalid("service %s publishes port %d/%s twice", s.Name, p.PublishedPort, p.Protocol)
+		}
+	}
+	return nil
+}
+
+func checkBinds(s *swarm.ServiceSpec, _ api.RunOptions) error {
+	for _, m := range object.OptionsOf(s.TaskTemplate).Binds {
+		if m.Type != mount.TypeVolume || m.Source == "" {
+			continue
+		}
+		if err := volume.CheckName(m.Source); err != nil {
+			return fmt.Errorf("service %s cannot mount %q at %s: %w", s.Name, m.Source, m.Target, err)
+		}
+	}
+	return nil
+}
+
+// boundPorts returns the ports that a service's options open on its replicas' hosts.
+func boundPorts(s *swarm.ServiceSpec) (out []swarm.PortConfig) {
+	for _, p := range object.OptionsOf(s.TaskTemplate).Ports {
+		out = append(out, p.PortConfig)
+	}
+	return out
+}
+
+// checkClaims refuses a container name or a fixed address that is another's. was is nil for a new service.
+func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, others []*object.Service) error {
+	own := object.OptionsOf(s.Spec.TaskTemplate)
+	for _, other := range others {
+		theirs := object.OptionsOf(other.Spec.TaskTemplate)
+		if own.Name != "" && own.Name == theirs.Name {
+			return rpcError(alreadyExists, "the container name %s is already in use by service %s", own.Name, other.Spec.Name)
+		}
+
+		for name, addrs := range own.Addresses {
+			if i := slices.IndexFunc(addrs, func(a netip.Addr) bool { return slices.Contains(theirs.Addresses[name], a) }); i >= 0 {
+				return rpcError(alreadyExists, "the address %s on network %s is already in use by service %s", addrs[i], name, other.Spec.Name)
+			}
+		}
+	}
+
+	var before object.Options
+	if was != nil {
+		before = object.OptionsOf(was.Spec.TaskTemplate)
+	}
+
+	// Its present replica gives way.
+	isOwn := func(holder string) bool { return holder == before.Name || strings.HasPrefix(holder, s.Spec.Name+".") }
+	for _, name := range slices.Sorted(maps.Keys(own.Addresses)) {
+		for _, a := range own.Addresses[name] {
+			if slices.Contains(before.Addresses[name], a) {
+				continue
+			}
+			if err := c.Addresses.CheckFixed(ctx, name, a, isOwn); err != nil {
+				return fmt.Errorf("service %s: %w", s.Spec.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// checkMarks validates the labels that say how to read a secret's or config's data.
+func (c *Control) checkMarks(noun string, a swarm.Annotations, data []byte) error {
+	for _, mark := range marks {
+		if object.Marked(a, mark) {
+			if err := c.checkUpgraded(noun + " " + a.Name + " has the label " + mark); err != nil {
+				return err
+			}
+		}
+	}
+
+	switch {
+	case object.Marked(a, api.LabelEmpty) && len(data) > 0:
+		return invalid("%s %s has data: leave out the label %s", noun, a.Name, api.LabelEmpty)
+	case object.Marked(a, api.LabelArchive) && noun != "config":
+		return invalid("%s %s has the label %s, but only a config can be an archive", noun, a.Name, api.LabelArchive)
+	}
+	return nil
+}
+
+// marks are the labels that belong to the content, and so cannot change.
+var marks = []string{api.LabelArchive, api.LabelEmpty}
+
+func remarked(was, now swarm.Annotations) bool {
+	return slices.ContainsFunc(marks, func(mark string) bool { return object.Marked(was, mark) != object.Marked(now, mark) })
+}

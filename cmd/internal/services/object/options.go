@@ -1,0 +1,205 @@
+package object
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/container"
+)
+
+// Options is what a spec's api.RunOptions mean to the cluster. Its slices and maps are shared, and must not be changed.
+type Options struct {
+	Name string
+	// Exclusive is set if the container has a name or an address that no other can have at the same time.
+	Exclusive bool
+	// Addresses are the fixed ones, by network name.
+	Addresses map[string][]netip.Addr
+	Ports     []HostPort
+	Binds     []mount.Mount
+	Joins     []Join
+	// OfHost is set if the container needs something that other hosts may lack, such as a device or an address.
+	OfHost bool
+	// SharesNetwork is set if the container has another one's network namespace, and SharesData if it writes to its volumes.
+	SharesNetwork, SharesData bool
+}
+
+// HostPort is a port that is open only on its replica's host.
+type HostPort struct {
+	swarm.PortConfig            // PublishedPort is 0 if the host chooses it
+	Addr             netip.Addr // invalid for all of the host's addresses
+}
+
+// Join names a service whose container lends something to a task's.
+type Join struct {
+	Service   string
+	Namespace bool // rather than only volumes, which outlast its process
+}
+
+// Joined is the container that a task has joined.
+type Joined struct {
+	Container string `json:"container"`     // ID
+	PID       int    `json:"pid,omitempty"` // of the process whose namespaces it shares; a restart makes new ones
+}
+
+// CutService returns what follows "service:" in a namespace's mode or in VolumesFrom.
+func CutService[S ~string](mode S) (rest string, ok bool) {
+	return strings.CutPrefix(string(mode), "service:")
+}
+
+// HasOptions reports whether a spec has api.RunOptions.
+func HasOptions(spec swarm.TaskSpec) bool { return optionsLabel(spec) != "" }
+
+func optionsLabel(spec swarm.TaskSpec) string {
+	if spec.ContainerSpec == nil {
+		return ""
+	}
+	return spec.ContainerSpec.Labels[api.LabelRunOptions]
+}
+
+// RunOptions decodes a spec's options, and refuses unknown fields. Config and HostConfig are never nil.
+func RunOptions(spec swarm.TaskSpec) (o api.RunOptions, err error) {
+	d := json.NewDecoder(strings.NewReader(cmp.Or(optionsLabel(spec), "{}")))
+	d.DisallowUnknownFields()
+	if err = d.Decode(&o); err == nil {
+		if _, end := d.Token(); !errors.Is(end, io.EOF) {
+			err = errors.New("text follows the JSON object")
+		}
+	}
+
+	o.Config, o.HostConfig = cmp.Or(o.Config, &mobycontainer.Config{}), cmp.Or(o.HostConfig, &mobycontainer.HostConfig{})
+	return o, err
+}
+
+// digests remembers the results of OptionsOf by label, because every plan asks several times for every task.
+var digests = struct {
+	sync.Mutex
+	byLabel map[string]Options
+}{byLabel: map[string]Options{}}
+
+// maxDigests is more than a cluster has services.
+const maxDigests = 4096
+
+// OptionsOf returns what a spec's options mean. Invalid ones mean nothing: the API refuses them, and hosts reject their tasks.
+func OptionsOf(spec swarm.TaskSpec) Options {
+	label := optionsLabel(spec)
+	if label == "" {
+		return Options{}
+	}
+
+	digests.Lock()
+	defer digests.Unlock()
+
+	o, known := digests.byLabel[label]
+	if known {
+		return o
+	}
+	if len(digests.byLabel) >= maxDigests {
+		clear(digests.byLabel)
+	}
+
+	if run, err := RunOptions(spec); err == nil {
+		o = digest(run)
+	}
+	digests.byLabel[label] = o
+	return o
+}
+
+func digest(run api.RunOptions) Options {
+	h := run.HostConfig
+	o := Options{Name: run.Name, Exclusive: run.Name != "", Ports: hostPorts(h.PortBindings), Binds: binds(h.Binds)}
+
+	o.OfHost = len(h.Devices)+len(h.VolumesFrom) > 0 || h.NetworkMode != "" && !h.NetworkMode.IsNone() ||
+		slices.ContainsFunc(o.Ports, func(p HostPort) bool { return p.Addr.IsValid() })
+
+	for name, e := range run.Endpoints {
+		if fixed := container.StaticAddresses(e); len(fixed) > 0 {
+			if o.Addresses == nil {
+				o.Addresses = map[string][]netip.Addr{}
+			}
+			o.Addresses[name], o.Exclusive = fixed, true
+		}
+		o.Exclusive = o.Exclusive || e != nil && len(e.MacAddress) > 0
+	}
+
+	_, o.SharesNetwork = CutService(h.NetworkMode)
+	o.SharesNetwork = o.SharesNetwork || h.NetworkMode.IsContainer()
+	for _, mode := range []string{string(h.NetworkMode), string(h.PidMode), string(h.IpcMode)} {
+		if name, ok := CutService(mode); ok {
+			o.join(Join{Service: name, Namespace: true})
+		}
+	}
+
+	for _, from := range h.VolumesFrom {
+		rest, service := CutService(from)
+		name, readOnly, _ := container.VolumesFrom(rest)
+		if o.SharesData = o.SharesData || !readOnly; service {
+			o.join(Join{Service: name})
+		}
+	}
+	return o
+}
+
+// join keeps the first entry for each service.
+func (o *Options) join(j Join) {
+	if !slices.ContainsFunc(o.Joins, func(have Join) bool { return have.Service == j.Service }) {
+		o.Joins = append(o.Joins, j)
+	}
+}
+
+func hostPorts(all network.PortMap) (out []HostPort) {
+	for port, bindings := range all {
+		if len(bindings) == 0 {
+			bindings = []network.PortBinding{{}}
+		}
+
+		for _, b := range bindings {
+			p := HostPort{PortConfig: swarm.PortConfig{
+				Protocol: port.Proto(), TargetPort: uint32(port.Num()), PublishMode: swarm.PortConfigPublishModeHost,
+			}}
+			if r, err := network.ParsePortRange(b.HostPort); err == nil && r.Start() == r.End() {
+				p.PublishedPort = uint32(r.Start())
+			}
+			if !b.HostIP.IsUnspecified() {
+				p.Addr = b.HostIP.Unmap()
+			}
+			out = append(out, p)
+		}
+	}
+
+	slices.SortFunc(out, func(a, b HostPort) int { return cmp.Or(a.Compare(b.PortConfig), a.Addr.Compare(b.Addr)) })
+	return out
+}
+
+// Collides reports whether two ports cannot be open on one host.
+func (p HostPort) Collides(o HostPort) bool {
+	return p.PublishedPort != 0 && p.PublishedPort == o.PublishedPort && cmp.Or(p.Protocol, network.TCP) == cmp.Or(o.Protocol, network.TCP) &&
+		(p.Addr == o.Addr || !p.Addr.IsValid() || !o.Addr.IsValid())
+}
+
+func binds(all []string) (out []mount.Mount) {
+	parsed, _ := container.Mounts(&mobycontainer.HostConfig{Binds: all})
+	for _, m := range parsed {
+		out = append(out, mount.Mount{Type: m.Type, Source: cmp.Or(m.Name, m.Source), Target: m.Target, ReadOnly: m.ReadOnly})
+	}
+	return out
+}
+
+// Mounts returns a spec's mounts, including the Binds of its options.
+func Mounts(spec swarm.TaskSpec) []mount.Mount {
+	if spec.ContainerSpec == nil {
+		return nil
+	}
+	return append(slices.Clip(spec.ContainerSpec.Mounts), OptionsOf(spec).Binds...)
+}

@@ -1,0 +1,177 @@
+package orchestrate
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/bind"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+)
+
+// A task can join the namespaces or volumes of another service's container, its lender. It runs on the lender's host, and is
+// replaced when that container is. The lender in turn keeps to hosts on which its joiners can run.
+
+// surveyJoins finds the services that are joined, and their tasks.
+func (p *plan) surveyJoins(tasks []*object.Task) {
+	p.joiners, p.lenders = map[string][]*object.Service{}, map[string][]*object.Task{}
+	for _, s := range p.services {
+		for _, j := range object.OptionsOf(s.Spec.TaskTemplate).Joins {
+			p.joiners[j.Service] = append(p.joiners[j.Service], s)
+		}
+	}
+
+	for _, t := range tasks {
+		if t.Status.Container != "" {
+			p.lenders[t.Name] = append(p.lenders[t.Name], t)
+		}
+	}
+}
+
+// lends reports whether a task's container can be joined. It need not be ready: a VPN's published ports are its joiners'.
+func (p *plan) lends(t *object.Task, j object.Join) bool {
+	if live(t) {
+		return running(t) || t.State() == swarm.TaskStateStarting && t.Status.PID > 0
+	}
+	if j.Namespace || t.State() != swarm.TaskStateComplete || t.Desired == swarm.TaskStateRemove {
+		return false
+	}
+
+	// A container that only holds volumes does so until another takes its place, or its data moves.
+	i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.ID == t.Service })
+	return i >= 0 && p.data.Displaced(p.services[i], t) == "" && !slices.ContainsFunc(p.lenders[t.Name], func(o *object.Task) bool {
+		return sameSlot(p.services[i], t, o) && object.Older(t, o) < 0
+	})
+}
+
+// lenderOn returns the task on a node whose container t should join, or nil. It prefers the same slot, then one that is ready.
+func (p *plan) lenderOn(node string, t *object.Task, j object.Join) *object.Task {
+	all := slices.DeleteFunc(slices.Clone(p.lenders[j.Service]), func(o *object.Task) bool {
+		return o.Node != node || !p.lends(o, j) || p.unreachable(o)
+	})
+	if len(all) == 0 {
+		return nil
+	}
+
+	return slices.MinFunc(all, func(a, b *object.Task) int {
+		return cmp.Or(first(a.Slot == t.Slot, b.Slot == t.Slot), first(running(a), running(b)), object.Older(b, a))
+	})
+}
+
+// joinable returns the nodes that have all of t's lenders, or why there is none. Both are empty if t joins nothing.
+func (p *plan) joinable(t *object.Task) (nodes []string, waiting string) {
+	joins := object.OptionsOf(t.Spec).Joins
+	if len(joins) == 0 {
+		return nil, ""
+	}
+
+	nodes = slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(node string) bool { return t.For != "" && node != t.For })
+	for i, j := range joins {
+		nodes = slices.DeleteFunc(nodes, func(node string) bool { return p.lenderOn(node, t, j) == nil })
+		switch {
+		case len(nodes) > 0:
+		case i > 0:
+			return nil, "it joins a container of service " + j.Service + ", which has none beside that of " + joins[0].Service
+		case t.For != "":
+			return nil, "it joins a container of service " + j.Service + ", which has none running on this host"
+		default:
+			return nil, "it joins a container of service " + j.Service + ", which has none running"
+		}
+	}
+	return nodes, ""
+}
+
+// join tells a task that has just been assigned which containers it joins.
+func (p *plan) join(t *object.Task) {
+	for _, j := range object.OptionsOf(t.Spec).Joins {
+		lender := p.lenderOn(t.Node, t, j)
+		joined := object.Joined{Container: lender.Status.Container}
+		if j.Namespace {
+			joined.PID = lender.Status.PID
+		}
+
+		if t.Joined == nil {
+			t.Joined = map[string]object.Joined{}
+		}
+		t.Joined[j.Service] = joined
+	}
+}
+
+// checkJoins stops a task whose lender is gone, or whose joiners cannot run on its host.
+func (p *plan) checkJoins(s *object.Service, t *object.Task) {
+	if !live(t) || t.Node == "" || p.unreachable(t) {
+		return
+	}
+
+	for _, j := range object.OptionsOf(t.Spec).Joins {
+		was := t.Joined[j.Service]
+		if !slices.ContainsFunc(p.lenders[j.Service], func(o *object.Task) bool {
+			restarted := was.PID != 0 && o.Status.PID != 0 && was.PID != o.Status.PID
+			return o.Node == t.Node && o.Status.Container == was.Container && !restarted && p.lends(o, j)
+		}) {
+			t.Displaced = true
+			p.end(t, "the container of service "+j.Service+" that it joined has ended")
+			return
+		}
+	}
+
+	takes := func(node string) bool { return !isJob(s) && p.hosts.Fits(t, node) == "" }
+	if nodes := p.sharedHosts(s, t); !slices.Contains(nodes, t.Node) && slices.ContainsFunc(nodes, takes) {
+		t.Displaced = true
+		p.end(t, "a service that joins its container cannot run on this host")
+	}
+}
+
+// sharedHosts returns the nodes, up or down, that constraints and data leave to a single replica and to all of its joiners.
+// It returns none if it has no joiners, or has itself to follow a lender.
+func (p *plan) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
+	joiners := p.joiners[s.Spec.Name]
+	if len(joiners) == 0 || !bind.Single(&s.Spec) || len(object.OptionsOf(s.Spec.TaskTemplate).Joins) > 0 {
+		return nil
+	}
+
+	suits := p.suits(s, t.Slot)
+	for _, joiner := range joiners {
+		if r := joiner.Spec.Mode.Replicated; bind.Single(&joiner.Spec) && (r == nil || r.Replicas == nil || *r.Replicas > 0) {
+			theirs := p.suits(joiner, append(p.data.Slots(joiner), 1)[0])
+			suits = slices.DeleteFunc(suits, func(node string) bool { return !slices.Contains(theirs, node) })
+		}
+	}
+	return suits
+}
+
+// suits returns the nodes that a replica's constraints and volumes allow.
+func (p *plan) suits(s *object.Service, slot int) (nodes []string) {
+	v := p.data.Where(s, bind.Example(s, slot), math.MaxInt64)
+	for _, n := range p.Nodes {
+		if v.Wait == "" && meets(s, n) && (v.Allow == nil || v.Allow(n)) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+// within narrows limits to some nodes, unless there are none.
+func within(l schedule.Limits, nodes []string) schedule.Limits {
+	if allow := l.Allow; len(nodes) > 0 {
+		l.Allow = func(n object.Node) bool { return slices.Contains(nodes, n.ID) && (allow == nil || allow(n)) }
+	}
+	return l
+}
+
+// explainTie says why the node that a task is tied to does not take it.
+func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v bind.Verdict) string {
+	why := p.hosts.Fits(t, n.ID)
+	if v.Allow != nil && !v.Allow(n) {
+		why = cmp.Or(why, "its volumes are on another host")
+	}
+
+	if joins := object.OptionsOf(t.Spec).Joins; len(joins) > 0 {
+		return "it joins the container of service " + joins[0].Service + " on " + n.Name() + ": " + why
+	}
+	return "service " + p.joiners[s.Spec.Name][0].Spec.Name + " joins its container, so it belongs on " + n.Name() + ": " + why
+}

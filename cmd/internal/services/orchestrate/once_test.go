@@ -1,0 +1,83 @@
+package orchestrate
+
+import (
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A migration runs once for each change of its template, and for nothing else.
+func TestRunsOncePerChange(t *testing.T) {
+	onFailure := policy(swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure})
+	rollsBack := updating(swarm.UpdateConfig{FailureAction: swarm.UpdateFailureActionRollback})
+
+	for name, c := range map[string]struct {
+		spec  []func(*swarm.ServiceSpec)
+		fails bool
+		ends  swarm.UpdateState
+	}{
+		"none":        {spec: []func(*swarm.ServiceSpec){noRestart, rollsBack}, ends: swarm.UpdateStateCompleted},
+		"on-failure":  {spec: []func(*swarm.ServiceSpec){onFailure, overlapping}, ends: swarm.UpdateStateCompleted},
+		"with data":   {spec: []func(*swarm.ServiceSpec){noRestart, volumes("data")}, ends: swarm.UpdateStateCompleted},
+		"failing":     {spec: []func(*swarm.ServiceSpec){noRestart}, fails: true, ends: swarm.UpdateStatePaused},
+		"job":         {spec: []func(*swarm.ServiceSpec){job(1, 1), noRestart}},
+		"failing job": {spec: []func(*swarm.ServiceSpec){job(1, 1), noRestart}, fails: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newSim(t, 2)
+			w.exits, w.breaks = always, func(t *object.Task) bool { return c.fails && running(t) }
+			runs := func(when string, want int) {
+				t.Helper()
+				if w.run(time.Minute); w.ids != want || w.live("web") != "" || underway(w.services["web"]) {
+					t.Fatalf("%s: %d runs, want %d\n%s", when, w.ids, want, w)
+				}
+			}
+
+			w.create("web", 1, c.spec...)
+			for i, change := range []func(*swarm.ServiceSpec){image("v2"), force, image("v1")} {
+				runs("after a change", i+1)
+
+				w.newLeader()
+				for host := 1; host <= 2; host++ {
+					w.down(host)
+					runs("while a host is down", i+1)
+					w.back(host, true)
+					runs("after a reboot", i+1)
+				}
+
+				relabelled := w.services["web"].Job // as the API keeps it
+				w.update("web", inStack)
+				w.services["web"].Job = relabelled
+				runs("after a new label", i+1)
+
+				w.update("web", change)
+				runs("after an update", i+2)
+				if u := w.services["web"].Update; c.ends != "" && (u == nil || u.State != c.ends) {
+					t.Fatalf("the update is %+v, want %s\n%s", u, c.ends, w)
+				}
+			}
+		})
+	}
+}
+
+// With start-first, a successor may be done before it was ever seen to run.
+func TestSuccessorFinishesAtOnce(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("web", 1, noRestart, overlapping)
+	w.run(10 * time.Second)
+	w.update("web", image("v2"))
+	w.plan()
+
+	done := *w.sorted()[1]
+	done.Status = object.Status{Node: done.Node, State: swarm.TaskStateComplete, Time: w.now}
+	w.tasks[done.ID], w.hosts[done.ID] = &done, done.Status
+	w.run(time.Minute)
+
+	wantUpdate(t, w, swarm.UpdateStateCompleted, "update completed")
+	if w.ids != 2 || w.live("web") != "" {
+		t.Errorf("%d runs\n%s", w.ids, w)
+	}
+}
