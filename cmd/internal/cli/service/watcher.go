@@ -10,16 +10,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
-const (
-	lastLines     = "20"            // of a failed replica's log
-	lookEvery     = time.Second     // while the command waits
-	reportTimeout = 3 * time.Second // for one report, whose logs may be on a host that has just died
-)
+// lookEvery is how often the command looks for reasons while it waits.
+const lookEvery = time.Second
 
 // watcher is the client of a command that waits for services to converge. It says why replicas fail or wait: docker's
 // progress display follows a failed task's successor, and so never shows the reason.
@@ -77,7 +75,7 @@ func (w *watcher) watch(id, name string, before []swarm.Task) {
 
 	w.services[id] = cmp.Or(name, id)
 	for _, t := range before {
-		w.earlier[t.ID] = failure(t) != ""
+		w.earlier[t.ID] = failure.Of(t, false) != ""
 	}
 }
 
@@ -111,7 +109,7 @@ func (w *watcher) finish(ctx context.Context) {
 
 // reportRollback says so if a service was rolled back. The progress display misses a rollback between two of its requests.
 func (w *watcher) reportRollback(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failure.Timeout)
 	defer cancel()
 
 	r, err := w.ServiceInspect(ctx, id, client.ServiceInspectOptions{})
@@ -126,10 +124,10 @@ func (w *watcher) look(ctx context.Context, last bool) {
 		name := w.services[id]
 		for _, t := range w.tasksOf(ctx, id) {
 			switch why := t.Status.Err; {
-			case failure(t) != "":
+			case failure.Of(t, false) != "":
 				if !w.earlier[t.ID] && w.isNew(reason{id, why}) {
 					w.failed[id] = true
-					w.reportFailure(ctx, name, t)
+					failure.Report(ctx, w, w.out, name, t)
 				}
 			case t.Status.State == swarm.TaskStatePending && why != "":
 				if (last || w.pending[t.ID] == why) && w.isNew(reason{id, why}) {
@@ -150,47 +148,12 @@ func (w *watcher) isNew(r reason) bool {
 
 // tasksOf returns a service's tasks, newest first. It ignores errors, which the command itself reports.
 func (w *watcher) tasksOf(ctx context.Context, service string) []swarm.Task {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, failure.Timeout)
 	defer cancel()
 
 	r, _ := w.APIClient.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", service)})
 	slices.SortFunc(r.Items, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	return r.Items
-}
-
-// reportFailure prints a task's host, its reason and its last log lines.
-func (w *watcher) reportFailure(ctx context.Context, service string, t swarm.Task) {
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-
-	host := t.NodeID
-	if r, err := w.NodeInspect(ctx, t.NodeID, client.NodeInspectOptions{}); err == nil {
-		host = r.Node.Description.Hostname
-	}
-	fmt.Fprintf(w.out, "A replica of %s failed on %s: %s\n", service, host, failure(t))
-
-	lines, err := w.TaskLogs(ctx, t.ID, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
-	if err != nil {
-		return // the task may never have started
-	}
-	defer lines.Close()
-
-	if t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
-		_, _ = io.Copy(w.out, lines)
-		return
-	}
-	_, _ = stdcopy.StdCopy(w.out, w.out, lines)
-}
-
-// failure returns why a task has failed, or "". Only a job's tasks are meant to complete.
-func failure(t swarm.Task) string {
-	switch state := t.Status.State; {
-	case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
-		return cmp.Or(t.Status.Err, string(state))
-	case state == swarm.TaskStateComplete && t.JobIteration == nil:
-		return "its program exited with code 0"
-	}
-	return ""
 }
 
 // inheritFailures gives each task that waits for its restart the error of its predecessor.
@@ -211,6 +174,6 @@ func inheritFailures(tasks []swarm.Task) {
 		if t.DesiredState == swarm.TaskStateReady {
 			tasks[i].Status.Err = cmp.Or(before[r], t.Status.Err)
 		}
-		before[r] = failure(t)
+		before[r] = failure.Of(t, false)
 	}
 }

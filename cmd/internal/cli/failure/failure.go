@@ -1,0 +1,61 @@
+// Package failure tells the user why a replica has failed.
+package failure
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+)
+
+const (
+	lastLines = "20" // of a failed replica's log
+	// Timeout bounds a report, whose logs may be on a host that has just died.
+	Timeout = 3 * time.Second
+)
+
+// Client is what a report needs of the daemon.
+type Client interface {
+	NodeInspect(context.Context, string, client.NodeInspectOptions) (client.NodeInspectResult, error)
+	TaskLogs(context.Context, string, client.TaskLogsOptions) (client.TaskLogsResult, error)
+}
+
+// Of returns why a task has failed, or "". Exiting with 0 is a failure unless the task may complete, as a job's always may.
+func Of(t swarm.Task, mayComplete bool) string {
+	switch state := t.Status.State; {
+	case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
+		return cmp.Or(t.Status.Err, string(state))
+	case state == swarm.TaskStateComplete && t.JobIteration == nil && !mayComplete:
+		return "its program exited with code 0"
+	}
+	return ""
+}
+
+// Report prints a failed task's host, its reason and its last log lines.
+func Report(ctx context.Context, cl Client, out io.Writer, service string, t swarm.Task) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+
+	host := t.NodeID
+	if r, err := cl.NodeInspect(ctx, t.NodeID, client.NodeInspectOptions{}); err == nil {
+		host = r.Node.Description.Hostname
+	}
+	fmt.Fprintf(out, "A replica of %s failed on %s: %s\n", service, host, Of(t, false))
+
+	lines, err := cl.TaskLogs(ctx, t.ID, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
+	if err != nil {
+		return // the task may never have started
+	}
+	defer lines.Close()
+
+	if t.Spec.ContainerSpec != nil && t.Spec.ContainerSpec.TTY {
+		_, _ = io.Copy(out, lines)
+		return
+	}
+	_, _ = stdcopy.StdCopy(out, out, lines)
+}
