@@ -28,7 +28,7 @@ type Streams struct {
 	Out, Err io.Writer
 	// Version appears in minictl version and the User-Agent header. It defaults to "dev".
 	Version string
-	// Services returns the service, stack, secret and config commands, and a node command to merge with ours. Package
+	// Services returns the deploy, service, stack, secret and config commands, and a node command to merge with ours. Package
 	// service has the real commands, and package embedded has placeholders.
 	Services func(*console.Console) []*cobra.Command
 }
@@ -88,7 +88,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	_ = root.RegisterFlagCompletionFunc("context", contexts.Complete())
 	top := slices.Concat(container.Commands(c), image.Commands(c), registry.Commands(c))
 	for _, cmd := range append(top, system.Commands(c, c.Version)...) {
-		addGroup(root, groupOf(cmd.Name()), cmd)
+		addGroup(root, groupOf(cmd.Name(), groupRest), cmd)
 	}
 
 	addGroup(root, groupMain, doctor.NewCommand(c))
@@ -127,7 +127,7 @@ func addServices(root *cobra.Command, cmds []*cobra.Command) {
 	for _, cmd := range cmds {
 		i := slices.IndexFunc(root.Commands(), func(there *cobra.Command) bool { return there.Name() == cmd.Name() })
 		if i < 0 {
-			addGroup(root, groupNouns, cmd)
+			addGroup(root, groupOf(cmd.Name(), groupNouns), cmd)
 			continue
 		}
 		noun, more := root.Commands()[i], cmd.Commands()
@@ -137,10 +137,10 @@ func addServices(root *cobra.Command, cmds []*cobra.Command) {
 }
 
 // groupOf returns a command's help group. Everyday commands come first.
-func groupOf(name string) string {
+func groupOf(name, otherwise string) string {
 	switch name {
-	case "run", "exec", "ps", "logs", "pull", "images", "version", "info":
+	case "run", "deploy", "exec", "ps", "logs", "pull", "images", "version", "info":
 		return groupMain
 	}
-	return groupRest
+	return otherwise
 }

@@ -32,6 +32,7 @@ func ServiceCommands(args []string) []*cobra.Command {
 		command("secret COMMAND", "Manage secrets", exec),
 		command("service COMMAND", "Manage services", exec),
 		command("stack COMMAND", "Manage stacks", exec),
+		command("deploy [OPTIONS]", "Build and run a compose project on the cluster", exec),
 	}
 }
 

@@ -22,9 +22,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/deploy"
 )
 
-// Commands returns service, stack, secret and config, and a node command with the subcommands that package node lacks.
+// Commands returns deploy, service, stack, secret and config, and a node command with the subcommands that package node lacks.
 func Commands(c *console.Console) []*cobra.Command {
 	docker, s := &cobra.Command{}, &dockerCLI{c: c}
 	commands.AddCommands(docker, s)
@@ -46,9 +47,12 @@ func Commands(c *console.Console) []*cobra.Command {
 		cmd.Short = strings.Replace(cmd.Short, "Swarm ", "", 1)
 		cmd.SetHelpFunc(nil) // stack's help function needs docker's root command
 		s.adapt(cmd, cmd.Name())
+		if cmd.Name() == "stack" {
+			cmd.AddCommand(deploy.NewRollbackCommand(c))
+		}
 		taken = append(taken, cmd)
 	}
-	return taken
+	return append(taken, deploy.NewCommand(c))
 }
 
 // keep removes all subcommands of cmd except those named.

@@ -1,0 +1,109 @@
+package deploy
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+)
+
+// conflicts lists what in the cluster is in an application's way, or missing. unwanted are the services that the deploy
+// removes, and volumes the names of those that exist.
+func conflicts(s *stack, app *compose.Application, unwanted []string, volumes map[string]bool) (out []string) {
+	for _, n := range app.Networks {
+		if why := networkConflict(s, n); why != "" {
+			out = append(out, "network "+n.Name+" "+why)
+		}
+	}
+
+	for _, v := range app.Volumes {
+		if v.External && !volumes[v.Name] {
+			out = append(out, fmt.Sprintf("volume %s is external, and not on this host: minictl volume create %[1]s", v.Name))
+		}
+	}
+
+	for _, want := range app.Services {
+		out = append(out, serviceConflicts(s, want, unwanted)...)
+		out = append(out, missingFiles(s, app, want)...)
+	}
+
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+func networkConflict(s *stack, n compose.Network) string {
+	there := s.network(n.Name)
+	switch {
+	case there == nil && n.External:
+		return "is external, and does not exist: minictl network create -d overlay " + n.Name
+	case there == nil:
+		return ""
+	case there.Scope == "local":
+		return "exists only on this host. If docker compose has made it, run docker compose down; otherwise create it again with -d overlay"
+	case n.External:
+		return ""
+	}
+
+	const fix = ", which cannot change: give it another name, or first run minictl stack rm "
+	switch o := n.Options; {
+	case o.Driver != "" && o.Driver != there.Driver:
+		return "has the driver " + there.Driver + fix + s.name
+	case o.Internal != there.Internal:
+		return fmt.Sprintf("has internal: %t%s%s", there.Internal, fix, s.name)
+	case o.EnableIPv6 != nil && *o.EnableIPv6 != there.EnableIPv6:
+		return fmt.Sprintf("has enable_ipv6: %t%s%s", there.EnableIPv6, fix, s.name)
+	case o.IPAM != nil && !hasSubnets(there.IPAM, o.IPAM.Config):
+		return "has other subnets" + fix + s.name
+	}
+	return ""
+}
+
+func hasSubnets(has network.IPAM, wanted []network.IPAMConfig) bool {
+	return !slices.ContainsFunc(wanted, func(w network.IPAMConfig) bool {
+		return w.Subnet.IsValid() && !slices.ContainsFunc(has.Config, func(c network.IPAMConfig) bool { return c.Subnet == w.Subnet.Masked() })
+	})
+}
+
+func serviceConflicts(s *stack, want compose.Service, unwanted []string) (out []string) {
+	name := want.Spec.Name
+	for _, there := range s.services {
+		other, own := there.Spec.Name, s.owns(there.Spec.Labels)
+		switch port := sharedPort(there.Spec, want.Spec); {
+		case other == name && !own:
+			out = append(out, fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", name))
+		case other == name || port == nil || slices.Contains(unwanted, other):
+		case own:
+			out = append(out, fmt.Sprintf("port %d/%s of %s is still published by %s: add --prune if that service is to go, "+
+				"or else deploy once with neither publishing it", port.PublishedPort, port.Protocol, name, other))
+		default:
+			out = append(out, fmt.Sprintf("port %d/%s of %s is published by the service %s", port.PublishedPort, port.Protocol, name, other))
+		}
+	}
+	return out
+}
+
+// missingFiles lists the external secrets and configs of a service that do not exist.
+func missingFiles(s *stack, app *compose.Application, want compose.Service) (out []string) {
+	own := map[string]bool{}
+	for _, v := range app.Secrets {
+		own["secret "+v.Name] = true
+	}
+	for _, v := range app.Configs {
+		own["config "+v.Name] = true
+	}
+
+	check := func(kind, name string, exists bool) {
+		if !exists && !own[kind+" "+name] {
+			out = append(out, fmt.Sprintf("%s %s is external, and does not exist: minictl %[1]s create %[2]s FILE", kind, name))
+		}
+	}
+	for _, r := range want.Spec.TaskTemplate.ContainerSpec.Secrets {
+		check("secret", r.SecretName, s.secret(r.SecretName) != nil)
+	}
+	for _, r := range want.Spec.TaskTemplate.ContainerSpec.Configs {
+		check("config", r.ConfigName, s.config(r.ConfigName) != nil)
+	}
+	return out
+}

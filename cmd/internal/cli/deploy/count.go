@@ -1,0 +1,160 @@
+package deploy
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// count is how far the replicas of a service's present spec have come.
+type count struct {
+	wanted    int
+	started   int // their containers have, at some time
+	running   int // and are ready
+	completed int
+	// stopped is set if a replica has ended without completing, and nothing will start it again.
+	stopped bool
+	// waiting is the oldest task that is on its way, if any.
+	waiting *swarm.Task
+}
+
+// whole reports whether every replica runs or has done its work.
+func (c count) whole() bool { return c.running+c.completed >= c.wanted }
+
+// countOf counts a service's tasks, which are ordered oldest first.
+func countOf(s *swarm.Service, tasks []swarm.Task) (c count) {
+	replicas := replicasIn(s, tasks)
+	for _, attempts := range replicas {
+		last := attempts[len(attempts)-1]
+		switch state := last.Status.State; {
+		case state == swarm.TaskStateRunning && wanted(last) && !isJob(s.Spec):
+			c.running++
+		case state == swarm.TaskStateComplete && mayComplete(s.Spec):
+			c.completed++
+		case ended(last):
+			c.stopped = c.stopped || len(attempts) >= attemptsOf(s.Spec)
+		case c.waiting == nil || last.CreatedAt.Before(c.waiting.CreatedAt):
+			c.waiting = &last
+		}
+
+		if slices.ContainsFunc(attempts, hasStarted) {
+			c.started++
+		}
+	}
+
+	c.wanted = replicasOf(s.Spec)
+	if isGlobal(s.Spec) {
+		c.wanted = max(len(replicas), 1) // the leader creates the tasks for all hosts at once
+	}
+	return c
+}
+
+type replica struct {
+	slot int
+	node string // in a global service
+}
+
+// replicasIn returns each replica's attempts to run the service's present spec.
+func replicasIn(s *swarm.Service, tasks []swarm.Task) map[replica][]swarm.Task {
+	out := map[replica][]swarm.Task{}
+	for _, t := range tasks {
+		r := replica{slot: t.Slot}
+		if isGlobal(s.Spec) {
+			r = replica{node: t.NodeID}
+		}
+
+		switch {
+		case t.DesiredState == swarm.TaskStateRemove:
+		case !current(s, t): // what ended before it belongs to an earlier time with the present spec
+			out[r] = slices.DeleteFunc(out[r], ended)
+		case wanted(t) || ended(t): // any other was given up, as on a host that is down
+			out[r] = append(out[r], t)
+		}
+	}
+
+	for r, attempts := range out {
+		switch i := slices.IndexFunc(attempts, func(t swarm.Task) bool { return !ended(t) }); {
+		case i >= 0: // while a replica moves, its older task still serves
+			out[r] = attempts[:i+1]
+		case len(attempts) == 0, isGlobal(s.Spec) && !mayComplete(s.Spec): // not begun; or the host has left or is drained
+			delete(out, r)
+		}
+	}
+	return out
+}
+
+// current reports whether a task is of its service's present spec. The leader replaces one whose host no longer suits.
+func current(s *swarm.Service, t swarm.Task) bool {
+	if s.JobStatus != nil {
+		return t.JobIteration != nil && *t.JobIteration == s.JobStatus.JobIteration
+	}
+
+	t.Spec.Placement = s.Spec.TaskTemplate.Placement
+	return reflect.DeepEqual(t.Spec, s.Spec.TaskTemplate)
+}
+
+func wanted(t swarm.Task) bool {
+	return t.DesiredState != swarm.TaskStateShutdown && t.DesiredState != swarm.TaskStateRemove
+}
+
+func ended(t swarm.Task) bool {
+	switch t.Status.State {
+	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned:
+		return true
+	}
+	return false
+}
+
+func hasStarted(t swarm.Task) bool {
+	switch t.Status.State {
+	case swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed:
+		return t.Status.ContainerStatus != nil
+	}
+	return false
+}
+
+func isJob(spec swarm.ServiceSpec) bool {
+	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
+}
+
+func isGlobal(spec swarm.ServiceSpec) bool {
+	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+}
+
+// mayComplete reports whether a replica that exits with 0 is left alone.
+func mayComplete(spec swarm.ServiceSpec) bool {
+	r := spec.TaskTemplate.RestartPolicy
+	return isJob(spec) || r != nil && (r.Condition == swarm.RestartPolicyConditionNone || r.Condition == swarm.RestartPolicyConditionOnFailure)
+}
+
+// forever stands for a number of attempts without a limit.
+const forever = 1 << 30
+
+// attemptsOf returns how often a failing replica is started.
+func attemptsOf(spec swarm.ServiceSpec) int {
+	switch r := spec.TaskTemplate.RestartPolicy; {
+	case r == nil:
+		return forever
+	case r.Condition == swarm.RestartPolicyConditionNone:
+		return 1
+	case r.MaxAttempts != nil && *r.MaxAttempts > 0:
+		return int(min(*r.MaxAttempts, forever)) + 1
+	}
+	return forever
+}
+
+func updateState(s *swarm.Service) swarm.UpdateState {
+	if s.UpdateStatus == nil {
+		return ""
+	}
+	return s.UpdateStatus.State
+}
+
+func paused(s *swarm.Service) bool {
+	return updateState(s) == swarm.UpdateStatePaused || updateState(s) == swarm.UpdateStateRollbackPaused
+}
+
+func updating(s *swarm.Service) bool {
+	return updateState(s) == swarm.UpdateStateUpdating || updateState(s) == swarm.UpdateStateRollbackStarted
+}

@@ -1,0 +1,304 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// options are the flags that do not concern the files.
+type options struct {
+	dryRun, prune, noBuild, withAuth bool
+	pull, home                       string
+	timeout                          time.Duration
+}
+
+// deployer is one run of deploy or stack rollback.
+type deployer struct {
+	options
+	c  *console.Console
+	cl *client.Client
+	// nodes are the cluster's hosts, and self the one that cl talks to.
+	nodes []swarm.Node
+	self  swarm.Node
+}
+
+func newDeployer(ctx context.Context, c *console.Console, o options) (*deployer, error) {
+	cl, err := c.Client()
+	if err != nil {
+		return nil, err
+	}
+
+	nodes, err := cl.NodeList(ctx, client.NodeListOptions{}) // outside a cluster and on a worker, its error says what to do
+	if err != nil {
+		return nil, err
+	}
+	info, err := cl.Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	d := &deployer{options: o, c: c, cl: cl, nodes: nodes.Items}
+	d.self = d.node(info.Info.Swarm.NodeID)
+	return d, nil
+}
+
+// node returns a host by its name or ID, or the zero Node.
+func (d *deployer) node(ref string) swarm.Node {
+	if n := find(d.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
+		return *n
+	}
+	return swarm.Node{}
+}
+
+// locked runs do on a stack's state and history, while no other deploy does.
+func (d *deployer) locked(ctx context.Context, name string, do func(context.Context, *stack, history) error) error {
+	run := func(ctx context.Context) error {
+		s, err := readStack(ctx, d.cl, name)
+		if err != nil {
+			return err
+		}
+		h, err := readHistory(s)
+		if err != nil {
+			return err
+		}
+		return do(ctx, s, h)
+	}
+	if d.dryRun {
+		return run(ctx)
+	}
+
+	return newLock(d.cl, name, whoAmI(), func(holder string) {
+		fmt.Fprintf(d.c.Err, "Waiting for the deploy of %s by %s\n", name, holder)
+	}).hold(ctx, run)
+}
+
+func whoAmI() string {
+	host, _ := os.Hostname()
+	if u, err := user.Current(); err == nil {
+		return u.Username + "@" + host
+	}
+	return host
+}
+
+// deploy makes a stack what a project says.
+func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stack, h history) error {
+	site, err := d.site(project, h)
+	if err != nil {
+		return err
+	}
+	app, err := project.Application(site)
+	if err != nil {
+		return err
+	}
+
+	orphans := orphansOf(s, app)
+	var unwanted []string
+	if d.prune {
+		unwanted, orphans = orphans, nil
+	}
+
+	volumes, err := d.existingVolumes(ctx, app.Volumes)
+	if err != nil {
+		return err
+	}
+	if found := conflicts(s, app, unwanted, volumes); len(found) > 0 {
+		return fmt.Errorf("%s cannot be deployed, and nothing was changed:\n  %s", s.name, strings.Join(found, "\n  "))
+	}
+
+	want := &release{Format: releaseFormat, Home: site.Home, Folder: site.Folder}
+	images := &images{deployer: d, stack: s, fresh: map[string]bool{}}
+	for _, v := range app.Services {
+		spec, err := images.pin(ctx, v)
+		if err != nil {
+			return fmt.Errorf("service %s: %w", v.Spec.Name, err)
+		}
+		want.Services = append(want.Services, service{Spec: spec, DependsOn: v.DependsOn})
+	}
+
+	if len(images.fresh) > 0 { // that may have taken minutes
+		if err := s.refresh(ctx, d.cl); err != nil {
+			return err
+		}
+	}
+
+	p, resources := newPlan(s, want, unwanted), d.missing(s, app, volumes)
+	showPlan(d.c.Out, s.name, p, images.skipped, resources, app.Notes)
+	if len(orphans) > 0 {
+		d.c.Warn([]string{"the files no longer have " + strings.Join(orphans, ", ") + ": --prune removes them"})
+	}
+	if d.dryRun {
+		return nil
+	}
+
+	for _, r := range resources {
+		if err := r.create(ctx); err != nil {
+			return err
+		}
+	}
+	return d.release(ctx, s, h, want, p, stateDeploying)
+}
+
+// site returns where a project's stack is. That is decided by the first deploy, so that data is never left behind by deploying
+// from elsewhere.
+func (d *deployer) site(project *compose.Project, h history) (compose.Site, error) {
+	var site compose.Site
+	if last := h.last(); last != nil {
+		site = compose.Site{Home: last.Home, Folder: last.Folder}
+	}
+
+	first := site.Home == ""
+	if first {
+		site.Home = d.self.Description.Hostname
+	}
+	if d.home != "" {
+		if site.Home = d.node(d.home).Description.Hostname; site.Home == "" {
+			return site, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
+		}
+	}
+
+	site.Here = d.c.Local() && site.Home == d.self.Description.Hostname
+	if site.Here && (first || d.home != "" && site.Folder != "") {
+		site.Folder = project.Dir
+	}
+	return site, nil
+}
+
+// orphansOf returns the names of the stack's services that an application does not know.
+func orphansOf(s *stack, app *compose.Application) (names []string) {
+	for _, v := range s.own() {
+		known := slices.ContainsFunc(app.Services, func(want compose.Service) bool { return want.Spec.Name == v.Spec.Name })
+		if !known && !slices.Contains(app.Inactive, v.Spec.Name) {
+			names = append(names, v.Spec.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// rollback takes a stack back to the release before its last.
+func (d *deployer) rollback(ctx context.Context, s *stack, h history) error {
+	to := h.previous()
+	switch {
+	case len(h) == 0 && len(s.own()) == 0:
+		return fmt.Errorf("nothing found in stack: %s", s.name)
+	case len(h) == 0:
+		return fmt.Errorf("stack %s was not made by minictl deploy: roll its services back with minictl service rollback", s.name)
+	case to == nil:
+		return fmt.Errorf("stack %s has no earlier release", s.name)
+	}
+
+	from := h.last()
+	if from == to { // interrupted
+		from = h[:len(h)-1].last()
+	}
+
+	var unwanted []string
+	if from != nil {
+		unwanted = absent(&from.release, &to.release)
+	}
+
+	want, left := withoutOneShots(s, &to.release)
+	p := newPlan(s, want, unwanted)
+
+	var notes []string
+	for _, name := range left {
+		notes = append(notes, name+" is a one-shot service. It does not run again, and what it did is not undone.")
+	}
+	showPlan(d.c.Out, s.name, p, nil, nil, notes)
+	if d.dryRun {
+		return nil
+	}
+	return d.release(ctx, s, h, &to.release, p, stateRollingBack)
+}
+
+// release records a release and applies its plan. If that fails, the services go back to what they were.
+func (d *deployer) release(ctx context.Context, s *stack, h history, want *release, p plan, state string) (err error) {
+	before := s.running()
+	if len(h) == 0 && len(before.Services) > 0 && p.changes() { // stack deploy has made it
+		if h, _, err = h.add(ctx, d.cl, s.name, before, stateDone); err != nil {
+			return err
+		}
+	}
+
+	first := h.lastDone() == nil
+	back, _ := withoutOneShots(s, before)
+	h, added, err := h.add(ctx, d.cl, s.name, want, state)
+	if err != nil {
+		return err
+	}
+
+	r, err := d.apply(ctx, s, p)
+	switch {
+	case ctx.Err() != nil:
+		fmt.Fprintf(d.c.Err, "Interrupted. Repeat the command to finish it.\n")
+		return ctx.Err()
+	case err != nil && first:
+		return fmt.Errorf("%w\nThe services that were created stay, for minictl service logs. Deploy again, or run minictl stack rm %s", err, s.name)
+	case err != nil:
+		if undoErr := d.undo(ctx, s, r, back, absent(want, before)); undoErr != nil {
+			return fmt.Errorf("%w\nThe rollback has failed too: %w", err, undoErr)
+		}
+		if added {
+			_, _ = d.cl.ConfigRemove(ctx, h.last().config.ID, client.ConfigRemoveOptions{}) // if it stays, it counts as interrupted
+		}
+		return fmt.Errorf("%w\nThe stack was rolled back", err)
+	}
+
+	if err := h.last().finish(ctx, d.cl); err != nil {
+		return err
+	}
+	d.collect(ctx, garbageOf(s, h))
+	return d.conclude(s, r, p)
+}
+
+// undo takes the services that a failed rollout has touched back to a release, and removes the created ones.
+func (d *deployer) undo(ctx context.Context, s *stack, failed *rollout, back *release, created []string) error {
+	if err := d.lookAgain(ctx, s); err != nil {
+		return err
+	}
+
+	touched := *back
+	touched.Services = slices.DeleteFunc(slices.Clone(back.Services), func(v service) bool {
+		p := failed.progressOf(v.Spec.Name)
+		return s.service(v.Spec.Name) != nil && (p == nil || !p.begun || p.action == keep)
+	})
+
+	fmt.Fprintln(d.c.Out, "Rolling back")
+	r, err := d.apply(ctx, s, newPlan(s, &touched, created))
+	if err != nil {
+		return err
+	}
+	return r.failures()
+}
+
+// conclude says where the stack answers, and fails if a service that was not touched does not run.
+func (d *deployer) conclude(s *stack, r *rollout, p plan) error {
+	for _, v := range r.services {
+		if v.failed != nil && r.optional(v) {
+			d.c.Warn([]string{v.failed.Error()})
+		}
+	}
+	if err := r.failures(); err != nil {
+		return errors.Join(err, errors.New("the deploy did not cause that, and its changes stay"))
+	}
+
+	if p.changes() {
+		fmt.Fprintf(d.c.Out, "%s is deployed.\n", s.name)
+	} else {
+		fmt.Fprintf(d.c.Out, "%s is up to date.\n", s.name)
+	}
+	d.showAddresses(s)
+	return nil
+}

@@ -1,0 +1,99 @@
+package deploy
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+)
+
+// want returns a service of the stack shop, with changes.
+func want(name string, changes ...func(*service)) service {
+	s := service{Spec: swarm.ServiceSpec{
+		Annotations:  swarm.Annotations{Name: name, Labels: map[string]string{labelStack: "shop"}},
+		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:1"}},
+	}}
+	for _, change := range changes {
+		change(&s)
+	}
+	return s
+}
+
+func imageOf(ref string) func(*service) {
+	return func(s *service) { s.Spec.TaskTemplate.ContainerSpec.Image = ref }
+}
+
+func after(name, condition string) func(*service) {
+	return func(s *service) {
+		s.DependsOn = append(s.DependsOn, compose.Dependency{Service: name, Condition: condition, Required: true})
+	}
+}
+
+func publishes(port uint32) func(*service) {
+	return func(s *service) {
+		s.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: port}}}
+	}
+}
+
+func noRestart(s *service) {
+	s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+}
+
+func job(s *service) {
+	noRestart(s)
+	s.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+}
+
+func releaseOf(services ...service) *release {
+	return &release{Format: releaseFormat, Services: services}
+}
+
+// stackOf returns the stack shop, where each of the services has one task in the given state.
+func stackOf(state swarm.TaskState, services ...service) *stack {
+	s := &stack{name: "shop"}
+	for _, v := range services {
+		s.store(v)
+		s.addTask(v.Spec.Name, state)
+	}
+	return s
+}
+
+// store does what the daemon does with a spec.
+func (s *stack) store(v service) {
+	if s.service(v.Spec.Name) == nil {
+		s.services = append(s.services, swarm.Service{ID: v.Spec.Name, Spec: v.Spec})
+	}
+	s.service(v.Spec.Name).Spec = clone(v.Spec)
+}
+
+// addTask gives a service's one replica a new task, and ends the one before.
+func (s *stack) addTask(name string, state swarm.TaskState) *swarm.Task {
+	for i, t := range s.tasks {
+		if t.ServiceID == name {
+			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !ended(t) {
+				s.tasks[i].Status.State = swarm.TaskStateShutdown
+			}
+		}
+	}
+
+	n := len(s.tasks)
+	t := swarm.Task{
+		ID: fmt.Sprint("task", n), Meta: swarm.Meta{CreatedAt: time.Unix(int64(n), 0)}, ServiceID: name, Slot: 1,
+		Spec: clone(s.service(name).Spec).TaskTemplate, DesiredState: swarm.TaskStateRunning,
+		Status: swarm.TaskStatus{State: state, Timestamp: time.Unix(int64(n), 0)},
+	}
+	switch state {
+	case swarm.TaskStatePending:
+		t.Status.Err = "no suitable node"
+	case swarm.TaskStateFailed:
+		t.Status.Err = fmt.Sprint("exit ", n)
+		fallthrough
+	default:
+		t.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: t.ID}
+	}
+
+	s.tasks = append(s.tasks, t)
+	return &s.tasks[n]
+}

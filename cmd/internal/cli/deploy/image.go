@@ -1,0 +1,227 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+	"github.com/docker/cli/cli/streams"
+	mobyimage "github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	imagecli "github.com/minictl/minictl/cmd/internal/cli/image"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// labelTagged says when a service's image got its tag. Only a tag that was set later replaces the image: a host's tag does not
+// advance when another host deploys or pulls.
+const labelTagged = "io.minictl.deploy.tagged"
+
+// images gets the images of one deploy onto the host that it talks to. The other hosts copy them from there.
+type images struct {
+	*deployer
+	stack *stack
+	fresh map[string]bool // the names that this deploy has built or pulled
+	// skipped says what a dry run would have done.
+	skipped []string
+}
+
+// pin returns a service's spec with the digest of its image, and with the image's volumes, which compose keeps.
+func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec, error) {
+	spec := clone(s.Spec)
+	ref := spec.TaskTemplate.ContainerSpec.Image
+	if err := i.renew(ctx, s); err != nil {
+		return spec, err
+	}
+
+	img, err := i.inspect(ctx, ref)
+	if err != nil {
+		return spec, err
+	}
+
+	there := i.stack.service(spec.Name)
+	if runs(there, ref) && !i.fresh[ref] && (img == nil || !img.Metadata.LastTagTime.After(taggedAt(there))) {
+		ref, img = there.Spec.TaskTemplate.ContainerSpec.Image, nil
+	}
+	if img == nil || !suits(img, s.Platform) {
+		if img, err = i.obtain(ctx, s, ref); img == nil {
+			return spec, err
+		}
+	}
+
+	if image.DigestOf(ref) == "" && !image.IsID(ref) {
+		ref = image.TagOf(ref) + "@" + digestOf(img, ref)
+	}
+	spec.TaskTemplate.ContainerSpec.Image = ref
+
+	tagged := img.Metadata.LastTagTime
+	if there != nil && there.Spec.TaskTemplate.ContainerSpec.Image == ref {
+		tagged = taggedAt(there)
+	}
+	spec.Labels[labelTagged] = tagged.UTC().Format(time.RFC3339Nano)
+
+	if img.Config != nil {
+		for _, target := range slices.Sorted(maps.Keys(img.Config.Volumes)) {
+			compose.KeepVolume(&spec, i.stack.name, target)
+		}
+	}
+	return spec, nil
+}
+
+// renew builds a service's image, or pulls it if its policy wants that of one that is here.
+func (i *images) renew(ctx context.Context, s compose.Service) error {
+	ref, policy := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(i.pull, s.Pull)
+	switch {
+	case i.fresh[ref]:
+		return nil
+	case s.Build != nil && !i.noBuild:
+		return i.build(ctx, ref, s.Build)
+	case policy == types.PullPolicyAlways:
+		return i.fetch(ctx, ref, s.Platform)
+	}
+
+	var config types.ServiceConfig
+	config.PullPolicy = policy
+	_, interval, err := config.GetPullPolicy()
+	if err != nil || interval == 0 {
+		return err
+	}
+
+	img, err := i.inspect(ctx, ref)
+	if img != nil && time.Since(img.Metadata.LastTagTime) > interval {
+		return i.fetch(ctx, ref, s.Platform)
+	}
+	return err
+}
+
+// obtain returns an image, and pulls it if it is not here. In a dry run it may return nil.
+func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mobyimage.InspectResponse, error) {
+	img, err := i.inspect(ctx, ref)
+	if err != nil || img != nil && suits(img, s.Platform) {
+		return img, err
+	}
+
+	if cmp.Or(i.pull, s.Pull) == types.PullPolicyNever && image.DigestOf(ref) == "" {
+		return nil, fmt.Errorf("image %s is not on this host, and the pull policy is never", ref)
+	}
+	if s.Build == nil || !i.dryRun {
+		if err := i.fetch(ctx, ref, s.Platform); err != nil {
+			return nil, err
+		}
+	}
+
+	if img, err = i.inspect(ctx, ref); err == nil && img == nil && !i.dryRun {
+		err = fmt.Errorf("image %s was removed meanwhile", ref)
+	}
+	return img, err
+}
+
+// inspect returns this host's image, or nil.
+func (i *images) inspect(ctx context.Context, ref string) (*mobyimage.InspectResponse, error) {
+	r, err := i.cl.ImageInspect(ctx, ref, client.ImageInspectWithManifests(true))
+	if errdefs.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &r.InspectResponse, nil
+}
+
+func (i *images) fetch(ctx context.Context, ref, platform string) error {
+	if !i.announce("pull", ref) {
+		return nil
+	}
+
+	o := imagecli.PullOptions{Platform: platform, Out: i.c.Out, Quiet: !i.c.Out.IsTerminal()}
+	if err := imagecli.Pull(ctx, i.cl, i.c, ref, o); err != nil {
+		return fmt.Errorf("pull %s: %w", ref, err)
+	}
+	return nil
+}
+
+// build runs minictl build, so that a build means the same in both commands.
+func (i *images) build(ctx context.Context, ref string, b *compose.Build) error {
+	if !i.announce("build", ref) {
+		return nil
+	}
+
+	for _, kv := range b.Env {
+		name, value, _ := strings.Cut(kv, "=")
+		if err := os.Setenv(name, value); err != nil {
+			return fmt.Errorf("build %s: secret %s: %w", ref, name, err)
+		}
+	}
+
+	c := *i.c
+	c.In = streams.NewIn(io.NopCloser(strings.NewReader(b.Dockerfile)))
+	cmd := imagecli.NewCommand(&c)
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetArgs(append([]string{"build"}, b.Args...))
+	if err := cmd.ExecuteContext(ctx); err != nil {
+		return fmt.Errorf("build %s: %w", ref, err)
+	}
+	return nil
+}
+
+// announce says that an image is about to be built or pulled, and reports whether that is to happen.
+func (i *images) announce(verb, ref string) bool {
+	what := verb + " " + shortImage(ref)
+	if i.dryRun {
+		if !slices.Contains(i.skipped, what) {
+			i.skipped = append(i.skipped, what)
+		}
+		return false
+	}
+
+	i.fresh[ref] = true
+	fmt.Fprintf(i.c.Out, "%s%sing %s\n", strings.ToUpper(verb[:1]), verb[1:], shortImage(ref))
+	return true
+}
+
+// runs reports whether a service exists, and has an image that was pinned from the tag ref.
+func runs(s *swarm.Service, ref string) bool {
+	if s == nil || image.DigestOf(ref) != "" {
+		return false
+	}
+	has := s.Spec.TaskTemplate.ContainerSpec.Image
+	return image.DigestOf(has) != "" && image.TagOf(has) == image.TagOf(ref)
+}
+
+func taggedAt(s *swarm.Service) time.Time {
+	if t, err := time.Parse(time.RFC3339Nano, s.Spec.Labels[labelTagged]); err == nil {
+		return t
+	}
+	return s.UpdatedAt // stack deploy has made it
+}
+
+// digestOf returns the digest by which the registry knows an image, which covers all its platforms, or else its own.
+func digestOf(img *mobyimage.InspectResponse, ref string) string {
+	for _, d := range img.RepoDigests {
+		if image.Repository(d) == image.Repository(ref) {
+			return image.DigestOf(d).String()
+		}
+	}
+
+	if len(img.Manifests) > 0 {
+		return img.Manifests[0].ID
+	}
+	return img.ID
+}
+
+// suits reports whether an image is for the platform that a service names, if it names one.
+func suits(img *mobyimage.InspectResponse, platform string) bool {
+	want, err := platforms.Parse(platform)
+	return err != nil || platforms.Only(want).Match(platforms.Platform{OS: img.Os, Architecture: img.Architecture, Variant: img.Variant})
+}

@@ -1,0 +1,199 @@
+package deploy
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+)
+
+// existingVolumes returns which of the volumes are on this host, or bound to a replica on any.
+func (d *deployer) existingVolumes(ctx context.Context, volumes []compose.Volume) (map[string]bool, error) {
+	if len(volumes) == 0 {
+		return nil, nil
+	}
+
+	bindings, err := clusterapi.New(d.cl).Bindings(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	here, err := d.cl.VolumeList(ctx, client.VolumeListOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	exists := map[string]bool{}
+	for _, b := range bindings {
+		exists[b.Volume] = true
+	}
+	for _, v := range here.Items {
+		exists[v.Name] = true
+	}
+	return exists, nil
+}
+
+// resource is something that a deploy creates before its services.
+type resource struct {
+	what   string // for the plan; empty if the services' changes say it all
+	create func(context.Context) error
+}
+
+// missing returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
+func (d *deployer) missing(s *stack, app *compose.Application, volumes map[string]bool) (out []resource) {
+	for _, n := range app.Networks {
+		if s.network(n.Name) == nil {
+			out = append(out, resource{"network " + n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, s, n) }})
+		}
+	}
+
+	for _, v := range app.Volumes {
+		if v.Seed != nil && !volumes[v.Name] {
+			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seed(ctx, v) }})
+		}
+	}
+
+	for _, spec := range app.Secrets {
+		if s.secret(spec.Name) == nil {
+			out = append(out, resource{create: func(ctx context.Context) error { return d.createSecret(ctx, s, spec) }})
+		}
+	}
+
+	for _, spec := range app.Configs {
+		if s.config(spec.Name) == nil {
+			out = append(out, resource{create: func(ctx context.Context) error { return d.createConfig(ctx, s, spec) }})
+		}
+	}
+	return out
+}
+
+func (d *deployer) createNetwork(ctx context.Context, s *stack, n compose.Network) error {
+	r, err := d.cl.NetworkCreate(ctx, n.Name, n.Options)
+	if err != nil {
+		return fmt.Errorf("create network %s: %w", n.Name, err)
+	}
+
+	d.c.Warn(r.Warning)
+	s.networks = append(s.networks, network.Summary{Network: network.Network{ID: r.ID, Name: n.Name, Labels: n.Options.Labels}})
+	return nil
+}
+
+// seed fills a new volume. An import that fails leaves none, so the next deploy starts over.
+func (d *deployer) seed(ctx context.Context, v compose.Volume) error {
+	r, w := io.Pipe()
+	defer r.Close()
+	go func() { w.CloseWithError(v.Seed(w)) }()
+
+	if err := clusterapi.New(d.cl).VolumeImport(ctx, v.Name, d.c.WithProgress(r)); err != nil {
+		return fmt.Errorf("copy %s to volume %s: %w", v.Path, v.Name, err)
+	}
+	return nil
+}
+
+func (d *deployer) createSecret(ctx context.Context, s *stack, spec swarm.SecretSpec) error {
+	spec.Labels = asFile(spec.Labels)
+	r, err := d.cl.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec})
+	if err != nil {
+		return fmt.Errorf("create secret %s: %w", spec.Name, err)
+	}
+
+	s.secrets = append(s.secrets, swarm.Secret{ID: r.ID, Spec: spec})
+	return nil
+}
+
+func (d *deployer) createConfig(ctx context.Context, s *stack, spec swarm.ConfigSpec) error {
+	spec.Labels = asFile(spec.Labels)
+	r, err := d.cl.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: spec})
+	if err != nil {
+		return fmt.Errorf("create config %s: %w", spec.Name, err)
+	}
+
+	s.configs = append(s.configs, swarm.Config{ID: r.ID, Spec: spec})
+	return nil
+}
+
+func asFile(labels map[string]string) map[string]string {
+	out := map[string]string{labelRole: roleFile}
+	maps.Copy(out, labels)
+	return out
+}
+
+// garbage is what a stack no longer needs, by ID.
+type garbage struct{ secrets, configs, networks []string }
+
+// garbageOf returns what neither a service nor one of the two releases of a rollback refers to. The daemon may roll a service
+// back too, so its previous spec counts.
+func garbageOf(s *stack, h history) (g garbage) {
+	var specs []swarm.ServiceSpec
+	for _, v := range s.services {
+		specs = append(specs, s.byName(v.Spec))
+		if v.PreviousSpec != nil {
+			specs = append(specs, s.byName(*v.PreviousSpec))
+		}
+	}
+
+	needed := map[string]bool{}
+	for _, r := range []*record{h.last(), h.previous()} {
+		if r != nil {
+			needed["config "+r.config.Spec.Name] = true
+			for _, v := range r.Services {
+				specs = append(specs, v.Spec)
+			}
+		}
+	}
+
+	for _, spec := range specs {
+		for _, n := range spec.TaskTemplate.Networks {
+			needed["network "+n.Target] = true
+		}
+		for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
+			needed["secret "+r.SecretName] = true
+		}
+		for _, r := range spec.TaskTemplate.ContainerSpec.Configs {
+			needed["config "+r.ConfigName] = true
+		}
+	}
+
+	spare := func(kind string, a swarm.Annotations) bool {
+		return s.owns(a.Labels) && slices.Contains([]string{roleFile, roleRelease}, a.Labels[labelRole]) && !needed[kind+" "+a.Name]
+	}
+	for _, v := range s.secrets {
+		if spare("secret", v.Spec.Annotations) {
+			g.secrets = append(g.secrets, v.ID)
+		}
+	}
+	for _, v := range s.configs {
+		if spare("config", v.Spec.Annotations) {
+			g.configs = append(g.configs, v.ID)
+		}
+	}
+	for _, n := range s.networks {
+		if s.owns(n.Labels) && !needed["network "+n.Name] {
+			g.networks = append(g.networks, n.ID)
+		}
+	}
+	return g
+}
+
+// collect removes garbage. The daemon refuses what a replica still uses, and the next deploy tries again.
+func (d *deployer) collect(ctx context.Context, g garbage) {
+	for _, id := range g.secrets {
+		_, _ = d.cl.SecretRemove(ctx, id, client.SecretRemoveOptions{})
+	}
+	for _, id := range g.configs {
+		_, _ = d.cl.ConfigRemove(ctx, id, client.ConfigRemoveOptions{})
+	}
+
+	if d.prune {
+		for _, id := range g.networks {
+			_, _ = d.cl.NetworkRemove(ctx, id, client.NetworkRemoveOptions{})
+		}
+	}
+}

@@ -1,0 +1,266 @@
+package deploy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
+)
+
+const (
+	// tolerated is how often a replica may fail before its service has. Many crash until their database is up, so failures
+	// count only while no other service is on its way.
+	tolerated = 3
+	// unplacedFor is how long a replica may find no host, or a service have no replica that could serve.
+	unplacedFor = 30 * time.Second
+)
+
+// rollout follows a plan while it is applied. It decides what may begin and what has failed.
+type rollout struct {
+	services []*progress
+	// earlier holds the IDs of the tasks whose failure does not count.
+	earlier map[string]bool
+}
+
+// progress is how far one step has come.
+type progress struct {
+	step
+	begun bool // the daemon has the spec
+	count
+	done   bool
+	failed *serviceError
+
+	failures map[string]swarm.Task // by ID, since the daemon keeps only a few
+	unplaced time.Time             // since when; zero if it is not
+}
+
+// serviceError says why a service has failed.
+type serviceError struct {
+	service string
+	why     string
+	task    *swarm.Task // whose log may tell more
+}
+
+func (e *serviceError) Error() string { return e.service + " has failed: " + e.why }
+
+func newRollout(p plan, s *stack) *rollout {
+	r := &rollout{earlier: map[string]bool{}}
+	for _, st := range p {
+		if st.action != remove {
+			r.services = append(r.services, &progress{step: st, begun: st.action == keep, failures: map[string]swarm.Task{}})
+		}
+	}
+
+	for _, t := range s.tasks {
+		r.earlier[t.ID] = ended(t)
+	}
+	return r
+}
+
+// observe takes in the stack's state.
+func (r *rollout) observe(s *stack, now time.Time) {
+	for _, p := range r.services {
+		if there := s.service(p.Spec.Name); p.begun && there != nil {
+			tasks := s.tasksOf(there)
+			p.count = countOf(there, tasks)
+			p.done = p.whole() && !updating(there)
+			for _, t := range tasks {
+				if failure.Of(t, mayComplete(p.Spec)) != "" && !r.earlier[t.ID] {
+					p.failures[t.ID] = t
+				}
+			}
+		}
+	}
+
+	for _, p := range r.services {
+		if p.begun && p.failed == nil {
+			p.failed = r.judge(p, s, now)
+		}
+	}
+}
+
+// judge returns why a service that has begun has failed, or nil.
+func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
+	there := s.service(p.Spec.Name)
+	switch {
+	case there == nil:
+		return &serviceError{service: p.Spec.Name, why: "it was removed meanwhile"}
+	case len(diff(s.byName(there.Spec), p.Spec)) > 0: // the daemon has rolled it back
+		return p.lastFailure("it was changed meanwhile")
+	case paused(there):
+		return p.lastFailure(there.UpdateStatus.Message)
+	case p.stopped:
+		return p.lastFailure("it has stopped")
+	case p.done:
+		p.unplaced = time.Time{}
+		return nil
+	}
+
+	if r.othersStarting(p) {
+		for id := range p.failures {
+			r.earlier[id] = true
+		}
+	}
+	if r.countFailures(p) >= tolerated*max(p.wanted-p.running-p.completed, 1) {
+		return p.lastFailure("")
+	}
+
+	switch why := p.stuck(); {
+	case why == "":
+		p.unplaced = time.Time{}
+	case p.unplaced.IsZero():
+		p.unplaced = now
+	case now.Sub(p.unplaced) >= unplacedFor:
+		return &serviceError{service: p.Spec.Name, why: why}
+	}
+	return nil
+}
+
+// stuck says why a service gets no further by itself, or returns "".
+func (p *progress) stuck() string {
+	switch t := p.waiting; {
+	case t != nil && t.Status.State == swarm.TaskStatePending:
+		return t.Status.Err
+	case t == nil && p.started == 0:
+		return "no host runs it: see minictl service ps --no-trunc " + p.Spec.Name
+	}
+	return ""
+}
+
+// othersStarting reports whether a service but p is on its first attempt.
+func (r *rollout) othersStarting(p *progress) bool {
+	return slices.ContainsFunc(r.services, func(o *progress) bool {
+		return o != p && o.begun && o.failed == nil && !o.whole() && len(o.failures) == 0
+	})
+}
+
+func (r *rollout) countFailures(p *progress) (n int) {
+	for id := range p.failures {
+		if !r.earlier[id] {
+			n++
+		}
+	}
+	return n
+}
+
+// lastFailure returns the error of the task that failed last, or otherwise if none has.
+func (p *progress) lastFailure(otherwise string) *serviceError {
+	if len(p.failures) == 0 {
+		return &serviceError{service: p.Spec.Name, why: otherwise}
+	}
+
+	t := slices.MaxFunc(slices.Collect(maps.Values(p.failures)), func(a, b swarm.Task) int {
+		return cmp.Or(a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
+	})
+	return &serviceError{service: p.Spec.Name, why: failure.Of(t, false), task: &t}
+}
+
+// due returns the steps that may begin now.
+func (r *rollout) due() (out []*progress) {
+	for _, p := range r.services {
+		if !p.begun && r.awaited(p) == nil {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// awaited returns a dependency that a step waits for, or nil.
+func (r *rollout) awaited(p *progress) *compose.Dependency {
+	return find(p.DependsOn, func(d *compose.Dependency) bool {
+		on := r.progressOf(d.Service)
+		switch {
+		case on == nil, on.failed != nil && !d.Required:
+			return false
+		case !on.begun, on.failed != nil:
+			return true
+		case d.Condition == types.ServiceConditionCompletedSuccessfully:
+			return on.completed < on.wanted
+		case d.Condition == types.ServiceConditionHealthy:
+			return !on.whole()
+		}
+		return on.started < on.wanted
+	})
+}
+
+func (r *rollout) progressOf(name string) *progress {
+	if i := slices.IndexFunc(r.services, func(p *progress) bool { return p.Spec.Name == name }); i >= 0 {
+		return r.services[i]
+	}
+	return nil
+}
+
+// fatal returns the failure that ends the rollout, or nil. A service that the plan does not touch ends it only by holding up
+// another: a fault that was there before must not undo an unrelated update. Nor does one that is marked as optional.
+func (r *rollout) fatal() *serviceError {
+	for _, p := range r.services {
+		if p.failed != nil && p.action != keep && !r.optional(p) {
+			return p.failed
+		}
+
+		if d := r.awaited(p); !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
+			return r.progressOf(d.Service).failed
+		}
+	}
+	return nil
+}
+
+// optional reports whether a service has dependents, and none requires it.
+func (r *rollout) optional(p *progress) bool {
+	required := map[bool]bool{}
+	for _, o := range r.services {
+		for _, d := range o.DependsOn {
+			if d.Service == p.Spec.Name {
+				required[d.Required] = true
+			}
+		}
+	}
+	return required[false] && !required[true]
+}
+
+// unsettled returns the services that have neither succeeded nor failed.
+func (r *rollout) unsettled() []*progress {
+	return slices.DeleteFunc(slices.Clone(r.services), func(p *progress) bool { return p.done || p.failed != nil })
+}
+
+// status says in a few words where a step stands.
+func (r *rollout) status(p *progress) string {
+	switch d := r.awaited(p); {
+	case p.failed != nil:
+		return "failed"
+	case !p.begun && d != nil:
+		return "waits for " + d.Service
+	case !p.begun:
+		return ""
+	case p.done && p.completed > 0 && p.running == 0:
+		return "completed"
+	case p.done:
+		return fmt.Sprintf("running (%d/%d)", p.running, p.wanted)
+	case p.whole():
+		return "verifying the update"
+	case p.waiting != nil && p.waiting.Status.Err != "":
+		return "waits: " + p.waiting.Status.Err
+	case len(p.failures) > 0:
+		return "restarting after: " + p.lastFailure("").why
+	}
+	return fmt.Sprintf("starting (%d/%d)", p.running+p.completed, p.wanted)
+}
+
+// failures returns the errors of the services that have failed and are not optional.
+func (r *rollout) failures() error {
+	var all []error
+	for _, p := range r.services {
+		if p.failed != nil && !r.optional(p) {
+			all = append(all, p.failed)
+		}
+	}
+	return errors.Join(all...)
+}

@@ -1,0 +1,158 @@
+package deploy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// rehearsal drives a rollout against a stack that the test changes.
+type rehearsal struct {
+	*rollout
+	t   *testing.T
+	s   *stack
+	now time.Time
+}
+
+func rehearse(t *testing.T, s *stack, services ...service) *rehearsal {
+	t.Helper()
+	return &rehearsal{rollout: newRollout(newPlan(s, releaseOf(services...), nil), s), t: t, s: s, now: time.Unix(1, 0)}
+}
+
+// begins begins what is due, and fails unless that is the named services.
+func (r *rehearsal) begins(names string) {
+	r.t.Helper()
+	r.observe(r.s, r.now)
+
+	var got []string
+	for _, p := range r.due() {
+		p.begun = true
+		r.s.store(p.service)
+		got = append(got, p.Spec.Name)
+	}
+	if strings.Join(got, " ") != names {
+		r.t.Fatalf("%v begin, want %q", got, names)
+	}
+}
+
+// ends fails unless the rollout has that fatal error, or none for "".
+func (r *rehearsal) ends(text string) {
+	r.t.Helper()
+	r.observe(r.s, r.now)
+
+	got := ""
+	if err := r.fatal(); err != nil {
+		got = err.Error()
+	}
+	if got != text {
+		r.t.Fatalf("the rollout ends with %q, want %q", got, text)
+	}
+}
+
+func TestOrderOfStart(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("db"), want("log", after("db", "service_started")), want("migrate", job, after("db", "service_healthy")),
+		want("web", after("migrate", "service_completed_successfully")))
+
+	r.begins("db")
+	r.s.addTask("db", swarm.TaskStatePreparing)
+	r.begins("")
+	r.s.addTask("db", swarm.TaskStateStarting)
+	r.begins("log")
+	r.s.addTask("db", swarm.TaskStateRunning)
+	r.begins("migrate")
+	r.s.addTask("migrate", swarm.TaskStateRunning)
+	r.begins("")
+	r.s.addTask("migrate", swarm.TaskStateComplete)
+	r.begins("web")
+
+	r.s.addTask("log", swarm.TaskStateRunning)
+	r.s.addTask("web", swarm.TaskStateRunning)
+	r.ends("")
+	if left := r.unsettled(); len(left) > 0 {
+		t.Errorf("%s is not done", left[0].Spec.Name)
+	}
+}
+
+func TestOldReplicaIsNoProgress(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db")), want("db", imageOf("db:2")), want("web", after("db", "service_healthy")))
+	r.begins("db")
+	r.begins("")
+	r.s.addTask("db", swarm.TaskStateRunning)
+	r.begins("web")
+}
+
+func TestCrashesCountOnceTheOthersAreUp(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("db"), want("web"))
+	r.begins("db web")
+	r.s.addTask("db", swarm.TaskStateStarting)
+	for range 5 {
+		r.s.addTask("web", swarm.TaskStateFailed)
+		r.ends("")
+	}
+
+	r.s.addTask("db", swarm.TaskStateRunning)
+	for range tolerated {
+		r.ends("")
+		r.s.addTask("web", swarm.TaskStateFailed)
+	}
+	r.ends("web has failed: exit 9")
+}
+
+func TestFailureWithoutARestartIsFinal(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("db"), want("migrate", job))
+	r.begins("db migrate")
+	r.s.addTask("migrate", swarm.TaskStateFailed)
+	r.ends("migrate has failed: exit 0")
+}
+
+func TestEarlierRunOfASpecDoesNotCount(t *testing.T) {
+	s := stackOf(swarm.TaskStateRunning, want("web", noRestart))
+	s.store(want("web", noRestart, imageOf("app:2")))
+	s.addTask("web", swarm.TaskStateRunning)
+
+	r := rehearse(t, s, want("web", noRestart))
+	r.begins("web")
+	r.ends("")
+}
+
+func TestDaemonsRollbackIsAFailure(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
+	r.begins("web")
+	r.s.addTask("web", swarm.TaskStateFailed)
+	r.s.store(want("web"))
+	r.ends("web has failed: exit 1")
+}
+
+func TestReplicaWithoutAHost(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("web"))
+	r.begins("web")
+	r.s.addTask("web", swarm.TaskStatePending)
+	r.ends("")
+	r.now = r.now.Add(unplacedFor)
+	r.ends("web has failed: no suitable node")
+}
+
+func TestEarlierFaultUndoesOnlyItsDependents(t *testing.T) {
+	for dependency, fatal := range map[string]string{"other": "", "db": "db has failed: no suitable node"} {
+		s := stackOf(swarm.TaskStatePending, want("db"))
+		r := rehearse(t, s, want("db"), want("web", after(dependency, "service_healthy")))
+		r.ends("")
+		r.now = r.now.Add(unplacedFor)
+		r.ends(fatal)
+		if r.failures() == nil {
+			t.Error("the command succeeds although db does not run")
+		}
+	}
+}
+
+func TestOptionalDependency(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("seed", job), want("web", after("seed", "service_completed_successfully"), func(s *service) {
+		s.DependsOn[0].Required = false
+	}))
+	r.begins("seed")
+	r.s.addTask("seed", swarm.TaskStateFailed)
+	r.begins("web")
+	r.ends("")
+}

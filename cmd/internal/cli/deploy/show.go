@@ -1,0 +1,150 @@
+package deploy
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// showPlan prints what a deploy will do. skipped are the builds and pulls that a dry run has left out.
+func showPlan(out io.Writer, stack string, p plan, skipped []string, resources []resource, notes []string) {
+	if !p.changes() && len(skipped) == 0 {
+		fmt.Fprintf(out, "Plan for %s: no changes\n", stack)
+		return
+	}
+
+	fmt.Fprintf(out, "Plan for %s:\n", stack)
+	for _, what := range skipped {
+		verb, ref, _ := strings.Cut(what, " ")
+		fmt.Fprintf(out, "  %-8s image %s, and update its services if it changes\n", verb, ref)
+	}
+	for _, r := range resources {
+		if r.what != "" {
+			fmt.Fprintf(out, "  %-8s %s\n", create, r.what)
+		}
+	}
+
+	for _, st := range p {
+		fmt.Fprintf(out, "  %-8s service %s\n", st.action, st.Spec.Name)
+		for _, why := range st.why {
+			fmt.Fprintf(out, "             %s\n", why)
+		}
+	}
+
+	for _, note := range notes {
+		fmt.Fprintln(out, "Note:", note)
+	}
+}
+
+// showAddresses prints where the stack's services answer.
+func (d *deployer) showAddresses(s *stack) {
+	services := s.own()
+	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
+
+	w := tabwriter.NewWriter(d.c.Out, 0, 0, 3, ' ', 0)
+	for _, v := range services {
+		for _, a := range d.addressesOf(&v, s.tasksOf(&v)) {
+			fmt.Fprintf(w, "  %s\t%s\t%s\n", v.Spec.Name, a, a.where)
+		}
+	}
+	w.Flush()
+}
+
+// address is a run of ports on which a service answers.
+type address struct {
+	ip          string
+	first, last uint32
+	protocol    network.IPProtocol
+	where       string
+}
+
+func (a address) String() string {
+	ports := strconv.Itoa(int(a.first))
+	if a.last > a.first {
+		ports += "-" + strconv.Itoa(int(a.last))
+	}
+	if a.protocol != network.TCP {
+		ports += "/" + string(a.protocol)
+	}
+	return net.JoinHostPort(a.ip, ports)
+}
+
+func (d *deployer) addressesOf(s *swarm.Service, tasks []swarm.Task) []address {
+	var all []address
+	for _, p := range s.Endpoint.Ports {
+		if p.PublishMode != swarm.PortConfigPublishModeHost {
+			all = append(all, address{d.self.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
+		}
+	}
+
+	for _, t := range tasks {
+		if t.Status.State != swarm.TaskStateRunning || !wanted(t) {
+			continue
+		}
+
+		host := d.node(t.NodeID)
+		for _, p := range t.Status.PortStatus.Ports {
+			if p.PublishMode == swarm.PortConfigPublishModeHost && opensOnAll(s, p) {
+				all = append(all, address{host.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "on " + host.Description.Hostname})
+			}
+		}
+		all = append(all, boundPorts(t, host.Description.Hostname)...)
+	}
+	return merged(all)
+}
+
+func opensOnAll(s *swarm.Service, open swarm.PortConfig) bool {
+	return slices.ContainsFunc(portsOf(s.Spec), func(p swarm.PortConfig) bool {
+		return p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && p.Protocol == open.Protocol
+	})
+}
+
+// boundPorts returns a task's ports that are open on one address.
+func boundPorts(t swarm.Task, host string) (out []address) {
+	var o api.RunOptions
+	if json.Unmarshal([]byte(t.Spec.ContainerSpec.Labels[api.LabelRunOptions]), &o) != nil || o.HostConfig == nil {
+		return nil
+	}
+
+	for port, bindings := range o.HostConfig.PortBindings {
+		for _, b := range bindings {
+			n, err := strconv.ParseUint(b.HostPort, 10, 16)
+			if err != nil || n == 0 { // the host has chosen
+				chosen := find(t.Status.PortStatus.Ports, func(p *swarm.PortConfig) bool { return p.TargetPort == uint32(port.Num()) })
+				if chosen == nil {
+					continue
+				}
+				n = uint64(chosen.PublishedPort)
+			}
+			out = append(out, address{b.HostIP.String(), uint32(n), uint32(n), port.Proto(), "on " + host + " only"})
+		}
+	}
+	return out
+}
+
+// merged sorts addresses, and joins neighbouring ports into ranges.
+func merged(all []address) (out []address) {
+	slices.SortFunc(all, func(a, b address) int {
+		return cmp.Or(cmp.Compare(a.where, b.where), cmp.Compare(a.ip, b.ip), cmp.Compare(a.protocol, b.protocol), cmp.Compare(a.first, b.first))
+	})
+
+	for _, a := range all {
+		if n := len(out) - 1; n >= 0 && out[n].ip == a.ip && out[n].protocol == a.protocol && out[n].where == a.where && out[n].last+1 >= a.first {
+			out[n].last = a.last
+		} else {
+			out = append(out, a)
+		}
+	}
+	return out
+}

@@ -1,0 +1,121 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// labelStack is docker's label on all that belongs to a stack.
+	labelStack = "com.docker.stack.namespace"
+	// labelRole marks the secrets and configs that deploy has made, and so may remove.
+	labelRole = "io.minictl.deploy"
+
+	roleFile    = "file"
+	roleRelease = "release"
+	roleLock    = "lock"
+)
+
+// stack is what the cluster holds, as far as one stack depends on it.
+type stack struct {
+	name     string
+	services []swarm.Service // of all stacks, since names and ports are shared
+	tasks    []swarm.Task    // of this stack
+	networks []network.Summary
+	secrets  []swarm.Secret
+	configs  []swarm.Config
+}
+
+// readStack reads a stack's state.
+func readStack(ctx context.Context, cl client.APIClient, name string) (*stack, error) {
+	s := &stack{name: name}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.refresh(ctx, cl) })
+	g.Go(func() error {
+		r, err := cl.NetworkList(ctx, client.NetworkListOptions{})
+		s.networks = r.Items
+		return err
+	})
+	g.Go(func() error {
+		r, err := cl.SecretList(ctx, client.SecretListOptions{})
+		s.secrets = r.Items
+		return err
+	})
+	g.Go(func() error {
+		r, err := cl.ConfigList(ctx, client.ConfigListOptions{})
+		s.configs = r.Items
+		return err
+	})
+	return s, g.Wait()
+}
+
+// refresh reads the services and tasks again. The tasks come last, so that they include the cause of what a service shows.
+func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
+	services, err := cl.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return err
+	}
+
+	tasks, err := cl.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("label", labelStack+"="+s.name)})
+	if err != nil {
+		return err
+	}
+
+	s.services, s.tasks = services.Items, tasks.Items
+	return nil
+}
+
+func (s *stack) owns(labels map[string]string) bool { return labels[labelStack] == s.name }
+
+// own returns the stack's services.
+func (s *stack) own() []swarm.Service {
+	return slices.DeleteFunc(slices.Clone(s.services), func(v swarm.Service) bool { return !s.owns(v.Spec.Labels) })
+}
+
+func (s *stack) service(name string) *swarm.Service {
+	return find(s.services, func(v *swarm.Service) bool { return v.Spec.Name == name })
+}
+
+func (s *stack) secret(name string) *swarm.Secret {
+	return find(s.secrets, func(v *swarm.Secret) bool { return v.Spec.Name == name })
+}
+
+func (s *stack) config(name string) *swarm.Config {
+	return find(s.configs, func(v *swarm.Config) bool { return v.Spec.Name == name })
+}
+
+func (s *stack) network(nameOrID string) *network.Summary {
+	return find(s.networks, func(v *network.Summary) bool { return v.Name == nameOrID || v.ID == nameOrID })
+}
+
+// tasksOf returns a service's tasks, oldest first.
+func (s *stack) tasksOf(service *swarm.Service) []swarm.Task {
+	tasks := slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
+	slices.SortFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	return tasks
+}
+
+// byName returns a service's spec with its networks named, as a release has them.
+func (s *stack) byName(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	spec.TaskTemplate.Networks = slices.Clone(spec.TaskTemplate.Networks)
+	for i, on := range spec.TaskTemplate.Networks {
+		if n := s.network(on.Target); n != nil {
+			spec.TaskTemplate.Networks[i].Target = n.Name
+		}
+	}
+	return spec
+}
+
+func find[T any](all []T, is func(*T) bool) *T {
+	for i := range all {
+		if is(&all[i]) {
+			return &all[i]
+		}
+	}
+	return nil
+}
