@@ -242,7 +242,7 @@ fuzz: ## every fuzz target for ten seconds
 	  for t in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$f); do \
 	    echo "$$f $$t"; $(GO) test -tags $(TAGS) -run '^$$' -fuzz "^$$t$$" -fuzztime 10s ./$$(dirname $$f); done; done
 
-bench: deps build images server-images bench-deps ## the figures, beside Debian's Docker Engine, as a table
+bench: deps build images server-images bench-deps bin/cli-plugins/docker-compose ## the figures, beside Debian's Docker Engine, as a table
 	$(GO) build -o bin/bench ./testing/bench
 	bin/bench
 

@@ -132,6 +132,7 @@ func (b *bench) parts() []part {
 		{"services-updates", func() error { return b.onTrios(b.updates) }},
 		{"services-database", func() error { return b.onTrios((*trio).database) }},
 		{"services-idle", func() error { return b.onTrios((*trio).idleServices) }},
+		{"deploy", b.deploys},
 		{"move", func() error { return b.onTrio(b.moves) }},
 		{"ports", b.publish},
 		{"attach", b.attach},
