@@ -1,0 +1,240 @@
+package e2e
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/sshd"
+)
+
+// deployTime bounds one deploy on a starved machine.
+const deployTime = 5 * time.Minute
+
+// appFolder is a folder with a compose file, and a shell in it.
+type appFolder struct {
+	t   *testing.T
+	dir string
+	bin string // the first folder of the shell's PATH
+}
+
+func newAppFolder(t *testing.T, name string) *appFolder {
+	t.Helper()
+	program, err := lab.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	p := &appFolder{t: t, dir: filepath.Join(t.TempDir(), name), bin: t.TempDir()}
+	if err := os.Symlink(program, filepath.Join(p.bin, "minictl")); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p *appFolder) write(name, content string) {
+	p.t.Helper()
+	file := filepath.Join(p.dir, name)
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *appFolder) shell(line string) []string {
+	return []string{"sh", "-c", `PATH="$1:$PATH" && cd "$0" && exec 2>&1 && ` + line, p.dir, p.bin}
+}
+
+// run types a line on a host, and fails unless it exits with code.
+func (p *appFolder) run(h *lab.Host, code int, line string) string {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), deployTime)
+	defer cancel()
+
+	out, _, got := h.Run(ctx, p.shell(line)...)
+	if got != code {
+		p.t.Fatalf("%s: exit code %d, want %d:\n%s", line, got, code, out)
+	}
+	return out
+}
+
+// TestDeployManual runs docs/deploy.md as it is written: it saves its files, types its commands, and expects its output.
+func TestDeployManual(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/deploy.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	p := newAppFolder(t, "shop")
+	for _, m := range regexp.MustCompile("(?s)\n`([^`\n]+)`:\n\n```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		p.write(m[1], m[2])
+	}
+
+	var typed int
+	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		for _, exchange := range strings.Split(block[1], "host1# ")[1:] {
+			line, shown, _ := strings.Cut(exchange, "\n")
+			out := p.run(h1, 0, strings.ReplaceAll(line, "host2:", h2.Addr().String()+":")) // the lab's hosts have no names
+			typed++
+
+			for _, want := range lines(shown) {
+				pattern := strings.ReplaceAll(strings.Join(strings.Fields(regexp.QuoteMeta(want)), " +"), "…", `\S+`)
+				wantMatch(t, line, out, `(?m)^ *`+pattern+`$`)
+			}
+			if strings.Contains(out, "tulip") {
+				t.Errorf("%s shows the password:\n%s", line, out)
+			}
+		}
+	}
+
+	if typed == 0 {
+		t.Error("the page has no commands")
+	}
+	if left := h2.MustMinictl("config", "ls", "-q"); left != "" {
+		t.Errorf("stack rm has left the configs\n%s", left)
+	}
+}
+
+// TestDeployFromElsewhere deploys over ssh, so that every file has to travel, and repeats and interrupts the command.
+func TestDeployFromElsewhere(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	laptop := l.Client("laptop")
+	p := newAppFolder(t, "blog")
+	remote := "env PATH=" + sshd.Start(t, l, h1, "2222") + `:"$PATH" minictl --config ` + t.TempDir() + " -H ssh://root@" + h1.Addr().String() + ":2222 "
+
+	const file = `
+services:
+  web:
+    image: busybox
+    command: httpd -f -p 80 -h /www
+    init: true
+    restart: always
+    ports: ["8080:80"]
+    volumes: ["./site:/www:ro"]
+    secrets: [key]
+    depends_on: {store: {condition: service_healthy}}
+    deploy: {update_config: {monitor: 1s, order: start-first}}
+  store:
+    image: busybox
+    command: httpd -f -p 80 -h /data
+    init: true
+    restart: always
+    volumes: ["./data:/data"]
+    healthcheck: {test: test -e /data/open, interval: 100ms, start_period: 10m, start_interval: 100ms}
+secrets:
+  key: {file: key.txt}
+`
+	p.write("compose.yaml", file+"networks: {default: {name: proxy, external: true}}\n")
+	p.write("site/index.html", "first")
+	p.write("data/posts", "seed")
+	p.write("key.txt", "hunter2")
+
+	out := p.run(laptop, 1, remote+"deploy")
+	wantMatch(t, "a missing network", out, `nothing was changed:\n  network proxy is external, and does not exist`)
+
+	p.write("compose.yaml", file)
+	wantMatch(t, "a dry run", p.run(laptop, 0, remote+"deploy --dry-run"), `create +volume blog_\S+ from \S*data\n(?s:.*)create +service blog_web`)
+	if made := h1.MustMinictl("config", "ls", "-q") + h1.MustMinictl("service", "ls", "-q") + h1.MustMinictl("volume", "ls", "-q"); made != "" {
+		t.Fatalf("a refusal and a dry run have made\n%s", made)
+	}
+
+	// The store stays unhealthy, so the first deploy is still there when the second comes.
+	says := func(proc *lab.Process, text string) {
+		t.Helper()
+		l.Eventually(deployTime, func() error {
+			if !strings.Contains(proc.Output(), text) {
+				return errf("no %q in\n%s", text, proc.Output())
+			}
+			return nil
+		})
+	}
+	first := laptop.Start(p.shell("exec " + remote + "deploy")...)
+	says(first, "blog_web: waits for blog_store")
+	second := laptop.Start(p.shell("exec " + remote + "deploy")...)
+	says(second, "Waiting for the deploy of blog by ")
+
+	if err := first.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	says(first, "Interrupted")
+	says(second, "keep     service blog_store")
+	if names := h1.MustMinictl("service", "ls", "--format", "{{.Name}}"); names != "blog_store\n" {
+		t.Errorf("before the store is healthy, the services are\n%s", names)
+	}
+
+	l.Eventually(deployTime, func() error {
+		for _, h := range []*lab.Host{h1, h2} {
+			id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=blog_store"))
+			if _, _, code := h.Minictl("exec", id, "sh", "-c", "echo written >> /data/posts && touch /data/open"); id != "" && code == 0 {
+				return nil
+			}
+		}
+		return errf("the store has not started")
+	})
+	if code, err := second.Wait(deployTime); code != 0 || err != nil {
+		t.Fatalf("the second deploy: %d, %v:\n%s", code, err, second.Output())
+	}
+
+	serves := func(page, key string) {
+		t.Helper()
+		if got := fetch(t, laptop, "http://"+h2.Addr().String()+":8080/"); got != page {
+			t.Errorf("the page is %q, want %q", got, page)
+		}
+		if got := h1.MustMinictl("service", "exec", "blog_web", "cat", "/run/secrets/key"); got != key {
+			t.Errorf("the secret is %q, want %q", got, key)
+		}
+		if got := h1.MustMinictl("service", "exec", "blog_web", "wget", "-qO-", "store/posts"); got != "seedwritten\n" {
+			t.Errorf("the data is %q", got)
+		}
+	}
+	serves("first", "hunter2")
+
+	tasks := func(service string) []string {
+		return slices.Sorted(slices.Values(lines(h1.MustMinictl("service", "ps", "-q", service))))
+	}
+	store, web := tasks("blog_store"), tasks("blog_web")
+	wantMatch(t, "no change, on another host", p.run(h2, 0, "minictl deploy"), `no changes\n(?s:.*)blog is up to date`)
+	if now := tasks("blog_web"); !slices.Equal(now, web) {
+		t.Errorf("a deploy without changes has replaced the tasks %v by %v", web, now)
+	}
+
+	p.write("site/index.html", "second")
+	p.write("data/posts", "not again")
+	p.write("key.txt", "hunter3")
+	out = p.run(laptop, 0, remote+"deploy")
+	wantMatch(t, "changed files", out, `update +service blog_web\n +~ file /www\n +~ secret \S*key\n`)
+	if strings.Contains(out, "hunter") {
+		t.Errorf("the plan shows a secret:\n%s", out)
+	}
+	serves("second", "hunter3")
+
+	p.write("compose.yaml", strings.Replace(file, "  web:", "  site:", 1))
+	wantMatch(t, "a renamed service", p.run(laptop, 1, remote+"deploy"), `port 8080/tcp of blog_site is still published by blog_web: add --prune`)
+	wantMatch(t, "--prune", p.run(laptop, 0, remote+"deploy --prune"), `blog_web: removed\n(?s:.*)blog_site: running`)
+
+	p.run(h2, 0, "minictl stack rollback blog")
+	serves("second", "hunter3")
+	if names := h1.MustMinictl("service", "ls", "--format", "{{.Name}}"); names != "blog_store\nblog_web\n" {
+		t.Errorf("after the rollback, the services are\n%s", names)
+	}
+	if now := tasks("blog_store"); !slices.Equal(now, store) {
+		t.Errorf("the store's tasks were %v, and are %v", store, now)
+	}
+	if n := len(lines(h1.MustMinictl("secret", "ls", "-q"))); n != 1 {
+		t.Errorf("%d secrets are left, and the last two releases have one", n)
+	}
+}
