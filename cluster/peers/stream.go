@@ -73,7 +73,18 @@ func (ps *Peers) serveStream(ctx context.Context, name string, serve rpc.StreamF
 	if err != nil {
 		return nil, err
 	}
-	return revocable{until{r, context.AfterFunc(ctx, func() { r.Close() })}, ctx}, nil
+
+	guarded := revocable{until{r, context.AfterFunc(ctx, func() { r.Close() })}, ctx}
+	if w, ok := r.(io.Writer); ok {
+		return duplex{guarded, w}, nil
+	}
+	return guarded, nil
+}
+
+// duplex is a stream that is written to as well. Closing it ends both directions.
+type duplex struct {
+	io.ReadCloser
+	io.Writer
 }
 
 // revocable is a stream that fails once Revoke has ended its context, so that the caller does not take it for complete.
@@ -111,13 +122,39 @@ func (ps *Peers) Revoke(id node.ID) {
 // errdefs.ErrNotImplemented.
 func (ps *Peers) Stream(ctx context.Context, id node.ID, name string, request any) (io.ReadCloser, error) {
 	if id == ps.local.Self().ID {
-		return ps.ownStream(ctx, name, request)
+		r, err := ps.ownStream(ctx, name, request)
+		if err != nil {
+			return nil, err
+		}
+		return until{r, context.AfterFunc(ctx, func() { r.Close() })}, nil
 	}
+
 	s := ps.Session()
 	if s == nil {
-		return nil, fmt.Errorf("ask node %s for %s: this host is not listening: %w", ps.local.NameOf(id), name, errdefs.ErrUnavailable)
+		return nil, ps.errNotListening(id, name)
 	}
 	return rpc.Stream(ctx, s.client, string(id), name, request)
+}
+
+// Duplex is Stream for both directions; see rpc.Duplex. ctx bounds only the opening.
+func (ps *Peers) Duplex(ctx context.Context, id node.ID, name string, request any) (io.ReadWriteCloser, error) {
+	if id == ps.local.Self().ID {
+		r, err := ps.ownStream(ctx, name, request)
+		if err != nil {
+			return nil, err
+		}
+		return r.(io.ReadWriteCloser), nil
+	}
+
+	s := ps.Session()
+	if s == nil {
+		return nil, ps.errNotListening(id, name)
+	}
+	return rpc.Duplex(ctx, s.client, string(id), name, request)
+}
+
+func (ps *Peers) errNotListening(id node.ID, name string) error {
+	return fmt.Errorf("ask node %s for %s: this host is not listening: %w", ps.local.NameOf(id), name, errdefs.ErrUnavailable)
 }
 
 func (ps *Peers) ownStream(ctx context.Context, name string, request any) (io.ReadCloser, error) {
@@ -129,12 +166,7 @@ func (ps *Peers) ownStream(ctx context.Context, name string, request any) (io.Re
 	if err != nil {
 		return nil, err
 	}
-
-	r, err := serve(ctx, b)
-	if err != nil {
-		return nil, err
-	}
-	return until{r, context.AfterFunc(ctx, func() { r.Close() })}, nil
+	return serve(ctx, b)
 }
 
 // until is a reader that is closed when a context ends.

@@ -199,6 +199,14 @@ func Call[Req, Resp any](ctx context.Context, c *Client, id, name string, req Re
 
 // post sends a request and returns the response with its body unread.
 func (c *Client) post(ctx context.Context, id, name string, req any, idempotent bool) (*http.Response, error) {
+	hr, err := newRequest(ctx, id, name, req, idempotent)
+	if err != nil {
+		return nil, err
+	}
+	return c.do(hr, id, name)
+}
+
+func newRequest(ctx context.Context, id, name string, req any, idempotent bool) (*http.Request, error) {
 	b, err := json.Marshal(req)
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", name, err)
@@ -211,9 +219,12 @@ func (c *Client) post(ctx context.Context, id, name string, req any, idempotent 
 	if idempotent {
 		hr.Header["X-Idempotency-Key"] = nil // a nil value enables retries without sending the header
 	}
+	return hr, nil
+}
 
+func (c *Client) do(hr *http.Request, id, name string) (*http.Response, error) {
 	res, err := c.http.Do(hr)
-	switch {
+	switch ctx := hr.Context(); {
 	case err == nil:
 		return res, nil
 	case ctx.Err() != nil:

@@ -25,7 +25,7 @@ const (
 )
 
 // StreamFunc serves a stream. The reader's error, if not io.EOF, is passed on to the caller. The reader is closed when
-// ctx ends, even during a Read.
+// ctx ends, even during a Read. If it is an io.Writer too, the stream can be opened with Duplex.
 type StreamFunc func(ctx context.Context, request json.RawMessage) (io.ReadCloser, error)
 
 // HandleStreams registers the handler of all streams, before Serve. fn is a StreamFunc that also gets the stream's name.
@@ -54,6 +54,11 @@ func HandleStreams(s *Server, fn func(ctx context.Context, name string, request 
 		end := sync.OnceFunc(func() { from.Close() })
 		defer end()
 		defer context.AfterFunc(r.Context(), end)()
+
+		if r.Header.Get("Upgrade") == duplexProtocol {
+			splice(w, from, end)
+			return
+		}
 		if err := send(w, from); err != nil {
 			w.Header().Set(http.TrailerPrefix+trailerError, trailer(err))
 		}
@@ -102,12 +107,18 @@ func Stream(ctx context.Context, c *Client, id, name string, req any) (io.ReadCl
 	if res.StatusCode == http.StatusOK {
 		return &stream{res: res, ctx: ctx, what: fmt.Sprintf("call %s on node %s", name, id)}, nil
 	}
+	return nil, refusal(res, id, name)
+}
+
+// refusal returns the error in the response to a stream that was not opened, and closes it.
+func refusal(res *http.Response, id, name string) error {
 	defer res.Body.Close()
+
 	b, err := io.ReadAll(io.LimitReader(res.Body, strangersBody))
 	if err != nil {
-		return nil, fmt.Errorf("call %s on node %s: %w: %w", name, id, err, errdefs.ErrUnavailable)
+		return fmt.Errorf("call %s on node %s: %w: %w", name, id, err, errdefs.ErrUnavailable)
 	}
-	return nil, decodeError(b, res.StatusCode)
+	return decodeError(b, res.StatusCode)
 }
 
 // stream is the caller's end.
