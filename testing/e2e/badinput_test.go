@@ -93,6 +93,7 @@ func apiRoutes() []apiRoute {
 		{"DELETE", "/nodes/ID", false, nil, ""},
 		{"POST", "/cluster/join", true, nil, ""},
 		{"POST", "/cluster/find", true, nil, ""},
+		{"POST", "/cluster/dial", false, nil, ""},
 		{"POST", "/cluster/update", true, nil, ""},
 		{"POST", "/cluster/doctor", true, nil, ""},
 		{"POST", "/cluster/accept", true, nil, ""},

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/sysinfo"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
@@ -55,7 +56,7 @@ type (
 func viewOf(h *host.Host) clusterView { return clusterView{h.Members, h.Networks, h.Quorum} }
 
 // apiOf returns the API's back ends that every host has, a witness too.
-func apiOf(h *host.Host, doctor *survey.Survey, log *slog.Logger) server.Config {
+func apiOf(h *host.Host, doctor *survey.Survey, proxy *remote.Proxy, log *slog.Logger) server.Config {
 	return server.Config{
 		Log:       log.With("component", "api"),
 		Container: h.Engine,
@@ -64,6 +65,7 @@ func apiOf(h *host.Host, doctor *survey.Survey, log *slog.Logger) server.Config 
 		Network:   networkAPI{h.Networks, h.Endpoints},
 		System:    systemAPI{h.System, h.Members, h.Events},
 		Cluster:   h.Members,
+		Remote:    proxy,
 		Doctor:    doctor,
 		Explain:   h.System.Explain,
 	}

@@ -73,6 +73,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
 		doctorHost{d.host.Engine, d.host.Networks, d.cluster.Endpoints}, d.reporter())
 
+	d.proxy = d.newProxy()
 	d.cluster.Start(d.handlers())
 	d.host.Names.Release()
 

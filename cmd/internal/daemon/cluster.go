@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
@@ -20,6 +21,14 @@ func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	return cfg
 }
 
+// newProxy lets managers reach this host's API, and this host theirs.
+func (d *daemon) newProxy() *remote.Proxy {
+	proxy := remote.New(d.host.Members, d.cluster.Peers)
+	d.api = append(d.api, proxy.Listener())
+
+	return proxy
+}
+
 // handlers returns how this host serves and follows the other members.
 func (d *daemon) handlers() cluster.Handlers {
 	reporter := &overview.Reporter{Root: d.cfg.DataRoot, Engine: containersWithInfo{d.host.Engine, d.host.System}, Paths: d.host.Members.Paths}
@@ -28,6 +37,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		images.StreamBlob:  d.images.ServeBlob,
 		overview.Stream:    reporter.Serve,
 		move.Stream:        d.mover.Serve,
+		remote.Stream:      d.proxy.Serve,
 		logs.Stream:        logs.Serve(d.host.Engine),
 	}
 	maps.Copy(streams, d.survey.Streams())

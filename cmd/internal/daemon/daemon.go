@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
@@ -63,11 +64,11 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	}
 
 	// The address may be that of one of our bridges, which exist only now.
-	remote, err := listen(cfg, log, "tcp")
+	tcp, err := listen(cfg, log, "tcp")
 	if err != nil {
 		return err
 	}
-	d.api = append(d.api, remote...)
+	d.api = append(d.api, tcp...)
 
 	go endWithHost(ctx, cfg, log)
 	if err := unlessStopped(ctx, d.serve(ctx)); err != nil || !halting(ctx) {
@@ -104,6 +105,7 @@ type daemon struct {
 	mover    *move.Mover
 	services *control.Control
 	survey   *survey.Survey
+	proxy    *remote.Proxy
 	firewall *firewall.Firewall
 	resolver *dnsd.Server
 	members  background.Wakeup // a host has joined, left or failed

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"github.com/minictl/minictl/cluster/authz"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes/move"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
@@ -15,6 +16,7 @@ import (
 func policy() authz.Policy {
 	calls := map[string]authz.Callers{}
 	for name, callers := range map[string]authz.Callers{
+		remote.Stream:      authz.Managers,
 		logs.Stream:        authz.Managers,
 		overview.Stream:    authz.Managers,
 		images.StreamImage: authz.Members,

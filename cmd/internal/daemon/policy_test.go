@@ -6,6 +6,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/authz"
 	"github.com/minictl/minictl/cmd/internal/host"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
@@ -30,6 +31,12 @@ func TestEveryStreamHasARule(t *testing.T) {
 
 func TestWorkersReadNoOtherHostsLogs(t *testing.T) {
 	if policy().MayCall(&cluster.Node{Role: cluster.Worker}, authz.Stream(logs.Stream)) == nil {
+		t.Error("a worker may open the stream")
+	}
+}
+
+func TestWorkersReachNoOtherHostsAPI(t *testing.T) {
+	if policy().MayCall(&cluster.Node{Role: cluster.Worker}, authz.Stream(remote.Stream)) == nil {
 		t.Error("a worker may open the stream")
 	}
 }

@@ -105,7 +105,7 @@ func (d *daemon) serve(ctx context.Context) error {
 }
 
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *control.Keeper) http.Handler {
-	backends := apiOf(d.host, d.survey, d.log)
+	backends := apiOf(d.host, d.survey, d.proxy, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
 	backends.Transfer = transferAPI{d.volumes, d.mover}

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
+	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
@@ -128,7 +129,10 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	defer h.Close()
 
 	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
-	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: look.Streams()})
+	proxy := remote.New(h.Members, cl.Peers)
+	streams := look.Streams()
+	streams[remote.Stream] = proxy.Serve
+	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: streams})
 
 	if join.Remote == "" && !cl.View.Clustered() {
 		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a manager, prints both")
@@ -137,13 +141,14 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		return err
 	}
 
-	return serveWitness(ctx, cfg, cl, h, look, members, log)
+	return serveWitness(ctx, cfg, cl, h, look, proxy, members, log)
 }
 
 func serveWitness(
-	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, members background.Wakeup, log *slog.Logger,
+	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, proxy *remote.Proxy,
+	members background.Wakeup, log *slog.Logger,
 ) error {
-	backends := apiOf(h, look, log)
+	backends := apiOf(h, look, proxy, log)
 	backends.Witness = h.Members.WitnessNotice
 	handler := server.New(backends)
 
@@ -151,6 +156,7 @@ func serveWitness(
 	if err != nil {
 		return err
 	}
+	listeners = append(listeners, proxy.Listener())
 
 	if err := writePidfile(cfg.Pidfile); err != nil {
 		return errors.Join(err, closeAll(listeners))

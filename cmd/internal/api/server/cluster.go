@@ -35,6 +35,7 @@ func (s *server) clusterRoutes() []route {
 		{"POST", "/cluster/update", s.clusterUpdate},
 		{"POST", "/cluster/doctor", s.clusterDoctor},
 		{"GET", "/cluster/findings", s.clusterFindings},
+		{"POST", "/cluster/dial", s.clusterDial},
 	}
 }
 

@@ -16,7 +16,7 @@ var noSuchContainer = regexp.MustCompile(`^No such container: (\S+)$`)
 const elsewhereWait = time.Second
 
 // elsewhere returns a hint naming the other hosts that have the container that err did not find. Names resolve
-// cluster-wide, but container commands work on one host.
+// cluster-wide, but container commands work on one host. minictl's client reads the hint, and adds the command to type.
 func (s *server) elsewhere(err error) string {
 	if s.Overview == nil || !errdefs.IsNotFound(err) {
 		return ""

@@ -291,6 +291,7 @@ type fakes struct {
 	s   fakeSystem
 	cl  fakeCluster
 	sv  fakeServices
+	r   fakeRemote
 	log strings.Builder
 }
 
@@ -299,7 +300,8 @@ func (f *fakes) config(t testing.TB) Config {
 	return Config{
 		Log:       slog.New(slog.NewTextHandler(&lockedWriter{w: &f.log}, nil)),
 		Container: &f.c, Exec: &f.e, Network: &f.n, Volume: &f.v, Image: &f.i, System: &f.s, Cluster: &f.cl, Service: &f.sv,
-		Build: fakeBuild(func(rules.Build, string, api.Progress) (string, error) { return "sha256:0123456789abcdef", nil }),
+		Remote: f.r,
+		Build:  fakeBuild(func(rules.Build, string, api.Progress) (string, error) { return "sha256:0123456789abcdef", nil }),
 	}
 }
 

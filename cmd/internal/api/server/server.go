@@ -33,6 +33,7 @@ type Config struct {
 	Build     BuildBackend
 	System    SystemBackend
 	Cluster   ClusterBackend
+	Remote    RemoteBackend
 	Service   ServiceBackend
 	Secret    SecretBackend
 	Configs   ConfigBackend
@@ -72,6 +73,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Api-Version", compat.MaxVersion)
 	h.Set("Ostype", "linux")
 	h.Set("Docker-Experimental", "false")
+
+	s.logRemote(r)
 	if err := s.dispatch(rec, r); err != nil {
 		s.fail(rec, r, err)
 	}
@@ -99,6 +102,10 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 		if err := s.checkManager(r.Context()); err != nil {
 			return err
 		}
+	}
+
+	if err := row.checkRemote(r); err != nil {
+		return err
 	}
 
 	query, err := url.ParseQuery(r.URL.RawQuery)
@@ -204,6 +211,7 @@ func Serve(ctx context.Context, log *slog.Logger, l net.Listener, h http.Handler
 		BaseContext: func(net.Listener) context.Context {
 			return context.WithValue(context.WithValue(soft, softStop{}, soft), hardStop{}, hard)
 		},
+		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 		ReadHeaderTimeout: 30 * time.Second,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}

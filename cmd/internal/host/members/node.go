@@ -61,7 +61,7 @@ func matchNode(f api.Filters, n swarm.Node) bool {
 
 // NodeInspect describes a node, given by ID, name, prefix of the ID, or "self".
 func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, error) {
-	m, err := ms.member(ref)
+	m, err := ms.Member(ref)
 	if err != nil {
 		return swarm.Node{}, err
 	}
@@ -131,7 +131,7 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 		}
 	}
 
-	if m, err := ms.member(now.ID); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
+	if m, err := ms.Member(now.ID); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
 		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", name, now.Spec.Availability)
 	}
 	return nil
@@ -205,7 +205,7 @@ func swarmNode(m cluster.Member, role swarm.NodeRole, spec cluster.NodeSpec) swa
 // NodeRemove removes a host with its addresses, its endpoints and its vote.
 // A live host is refused unless forced. It then continues alone, and the others reject its traffic.
 func (ms *Members) NodeRemove(ctx context.Context, ref string, force bool) error {
-	m, err := ms.member(ref)
+	m, err := ms.Member(ref)
 	if err != nil {
 		return err
 	}
@@ -226,8 +226,8 @@ func (ms *Members) NodeRemove(ctx context.Context, ref string, force bool) error
 	return ms.cfg.Quorum.Synced(ctx)
 }
 
-// member finds a host by ID, name, prefix of the ID, or "self".
-func (ms *Members) member(ref string) (cluster.Member, error) {
+// Member finds a host by ID, name, prefix of the ID, or "self".
+func (ms *Members) Member(ref string) (cluster.Member, error) {
 	if ref == "self" {
 		ref = string(ms.cfg.Cluster.Self().ID)
 	}

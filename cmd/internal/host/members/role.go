@@ -16,7 +16,7 @@ import (
 
 // ClusterRole promotes or demotes a node. Repeating it asks the node again for its confirmation.
 func (ms *Members) ClusterRole(ctx context.Context, req api.ClusterRoleRequest) (api.ClusterRoleResponse, error) {
-	m, err := ms.member(req.Node)
+	m, err := ms.Member(req.Node)
 	if err != nil {
 		return api.ClusterRoleResponse{}, err
 	}
