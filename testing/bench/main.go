@@ -138,6 +138,7 @@ func (b *bench) parts() []part {
 		{"attach", b.attach},
 		{"members", b.members},
 		{"worker", b.worker},
+		{"remote", b.remoteExec},
 		{"cluster", b.clusters},
 		{"noise", b.noise},
 	}

@@ -44,6 +44,8 @@ func TestWitness(t *testing.T) {
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	h2.MustMinictl("run", "-d", "--name", "bbox2", "--network", "ov_net1", "busybox", "sleep", "600")
 	whole(t, l, 8, 1, h1, h2)
+	awaitPrinted(l, w, "--node host2 ps", "bbox2")
+	awaitPrinted(l, h1, "--node third info -f {{.Name}}", "third")
 	for who := range networkOf(t, h1).Reserves {
 		if who == "third" {
 			t.Error("the witness has addresses in reserve")

@@ -27,6 +27,7 @@ func (s signalled) Error() string { return "stopped by signal " + s.Signal.Strin
 // process.
 func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Command) int {
 	c := newConsole(s)
+	c.Args = slices.Clone(args)
 	root := newRoot(c, s.Services, daemon...)
 	root.SetArgs(args)
 	ctx, stop := withSignals(ctx)

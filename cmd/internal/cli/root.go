@@ -2,6 +2,7 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/cli/cluster"
+	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/container"
 	"github.com/minictl/minictl/cmd/internal/cli/contexts"
@@ -95,9 +97,11 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	addGroup(root, groupRest, newCompletionCommand(c), newDNSCommand(c))
 	if services != nil {
 		addServices(root, services(c))
+		addServiceExec(root, c)
 	}
 
 	inheritRootFlags(root)
+	setUpNode(root, c)
 	addGroup(root, groupMain, daemon...)
 	refuseUnknown(root)
 	return root
@@ -133,6 +137,34 @@ func addServices(root *cobra.Command, cmds []*cobra.Command) {
 		noun, more := root.Commands()[i], cmd.Commands()
 		cmd.RemoveCommand(more...)
 		noun.AddCommand(more...)
+	}
+}
+
+// addServiceExec adds service exec, unless service is a placeholder that leaves its arguments to another program.
+func addServiceExec(root *cobra.Command, c *console.Console) {
+	for _, cmd := range root.Commands() {
+		if cmd.Name() == "service" && !cmd.DisableFlagParsing {
+			cmd.AddCommand(container.NewServiceExecCommand(c))
+		}
+	}
+}
+
+// setUpNode completes --node, and refuses it for the commands that concern this machine whatever the daemon is.
+func setUpNode(root *cobra.Command, c *console.Console) {
+	_ = root.RegisterFlagCompletionFunc("node", complete.NodeFlag(c))
+
+	for _, cmd := range root.Commands() {
+		_ = cmd.RegisterFlagCompletionFunc("node", complete.NodeFlag(c)) // they share one inherited flag, so the first suffices
+
+		if !slices.Contains([]string{"completion", "context", "dns", "login", "logout"}, cmd.Name()) {
+			continue
+		}
+		cmd.PersistentPreRunE = func(*cobra.Command, []string) error {
+			if c.Daemon.Node == "" {
+				return nil
+			}
+			return console.Exit(exitUsage, fmt.Errorf("%s concerns only the machine that it is typed on: leave out --node", cmd.Name()))
+		}
 	}
 }
 

@@ -1,9 +1,10 @@
-// Package complete offers live names (containers, networks, volumes, images, nodes) to the shell's completion.
+// Package complete offers live names (containers, networks, volumes, images, nodes, services) to the shell's completion.
 package complete
 
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -116,6 +117,52 @@ func Nodes(c *console.Console) Func {
 		}
 		return out, err
 	})
+}
+
+// NodeFlag completes the value of --node, whatever arguments the command has.
+func NodeFlag(c *console.Console) Func {
+	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return Nodes(c)(cmd, nil, prefix)
+	}
+}
+
+// Replicas offers service names, and after a dot the slots of that service.
+func Replicas(c *console.Console) Func {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return names(c, func(ctx context.Context, _ *client.Client) ([]string, error) {
+			cl, err := c.ClientOn("") // --node may name a worker
+			if err != nil {
+				return nil, err
+			}
+			res, err := cl.ServiceList(ctx, client.ServiceListOptions{})
+
+			var out []string
+			for _, s := range res.Items {
+				out = append(out, s.Spec.Name)
+			}
+			if service, _, dotted := strings.Cut(prefix, "."); dotted && slices.Contains(out, service) {
+				return replicaNames(ctx, cl, service)
+			}
+			return out, err
+		})(cmd, args, prefix)
+	}
+}
+
+// replicaNames returns the names that service ps shows.
+func replicaNames(ctx context.Context, cl *client.Client, service string) ([]string, error) {
+	res, err := cl.TaskList(ctx, client.TaskListOptions{Filters: client.Filters{}.Add("service", service).Add("desired-state", "running")})
+
+	var out []string
+	for _, t := range res.Items {
+		if t.Slot == 0 {
+			out = append(out, service+"."+t.NodeID)
+		} else {
+			out = append(out, service+"."+strconv.Itoa(t.Slot))
+		}
+	}
+	slices.Sort(out)
+
+	return slices.Compact(out), err
 }
 
 // First applies the completion what to the first n arguments, and offers files after them.

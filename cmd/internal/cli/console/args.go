@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,7 +57,7 @@ func plural(how string, n int) string {
 // succeeded and each error, and returns an error that lists the failed names.
 func (c *Console) EachError(names []string, what string, do func(name string) error) error {
 	var failed []string
-	for _, n := range names {
+	for i, n := range names {
 		err := do(n)
 		if errors.As(err, &quiet{}) {
 			continue
@@ -65,7 +66,7 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 			return Exit(1, err) // no summary is needed
 		}
 		if err != nil {
-			fmt.Fprintln(c.Err, c.Explain(err))
+			fmt.Fprintln(c.Err, c.explain(err, slices.Concat(names[:i], names[i+1:])))
 			failed = append(failed, n)
 			continue
 		}

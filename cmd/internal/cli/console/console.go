@@ -34,8 +34,10 @@ type Console struct {
 	Debug bool
 	// Version is the CLI's version.
 	Version string
+	// Args is the command line without the program's name, for advice that repeats it.
+	Args []string
 
-	client        *client.Client
+	clients       map[string]*client.Client // by node
 	config        *configfile.ConfigFile
 	broken        error           // why config could not be read
 	warnedHelpers map[string]bool // missing credential helpers already reported
@@ -44,7 +46,7 @@ type Console struct {
 
 // New returns a Console on the given streams, and detects whether they are terminals.
 func New(in io.ReadCloser, out, err io.Writer) *Console {
-	return &Console{In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err)}
+	return &Console{In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err), clients: map[string]*client.Client{}}
 }
 
 // Host returns the daemon's address, such as tcp://10.0.0.1:2376, or "" if it cannot be resolved.
@@ -57,17 +59,29 @@ func (c *Console) Host() string {
 }
 
 // Local reports whether commands go to this very machine's daemon, so that a path means the same file to both.
-func (c *Console) Local() bool { return strings.HasPrefix(c.Host(), "unix://") }
+func (c *Console) Local() bool { return c.Daemon.Node == "" && strings.HasPrefix(c.Host(), "unix://") }
 
-// Client returns the daemon's client. It does not connect before the first request, so help works without a daemon.
-func (c *Console) Client() (*client.Client, error) {
-	if c.client != nil {
-		return c.client, nil
+// Client returns the client of the daemon, or with --node that of the node's. It does not connect before the first request, so
+// help works without a daemon.
+func (c *Console) Client() (*client.Client, error) { return c.ClientOn(c.Daemon.Node) }
+
+// ClientOn returns the client of a node's daemon, whatever --node says. "" stands for the daemon that the others are reached through.
+func (c *Console) ClientOn(node string) (*client.Client, error) {
+	if cl := c.clients[node]; cl != nil {
+		return cl, nil
 	}
 
 	t, err := c.Daemon.Resolve(c.Config())
 	if err != nil {
 		return nil, err
+	}
+
+	if node != "" {
+		daemon, err := c.ClientOn("")
+		if err != nil {
+			return nil, err
+		}
+		t.Opts = dial.Through(daemon, node)
 	}
 
 	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithHTTPRequestHook(addHeaders), client.WithHTTPResponseHook(keepHeaders))
@@ -83,7 +97,7 @@ func (c *Console) Client() (*client.Client, error) {
 		return nil, fmt.Errorf("host %q: %w", t.Host, err)
 	}
 
-	c.client = cl
+	c.clients[node] = cl
 	return cl, nil
 }
 
@@ -160,10 +174,17 @@ func Exit(code int, err error) error {
 }
 
 // Explain returns the text of err, replacing connection errors with advice.
-func (c *Console) Explain(err error) string {
+func (c *Console) Explain(err error) string { return c.explain(err, nil) }
+
+// explain is Explain for one of several names that the command was given.
+func (c *Console) explain(err error, others []string) string {
+	if node, ok := errors.AsType[*dial.NodeError](err); ok {
+		return node.Error()
+	}
+
 	remoteText, remote := dial.RemoteError(err)
 	if !remote && !unreachable(err) {
-		return err.Error()
+		return err.Error() + c.elsewhere(err.Error(), others)
 	}
 
 	host := c.Host()

@@ -11,7 +11,7 @@ const probeTimeout = time.Second
 
 // probe dials the daemon again to get the system error, which moby's client hides.
 func (c *Console) probe() error {
-	cl, err := c.Client()
+	cl, err := c.ClientOn("")
 	if err != nil {
 		return err
 	}

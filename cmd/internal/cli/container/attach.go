@@ -82,7 +82,7 @@ func runAttach(ctx context.Context, cl inspectFollowClient, c *console.Console, 
 	case errors.Is(err, stream.ErrDetached):
 		return nil
 	case err != nil:
-		return err
+		return streamError(err)
 	}
 	return exitStatus(w)
 }

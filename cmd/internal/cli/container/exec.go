@@ -9,6 +9,7 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -24,7 +25,7 @@ type execOptions struct {
 }
 
 func newExecCommand(c *console.Console) *cobra.Command {
-	o := execOptions{env: opts.NewListOpts(opts.ValidateEnv), envFile: opts.NewListOpts(nil)}
+	var o execOptions
 	cmd := &cobra.Command{
 		Use:   "exec [OPTIONS] CONTAINER COMMAND [ARG...]",
 		Short: "Execute a command in a running container",
@@ -39,7 +40,13 @@ func newExecCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 
-	fs := cmd.Flags()
+	o.addFlags(cmd.Flags())
+	return cmd
+}
+
+func (o *execOptions) addFlags(fs *pflag.FlagSet) {
+	o.env, o.envFile = opts.NewListOpts(opts.ValidateEnv), opts.NewListOpts(nil)
+
 	fs.SetInterspersed(false) // flags after the container belong to the command
 	fs.BoolVarP(&o.interactive, "interactive", "i", false, "Keep STDIN open even if not attached")
 	fs.BoolVarP(&o.tty, "tty", "t", false, "Allocate a pseudo-TTY")
@@ -50,7 +57,6 @@ func newExecCommand(c *console.Console) *cobra.Command {
 	fs.StringVar(&o.detachKeys, "detach-keys", "", "Override the key sequence for detaching a container")
 	fs.VarP(&o.env, "env", "e", "Set environment variables")
 	fs.Var(&o.envFile, "env-file", "Read in a file of environment variables")
-	return cmd
 }
 
 // execClient is what exec needs of the daemon.
@@ -140,7 +146,7 @@ func (o *execOptions) attach(ctx context.Context, cl execClient, c *console.Cons
 		if errors.Is(err, stream.ErrDetached) {
 			return nil
 		}
-		return err
+		return streamError(err)
 	}
 
 	res, err := cl.ExecInspect(ctx, id, client.ExecInspectOptions{})

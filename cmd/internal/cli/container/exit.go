@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dial"
 )
 
 // Exit codes of run, start -a and exec besides the container's own, as docker documents them.
@@ -27,6 +28,14 @@ func startError(err error) error {
 		return console.Exit(exitDaemon, err) // "no such file" here is about the socket
 	}
 	return console.Exit(startCode(err.Error()), err)
+}
+
+// streamError gives a lost connection to another host an exit code that is not taken for the process's own.
+func streamError(err error) error {
+	if _, lost := errors.AsType[*dial.NodeError](err); lost {
+		return console.Exit(exitDaemon, err)
+	}
+	return err
 }
 
 func startCode(text string) int {

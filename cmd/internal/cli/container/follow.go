@@ -75,7 +75,7 @@ func (f follow) end(stop func(), streamed <-chan error, exited <-chan error) err
 		case errors.Is(err, stream.ErrDetached):
 			return nil
 		case err != nil:
-			return err
+			return streamError(err)
 		}
 		return <-exited
 	case err := <-exited:

@@ -1,5 +1,5 @@
 // Package dial selects the daemon, from flags, environment or a docker context, and connects over a unix socket, TCP,
-// TLS or ssh.
+// TLS or ssh. Through that daemon, it also reaches the other hosts of its cluster.
 package dial
 
 import (
@@ -35,6 +35,7 @@ const (
 // Options are the flags that select the daemon.
 type Options struct {
 	Host, Context string
+	Node          string // the host that the daemon passes commands on to; only the flag sets it
 	ConfigDir     string // docker's configuration directory
 	tls, verify   bool
 	ca, cert, key string
@@ -48,6 +49,7 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVarP(&o.Host, "host", "H", o.Host, "Daemon socket to connect to: unix://, tcp:// or ssh:// (env "+HostEnv+")")
 	fs.StringVarP(&o.Context, "context", "c", "",
 		"Name of the context to use to connect to the daemon (overrides "+HostEnv+` and "minictl context use")`)
+	fs.Var((*nodeFlag)(&o.Node), "node", "Run the command on another host of the cluster, given by `name` or ID")
 	fs.StringVar(&o.ConfigDir, "config", config.Dir(), "Location of docker's client config files")
 	fs.BoolVar(&o.tls, "tls", false, "Use TLS; implied by --tlsverify")
 	fs.BoolVar(&o.verify, "tlsverify", os.Getenv(client.EnvTLSVerify) != "", "Use TLS and verify the remote")

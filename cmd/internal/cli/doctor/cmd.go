@@ -2,6 +2,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -97,7 +98,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 // repair runs the reversible cures for this host, asking before each.
 func repair(ctx context.Context, c *console.Console, report api.DoctorReport) error {
 	if !c.Local() {
-		return console.Exit(exitError, fmt.Errorf("--fix must be run on the daemon's host, but %s is remote", c.Host()))
+		return console.Exit(exitError, fmt.Errorf("--fix must be run on the daemon's host, but %s is remote", cmp.Or(c.Daemon.Node, c.Host())))
 	}
 
 	for _, f := range report.Findings {

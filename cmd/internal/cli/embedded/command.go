@@ -26,11 +26,18 @@ func ServiceCommands(args []string) []*cobra.Command {
 	exec := func() error { return execOnce(args, startgc.Delay(os.Environ())) }
 	node := &cobra.Command{Use: "node COMMAND"}
 	node.AddCommand(command("ps [OPTIONS] [NODE...]", "List tasks running on one or more nodes, defaults to current node", exec))
+
+	// service exec needs nothing of docker's, and is spared the other program's start.
+	service := command("service COMMAND", "Manage services", exec)
+	if i := slices.Index(args, "service"); i >= 0 && i+1 < len(args) && args[i+1] == "exec" {
+		service = &cobra.Command{Use: service.Use, Short: service.Short}
+	}
+
 	return []*cobra.Command{
 		command("config COMMAND", "Manage configs", exec),
 		node,
 		command("secret COMMAND", "Manage secrets", exec),
-		command("service COMMAND", "Manage services", exec),
+		service,
 		command("stack COMMAND", "Manage stacks", exec),
 		command("deploy [OPTIONS]", "Build and run a compose project on the cluster", exec),
 	}

@@ -33,3 +33,21 @@ func TestServiceCommands(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+// A placeholder parses no flags, so a command below it would ignore those in between.
+func TestOnlyServiceExecStaysHere(t *testing.T) {
+	for line, stays := range map[string]bool{
+		"service exec web sh":                      true,
+		"--node host2 service exec web sh":         true,
+		"service --node host2 exec web sh":         false,
+		"service --host tcp://x exec service exec": false,
+		"service logs exec":                        false,
+		"service":                                  false,
+	} {
+		for _, cmd := range ServiceCommands(strings.Fields("minictl " + line)) {
+			if cmd.Name() == "service" && cmd.DisableFlagParsing == stays {
+				t.Errorf("%s: stays in this program: %v", line, !stays)
+			}
+		}
+	}
+}
