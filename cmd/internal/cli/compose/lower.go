@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -37,6 +38,10 @@ func (s *service) lower() {
 	h.DNS, h.DNSSearch, h.DNSOptions = nil, nil, nil
 	if log := take(&h.LogConfig); log.Type != "" || len(log.Config) > 0 {
 		s.spec.TaskTemplate.LogDriver = &swarm.Driver{Name: log.Type, Options: log.Config}
+	}
+
+	if on := &s.spec.TaskTemplate.Networks; len(*on) == 1 && (*on)[0].Target == network.NetworkNone { // Swarm has no such network
+		*on, h.NetworkMode = nil, network.NetworkNone
 	}
 
 	lowerLimits(&h.Resources, s.spec.TaskTemplate.Resources)

@@ -35,6 +35,8 @@ func (s *service) setPorts() {
 	case len(s.Ports) == 0:
 	case s.onHostNetwork():
 		s.t.note("%s uses the host's network, where it opens its ports itself: its ports key has no effect, as in compose", s.Name)
+	case s.NetworkMode == network.NetworkNone:
+		s.t.note("%s has no network: its ports key has no effect, as in compose", s.Name)
 	case container.NetworkMode(asContainer(s.NetworkMode)).IsContainer():
 		s.refuse("ports", "the network belongs to %s: publish the ports there", s.NetworkMode)
 	default:

@@ -77,7 +77,7 @@ func TestKeys(t *testing.T) {
 		},
 		"expose: [80, 53-54/udp]":                    {"Run": `{"Config":{"ExposedPorts":{"53/udp":{},"54/udp":{},"80/tcp":{}}}}`},
 		"network_mode: host, ports: ['80:80']":       {"T.Networks": `[{"Target":"host"}]`, "Spec.EndpointSpec.Ports": "null", "T.Placement.Constraints": home},
-		"network_mode: none":                         {"T.Networks": `[{"Target":"none"}]`, "Run": "null"},
+		"network_mode: none":                         {"T.Networks": "null", "Run": `{"HostConfig":{"NetworkMode":"none"}}`},
 		"network_mode: bridge":                       {"T.Networks": "null", "Run": "null"},
 		"network_mode: 'container:vpn'":              {"Run.HostConfig.NetworkMode": `"container:vpn"`, "T.Placement.Constraints": home},
 		"extra_hosts: ['a:::1', 'b=10.0.0.1']":       {"C.Hosts": `["::1 a","10.0.0.1 b"]`, "T.Placement.Constraints": "null"},
