@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+	"pgregory.net/rapid"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -178,6 +179,18 @@ func TestLenderFollowsItsJoinersData(t *testing.T) {
 	wantWaiting(t, w, "vpn", "service app joins its container, so it belongs on host2")
 }
 
+func TestLenderIsNotRebalanced(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("vpn", 1)
+	w.create("app", 1, behindVPN)
+	w.run(time.Minute)
+
+	w.services["vpn"].Rebalance = true
+	if w.run(time.Minute); w.ids != 2 || w.services["vpn"].Rebalance {
+		t.Errorf("%d tasks\n%s", w.ids, w)
+	}
+}
+
 func TestVolumesFromACompletedContainer(t *testing.T) {
 	w := newSim(t, 2)
 	w.exits = func(t *object.Task) bool { return t.Name == "store" }
@@ -195,4 +208,44 @@ func TestVolumesFromACompletedContainer(t *testing.T) {
 	if app := head(w, "app"); !running(app) || app.Joined["store"] == was {
 		t.Errorf("it has joined %v\n%s", app.Joined, w)
 	}
+}
+
+// Whatever happens to a lender, its joiner and their hosts, they end up together and at rest.
+func TestWalkWithJoins(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newSim(t, rapid.IntRange(1, 3).Draw(t, "nodes"))
+		some := func(what string, all ...func(*swarm.ServiceSpec)) func(*swarm.ServiceSpec) {
+			return rapid.SampledFrom(append(all, func(*swarm.ServiceSpec) {})).Draw(t, what)
+		}
+		w.create("s0", 1, some("order", overlapping), some("address", fixed))
+		w.create("s1", 1, some("order", overlapping), some("data", volumes("s1-{{.Task.Slot}}"), constrained("node.hostname==host1")),
+			options(`{"HostConfig": {"NetworkMode": "service:s0"}}`))
+
+		broken := rapid.IntRange(0, 10).Draw(t, "broken") // of a hundred steps
+		w.breaks = func(*object.Task) bool { return rapid.IntRange(0, 99).Draw(t, "breaks") < broken }
+		for range rapid.IntRange(1, 12).Draw(t, "events") {
+			event(t, w)
+			w.run(time.Duration(rapid.IntRange(0, 12).Draw(t, "seconds")) * time.Second)
+		}
+
+		w.breaks, w.full = never, ""
+		for i := range w.nodes {
+			w.nodes[i].Spec.Availability = swarm.NodeAvailabilityActive
+			w.back(i+1, false)
+		}
+		for _, name := range []string{"s0", "s1"} {
+			w.update(name, func(s *swarm.ServiceSpec) { scale(1)(s); image("last")(s) })
+		}
+
+		w.run(2 * time.Minute)
+		whole(t, w)
+		if joined := head(w, "s1").Joined["s0"]; joined.Container != head(w, "s0").ID {
+			t.Fatalf("it has joined %v\n%s", joined, w)
+		}
+
+		w.writes = 0
+		if w.run(20 * time.Second); w.writes > 0 {
+			t.Errorf("%d writes at rest\n%s", w.writes, w)
+		}
+	})
 }

@@ -13,7 +13,8 @@ func (p *plan) rebalance(s *object.Service, slots []*slot) {
 		return
 	}
 
-	if s.Spec.Mode.Global == nil && !slices.ContainsFunc(slots, failedMove) {
+	// Joiners would follow their lender, and make the other host look better again.
+	if s.Spec.Mode.Global == nil && len(p.joiners[s.Spec.Name]) == 0 && !slices.ContainsFunc(slots, failedMove) {
 		for _, sl := range slots {
 			if serves(sl) && !p.data.Bound(s, sl.head) && p.moveHelps(s, sl.head) {
 				p.addSuccessor(s, sl, true)
