@@ -15,12 +15,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/daemon"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/netdriver/wireguard/userspace"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
 	"github.com/minictl/minictl/runtime/reaper"
 	"github.com/minictl/minictl/runtime/shim"
 )
 
 // daemonCommands returns the real daemon commands. A plain go build embeds no shim or init, so the daemon runs copies
-// of this binary instead, as it always does for WireGuard. Such a copy recognizes its role by its name, and never returns
+// of this binary instead, as it always does for WireGuard and the builder. Such a copy recognizes its role by its name, and never returns
 // from here.
 func daemonCommands() []*cobra.Command {
 	switch name := filepath.Base(os.Args[0]); {
@@ -29,6 +30,8 @@ func daemonCommands() []*cobra.Command {
 		os.Exit(0)
 	case name == userspace.Program:
 		os.Exit(userspace.Main())
+	case name == worker.Program:
+		os.Exit(worker.Main())
 	case name == "docker-init":
 		os.Exit(reaper.Main(os.Args[1:]))
 	}

@@ -97,6 +97,9 @@ func parseOCIVersion(name, out string) string {
 	return strings.TrimSpace(strings.TrimPrefix(line, name+" version "))
 }
 
+// DefaultOCI returns the name of the OCI runtime that is used unless another is asked for.
+func DefaultOCI() (string, error) { return findOCI("") }
+
 // findOCI returns the OCI runtime to use; an empty name selects the default. It checks that the runtime is installed,
 // because docker's clients would mistake containerd's error for a missing container command and exit with 127.
 func findOCI(name string) (string, error) {

@@ -3,6 +3,7 @@
 package ctrd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -196,6 +197,9 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 
 // ImageStore returns the images of this containerd. The store is usable until Close.
 func (r *Runtime) ImageStore() *imagestore.Store { return r.images }
+
+// Address returns the socket at which other processes reach this containerd.
+func (r *Runtime) Address() string { return cmp.Or(r.cfg.External, apiSocket(r.cfg)) }
 
 // Snapshotter returns the snapshotter of new containers: "overlayfs" or "native".
 func (r *Runtime) Snapshotter() string { return r.snapshotter }

@@ -1,5 +1,7 @@
 package image
 
+import "time"
+
 // Build holds the options of docker build, without the context.
 type Build struct {
 	// Tags are the new image's names, normalized; none leaves it dangling.
@@ -32,4 +34,19 @@ type Build struct {
 	CacheFrom []string
 	// Auth holds the credentials of registries by their address.
 	Auth map[string]Auth
+	// Session is the ID of a BuildKit session that the client has opened, or empty.
+	Session string
+	// ContextInSession says that the builder reads the context and the Dockerfile through Session.
+	ContextInSession bool
+	// Trace, if set, gets the progress in place of text: each call a StatusResponse of BuildKit's, as protobuf.
+	Trace func(status []byte)
+}
+
+// CachePrune selects what to delete from the build cache. Sizes are bytes, and 0 is no limit.
+type CachePrune struct {
+	All     bool          // also BuildKit's internal records
+	Filters []string      // in containerd's syntax; a record must match all
+	Unused  time.Duration // spares what was used more recently
+	// Deleting stops at Reserved, or once the cache is within MaxUsed and the disk has MinFree.
+	Reserved, MaxUsed, MinFree int64
 }

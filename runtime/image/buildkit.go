@@ -9,7 +9,7 @@ import (
 
 // BuildKit holds the connection settings of a BuildKit daemon. Certificates and keys are paths of PEM files.
 type BuildKit struct {
-	Addr       string // unix:///path or tcp://host:port; empty for the default socket
+	Addr       string // unix:///path or tcp://host:port; empty for the built-in one
 	CA         string // verifies the server; empty disables TLS
 	Cert, Key  string // optional client certificate
 	ServerName string // expected in the server's certificate; defaults to the host of Addr

@@ -16,8 +16,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// version is the runtime-spec version stated in every bundle. runc 1.1 and crun 1.8 both refuse newer ones.
-const version = "1.0.2"
+// Version is the runtime-spec version stated in every bundle. runc 1.1 and crun 1.8 both refuse newer ones.
+const Version = "1.0.2"
 
 // Host holds the properties of the machine that the specification depends on.
 type Host struct {
@@ -95,7 +95,7 @@ func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	}
 
 	s = &specs.Spec{
-		Version:  version,
+		Version:  Version,
 		Hostname: in.Spec.Hostname(),
 		Root:     &specs.Root{Path: "rootfs", Readonly: h.ReadonlyRootfs},
 		Process: &specs.Process{

@@ -25,7 +25,7 @@ var parts = []string{"runtime", "netdriver", "dnsd", "cluster"}
 // only says which directories may import a module, or a package of our own. What is not listed is free.
 var only = map[string][]string{
 	"github.com/containerd/containerd/v2":        {"runtime/ctrd", "runtime/shim", "cmd/minictl-shim"},
-	"github.com/moby/buildkit":                   {"runtime/ctrd/buildkit"},
+	"github.com/moby/buildkit":                   {"runtime/ctrd/buildkit", "cmd/internal/cli/build"},
 	"github.com/vishvananda/netlink":             {"netdriver/nl"},
 	"github.com/vishvananda/netns":               {"netdriver/nl"},
 	"golang.zx2c4.com/wireguard":                 {"netdriver/wireguard", "testing"},

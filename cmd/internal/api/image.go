@@ -7,3 +7,6 @@ type Progress interface {
 	// Stream is plain text, such as "Loaded image: busybox:latest\n".
 	Stream(text string)
 }
+
+// HeaderBuilderError repeats why /grpc or /session has failed. docker's client drops the body of a refused upgrade.
+const HeaderBuilderError = "Minictl-Builder-Error"

@@ -21,7 +21,6 @@ const flagsGolden = "testdata/flags.golden"
 
 // absentCommands are docker's commands that are not here, and why.
 var absentCommands = map[string]string{
-	"builder":    "its cache is BuildKit's own",
 	"checkpoint": "experimental in docker, needs CRIU", "manifest": "works on registries alone, no daemon's affair",
 	"plugin": "no plugins", "trust": "signs images in a registry, no daemon's affair", "search": "asks Docker Hub only",
 	"swarm": "minictl cluster", "volume update": "cluster volumes only",

@@ -38,8 +38,6 @@ import (
 	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/netdriver/wireguard"
 	"github.com/minictl/minictl/runtime/ctrd"
-	"github.com/minictl/minictl/runtime/ctrd/buildkit"
-	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/shim/embedded"
 )
@@ -67,7 +65,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err := serveHost(d.cfg.HostDNS, d.resolver, d.host.Names.HostView); err != nil {
 		return err
 	}
-	d.buildImages(rt.ImageStore())
+	d.buildImages(rt)
 	d.mover = d.newMover()
 	d.services = d.newServices()
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
@@ -130,6 +128,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall) (err error) 
 	if cfg.Kernel, err = probeKernel(); err != nil {
 		d.log.Error("containers will start with --security-opt apparmor=unconfined only", "err", err)
 	}
+	d.appArmor = cfg.Kernel.AppArmor
 
 	if cfg.State, err = state.Open(filepath.Join(cfg.Root, "state.db")); err != nil {
 		return err
@@ -214,7 +213,8 @@ func wireGuard(cfg config.Config, log *slog.Logger) *wireguard.Device {
 	})
 }
 
-func (d *daemon) buildImages(local *imagestore.Store) {
+func (d *daemon) buildImages(rt *ctrd.Runtime) {
+	local := rt.ImageStore()
 	d.images = images.New(images.Config{
 		Log:        d.log.With("component", "images"),
 		Events:     d.host.Events,
@@ -223,7 +223,7 @@ func (d *daemon) buildImages(local *imagestore.Store) {
 		Archives:   local,
 		Registries: local,
 		Exchange:   local,
-		Builder:    buildkit.New(d.cfg.BuildKit, local),
+		Builder:    d.newBuilder(rt),
 		Members:    d.cluster.View,
 		Peers:      d.cluster.Peers,
 		Caller:     cluster.Caller,

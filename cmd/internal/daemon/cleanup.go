@@ -27,6 +27,7 @@ import (
 	"github.com/minictl/minictl/netdriver/sandbox"
 	"github.com/minictl/minictl/netdriver/wire"
 	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit"
 )
 
 // cleaning holds the flags of `minictl daemon --cleanup`, which leaves the host as a reboot would, or without any
@@ -96,6 +97,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 		return fmt.Errorf("%s: stop them first, or end them with --force", stillRun(running))
 	}
 
+	buildkit.CleanUp()
 	if err := errors.Join(
 		ctrd.CleanUp(ctx, rt),
 		removeNetwork(ctx, cfg, log),

@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit"
 )
 
 // netnsDir is where plain `ip netns` looks, so that an operator sees the overlays' namespaces.
@@ -101,6 +102,8 @@ type daemon struct {
 	cluster  *cluster.Cluster
 	host     *host.Host
 	images   *images.Images
+	builder  *buildkit.Builtin // nil with --buildkit
+	appArmor string            // the profile of containers, if the kernel has AppArmor
 	volumes  *volumes.Volumes
 	mover    *move.Mover
 	services *control.Control

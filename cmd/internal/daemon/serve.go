@@ -108,6 +108,9 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, keeper *cont
 	backends := apiOf(d.host, d.survey, d.proxy, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, keeper}
 	backends.Image, backends.Registry, backends.Build, backends.Volume = d.images, d.images, d.images, d.volumes
+	if d.builder != nil {
+		backends.Builder = d.builder
+	}
 	backends.Transfer = transferAPI{d.volumes, d.mover}
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	return server.New(backends)

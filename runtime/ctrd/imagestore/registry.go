@@ -36,15 +36,23 @@ var certsDirs = []string{"/etc/minictl/certs.d", "/etc/docker/certs.d"}
 func (s *Store) resolver(name reference.Named, auth *image.Auth) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{
 		Headers: userAgent(),
-		Hosts: func(host string) ([]docker.RegistryHost, error) {
-			h, err := s.registryHost(host, auth)
-			if err != nil {
-				return nil, err
-			}
-			all, err := s.mirrors(host)
-			return append(all, h), err
-		},
+		Hosts:   func(host string) ([]docker.RegistryHost, error) { return s.hosts(host, auth) },
 	})
+}
+
+// hosts returns a registry's mirrors, and then itself.
+func (s *Store) hosts(host string, auth *image.Auth) ([]docker.RegistryHost, error) {
+	h, err := s.registryHost(host, auth)
+	if err != nil {
+		return nil, err
+	}
+	all, err := s.mirrors(host)
+	return append(all, h), err
+}
+
+// RegistryHosts returns how a Store with these settings would reach a registry, without credentials.
+func RegistryHosts(settings image.Registries, host string) ([]docker.RegistryHost, error) {
+	return New(Config{Registries: func() image.Registries { return settings }}).hosts(host, nil)
 }
 
 func userAgent() http.Header { return http.Header{"User-Agent": []string{"minictl"}} }

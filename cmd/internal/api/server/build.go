@@ -24,9 +24,9 @@ type BuildBackend interface {
 	ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p api.Progress) (id string, err error)
 }
 
-// buildRoutes serves docker's legacy builder protocol. Its successor uses /session and /grpc: see unsupported.
+// buildRoutes serves docker's classic builder, and the two routes of buildx.
 func (s *server) buildRoutes() []route {
-	return []route{{"POST", "/build", s.build}}
+	return []route{{"POST", "/build", s.build}, {"POST", "/grpc", s.builderAPI}, {"POST", "/session", s.builderSession}}
 }
 
 // build responds in docker's order: builder output, the ID as an aux message, then the "Successfully" lines. A quiet
@@ -35,6 +35,10 @@ func (s *server) build(w http.ResponseWriter, c *call) error {
 	o, err := buildOptions(c)
 	if err != nil {
 		return err
+	}
+
+	if c.text("version") == string(build.BuilderBuildKit) {
+		return s.buildTraced(w, c, o)
 	}
 
 	p := newProgress(w, s.message)
@@ -55,6 +59,33 @@ func (s *server) build(w http.ResponseWriter, c *call) error {
 		for _, t := range o.Tags {
 			p.Stream("Successfully tagged " + image.Familiar(t) + "\n")
 		}
+	}
+	return p.finish(err)
+}
+
+// buildTraced serves the clients that show BuildKit's progress themselves but predate buildx, such as docker 20.10.
+func (s *server) buildTraced(w http.ResponseWriter, c *call, o image.Build) error {
+	switch {
+	case s.Builder == nil:
+		return apierror.Unsupported("%s", noBuilder)
+	case o.Remote == "upload-request":
+		return apierror.Unsupported("this client's way to send an archive is not supported; build a folder, or set DOCKER_BUILDKIT=0")
+	}
+
+	o.Session = c.text("session")
+	if o.Remote == "client-session" {
+		o.Remote, o.ContextInSession = "", true
+	}
+	if o.ContextInSession && o.Session == "" {
+		return apierror.Invalid("the context is in a session, but none is named")
+	}
+
+	p := newProgress(w, s.message)
+	o.Trace = func(status []byte) { p.write(progressLine{ID: "moby.buildkit.trace", Aux: status}) }
+
+	id, err := s.Build.ImageBuild(c.Context(), o, c.Body, noProgress{})
+	if err == nil {
+		p.write(progressLine{ID: "moby.image.id", Aux: build.Result{ID: id}})
 	}
 	return p.finish(err)
 }
@@ -80,10 +111,6 @@ func refuseBuild(c *call) error {
 		default:
 			return apierror.Unsupported("building with %s is not supported", r.what)
 		}
-	}
-
-	if c.text("version") == "2" || c.text("session") != "" {
-		return apierror.Unsupported("%s", noSession)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func TestBuildRefuses(t *testing.T) {
 		return "", errors.New("the back end was asked")
 	}
 	for query, code := range map[string]int{
-		"memory=1": 501, "cpushares=2": 501, "squash=1": 501, "securityopt=x": 501, "cgroupparent=x": 501, "outputs=[{}]": 501, "version=2": 501, "session=x": 501,
+		"memory=1": 501, "cpushares=2": 501, "squash=1": 501, "securityopt=x": 501, "cgroupparent=x": 501, "outputs=[{}]": 501, "version=2": 501,
 		"networkmode=web": 501, "t=Bad": 400, "t=a@sha256:" + strings.Repeat("a", 64): 400, "shmsize=x": 400, "shmsize=-1": 400, "buildargs=[": 400, "labels=1": 400,
 		"ulimits={": 400, "cachefrom={}": 400, "extrahosts=a": 400, "extrahosts=a:1,b=2": 400,
 	} {

@@ -31,7 +31,7 @@ type diskUsage struct {
 	Images     []image.Summary
 	Containers []container.Summary
 	Volumes    []volume.Volume
-	BuildCache []struct{} // always empty: BuildKit keeps its own cache
+	BuildCache []build.CacheRecord
 }
 
 // systemDisk reports the disk usage of the requested object types, or of all types by default.
@@ -64,7 +64,12 @@ func (s *server) systemDisk(w http.ResponseWriter, c *call) error {
 // measure leaves the kinds that are not wanted nil, which clients tell from empty.
 func (s *server) measure(ctx context.Context, wanted func(kind string) bool) (du diskUsage, err error) {
 	if wanted("build-cache") {
-		du.BuildCache = []struct{}{}
+		if s.Builder != nil {
+			if du.BuildCache, err = s.Builder.Cache(ctx); err != nil {
+				return du, err
+			}
+		}
+		du.BuildCache = orEmpty(du.BuildCache)
 	}
 
 	if wanted("image") {
@@ -116,11 +121,6 @@ func (s *server) imagesPrune(w http.ResponseWriter, c *call) error {
 	}
 	report.ImagesDeleted = orEmpty(report.ImagesDeleted)
 	return writeJSON(w, http.StatusOK, report)
-}
-
-// buildPrune frees nothing, because BuildKit keeps its own cache. It exists because docker system prune calls it.
-func (s *server) buildPrune(w http.ResponseWriter, _ *call) error {
-	return writeJSON(w, http.StatusOK, build.CachePruneReport{CachesDeleted: []string{}})
 }
 
 func (s *server) imageHistory(w http.ResponseWriter, c *call) error {

@@ -46,6 +46,9 @@ func (c *call) dropBody() {
 	}
 }
 
+// protocolHTTP2 is what BuildKit's clients upgrade to.
+const protocolHTTP2 = "h2c"
+
 // hijack takes over the connection. It answers 101, or 200 if the client did not ask for an upgrade.
 func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, error) {
 	upgrade := c.Header.Get("Upgrade") != ""
@@ -65,6 +68,9 @@ func hijack(w http.ResponseWriter, c *call, contentType string) (*hijacked, erro
 		status = "HTTP/1.1 101 UPGRADED\r\n"
 		header.Set("Connection", "Upgrade")
 		header.Set("Upgrade", "tcp")
+		if c.Header.Get("Upgrade") == protocolHTTP2 { // a proxy on the way insists on what was asked for
+			header.Set("Upgrade", protocolHTTP2)
+		}
 	} else {
 		contentType = types.MediaTypeRawStream
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	Secret    SecretBackend
 	Configs   ConfigBackend
 	Logs      LogBackend
+	// Builder serves buildx and the build cache. It is nil if Build is on an external BuildKit.
+	Builder BuilderBackend
 	// Doctor diagnoses connectivity. Optional.
 	Doctor DoctorBackend
 	// Page is the web page, served at / and /ui. Optional.

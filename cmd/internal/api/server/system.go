@@ -37,7 +37,7 @@ func (s *server) ping(w http.ResponseWriter, c *call) error {
 	h := w.Header()
 	h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	h.Set("Pragma", "no-cache")
-	h.Set("Builder-Version", "1") // 2 would promise BuildKit's /session
+	h.Set("Builder-Version", string(s.builderVersion()))
 	h.Set("Swarm", s.System.SwarmState(c.Context()))
 	h.Set("Content-Type", "text/plain; charset=utf-8")
 	if c.Method == http.MethodHead {

@@ -13,8 +13,6 @@ func unsupported() []route {
 		{anyMethod, "/containers/{id}/checkpoints/{name...}", noCheckpoint},
 
 		{"POST", "/build/cancel", "cancelling a build by its ID is not supported; end the client that started it"},
-		{"POST", "/session", noSession},
-		{"POST", "/grpc", noSession},
 		{"GET", "/images/search", "searching a registry is not supported; use the registry's web page instead"},
 		{"GET", "/images/{name...}/attestations", "image attestations are not supported"},
 
@@ -36,9 +34,7 @@ func unsupported() []route {
 
 const (
 	noCheckpoint = "checkpoints are not supported"
-	noSession    = "the builder's second protocol is not served here; build with \"minictl build\" or " +
-		"\"DOCKER_BUILDKIT=0 docker build\", or with \"docker buildx build -o type=docker . | minictl load\""
-	noLock   = "locking the cluster is not supported"
-	noPlugin = "docker's managed plugins are not supported; " +
+	noLock       = "locking the cluster is not supported"
+	noPlugin     = "docker's managed plugins are not supported; " +
 		"a standalone plugin is found by its socket in /run/docker/plugins"
 )

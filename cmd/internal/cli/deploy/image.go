@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	imagecli "github.com/minictl/minictl/cmd/internal/cli/image"
 	"github.com/minictl/minictl/runtime/image"
@@ -166,9 +167,9 @@ func (i *images) build(ctx context.Context, ref string, b *compose.Build) error 
 
 	c := *i.c
 	c.In = streams.NewIn(io.NopCloser(strings.NewReader(b.Dockerfile)))
-	cmd := imagecli.NewCommand(&c)
+	cmd := build.NewCommand(&c)
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
-	cmd.SetArgs(append([]string{"build"}, b.Args...))
+	cmd.SetArgs(b.Args)
 	if err := cmd.ExecuteContext(ctx); err != nil {
 		return fmt.Errorf("build %s: %w", ref, err)
 	}

@@ -20,7 +20,7 @@ func Commands(args []string) []*cobra.Command {
 	}
 }
 
-// ServiceCommands returns placeholders for the service commands, which also run in the embedded binary.
+// ServiceCommands returns placeholders for the service and build commands, which also run in the embedded binary.
 func ServiceCommands(args []string) []*cobra.Command {
 	args = slices.Clone(args)
 	exec := func() error { return execOnce(args, startgc.Delay(os.Environ())) }
@@ -33,6 +33,12 @@ func ServiceCommands(args []string) []*cobra.Command {
 		service = &cobra.Command{Use: service.Use, Short: service.Short}
 	}
 
+	build := func() *cobra.Command {
+		return command("build [OPTIONS] PATH | URL | -", "Build an image from a Dockerfile", exec)
+	}
+	image := &cobra.Command{Use: "image COMMAND"}
+	image.AddCommand(build())
+
 	return []*cobra.Command{
 		command("config COMMAND", "Manage configs", exec),
 		node,
@@ -40,6 +46,9 @@ func ServiceCommands(args []string) []*cobra.Command {
 		service,
 		command("stack COMMAND", "Manage stacks", exec),
 		command("deploy [OPTIONS]", "Build and run a compose project on the cluster", exec),
+		build(),
+		command("builder COMMAND", "Manage builds", exec),
+		image,
 	}
 }
 

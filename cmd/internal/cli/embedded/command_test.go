@@ -17,12 +17,12 @@ func TestServiceCommands(t *testing.T) {
 	describe := func(cmds []*cobra.Command) string {
 		var b strings.Builder
 		for _, cmd := range cmds {
-			if cmd.Name() == "node" {
+			if cmd.Name() == "node" || cmd.Name() == "image" {
 				cmds = append(cmds, cmd.Commands()...)
 			}
 		}
 		for _, cmd := range cmds {
-			if cmd.Name() != "node" {
+			if cmd.Name() != "node" && cmd.Name() != "image" {
 				b.WriteString(cmd.Use + ": " + cmd.Short + "\n")
 			}
 		}

@@ -48,7 +48,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 func shared(c *console.Console) []*cobra.Command {
 	return []*cobra.Command{
 		newPullCommand(c), newLoadCommand(c), newImportCommand(c), newTagCommand(c),
-		newBuildCommand(c), newPushCommand(c), newSaveCommand(c), newHistoryCommand(c),
+		newPushCommand(c), newSaveCommand(c), newHistoryCommand(c),
 	}
 }
 

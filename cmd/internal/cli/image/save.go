@@ -237,3 +237,12 @@ func Prune(ctx context.Context, cl pruneClient, out io.Writer, f client.Filters,
 	}
 	return res.Report.SpaceReclaimed, nil
 }
+
+// PruneBuildCache removes build cache, lists it as docker does, and returns the bytes freed.
+func PruneBuildCache(ctx context.Context, cl *client.Client, out io.Writer, o client.BuildCachePruneOptions) (uint64, error) {
+	res, err := cl.BuildCachePrune(ctx, o)
+	if deleted := res.Report.CachesDeleted; len(deleted) > 0 {
+		fmt.Fprintf(out, "Deleted build cache objects:\n%s\n\n", strings.Join(deleted, "\n"))
+	}
+	return res.Report.SpaceReclaimed, err
+}

@@ -21,11 +21,13 @@ import (
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
 )
 
 // Commands returns deploy, service, stack, secret and config, and a node command with the subcommands that package node lacks.
+// The commands of package build follow, since they too are linked into the daemon binary alone.
 func Commands(c *console.Console) []*cobra.Command {
 	docker, s := &cobra.Command{}, &dockerCLI{c: c}
 	commands.AddCommands(docker, s)
@@ -52,7 +54,7 @@ func Commands(c *console.Console) []*cobra.Command {
 		}
 		taken = append(taken, cmd)
 	}
-	return append(taken, deploy.NewCommand(c))
+	return append(append(taken, deploy.NewCommand(c)), build.Commands(c)...)
 }
 
 // keep removes all subcommands of cmd except those named.

@@ -106,7 +106,7 @@ func (o *pruneOptions) warning() string {
 	if o.all {
 		images = "  - all images without at least one container associated to them"
 	}
-	return strings.Join(append(lines, images), "\n") + "\n"
+	return strings.Join(append(lines, images, "  - unused build cache"), "\n") + "\n"
 }
 
 // runPrune prunes in docker's order, users before what they use. It continues after errors, so that images are pruned
@@ -124,7 +124,9 @@ func runPrune(ctx context.Context, cl *client.Client, out io.Writer, o pruneOpti
 		freed += vols.Report.SpaceReclaimed
 	}
 	more, err := image.Prune(ctx, cl, out, f, o.all)
-	fmt.Fprintln(out, "Total reclaimed space:", units.HumanSize(float64(freed+more)))
+	failed = errors.Join(failed, err)
+	cache, err := image.PruneBuildCache(ctx, cl, out, client.BuildCachePruneOptions{All: o.all, Filters: f})
+	fmt.Fprintln(out, "Total reclaimed space:", units.HumanSize(float64(freed+more+cache)))
 	return errors.Join(failed, err)
 }
 

@@ -110,7 +110,7 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 	f.StringVar(&c.Web, "web", "127.0.0.1:7947", "address of the read-only web page, off for none")
 
 	f.StringVar(&c.BuildKit.Addr, "buildkit", "",
-		"address of the BuildKit that builds images, unix:// or tcp:// (default unix:///run/buildkit/buildkitd.sock if it exists)")
+		"address of a BuildKit to build images on instead of the built-in one, unix:// or tcp://")
 	f.StringVar(&c.BuildKit.CA, "buildkit-tlscacert", "", "CA certificate to verify BuildKit with; enables TLS")
 	f.StringVar(&c.BuildKit.Cert, "buildkit-tlscert", "", "client certificate for BuildKit")
 	f.StringVar(&c.BuildKit.Key, "buildkit-tlskey", "", "client key for BuildKit")

@@ -33,7 +33,7 @@ func dockerd() map[string]fixedSetting {
 		"authorization-plugins":            {value: []string{}},
 		"bridge":                           {value: ""},
 		"bridge-accept-fwmark":             {value: ""},
-		"builder":                          {value: object{}, reason: "BuildKit keeps its cache as its own configuration says"},
+		"builder":                          {value: object{}, reason: "the build cache has BuildKit's default limits"},
 		"cdi-spec-dirs":                    {value: []string{}, reason: "containers cannot ask for CDI devices"},
 		"containerd-namespace":             {value: "minictl", reason: spaces},
 		"containerd-plugin-namespace":      {value: "minictl", reason: spaces},

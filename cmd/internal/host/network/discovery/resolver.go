@@ -9,8 +9,12 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/undo"
+	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
 )
 
@@ -124,6 +128,20 @@ func (nm *Names) Serve(ctx context.Context, c *inventory.Container, task *ctrd.T
 
 	nm.cfg.Resolver.Add(c.ID, sockets.UDP, sockets.TCP, nm.viewer(c))
 	return nil
+}
+
+// ForBuild returns the resolv.conf of a build's step, which spec describes as a container. If the step needs the resolver, that
+// answers until u is run.
+func (nm *Names) ForBuild(ctx context.Context, spec *container.Spec, status state.Status, u *undo.Steps) ([]byte, error) {
+	if nm.NeedsResolver(spec, status.Endpoints) {
+		sockets, err := nm.Listen(ctx, status.SandboxPath)
+		if err != nil {
+			return nil, err
+		}
+		nm.cfg.Resolver.Add(spec.ID, sockets.UDP, sockets.TCP, func() dnsd.View { return nm.view(*spec, status) })
+		u.Add(func(context.Context) { nm.cfg.Resolver.Remove(spec.ID) })
+	}
+	return nm.resolvFile(spec, status.Endpoints)
 }
 
 // Stop stops answering a container's queries.

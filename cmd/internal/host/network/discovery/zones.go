@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // cachedZone is a network's names, with the network's key in the members' records.
@@ -82,12 +83,11 @@ func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 
 // viewer returns the function that the resolver calls for each of a container's queries.
 func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
-	return func() dnsd.View { return nm.view(c) }
+	return func() dnsd.View { return nm.view(c.Spec(), c.Status()) }
 }
 
 // view returns what the resolver currently knows for one container.
-func (nm *Names) view(c *inventory.Container) dnsd.View {
-	spec, status := c.Spec(), c.Status()
+func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
 

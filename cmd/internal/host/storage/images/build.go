@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/moby/moby/api/types/events"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -33,7 +34,7 @@ func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p
 	if err != nil {
 		return "", fmt.Errorf("build: take the context: %w", err)
 	}
-	if n == 0 && o.Remote == "" {
+	if n == 0 && o.Remote == "" && !o.ContextInSession {
 		return "", apierror.Invalid("build: no context was sent, and no remote named")
 	}
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
@@ -51,9 +52,40 @@ func (i *Images) ImageBuild(ctx context.Context, o image.Build, tar io.Reader, p
 	if id == "" {
 		return "", errors.New("build: the builder did not say what it made")
 	}
-
-	for _, t := range o.Tags {
-		i.publishFor(ctx, id, image.Familiar(t), events.ActionTag)
-	}
 	return id, nil
+}
+
+// Built publishes the events for an image that a build has stored under these names.
+func (i *Images) Built(ctx context.Context, id string, names []string) {
+	for _, name := range names {
+		i.publishFor(ctx, id, image.Familiar(name), events.ActionTag)
+	}
+}
+
+// BaseImage returns the manifest of the image that FROM ref means on this host, or the zero value if there is none. A digest
+// may be the registry's or the manifest's.
+func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error) {
+	all, err := i.cfg.Store.Images(ctx)
+	if err != nil {
+		return ocispec.Descriptor{}, err
+	}
+
+	if img, _, err := image.Find(all, ref); err == nil {
+		return img.Target, nil
+	}
+	for _, img := range all {
+		if img.Target.Digest == image.DigestOf(ref) {
+			return img.Target, nil
+		}
+	}
+	return ocispec.Descriptor{}, nil
+}
+
+// PullBase fetches a base image as run would: from its registry, or else from a member.
+func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
+	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
+		return i.fallBackToMembers(ctx, ref, err, p)
+	}
+	i.publishPull(ctx, ref)
+	return nil
 }

@@ -144,11 +144,15 @@ func TestTLS(t *testing.T) {
 		{image.BuildKit{Addr: addr, CA: file(mine, "ca"), Cert: file(mine, "cert"), Key: file(mine, "key"), ServerName: "elsewhere"}, "elsewhere"},
 		{image.BuildKit{Addr: addr}, "does not answer"},
 	} {
-		id, err := New(c.where, &fakeImages{}).Build(t.Context(), image.Build{Pull: true}, strings.NewReader(""), new(text))
+		id, err := external(c.where, &fakeImages{}).Build(t.Context(), image.Build{Pull: true}, strings.NewReader(""), new(text))
 		if c.want == "" && (err != nil || id != "sha256:abc") || c.want != "" && (!errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: %q, %v", c.where, id, err)
 		}
 	}
+}
+
+func external(cfg image.BuildKit, images Images) *External {
+	return NewExternal(cfg, images, func(context.Context, string, []string) {})
 }
 
 // fakeImages is this host's store.
@@ -230,7 +234,7 @@ func TestBuild(t *testing.T) {
 
 	im := &fakeImages{blobs: blobs, here: []image.Image{{RepoTags: []string{"base:latest"}, Target: ocispec.Descriptor{Digest: "sha256:t"}, Config: ocispec.Image{Platform: ocispec.Platform{OS: "linux", Architecture: "amd64"}}}}}
 	out := new(text)
-	id, err := New(image.BuildKit{Addr: addr}, im).Build(t.Context(), image.Build{
+	id, err := external(image.BuildKit{Addr: addr}, im).Build(t.Context(), image.Build{
 		Tags: []string{"docker.io/library/a:1", "docker.io/library/a:2"}, Auth: map[string]image.Auth{"reg.lab:5000": {Username: "joe", Password: "secret"}},
 	}, strings.NewReader("context"), out)
 	if err != nil || id != "sha256:abc" {
@@ -271,7 +275,7 @@ func TestBuildFails(t *testing.T) {
 		"the store":   {good, "no space left", errors.New("no space left"), func(error) bool { return true }},
 		"no BuildKit": {"unix://" + t.TempDir() + "/none.sock", "does not answer", nil, errdefs.IsUnavailable},
 	} {
-		_, err := New(image.BuildKit{Addr: c.addr}, &fakeImages{refuse: c.refuse}).Build(t.Context(), image.Build{Pull: true}, strings.NewReader(""), new(text))
+		_, err := external(image.BuildKit{Addr: c.addr}, &fakeImages{refuse: c.refuse}).Build(t.Context(), image.Build{Pull: true}, strings.NewReader(""), new(text))
 		if err == nil || !strings.Contains(err.Error(), c.want) || !c.class(err) || strings.Contains(err.Error(), "rpc error") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -287,32 +291,13 @@ func TestBuildIsCalledOff(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})
-	if _, err := New(image.BuildKit{Addr: addr}, &fakeImages{}).Build(ctx, image.Build{Pull: true}, strings.NewReader(""), new(text)); err == nil {
+	if _, err := external(image.BuildKit{Addr: addr}, &fakeImages{}).Build(ctx, image.Build{Pull: true}, strings.NewReader(""), new(text)); err == nil {
 		t.Error("built")
 	}
 }
 
-func TestAttrs(t *testing.T) {
+func TestLocalImages(t *testing.T) {
 	t.Parallel()
-	got := attrs(image.Build{
-		Dockerfile: "d/Dockerfile", Target: "t", Remote: "https://r/x.git", NoCache: true, Pull: true, Platform: "linux/arm64", Network: "none",
-		ExtraHosts: []string{"a:1.2.3.4", "b:fd00::1"}, ShmSize: 5, Ulimits: []string{"nofile=1:2"}, CacheFrom: []string{"c:1", "d:2"},
-		Args: map[string]string{"A": "1"}, Labels: map[string]string{"l": "v"},
-	})
-
-	want := map[string]string{
-		"filename": "d/Dockerfile", "target": "t", "context": "https://r/x.git", "no-cache": "", "image-resolve-mode": "pull", "platform": "linux/arm64",
-		"force-network-mode": "none", "add-hosts": "a=1.2.3.4,b=fd00::1", "shm-size": "5", "ulimit": "nofile=1:2", "cache-from": "c:1,d:2",
-		"build-arg:A": "1", "label:l": "v",
-	}
-	if !maps.Equal(got, want) {
-		t.Errorf("got  %v\nwant %v", got, want)
-	}
-
-	if got := attrs(image.Build{}); len(got) != 0 {
-		t.Errorf("nothing asked for: %v", got)
-	}
-
 	local := localImages([]image.Image{{
 		RepoTags: []string{"h:5000/a:1", "b:latest"}, RepoDigests: []string{"b@sha256:d"}, Target: ocispec.Descriptor{Digest: "sha256:t"},
 		Config: ocispec.Image{Platform: ocispec.Platform{OS: "linux", Architecture: "arm64", Variant: "v8"}},

@@ -1,0 +1,140 @@
+package build
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	buildkit "github.com/moby/buildkit/client"
+	"github.com/moby/buildkit/exporter/containerimage/exptypes"
+	"github.com/moby/buildkit/solver/errdefs"
+	"github.com/moby/buildkit/util/progress/progressui"
+	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// build returns the ID of the image, or "" if the result went elsewhere.
+func (o *options) build(ctx context.Context, cl *client.Client, c *console.Console, where string) (id string, err error) {
+	// No ping goes first: over ssh, every connection is a login.
+	var header http.Header
+	conn, err := cl.DialHijack(console.KeepHeader(ctx, &header), "/grpc", "h2c", nil)
+	if why := header.Get(api.HeaderBuilderError); why != "" {
+		return "", errors.New(why)
+	}
+	if err != nil { // an older daemon, one with --buildkit, or none
+		return o.buildClassic(ctx, cl, c, where)
+	}
+	defer conn.Close()
+
+	builder, err := buildkit.New(ctx, "", buildkit.WithContextDialer(once(conn)))
+	if err != nil {
+		return "", err
+	}
+	defer builder.Close()
+
+	opt, done, err := o.solveOptions(ctx, builder, c, where)
+	defer done()
+	if err != nil {
+		return "", err
+	}
+	return o.solve(ctx, builder, c, opt)
+}
+
+// once returns a dialer that yields conn, and then fails: a build does not survive its connection.
+func once(conn net.Conn) func(context.Context, string) (net.Conn, error) {
+	first := make(chan net.Conn, 1)
+	first <- conn
+	close(first)
+
+	return func(context.Context, string) (net.Conn, error) {
+		if conn, ok := <-first; ok {
+			return conn, nil
+		}
+		return nil, errors.New("the connection to the daemon was lost")
+	}
+}
+
+// solve runs the build and shows it.
+func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *console.Console, opt buildkit.SolveOpt) (id string, err error) {
+	out := c.Out
+	if len(o.outputs) > 0 { // which may be on standard output
+		out = c.Err
+	}
+
+	var screen io.Writer = out
+	if f, ok := out.File(); ok {
+		screen = f // BuildKit recognizes only a file as a terminal
+	}
+
+	mode := o.displayMode()
+	display, err := progressui.NewDisplay(screen, mode)
+	if err != nil {
+		return "", fmt.Errorf("--progress %s: %w", mode, err)
+	}
+
+	var warnings []buildkit.VertexWarning
+	steps, shown := make(chan *buildkit.SolveStatus), make(chan struct{})
+	go func() {
+		defer close(shown)
+		warnings, _ = display.UpdateFrom(context.WithoutCancel(ctx), steps) // Solve sends until it returns
+	}()
+
+	res, err := builder.Solve(ctx, nil, opt, steps)
+	<-shown
+	if ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+	if err != nil {
+		for _, lines := range errdefs.Sources(err) {
+			_ = lines.Print(c.Err)
+		}
+		return "", frontend.Error(err)
+	}
+
+	if !slices.ContainsFunc(opt.Exports, func(e buildkit.ExportEntry) bool { return e.Type == frontend.Exporter }) {
+		return "", nil
+	}
+
+	id = res.ExporterResponse[exptypes.ExporterImageConfigDigestKey]
+	if o.quiet {
+		fmt.Fprintln(c.Out, id)
+	}
+	if mode != progressui.QuietMode && mode != progressui.RawJSONMode {
+		o.summarize(out, id, warnings)
+	}
+	return id, nil
+}
+
+func (o *options) displayMode() progressui.DisplayMode {
+	switch {
+	case o.quiet, o.progress == "none":
+		return progressui.QuietMode
+	case o.progress == "auto":
+		return progressui.DisplayMode(cmp.Or(os.Getenv("BUILDKIT_PROGRESS"), o.progress))
+	}
+	return progressui.DisplayMode(o.progress)
+}
+
+// summarize prints the warnings about the Dockerfile, and the last lines of docker's classic builder, which scripts read.
+func (o *options) summarize(out io.Writer, id string, warnings []buildkit.VertexWarning) {
+	for _, w := range warnings {
+		fmt.Fprintln(out, "WARNING:", strings.TrimSpace(string(w.Short)))
+	}
+
+	fmt.Fprintln(out, "Successfully built", image.ShortID(id))
+	for _, tag := range o.tags.GetSlice() {
+		name, _ := image.NewName(tag) // the flag has checked it
+		fmt.Fprintln(out, "Successfully tagged", image.Familiar(name))
+	}
+}

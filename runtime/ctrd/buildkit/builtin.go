@@ -1,0 +1,179 @@
+package buildkit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/moby/buildkit/client"
+	"github.com/moby/buildkit/session/grpchijack"
+	"github.com/moby/moby/api/types/build"
+
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// idleTime is how long the worker outlives its last connection. BuildKit applies the cache's limits within a minute of a
+// build, so that is done by then.
+const idleTime = 5 * time.Minute
+
+// Config holds the dependencies of a Builtin.
+type Config struct {
+	Log    *slog.Logger
+	Worker worker.Config
+	Host   worker.Host
+	// Runtime returns the OCI runtime for Worker. It may be installed while the daemon runs.
+	Runtime func() (string, error)
+}
+
+// Builtin is the BuildKit that is linked into the daemon. It costs nothing until it is used.
+type Builtin struct {
+	cfg    Config
+	worker *onDemand
+}
+
+// NewBuiltin returns a Builtin, and removes what a killed daemon's has left.
+func NewBuiltin(cfg Config) *Builtin {
+	CleanUp()
+	return &Builtin{cfg: cfg, worker: newOnDemand(idleTime, func(ctx context.Context) (process, error) { return startChild(ctx, cfg) })}
+}
+
+// Close ends the worker and its builds.
+func (b *Builtin) Close() error {
+	b.worker.close()
+	return nil
+}
+
+// Dial returns a connection to BuildKit's gRPC API. The worker runs as long as one is open.
+func (b *Builtin) Dial(ctx context.Context) (net.Conn, error) { return b.worker.dial(ctx) }
+
+// client returns BuildKit's client, or the reason why the worker does not start.
+func (b *Builtin) client(ctx context.Context) (*client.Client, error) {
+	// gRPC would garble the reason, so it gets a worker that runs.
+	started, err := b.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer started.Close()
+
+	return client.New(ctx, "", client.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return b.Dial(ctx) }))
+}
+
+// Session opens the connection over which BuildKit asks a client for files, secrets and credentials. header describes it.
+func (b *Builtin) Session(ctx context.Context, header map[string][]string) (io.ReadWriteCloser, error) {
+	c, err := b.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	conn, err := grpchijack.Dialer(c.ControlClient())(ctx, "h2c", header)
+	if err != nil {
+		return nil, errors.Join(frontend.Error(err), c.Close())
+	}
+	return struct {
+		io.ReadWriter
+		io.Closer
+	}{conn, c}, nil
+}
+
+// Build serves docker's /build, whose client cannot speak to BuildKit itself.
+func (b *Builtin) Build(ctx context.Context, o image.Build, tar io.Reader, p image.Progress) (id string, err error) {
+	c, err := b.client(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+
+	opt := solveOptions(o, tar)
+	opt.Exports = []client.ExportEntry{{Type: frontend.Exporter, Attrs: map[string]string{"name": strings.Join(o.Tags, ",")}}}
+
+	if o.ContextInSession || o.Session != "" && o.Remote != "" {
+		id, err = solveInSession(ctx, c, opt, o)
+	} else {
+		id, err = solve(ctx, c, opt, o, p)
+	}
+	if err != nil {
+		return "", frontend.Error(err)
+	}
+	return id, nil
+}
+
+// neverBuilt reports whether there is no cache, and so no reason to start the worker for it.
+func (b *Builtin) neverBuilt() bool {
+	_, err := os.Stat(b.cfg.Worker.Root)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// Cache lists the build cache.
+func (b *Builtin) Cache(ctx context.Context) ([]build.CacheRecord, error) {
+	if b.neverBuilt() {
+		return nil, nil
+	}
+
+	c, err := b.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+
+	records, err := c.DiskUsage(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("measure the build cache: %w", frontend.Error(err))
+	}
+
+	var out []build.CacheRecord
+	for _, r := range records {
+		out = append(out, build.CacheRecord{
+			ID: r.ID, Parents: r.Parents, Type: string(r.RecordType), Description: r.Description, InUse: r.InUse, Shared: r.Shared,
+			Size: r.Size, CreatedAt: r.CreatedAt, LastUsedAt: r.LastUsedAt, UsageCount: r.UsageCount,
+		})
+	}
+	return out, nil
+}
+
+// Prune deletes from the build cache what no running build uses.
+func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.CachePruneReport, err error) {
+	if b.neverBuilt() {
+		return report, nil
+	}
+
+	c, err := b.client(ctx)
+	if err != nil {
+		return report, err
+	}
+	defer c.Close()
+
+	opts := []client.PruneOption{client.WithKeepOpt(o.Unused, o.Reserved, o.MaxUsed, o.MinFree)}
+	if o.All {
+		opts = append(opts, client.PruneAll)
+	}
+	if len(o.Filters) > 0 {
+		opts = append(opts, client.WithFilter([]string{strings.Join(o.Filters, ",")}))
+	}
+
+	var counted sync.WaitGroup
+	deleted := make(chan client.UsageInfo)
+	counted.Go(func() {
+		for r := range deleted {
+			report.CachesDeleted = append(report.CachesDeleted, r.ID)
+			report.SpaceReclaimed += uint64(max(r.Size, 0))
+		}
+	})
+
+	err = c.Prune(ctx, deleted, opts...)
+	close(deleted)
+	counted.Wait()
+	if err != nil {
+		return report, fmt.Errorf("prune the build cache: %w", frontend.Error(err))
+	}
+	return report, nil
+}

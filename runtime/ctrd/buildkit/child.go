@@ -1,0 +1,165 @@
+package buildkit
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/worker"
+)
+
+// child is the worker's process.
+type child struct {
+	socket string
+	kill   context.CancelFunc
+	gone   chan struct{} // closed once nothing is left of it
+}
+
+// startChild returns when the worker serves. ctx bounds only the start.
+func startChild(ctx context.Context, cfg Config) (_ process, err error) {
+	if cfg.Worker.Runtime, err = cfg.Runtime(); err != nil {
+		return nil, fmt.Errorf("start the builder: %w", err)
+	}
+
+	life, kill := context.WithCancel(context.WithoutCancel(ctx))
+	c := &child{socket: cfg.Worker.Socket(), kill: kill, gone: make(chan struct{})}
+	ready := make(chan struct{})
+
+	var failure error
+	go func() {
+		defer close(c.gone)
+		failure = runChild(life, cfg, ready)
+	}()
+
+	select {
+	case <-ready:
+		return c, nil
+	case <-c.gone:
+		kill()
+		return nil, fmt.Errorf("start the builder: %w: %w", failure, errdefs.ErrUnavailable)
+	case <-ctx.Done():
+		c.stop()
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (c *child) dial(ctx context.Context) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "unix", c.socket)
+}
+
+// stop kills the worker. There is nothing to save: its databases are as they must be after any crash.
+func (c *child) stop() {
+	c.kill()
+	<-c.gone
+}
+
+// runChild runs the worker and answers its calls, until it dies or ctx ends. It returns why it never became ready.
+func runChild(ctx context.Context, cfg Config, ready chan<- struct{}) error {
+	defer CleanUp()
+
+	_ = os.Remove(cfg.Worker.HostSocket()) // a killed daemon's
+	if err := os.MkdirAll(cfg.Worker.State, 0o700); err != nil {
+		return err
+	}
+	l, err := net.Listen("unix", cfg.Worker.HostSocket())
+	if err != nil {
+		return err
+	}
+
+	var served sync.WaitGroup
+	served.Go(func() { worker.ServeHost(ctx, l, cfg.Host) })
+	defer served.Wait()
+	defer l.Close()
+
+	log := &childLog{log: cfg.Log}
+	cmd, out, err := execWorker(ctx, cfg.Worker, log)
+	if err != nil {
+		return err
+	}
+
+	line, _ := bufio.NewReader(out).ReadString('\n') // empty if it has crashed
+	if line = strings.TrimSpace(line); line != worker.Ready {
+		exit := cmd.Wait()
+		return errors.New(cmp.Or(line, fmt.Sprint(exit, ": ", log.crash)))
+	}
+
+	close(ready)
+	cfg.Log.Debug("builder started", "pid", cmd.Process.Pid)
+	if err := cmd.Wait(); ctx.Err() == nil {
+		cfg.Log.Warn("the builder has died; the next build starts it again", "err", err, "output", log.crash)
+	}
+	return nil
+}
+
+// execWorker starts the process as package worker describes it, and returns its standard output.
+func execWorker(ctx context.Context, cfg worker.Config, log io.Writer) (*exec.Cmd, io.Reader, error) {
+	root, err := os.Open("/")
+	if err != nil {
+		return nil, nil, err
+	}
+	defer root.Close()
+
+	cmd := exec.CommandContext(ctx, "/proc/self/exe") // works even if an upgrade has removed the file
+	cmd.Args, cmd.Dir = []string{worker.Program}, "/"
+	cmd.Stderr, cmd.ExtraFiles = log, []*os.File{root}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS}
+
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, nil, err
+	}
+
+	_ = json.NewEncoder(in).Encode(cfg) // if it has died already, the caller learns why
+	return cmd, out, nil
+}
+
+// childLog takes the worker's standard error. BuildKit complains there of every cancelled build, so it is logged as debug.
+type childLog struct {
+	log   *slog.Logger
+	crash string // the beginning of the Go runtime's last words
+}
+
+// Write implements io.Writer.
+func (l *childLog) Write(b []byte) (int, error) {
+	const maxCrash = 4096
+
+	text := string(b)
+	if (l.crash != "" || strings.Contains(text, "panic: ") || strings.Contains(text, "fatal error: ")) && len(l.crash) < maxCrash {
+		l.crash += text
+	}
+	l.log.Debug("builder's output", "output", strings.TrimSpace(text))
+	return len(b), nil
+}
+
+// CleanUp removes the cgroups of RUN steps, which are all that outlasts a worker. Those of another daemon's running steps stay.
+func CleanUp() {
+	for _, below := range []string{"/*/*", "/*", ""} {
+		for _, hierarchy := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} { // v2, v1
+			dirs, _ := filepath.Glob(hierarchy + worker.CgroupParent + below) // the pattern is well formed
+			for _, dir := range dirs {
+				_ = syscall.Rmdir(dir)
+			}
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package buildkit
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+)
+
+// process is a server that runs.
+type process interface {
+	dial(ctx context.Context) (net.Conn, error)
+	// stop ends the process if it still runs, and returns once nothing is left of it. It may be repeated.
+	stop()
+}
+
+// onDemand runs one process while there are connections to it, and for a while after.
+type onDemand struct {
+	idle  time.Duration
+	start func(context.Context) (process, error)
+
+	// turn guards the rest. It is a channel, so that a client can give up while another's start takes long.
+	turn    chan struct{}
+	running process // or nil
+	open    int     // connections
+	dials   int     // ever, which tells an idle timer that it is outdated
+	timer   *time.Timer
+	closed  bool
+}
+
+func newOnDemand(idle time.Duration, start func(context.Context) (process, error)) *onDemand {
+	return &onDemand{idle: idle, start: start, turn: make(chan struct{}, 1)}
+}
+
+func (d *onDemand) lock()   { d.turn <- struct{}{} }
+func (d *onDemand) unlock() { <-d.turn }
+
+// dial connects to the process, and starts one if none answers.
+func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
+	select {
+	case d.turn <- struct{}{}:
+		defer d.unlock()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if d.closed {
+		return nil, errdefs.ErrUnavailable.WithMessage("the daemon is stopping")
+	}
+
+	conn, err := d.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	d.open++
+	d.dials++
+	return &countedConn{Conn: conn, release: sync.OnceFunc(d.release)}, nil
+}
+
+// connect needs the turn.
+func (d *onDemand) connect(ctx context.Context) (net.Conn, error) {
+	// A client that has given up must not look like a process that has died.
+	patient := context.WithoutCancel(ctx)
+	if d.running != nil {
+		if conn, err := d.running.dial(patient); err == nil {
+			return conn, nil
+		}
+		d.stop()
+	}
+
+	started, err := d.start(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	d.running = started
+	conn, err := started.dial(patient)
+	if err != nil {
+		d.stop()
+	}
+	return conn, err
+}
+
+func (d *onDemand) release() {
+	d.lock()
+	defer d.unlock()
+
+	if d.open--; d.open > 0 || d.closed {
+		return
+	}
+	if d.timer != nil {
+		d.timer.Stop()
+	}
+
+	last := d.dials
+	d.timer = time.AfterFunc(d.idle, func() {
+		d.lock()
+		defer d.unlock()
+		if d.dials == last {
+			d.stop()
+		}
+	})
+}
+
+// stop needs the turn.
+func (d *onDemand) stop() {
+	if d.running != nil {
+		d.running.stop()
+		d.running = nil
+	}
+}
+
+// close ends the process for good.
+func (d *onDemand) close() {
+	d.lock()
+	defer d.unlock()
+
+	d.closed = true
+	d.stop()
+}
+
+type countedConn struct {
+	net.Conn
+	release func()
+}
+
+// Close implements net.Conn.
+func (c *countedConn) Close() error {
+	defer c.release()
+	return c.Conn.Close()
+}

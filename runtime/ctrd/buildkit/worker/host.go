@@ -1,0 +1,212 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// Host is what the daemon does for the worker.
+type Host interface {
+	// BaseImage returns the manifest of one of the host's images. Its digest is empty if there is no such image.
+	BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error)
+	// PullBase fetches an image as for a container. auth may be nil.
+	PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error
+	// KeepBuilt makes a manifest in the given containerd namespace one of the host's images.
+	KeepBuilt(ctx context.Context, namespace string, manifest ocispec.Descriptor, names []string) error
+	// BuildSandbox creates the network namespace of one RUN step.
+	BuildSandbox(ctx context.Context) (sb Sandbox, remove func(), err error)
+	// BuildSettings returns the daemon's current settings.
+	BuildSettings() Settings
+}
+
+// Sandbox is a network namespace on the default bridge.
+type Sandbox struct {
+	Path       string // without symbolic links
+	ResolvConf []byte
+}
+
+// Settings are those of the daemon's that a reload may change while the worker runs.
+type Settings struct {
+	Registries  image.Registries
+	HostGateway netip.Addr // what host-gateway means in --add-host
+}
+
+// A call is one connection with one request. Replies with Progress may precede the last one. The worker cancels a call, or
+// gives a sandbox back, by closing its side; the kernel does that for a worker that is killed.
+type (
+	request struct {
+		Method   string
+		Ref      string
+		Auth     *image.Auth
+		Manifest ocispec.Descriptor
+		Names    []string
+	}
+
+	reply struct {
+		Progress *layerStatus
+		Err      string
+		Manifest ocispec.Descriptor
+		Sandbox  Sandbox
+		Settings Settings
+	}
+
+	layerStatus struct {
+		Status, ID     string
+		Current, Total int64
+	}
+)
+
+// The methods of a request.
+const (
+	callImage    = "image"
+	callPull     = "pull"
+	callKeep     = "keep"
+	callSandbox  = "sandbox"
+	callSettings = "settings"
+)
+
+// ServeHost answers a worker's calls until l is closed. It returns once all have ended and their sandboxes are removed.
+func ServeHost(ctx context.Context, l net.Listener, h Host) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		calls.Go(func() { answer(ctx, conn, h) })
+	}
+}
+
+func answer(ctx context.Context, conn net.Conn, h Host) {
+	defer conn.Close()
+
+	var req request
+	if json.NewDecoder(conn).Decode(&req) != nil {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		_, _ = io.Copy(io.Discard, conn)
+		cancel()
+	}()
+
+	var (
+		out    = &replies{to: json.NewEncoder(conn)}
+		res    reply
+		err    error
+		remove func()
+	)
+
+	switch req.Method {
+	case callImage:
+		res.Manifest, err = h.BaseImage(ctx, req.Ref)
+	case callPull:
+		err = h.PullBase(ctx, req.Ref, req.Auth, out)
+	case callKeep:
+		err = h.KeepBuilt(ctx, Namespace, req.Manifest, req.Names)
+	case callSandbox:
+		res.Sandbox, remove, err = h.BuildSandbox(ctx)
+	case callSettings:
+		res.Settings = h.BuildSettings()
+	}
+	if err != nil {
+		out.send(reply{Err: err.Error()})
+		return
+	}
+
+	out.send(res)
+	if remove != nil {
+		<-ctx.Done()
+		remove()
+	}
+}
+
+// replies writes the replies of one call. It ignores errors: the end of the connection cancels the call anyway.
+type replies struct {
+	mu sync.Mutex
+	to *json.Encoder
+}
+
+func (r *replies) send(res reply) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_ = r.to.Encode(res)
+}
+
+// Status implements image.Progress.
+func (r *replies) Status(status, id string, current, total int64) {
+	r.send(reply{Progress: &layerStatus{status, id, current, total}})
+}
+
+// Stream implements image.Progress. Pulls have no plain text.
+func (r *replies) Stream(string) {}
+
+// daemon is the socket at which the worker reaches its Host.
+type daemon string
+
+// call returns the last reply to req. progress may be nil.
+func (d daemon) call(ctx context.Context, req request, progress func(layerStatus)) (reply, error) {
+	res, end, err := d.hold(ctx, req, progress)
+	if err == nil {
+		end()
+	}
+	return res, err
+}
+
+// hold is like call, but the daemon keeps what it has made until end is called. That returns when it is gone.
+func (d daemon) hold(ctx context.Context, req request, progress func(layerStatus)) (_ reply, end func(), err error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: string(d)})
+	if err != nil {
+		return reply{}, nil, fmt.Errorf("reach the daemon: %w", err)
+	}
+
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	res, err := exchange(conn, req, progress)
+	if !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		_ = conn.Close()
+		return res, nil, err
+	}
+
+	return res, func() {
+		_ = conn.CloseWrite()
+		_, _ = io.Copy(io.Discard, conn)
+		_ = conn.Close()
+	}, nil
+}
+
+func exchange(conn net.Conn, req request, progress func(layerStatus)) (reply, error) {
+	if err := json.NewEncoder(conn).Encode(req); err != nil {
+		return reply{}, fmt.Errorf("ask the daemon: %w", err)
+	}
+
+	for in := json.NewDecoder(conn); ; {
+		var res reply
+		switch err := in.Decode(&res); {
+		case err != nil:
+			return res, fmt.Errorf("read the daemon's answer: %w", err)
+		case res.Err != "":
+			return res, errors.New(res.Err)
+		case res.Progress == nil:
+			return res, nil
+		case progress != nil:
+			progress(*res.Progress)
+		}
+	}
+}

@@ -1,0 +1,134 @@
+// Package worker is BuildKit as a child process of the daemon, on the daemon's containerd.
+//
+// The process is the first of its own PID and mount namespaces. However it ends, the kernel takes every RUN step and mount
+// with it. Its cache is in a containerd namespace of its own, which no release of the daemon sweeps; blobs that an image has
+// too are stored once. What only the daemon can do, the worker asks of it: see Host.
+package worker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sirupsen/logrus"
+	"golang.org/x/sys/unix"
+)
+
+// Program is the name under which the running program is executed again. It must then call Main.
+const Program = "minictl-builder"
+
+// Ready is the line that the worker prints once it serves. Any other line says why it cannot.
+const Ready = "ready"
+
+// Namespace is the containerd namespace of the build cache.
+const Namespace = "minictl-build"
+
+// CgroupParent is the cgroup above those of RUN steps.
+const CgroupParent = "/minictl-build"
+
+// Config is sent as JSON on the worker's standard input. The worker ends when that is closed, as when the daemon is killed.
+type Config struct {
+	Root        string // keeps the cache's databases
+	State       string // holds the sockets
+	Containerd  string // its socket
+	Images      string // containerd namespace of the host's images
+	Snapshotter string
+	Runtime     string // runc or crun
+	AppArmor    string // profile of RUN steps; may be empty
+}
+
+// Socket returns the path at which the worker serves BuildKit's API.
+func (c Config) Socket() string { return filepath.Join(c.State, "buildkit.sock") }
+
+// HostSocket returns the path at which the worker expects ServeHost.
+func (c Config) HostSocket() string { return filepath.Join(c.State, "host.sock") }
+
+// scratch returns a path in the file system that only the worker sees, and that goes with it.
+func (c Config) scratch(name string) string { return filepath.Join(c.State, "scratch", name) }
+
+// The worker inherits the daemon's root directory as this descriptor. What the daemon mounts later is seen only through it.
+const (
+	hostRootFD = 3
+	hostRoot   = "/proc/1/fd/3"
+)
+
+// When memory runs out, the kernel kills a RUN step first, then the worker, and only then containers or the daemon.
+const (
+	stepOOMScore   = 1000
+	workerOOMScore = "500"
+)
+
+// Main is the process. A program whose os.Args[0] is Program must call it and exit with its result.
+func Main() int {
+	fmt.Fprintln(os.Stdout, strings.ReplaceAll(run(context.Background()).Error(), "\n", "; "))
+	return 1
+}
+
+// run returns only on failure.
+func run(ctx context.Context) error {
+	if os.Getpid() != 1 {
+		return errors.New("only the daemon starts " + Program)
+	}
+
+	var cfg Config
+	if err := json.NewDecoder(os.Stdin).Decode(&cfg); err != nil {
+		return fmt.Errorf("read configuration: %w", err)
+	}
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		os.Exit(0)
+	}()
+
+	if err := isolate(cfg); err != nil {
+		return err
+	}
+
+	logrus.SetLevel(logrus.WarnLevel)
+	server, err := newServer(ctx, cfg)
+	if err != nil {
+		return err
+	}
+
+	_ = os.Remove(cfg.Socket()) // an earlier worker's
+	l, err := net.Listen("unix", cfg.Socket())
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintln(os.Stdout, Ready)
+	return fmt.Errorf("serve: %w", server.Serve(l))
+}
+
+// isolate furnishes the new namespaces, and drops what is meant for the daemon alone.
+func isolate(cfg Config) error {
+	unix.CloseOnExec(hostRootFD)
+
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("detach mounts from the host's: %w", err)
+	}
+	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+		return fmt.Errorf("mount /proc: %w", err)
+	}
+
+	scratch := cfg.scratch("")
+	if err := os.MkdirAll(scratch, 0o700); err != nil {
+		return err
+	}
+	if err := unix.Mount("tmpfs", scratch, "tmpfs", 0, "mode=0711"); err != nil {
+		return fmt.Errorf("mount %s: %w", scratch, err)
+	}
+
+	_ = os.WriteFile("/proc/self/comm", []byte(Program), 0) // top would show "exe"
+	return errors.Join(
+		os.WriteFile("/proc/self/oom_score_adj", []byte(workerOOMScore), 0),
+		os.Setenv("TMPDIR", scratch),
+		os.Unsetenv("NOTIFY_SOCKET"), // runc and crun would pass systemd's sockets on
+		os.Unsetenv("LISTEN_FDS"),
+	)
+}

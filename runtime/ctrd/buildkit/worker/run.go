@@ -1,0 +1,135 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/moby/buildkit/executor"
+	"github.com/moby/buildkit/executor/resources"
+	resourcetypes "github.com/moby/buildkit/executor/resources/types"
+	"github.com/moby/buildkit/executor/runcexecutor"
+	"github.com/moby/buildkit/identity"
+	"github.com/moby/buildkit/solver/pb"
+	"github.com/moby/buildkit/util/network"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/minictl/minictl/runtime/oci"
+)
+
+// runtimeScript stands between BuildKit and the OCI runtime. It keeps the runtime's records beside itself, where they go with
+// the worker. And it drops --keep, which runc before 1.1 and Debian 12's crun lack, so that delete finds nothing left.
+const runtimeScript = `#!/bin/sh
+for arg; do
+	shift
+	case $arg in
+	--keep) ;;
+	delete) set -- "$@" delete --force ;;
+	*) set -- "$@" "$arg" ;;
+	esac
+done
+exec %s --root "$0.state" "$@"
+`
+
+// newExecutor returns what runs the RUN steps.
+func newExecutor(cfg Config, d daemon) (executor.Executor, error) {
+	script := cfg.scratch("runtime")
+	if err := os.WriteFile(script, fmt.Appendf(nil, runtimeScript, cfg.Runtime), 0o700); err != nil {
+		return nil, err
+	}
+
+	// The executor needs a monitor of resources. A closed one samples nothing.
+	monitor, err := resources.NewMonitor()
+	if err != nil {
+		return nil, err
+	}
+	if err := monitor.Close(); err != nil {
+		return nil, err
+	}
+
+	return runcexecutor.New(runcexecutor.Opt{
+		Root:                cfg.scratch("steps"),
+		CommandCandidates:   []string{script},
+		DefaultCgroupParent: CgroupParent,
+		OOMScoreAdj:         new(stepOOMScore),
+		ApparmorProfile:     cfg.AppArmor,
+		ResourceMonitor:     monitor,
+	}, map[pb.NetMode]network.Provider{
+		pb.NetMode_UNSET: oldSpec{bridge{cfg, d}},
+		pb.NetMode_HOST:  oldSpec{network.NewHostProvider()},
+		pb.NetMode_NONE:  oldSpec{network.NewNoneProvider()},
+	})
+}
+
+// oldSpec makes steps state the version of the OCI specification that containers do. The network's hook is the only one that
+// BuildKit has for that.
+type oldSpec struct{ network.Provider }
+
+// New implements network.Provider.
+func (p oldSpec) New(ctx context.Context, hostname string, o network.NamespaceOptions) (network.Namespace, error) {
+	ns, err := p.Provider.New(ctx, hostname, o)
+	return oldSpecNamespace{ns}, err
+}
+
+type oldSpecNamespace struct{ network.Namespace }
+
+// Set implements network.Namespace.
+func (n oldSpecNamespace) Set(s *specs.Spec) error {
+	s.Version = oci.Version
+	return n.Namespace.Set(s)
+}
+
+// bridge puts each step on the default bridge, as a container would be.
+type bridge struct {
+	cfg    Config
+	daemon daemon
+}
+
+// New implements network.Provider.
+func (b bridge) New(ctx context.Context, _ string, _ network.NamespaceOptions) (network.Namespace, error) {
+	res, end, err := b.daemon.hold(ctx, request{Method: callSandbox}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("put the step on the default bridge: %w", err)
+	}
+
+	ns := &namespace{path: hostRoot + res.Sandbox.Path, resolvConf: b.cfg.scratch("resolv-" + identity.NewID()), end: end}
+	if err := os.WriteFile(ns.resolvConf, res.Sandbox.ResolvConf, 0o644); err != nil {
+		return nil, errors.Join(err, ns.Close())
+	}
+	return ns, nil
+}
+
+// Close implements network.Provider.
+func (bridge) Close() error { return nil }
+
+// namespace is a Sandbox that the daemon keeps until Close.
+type namespace struct {
+	path, resolvConf string
+	end              func()
+}
+
+// Set implements network.Namespace. It replaces BuildKit's resolv.conf, which falls back to Google's servers where the
+// host's are on loopback.
+func (n *namespace) Set(s *specs.Spec) error {
+	for i, ns := range s.Linux.Namespaces {
+		if ns.Type == specs.NetworkNamespace {
+			s.Linux.Namespaces[i].Path = n.path
+		}
+	}
+	for i, m := range s.Mounts {
+		if m.Destination == "/etc/resolv.conf" {
+			s.Mounts[i].Source = n.resolvConf
+		}
+	}
+	return nil
+}
+
+// Sample implements network.Namespace.
+func (*namespace) Sample() (*resourcetypes.NetworkSample, error) { return nil, nil }
+
+// Close implements network.Namespace.
+func (n *namespace) Close() error {
+	n.end()
+	return os.RemoveAll(n.resolvConf)
+}

@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"context"
+	"path/filepath"
+	"runtime/debug"
+
+	"github.com/containerd/containerd/v2/defaults"
+	"github.com/moby/buildkit/cache/remotecache"
+	"github.com/moby/buildkit/cache/remotecache/inline"
+	"github.com/moby/buildkit/cache/remotecache/local"
+	"github.com/moby/buildkit/cache/remotecache/registry"
+	"github.com/moby/buildkit/cmd/buildkitd/config"
+	"github.com/moby/buildkit/control"
+	"github.com/moby/buildkit/frontend"
+	dockerfile "github.com/moby/buildkit/frontend/dockerfile/builder"
+	"github.com/moby/buildkit/frontend/gateway"
+	"github.com/moby/buildkit/frontend/gateway/forwarder"
+	"github.com/moby/buildkit/session"
+	"github.com/moby/buildkit/solver"
+	"github.com/moby/buildkit/solver/bboltcachestorage"
+	"github.com/moby/buildkit/util/db/boltutil"
+	"github.com/moby/buildkit/util/entitlements"
+	"github.com/moby/buildkit/util/grpcerrors"
+	"github.com/moby/buildkit/version"
+	"github.com/moby/buildkit/worker"
+	"go.etcd.io/bbolt"
+	"google.golang.org/grpc"
+)
+
+// newServer assembles BuildKit's API as buildkitd does.
+func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
+	setVersion()
+
+	w, err := newWorker(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	controller, err := newController(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+
+	server := grpc.NewServer(
+		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, w.keepRoom),
+		grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor),
+		grpc.MaxRecvMsgSize(defaults.DefaultMaxRecvMsgSize),
+		grpc.MaxSendMsgSize(defaults.DefaultMaxSendMsgSize),
+	)
+	controller.Register(server)
+	return server, nil
+}
+
+// setVersion tells BuildKit its version, which it expects from the linker.
+func setVersion() {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return
+	}
+	for _, m := range info.Deps {
+		if m.Path == version.Package {
+			version.Version = m.Version
+		}
+	}
+}
+
+func newController(ctx context.Context, w *hostWorker) (*control.Controller, error) {
+	workers := &worker.Controller{}
+	if err := workers.Add(w); err != nil {
+		return nil, err
+	}
+
+	sessions, err := session.NewManager()
+	if err != nil {
+		return nil, err
+	}
+
+	external, err := gateway.NewGatewayFrontend(workers.Infos(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	keys, err := bboltcachestorage.NewStore(filepath.Join(w.Root, "cache.db"))
+	if err != nil {
+		return nil, err
+	}
+
+	// No history is recorded: it costs every build several writes to disk, and holds blobs that no prune frees.
+	history, err := boltutil.Open(w.cfg.scratch("history.db"), 0o600, &bbolt.Options{})
+	if err != nil {
+		return nil, err
+	}
+
+	return control.NewController(control.Opt{
+		SessionManager:   sessions,
+		WorkerController: workers,
+		Frontends: map[string]frontend.Frontend{
+			"dockerfile.v0": forwarder.NewGatewayForwarder(workers.Infos(), dockerfile.Build),
+			"gateway.v0":    external,
+		},
+		ResolveCacheExporterFuncs: map[string]remotecache.ResolveCacheExporterFunc{
+			"inline":   inline.ResolveCacheExporterFunc(),
+			"local":    local.ResolveCacheExporterFunc(sessions),
+			"registry": registry.ResolveCacheExporterFunc(sessions, w.RegistryHosts),
+		},
+		ResolveCacheImporterFuncs: map[string]remotecache.ResolveCacheImporterFunc{
+			"local":    local.ResolveCacheImporterFunc(sessions),
+			"registry": registry.ResolveCacheImporterFunc(sessions, w.ContentStore(), w.RegistryHosts),
+		},
+		CacheManager:   solver.NewCacheManager(ctx, "local", keys, worker.NewCacheResultStorage(workers)),
+		CacheStore:     keys,
+		Entitlements:   []string{entitlements.EntitlementNetworkHost.String()},
+		HistoryDB:      history,
+		HistoryConfig:  &config.HistoryConfig{MaxEntries: new(int64(0))},
+		LeaseManager:   w.LeaseManager(),
+		ContentStore:   w.ContentStore(),
+		GarbageCollect: w.GarbageCollect,
+	})
+}
