@@ -32,7 +32,7 @@ CARRIED := $(OUT)/carried.json
 BUILD   := GOARCH=$(GOARCH) $(GO) build -overlay $(CARRIED) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
 .DEFAULT_GOAL := all
-.PHONY: all build toolchain shim daemon man completion install uninstall deb rpm release deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-buildkit test-apps test-systems check fmt clean help
+.PHONY: all build toolchain shim daemon man completion install uninstall deb rpm release deps images server-images demo test unit chaos proof race picture fuzz bench bench-deps test-deps test-upgrade test-apps test-systems check fmt clean help
 
 all: build man completion unit ## build, vet, and the tests that need no root
 
@@ -184,14 +184,6 @@ bin/cli-plugins/docker-compose: FORCE
 
 bin/minictl-failpoint: shim FORCE
 	$(BUILD) -tags $(TAGS),failpoint -o $@ ./cmd/minictl
-
-# A BuildKit as old as the client that speaks to it. Its module is compiled once, in ten minutes or so.
-BUILDKIT := bin/buildkit/buildkitd
-$(BUILDKIT):
-	CGO_ENABLED=0 $(GO) build -C $$($(GO) list -m -f '{{.Dir}}' github.com/moby/buildkit) -o $(CURDIR)/$@ ./cmd/buildkitd
-
-test-buildkit: test-deps build images bin/minictl-failpoint bin/cli-plugins/docker-compose $(BUILDKIT) ## builds by a real BuildKit, which is compiled first
-	PATH=$(CURDIR)/$(dir $(BUILDKIT)):$$PATH CI=true $(GO) test -tags $(TAGS) -run 'TestBuild$$' ./testing/e2e
 
 test-apps: deps build images server-images ## the real Traefik, Prometheus, etcd and Ansible on a cluster
 	@testing/deps.sh apps

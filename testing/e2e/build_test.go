@@ -1,156 +1,294 @@
 package e2e
 
 import (
+	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/sshd"
 )
 
-// builders returns both clients. The docker CLI uses its legacy builder.
-func builders(t *testing.T, h *lab.Host) map[string]func(args ...string) (out, errs string, code int) {
+// builder is a client's build command on one host.
+type builder struct {
+	t    *testing.T
+	h    *lab.Host
+	line []string
+}
+
+func minictlBuilder(t *testing.T, h *lab.Host) builder {
 	t.Helper()
-	return map[string]func(args ...string) (string, string, int){
-		"minictl": func(args ...string) (string, string, int) { return h.Minictl(append([]string{"build"}, args...)...) },
-		"docker": func(args ...string) (string, string, int) {
-			line := append([]string{"env", "DOCKER_BUILDKIT=0", "docker", "-H", "unix://" + lab.Socket, "build"}, args...)
-			return h.Run(t.Context(), line...)
-		},
-	}
-}
-
-// TestBuildWithoutBuildKit checks that the error explains how to get BuildKit.
-func TestBuildWithoutBuildKit(t *testing.T) {
-	t.Parallel()
-	l := lab.New(t)
-	h := start(t, l, "host1")
-	sh(h, "mkdir -p /run/ctx; echo FROM busybox >/run/ctx/Dockerfile")
-
-	for name, build := range builders(t, h) {
-		_, errs, code := build("/run/ctx")
-		if code == 0 {
-			t.Errorf("%s: built with nothing", name)
-		}
-		wantMatch(t, name, errs, `building needs a BuildKit daemon, and none serves unix:///run/buildkit/buildkitd.sock: start buildkitd .*--buildkit ADDR.*buildx build -o type=docker`)
-	}
-
-	_, errs, code := h.Run(t.Context(), "sh", "-c", "curl -s --unix-socket "+lab.Socket+" -X POST http://d/session; curl -s --unix-socket "+lab.Socket+" -X POST http://d/grpc >&2")
-	if code != 0 || !strings.Contains(errs, "DOCKER_BUILDKIT=0 docker build") {
-		t.Errorf("grpc: %d %s", code, errs)
-	}
-
-	h.StopDaemon()
-	h.Daemon("--buildkit", "unix:///run/nobody.sock")
-	_, errs, code = h.Minictl("build", "/run/ctx")
-	if code == 0 {
-		t.Error("built with a BuildKit that is not there")
-	}
-	wantMatch(t, "named BuildKit", errs, `BuildKit at unix:///run/nobody.sock does not answer: .*start buildkitd`)
-}
-
-// TestBuild builds with a real BuildKit. Debian has none, so without buildkitd in PATH only the protocol test in
-// runtime/ctrd/buildkit runs.
-func TestBuild(t *testing.T) {
-	bin, err := exec.LookPath("buildkitd")
+	bin, err := lab.Binary()
 	if err != nil {
-		t.Skip("no buildkitd in PATH: what speaks to it is tested in runtime/ctrd/buildkit")
-	}
-
-	t.Parallel()
-	l := lab.New(t)
-	h := start(t, l, "host1")
-	h.Start(bin, "--root", "/var/lib/minictl/buildkit", "--oci-worker-gc=false")
-	sh(h, "for i in $(seq 300); do [ -S /run/buildkit/buildkitd.sock ] && break; sleep 0.1; done")
-	ctx := h.Path("/run/ctx")
-	if err := os.MkdirAll(ctx, 0o755); err != nil {
 		t.Fatal(err)
 	}
+	return builder{t, h, []string{bin, "build"}}
+}
 
-	for name, text := range map[string]string{
-		"Dockerfile":    "FROM busybox AS base\nARG V=none\nRUN echo v$V >/v\nFROM base AS mid\nCOPY . /ctx/\nFROM mid\nRUN touch /last\nCMD [\"cat\", \"/v\"]\n",
-		".dockerignore": "secret\n", "secret": "s", "a.txt": "a", "Other": "FROM nowhere.invalid/x\n", "Broken": "FROM busybox\nRUN exit 7\n",
-	} {
-		if err := os.WriteFile(filepath.Join(ctx, name), []byte(text), 0o644); err != nil {
+// dockerBuilder needs project to have installed the plugins.
+func dockerBuilder(t *testing.T, h *lab.Host, env string, verb ...string) builder {
+	line := []string{"env", env, "docker", "--config", filepath.Join(h.Dir(), "docker-config"), "-H", "unix://" + lab.Socket}
+	return builder{t, h, append(line, verb...)}
+}
+
+// try returns standard output and standard error together. stdin is the input.
+func (b builder) try(stdin string, args ...string) (string, int) {
+	out, errs, code := b.h.RunInput(b.t.Context(), stdin, append(b.line[:len(b.line):len(b.line)], args...)...)
+	return out + errs, code
+}
+
+func (b builder) must(stdin string, args ...string) string {
+	b.t.Helper()
+	out, code := b.try(stdin, args...)
+	if code != 0 {
+		b.t.Fatalf("build %v: code %d\n%s", args, code, out)
+	}
+	return out
+}
+
+func (b builder) fails(pattern, stdin string, args ...string) {
+	b.t.Helper()
+	out, code := b.try(stdin, args...)
+	if code == 0 {
+		b.t.Errorf("build %v works:\n%s", args, out)
+	}
+	wantMatch(b.t, strings.Join(args, " "), out, pattern)
+}
+
+// folder writes files into a new directory, which hosts see too.
+func folder(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return dir
+}
 
-	for name, build := range builders(t, h) {
-		t.Run(name, func(t *testing.T) {
-			must := func(args ...string) string {
-				out, errs, code := build(args...)
-				if code != 0 {
-					t.Fatalf("%v: %d\n%s%s", args, code, out, errs)
-				}
-				return out
-			}
+// TestBuild builds with every client, on hosts that have only runc and no way to a registry.
+func TestBuild(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h, other := pair(t, l)
+	c := project(t, h)
 
-			app := "app-" + name
-			out := must("-t", app+":1", "-t", app+":2", "--build-arg", "V="+name, "--label", "k=l", "--iidfile", "/run/iid", "/run/ctx")
-			id := strings.TrimSpace(sh(h, "cat /run/iid"))
-			for _, want := range []string{"RUN echo v", "Successfully built " + id[7:19], "Successfully tagged " + app + ":1", "Successfully tagged " + app + ":2"} {
-				if !strings.Contains(out, want) {
-					t.Errorf("no %q in:\n%s", want, out)
-				}
-			}
+	t.Run("minictl", func(t *testing.T) { buildsLikeDocker(t, minictlBuilder(t, h), "minictl") })
+	t.Run("classic", func(t *testing.T) { buildsLikeDocker(t, dockerBuilder(t, h, "DOCKER_BUILDKIT=0", "build"), "classic") })
+	t.Run("buildx", func(t *testing.T) {
+		b := dockerBuilder(t, h, "DOCKER_BUILDKIT=1", "buildx", "build")
+		buildsLikeDocker(t, b, "buildx")
+		buildsWithSession(t, b)
+	})
 
-			if got := h.MustMinictl("run", "--rm", app+":2"); got != "v"+name+"\n" {
-				t.Errorf("the image says %q", got)
-			}
-			if got := h.MustMinictl("run", "--rm", app+":1", "ls", "/ctx"); strings.Contains(got, "secret") || !strings.Contains(got, "a.txt") {
-				t.Errorf("context:\n%s", got)
-			}
-			if got := h.MustMinictl("image", "inspect", "-f", "{{.Id}} {{.Config.Labels.k}}", app+":1"); got != id+" l\n" {
-				t.Errorf("inspect: %s", got)
-			}
+	t.Run("session", func(t *testing.T) { buildsWithSession(t, minictlBuilder(t, h)) })
+	t.Run("contexts", func(t *testing.T) { buildsFromAnywhere(t, l, minictlBuilder(t, h)) })
+	t.Run("again", func(t *testing.T) { buildsOnlyWhatChanged(t, minictlBuilder(t, h)) })
+	t.Run("network", func(t *testing.T) { buildsOnTheBridge(t, l, minictlBuilder(t, h)) })
+	t.Run("registry", func(t *testing.T) { buildsFromRegistry(t, l, minictlBuilder(t, h)) })
 
-			// A second image under the name leaves the first one dangling, as a pull does.
-			if got := must("-q", "-t", app+":1", "--target", "base", "--no-cache", "/run/ctx"); !strings.HasPrefix(got, "sha256:") || len(lines(got)) != 1 {
-				t.Errorf("quiet: %q", got)
-			}
-			if got := h.MustMinictl("run", "--rm", app+":1", "ls", "/"); strings.Contains(got, "last") {
-				t.Errorf("the target was passed by:\n%s", got)
-			}
+	t.Run("cluster", func(t *testing.T) {
+		minictlBuilder(t, other).must("FROM busybox\nRUN echo theirs >/base\n", "-t", "base:2", "-")
+		minictlBuilder(t, h).must("FROM base:2\nRUN echo ours >>/base\nCMD [\"cat\", \"/base\"]\n", "-t", "job:1", "-")
 
-			h.MustMinictl("run", "--rm", app+":2", "true")
-			if got := strings.TrimSpace(must("-q", "/run/ctx")); h.MustMinictl("image", "inspect", "-f", "{{len .RepoTags}}", got) != "0\n" {
-				t.Errorf("an image without a name: %s", got)
-			}
+		h.MustMinictl("service", "create", "-q", "--name", "job", "--mode", "replicated-job", "--constraint", "node.hostname==host2", "job:1")
+		wantMatch(t, "the job's log", h.MustMinictl("service", "logs", "job"), `(?s)@host2.*theirs.*ours`)
+	})
 
-			for file, want := range map[string]string{"Broken": "exit code: 7", "Other": "nowhere.invalid", "Missing": "Dockerfile|no such file"} {
-				out, errs, code := build("-f", "/run/ctx/"+file, "/run/ctx")
-				if code == 0 {
-					t.Errorf("%s built", file)
-				}
-				wantMatch(t, file, out+errs, want)
-			}
-
-			if _, errs, code := build("--network", "web", "/run/ctx"); code == 0 || !strings.Contains(errs, `network "web" is not supported`) {
-				t.Errorf("a network of ours: %d %s", code, errs)
-			}
-		})
-	}
+	t.Run("ssh", func(t *testing.T) {
+		b := minictlBuilder(t, other)
+		b.line = []string{"env", "PATH=" + sshd.Start(t, l, h, "2222") + ":" + os.Getenv("PATH"), b.line[0], "-H", "ssh://root@" + h.Addr().String() + ":2222", "build"}
+		b.must("", "-t", "far:1", folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\n", "a": "sent"}))
+		wantMatch(t, "the image", h.MustMinictl("run", "--rm", "far:1", "cat", "/a"), "^sent$")
+	})
 
 	t.Run("compose", func(t *testing.T) {
-		c := project(t, h)
-		for name, text := range map[string]string{
+		c.t, c.dir = t, folder(t, map[string]string{
 			"compose.yaml": "services:\n  app:\n    image: composed:1\n    build: {context: ., args: {V: composed}}\n",
-			"Dockerfile":   "FROM busybox\nARG V=none\nRUN echo v$V >/v\nCMD [\"cat\", \"/v\"]\n",
-		} {
-			if err := os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-
-		c.must("build")
-		if got := h.MustMinictl("run", "--rm", "composed:1"); got != "vcomposed\n" {
-			t.Errorf("the image says %q", got)
-		}
-
-		wantMatch(t, "up --build", c.must("up", "--build"), `app-1 +\| vcomposed`)
+			"Dockerfile":   "FROM busybox\nARG V=none\nRUN --mount=type=tmpfs,target=/t echo v$V >/v\nCMD [\"cat\", \"/v\"]\n",
+		})
+		wantMatch(t, "up --build", c.must("up", "--build"), `(?s)bake definitions.*app-1 +\| vcomposed`)
 		c.must("down")
 	})
+
+	t.Run("prune", func(t *testing.T) {
+		cache := func() string {
+			return lines(h.MustMinictl("system", "df", "--format", "{{.Type}} {{.TotalCount}} {{.Size}}"))[3]
+		}
+		wantMatch(t, "df", cache(), `^Build Cache [1-9]\d* [\d.]+MB$`)
+		wantMatch(t, "nothing is old", h.MustMinictl("builder", "prune", "-f", "--filter", "until=1h"), `^Total reclaimed space: 0B\n$`)
+		wantMatch(t, "prune", h.MustMinictl("builder", "prune", "-f"), `Total reclaimed space: [\d.]+MB`)
+
+		l.Eventually(soon, func() error { // the last build lets go of its records a moment after it has answered
+			if h.MustDocker("builder", "prune", "-af"); cache() != "Build Cache 0 0B" {
+				return errf("left: %s", h.MustMinictl("system", "df", "-v"))
+			}
+			return nil
+		})
+		wantMatch(t, "an image without its cache", h.MustMinictl("run", "--rm", "composed:1"), "vcomposed")
+	})
+}
+
+// buildsLikeDocker tries what all clients have.
+func buildsLikeDocker(t *testing.T, b builder, app string) {
+	h := b.h
+	dir := folder(t, map[string]string{
+		"Dockerfile":    "FROM busybox AS base\nARG V=none\nRUN echo v$V >/v\nFROM base\nCOPY . /ctx/\nCMD [\"cat\", \"/v\"]\n",
+		".dockerignore": "secret\n", "secret": "s", "a.txt": "a", "Broken": "FROM busybox\nRUN exit 7\n",
+	})
+
+	out := b.must("", "-t", app+":1", "-t", app, "--build-arg", "V="+app, "--label", "k=l", "--iidfile", "/run/iid", dir)
+	id := strings.TrimSpace(sh(h, "cat /run/iid"))
+	if app != "buildx" {
+		wantMatch(t, "output", out, `(?s)RUN echo v.*Successfully built `+id[7:19]+"\nSuccessfully tagged "+app+":1\nSuccessfully tagged "+app+":latest\n")
+	}
+
+	wantMatch(t, "the ID", h.MustMinictl("run", "--rm", id, "sh", "-c", "cat /v; ls /ctx"), "^v"+app+"\nBroken\nDockerfile\na.txt\n$")
+	wantMatch(t, "inspect", h.MustMinictl("image", "inspect", "-f", "{{.Id}} {{.Config.Labels.k}}", app), "^"+id+" l\n$")
+
+	// A second image under the names leaves the first one dangling, as a pull does.
+	h.MustMinictl("rmi", app)
+	second := lines(b.must("", "-q", "-t", app+":1", "--target", "base", dir))[0]
+	wantMatch(t, "the target", h.MustMinictl("run", "--rm", second, "sh", "-c", "cat /v; ls -d /ctx 2>&1; true"), "^vnone\n.*No such file")
+	wantMatch(t, "dangling", h.MustMinictl("images", "-q", "--no-trunc", "--filter", "dangling=true"), id)
+	wantMatch(t, "events", h.MustMinictl("events", "--since", "1", "--until", "0s", "--filter", "event=tag"), "image tag "+second+" .*name="+app+":1")
+
+	b.fails("exit code: 7", "", "-f", dir+"/Broken", dir)
+}
+
+// buildsWithSession tries what the builder fetches from the client while it builds.
+func buildsWithSession(t *testing.T, b builder) {
+	dir := folder(t, map[string]string{"token": "from-a-file", "extra.txt": "named"})
+	b.h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", dir+"/key")
+	b.line = append([]string{"env", "TOKEN=from-the-environment"}, b.line...)
+
+	b.must(`FROM alias AS work
+COPY --from=more extra.txt /out/
+RUN --mount=type=secret,id=file --mount=type=secret,id=env,env=TOKEN --mount=type=ssh <<END
+set -e
+test -S $SSH_AUTH_SOCK
+echo $(cat /out/extra.txt /run/secrets/file) $TOKEN $(ulimit -n) $(grep gate /etc/hosts) $(df -m /dev/shm | awk 'NR==2 {print $2}') >/out/seen
+END
+FROM scratch
+COPY --from=work /out/seen /
+`, "-f", "-", "--no-cache", "-o", dir+"/result", "--secret", "id=file,src="+dir+"/token", "--secret", "id=env,env=TOKEN", "--ssh", "default="+dir+"/key",
+		"--build-context", "more="+dir, "--build-context", "alias=docker-image://busybox", "--ulimit", "nofile=777", "--shm-size", "7m",
+		"--add-host", "gate:host-gateway", t.TempDir())
+
+	seen, err := os.ReadFile(dir + "/result/seen")
+	if want := "namedfrom-a-file from-the-environment 777 172.17.0.1 gate 7\n"; string(seen) != want {
+		t.Errorf("the step saw %q, want %q: %v", seen, want, err)
+	}
+}
+
+// buildsFromAnywhere tries the contexts that are no folder.
+func buildsFromAnywhere(t *testing.T, l *lab.Lab, b builder) {
+	h := b.h
+	dir := folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\n", "a": "packed"})
+	sh(h, "cd "+dir+" && tar czf context.tgz Dockerfile a && git init -q -b main && git add Dockerfile a && "+
+		"git -c user.name=n -c user.email=n@lab commit -qm first")
+
+	h.Start("busybox", "httpd", "-f", "-p", "127.0.0.1:8081", "-h", dir)
+	h.Start("git", "daemon", "--listen=127.0.0.1", "--export-all", "--base-path="+dir)
+	awaitPorts(t, l, h, "8081", "9418")
+
+	for where, stdin := range map[string]string{
+		"-": sh(h, "cat "+dir+"/context.tgz"), "http://127.0.0.1:8081/context.tgz": "", "git://127.0.0.1/.git#main": "",
+	} {
+		id := strings.TrimSpace(b.must(stdin, "-q", where))
+		wantMatch(t, where, h.MustMinictl("run", "--rm", id, "cat", "/a"), "^packed$")
+	}
+
+	b.fails(`(?s)>>> RUM true.*unknown instruction: RUM`, "FROM busybox\nRUM true\n", "-")
+	b.fails(`Missing: no such file`, "", "-f", dir+"/Missing", dir)
+	b.fails(`one platform and no attestations`, "FROM busybox\n", "--build-arg", "BUILDKIT_MULTI_PLATFORM=1", "-")
+}
+
+// awaitPorts waits until the host's own programs listen on loopback.
+func awaitPorts(t *testing.T, l *lab.Lab, h *lab.Host, ports ...string) {
+	t.Helper()
+	for _, port := range ports {
+		l.Eventually(soon, func() error {
+			c, err := h.Dial(t.Context(), "tcp", "127.0.0.1:"+port)
+			if err != nil {
+				return err
+			}
+			return c.Close()
+		})
+	}
+}
+
+// buildsOnlyWhatChanged checks what a deploy relies on.
+func buildsOnlyWhatChanged(t *testing.T, b builder) {
+	dir := folder(t, map[string]string{
+		"Dockerfile": "FROM busybox\nCOPY . /src/\nRUN head -c 16 /dev/urandom >/random\nENV A=b\n", "line": "one", "large": strings.Repeat("x", 2<<20),
+	})
+	digest := func() string {
+		var found struct{ Descriptor struct{ Digest string } }
+		text := sh(b.h, "curl -sf --unix-socket "+lab.Socket+" http://minictl/distribution/again:1/json")
+		if err := json.Unmarshal([]byte(text), &found); err != nil || found.Descriptor.Digest == "" {
+			t.Fatalf("%q: %v", text, err)
+		}
+		return found.Descriptor.Digest
+	}
+
+	wantMatch(t, "first build", b.must("", "-t", "again:1", dir), `transferring context: 2\.\d+MB`)
+	first := digest()
+	if b.must("", "-t", "again:1", dir); digest() != first {
+		t.Error("a build without a change has made another manifest")
+	}
+
+	if err := os.WriteFile(dir+"/line", []byte("another"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out := b.must("", "-t", "again:1", dir); digest() == first || strings.Contains(out, "MB") {
+		t.Errorf("after an edit, want another image and only that file sent:\n%s", out)
+	}
+}
+
+// buildsOnTheBridge checks that a step reaches what a container does.
+func buildsOnTheBridge(t *testing.T, l *lab.Lab, b builder) {
+	h := b.h
+	dir := folder(t, map[string]string{"index.html": "served"})
+	h.Start("busybox", "httpd", "-f", "-p", "8082", "-h", dir)
+	awaitPorts(t, l, h, "8082")
+	l.Name("mirror.lab", h.Addr())
+
+	const (
+		byName     = "FROM busybox\nRUN wget -qO- http://mirror.lab:8082/ | grep served\n"
+		byLoopback = "FROM busybox\nRUN wget -qO- http://127.0.0.1:8082/\n"
+	)
+	b.must(byName, "-")
+	b.fails("exit code: 1", byName, "--network", "none", "-")
+	b.fails("Connection refused", byLoopback, "-")
+	b.must(byLoopback, "--network", "host", "-")
+}
+
+// buildsFromRegistry needs the client's password and the host's CA.
+func buildsFromRegistry(t *testing.T, l *lab.Lab, b builder) {
+	h := b.h
+	addr := labRegistry(t, l, h)
+	base, cache := addr+"/base:1", addr+"/cache:1"
+	h.MustMinictl("login", "-u", "joe", "-p", "secret", addr)
+	b.must("FROM busybox\nRUN echo pushed >/base\n", "-t", base, "-")
+	h.MustMinictl("push", base)
+	h.MustMinictl("rmi", base)
+
+	dockerfile := "FROM " + base + "\nRUN grep pushed /base && head -c 16 /dev/urandom >/random\n"
+	id := b.must(dockerfile, "-q", "--cache-to", cache, "-")
+	b.must("FROM "+strings.TrimSpace(h.MustMinictl("image", "inspect", "-f", "{{index .RepoDigests 0}}", base))+"\nRUN true\n", "-")
+
+	h.MustMinictl("rmi", strings.TrimSpace(id))
+	h.MustMinictl("builder", "prune", "-f")
+	if again := b.must(dockerfile, "-q", "--cache-from", cache, "-"); again != id {
+		t.Errorf("from the registry's cache: %s, want %s", again, id)
+	}
+
+	// The base image is here now, so only --pull asks the registry.
+	h.MustMinictl("logout", addr)
+	b.must(dockerfile, "-")
+	b.fails("denied|no basic auth credentials", dockerfile, "--pull", "-")
 }

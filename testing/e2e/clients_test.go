@@ -54,7 +54,7 @@ type compose struct {
 	dir string
 }
 
-// project installs compose for the host's docker CLI, and copies the project.
+// project installs compose and buildx for the host's docker CLI, and copies the project.
 func project(t *testing.T, h *lab.Host) *compose {
 	t.Helper()
 	plugins, err := filepath.Abs("../../bin/cli-plugins")
@@ -78,12 +78,12 @@ func project(t *testing.T, h *lab.Host) *compose {
 	return &compose{t, h, dir}
 }
 
-// try returns stdout and stderr combined, because compose reports progress on stderr. It uses the legacy builder.
+// try returns stdout and stderr combined, because compose reports progress on stderr.
 func (c *compose) try(args ...string) (string, int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), clientTime)
 	defer cancel()
-	full := append([]string{"env", "DOCKER_BUILDKIT=0", "docker", "--config", filepath.Join(c.h.Dir(), "docker-config"), "-H", "unix://" + lab.Socket,
+	full := append([]string{"docker", "--config", filepath.Join(c.h.Dir(), "docker-config"), "-H", "unix://" + lab.Socket,
 		"compose", "--project-directory", c.dir}, args...)
 	out, errOut, code := c.h.Run(ctx, full...)
 	return out + errOut, code

@@ -30,7 +30,6 @@ func dockerSteps() []dockerStep {
 	const (
 		swarm    = "TestSwarmCommands"
 		services = "TestServiceCommands"
-		builds   = "works where a BuildKit daemon is reachable, else refused with a sentence that says how to get one"
 	)
 
 	return []dockerStep{
@@ -50,7 +49,7 @@ func dockerSteps() []dockerStep {
 		{command: "image import", args: "TMP/root.tar rooted:1", want: `^sha256:[0-9a-f]{64}\n$`, test: "TestDiffExportCommit"},
 		{command: "image pull", test: "TestPushAndLogin"},
 		{command: "image push", test: "TestPushAndLogin"},
-		{command: "image build", args: "TMP/empty", code: 1, want: `building needs a BuildKit daemon`, test: "TestBuild", note: builds},
+		{command: "image build", test: "TestBuild"},
 		{command: "image prune", args: "-f", want: `Total reclaimed space: 0B`, test: "TestPrune"},
 
 		{command: "network create", args: "back", want: `^[0-9a-f]{64}\n$`, test: "TestConnect"},
@@ -97,7 +96,7 @@ func dockerSteps() []dockerStep {
 		{command: "system df", args: "--format {{.Type}}", want: `^Images\nContainers\nLocal Volumes\nBuild Cache\n$`, test: "TestPrune"},
 		{command: "system prune", args: "-f", want: `Total reclaimed space: `, test: "TestPrune"},
 		{command: "builder prune", args: "-f", want: `(?m)^Total.*0B$`},
-		{command: "builder build", args: "TMP/empty", code: 1, want: `building needs a BuildKit daemon`, test: "TestBuild", note: builds},
+		{command: "builder build", test: "TestBuild"},
 
 		{command: "swarm init", test: swarm}, {command: "swarm join", test: swarm}, {command: "swarm join-token", test: swarm},
 		{command: "swarm leave", test: swarm},

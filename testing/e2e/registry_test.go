@@ -119,19 +119,8 @@ func TestPushAndLogin(t *testing.T) {
 		}
 	})
 
-	for _, q := range []struct{ what, pattern string }{{"search", "search"}, {"build", "buildx build -o type=docker"}} {
-		args := map[string][]string{"search": {"search", "busybox"}, "build": {"build", "/etc/apt"}}[q.what]
-		if q.what == "build" {
-			_, errs, code := h.Run(t.Context(), "sh", "-c", "mkdir -p /run/b; echo FROM busybox >/run/b/Dockerfile; DOCKER_BUILDKIT=0 docker -H unix://"+lab.Socket+" build /run/b")
-			if code == 0 {
-				t.Error("docker build works")
-			}
-			wantMatch(t, q.what, errs, q.pattern)
-			continue
-		}
-		if _, errs, code := h.Docker(args...); code == 0 || !strings.Contains(errs, q.pattern) {
-			t.Errorf("%s: %d %s", q.what, code, errs)
-		}
+	if _, errs, code := h.Docker("search", "busybox"); code == 0 || !strings.Contains(errs, "search") {
+		t.Errorf("search: %d %s", code, errs)
 	}
 }
 

@@ -1,0 +1,178 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+)
+
+// pidsOf returns the host's processes with this command line.
+func pidsOf(h *lab.Host, args ...string) (pids []string) {
+	files, _ := filepath.Glob(h.Path("/proc/[0-9]*/cmdline")) // the pattern is well formed
+	for _, f := range files {
+		if line, _ := os.ReadFile(f); string(line) == strings.Join(args, "\x00")+"\x00" {
+			pids = append(pids, filepath.Base(filepath.Dir(f)))
+		}
+	}
+	return pids
+}
+
+// killBuilder ends the builder as the daemon does when it is idle.
+func killBuilder(t *testing.T, h *lab.Host) {
+	t.Helper()
+	pids := pidsOf(h, "minictl-builder")
+	if len(pids) != 1 {
+		t.Fatalf("builders: %v, want one", pids)
+	}
+	sh(h, "kill -9 "+pids[0])
+}
+
+// TestBuilderLife ends builds in every way, on a host that has only crun. Nothing may be left but the cache.
+func TestBuilderLife(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := withCrun(t, l, "host1")
+	b := minictlBuilder(t, h)
+
+	h.MustMinictl("run", "--rm", "busybox", "true") // the first container writes the firewall's rules
+	h.MustMinictl("system", "df")
+	if pids := pidsOf(h, "minictl-builder"); len(pids) > 0 {
+		t.Errorf("a builder runs before the first build: %v", pids)
+	}
+
+	before := h.Snapshot()
+	awaitClean := func() {
+		t.Helper()
+		l.Eventually(patient, func() error {
+			if diff := lab.Diff(before, h.Snapshot()); diff != "" {
+				return errf("left behind:\n%s", diff)
+			}
+			return nil
+		})
+	}
+
+	// Each build adds to a cache mount, and shows it and its own address.
+	runs := 0
+	count := func(want int) {
+		t.Helper()
+		runs++
+		out := b.must("FROM busybox\nRUN --mount=type=cache,target=/c echo "+strconv.Itoa(runs)+" >>/c/runs; "+
+			"echo seen $(wc -l </c/runs) $(ip -4 -o addr show eth0) adj $(cat /proc/self/oom_score_adj)\n", "-")
+		wantMatch(t, "the cache mount, and the first address", out, `seen `+strconv.Itoa(want)+` .*172\.17\.0\.2/16.* adj 1000`)
+	}
+
+	hang := func() *lab.Process {
+		t.Helper()
+		p := h.Start(append(b.line, folder(t, map[string]string{"Dockerfile": "FROM busybox\nRUN [\"sleep\", \"601\"]\n"}))...)
+		l.Eventually(patient, func() error {
+			if len(pidsOf(h, "sleep", "601")) == 0 {
+				return errf("the step does not run yet:\n%s", p.Output())
+			}
+			return nil
+		})
+		return p
+	}
+	awaitFailure := func(p *lab.Process, want int, pattern string) {
+		t.Helper()
+		if code, err := p.Wait(patient); code != want {
+			t.Errorf("code %d, want %d: %v", code, want, err)
+		}
+		wantMatch(t, "the client", p.Output(), pattern)
+	}
+
+	t.Log("two first builds start one builder")
+	var both sync.WaitGroup
+	for _, word := range []string{"one", "two"} {
+		both.Go(func() {
+			if out, code := b.try("FROM busybox\nRUN echo "+word+"\n", "-"); code != 0 {
+				t.Errorf("code %d\n%s", code, out)
+			}
+		})
+	}
+	both.Wait()
+	count(1)
+
+	t.Log("the client is interrupted")
+	p := hang()
+	if err := p.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	awaitFailure(p, 143, "")
+	l.Eventually(patient, func() error {
+		if left := append(pidsOf(h, "sleep", "601"), lines(sh(h, "ls /run/minictl/netns"))...); len(left) > 0 {
+			return errf("left of the step: %v", left)
+		}
+		return nil
+	})
+
+	t.Log("the builder is killed")
+	p = hang()
+	killBuilder(t, h)
+	awaitFailure(p, 1, "BuildKit went away")
+	awaitClean()
+	count(2)
+
+	t.Log("the daemon is killed")
+	p = hang()
+	h.KillDaemon()
+	awaitFailure(p, 1, "BuildKit went away")
+	l.Eventually(patient, func() error {
+		if left := append(pidsOf(h, "sleep", "601"), pidsOf(h, "minictl-builder")...); len(left) > 0 {
+			return errf("processes %v outlive the daemon", left)
+		}
+		return nil
+	})
+	h.RestartDaemon()
+	awaitClean()
+	count(3)
+
+	t.Log("the cache's databases are lost")
+	h.StopDaemon()
+	sh(h, "rm -r /var/lib/minictl/builder")
+	h.RestartDaemon()
+	count(1)
+}
+
+// TestBuildFillsDisk checks that a build ends at the disk's reserve, and gives the space back.
+func TestBuildFillsDisk(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := l.Host("host1")
+	disk := filepath.Join(t.TempDir(), "disk")
+	sh(h, "truncate -s 200m "+disk+" && PATH=$PATH:/usr/sbin mkfs.ext4 -q -m 20 "+disk+" && mkdir /run/disk && mount -o loop "+disk+" /run/disk")
+	h.Daemon("--data-root", "/run/disk/minictl")
+	loadImages(t, h)
+
+	// The step takes all that is free, but not the blocks that ext4 keeps for root. So nothing depends on how soon it is ended.
+	b := minictlBuilder(t, h)
+	b.fails("no space left on device but what is kept free", "FROM busybox\nRUN fallocate -l $(df -k / | awk 'NR==2 {print $4}')K /much; sleep 601\n", "-")
+
+	l.Eventually(patient, func() error {
+		if cache := lines(h.MustMinictl("system", "df", "--format", "{{.TotalCount}}"))[3]; cache != "0" {
+			return errf("%s records are left in the cache", cache)
+		}
+		if free, _ := strconv.Atoi(strings.TrimSpace(sh(h, "df -m --output=avail /run/disk | tail -1"))); free < 50 {
+			return errf("%d MB are free", free)
+		}
+		return nil
+	})
+	h.MustMinictl("run", "--rm", "busybox", "true")
+}
+
+// TestExternalBuilder checks what users are told with --buildkit. The protocol is tested in runtime/ctrd/buildkit.
+func TestExternalBuilder(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1", "--buildkit", "unix:///run/nobody.sock")
+	b := minictlBuilder(t, h)
+
+	b.fails(`BuildKit at unix:///run/nobody.sock does not answer: .*start buildkitd`, "FROM busybox\n", "-")
+	b.fails(`does not support --secret: .*--buildkit`, "FROM busybox\n", "--secret", "id=HOME", "-")
+	wantMatch(t, "system prune", h.MustMinictl("system", "prune", "-f"), "Total reclaimed space: 0B")
+}
