@@ -31,6 +31,10 @@ type ServiceOptions struct {
 	Rollback         string // "previous" restores the spec from before the last update
 }
 
+// LabelComposeService on a container names its service in a compose file. For a replica that has it, its service's names
+// resolve to its own addresses.
+const LabelComposeService = "com.docker.compose.service"
+
 // LabelRunOptions is the container label of a service that holds its RunOptions as JSON. As a label, they survive updates by
 // clients that know only Swarm's fields.
 const LabelRunOptions = "io.minictl.run-options"

@@ -133,11 +133,11 @@ func (s *service) buildSecrets() (out, env []string) {
 
 		switch {
 		case declared.File != "":
-			out = append(out, fields(id, "src="+declared.File))
+			out = append(out, csvLine(id, "src="+declared.File))
 		case declared.Environment == "":
 			s.refuse("build.secrets", "%s is external, and a build cannot read the cluster's secrets: give it a file or environment", r.Source)
 		case set || declared.Content != "":
-			out = append(out, fields(id, "env="+declared.Environment))
+			out = append(out, csvLine(id, "env="+declared.Environment))
 			env = append(env, declared.Environment+"="+declared.Content)
 		default:
 			s.t.refuse([]string{secrets, r.Source, "environment"}, "%s is not set: export it, or add it to .env", declared.Environment)
@@ -146,8 +146,8 @@ func (s *service) buildSecrets() (out, env []string) {
 	return out, env
 }
 
-// fields joins the parts of a flag's value, which buildx reads as CSV.
-func fields(parts ...string) string {
+// csvLine joins the parts of a flag's value, which buildx reads as CSV.
+func csvLine(parts ...string) string {
 	var line strings.Builder
 	_ = csv.NewWriter(&line).WriteAll([][]string{parts}) // a Builder does not fail
 	return strings.TrimSuffix(line.String(), "\n")

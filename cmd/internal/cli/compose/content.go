@@ -112,16 +112,15 @@ func (c content) target(name string) swarm.ConfigReferenceFileTarget {
 // spec returns the content under a name that changes with it. The hash is short and salted, because whoever may list
 // secrets sees it.
 func (t *translation) spec(name string, c content) swarm.ConfigSpec {
-	if len(c.data) == 0 { // the API takes no empty data, but a template may expand to nothing
-		c.data, c.template = []byte(`{{""}}`), "golang"
-	}
-
 	sum := sha256.Sum256(marshal([]any{t.Name, name, c.sum, c.labels, c.template}))
 	suffix := fmt.Sprintf(".%x", sum[:4])
 	name = notInNames.ReplaceAllString(name, "-")
 	name = slug(name[:min(len(name), maxObjectName-len(suffix))], maxObjectName) + suffix
 
 	out := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: t.labels(c.labels)}, Data: c.data}
+	if len(c.data) == 0 {
+		out.Labels[api.LabelEmpty] = "true"
+	}
 	if c.template != "" {
 		out.Templating = &swarm.Driver{Name: c.template}
 	}

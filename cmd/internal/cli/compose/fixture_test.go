@@ -127,3 +127,10 @@ func listing(t testing.TB, r io.Reader) (out []string) {
 		out = append(out, strings.TrimSpace(fmt.Sprintf("%s %o %s%s", h.Name, h.Mode, h.Linkname, &data)))
 	}
 }
+
+func chmod(t *testing.T, path string, mode os.FileMode) {
+	t.Helper()
+	if err := os.Chmod(path, mode); err != nil {
+		t.Fatal(err)
+	}
+}

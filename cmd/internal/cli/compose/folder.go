@@ -23,11 +23,12 @@ type folder struct {
 	// live are the paths that some service writes, or that overlap those. Inactive services count, so that a profile does not
 	// change which volume a path is in.
 	live  []string
-	seeds map[string]*tree // by topmost path
+	seeds map[string]*tree    // by topmost path
+	stay  map[string][]string // the paths that do not travel, as written, by reason
 }
 
 func newFolder(t *translation) *folder {
-	f := &folder{t: t, seeds: map[string]*tree{}}
+	f := &folder{t: t, seeds: map[string]*tree{}, stay: map[string][]string{}}
 	var written, read []string
 	for _, s := range t.model.AllServices() {
 		for _, v := range s.Volumes {
@@ -75,14 +76,15 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	info, err := os.Stat(source.root)
 	missing := errors.Is(err, fs.ErrNotExist)
 
+	const writable = "a service writes there"
 	var why string
 	switch propagation := value(v.Bind).Propagation; {
 	case !v.ReadOnly && err == nil && info.Mode().IsRegular():
-		why = "it is writable (add :ro if it should travel with the service)"
+		why = "it is a writable file; add :ro if it should travel with its service"
 	case !v.ReadOnly:
-		why = "it is writable"
+		why = writable
 	case slices.Contains(f.live, source.root):
-		why = "a service writes there"
+		why = writable
 	case propagation != "" && !strings.HasSuffix(propagation, "private"):
 		why = "it receives the host's mounts"
 	case missing:
@@ -94,9 +96,11 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 		why = err.Error()
 	}
 
+	f.stay[why] = appendNew(f.stay[why], f.written(source.root))
 	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
 	if s.t.site.Folder != "" {
-		s.mountFromHome(v, why)
+		s.need(true, "it mounts "+f.written(source.root))
+		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
 		return
 	}
 
@@ -106,7 +110,7 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
 		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
 	}
-	s.mountCopy(source, v, why)
+	s.mountCopy(source, v)
 }
 
 // mountPoints returns where the service mounts something below a directory, relative to it, and whether that is a directory.
@@ -148,22 +152,8 @@ func (s *service) travel(source tree, v types.ServiceVolumeConfig) error {
 	return nil
 }
 
-// mountFromHome binds a path of the project's folder on Home.
-func (s *service) mountFromHome(v types.ServiceVolumeConfig, why string) {
-	site, shown := s.t.site, s.t.folder.written(s.t.folder.local(v.Source))
-	source := path.Join(site.Folder, v.Source)
-	s.need(true, "it mounts "+shown)
-	s.bindMount(v, source)
-
-	if site.Here && site.Folder == filepath.ToSlash(s.t.Dir) {
-		s.t.note("%s stays on %s, because %s", shown, site.Home, why)
-	} else {
-		s.t.note("%s stays on %s, because %s. It is %s there, and nothing is copied from this folder", shown, site.Home, why, source)
-	}
-}
-
 // mountCopy mounts a path from a volume that starts as a copy of it, or of the topmost mounted directory that it is in.
-func (s *service) mountCopy(source tree, v types.ServiceVolumeConfig, why string) {
+func (s *service) mountCopy(source tree, v types.ServiceVolumeConfig) {
 	f, top := s.t.folder, source.root
 	if slices.Contains(f.live, top) {
 		for _, p := range f.live {
@@ -194,11 +184,29 @@ func (s *service) mountCopy(source tree, v types.ServiceVolumeConfig, why string
 	s.mount(v, mount.Mount{
 		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: s.t.labels(nil)},
 	})
-	s.t.note("%s stays in the volume %s, because %s. It is copied there once: later changes in this folder do not reach it",
-		f.written(source.root), name, why)
 }
 
 func (f *folder) volumeName(top string) string { return nameAfter(f.t.Name, below(f.t.Dir, top)) }
+
+// explain says what stays, why, and where.
+func (f *folder) explain() {
+	site := f.t.site
+	where := "in a volume on " + site.Home + ", which is filled from this folder only once"
+	switch {
+	case site.Here && site.Folder == filepath.ToSlash(f.t.Dir):
+		where = "in this folder on " + site.Home
+	case site.Folder != "":
+		where = "in " + site.Folder + " on " + site.Home + ", which gets nothing from this folder"
+	}
+
+	for why, paths := range sorted(f.stay) {
+		if slices.Sort(paths); len(paths) > 1 {
+			f.t.note("each of %s stays %s, because %s", strings.Join(paths, ", "), where, why)
+		} else {
+			f.t.note("%s stays %s, because %s", paths[0], where, why)
+		}
+	}
+}
 
 // volumes returns the volumes that stand for paths.
 func (f *folder) volumes() (out []Volume) {

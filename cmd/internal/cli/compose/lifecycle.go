@@ -113,8 +113,9 @@ func (s *service) setUpdates() {
 	if s.exclusive {
 		update.Order = swarm.UpdateOrderStopFirst
 	}
-	if s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
-		update.FailureAction = swarm.UpdateFailureActionContinue // it may be meant to exit, which counts as a failure
+	serves := len(s.Ports)+len(s.Expose) > 0 || s.HealthCheck != nil
+	if !serves && s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
+		update.FailureAction = swarm.UpdateFailureActionContinue // it may be a one-shot, whose old version must not run again
 	}
 	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
 

@@ -1,13 +1,10 @@
 package compose
 
 import (
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -198,17 +195,3 @@ func mounted(c *swarm.ContainerSpec, tmpfs map[string]string, target string) boo
 
 // keptName names an anonymous volume. Each replica has its own, also the only one: scaling must not rename its data.
 func keptName(service, target string) string { return nameAfter(service, target) + ".{{.Task.Slot}}" }
-
-// nameAfter returns a name that shows a path, and differs for different paths.
-func nameAfter(owner, p string) string {
-	sum := sha256.Sum256([]byte(p))
-	return fmt.Sprintf("%s_%s", owner, strings.TrimLeft(fmt.Sprintf("%s-%x", slug(p, 40), sum[:3]), "-"))
-}
-
-var notInNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
-
-// slug returns the end of a path in the characters of a name, n of them at most.
-func slug(p string, n int) string {
-	name := strings.TrimRight(notInNames.ReplaceAllString(p, "-"), "_.-")
-	return strings.TrimLeft(name[max(0, len(name)-n):], "_.-")
-}

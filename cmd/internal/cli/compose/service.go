@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -10,14 +9,13 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Compose's labels on a container. Proxies name their routes after them, so replicas must agree on them. Docker compose
-// itself leaves a container alone unless it also has a configuration hash.
-const (
-	labelProject = "com.docker.compose.project"
-	labelService = "com.docker.compose.service"
-)
+// labelProject and api.LabelComposeService are what proxies name a container's routes after. Docker compose itself leaves a
+// container alone unless it also has a configuration hash.
+const labelProject = "com.docker.compose.project"
 
 // service is one service during its translation.
 type service struct {
@@ -36,17 +34,9 @@ type service struct {
 	usesFolder bool   // it has a relative mount that does not travel
 }
 
-var serviceName = regexp.MustCompile(`^[a-zA-Z0-9](?:[-_]*[a-zA-Z0-9]+)*$`)
-
-const maxServiceName = 63
-
 // translate does all that does not depend on the translation of other services.
 func (s *service) translate() {
 	s.spec.Name = s.t.fullName(s.Name)
-	if !serviceName.MatchString(s.spec.Name) || len(s.spec.Name) > maxServiceName {
-		s.refuse("", "%s is no name for a service, which ends in a letter or digit and has %d characters at most: rename it, or the project",
-			s.spec.Name, maxServiceName)
-	}
 	if _, err := reference.ParseNormalizedNamed(s.image()); err != nil && s.Provider == nil {
 		s.refuse("image", "%q: %v", s.image(), err)
 	}
@@ -54,7 +44,7 @@ func (s *service) translate() {
 	s.spec.Labels = s.t.labels(s.deploy().Labels)
 	s.spec.Labels[labelImage] = s.image()
 	labels := s.t.labels(s.Labels)
-	labels[labelProject], labels[labelService] = s.t.Name, s.Name
+	labels[labelProject], labels[api.LabelComposeService] = s.t.Name, s.Name
 	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}
 
 	s.refuseUnsupported()

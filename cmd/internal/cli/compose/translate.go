@@ -5,7 +5,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // The labels of docker's stacks.
@@ -38,6 +37,7 @@ func (p *Project) Application(site Site) (*Application, error) {
 	for _, s := range ordered {
 		s.translate()
 	}
+	t.folder.explain()
 	t.addNetworks()
 	t.place(ordered)
 	t.refuseConflicts(ordered)
@@ -84,11 +84,6 @@ func (t *translation) ordered() (out []*service) {
 		visit(s)
 	}
 	return out
-}
-
-// fullName returns the name of a service in the cluster, where it cannot have dots.
-func (t *translation) fullName(service string) string {
-	return t.Name + "_" + strings.ReplaceAll(service, ".", "-")
 }
 
 // labels returns a copy of some labels with the stack's.

@@ -6,7 +6,9 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -91,6 +93,10 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
 
+	if _, composed := spec.Config.Labels[api.LabelComposeService]; composed {
+		v.Zones = nm.ownZones(spec.Config.Labels[object.LabelServiceName], status.Endpoints)
+	}
+
 	for _, ep := range status.Endpoints { // links win over the names that all share
 		if set := spec.Networks[ep.Key]; set != nil && len(set.Links) > 0 {
 			v.Zones = append(v.Zones, nm.linkZone(ep, set.Links))
@@ -124,6 +130,19 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 		return set.Upstreams(), set.Ndots()
 	}
 	return v
+}
+
+// ownZones leads a service's names to the replica that asks, as they do under compose. Programs listen on their own name, and
+// health checks connect to it, while the service's address belongs to no interface and leads only to healthy replicas.
+func (nm *Names) ownZones(service string, endpoints []state.Endpoint) (zones []*dnsd.Zone) {
+	for _, ep := range endpoints {
+		for _, s := range nm.cfg.Directory.On(ep.NetworkID) {
+			if strings.EqualFold(s.Names[0], service) {
+				zones = append(zones, dnsd.NewZone(ep.NetworkName, []dnsd.Host{{Names: s.Names, Addrs: state.Addrs(ep.Addresses()), OneWay: true}}))
+			}
+		}
+	}
+	return zones
 }
 
 // addServices lets a view resolve services that have no ready replica. They come last, so that an alias that several services
