@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -73,9 +74,7 @@ func checkMount(m *mount.Mount) error {
 	case mount.TypeBind:
 		return checkBind(m)
 	case mount.TypeVolume:
-		if m.ReadOnly && m.Source == "" {
-			return errors.New("must not set ReadOnly mode when using anonymous volumes")
-		}
+		return checkVolume(m)
 	case mount.TypeTmpfs:
 		return checkTmpfs(m)
 	case mount.TypeImage, mount.TypeCluster: // reported by Unsupported
@@ -88,6 +87,19 @@ func checkMount(m *mount.Mount) error {
 func missingField(name string) error { return fmt.Errorf("field %s must not be empty", name) }
 
 func extraField(name string) error { return fmt.Errorf("field %s must not be specified", name) }
+
+func checkVolume(m *mount.Mount) error {
+	switch o := m.VolumeOptions; {
+	case m.ReadOnly && m.Source == "":
+		return errors.New("must not set ReadOnly mode when using anonymous volumes")
+	case o == nil || o.Subpath == "":
+	case m.Source == "":
+		return errors.New("must not set Subpath when using anonymous volumes")
+	case !filepath.IsLocal(o.Subpath):
+		return errors.New("subpath must be a relative path within the volume")
+	}
+	return nil
+}
 
 func checkBind(m *mount.Mount) error {
 	if m.Source == "" {

@@ -29,6 +29,8 @@ type Mount struct {
 	// Create makes a missing source a directory, as docker does for -v but not for --mount.
 	Create bool `json:"create,omitempty"`
 	NoCopy bool `json:"noCopy,omitempty"` // do not populate an empty volume from the image
+	// Subpath is the file or directory of the volume that is mounted in place of all of it.
+	Subpath string `json:"subpath,omitempty"`
 	// Anonymous marks a volume with a generated name. Removing its last container with --volumes removes it.
 	Anonymous bool `json:"anonymous,omitempty"`
 
@@ -144,7 +146,7 @@ func fromMount(w mount.Mount) Mount {
 
 	m.Name, m.Mode, m.Anonymous = w.Source, volumeMode, w.Source == ""
 	if o := w.VolumeOptions; o != nil {
-		m.NoCopy, m.Labels = o.NoCopy, o.Labels
+		m.NoCopy, m.Subpath, m.Labels = o.NoCopy || o.Subpath != "", o.Subpath, o.Labels
 		if o.DriverConfig != nil {
 			m.Options = o.DriverConfig.Options
 		}

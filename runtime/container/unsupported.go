@@ -78,7 +78,6 @@ func FixedResources(r *container.Resources) []string {
 func (n *names) mount(m *mount.Mount) {
 	n.add(m.Type != mount.TypeBind && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume, "--mount type="+string(m.Type))
 	if o := m.VolumeOptions; o != nil {
-		n.add(o.Subpath != "", "--mount volume-subpath")
 		n.add(o.DriverConfig != nil && o.DriverConfig.Name != "" && o.DriverConfig.Name != "local", "--mount volume-driver")
 	}
 }

@@ -144,7 +144,6 @@ func TestRunFlagsRefused(t *testing.T) {
 		{"--device-read-bps /dev/nope:1mb", `limit block device /dev/nope: no such file or directory`},
 		{"--blkio-weight 5", `Range of blkio weight is from 10 to 1000`},
 		{"--mount type=image,src=busybox,dst=/x", no + "--mount type=image yet"},
-		{"--mount type=volume,src=v,dst=/x,volume-subpath=a", no + "--mount volume-subpath yet"},
 		{"--mount type=bind,src=/nope,dst=/x", `bind source path does not exist: /nope`},
 		{"--mount type=bind,src=/tmp,dst=/", `destination can't be '/'`},
 		{"--log-opt max-size=0", `invalid log opt max-size=0: max-size must be a positive number`},

@@ -154,7 +154,7 @@ func TestVolumeRefused(t *testing.T) {
 		{"kind of volume", 1, `does not support volumes of type ext4 yet`, []string{"volume", "create", "-o", "type=ext4", "-o", "device=/dev/sdz9", "data"}},
 		{"quota", 1, `does not support the volume option size yet`, []string{"volume", "create", "-o", "size=1g", "data"}},
 		{"driver of a container's", 125, `does not support --volume-driver nfs yet`, []string{"run", "--rm", "--volume-driver", "nfs", "-v", "data:/d", "busybox", "true"}},
-		{"subpath", 125, `does not support --mount volume-subpath yet`, []string{"run", "--rm", "--mount", "type=volume,src=data,dst=/d,volume-subpath=x", "busybox", "true"}},
+		{"subpath", 125, `subpath must be a relative path within the volume`, []string{"run", "--rm", "--mount", "type=volume,src=data,dst=/d,volume-subpath=../x", "busybox", "true"}},
 		{"relative target", 125, `invalid mount path: 'd' mount path must be absolute`, []string{"run", "--rm", "-v", "data:d", "busybox", "true"}},
 		{"anonymous relative", 125, `invalid mount path: 'd' mount path must be absolute`, []string{"run", "--rm", "-v", "d", "busybox", "true"}},
 		{"the root", 125, `destination can't be '/'`, []string{"run", "--rm", "-v", "data:/", "busybox", "true"}},

@@ -388,3 +388,27 @@ func volumesFrom(t *testing.T, c cli, h *lab.Host) {
 	c.must(h, "volume", "rm", "named", "other")
 	noVolumes(t, h)
 }
+
+// TestVolumeSubpath mounts one directory and one file of a volume, and nothing that a link leads out to.
+func TestVolumeSubpath(t *testing.T) {
+	t.Parallel()
+	h := start(t, lab.New(t), "host1")
+	h.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "sh", "-c", "cd /d; mkdir dir; echo a >dir/a; echo b >b; ln -s dir in; ln -s ../.. out")
+	before := h.Snapshot()
+	part := func(subpath, target string) string {
+		return "--mount=src=data,dst=" + target + ",volume-subpath=" + subpath
+	}
+
+	out := h.MustMinictl("run", "--name", "part", part("in", "/dir"), part("b", "/b"), "busybox", "sh", "-c", "ls /dir; cat /b; echo c >>/b")
+	if out != "a\nb\n" {
+		t.Errorf("the container sees %q", out)
+	}
+	wantMatch(t, "cp from the stopped container", h.MustMinictl("cp", "part:/b", "-"), "b\nc\n")
+	h.MustMinictl("rm", "part")
+
+	fails(t, h, 125, `cannot access path out in volume data: it leads out`, "run", "--rm", part("b", "/b"), part("out", "/out"), "busybox", "true")
+	fails(t, h, 127, `cannot access path gone in volume data: no such file`, "run", "--rm", part("gone", "/gone"), "busybox", "true")
+	if diff := lab.Diff(before, h.Snapshot()); diff != "" {
+		t.Errorf("left behind:\n%s", diff)
+	}
+}

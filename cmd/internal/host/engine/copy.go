@@ -156,6 +156,7 @@ func (e *Engine) files(ctx context.Context, c *inventory.Container, fn func(*tre
 		return e.cfg.Files.ProcessFiles(c.ID, st.Pid, fn)
 	}
 
+	defer e.unpinSubpaths(c.ID)
 	binds, err := e.bindsOf(&spec)
 	if err != nil {
 		return err

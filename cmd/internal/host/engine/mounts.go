@@ -76,7 +76,8 @@ func (e *Engine) resolveMounts(s *container.Spec) error {
 	return nil
 }
 
-// userMounts returns a container's binds, volumes, tmpfs and files in /etc, outer ones first.
+// userMounts returns a container's binds, volumes, tmpfs and files in /etc, outer ones first. Call unpinSubpaths once they
+// are mounted.
 func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	mounts := oci.Tmpfs(s.HostConfig)
 	etc, err := e.cfg.Names.Mounts(s)
@@ -84,14 +85,21 @@ func (e *Engine) userMounts(s *container.Spec) ([]specs.Mount, error) {
 		return nil, err
 	}
 
-	for _, m := range s.Mounts {
+	for i, m := range s.Mounts {
 		m = e.standIn(m)
 		source := m.Source
-		if m.Type == mount.TypeVolume {
+		switch {
+		case m.Subpath != "":
+			source, err = e.pinSubpath(s.ID, i, m)
+		case m.Type == mount.TypeVolume:
 			source = e.cfg.Volumes.Path(m.Name)
-		} else if err := e.prepareBind(&m); err != nil {
+		default:
+			err = e.prepareBind(&m)
+		}
+		if err != nil {
 			return nil, err
 		}
+
 		bind, err := oci.Bind(m, source, e.cfg.Host)
 		if err != nil {
 			return nil, err

@@ -131,7 +131,7 @@ func (e *Engine) restoreLater(c *inventory.Container) {
 	}
 }
 
-// sweepDirs removes the directories of unknown containers, and the shared memory of stopped ones.
+// sweepDirs removes the directories of unknown containers, what an interrupted start has pinned, and the shared memory of stopped ones.
 func (e *Engine) sweepDirs() {
 	for _, id := range e.dirsIn(filepath.Join(e.cfg.Root, "containers")) {
 		if e.cfg.Containers.Exists(id) {
@@ -140,6 +140,10 @@ func (e *Engine) sweepDirs() {
 		if err := os.RemoveAll(e.cfg.Containers.Dir(id)); err != nil {
 			e.cfg.Log.Error("remove an unknown container's directory", "container", id, "err", err)
 		}
+	}
+
+	for _, id := range e.dirsIn(filepath.Join(e.cfg.ExecRoot, "subpaths")) {
+		e.unpinSubpaths(id)
 	}
 
 	running := map[string]bool{}

@@ -139,6 +139,7 @@ func (r *run) makeTask(ctx context.Context) error {
 		r.undo.Add(func(context.Context) { r.e.removeShm(r.c.ID) })
 	}
 
+	defer r.e.unpinSubpaths(r.c.ID)
 	spec, warnings, err := r.e.ociSpec(ctx, &r.spec, r.network.Netns())
 	if err != nil {
 		return err
