@@ -74,17 +74,14 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	f := s.t.folder
 	source := tree{root: f.local(v.Source), points: s.mountPoints(v.Target)}
 	info, err := os.Stat(source.root)
-	missing := errors.Is(err, fs.ErrNotExist)
+	missing, live := errors.Is(err, fs.ErrNotExist), slices.Contains(f.live, source.root)
 
-	const writable = "a service writes there"
 	var why string
 	switch propagation := value(v.Bind).Propagation; {
-	case !v.ReadOnly && err == nil && info.Mode().IsRegular():
-		why = "it is a writable file; add :ro if it should travel with its service"
-	case !v.ReadOnly:
-		why = writable
-	case slices.Contains(f.live, source.root):
-		why = writable
+	case live && err == nil && info.Mode().IsRegular():
+		why = "it is a file that a service can write: add :ro there if it should travel"
+	case live:
+		why = "a service writes there"
 	case propagation != "" && !strings.HasSuffix(propagation, "private"):
 		why = "it receives the host's mounts"
 	case missing:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -75,7 +76,7 @@ func (p *Project) load(ctx context.Context, o Options) error {
 		o.Profiles = profiles
 	})
 	if err != nil {
-		return err
+		return explain(err, p.files)
 	}
 
 	p.Name, p.model = model.Name, model
@@ -175,6 +176,22 @@ func parse(ctx context.Context, details types.ConfigDetails, choose func(*loader
 		return nil, err
 	}
 	return loader.ModelToProject(tree, options, details)
+}
+
+// unseen finds the white space that YAML does not take for indentation or after a key, and that an editor does not show.
+var unseen = regexp.MustCompile(`^ *\t|^[ -]*(?:[\w.-]+:)? *\x{a0}`)
+
+// explain adds the likely cause to a syntax error.
+func explain(err error, files []types.ConfigFile) error {
+	for _, f := range files {
+		if !strings.HasPrefix(err.Error(), "failed to parse "+f.Filename) {
+			continue
+		}
+		if i := slices.IndexFunc(strings.Split(string(f.Content), "\n"), unseen.MatchString); i >= 0 {
+			return fmt.Errorf("%w\nLine %d has a tab or a no-break space: replace it with plain spaces", err, i+1)
+		}
+	}
+	return err
 }
 
 // remote refuses the files that docker compose would download.

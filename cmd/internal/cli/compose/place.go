@@ -115,7 +115,7 @@ func together(group []*service) string {
 	for _, s := range group {
 		names = append(names, s.Name)
 	}
-	return strings.Join(names, ", ") + " share volumes or namespaces"
+	return "shared volumes or namespaces tie " + strings.Join(names, ", ") + " together"
 }
 
 // constraintsOf returns the constraints of a group's single replicas, which the others must be able to follow.
