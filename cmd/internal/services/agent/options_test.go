@@ -31,7 +31,8 @@ func taskWith(id, options string, desired swarm.TaskState) object.Task {
 type withEntrypoint struct{ *host }
 
 func (withEntrypoint) ImageInspect(context.Context, string) (img image.InspectResponse, err error) {
-	return img, json.Unmarshal([]byte(`{"Config": {"Entrypoint": ["init"], "Cmd": ["serve"]}}`), &img)
+	err = json.Unmarshal([]byte(`{"Config": {"Entrypoint": ["init"], "Cmd": ["serve"]}}`), &img)
+	return img, err
 }
 
 func requestOf(t *testing.T, task object.Task) container.CreateRequest {

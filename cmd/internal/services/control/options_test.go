@@ -68,6 +68,9 @@ func TestOptionsAreChecked(t *testing.T) {
 		return host(`"PortBindings": {"80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "` + port + `"}]}`)
 	}
 
+	const taken = `{"Name": "front", "HostConfig": {"PortBindings": {"80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "5432"}]}},
+		"Endpoints": {"shop": {"IPAMConfig": {"IPv4Address": "10.0.0.9"}}}}`
+
 	for _, tc := range []struct {
 		options, refused string
 		change           specChange
@@ -112,7 +115,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		{options: address("fd00::9"), change: onShop, refused: "not of the family"},
 	} {
 		c := newControl(t)
-		front := withOptions("front", `{"Name": "front", `+strings.TrimSuffix(local("5432")[1:], "}")+", "+address("10.0.0.9")[1:], onShop, onPort(80))
+		front := withOptions("front", taken, onShop, onPort(80))
 		if _, err := c.ServiceCreate(t.Context(), front, api.ServiceOptions{}); err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,8 @@ var (
 // neverTwo fails the test as soon as a service has two containers on hosts that are up.
 func neverTwo(w *sim, service string) {
 	w.check = func() {
-		if all := slices.DeleteFunc(w.sorted(), func(t *object.Task) bool { return t.Name != service || !w.alive(t) || !w.up(t.Node) }); len(all) > 1 {
+		all := slices.DeleteFunc(w.sorted(), func(t *object.Task) bool { return t.Name != service || !w.alive(t) || !w.up(t.Node) })
+		if len(all) > 1 {
 			w.Fatalf("two containers\n%s", w)
 		}
 	}

@@ -16,8 +16,9 @@ import (
 
 // serviceTakes gives a service its addresses on a network, as the API does with the service itself.
 func (h *host) serviceTakes(ctx context.Context, networkID, serviceID, name string) ([]netip.Prefix, error) {
+	s := &object.Service{ID: serviceID, Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}}
 	for {
-		addrs, take, err := h.ServiceAddresses(ctx, networkID, &object.Service{ID: serviceID, Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}})
+		addrs, take, err := h.ServiceAddresses(ctx, networkID, s)
 		if err == nil {
 			_, err = h.cfg.Replica.Store().Txn(ctx, take)
 		}
