@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // count is how far the replicas of a service's present spec have come.
@@ -106,12 +108,9 @@ func ended(t swarm.Task) bool {
 	return false
 }
 
+// hasStarted includes a container that has crashed since, as in compose: it may be waiting for its dependent.
 func hasStarted(t swarm.Task) bool {
-	switch t.Status.State {
-	case swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed:
-		return t.Status.ContainerStatus != nil
-	}
-	return false
+	return api.TaskStarted(t) || t.Status.State == swarm.TaskStateFailed && t.Status.ContainerStatus != nil
 }
 
 func isJob(spec swarm.ServiceSpec) bool {

@@ -91,7 +91,7 @@ func (s *stack) addTask(name string, state swarm.TaskState) *swarm.Task {
 		t.Status.Err = fmt.Sprint("exit ", n)
 		fallthrough
 	default:
-		t.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: t.ID}
+		t.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: t.ID, PID: 1}
 	}
 
 	s.tasks = append(s.tasks, t)
