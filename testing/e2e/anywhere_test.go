@@ -68,6 +68,9 @@ func TestHostsAnywhere(t *testing.T) {
 	}
 	wire.Close()
 
+	wantMatch(t, "a command through the relay", home1.MustMinictl("--node", "far", "exec", "on-far", "wc", "-c", "/www/bulk"), `^300000 `)
+	wantMatch(t, "docker's join command at home", home1.MustDocker("swarm", "join-token", "worker"), ` 203\.0\.113\.\d+:7946\n`)
+
 	// The replicas run at home, and the clouds forward to them.
 	cloud.MustDocker("service", "create", "--quiet", "--name", "web", "--replicas", "2", "--network", "ov", "-p", "8080:80", "--init",
 		"--constraint", "node.role==worker", "--update-monitor", "1s", "--update-order", "start-first", "busybox", "sh", "-c",

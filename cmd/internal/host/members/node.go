@@ -75,6 +75,10 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 		// A trusted worker takes a manager's commands, and its info says so. Clients then rely on this field.
 		n.ManagerStatus = &swarm.ManagerStatus{Reachability: swarm.ReachabilityReachable, Addr: m.Addr.String()}
 	}
+	if n.ManagerStatus != nil && m.DialOut && m.ID == ms.cfg.Cluster.Self().ID {
+		// docker swarm join-token prints this address.
+		n.ManagerStatus.Addr = entrance(m.Node, ms.cfg.Cluster.Members()).Addr.String()
+	}
 	return n, nil
 }
 

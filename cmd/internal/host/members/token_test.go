@@ -36,4 +36,9 @@ func TestJoinCommandNamesAManagerThatCanBeDialled(t *testing.T) {
 	if err != nil || !strings.HasSuffix(got.JoinCommand, " T 203.0.113.3") {
 		t.Errorf("%q, %v", got.JoinCommand, err)
 	}
+
+	self, err := h.Members.NodeInspect(t.Context(), string(h.Cluster.Node.ID))
+	if err != nil || self.ManagerStatus == nil || self.ManagerStatus.Addr != "203.0.113.3:7946" {
+		t.Errorf("docker's client would print %+v, %v", self.ManagerStatus, err)
+	}
 }
