@@ -24,7 +24,7 @@ func TestLastRelayStays(t *testing.T) {
 		refused := func(want string) {
 			t.Helper()
 			_, demote := x.Roles.Set(t.Context(), a.id(), Worker)
-			for _, err := range []error{demote, a.Membership.Leave(t.Context(), false), x.Membership.Remove(t.Context(), "a", true)} {
+			for _, err := range []error{demote, a.Membership.Leave(t.Context(), false), x.Membership.Remove(t.Context(), "a", false)} {
 				if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), want) {
 					t.Fatalf("got %v, want %q", err, want)
 				}
@@ -32,6 +32,11 @@ func TestLastRelayStays(t *testing.T) {
 		}
 		agree(t, a, x, y)
 		refused("without it, x, y, which only dial out")
+
+		eventually(t, "all vote", func() bool { return x.voters() == "axy" })
+		if err := x.Membership.Remove(t.Context(), "a", true); err == nil || !strings.Contains(err.Error(), "the voters would lose each other") {
+			t.Fatalf("force parts the voters: %v", err)
+		}
 
 		w := newHost(t, "w", func(c *Config) { c.Witness = true })
 		w.join(t, a)
@@ -75,6 +80,40 @@ func TestRelayCarriesAllOfRPCsStreams(t *testing.T) {
 			t.Errorf("one too many: %v", err)
 		}
 	})
+}
+
+// TestForceRemovesTheLastRelay has the voters meet without it: on their LAN, or through a witness.
+func TestForceRemovesTheLastRelay(t *testing.T) {
+	for _, way := range []string{"LAN", "witness"} {
+		t.Run(way, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				a, home := newEncrypted(t, "a"), newHome()
+				all, other := []*host{a}, home
+				if way == "witness" {
+					w := newHost(t, "w", func(c *Config) { c.Witness = true })
+					w.join(t, a)
+					all, other = append(all, w), newHome()
+				}
+
+				x, y := newHostAt(t, "x", home, 10).dialOut(t, Manager, a), newHostAt(t, "y", other, 11).dialOut(t, Manager, a)
+				agree(t, append(all, x, y)...)
+				eventually(t, "three vote", func() bool { return len(x.voters()) == len("axy") })
+				if way == "LAN" {
+					eventually(t, "the neighbours find each other", func() bool { return x.via(y) == y.id() })
+				}
+
+				token := x.token(t)
+				if err := x.Membership.Remove(t.Context(), "a", true); err != nil {
+					t.Fatal(err)
+				}
+
+				agree(t, append(all[1:], x, y)...)
+				if x.token(t) == token {
+					t.Error("the removed manager knows the join token")
+				}
+			})
+		})
+	}
 }
 
 // leasedWire is behind a router, at whichever address the host uses.

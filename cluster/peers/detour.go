@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +51,19 @@ func (ps *Peers) CheckSpare(id node.ID) error {
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s is the last %s: without it, %s, which only dial out, "+
 		"would lose each other. First join or promote another manager that can be dialled, or let those hosts leave",
 		ps.local.NameOf(id), what, who))
+}
+
+// VotersMeetWithout reports whether this host reaches the other live voters without a member as their relay: through another one,
+// or on its own LAN.
+func (ps *Peers) VotersMeetWithout(id node.ID, members []node.Member) bool {
+	s, self := ps.Session(), ps.local.Self().ID
+	if !node.CutWithout(members, id).Control {
+		return true
+	}
+
+	return s != nil && !slices.ContainsFunc(members, func(m node.Member) bool {
+		return m.Voter && m.Alive && m.ID != id && m.ID != self && s.Links.Via(m.ID) != m.ID
+	})
 }
 
 // probeLink is Probe for a dial-out member, whose kernel cannot be asked to refuse a connection.
