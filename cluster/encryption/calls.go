@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -42,15 +43,39 @@ func (k *Keeper) serveKey(ctx context.Context, key node.TunnelKey) (struct{}, er
 		return struct{}{}, fmt.Errorf("that is no tunnel key of node %s: %w", id, errdefs.ErrInvalidArgument)
 	}
 
-	k.mu.Lock()
-	k.told[id], k.heard = key, time.Now()
-	k.mu.Unlock()
+	if err := k.hear(id, key); err != nil {
+		return struct{}{}, err
+	}
 
 	if t := k.device(); t != nil {
 		t.ApplyKeys(context.WithoutCancel(ctx))
 	}
 
 	return struct{}{}, nil
+}
+
+// A member may tell keyBurst keys at once, and then one every keyInterval. Each reconfigures the tunnel, and holds this host's
+// own change of keys back for a while. A key that is refused still arrives with its host's record.
+const (
+	keyBurst    = 10
+	keyInterval = 10 * time.Second
+)
+
+// hear notes a member's key, unless it has told too many.
+func (k *Keeper) hear(id node.ID, key node.TunnelKey) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	now := time.Now()
+	maps.DeleteFunc(k.rested, func(_ node.ID, at time.Time) bool { return !at.After(now) })
+
+	rested := cmp.Or(k.rested[id], now).Add(keyInterval)
+	if rested.Sub(now) > keyBurst*keyInterval {
+		return fmt.Errorf("node %s changes its tunnel key too often: %w", id, errdefs.ErrResourceExhausted)
+	}
+
+	k.told[id], k.heard, k.rested[id] = key, now, rested
+	return nil
 }
 
 func (k *Keeper) serveReport(context.Context, struct{}) (Report, error) {

@@ -55,13 +55,14 @@ type Keeper struct {
 	tunnel   Tunnel                     // nil until Start
 	told     map[node.ID]node.TunnelKey // what members have said of their keys, ahead of their records
 	heard    time.Time                  // when one last did
+	rested   map[node.ID]time.Time      // when each may tell keyBurst keys again
 	switched node.ID                    // this host, from when it begins to move its packets
 	fault    string                     // why Follow fails
 }
 
 // New returns a Keeper, which does nothing until Run.
 func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}}
+	return &Keeper{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}, rested: map[node.ID]time.Time{}}
 }
 
 // Start connects the daemon's tunnel, which may be nil.
