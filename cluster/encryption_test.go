@@ -397,6 +397,32 @@ func TestWorkerTakesNoKey(t *testing.T) {
 	})
 }
 
+func TestWorkerTellsOnlySoManyKeys(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		all := encryptedCluster(t, 2)
+		a, b := all[0], all[1]
+		w := newWorker(t, "w", a)
+		allEncrypt(t, a, b, w)
+
+		taken := func(from *host) (n int) {
+			for range 100 {
+				if _, err := call(t, from, a, "tunnel-key", from.View.Self().Tunnel.TunnelKey); err == nil {
+					n++
+				}
+			}
+			return n
+		}
+
+		pass(time.Minute)
+		if worker, other := taken(w), taken(b); worker != 10 || other != 10 {
+			t.Errorf("of 100 keys each, %d and %d are taken", worker, other)
+		}
+		if pass(25 * time.Second); taken(w) != 2 {
+			t.Error("not one key in ten seconds")
+		}
+	})
+}
+
 func TestFailedInitLeavesNoEncryption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		withTunnels(t)
@@ -418,8 +444,17 @@ func TestExternalHostEncryptsFromItsStart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		withTunnels(t)
 		a, b, r := externalPair(t)
+		oldReleaseEnters := func() bool {
+			var released struct{ Cluster, Epoch string } // it needs both
+			_, err := store.GetJSON(t.Context(), a.Replica.Store(), keyspace.Cluster, true, &released)
+
+			return err != nil || released.Cluster != "" && released.Epoch != ""
+		}
+
+		holds(t, 3*time.Second, "an older release can enter a plain cluster", oldReleaseEnters)
 		must(t, encrypt(t, a, true))
 		allEncrypt(t, a, b)
+		eventually(t, "an older release cannot enter", func() bool { return !oldReleaseEnters() })
 
 		c := externalHost(t, "c", r)
 		if c.openOnly(t); !c.Encryption.Keys().Encrypted { // the daemon sets its networks up before Start

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -52,11 +53,22 @@ type clusterRecord struct {
 	Epoch   string `json:"epoch"`
 }
 
+// encryptedRecord replaces a clusterRecord once the cluster encrypts. No member admits the hosts that come in through the store,
+// but a release that would send in clear finds no identity in this, and stops.
+type encryptedRecord struct {
+	Encrypted clusterRecord `json:"encrypted"`
+}
+
 func decodeClusterRecord(b []byte) (clusterRecord, error) {
-	var f clusterRecord
-	if err := json.Unmarshal(b, &f); err != nil {
-		return f, fmt.Errorf("decode the cluster's identity: %w: %w", err, errdefs.ErrDataLoss)
+	var either struct {
+		clusterRecord
+		encryptedRecord
 	}
+	if err := json.Unmarshal(b, &either); err != nil {
+		return clusterRecord{}, fmt.Errorf("decode the cluster's identity: %w: %w", err, errdefs.ErrDataLoss)
+	}
+
+	f := cmp.Or(either.Encrypted, either.clusterRecord)
 	if f.Cluster == "" || f.Epoch == "" {
 		return f, fmt.Errorf("decode the cluster's identity: it is incomplete: %w", errdefs.ErrDataLoss)
 	}
@@ -66,6 +78,10 @@ func decodeClusterRecord(b []byte) (clusterRecord, error) {
 // start joins or resumes the external store's cluster. It retries in the background while the store or this
 // host's address is unavailable.
 func (en *enlister) start() error {
+	en.ops.spawn(func(ctx context.Context) {
+		everySecond(ctx, func() (done bool) { return en.local.Self().Tunnel.Encrypted && en.keepOutOldReleases(ctx) == nil })
+	})
+
 	if en.local.Clustered() {
 		en.readdress()
 		en.server.keepListening()
@@ -85,6 +101,19 @@ func (en *enlister) start() error {
 	en.log.Warn("cannot join the cluster yet, trying again", "store", en.local.State().Store, "err", err)
 	en.ops.spawn(en.enlistLater)
 	return nil
+}
+
+// keepOutOldReleases writes the encryptedRecord, unless another manager has.
+func (en *enlister) keepOutOldReleases(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
+	defer cancel()
+
+	var plain clusterRecord
+	unchanged, err := store.GetJSON(ctx, en.store, keyspace.Cluster, true, &plain)
+	if err != nil || plain.Cluster == "" {
+		return err
+	}
+	return store.PutJSON(ctx, en.store, []store.Cond{unchanged}, map[string]any{keyspace.Cluster: encryptedRecord{plain}})
 }
 
 // warnIfRemoved logs why the other members ignore this host, if it was removed.
