@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -80,7 +81,7 @@ func hungUp(t *testing.T, c conn, wait time.Duration) (gone bool) {
 
 	_ = raw.Control(func(fd uintptr) {
 		n, err := 0, error(unix.EINTR)
-		for err == unix.EINTR { //nolint:errorlint // a bare errno
+		for errors.Is(err, unix.EINTR) {
 			n, err = unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, int(wait.Milliseconds()))
 		}
 		gone = n > 0
