@@ -35,7 +35,7 @@ func countOf(s *swarm.Service, tasks []swarm.Task) (c count) {
 		case state == swarm.TaskStateComplete && mayComplete(s.Spec):
 			c.completed++
 		case ended(last):
-			c.stopped = c.stopped || len(attempts) >= attemptsOf(s.Spec)
+			c.stopped = c.stopped || givenUp(s.Spec, last)
 		case c.waiting == nil || last.CreatedAt.Before(c.waiting.CreatedAt):
 			c.waiting = &last
 		}
@@ -121,26 +121,23 @@ func isGlobal(spec swarm.ServiceSpec) bool {
 	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
 }
 
-// mayComplete reports whether a replica that exits with 0 is left alone.
+// mayComplete reports whether a replica that exits with 0 has done its work.
 func mayComplete(spec swarm.ServiceSpec) bool {
-	r := spec.TaskTemplate.RestartPolicy
-	return isJob(spec) || r != nil && (r.Condition == swarm.RestartPolicyConditionNone || r.Condition == swarm.RestartPolicyConditionOnFailure)
+	return isJob(spec) || spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == "true"
 }
 
-// forever stands for a number of attempts without a limit.
-const forever = 1 << 30
-
-// attemptsOf returns how often a failing replica is started.
-func attemptsOf(spec swarm.ServiceSpec) int {
+// givenUp reports whether a replica whose last task has ended gets no other.
+func givenUp(spec swarm.ServiceSpec, last swarm.Task) bool {
 	switch r := spec.TaskTemplate.RestartPolicy; {
 	case r == nil:
-		return forever
+		return false
 	case r.Condition == swarm.RestartPolicyConditionNone:
-		return 1
-	case r.MaxAttempts != nil && *r.MaxAttempts > 0:
-		return int(min(*r.MaxAttempts, forever)) + 1
+		return true
+	case r.Condition == swarm.RestartPolicyConditionOnFailure && last.Status.State == swarm.TaskStateComplete:
+		return true
+	default: // the leader shuts a task down and creates its successor in one step
+		return r.MaxAttempts != nil && *r.MaxAttempts > 0 && !wanted(last)
 	}
-	return forever
 }
 
 func updateState(s *swarm.Service) swarm.UpdateState {

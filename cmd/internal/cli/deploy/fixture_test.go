@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 )
 
@@ -39,6 +40,7 @@ func publishes(port uint32) func(*service) {
 
 func noRestart(s *service) {
 	s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
+	s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelMayComplete: "true"}
 }
 
 func job(s *service) {

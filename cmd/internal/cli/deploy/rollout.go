@@ -113,7 +113,7 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 		return p.lastFailure("")
 	}
 
-	switch why := p.stuck(); {
+	switch why := p.stuck(there); {
 	case why == "":
 		p.unplaced = time.Time{}
 	case p.unplaced.IsZero():
@@ -125,12 +125,12 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 }
 
 // stuck says why a service gets no further by itself, or returns "".
-func (p *progress) stuck() string {
+func (p *progress) stuck(there *swarm.Service) string {
 	switch t := p.waiting; {
 	case t != nil && t.Status.State == swarm.TaskStatePending:
 		return t.Status.Err
-	case t == nil && p.started == 0:
-		return "no host runs it: see minictl service ps --no-trunc " + p.Spec.Name
+	case t == nil && !updating(there):
+		return "it lacks replicas: see minictl service ps --no-trunc " + p.Spec.Name
 	}
 	return ""
 }

@@ -107,6 +107,15 @@ func TestFailureWithoutARestartIsFinal(t *testing.T) {
 	r.ends("migrate has failed: exit 0")
 }
 
+func TestServerThatExitsWithZeroHasFailed(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("web", func(s *service) {
+		s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
+	}))
+	r.begins("web")
+	r.s.addTask("web", swarm.TaskStateComplete)
+	r.ends("web has failed: its program exited with code 0")
+}
+
 func TestEarlierRunOfASpecDoesNotCount(t *testing.T) {
 	s := stackOf(swarm.TaskStateRunning, want("web", noRestart))
 	s.store(want("web", noRestart, imageOf("app:2")))
