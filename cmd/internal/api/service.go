@@ -53,6 +53,10 @@ type RunOptions struct {
 	Endpoints map[string]*network.EndpointSettings `json:",omitempty"`
 }
 
+// LabelMayComplete is a container label. If it is "true", a replica that exits with 0 and is not restarted has done its work, as in
+// compose. Otherwise it fails an update and counts as missing, as in Swarm.
+const LabelMayComplete = "io.minictl.may-complete"
+
 // LabelArchive marks a config whose data is a gzipped tar archive. A service gets it unpacked, as a read-only directory.
 const LabelArchive = "io.minictl.archive"
 

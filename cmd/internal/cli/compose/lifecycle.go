@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // restartDelay is nearer to docker's 100 ms than Swarm's 5 s are.
@@ -116,6 +118,7 @@ func (s *service) setUpdates() {
 	serves := len(s.Ports)+len(s.Expose) > 0 || s.HealthCheck != nil
 	if !serves && s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
 		update.FailureAction = swarm.UpdateFailureActionContinue // it may be a one-shot, whose old version must not run again
+		s.container().Labels[api.LabelMayComplete] = "true"
 	}
 	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
 

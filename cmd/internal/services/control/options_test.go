@@ -197,20 +197,3 @@ func TestMarkedConfigs(t *testing.T) {
 		saysOrPasses(t, "without the label", c.ConfigUpdate(t.Context(), "site", stored.Version.Index, stored.Spec), "cannot change")
 	}
 }
-
-func TestJobIsNotRunAgainForALabel(t *testing.T) {
-	c, spec := newControl(t), web()
-	spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
-	_, err := c.ServiceCreate(t.Context(), spec, api.ServiceOptions{})
-	saysOrPasses(t, "create", err, "")
-
-	for want, change := range []specChange{
-		func(s *swarm.ServiceSpec) { s.Labels = map[string]string{"a": "b"} },
-		func(s *swarm.ServiceSpec) { s.Labels, s.TaskTemplate.ForceUpdate = nil, 1 },
-		func(*swarm.ServiceSpec) {}, // as a repeated stack deploy does
-	} {
-		if s, err := resend(t, c, "web", change); err != nil || s.JobStatus.JobIteration.Index != uint64(want) {
-			t.Errorf("%+v, %v; want iteration %d", s.JobStatus, err, want)
-		}
-	}
-}

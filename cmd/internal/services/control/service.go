@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -186,7 +185,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s.Spec, s.Auth, s.Resolved, s.Inferred = c.spec, c.auth, c.resolved, c.inferred
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
 	s.Version, s.Updated = was.Version+1, now
-	if was.Job != nil && !relabelled(was.Spec, c.spec) {
+	if was.Job != nil {
 		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: was.Job.JobIteration.Index + 1}, LastExecution: now}
 	}
 
@@ -200,13 +199,6 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 		s.Update = nil
 	}
 	return &s, replaces
-}
-
-// relabelled reports whether two specs differ in their labels, and in nothing else. That is no reason to run a job again.
-func relabelled(was, now swarm.ServiceSpec) bool {
-	differ := !maps.Equal(was.Labels, now.Labels)
-	was.Labels = now.Labels
-	return differ && sameJSON(was, now)
 }
 
 // unfinished reports whether an update has left tasks of an older spec.

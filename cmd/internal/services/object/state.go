@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // states lists the task states in life cycle order.
@@ -56,10 +58,10 @@ func (t *Task) Called(name string) bool {
 	return name == t.ContainerName() || name != "" && name == OptionsOf(t.Spec).Name
 }
 
-// Finished reports whether the task has exited with code 0, and its restart policy leaves it at that.
+// Finished reports whether the task has exited with code 0, as its service allows, and its restart policy leaves it at that.
 func (t *Task) Finished() bool {
-	p := t.Spec.RestartPolicy
-	return t.State() == swarm.TaskStateComplete && !t.Displaced && p != nil &&
+	p, c := t.Spec.RestartPolicy, t.Spec.ContainerSpec
+	return t.State() == swarm.TaskStateComplete && !t.Displaced && p != nil && c != nil && c.Labels[api.LabelMayComplete] == "true" &&
 		(p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure)
 }
 

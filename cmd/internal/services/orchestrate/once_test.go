@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -36,7 +37,7 @@ func TestRunsOncePerChange(t *testing.T) {
 				}
 			}
 
-			w.create("web", 1, c.spec...)
+			w.create("web", 1, append(c.spec, mayComplete)...)
 			for i, change := range []func(*swarm.ServiceSpec){image("v2"), force, image("v1")} {
 				runs("after a change", i+1)
 
@@ -47,11 +48,6 @@ func TestRunsOncePerChange(t *testing.T) {
 					w.back(host, true)
 					runs("after a reboot", i+1)
 				}
-
-				relabelled := w.services["web"].Job // as the API keeps it
-				w.update("web", inStack)
-				w.services["web"].Job = relabelled
-				runs("after a new label", i+1)
 
 				w.update("web", change)
 				runs("after an update", i+2)
@@ -66,7 +62,7 @@ func TestRunsOncePerChange(t *testing.T) {
 // With start-first, a successor may be done before it was ever seen to run.
 func TestSuccessorFinishesAtOnce(t *testing.T) {
 	w := newSim(t, 1)
-	w.create("web", 1, noRestart, overlapping)
+	w.create("web", 1, noRestart, mayComplete, overlapping)
 	w.run(10 * time.Second)
 	w.update("web", image("v2"))
 	w.plan()
@@ -79,5 +75,23 @@ func TestSuccessorFinishesAtOnce(t *testing.T) {
 	wantUpdate(t, w, swarm.UpdateStateCompleted, "update completed")
 	if w.ids != 2 || w.live("web") != "" {
 		t.Errorf("%d runs\n%s", w.ids, w)
+	}
+}
+
+func mayComplete(s *swarm.ServiceSpec) {
+	s.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelMayComplete: "true"}
+}
+
+// Any other service is meant to keep running, whatever its restart condition.
+func TestExitWithZeroFailsAnUpdate(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("web", 1, noRestart)
+	w.run(10 * time.Second)
+
+	w.exits = always
+	w.update("web", image("v2"))
+	w.run(time.Minute)
+	if !paused(w.services["web"]) {
+		t.Errorf("the update is %+v\n%s", w.services["web"].Update, w)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -55,6 +56,7 @@ func parse(f Facts, text string) (tasks []*object.Task) {
 			case "updated":
 				t.Version++
 			case "once":
+				t.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelMayComplete: "true"}}
 				t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 			case "job":
 				t.Iteration = &swarm.Version{}
