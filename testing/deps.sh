@@ -13,6 +13,7 @@
 #   containernetworking-plugins   CNI's reference plugins, below /usr/lib/cni, with iptables
 #   mkfs.ext4       for disks that fail
 #   ethtool         switches offloads, as minictl doctor advises
+#   git             serves a build's context
 #   crun            makes containers where there is no runc
 #   gcc, libc6-dev  for the race detector
 #   chromium        without a screen, opens the web page (64 MB, 230 MB unpacked)
@@ -41,6 +42,7 @@ if [ "${1:-}" = test ]; then
   need crun crun
   need ethtool ethtool
   need gcc gcc
+  need git git
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
   command -v chromium >/dev/null 2>&1 || need chromium-headless-shell chromium-headless-shell
   need qemu-system-x86_64 qemu-system-x86

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/sshd"
@@ -86,7 +87,7 @@ func TestBuild(t *testing.T) {
 
 	t.Run("session", func(t *testing.T) { buildsWithSession(t, minictlBuilder(t, h)) })
 	t.Run("contexts", func(t *testing.T) { buildsFromAnywhere(t, l, minictlBuilder(t, h)) })
-	t.Run("again", func(t *testing.T) { buildsOnlyWhatChanged(t, minictlBuilder(t, h)) })
+	t.Run("again", func(t *testing.T) { buildsOnlyWhatChanged(t, l, minictlBuilder(t, h)) })
 	t.Run("network", func(t *testing.T) { buildsOnTheBridge(t, l, minictlBuilder(t, h)) })
 	t.Run("registry", func(t *testing.T) { buildsFromRegistry(t, l, minictlBuilder(t, h)) })
 
@@ -118,17 +119,24 @@ func TestBuild(t *testing.T) {
 		cache := func() string {
 			return lines(h.MustMinictl("system", "df", "--format", "{{.Type}} {{.TotalCount}} {{.Size}}"))[3]
 		}
+
+		awaitIdleCache(l, h)
 		wantMatch(t, "df", cache(), `^Build Cache [1-9]\d* [\d.]+MB$`)
 		wantMatch(t, "nothing is old", h.MustMinictl("builder", "prune", "-f", "--filter", "until=1h"), `^Total reclaimed space: 0B\n$`)
 		wantMatch(t, "prune", h.MustMinictl("builder", "prune", "-f"), `Total reclaimed space: [\d.]+MB`)
-
-		l.Eventually(soon, func() error { // the last build lets go of its records a moment after it has answered
-			if h.MustDocker("builder", "prune", "-af"); cache() != "Build Cache 0 0B" {
-				return errf("left: %s", h.MustMinictl("system", "df", "-v"))
-			}
-			return nil
-		})
+		wantMatch(t, "docker's prune", h.MustDocker("builder", "prune", "-af"), "0B")
+		wantMatch(t, "df", cache(), "^Build Cache 0 0B$")
 		wantMatch(t, "an image without its cache", h.MustMinictl("run", "--rm", "composed:1"), "vcomposed")
+	})
+}
+
+// awaitIdleCache waits until the last build has let go of its records, which it does a moment after its answer.
+func awaitIdleCache(l *lab.Lab, h *lab.Host) {
+	l.Eventually(patient, func() error {
+		if active := lines(h.MustMinictl("system", "df", "--format", "{{.Active}}"))[3]; active != "0" {
+			return errf("%s records of the build cache are in use", active)
+		}
+		return nil
 	})
 }
 
@@ -154,7 +162,8 @@ func buildsLikeDocker(t *testing.T, b builder, app string) {
 	second := lines(b.must("", "-q", "-t", app+":1", "--target", "base", dir))[0]
 	wantMatch(t, "the target", h.MustMinictl("run", "--rm", second, "sh", "-c", "cat /v; ls -d /ctx 2>&1; true"), "^vnone\n.*No such file")
 	wantMatch(t, "dangling", h.MustMinictl("images", "-q", "--no-trunc", "--filter", "dangling=true"), id)
-	wantMatch(t, "events", h.MustMinictl("events", "--since", "1", "--until", "0s", "--filter", "event=tag"), "image tag "+second+" .*name="+app+":1")
+	events := h.MustMinictl("events", "--since", "1", "--until", time.Now().Format(time.RFC3339Nano), "--filter", "event=tag")
+	wantMatch(t, "events", events, "image tag "+second+" .*name="+app+":1")
 
 	b.fails("exit code: 7", "", "-f", dir+"/Broken", dir)
 }
@@ -202,6 +211,9 @@ func buildsFromAnywhere(t *testing.T, l *lab.Lab, b builder) {
 		wantMatch(t, where, h.MustMinictl("run", "--rm", id, "cat", "/a"), "^packed$")
 	}
 
+	b.must("FROM busybox\nENTRYPOINT [\"sh\", \"-c\", \"exit 42\"]\n", "-t", "frontend", "-")
+	b.fails("exit code: 42", "# syntax=frontend\n", "-")
+
 	b.fails(`(?s)>>> RUM true.*unknown instruction: RUM`, "FROM busybox\nRUM true\n", "-")
 	b.fails(`Missing: no such file`, "", "-f", dir+"/Missing", dir)
 	b.fails(`one platform and no attestations`, "FROM busybox\n", "--build-arg", "BUILDKIT_MULTI_PLATFORM=1", "-")
@@ -222,11 +234,13 @@ func awaitPorts(t *testing.T, l *lab.Lab, h *lab.Host, ports ...string) {
 }
 
 // buildsOnlyWhatChanged checks what a deploy relies on.
-func buildsOnlyWhatChanged(t *testing.T, b builder) {
+func buildsOnlyWhatChanged(t *testing.T, l *lab.Lab, b builder) {
 	dir := folder(t, map[string]string{
 		"Dockerfile": "FROM busybox\nCOPY . /src/\nRUN head -c 16 /dev/urandom >/random\nENV A=b\n", "line": "one", "large": strings.Repeat("x", 2<<20),
 	})
 	digest := func() string {
+		awaitIdleCache(l, b.h)
+
 		var found struct{ Descriptor struct{ Digest string } }
 		text := sh(b.h, "curl -sf --unix-socket "+lab.Socket+" http://minictl/distribution/again:1/json")
 		if err := json.Unmarshal([]byte(text), &found); err != nil || found.Descriptor.Digest == "" {
@@ -282,6 +296,7 @@ func buildsFromRegistry(t *testing.T, l *lab.Lab, b builder) {
 	b.must("FROM "+strings.TrimSpace(h.MustMinictl("image", "inspect", "-f", "{{index .RepoDigests 0}}", base))+"\nRUN true\n", "-")
 
 	h.MustMinictl("rmi", strings.TrimSpace(id))
+	awaitIdleCache(l, h)
 	h.MustMinictl("builder", "prune", "-f")
 	if again := b.must(dockerfile, "-q", "--cache-from", cache, "-"); again != id {
 		t.Errorf("from the registry's cache: %s, want %s", again, id)

@@ -23,14 +23,14 @@ func pidsOf(h *lab.Host, args ...string) (pids []string) {
 	return pids
 }
 
-// killBuilder ends the builder as the daemon does when it is idle.
-func killBuilder(t *testing.T, h *lab.Host) {
+// builderPid wants exactly one builder.
+func builderPid(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	pids := pidsOf(h, "minictl-builder")
 	if len(pids) != 1 {
 		t.Fatalf("builders: %v, want one", pids)
 	}
-	sh(h, "kill -9 "+pids[0])
+	return pids[0]
 }
 
 // TestBuilderLife ends builds in every way, on a host that has only crun. Nothing may be left but the cache.
@@ -113,18 +113,19 @@ func TestBuilderLife(t *testing.T) {
 
 	t.Log("the builder is killed")
 	p = hang()
-	killBuilder(t, h)
+	sh(h, "kill -9 "+builderPid(t, h)) // as the daemon ends an idle one
 	awaitFailure(p, 1, "BuildKit went away")
 	awaitClean()
 	count(2)
 
 	t.Log("the daemon is killed")
 	p = hang()
+	builder := h.Path("/proc/" + builderPid(t, h))
 	h.KillDaemon()
 	awaitFailure(p, 1, "BuildKit went away")
 	l.Eventually(patient, func() error {
-		if left := append(pidsOf(h, "sleep", "601"), pidsOf(h, "minictl-builder")...); len(left) > 0 {
-			return errf("processes %v outlive the daemon", left)
+		if _, err := os.Stat(builder); err == nil { // it is the last of its namespace to go
+			return errf("the builder outlives the daemon")
 		}
 		return nil
 	})
@@ -165,14 +166,27 @@ func TestBuildFillsDisk(t *testing.T) {
 	h.MustMinictl("run", "--rm", "busybox", "true")
 }
 
-// TestExternalBuilder checks what users are told with --buildkit. The protocol is tested in runtime/ctrd/buildkit.
+// TestExternalBuilder gives one daemon another's BuildKit, which is as good as a buildkitd.
 func TestExternalBuilder(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
-	h := start(t, l, "host1", "--buildkit", "unix:///run/nobody.sock")
-	b := minictlBuilder(t, h)
+	shared, err := os.MkdirTemp("", "builder")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(shared) })
 
-	b.fails(`BuildKit at unix:///run/nobody.sock does not answer: .*start buildkitd`, "FROM busybox\n", "-")
+	h := start(t, l, "host1", "--buildkit", "unix://"+shared+"/buildkit.sock")
+	b := minictlBuilder(t, h)
+	b.fails(`BuildKit at unix://.* does not answer: .*start buildkitd`, "FROM busybox\n", "-")
 	b.fails(`does not support --secret: .*--buildkit`, "FROM busybox\n", "--secret", "id=HOME", "-")
 	wantMatch(t, "system prune", h.MustMinictl("system", "prune", "-f"), "Total reclaimed space: 0B")
+
+	far := l.Host("far")
+	sh(far, "mkdir -p /run/minictl/builder && mount --bind "+shared+" /run/minictl/builder")
+	far.Daemon()
+	minictlBuilder(t, far).must("FROM scratch\n", "-") // starts it
+
+	b.must("", "-t", "app:1", folder(t, map[string]string{"Dockerfile": "FROM busybox\nCOPY a /\nRUN cat /a /a >/b\n", "a": "far"}))
+	wantMatch(t, "the image", h.MustMinictl("run", "--rm", "app:1", "cat", "/b"), "^farfar$")
 }

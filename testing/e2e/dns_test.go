@@ -156,6 +156,7 @@ func TestHostResolvers(t *testing.T) {
 		})
 	}
 	asks("running since before", "on-bridge")
+	wantMatch(t, "a build's step", minictlBuilder(t, h).must("FROM busybox\nRUN nslookup -type=a outside.\n", "-"), `192\.0\.2\.98`)
 	h.MustMinictl("run", "-d", "--name", "later", "busybox", "sleep", "600")
 	h.KillDaemon()
 	h.Daemon()

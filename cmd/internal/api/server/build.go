@@ -87,6 +87,9 @@ func (s *server) buildTraced(w http.ResponseWriter, c *call, o image.Build) erro
 	if err == nil {
 		p.write(progressLine{ID: "moby.image.id", Aux: build.Result{ID: id}})
 	}
+	if err == nil && c.flag("q") {
+		p.Stream(id + "\n")
+	}
 	return p.finish(err)
 }
 

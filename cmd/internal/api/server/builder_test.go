@@ -107,8 +107,12 @@ func TestBuildTraced(t *testing.T) {
 		return "sha256:1", nil
 	})}
 
-	w := builderCall(cfg, "/v1.41/build?version=2&session=s1&remote=client-session", http.Header{})
-	if want := `{"id":"moby.buildkit.trace","aux":"c3RlcA=="}` + "\n" + `{"id":"moby.image.id","aux":{"ID":"sha256:1"}}` + "\n"; w.Body.String() != want {
+	w := builderCall(cfg, "/v1.41/build?version=2&session=s1&remote=client-session&q=1", http.Header{})
+	const want = `{"id":"moby.buildkit.trace","aux":"c3RlcA=="}
+{"id":"moby.image.id","aux":{"ID":"sha256:1"}}
+{"stream":"sha256:1\n"}
+`
+	if w.Body.String() != want {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 

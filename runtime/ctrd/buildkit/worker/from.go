@@ -52,13 +52,15 @@ func (w *hostWorker) ResolveSourceMetadata(
 	}
 
 	id, isImage := parsed.(*containerimage.ImageIdentifier)
-	if !isImage || opt.ImageOpt == nil {
+	if !isImage {
 		return w.Worker.ResolveSourceMetadata(ctx, op, opt, sm, job)
 	}
 
-	id.Platform = opt.ImageOpt.Platform
-	if id.ResolveMode, err = resolver.ParseImageResolveMode(opt.ImageOpt.ResolveMode); err != nil {
-		return nil, err
+	if o := opt.ImageOpt; o != nil { // the image of a syntax line comes without
+		id.Platform = o.Platform
+		if id.ResolveMode, err = resolver.ParseImageResolveMode(o.ResolveMode); err != nil {
+			return nil, err
+		}
 	}
 
 	img, err := w.findBase(ctx, id, sm, job)
