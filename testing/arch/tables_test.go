@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestFailureTable(t *testing.T) { checkTables(t, "../FAILURES.md", 24) }
+func TestFailureTable(t *testing.T) { checkTables(t, "../FAILURES.md", 25) }
 
 func TestNetworkTable(t *testing.T) { checkTables(t, "../NETWORKS.md", 41) }
 

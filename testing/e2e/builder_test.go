@@ -133,9 +133,9 @@ func TestBuilderLife(t *testing.T) {
 	awaitClean()
 	count(3)
 
-	t.Log("the cache's databases are lost")
+	t.Log("containerd lacks the layers of the cache's databases")
 	h.StopDaemon()
-	sh(h, "rm -r /var/lib/minictl/builder")
+	sh(h, "cd /var/lib/minictl/builder/* && printf another >workerid")
 	h.RestartDaemon()
 	count(1)
 }
