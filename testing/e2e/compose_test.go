@@ -199,6 +199,7 @@ func (c placed) settings(t *testing.T) map[string]string {
 	}
 
 	set := func(all []string) string { return fmt.Sprintf("%q", slices.Sorted(slices.Values(all))) }
+	capabilities := strings.ReplaceAll(set(h.CapAdd)+set(h.CapDrop), "CAP_", "") // docker's client adds the prefix
 	health, _ := json.Marshal(config.Healthcheck)
 	return map[string]string{
 		"the command":     fmt.Sprintf("%q %q in %s as %s", c.Path, c.Args, config.WorkingDir, config.User),
@@ -206,6 +207,6 @@ func (c placed) settings(t *testing.T) map[string]string {
 		"a number of networks": strconv.Itoa(len(c.NetworkSettings.Networks)),
 		"the health check":     string(health),
 		"the limits":           fmt.Sprint(h.Memory, h.MemorySwap, h.MemoryReservation, h.NanoCPUs, h.CPUShares, h.ShmSize, h.Tmpfs, set(ulimits)),
-		"the privileges":       fmt.Sprint(h.Privileged, h.ReadonlyRootfs, h.CapAdd, h.CapDrop, h.Sysctls, h.Devices, len(h.SecurityOpt)),
+		"the privileges":       fmt.Sprint(h.Privileged, h.ReadonlyRootfs, capabilities, h.Sysctls, h.Devices, len(h.SecurityOpt)),
 	}
 }

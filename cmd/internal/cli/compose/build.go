@@ -58,18 +58,10 @@ func (s *service) build() *Build {
 	f.add("--no-cache-filter", b.NoCacheFilter...)
 	f.add("--add-host", slices.Sorted(slices.Values(b.ExtraHosts.AsList(":")))...)
 	f.add("--allow", b.Entitlements...)
-	f.add("--provenance", b.Provenance)
-	f.add("--sbom", b.SBOM)
 	f.addIf(b.NoCache, "--no-cache")
 	f.addIf(b.Pull, "--pull")
-	if b.Privileged {
-		f.add("--allow", "security.insecure")
-	}
 	if b.ShmSize != 0 {
 		f.add("--shm-size", strconv.FormatInt(int64(b.ShmSize), 10))
-	}
-	if b.Isolation != "" && b.Isolation != "default" {
-		s.refuse("build.isolation", "it is for Windows containers: leave it out")
 	}
 
 	for name, v := range sorted(b.Args.ToMapping()) {

@@ -1,11 +1,13 @@
 package compose
 
 import (
+	"errors"
 	"reflect"
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/testing/fields"
 )
@@ -85,7 +87,10 @@ func TestEveryKey(t *testing.T) {
 		"Volumes.Tmpfs": {With: `{"type": "tmpfs"}`}, "Volume.DriverOpts": value(`{"type": "tmpfs", "device": "tmpfs"}`),
 		"UID": value(`"7"`), "GID": value(`"7"`), "TemplateDriver": value(`"golang"`),
 		"Build.Secrets": {With: `{"secrets": [{"source": "token"}]}`}, "Build.Secrets.Source": {Value: `"gone"`, Refused: "build.secrets"},
-		"Soft": {With: `{"hard": 9}`}, "Build.Args": value(`{"A": "1"}`),
+		"Soft":          {With: `{"hard": 9}`},
+		"Build.Network": value(`"host"`), "Entitlements": value(`["network.host"]`), "Build.Ulimits": value(`{"core": {"soft": 1, "hard": 1}}`),
+		"Provenance": refused("provenance"), "SBOM": refused("sbom"), "Build.Privileged": refused("privileged"),
+		"Build.Args": value(`{"A": "1"}`),
 	}
 
 	fields.Walk(t, `{
@@ -109,12 +114,13 @@ func TestEveryKey(t *testing.T) {
 			return fields.Outcome{Err: err}
 		}
 
-		// The daemon must take what the translation makes.
-		spec := serviceOf(t, app, "web").Spec.TaskTemplate
-		return fields.Outcome{
-			Err:    agent.Check(spec, map[string]string{m.Network.Name: m.Network.Name}),
-			Effect: []any{app.Services, app.Networks, len(app.Volumes), app.Secrets, app.Configs},
+		// The daemon and minictl build must take what the translation makes.
+		web := serviceOf(t, app, "web")
+		err = agent.Check(web.Spec.TaskTemplate, map[string]string{m.Network.Name: m.Network.Name})
+		if web.Build != nil {
+			err = errors.Join(err, build.NewCommand(nil).ParseFlags(web.Build.Args))
 		}
+		return fields.Outcome{Err: err, Effect: []any{app.Services, app.Networks, len(app.Volumes), app.Secrets, app.Configs}}
 	})
 }
 

@@ -2,17 +2,21 @@ package compose
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// refuseUnsupported refuses the keys that mean nothing here, whatever their value.
+// refuseUnsupported refuses the keys that have no counterpart here.
 func (s *service) refuseUnsupported() {
 	const (
 		gpus     = "GPUs cannot be requested: list their files under devices, such as /dev/dri"
 		windows  = "it is for Windows containers: leave it out"
 		realTime = "real-time CPU limits are not supported: leave it out, or use cpus"
+		attested = "images have no attestations here: leave it out, or build the image elsewhere"
+		insecure = "build steps cannot be privileged: leave it out, or build the image elsewhere"
 	)
+	build := value(s.Build)
 	limits, reserved := value(s.deploy().Resources.Limits), value(s.deploy().Resources.Reservations)
 
 	for _, k := range []struct {
@@ -40,6 +44,13 @@ func (s *service) refuseUnsupported() {
 			"hooks are not supported: make it a service, and depend on that with condition: service_completed_successfully"},
 		{"post_start", len(s.PostStart) > 0, "hooks are not supported: run the command from the entrypoint, or in a service that depends on this"},
 		{"pre_stop", len(s.PreStop) > 0, "hooks are not supported: run the command when the entrypoint gets the stop signal"},
+		{"build.isolation", build.Isolation != "" && build.Isolation != "default", windows},
+		{"build.provenance", build.Provenance != "" && build.Provenance != "false", attested},
+		{"build.sbom", build.SBOM != "" && build.SBOM != "false", attested},
+		{"build.privileged", build.Privileged, insecure},
+		{"build.entitlements", slices.ContainsFunc(build.Entitlements, func(e string) bool { return e != "network.host" }), insecure},
+		{"build.network", !slices.Contains([]string{"", "default", "bridge", "host", "none"}, build.Network),
+			"a build joins no network: choose default, host or none"},
 	} {
 		if k.given {
 			s.refuse(k.key, "%s", k.advice)
