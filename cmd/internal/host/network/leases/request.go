@@ -29,7 +29,7 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 	if errdefs.IsNotFound(err) {
 		return nil // docker reports an unknown network at the start
 	}
-	if err != nil || n.IPAM != "" || n.CNI() { // a plugin gives the address, when it is used
+	if err != nil || n.IPAM != "" || n.CNI() || n.PerHost() { // a plugin, or this host's instance, gives the address when it is used
 		return err
 	}
 
