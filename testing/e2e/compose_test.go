@@ -66,7 +66,9 @@ services:
     security_opt: ["no-new-privileges:true"]
     depends_on: {migrate: {condition: service_completed_successfully}}
   sidecar: {<<: *all, command: httpd -f -p 9090, network_mode: "service:web"}
+  lan: {<<: *all, command: httpd -f, networks: {lan: {ipv4_address: 10.9.0.200}}}
 networks:
+  lan: {driver: macvlan, driver_opts: {parent: eth0}, ipam: {config: [{subnet: 10.9.0.0/24}]}}
   back: {ipam: {config: [{subnet: 172.30.0.0/24}]}}
 secrets: {key: {file: key}, empty: {file: empty}}
 `)
@@ -80,8 +82,8 @@ secrets: {key: {file: key}, empty: {file: empty}}
 		t.Fatal(err)
 	}
 
-	ssh := "env PATH=" + sshd.Start(t, l, h1, "2222") + `:"$PATH" minictl --config ` + t.TempDir() + " -H ssh://root@" + h1.Addr().String() + ":2222 "
-	p.run(l.Client("laptop"), 0, ssh+"deploy")
+	ssh := fmt.Sprintf(`env PATH=%s:"$PATH" minictl --config %s -H ssh://root@%s:2222 `, sshd.Start(t, l, h1, "2222"), t.TempDir(), h1.Addr())
+	p.run(l.Client("laptop"), 0, ssh+"deploy --home host2")
 	single.dir = p.dir // only now, because its containers write there
 	single.must("up", "-d")
 
@@ -92,6 +94,7 @@ secrets: {key: {file: key}, empty: {file: empty}}
 	for service, script := range map[string]string{
 		"db":      "stat -c '%n %a %u %F' /data /data/* /new; grep ' /scratch \\| /dev/shm ' /proc/mounts; ping -c1 db | head -1",
 		"web":     "stat -c '%n %a %u %s' /www/index.html /run/secrets/* /log; cat /run/secrets/key /log; wget -qO- sql:5432/row; id; ulimit -n",
+		"lan":     "hostname -i",
 		"sidecar": "wget -qO- 127.0.0.1:8080",
 	} {
 		run := func(c placed) string { return c.on.MustMinictl("exec", c.ID, "sh", "-ec", script) }
@@ -100,8 +103,8 @@ secrets: {key: {file: key}, empty: {file: empty}}
 		}
 	}
 
-	wantMatch(t, "the port on the other host", fetch(t, h2, "http://127.0.0.1:80/"), "shop")
-	if conn, err := h2.Dial(t.Context(), "tcp", h1.Addr().String()+":5432"); err == nil {
+	wantMatch(t, "the port on the other host", fetch(t, h1, "http://127.0.0.1:80/"), "shop")
+	if conn, err := h1.Dial(t.Context(), "tcp", h2.Addr().String()+":5432"); err == nil {
 		conn.Close()
 		t.Error("the port on 127.0.0.1 is open to the network")
 	}

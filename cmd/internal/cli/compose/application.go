@@ -61,8 +61,9 @@ type Volume struct {
 	Name     string
 	External bool // it must exist
 
-	// Path is the relative mount that the volume stands for, and Seed writes the tar archive that fills it once.
+	// Path is the relative mount that the volume stands for, and Seed writes the tar archive that fills it once, on Host.
 	Path string
+	Host string
 	Seed func(io.Writer) error
 }
 

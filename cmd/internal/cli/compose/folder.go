@@ -208,7 +208,7 @@ func (f *folder) explain() {
 // volumes returns the volumes that stand for paths.
 func (f *folder) volumes() (out []Volume) {
 	for _, top := range slices.Sorted(maps.Keys(f.seeds)) {
-		out = append(out, Volume{Name: f.volumeName(top), Path: f.written(top), Seed: func(w io.Writer) error {
+		out = append(out, Volume{Name: f.volumeName(top), Path: f.written(top), Host: f.t.site.Home, Seed: func(w io.Writer) error {
 			if err := f.seeds[top].pack(w, wholly); err != nil {
 				return fmt.Errorf("read %s: %w", f.written(top), err)
 			}

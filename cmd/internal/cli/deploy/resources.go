@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -15,7 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 )
 
-// existingVolumes returns which of the volumes are on this host, or bound to a replica on any.
+// existingVolumes returns which of the volumes are on this host or on the one that is to fill them, or bound to a replica on any.
 func (d *deployer) existingVolumes(ctx context.Context, volumes []compose.Volume) (map[string]bool, error) {
 	if len(volumes) == 0 {
 		return nil, nil
@@ -37,7 +38,27 @@ func (d *deployer) existingVolumes(ctx context.Context, volumes []compose.Volume
 	for _, v := range here.Items {
 		exists[v.Name] = true
 	}
+
+	for _, v := range volumes { // an interrupted deploy may have filled one that no replica has yet
+		if v.Seed == nil || exists[v.Name] {
+			continue
+		}
+		cl, err := d.clientOn(v.Host)
+		if err == nil {
+			_, err = cl.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
+		}
+		if exists[v.Name] = err == nil; err != nil && !errdefs.IsNotFound(err) {
+			return nil, fmt.Errorf("look for volume %s on %s: %w", v.Name, v.Host, err)
+		}
+	}
 	return exists, nil
+}
+
+func (d *deployer) clientOn(host string) (*client.Client, error) {
+	if host == d.self.Description.Hostname {
+		return d.cl, nil
+	}
+	return d.c.ClientOn(host)
 }
 
 // resource is something that a deploy creates before its services.
@@ -87,11 +108,16 @@ func (d *deployer) createNetwork(ctx context.Context, s *stack, n compose.Networ
 
 // seed fills a new volume. An import that fails leaves none, so the next deploy starts over.
 func (d *deployer) seed(ctx context.Context, v compose.Volume) error {
+	cl, err := d.clientOn(v.Host)
+	if err != nil {
+		return err
+	}
+
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(v.Seed(w)) }()
 
-	if err := clusterapi.New(d.cl).VolumeImport(ctx, v.Name, d.c.WithProgress(r)); err != nil {
+	if err := clusterapi.New(cl).VolumeImport(ctx, v.Name, d.c.WithProgress(r)); err != nil {
 		return fmt.Errorf("copy %s to volume %s: %w", v.Path, v.Name, err)
 	}
 	return nil
