@@ -239,9 +239,14 @@ func (ms *Members) Member(ref string) (cluster.Member, error) {
 }
 
 func pickMember(all []cluster.Member, ref string) (cluster.Member, error) {
+	// A host chooses its own name, and must not get the commands for another by taking that one's ID.
+	if i := slices.IndexFunc(all, func(m cluster.Member) bool { return string(m.ID) == ref }); i >= 0 {
+		return all[i], nil
+	}
+
 	var found []cluster.Member
 	for _, m := range all {
-		if string(m.ID) == ref || m.Name == ref {
+		if m.Name == ref {
 			return m, nil
 		}
 		if ref != "" && strings.HasPrefix(string(m.ID), ref) {
