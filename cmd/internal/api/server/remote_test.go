@@ -44,9 +44,13 @@ func TestDialPassesBytesUntilTheClientHangsUp(t *testing.T) {
 	}
 
 	io.WriteString(conn, "up")
-	conn.Close()
-	if got, err := io.ReadAll(far); string(got) != "up" || err != nil {
+	if got, err := io.ReadAll(io.LimitReader(far, 2)); string(got) != "up" {
 		t.Errorf("the node reads %q, %v", got, err)
+	}
+
+	conn.Close()
+	if got, err := io.ReadAll(far); len(got) > 0 || err != nil {
+		t.Errorf("after the hang-up, the node reads %q, %v", got, err)
 	}
 }
 
