@@ -31,9 +31,11 @@ type ServiceOptions struct {
 	Rollback         string // "previous" restores the spec from before the last update
 }
 
-// LabelComposeService on a container names its service in a compose file. For a replica that has it, its service's names
-// resolve to its own addresses.
+// LabelComposeService on a container names its service in a compose file. The images that docker compose builds have it too.
 const LabelComposeService = "com.docker.compose.service"
+
+// LabelOwnNames is a container label. If it is "true", a replica resolves its service's names to its own addresses, as in compose.
+const LabelOwnNames = "io.minictl.own-names"
 
 // LabelRunOptions is the container label of a service that holds its RunOptions as JSON. As a label, they survive updates by
 // clients that know only Swarm's fields.

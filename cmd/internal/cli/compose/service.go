@@ -44,7 +44,7 @@ func (s *service) translate() {
 	s.spec.Labels = s.t.labels(s.deploy().Labels)
 	s.spec.Labels[labelImage] = s.image()
 	labels := s.t.labels(s.Labels)
-	labels[labelProject], labels[api.LabelComposeService] = s.t.Name, s.Name
+	labels[labelProject], labels[api.LabelComposeService], labels[api.LabelOwnNames] = s.t.Name, s.Name, "true"
 	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}
 
 	s.refuseUnsupported()

@@ -93,7 +93,7 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
 
-	if _, composed := spec.Config.Labels[api.LabelComposeService]; composed {
+	if spec.Config.Labels[api.LabelOwnNames] == "true" {
 		v.Zones = nm.ownZones(spec.Config.Labels[object.LabelServiceName], status.Endpoints)
 	}
 
