@@ -30,6 +30,12 @@ func (d *daemon) newOverview() *overview.Overview {
 			}
 			return ids
 		},
+		Shown: func() (ids []string) {
+			for _, id := range d.cluster.View.Status().Shown {
+				ids = append(ids, string(id))
+			}
+			return ids
+		},
 		Ask: func(ctx context.Context, node string) (overview.Report, error) {
 			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
 			if err != nil {

@@ -119,7 +119,7 @@ func findDuplicates(hosts []Host, add func(kind, string, api.Finding)) {
 	for _, h := range hosts {
 		for _, c := range h.Containers() {
 			for _, e := range c.Networks {
-				if h.Up() && c.running() {
+				if h.Up() && c.Running() {
 					p := place{e.Network, c.Name}
 					on[p], networks[e.Network] = append(on[p], h.Name), e.Name
 				}
@@ -143,17 +143,17 @@ func findDuplicates(hosts []Host, add func(kind, string, api.Finding)) {
 
 // ran returns a clause that says how many containers went down with a host.
 func ran(h Host) string {
-	n := h.running()
+	n := h.Running()
 	if n == 0 {
 		return ""
 	}
 	return "; it was running " + count(n, "container", "containers")
 }
 
-// running counts the running containers in the host's last report.
-func (h Host) running() (n int) {
+// Running counts the running containers in the host's last report.
+func (h Host) Running() (n int) {
 	for _, c := range h.Containers() {
-		if c.running() {
+		if c.Running() {
 			n++
 		}
 	}
@@ -241,7 +241,8 @@ func findWarnings(hosts []Host, add func(kind, string, api.Finding)) {
 	}
 }
 
-func (c Container) running() bool { return c.State == "running" || c.State == "paused" }
+// Running reports whether the container has a process.
+func (c Container) Running() bool { return c.State == "running" || c.State == "paused" }
 
 // looping reports whether the container is in a restart loop.
 func (c Container) looping(now time.Time) bool {
@@ -266,7 +267,7 @@ func verdict(v View, faults []fault, others []api.Finding) string {
 			hosts++
 		}
 		if h.Up() {
-			running += h.running()
+			running += h.Running()
 		}
 	}
 

@@ -8,6 +8,7 @@
 package overview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -22,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
@@ -29,6 +31,7 @@ import (
 type Report struct {
 	Disk       Capacity    `json:"disk"` // of the data root
 	Memory     Capacity    `json:"memory"`
+	CPU        CPU         `json:"cpu,omitzero"`
 	Warnings   []string    `json:"warnings,omitempty"` // from info
 	Containers []Container `json:"containers,omitempty"`
 
@@ -65,6 +68,20 @@ type Container struct {
 	Why      string     `json:"why,omitempty"` // the runtime's error or the health check's output
 	Ports    []string   `json:"ports,omitempty"`
 	Networks []Endpoint `json:"networks,omitempty"`
+	Volumes  []string   `json:"volumes,omitempty"` // names
+	Task     string     `json:"task,omitempty"`    // a replica's full name, as in web.1.TASK
+}
+
+// Replica returns the service that the container belongs to, and its slot there: a number, or a node ID. Both are empty for a
+// container of no service.
+func (c Container) Replica() (service, slot string) {
+	name := cmp.Or(c.Task, c.Name) // older hosts report no Task
+	if object.TaskOf(name) == "" {
+		return "", ""
+	}
+
+	parts := strings.Split(name, ".")
+	return parts[0], parts[1]
 }
 
 // minPrefix is the shortest ID prefix that is matched. A shorter one is more likely a mistyped name.
@@ -89,6 +106,8 @@ type Host struct {
 	Report *Report   // nil if it has never reported
 	Heard  time.Time // when it was last known to be up; zero: not since this daemon started
 	Silent string    // why Report is stale or missing although the host is up
+	// OnlyDaemon is set for a host that is down, while its containers are taken to go on.
+	OnlyDaemon bool
 }
 
 // Up reports whether the host is reachable.
@@ -111,6 +130,7 @@ type View struct {
 	Status   api.ClusterStatus
 	Hosts    []Host
 	Services []Service
+	Volumes  []Volume
 	Networks []network.Summary // those that this host knows
 	Findings []api.Finding     // the worst first
 	Verdict  string            // one line
@@ -142,9 +162,11 @@ type Cluster interface {
 	NetworkList(ctx context.Context, f api.Filters) ([]network.Summary, error)
 }
 
-// Services counts the services' replicas.
+// Services counts the services' replicas, and knows where their data is.
 type Services interface {
 	Tally(ctx context.Context) ([]tally.Service, error)
+	BindingList(ctx context.Context, services []string) ([]api.Binding, error)
+	Storages(ctx context.Context) ([]*object.Storage, error)
 }
 
 // Config is what an Overview needs.
@@ -153,6 +175,8 @@ type Config struct {
 	Services Services
 	// Workers returns the IDs of the members that are workers. It may be nil.
 	Workers func() []string
+	// Shown returns the IDs of the members that are down, but may lack only their daemon. It may be nil.
+	Shown func() []string
 	// Ask fetches the Report of a member, which may be this host.
 	Ask func(ctx context.Context, node string) (Report, error)
 	// Patience lengthens a timeout if some members are far away. It may be nil.
@@ -264,15 +288,13 @@ func (o *Overview) look(ctx context.Context, old time.Duration) View {
 	var err error
 	v.Status, err = o.cfg.Cluster.ClusterStatus(ctx)
 	failed(err)
-	var workers []string
-	if o.cfg.Workers != nil {
-		workers = o.cfg.Workers()
-	}
 
-	if v.Hosts = o.ask(ctx, v.Status, workers); v.OnWorker() {
+	if v.Hosts = o.ask(ctx, v.Status); v.OnWorker() {
 		problems = append(problems, seeManagers(v.Hosts))
 	} else {
 		v.Services, err = readServices(ctx, o.cfg.Services)
+		failed(err)
+		v.Volumes, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
 		failed(err)
 	}
 
@@ -301,10 +323,11 @@ func (o *Overview) askTime() time.Duration {
 
 // ask fetches the reports of all live hosts concurrently. The other hosts keep their last report. A worker asks only
 // itself.
-func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []string) []Host {
+func (o *Overview) ask(ctx context.Context, status api.ClusterStatus) []Host {
 	ctx, cancel := context.WithTimeout(ctx, o.askTime())
 	defer cancel()
 
+	workers, shown := idsOf(o.cfg.Workers), idsOf(o.cfg.Shown)
 	nodes, onWorker := status.Nodes, slices.Contains(workers, status.Self)
 	if len(nodes) == 0 { // the status query failed; keep the cached reports
 		return nil
@@ -315,7 +338,7 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []
 	for i, n := range nodes {
 		h := o.hosts[n.ID]
 		h.ClusterNodeStatus, h.Silent, h.Worker = n, "", slices.Contains(workers, n.ID)
-		h.Version = untrusted.Line(h.Version)
+		h.Version, h.OnlyDaemon = untrusted.Line(h.Version), !h.Up() && slices.Contains(shown, n.ID)
 
 		other := n.ID != status.Self
 		if other && onWorker {
@@ -352,6 +375,14 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus, workers []
 	}
 	slices.SortFunc(out, func(a, b Host) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+// idsOf calls a function that may be nil.
+func idsOf(members func() []string) []string {
+	if members == nil {
+		return nil
+	}
+	return members()
 }
 
 // date sets each fault's Since to the earliest known time, and forgets the faults that have ended.

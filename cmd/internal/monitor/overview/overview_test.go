@@ -22,6 +22,8 @@ import (
 type cluster struct {
 	status   api.ClusterStatus
 	services []tally.Service
+	storages []*object.Storage
+	bindings []api.Binding
 	report   map[string]Report
 	found    []api.Finding
 	broken   error
@@ -33,7 +35,11 @@ func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) {
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return nil, nil
 }
-func (c *cluster) Tally(context.Context) ([]tally.Service, error) { return c.services, nil }
+func (c *cluster) Tally(context.Context) ([]tally.Service, error)      { return c.services, nil }
+func (c *cluster) Storages(context.Context) ([]*object.Storage, error) { return c.storages, nil }
+func (c *cluster) BindingList(context.Context, []string) ([]api.Binding, error) {
+	return c.bindings, nil
+}
 
 func (c *cluster) overview() *Overview {
 	return New(Config{Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found }, Ask: func(_ context.Context, node string) (Report, error) {
@@ -218,5 +224,20 @@ func TestElsewhere(t *testing.T) {
 	all := o.Everywhere(t.Context())
 	if len(all) != 2 || all[1].Host != "b" || all[1].Name != "theirs" || !reflect.DeepEqual(all[1].Networks, []string{"shop"}) {
 		t.Errorf("%+v", all)
+	}
+}
+
+// TestPorts checks that only ingress ports count as open on every host.
+func TestPorts(t *testing.T) {
+	s := &object.Service{}
+	s.Endpoint.Ports = []swarm.PortConfig{
+		{Protocol: "tcp", PublishedPort: 8080, TargetPort: 80}, {Protocol: "udp", TargetPort: 53, PublishMode: "host"},
+	}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: `{"HostConfig": {"PortBindings": {
+		"5432/tcp": [{"HostIp": "127.0.0.1", "HostPort": "5432"}], "81/tcp": [{"HostIp": "0.0.0.0"}, {"HostIp": "::"}]}}}`}}
+
+	got := describeService(tally.Service{Service: s})
+	if text := fmt.Sprint(got.Ports, got.HostPorts); text != "[8080→80] [auto→81 127.0.0.1:5432→5432 auto→53/udp]" {
+		t.Error(text)
 	}
 }

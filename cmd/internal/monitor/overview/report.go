@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
@@ -14,11 +15,13 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/system"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Stream is the name of the stream on which hosts request each other's Report.
@@ -43,6 +46,7 @@ type Reporter struct {
 	mu     sync.Mutex // guards the cached report, which concurrent callers share
 	at     time.Time
 	cached []byte
+	cpu    cpuMeter
 }
 
 // Serve answers a member.
@@ -81,7 +85,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 
-	f := Report{Disk: disk(t.Root), Memory: memory(), Warnings: info.Warnings, Paths: t.Paths()}
+	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: info.Warnings, Paths: t.Paths()}
 	list, err := t.Engine.ContainerList(ctx, api.ListOptions{All: true})
 	if err != nil {
 		return Report{}, err
@@ -99,6 +103,13 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 
 func describe(s container.Summary, c container.InspectResponse) Container {
 	out := Container{ID: s.ID, Name: strings.TrimPrefix(c.Name, "/"), Image: s.Image, State: string(s.State), Restarts: c.RestartCount}
+	out.Task = s.Labels[object.LabelTaskName]
+	for _, m := range s.Mounts {
+		if m.Type == mount.TypeVolume {
+			out.Volumes = append(out.Volumes, m.Name)
+		}
+	}
+
 	if st := c.State; st != nil {
 		out.ExitCode, out.Why = st.ExitCode, untrusted.Line(st.Error)
 		out.Since = parseTime(st.StartedAt)
@@ -155,12 +166,17 @@ func port(p container.PortSummary) string {
 	if p.PublicPort == 0 {
 		return ""
 	}
-	text := strconv.Itoa(int(p.PublicPort)) + "→" + strconv.Itoa(int(p.PrivatePort))
-	if p.Type != "tcp" {
-		text += "/" + p.Type
+	return mapping(p.IP, strconv.Itoa(int(p.PublicPort)), p.PrivatePort, p.Type)
+}
+
+// mapping formats the way from a host's port to a container's.
+func mapping(ip netip.Addr, from string, to uint16, protocol string) string {
+	text := from + "→" + strconv.Itoa(int(to))
+	if protocol != "tcp" {
+		text += "/" + protocol
 	}
-	if p.IP.IsValid() && !p.IP.IsUnspecified() {
-		text = p.IP.String() + ":" + text
+	if ip.IsValid() && !ip.IsUnspecified() {
+		text = ip.String() + ":" + text
 	}
 	return text
 }

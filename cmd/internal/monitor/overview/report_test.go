@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 type engine struct {
@@ -56,7 +57,11 @@ func TestReport(t *testing.T) {
 			}, NetworkSettings: &container.NetworkSettingsSummary{Networks: map[string]*network.EndpointSettings{
 				"web": {NetworkID: "n1", IPAddress: netip.MustParseAddr("10.0.0.2")}, "six": {NetworkID: "n2", GlobalIPv6Address: netip.MustParseAddr("fd00::2")}, "off": {},
 			}}},
-			{ID: "2", Image: "job", State: "exited"}, {ID: "gone"},
+			{
+				ID: "2", Image: "job", State: "exited", Labels: map[string]string{object.LabelTaskName: "job.1.task"},
+				Mounts: []container.MountPoint{{Type: "volume", Name: "data"}, {Type: "bind", Source: "/etc"}},
+			},
+			{ID: "gone"},
 		},
 		inspect: map[string]container.InspectResponse{
 			"1": {Name: "/web", RestartCount: 2, State: &container.State{Running: true, StartedAt: start.Format(time.RFC3339Nano), Health: &container.Health{
@@ -86,7 +91,10 @@ func TestReport(t *testing.T) {
 			Why: "refused by " + strings.Repeat("x", 200-len("refused by ")) + "…", Ports: []string{"8080→80", "127.0.0.1:53→53/udp"},
 			Networks: []Endpoint{{"n2", "six", netip.MustParseAddr("fd00::2")}, {"n1", "web", netip.MustParseAddr("10.0.0.2")}},
 		},
-		{ID: "2", Name: "job", Image: "job", State: "exited", Since: start.Add(time.Hour), ExitCode: 137, Why: "out of memory"},
+		{
+			ID: "2", Name: "job", Image: "job", State: "exited", Since: start.Add(time.Hour), ExitCode: 137, Why: "out of memory",
+			Task: "job.1.task", Volumes: []string{"data"},
+		},
 	}
 	if !reflect.DeepEqual(got.Containers, want) {
 		t.Errorf("%+v\nwant %+v", got.Containers, want)
@@ -95,4 +103,27 @@ func TestReport(t *testing.T) {
 	if _, err := Read(io.NopCloser(strings.NewReader("<html>"))); !errdefs.IsInvalidArgument(err) {
 		t.Error("what is no answer:", err)
 	}
+}
+
+func TestCPU(t *testing.T) {
+	var m cpuMeter
+	for _, tt := range []struct {
+		times string
+		used  int
+	}{{"5 0 5 80 10 0 0 0 5 0", 10}, {"55 0 30 100 15 0 0 0 9 0", 75}, {"55 0 30 100 14 0 0 0 9 0", 0}} {
+		if m.add("cpu  " + tt.times + "\ncpu0 1 2 3 4 5 6 7 8\ncpu1 1 2 3 4 5 6 7 8\nintr 5\n"); m.last != (CPU{Count: 2, Used: tt.used}) {
+			t.Errorf("%s: %+v, want %d", tt.times, m.last, tt.used)
+		}
+	}
+}
+
+func FuzzCPU(f *testing.F) {
+	f.Add("cpu  5 0 5 80 10 0 0 0\ncpu0\n", "cpu  55 0 30 100 15 0 0 0\n")
+	f.Fuzz(func(t *testing.T, before, after string) {
+		var m cpuMeter
+		m.add(before)
+		if m.add(after); m.last.Used < 0 || m.last.Used > 100 {
+			t.Error(m.last)
+		}
+	})
 }

@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
 )
 
@@ -25,18 +26,24 @@ const maxWhy = 1000
 // Service is one service with its replicas.
 type Service struct {
 	ID, Name, Image string
-	Ports           []string
+	Stack           string   // empty if it is in none
+	Ports           []string // open on every host
+	HostPorts       []string // open only where a replica runs
 	Global          bool
 	Update          string // message of an unfinished update
 	Paused          bool   // that update waits for the user
+	RolledBack      bool   // the last update was undone
 	tally.Count
 }
 
-// Places returns the hosts on which replicas serve, each with a count if it has several.
+// Done reports whether all replicas have done their work.
+func (s Service) Done() bool { return s.Completed > 0 && s.Serving == 0 && s.Whole() }
+
+// Places returns the hosts on which replicas serve or, once it is Done, ran, each with a count if it has several.
 func (s Service) Places() []string {
 	n := map[string]int{}
 	for _, r := range s.Replicas {
-		if r.State == tally.Serving {
+		if r.State == tally.Serving || s.Done() && r.State == tally.Completed {
 			n[r.Host]++
 		}
 	}
@@ -152,18 +159,37 @@ func readServices(ctx context.Context, b Services) ([]Service, error) {
 }
 
 func describeService(s tally.Service) Service {
-	row := Service{ID: s.ID, Name: s.Spec.Name, Global: s.Spec.Mode.Global != nil, Count: s.Count}
+	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[object.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
-		row.Image, _, _ = strings.Cut(c.Image, "@")
+		row.Image = c.Image
 	}
+
+	for _, p := range object.OptionsOf(s.Spec.TaskTemplate).Ports {
+		row.HostPorts = append(row.HostPorts, published(p))
+	}
+	row.HostPorts = slices.Compact(row.HostPorts) // 0.0.0.0 and :: read the same
 
 	for _, p := range s.Endpoint.Ports {
-		summary := container.PortSummary{PublicPort: uint16(p.PublishedPort), PrivatePort: uint16(p.TargetPort), Type: string(p.Protocol)}
-		row.Ports = append(row.Ports, port(summary))
+		text := published(object.HostPort{PortConfig: p})
+		if p.PublishMode == swarm.PortConfigPublishModeHost {
+			row.HostPorts = append(row.HostPorts, text)
+		} else {
+			row.Ports = append(row.Ports, text)
+		}
 	}
 
+	row.RolledBack = s.Update != nil && s.Update.State == swarm.UpdateStateRollbackCompleted
 	if u := s.Update; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
 		row.Update, row.Paused = u.Message, u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused
 	}
 	return row
+}
+
+// published formats a service's port. Without a number, each host chooses one.
+func published(p object.HostPort) string {
+	from := "auto"
+	if p.PublishedPort != 0 {
+		from = strconv.Itoa(int(p.PublishedPort))
+	}
+	return mapping(p.Addr, from, uint16(p.TargetPort), string(p.Protocol))
 }

@@ -11,14 +11,15 @@ import (
 // Limits on what a worker can add to another host's view.
 const (
 	maxContainers = 2000
-	maxListed     = 64 // a container's ports, and its networks
+	maxListed     = 64 // a container's ports, its networks and its volumes
+	maxVolumes    = 2000
 	maxWarnings   = 8
 	maxFaults     = 20 // of its containers
 )
 
 // fromWorker returns what counts of a worker's report: names that are safe in a command, and text in quotation marks.
 func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
-	out := Report{Disk: f.Disk, Memory: f.Memory, Paths: map[string]api.Path{}}
+	out := Report{Disk: f.Disk, Memory: f.Memory, CPU: f.CPU, Paths: map[string]api.Path{}}
 	for _, n := range nodes {
 		if p, ok := f.Paths[n.ID]; ok {
 			out.Paths[n.ID] = untrusted.Path(p)
@@ -35,13 +36,16 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	for _, c := range untrusted.First(f.Containers, maxContainers) {
 		clean := Container{
 			ID: word(c.ID), Name: word(c.Name), Image: untrusted.Line(c.Image), State: word(c.State), Health: word(c.Health),
-			Since: c.Since, Restarts: c.Restarts, ExitCode: c.ExitCode, Why: untrusted.Quote(c.Why),
+			Since: c.Since, Restarts: c.Restarts, ExitCode: c.ExitCode, Why: untrusted.Quote(c.Why), Task: word(c.Task),
 		}
 		for _, p := range untrusted.First(c.Ports, maxListed) {
 			clean.Ports = append(clean.Ports, untrusted.Line(p))
 		}
 		for _, e := range untrusted.First(c.Networks, maxListed) {
 			clean.Networks = append(clean.Networks, Endpoint{word(e.Network), word(e.Name), e.Address.WithZone("")})
+		}
+		for _, name := range untrusted.First(c.Volumes, maxListed) {
+			clean.Volumes = append(clean.Volumes, word(name))
 		}
 		out.Containers = append(out.Containers, clean)
 	}

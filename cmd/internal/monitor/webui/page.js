@@ -1,25 +1,35 @@
-// Polls the page and replaces only the parts that changed, which keeps the scroll position and expanded sections.
+// Polls the page and replaces only the parts that changed, which keeps the scroll position.
 const live = document.getElementById("live");
 let tag = null;
+
+// What the reader has opened or closed stays so. Other folds follow the page, which opens a stack that is in trouble.
+const chosen = new Map();
+document.addEventListener("click", ({ target }) => {
+  const fold = target.closest("summary")?.parentElement;
+  if (fold) chosen.set(fold.id, !fold.open);
+});
+
 async function refresh() {
   try {
     const answer = await fetch(location.pathname, { headers: tag ? { "If-None-Match": tag } : {} });
     if (answer.status === 200) {
       const next = new DOMParser().parseFromString(await answer.text(), "text/html");
       document.title = next.title;
+      for (const [id, open] of chosen) next.getElementById(id)?.toggleAttribute("open", open);
+
+      const focused = document.activeElement.closest("details")?.id;
       for (const part of next.querySelectorAll("[data-part]")) {
         const old = document.getElementById(part.id);
-        if (old.innerHTML === part.innerHTML && old.className === part.className) continue;
-        for (const open of old.querySelectorAll("details[open]")) next.getElementById(open.id)?.setAttribute("open", "");
-        old.replaceWith(document.importNode(part, true));
+        if (old.innerHTML !== part.innerHTML) old.replaceWith(document.importNode(part, true));
       }
+      if (focused) document.getElementById(focused)?.firstElementChild.focus({ preventScroll: true });
       tag = answer.headers.get("ETag");
     }
     live.textContent = answer.status === 200 || answer.status === 304 ? "live" : "HTTP error " + answer.status;
-    live.className = answer.ok || answer.status === 304 ? "" : "bad";
+    live.className = answer.ok || answer.status === 304 ? "" : "error";
   } catch {
-    if (live.className !== "bad") live.textContent = "no answer since " + new Date().toLocaleTimeString();
-    live.className = "bad";
+    if (live.className !== "error") live.textContent = "no answer since " + new Date().toLocaleTimeString();
+    live.className = "error";
   }
   setTimeout(next, 2000);
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // A picture draws networks that share containers as a metro map. Each network is a line that starts at its name and
-// stops at its containers, which are grouped by host. Unconnected networks get separate pictures. A picture is as wide
-// as a phone screen, and the page puts several side by side.
+// stops at its containers, which are grouped by host. Unconnected networks get separate pictures, and so do those of
+// a tangle with more lines than colours. A picture is as wide as a phone screen, and the page puts several side by side.
 type picture struct {
 	Height int
 	Lines  []line
@@ -80,7 +80,12 @@ func draw(v overview.View, skip map[string]bool) []picture {
 	for _, h := range v.Hosts {
 		g := group{host: h}
 		for _, c := range h.Containers() {
+			if stopped(c) {
+				continue
+			}
+
 			m := member{Container: c}
+			m.Name = shortName(c, h)
 			for _, e := range c.Networks {
 				if skip[e.Network] {
 					continue
@@ -99,7 +104,7 @@ func draw(v overview.View, skip map[string]bool) []picture {
 			}
 		}
 
-		slices.SortFunc(g.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
+		slices.SortFunc(g.members, func(a, b member) int { return byName(a.Name, b.Name) })
 		groups = append(groups, g)
 	}
 
@@ -121,12 +126,37 @@ func draw(v overview.View, skip map[string]bool) []picture {
 	}
 
 	var out []picture
-	byName := func(a, b string) int { return cmp.Or(strings.Compare(names[a], names[b]), strings.Compare(a, b)) }
+	order := func(a, b string) int { return cmp.Or(byName(names[a], names[b]), strings.Compare(a, b)) }
 	for _, ids := range together {
-		slices.SortFunc(ids, byName)
+		slices.SortFunc(ids, order)
 	}
-	for _, ids := range slices.SortedFunc(maps.Values(together), func(a, b []string) int { return byName(a[0], b[0]) }) {
-		out = append(out, drawOne(ids, names, notes, groups))
+
+	for _, ids := range slices.SortedFunc(maps.Values(together), func(a, b []string) int { return order(a[0], b[0]) }) {
+		lines := len(ids)
+		if lines > palette { // as when a proxy's network ties all stacks together
+			lines = 1
+		}
+		for part := range slices.Chunk(ids, lines) {
+			out = append(out, drawOne(part, names, notes, only(part, groups)))
+		}
+	}
+	return out
+}
+
+// only returns the groups as far as they are on the given networks.
+func only(ids []string, groups []group) (out []group) {
+	for _, g := range groups {
+		var here []member
+		for _, m := range g.members {
+			m.nets = slices.DeleteFunc(slices.Clone(m.nets), func(id string) bool { return !slices.Contains(ids, id) })
+			if len(m.nets) > 0 {
+				here = append(here, m)
+			}
+		}
+
+		if len(here) > 0 {
+			out = append(out, group{g.host, here})
+		}
 	}
 	return out
 }
@@ -151,31 +181,22 @@ func drawOne(ids []string, names, notes map[string]string, groups []group) pictu
 	}
 
 	total := 0
-	mine := func(m member) bool { _, ok := x[m.nets[0]]; return ok }
 	for _, g := range groups {
-		for _, m := range g.members {
-			if mine(m) {
-				total++
-			}
-		}
+		total += len(g.members)
 	}
 
 	for _, g := range groups {
-		here := slices.DeleteFunc(slices.Clone(g.members), func(m member) bool { return !mine(m) })
-		if len(here) == 0 {
-			continue
-		}
-
 		y += height / 3
 		head := stop{Kind: "host", Text: g.host.Name, Title: g.host.Name}
-		if !g.host.Up() {
+		gone := !g.host.Up() && !g.host.OnlyDaemon
+		if gone {
 			head.Class, head.Note = "bad", "down"
 		}
 
 		add(head)
-		stops := each(here)
+		stops := each(g.members)
 		if total > crowd {
-			stops = counted(here)
+			stops = counted(g.members)
 		}
 
 		for _, s := range stops {
@@ -189,7 +210,7 @@ func drawOne(ids []string, names, notes map[string]string, groups []group) pictu
 				s.Dots = append(s.Dots, dot{i % palette, laneX(i)})
 			}
 			s.Link = [2]int{laneX(lanes[0]), laneX(lanes[len(lanes)-1])}
-			if !g.host.Up() {
+			if gone {
 				s.Class = "off"
 			}
 			add(s.stop)
@@ -213,7 +234,7 @@ func each(members []member) []stopOn {
 	var out []stopOn
 	for _, m := range members {
 		s := stopOn{stop{Kind: "box", Text: m.Name}, m.nets}
-		title := []string{m.Name, m.Image}
+		title := []string{m.Name, image(m.Image)}
 		for _, e := range m.Networks {
 			if e.Address.IsValid() && slices.Contains(m.nets, e.Network) {
 				title = append(title, e.Name+" "+e.Address.String())

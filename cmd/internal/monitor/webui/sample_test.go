@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/tally"
+	storage "github.com/minictl/minictl/runtime/volume"
 )
 
 // cluster is a fake source for an Overview.
@@ -23,20 +25,29 @@ type cluster struct {
 	status   api.ClusterStatus
 	networks []network.Summary
 	services []tally.Service
+	storages []*object.Storage
+	bindings []api.Binding
 	facts    map[string]overview.Report
 	found    []api.Finding
+	shown    []string
+	tasks    int
 }
 
 func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) { return c.status, nil }
 func (c *cluster) NetworkList(context.Context, api.Filters) ([]network.Summary, error) {
 	return c.networks, nil
 }
-func (c *cluster) Tally(context.Context) ([]tally.Service, error) { return c.services, nil }
+func (c *cluster) Tally(context.Context) ([]tally.Service, error)      { return c.services, nil }
+func (c *cluster) Storages(context.Context) ([]*object.Storage, error) { return c.storages, nil }
+func (c *cluster) BindingList(context.Context, []string) ([]api.Binding, error) {
+	return c.bindings, nil
+}
 
 func (c *cluster) overview() *overview.Overview {
 	return overview.New(overview.Config{
 		Cluster: c, Services: c, Found: func(context.Context) []api.Finding { return c.found },
-		Ask: func(_ context.Context, node string) (overview.Report, error) { return c.facts[node], nil },
+		Shown: func() []string { return c.shown },
+		Ask:   func(_ context.Context, node string) (overview.Report, error) { return c.facts[node], nil },
 	})
 }
 
@@ -69,23 +80,90 @@ func (c *cluster) connect(path func(from, to int) api.Path) {
 	}
 }
 
-// service adds a service with replicas on the given nodes.
-func (c *cluster) service(name, image string, port uint32, replicas ...[2]string) {
-	s := tally.Service{Service: &object.Service{ID: "id-" + name}, Count: tally.Count{Wanted: uint64(len(replicas))}}
-	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image}
-	if port != 0 {
-		s.Endpoint.Ports = []swarm.PortConfig{{Protocol: "tcp", TargetPort: 80, PublishedPort: port}}
+// digits is an image's digest.
+const digits = "sha256:4c0ffee5ba11ad0123456789abcdef0123456789abcdef0123456789abcdef01"
+
+// service adds a service whose replicas serve on the given hosts. A name such as shop_web puts it in a stack.
+func (c *cluster) service(name, image string, since time.Time, networks []string, hosts ...string) *tally.Service {
+	s := tally.Service{Service: &object.Service{ID: "id-" + name}}
+	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image + "@" + digits}
+	if stack, _, ok := strings.Cut(name, "_"); ok {
+		s.Spec.Labels = map[string]string{object.LabelStack: stack}
 	}
 
-	for i, r := range replicas {
-		replica := tally.Replica{Name: fmt.Sprintf("%s.%d", name, i+1), Host: r[0], State: tally.Waiting, Why: r[1]}
-		if replica.Why == "" {
-			replica.State = tally.Serving
-			s.Serving++
-		}
-		s.Replicas = append(s.Replicas, replica)
+	for i, host := range hosts {
+		r := tally.Replica{Name: fmt.Sprintf("%s.%d", name, i+1), Host: host, State: tally.Serving}
+		s.Replicas, s.Serving, s.Wanted = append(s.Replicas, r), s.Serving+1, s.Wanted+1
+		c.replica(host, r.Name, image, since, networks)
 	}
+
 	c.services = append(c.services, s)
+	return &c.services[len(c.services)-1]
+}
+
+// replica adds a running container of a service.
+func (c *cluster) replica(host, name, image string, since time.Time, networks []string) *overview.Container {
+	c.tasks++
+	x := running(fmt.Sprintf("%s.%025d", name, c.tasks), image+"@"+digits, since)
+	x.Task = x.Name
+	for _, n := range networks {
+		i := slices.IndexFunc(c.networks, func(s network.Summary) bool { return s.Name == n })
+		address := c.networks[i].IPAM.Config[0].Subnet.Addr().As4()
+		address[3] = byte(10 + c.tasks)
+		x.Networks = append(x.Networks, overview.Endpoint{Network: "id-" + n, Name: n, Address: netip.AddrFrom4(address)})
+	}
+
+	f := c.facts["id-"+host]
+	f.Containers = append(f.Containers, x)
+	c.facts["id-"+host] = f
+	return &f.Containers[len(f.Containers)-1]
+}
+
+// containers changes the containers whose names begin with prefix.
+func (c *cluster) containers(prefix string, change func(*overview.Container)) {
+	for id, f := range c.facts {
+		f.Containers = slices.Clone(f.Containers) // an earlier view may hold them
+		for i := range f.Containers {
+			if strings.HasPrefix(f.Containers[i].Name, prefix) {
+				change(&f.Containers[i])
+			}
+		}
+		c.facts[id] = f
+	}
+}
+
+func exited(x *overview.Container) { x.State = "exited" }
+
+// lose takes a replica out of service.
+func (c *cluster) lose(name string, state tally.State, why string) {
+	for i, s := range c.services {
+		if j := slices.IndexFunc(s.Replicas, func(r tally.Replica) bool { return r.Name == name }); j >= 0 {
+			s.Replicas, s.Serving = slices.Clone(s.Replicas), s.Serving-1
+			s.Replicas[j].State, s.Replicas[j].Why = state, why
+			switch state {
+			case tally.Waiting:
+				s.Replicas[j].Host = ""
+			case tally.Completed:
+				s.Completed++
+			}
+			c.services[i] = s
+		}
+	}
+}
+
+// volume adds a volume. The replica, if any, is tied to it.
+func (c *cluster) volume(name, host, replica string) {
+	c.storages = append(c.storages, &object.Storage{Node: "id-" + host, Copies: []storage.Copy{{Name: name, ID: "data"}}})
+	if service, _, ok := strings.Cut(replica, "."); ok {
+		c.bindings = append(c.bindings, api.Binding{
+			Service: service, Replica: replica, Volume: name, VolumeID: "data", Node: host, NodeID: "id-" + host, Status: "bound",
+		})
+		c.containers(replica, func(x *overview.Container) { x.Volumes = []string{name} })
+	}
+}
+
+func publish(s *tally.Service, from, to uint32) {
+	s.Endpoint.Ports = append(s.Endpoint.Ports, swarm.PortConfig{Protocol: "tcp", PublishedPort: from, TargetPort: to})
 }
 
 // at returns an endpoint on the named network.
@@ -119,53 +197,148 @@ func look(t *testing.T, made func(now time.Time) *cluster, wait time.Duration, l
 	return v
 }
 
-// shop is a cluster of three hosts that runs a web shop.
-func shop(now time.Time) *cluster {
+// threeHosts is a cluster that runs nothing yet.
+func threeHosts() *cluster {
 	c := &cluster{facts: map[string]overview.Report{}}
 	c.status.State = "cluster"
 	c.status.Summary = []string{"3 hosts; host1, host2, host3 are the voters: 2 of them must be up."}
-	c.network("front", "10.0.1.0/24")
-	c.network("back", "10.0.2.0/24")
-	c.network("metrics", "10.0.3.0/24")
 	c.networks = append(c.networks, network.Summary{Network: network.Network{ID: "id-bridge", Name: "bridge", Driver: "bridge"}})
-	day := now.Add(-26 * time.Hour)
 
-	proxy := running("proxy", "traefik:3.5", day, at("front", "10.0.1.2"))
-	proxy.Ports = []string{"80→80", "443→443"}
-	db := running("db", "postgres:17", day, at("back", "10.0.2.3"))
-	db.Health = "healthy"
-	disk, memory := free(61, 5)
-	c.host("host1", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
-		proxy, db, running("shop.1", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.3"), at("back", "10.0.2.4")),
-	}})
+	for i, left := range [][2]uint64{{61, 5}, {24, 2}, {70, 6}} {
+		disk, memory := free(left[0], left[1])
+		c.host(fmt.Sprint("host", i+1), overview.Report{Disk: disk, Memory: memory, CPU: overview.CPU{Count: 4, Used: 12 + 9*i}})
+	}
 
-	search := running("search", "opensearch:3", day, at("back", "10.0.2.5"))
-	search.Health, search.Since, search.Why = "unhealthy", now.Add(-8*time.Minute), "curl: (7) Failed to connect to localhost port 9200"
-	backup := overview.Container{ID: "b", Name: "backup", Image: "restic:0.18", State: "exited", Since: now.Add(-7 * time.Hour)}
-	disk, memory = free(24, 2)
-	c.host("host2", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
-		running("shop.2", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.4"), at("back", "10.0.2.6")), search, backup,
-		running("prometheus", "prometheus:3", day, at("metrics", "10.0.3.2")),
-	}})
-
-	disk, memory = free(70, 6)
-	c.host("host3", overview.Report{Disk: disk, Memory: memory, Containers: []overview.Container{
-		running("shop.3", "shop:2.4", now.Add(-3*time.Hour), at("front", "10.0.1.5"), at("back", "10.0.2.7")),
-		running("cache", "valkey:9", day, at("back", "10.0.2.8")),
-	}})
-	c.service("shop", "shop:2.4", 8080, [2]string{"host1", ""}, [2]string{"host2", ""}, [2]string{"host3", ""})
 	c.connect(func(from, to int) api.Path {
 		return api.Path{Encrypted: true, RoundTrip: time.Duration(from+to) * 12 * time.Millisecond}
 	})
 	return c
 }
 
-// host3Dies is what happens to the shop.
+// shop is a cluster of three hosts that runs a web shop.
+func shop(now time.Time) *cluster {
+	c := threeHosts()
+	c.network("shop_front", "10.0.1.0/24")
+	c.network("shop_back", "10.0.2.0/24")
+	c.network("watch_default", "10.0.3.0/24")
+	back, both := []string{"shop_back"}, []string{"shop_back", "shop_front"}
+	day, hours := now.Add(-26*time.Hour), now.Add(-3*time.Hour)
+
+	publish(c.service("shop_web", "shop:2.4", hours, both, "host1", "host2", "host3"), 8080, 80)
+	for i := range 3 {
+		exited(c.replica(fmt.Sprint("host", i+1), fmt.Sprint("shop_web.", i+1), "shop:2.3", hours, both))
+	}
+
+	c.service("shop_db", "postgres:17", day, back, "host1").Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{
+		api.LabelRunOptions: `{"HostConfig": {"PortBindings": {"5432/tcp": [{"HostIp": "127.0.0.1", "HostPort": "5432"}]}}}`,
+	}
+	c.volume("shop_pgdata", "host1", "shop_db.1")
+
+	c.service("shop_migrate", "shop:2.4", hours, back, "host2")
+	c.lose("shop_migrate.1", tally.Completed, "")
+	c.containers("shop_migrate", exited)
+
+	c.service("shop_search", "opensearch:3", day, back, "host3")
+	c.volume("shop_index", "host3", "shop_search.1")
+
+	publish(c.service("watch_grafana", "grafana/grafana:12", day, []string{"watch_default"}, "host1"), 3000, 3000)
+	c.service("watch_prometheus", "prom/prometheus:3", day, []string{"watch_default"}, "host2")
+	c.volume("watch_data", "host2", "watch_prometheus.1")
+	c.volume("scratch", "host2", "")
+
+	proxy := running("proxy", "traefik:3.5", day, at("shop_front", "10.0.1.2"))
+	proxy.Ports = []string{"80→80", "443→443"}
+	backup := overview.Container{ID: "b", Name: "backup", Image: digits, State: "exited", Since: now.Add(-7 * time.Hour)}
+	backup.Volumes = []string{"shop_pgdata"}
+
+	f := c.facts["id-host1"]
+	f.Containers = append(f.Containers, proxy, backup)
+	c.facts["id-host1"] = f
+	return c
+}
+
+// host3Dies is what happens to the shop. One replica moves, and one waits for its data.
 func host3Dies(c *cluster) {
 	c.status.Nodes[2].Status = "Down"
 	c.status.Summary = append(c.status.Summary, "Only 2 of them are up: none of these may die now.")
-	c.services = nil
-	c.service("shop", "shop:2.4", 8080, [2]string{"host1", ""}, [2]string{"host2", ""}, [2]string{"", "no suitable node (1 node is down; max replicas per node limit exceed on 2 nodes)"})
+	c.lose("shop_search.1", tally.Waiting, "volume shop_index is on host3, which is down")
+
+	c.services[0].Replicas[2].Host = "host2"
+	c.replica("host2", "shop_web.3", "shop:2.4", time.Now(), []string{"shop_back", "shop_front"})
+}
+
+// daemonStops leaves host3's containers running.
+func daemonStops(c *cluster) {
+	c.status.Nodes[2].Status, c.shown = "Down", []string{"id-host3"}
+	c.found = []api.Finding{{Severity: api.SeverityError, Kind: "daemon-stopped", Hosts: []string{"host3"}, Cause: "host3 is up, its daemon is not."}}
+}
+
+// drained takes the database's host out of service.
+func drained(c *cluster) {
+	c.status.Nodes[0].Availability = "drain"
+	c.lose("shop_db.1", tally.Waiting, "volume shop_pgdata is on host1, which is drained")
+	c.containers("shop_db", exited)
+}
+
+// degraded has a replica that crashes, an update that hangs, a sick container and a warning.
+func degraded(c *cluster) {
+	c.lose("shop_web.1", tally.Failing, "task: non-zero exit (3)")
+	c.lose("shop_web.2", tally.Failing, "task: non-zero exit (3)")
+
+	grafana := &c.services[4]
+	grafana.Update = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "update paused due to failure or early termination of task"}
+	grafana.Replicas[0].Why = "No such image: grafana/grafana:13@" + digits
+	c.services[5].Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
+
+	c.containers("proxy", func(x *overview.Container) {
+		x.Health, x.Since, x.Why = "unhealthy", time.Now(), "curl: (7) Failed to connect to localhost port 8080"
+	})
+	warned(c)
+}
+
+// warned is what an old runc does to a healthy cluster.
+func warned(c *cluster) {
+	for id, f := range c.facts {
+		f.Warnings = []string{"WARNING: runc 1.1.5 lets what runs in a container break out of it (CVE-2025-31133): update it"}
+		c.facts[id] = f
+	}
+}
+
+// busy runs twenty stacks behind one proxy.
+func busy(now time.Time) *cluster {
+	c := threeHosts()
+	c.network("proxy", "10.0.0.0/24")
+	host := func(i int) string { return fmt.Sprint("host", 1+i%3) }
+	publish(c.service("traefik", "traefik:3.5", now, []string{"proxy"}, "host1", "host2"), 443, 443)
+
+	const names = "auth billing blog chat ci crm docs forum git mail media notes photos search shop stats status tickets vault wiki"
+	for i, stack := range strings.Fields(names) {
+		own := stack + "_default"
+		c.network(own, fmt.Sprintf("10.0.%d.0/24", i+1))
+		publish(c.service(stack+"_app", "registry.example.org/team/"+stack+":1.2", now, []string{own, "proxy"}, host(i), host(i+1)), 8000+uint32(i), 80)
+		c.service(stack+"_cache", "valkey:9", now, []string{own}, host(i))
+		c.service(stack+"_db", "postgres:17", now, []string{own}, host(i%7))
+		c.volume(stack+"_data", host(i%7), stack+"_db.1")
+	}
+	return c
+}
+
+// databasesDie takes host3 from the busy cluster.
+func databasesDie(c *cluster) {
+	c.status.Nodes[2].Status = "Down"
+	for _, b := range c.bindings {
+		if b.Node == "host3" {
+			c.lose(b.Replica, tally.Waiting, "volume "+b.Volume+" is on host3, which is down")
+		}
+	}
+
+	for _, s := range c.services {
+		for i, r := range s.Replicas {
+			if r.Host == "host3" {
+				s.Replicas[i].Host = "host1"
+			}
+		}
+	}
 }
 
 // nasty has names that are too long, or not meant as names.
@@ -187,7 +360,13 @@ func nasty(now time.Time) *cluster {
 	c.host(strings.Repeat("g", 63), overview.Report{})
 	c.connect(func(int, int) api.Path { return api.Path{Relay: evil, RoundTrip: time.Second, Loss: 0.5} })
 
-	c.service(evil, evil, 80, [2]string{"", evil + long})
+	host := c.status.Nodes[0].Name
+	publish(c.service(evil+"_"+long, evil, now, nil, host), 80, 80)
+	c.lose(evil+"_"+long+".1", tally.Waiting, evil+long)
+	c.service(long+"_"+long, long, now, []string{long}, host).Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{
+		api.LabelRunOptions: `{"HostConfig": {"PortBindings": {"80/tcp": [{"HostIp": "fd00:1111:2222:3333:4444:5555:6666:7777", "HostPort": "<img>"}]}}}`,
+	}
+	c.volume(evil+long, host, long+"_"+long+".1")
 	c.found = []api.Finding{{Severity: api.SeverityError, Cause: evil, Cure: "iptables -I " + long}}
 	return c
 }

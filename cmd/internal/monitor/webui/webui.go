@@ -1,6 +1,6 @@
-// Package webui serves the cluster's status page: problems first, then hosts, paths, services, containers and networks. The
-// page is read-only, loads no external resources and works without JavaScript; with JavaScript it updates in place. All
-// text from users and containers is escaped.
+// Package webui serves the cluster's status page: problems first, then hosts, services by stack, other containers, volumes,
+// networks and paths. The page is read-only, loads no external resources and works without JavaScript; with JavaScript it
+// updates in place. All text from users and containers is escaped.
 package webui
 
 import (
@@ -10,13 +10,9 @@ import (
 	_ "embed"
 	"encoding/base64"
 	"encoding/hex"
-	"fmt"
 	"html/template"
 	"log/slog"
 	"net/http"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/moby/moby/api/types/network"
 
@@ -44,7 +40,8 @@ type Config struct {
 
 // New returns the page's handler. Its content security policy allows only the page's own script.
 func New(cfg Config) http.Handler {
-	tmpl := template.Must(template.New("page").Funcs(template.FuncMap{"ago": ago}).Parse(pageHTML))
+	funcs := template.FuncMap{"ago": ago, "count": count, "few": firstFew, "some": some, "image": image, "shorten": shorten}
+	tmpl := template.Must(template.New("page").Funcs(funcs).Parse(pageHTML))
 	sum := sha256.Sum256([]byte(script))
 	policy := "default-src 'none'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; " +
 		"form-action 'none'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
@@ -84,78 +81,47 @@ type content struct {
 	Version    string
 	Style      template.CSS
 	Script     template.JS
+	First      []finding
+	Further    []finding       // folded away
+	Silent     []overview.Host // up, but without a fresh report
+	Stacks     []stack
+	Containers containers // of none of the services
+	Volumes    volumes
+	Networks   networks
 	Paths      paths
-	Containers []row
-	Silent     []overview.Host // up, but without a report
-	Pictures   []picture
-	Idle       []network.Summary // user-defined networks without containers
-	BuiltIn    []builtIn
 }
 
-// row is a container and its host.
-type row struct {
-	overview.Container
-	Host     string
-	HostDown bool
-	Bad      bool
-	Age      string // of its state
+// finding is a problem and how long it has lasted.
+type finding struct {
+	api.Finding
+	Age string
 }
 
-// builtIn is a built-in network with its number of containers.
-type builtIn struct {
-	network.Summary
-	Containers int
-}
+// maxFindings is how many findings stand above the rest of the page.
+const maxFindings = 5
 
 func show(cfg Config, v overview.View) content {
-	c := content{View: v, Version: cfg.Version, Style: template.CSS(style), Script: template.JS(script)} //nolint:gosec // our own files
-	on := map[string]int{}
+	c := content{
+		View: v, Version: cfg.Version, Style: template.CSS(style), Script: template.JS(script), //nolint:gosec // our own files
+		Volumes: showVolumes(v), Networks: showNetworks(v, cfg.BuiltIn), Paths: showPaths(v),
+	}
+
+	for _, f := range v.Findings {
+		c.First = append(c.First, finding{f, ago(v.At, f.Since)})
+	}
+	if len(c.First) > maxFindings+1 { // a fold of one would save nothing
+		c.First, c.Further = c.First[:maxFindings], c.First[maxFindings:]
+	}
+
 	for _, h := range v.Hosts {
-		if h.Silent != "" && h.Report == nil {
+		if h.Silent != "" {
 			c.Silent = append(c.Silent, h)
 		}
-		for _, x := range h.Containers() {
-			r := row{Container: x, Host: h.Name, HostDown: !h.Up(), Bad: !h.Up() || x.Bad(v.At)}
-			r.Image, _, _ = strings.Cut(x.Image, "@")
-			if h.Up() {
-				r.Age = ago(v.At, x.Since)
-			}
-			c.Containers = append(c.Containers, r)
-			for _, e := range x.Networks {
-				on[e.Network]++
-			}
-		}
 	}
 
-	slices.SortStableFunc(c.Containers, func(a, b row) int { // containers that need attention come first
-		if a.Bad != b.Bad {
-			return map[bool]int{true: -1, false: 1}[a.Bad]
-		}
-		return strings.Compare(a.Name, b.Name)
-	})
-
-	skip := map[string]bool{}
-	for _, n := range v.Networks {
-		switch {
-		case cfg.BuiltIn(n):
-			skip[n.ID] = true
-			c.BuiltIn = append(c.BuiltIn, builtIn{n, on[n.ID]})
-		case on[n.ID] == 0:
-			c.Idle = append(c.Idle, n)
-		}
-	}
-
-	for _, h := range v.Hosts { // other hosts' built-in networks have their own IDs, so match them by name
-		for _, x := range h.Containers() {
-			for _, e := range x.Networks {
-				if cfg.BuiltIn(network.Summary{Network: network.Network{Name: e.Name}}) {
-					skip[e.Network] = true
-				}
-			}
-		}
-	}
-
-	c.Paths, c.Pictures = showPaths(v), draw(v, skip)
+	var others []row
+	c.Stacks, others = stacks(v, rows(v))
+	c.Containers = fold("earlier", others)
 	return c
 }
 
@@ -167,21 +133,4 @@ func (c content) Title() string {
 		title += " · " + self
 	}
 	return title
-}
-
-// ago formats the time since at. It is coarse so that the page, and with it the ETag, seldom changes.
-func ago(now, at time.Time) string {
-	d := now.Sub(at)
-	switch {
-	case at.IsZero():
-		return ""
-	case d < time.Minute:
-		return "just now"
-	case d < time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", int(d.Hours()))
-	default:
-		return fmt.Sprintf("%d days", int(d.Hours()/24))
-	}
 }

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"context"
+	"html"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -31,33 +32,114 @@ func get(v overview.View, header http.Header) *httptest.ResponseRecorder {
 
 var tag = regexp.MustCompile(`<[^>]*>`)
 
-// TestPage checks that problems come first and that the page is complete without JavaScript.
+// words returns the page's text, folded or not.
+func words(v overview.View) string {
+	_, body, _ := strings.Cut(get(v, nil).Body.String(), "<body>")
+	body, _, _ = strings.Cut(body, "<script>")
+	return strings.Join(strings.Fields(html.UnescapeString(tag.ReplaceAllString(body, " "))), " ")
+}
+
+// TestPage checks what the page says, and in which order. It is complete without JavaScript.
 func TestPage(t *testing.T) {
-	w := get(look(t, shop, 12*time.Minute, host3Dies), nil)
-	_, body, _ := strings.Cut(w.Body.String(), "<body>")
-	text := strings.Join(strings.Fields(tag.ReplaceAllString(body, " ")), " ")
-	from := 0
-	for _, want := range []string{
-		"minictl on host1", "1 of 3 hosts down, 1 container unhealthy, 1 service lacks replicas",
-		"Host host3 is down; it was running 2 containers. (for 12 min)",
-		"Container search is unhealthy: curl: (7) Failed to connect to localhost port 9200. (for 20 min) on host2: minictl logs search",
-		"Hosts", "host1 (this host) up voter, leader 3 39 % 39 % of 100GiB", "host3 down seen 12 min ago",
-		"Paths 1", "host1 and host2 encrypted direct 12 ms 0 %",
-		"Services 1", "shop 2 of 3 shop.3 waiting : no suitable node",
-		"Containers 9", "cache host3 is down host3 valkey:9", "proxy running 26 h host1 traefik:3.5 80→80 443→443",
-		"Networks", "back 10.0.2.0/24", "search 10.0.2.5", "metrics 10.0.3.0/24", "Built-in networks", "bridge",
+	for name, tt := range map[string]struct {
+		later       func(*cluster)
+		says, never []string
+	}{
+		"healthy": {says: []string{
+			"minictl on host1", "All is well: 3 hosts up, 8 containers running",
+			"host1 this host up voter, leader 4 12 % of 4 cores 38 % of 8GiB 39 % of 100GiB",
+			"Services 6", "shop 4 services up host1, host2, host3 8080→80 db 1 of 1 host1 volume shop_pgdata on host1",
+			"127.0.0.1:5432→5432 only where it runs postgres:17", "migrate done ran on host2",
+			"web 3 of 3 host1, host2, host3 8080→80 shop:2.4", "shop_web.1 running 3 h host1 shop:2.4@4c0ffee5ba11",
+			"3 earlier replicas", "shop_web.1 exited", "minictl service logs shop_web", "watch 2 services up",
+			"Other containers 2", "proxy running 26 h host1 80→80 443→443 traefik:3.5 backup exited 7 h host1 4c0ffee5ba11 Volumes 4",
+			"shop_pgdata in use host1 shop_db.1 (bound) , backup (stopped)", "1 unused volume", "scratch idle host2",
+			"Networks", "shop_back 10.0.2.0/24", "shop_db.1 10.0.2.17", "Built-in networks", "Paths 3", "host1 and host2 encrypted direct 12 ms 0 %",
+		}, never: []string{"sha256", "0000000", " 5432→5432"}},
+
+		"down": {later: host3Dies, says: []string{
+			"1 of 3 hosts down, 1 service lacks replicas", "Host host3 is down; it was running 2 containers. (for 12 min)",
+			"host3 down voter last heard 12 min ago 192.168.66.13", "shop 4 services 1 in trouble host1, host2",
+			"search 0 of 1 volume shop_index on host3 opensearch:3 search.1 waiting : volume shop_index is on host3, which is down",
+			"web 3 of 3 host1, host2 ×2", "4 earlier replicas", "shop_web.3 host is down host3", "shop_index host is down host3", "Paths 1",
+		}, never: []string{"running 3 h host3", "running 26 h host3"}},
+
+		"daemon": {later: daemonStops, says: []string{
+			"host3 daemon down", "search 1 of 1 host3", "shop_search.1 daemon is down host3", "shop_index daemon is down",
+		}, never: []string{"host is down"}},
+
+		"drained": {later: drained, says: []string{"up drained voter", "db 0 of 1", "shop_pgdata host is drained host1 shop_db.1 (bound)"}},
+
+		"degraded": {later: degraded, says: []string{
+			"on host1: minictl logs proxy", "warning Service watch_grafana has paused its update: No such image: grafana/grafana:13@4c0ffee5ba11.",
+			"web 1 of 3", "web.1 on host1, web.2 on host2 failing : task: non-zero exit (3)", "prometheus 1 of 1 rolled back",
+			"proxy running, unhealthy 12 min curl: (7)",
+		}, never: []string{"sha256"}},
 	} {
-		i := strings.Index(text[from:], want)
-		if i < 0 {
-			t.Fatalf("the page lacks %q behind %q", want, text[:from])
+		text := words(look(t, shop, 12*time.Minute, tt.later))
+		for _, never := range tt.never {
+			if strings.Contains(text, never) {
+				t.Errorf("%s: the page says %q: %s", name, never, text)
+			}
 		}
-		from += i
+
+		for _, want := range tt.says {
+			_, rest, found := strings.Cut(text, want)
+			if !found {
+				t.Errorf("%s: %q is not in the rest of the page: %s", name, want, text)
+				break
+			}
+			text = rest
+		}
+	}
+}
+
+// TestManyStacks checks that only stacks in trouble are open, and come first, and that the networks stay legible.
+func TestManyStacks(t *testing.T) {
+	c := show(Config{BuiltIn: func(network.Summary) bool { return false }}, look(t, busy, 0, databasesDie))
+
+	var order []string
+	for _, s := range c.Stacks {
+		order = append(order, s.Name+map[bool]string{true: "!"}[s.Open])
+	}
+	if got := strings.Join(order, " "); !strings.HasPrefix(got, "blog! crm! mail! photos! status! wiki! auth billing ") || !strings.HasSuffix(got, "vault ") {
+		t.Error(got)
+	}
+
+	if len(c.First) != maxFindings || len(c.Further) != 2 || len(c.Networks.Pictures) != 21 {
+		t.Errorf("%d and %d findings, %d pictures", len(c.First), len(c.Further), len(c.Networks.Pictures))
+	}
+}
+
+// TestReplicasOfOthers checks replicas that lack something: the label, on an older host; the usual name; or, as on a worker, the
+// service.
+func TestReplicasOfOthers(t *testing.T) {
+	v := look(t, shop, 0, func(c *cluster) {
+		c.containers("shop_db", func(x *overview.Container) { x.Name = "postgres" })
+		c.containers("shop_search", func(x *overview.Container) { x.Task = "" })
+		c.services = c.services[1:]
+	})
+
+	services, others, _ := strings.Cut(words(v), "Other containers 5")
+	if !strings.Contains(services, "postgres running") || !strings.Contains(services, "shop_search.1 running") ||
+		!strings.Contains(others, "3 earlier replicas") {
+		t.Errorf("%s\n%s", services, others)
+	}
+}
+
+func TestImage(t *testing.T) {
+	for ref, want := range map[string]string{
+		"nginx": "nginx", "nginx:1@" + digits: "nginx:1", "host:5000/nginx@" + digits: "host:5000/nginx@4c0ffee5ba11", digits: "4c0ffee5ba11",
+	} {
+		if got := image(ref); got != want {
+			t.Errorf("%s: %s, want %s", ref, got, want)
+		}
 	}
 }
 
 // TestManyPairs checks that a large cluster's notable pairs are listed, and the others summed up.
 func TestManyPairs(t *testing.T) {
-	text := strings.Join(strings.Fields(tag.ReplaceAllString(get(look(t, crowded, 0, nil), nil).Body.String(), " ")), " ")
+	text := words(look(t, crowded, 0, nil))
 	for _, want := range []string{
 		"Paths 1225 Between Traffic Way Round trip Loss host11 and host21 encrypted direct 30 ms 3 % host49 and host50 encrypted via host01 97 ms",
 		"1210 more pairs: 1210 encrypted, 0 relayed, 0 down; at most 91 ms and 0 % loss.",

@@ -46,6 +46,11 @@ func (c *Control) BindingList(ctx context.Context, refs []string) ([]api.Binding
 	return bindingViews(table, slices.DeleteFunc(table.All(), func(b *object.Binding) bool { return len(refs) > 0 && !names[b.Service] })), nil
 }
 
+// Storages returns each host's last report of its named volumes.
+func (c *Control) Storages(ctx context.Context) ([]*object.Storage, error) {
+	return object.Storages(ctx, c.Store, false)
+}
+
 // ServiceBind binds a replica to a host's volumes, and returns the new bindings. The leader then moves the replica.
 func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindRequest) (made []api.Binding, err error) {
 	if req.Slot < 0 || req.Slot > maxTasks || req.Node == "" {

@@ -1,0 +1,175 @@
+package webui
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/services/tally"
+)
+
+// maxUnfolded is the number of services up to which stacks are open although all is well with them.
+const maxUnfolded = 20
+
+// stack is the services of one stack, or those of none.
+type stack struct {
+	Name     string
+	Services []service
+	Open     bool
+}
+
+// service is a row of a stack.
+type service struct {
+	overview.Service
+	Short      string // without the stack's name
+	Label      label
+	Data       []string // where its volumes are
+	Containers containers
+}
+
+// stacks groups the services: stacks in trouble first, and services without a stack last. It returns the containers that are of
+// none of them, too.
+func stacks(v overview.View, all []row) (out []stack, others []row) {
+	of := map[string][]row{}
+	for _, s := range v.Services {
+		of[s.Name] = nil
+	}
+	for _, r := range all {
+		if replicas, known := of[r.Service]; known {
+			of[r.Service] = append(replicas, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+
+	in := map[string][]service{}
+	for _, s := range v.Services {
+		row := service{Service: s, Short: s.Name, Label: serviceLabel(s), Data: data(s.Name, v.Volumes)}
+		if rest, ok := strings.CutPrefix(s.Name, s.Stack+"_"); ok && s.Stack != "" {
+			row.Short = rest
+		}
+		row.Containers = fold("earlier-"+s.ID, of[s.Name])
+		if s.Done() { // its stopped replicas are all that there is to see
+			row.Containers = containers{Listed: of[s.Name]}
+		}
+		in[s.Stack] = append(in[s.Stack], row)
+	}
+
+	for name, services := range in {
+		s := stack{Name: name, Services: services}
+		s.Open = len(v.Services) <= maxUnfolded || len(in) == 1 || s.Label().Class != "ok" && s.Label().Class != ""
+		out = append(out, s)
+	}
+	slices.SortFunc(out, func(a, b stack) int { return cmp.Or(cmp.Compare(a.rank(), b.rank()), byName(a.Name, b.Name)) })
+	return out, others
+}
+
+func serviceLabel(s overview.Service) label {
+	counted := fmt.Sprintf("%d of %d", s.Serving+s.Completed, s.Wanted)
+	switch {
+	case s.Severity() != "":
+		return label{counted, s.Severity()}
+	case s.Done():
+		return label{Text: "done"}
+	case s.Wanted == 0:
+		return label{Text: "scaled to 0"}
+	case s.Update != "":
+		return label{counted, "busy"}
+	case s.Completed > 0:
+		return label{fmt.Sprintf("%d done, %d to go", s.Completed, s.Serving), "busy"}
+	}
+	return label{counted, "ok"}
+}
+
+// Label sums up the stack's services.
+func (s stack) Label() label {
+	n := map[string]int{}
+	done := 0
+	for _, service := range s.Services {
+		if n[service.Label.Class]++; service.Done() {
+			done++
+		}
+	}
+
+	switch {
+	case n[api.SeverityError] > 0:
+		return label{fmt.Sprintf("%d in trouble", n[api.SeverityError]+n[api.SeverityWarning]), api.SeverityError}
+	case n[api.SeverityWarning] > 0:
+		return label{fmt.Sprintf("%d in trouble", n[api.SeverityWarning]), api.SeverityWarning}
+	case n["busy"] > 0:
+		return label{"in progress", "busy"}
+	case n["ok"] > 0:
+		return label{"up", "ok"}
+	case done == len(s.Services):
+		return label{Text: "done"}
+	}
+	return label{Text: "stopped"}
+}
+
+func (s stack) rank() int {
+	switch class := s.Label().Class; {
+	case class == api.SeverityError:
+		return 0
+	case class == api.SeverityWarning:
+		return 1
+	case s.Name != "":
+		return 2
+	}
+	return 3
+}
+
+// Hosts returns the hosts on which the stack's replicas serve.
+func (s stack) Hosts() []string {
+	on := map[string]bool{}
+	for _, service := range s.Services {
+		for _, r := range service.Replicas {
+			if r.State == tally.Serving {
+				on[r.Host] = true
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Keys(on), byName)
+}
+
+// Ports returns the ports that the stack opens on every host.
+func (s stack) Ports() (out []string) {
+	for _, service := range s.Services {
+		out = append(out, service.Ports...)
+	}
+	return out
+}
+
+// setback is the replicas of a service that need attention for the same reason.
+type setback struct {
+	Replicas []string
+	What     string
+	Why      string
+}
+
+// Setbacks explains the service's state.
+func (s service) Setbacks() (out []setback) {
+	for _, r := range s.Troubled() {
+		t := setback{What: "not updated", Why: r.Why}
+		if r.Missing() {
+			t.What = string(r.State)
+		} else if r.Looping {
+			t.What = "failing again and again"
+		}
+
+		i := slices.IndexFunc(out, func(o setback) bool { return o.What == t.What && o.Why == t.Why })
+		if i < 0 {
+			i, out = len(out), append(out, t)
+		}
+
+		name := s.Short + strings.TrimPrefix(r.Name, s.Name)
+		if r.Host != "" && !s.Global {
+			name += " on " + r.Host
+		}
+		out[i].Replicas = append(out[i].Replicas, name)
+	}
+	return out
+}
