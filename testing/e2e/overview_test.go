@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minictl/minictl/testing/lab"
 )
@@ -38,6 +40,13 @@ func TestOverview(t *testing.T) {
 		}
 	}
 
+	app := newAppFolder(t, "blog")
+	app.write("compose.yaml", blog)
+	app.run(h2, 0, "minictl deploy")
+	h1.MustMinictl("service", "update", "-d", "--force", "blog_db")
+	pageSays(t, l, h1, `blog 2 services up .* db 1 of 1 host2 volume blog_data on host2 127\.0\.0\.1:5432→80 only where it runs `+
+		`.* postgres running .* 1 earlier replica .* migrate done .* Other containers 3 .* blog_data in use host2 blog_db\.1 \(bound\)`)
+
 	fails(t, h1, 1, `No such container: db \(it is on host2\)`, "exec", "db", "true")
 	fails(t, h1, 1, `No such container: nobody\n$`, "stop", "nobody")
 	if _, errOut, code := h3.Docker("logs", "db"); code != 1 || !strings.Contains(errOut, "No such container: db (it is on host2)") {
@@ -53,5 +62,38 @@ func TestOverview(t *testing.T) {
 	})
 	h2.Halt()
 	verdict("1 of 3 hosts down")
-	wantMatch(t, "the page", fetch(t, h1, "http://127.0.0.1:7947/"), `Host host2 is down; it was running 1 container\.`)
+	wantMatch(t, "the page", fetch(t, h1, "http://127.0.0.1:7947/"), `Host host2 is down; it was running 2 containers\.`)
+	pageSays(t, l, h1, `host2 down .* blog 2 services 1 in trouble db 0 of 1 .* migrate done .* blog_data host is down host2`)
+}
+
+const blog = `
+services:
+  migrate:
+    image: busybox
+    command: "true"
+  db:
+    image: busybox
+    command: httpd -f
+    container_name: postgres
+    restart: always
+    stop_signal: SIGKILL
+    ports: ["127.0.0.1:5432:80"]
+    volumes: ["data:/data"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+volumes:
+  data:
+`
+
+// pageSays waits until the text of a host's page matches.
+func pageSays(t *testing.T, l *lab.Lab, h *lab.Host, pattern string) {
+	t.Helper()
+	l.Eventually(time.Minute, func() error {
+		page := fetch(t, h, "http://127.0.0.1:7947/")
+		_, body, _ := strings.Cut(page, "<body>")
+		text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, " ")), " ")
+		if !regexp.MustCompile(pattern).MatchString(text) {
+			return errf("the page does not match %s:\n%s", pattern, text)
+		}
+		return nil
+	})
 }
