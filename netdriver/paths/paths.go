@@ -87,6 +87,11 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	changes, err := p.cfg.Device.Set(ctx, s.device())
 	if changes.Namespace {
 		p.stopPinger()
+
+		// Until there is a pinger again, no loss would outdate the old answers.
+		p.mu.Lock()
+		clear(p.histories)
+		p.mu.Unlock()
 	}
 	if err != nil {
 		return changes, err

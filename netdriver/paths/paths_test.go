@@ -1,6 +1,8 @@
 package paths
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -145,5 +147,22 @@ func TestLanes(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// lostDevice has lost its namespace, and cannot be made again.
+type lostDevice struct{ Device }
+
+func (lostDevice) Set(context.Context, wireguard.Spec) (wireguard.Changes, error) {
+	return wireguard.Changes{Namespace: true}, errors.New("the port is taken")
+}
+
+func TestNoPathWithoutADevice(t *testing.T) {
+	p := New(Config{Device: lostDevice{}})
+	p.histories[direct.address(2)] = played("111", time.Now())
+
+	_, err := p.Set(t.Context(), Spec{Peers: []Host{{ID: "peer", Number: 2}}})
+	if path, known := p.All()["peer"]; err == nil || !known || path.Works {
+		t.Errorf("%+v, %v", path, err)
 	}
 }
