@@ -55,6 +55,55 @@ func (f *Firewall) GuardTunnel(_ context.Context, namespace string, udpPort uint
 type inside struct {
 	namespace string
 	port      uint16
+	written   []Tunnel // what its table bars
+	ignored   string   // see Firewall.ignored
+}
+
+// plan returns the table that bars tunnels in the namespace, or nil if there is to be none.
+func (in inside) plan(t *nftables.Table, tunnels []Tunnel) *layout {
+	var l layout
+	rules := l.barredRules(t, families[0], in.port, tunnels)
+	if len(rules) == 0 {
+		return nil
+	}
+
+	l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
+	return &l
+}
+
+// differs describes the first difference between the namespace's table and what was written, or returns "".
+func (in inside) differs() (string, error) {
+	l := in.plan(&nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}, in.written)
+	if l == nil { // there is nothing to lose
+		return "", nil
+	}
+
+	c, err := nft.DialAt(in.namespace)
+	if err != nil {
+		return "", err
+	}
+	defer c.CloseInBackground()
+
+	return l.differs(c.Conn)
+}
+
+// RepairTunnel is Repair for the namespace that GuardTunnel has named.
+func (f *Firewall) RepairTunnel(context.Context) (diff string, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if diff, err = f.inside.differs(); err != nil {
+		return "", fmt.Errorf("read the rules in %s: %w", f.inside.namespace, err)
+	}
+	if diff == "" || diff == f.inside.ignored {
+		return "", nil
+	}
+
+	if err := f.barInside(); err != nil {
+		return diff, err
+	}
+	f.inside.ignored, err = f.inside.differs()
+	return diff, err
 }
 
 // barInside replaces the table in that namespace. There is none while nothing is barred. Callers hold mu.
@@ -73,9 +122,7 @@ func (f *Firewall) barInside() error {
 	c.AddTable(t)
 	c.DelTable(t)
 
-	var l layout
-	if rules := l.barredRules(t, families[0], f.inside.port, f.spec.barred); len(rules) > 0 {
-		l.base(t, "guard_tunnel", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityRaw, rules...)
+	if l := f.inside.plan(t, f.spec.barred); l != nil {
 		c.AddTable(t)
 		err = errors.Join(queueCounters(c.Conn, t, true), l.queue(c.Conn, t))
 	}
@@ -86,6 +133,7 @@ func (f *Firewall) barInside() error {
 		return fmt.Errorf("bar tunnels in %s: %w", f.inside.namespace, err)
 	}
 
+	f.inside.written = f.spec.barred
 	return nil
 }
 

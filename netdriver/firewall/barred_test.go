@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
@@ -48,4 +49,33 @@ func TestBarredTunnels(t *testing.T) {
 
 	l.ok(l.fw.SetBarred(t.Context(), nil))
 	l.expect(t, "answered", send(3, 0))
+}
+
+// The rules in the tunnel's namespace come back after a flush, and are otherwise left alone.
+func TestRepairTunnel(t *testing.T) {
+	l := newLab(t)
+	inside := func(command string) string { return netdrivertest.MustRun(t, l.path("client"), command) }
+	repairs := func(want string) {
+		t.Helper()
+		if diff, err := l.fw.RepairTunnel(t.Context()); diff != want || err != nil {
+			t.Fatalf("repaired %q, want %q: %v", diff, want, err)
+		}
+	}
+
+	l.ok(l.fw.GuardTunnel(t.Context(), l.path("client"), 4789))
+	repairs("")
+	l.ok(l.fw.SetBarred(t.Context(), []Tunnel{{netip.MustParseAddr("248.0.0.9"), 7}}))
+	repairs("")
+
+	rules := inside("nft list ruleset")
+	for command, found := range map[string]string{
+		"nft flush ruleset": "the table was gone", "nft flush chain inet minictl guard_tunnel": "chain guard_tunnel had 0 rules, not 1",
+	} {
+		inside(command)
+		repairs(found)
+		repairs("")
+		if got := inside("nft list ruleset"); got != rules {
+			t.Errorf("after %s:\n%s\nwant\n%s", command, got, rules)
+		}
+	}
 }
