@@ -46,7 +46,7 @@ func (ps *Peers) CheckSpare(id node.ID) error {
 
 	what, who := "manager that is up and can be dialled", strings.Join(cut.Hosts, ", ")
 	if !cut.Control {
-		what, who = what+" (a witness relays no containers' packets)", "the containers on "+who
+		what, who = what+" (a witness relays no containers' packets, and of the others only the three oldest do)", "the containers on "+who
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s is the last %s: without it, %s, which only dial out, "+
 		"would lose each other. First join or promote another manager that can be dialled, or let those hosts leave",

@@ -18,6 +18,16 @@ type NodeTunnel struct {
 const UserspaceTunnel = "this host's kernel lacks WireGuard, so wireguard-go encrypts its containers' traffic, which is several times slower; " +
 	"Linux has WireGuard since 5.6"
 
+// MinWorkerMTU is the least that a worker's word may impose on the whole cluster. It is that of IPv6, and of Tailscale.
+const MinWorkerMTU = 1280
+
+// NoRelay returns the cause and the advice of the finding that hosts, such as "a and b", have no relay.
+func NoRelay(hosts string) (cause, advice string) {
+	return "Containers on " + hosts + " cannot reach each other: these hosts only dial out, and there is no relay.",
+		"The relays are the three oldest managers that run containers and can be dialled. Start one, " +
+			"or make one with `minictl node promote`; `minictl node rm` frees the place of one that is gone for good."
+}
+
 // String returns a form such as "encrypted, via host1, 12 ms, 0% loss".
 func (p Path) String() string {
 	s := "not encrypted, "

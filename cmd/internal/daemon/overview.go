@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/webui"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -30,14 +31,20 @@ func (d *daemon) newOverview() *overview.Overview {
 			}
 			return ids
 		},
+		Relays: func() (ids []string) {
+			for _, m := range node.PacketRelays(d.cluster.View.Members()) {
+				ids = append(ids, string(m.ID))
+			}
+			return ids
+		},
 		Shown: func() (ids []string) {
 			for _, id := range d.cluster.View.Status().Shown {
 				ids = append(ids, string(id))
 			}
 			return ids
 		},
-		Ask: func(ctx context.Context, node string) (overview.Report, error) {
-			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(node), overview.Stream, struct{}{})
+		Ask: func(ctx context.Context, id string) (overview.Report, error) {
+			r, err := d.cluster.Peers.Stream(ctx, cluster.NodeID(id), overview.Stream, struct{}{})
 			if err != nil {
 				return overview.Report{}, err
 			}

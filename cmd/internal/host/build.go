@@ -69,6 +69,8 @@ func (h *Host) buildNetworks() {
 		Device:  cfg.WireGuard,
 		Guard:   cfg.Firewall,
 		File:    filepath.Join(cfg.ExecRoot, "paths.json"),
+
+		Repaired: func(kind string, n int, found string) { h.Repairer.Count(kind, n, found) },
 	})
 
 	h.Networks = networks.New(networks.Config{

@@ -15,9 +15,6 @@ const (
 	KindBehindNAT  = "behind-nat"
 )
 
-// minWorkerMTU is the least MTU that a worker's word may recommend to the whole cluster. It could announce as much itself.
-const minWorkerMTU = 1280
-
 // Troubled reports whether WireGuard's tunnel on a path is not all it should be. A relay between two hosts that only dial out is.
 func (w Path) Troubled(from, to Host) bool {
 	return w.WireGuard && (w.cutOff() || w.Measured.Down || w.Measured.Relay != "" && !(from.DialOut && to.DialOut))
@@ -54,8 +51,7 @@ func classifyWireGuard(w Path, hosts map[string]Host, all []Path) fault {
 // explainWireGuard describes a tunnel that fails although no port is known to be blocked.
 func (x fault) explainWireGuard(f *api.Finding) {
 	if x.kind == KindNoRelay {
-		f.Cause = fmt.Sprintf("Containers on %s cannot reach each other: these hosts only dial out, and there is no relay.", list(f.Hosts))
-		f.Advice = "A relay is a manager that runs containers and can be dialled. Start one, or make one with `minictl node promote`."
+		f.Cause, f.Advice = api.NoRelay(list(f.Hosts))
 		return
 	}
 

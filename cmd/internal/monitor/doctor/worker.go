@@ -105,7 +105,7 @@ func (a Attempt) FromWorker() Attempt {
 // hearsay reports whether only a worker's word speaks against the host that a fault of one path blames.
 func (x fault) hearsay(hosts map[string]Host) bool {
 	if x.kind == KindPathMTU && x.path.Inside { // the cure changes every host
-		return x.path.PathMTU < minWorkerMTU && (hosts[x.path.From].Worker || hosts[x.path.To].Worker)
+		return x.path.PathMTU < api.MinWorkerMTU && (hosts[x.path.From].Worker || hosts[x.path.To].Worker)
 	}
 
 	otherWorker := func(name string) bool { return name != x.at && hosts[name].Worker }

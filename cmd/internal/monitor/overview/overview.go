@@ -103,6 +103,7 @@ type Endpoint struct {
 type Host struct {
 	api.ClusterNodeStatus
 	Worker bool      // it lacks a manager's rights
+	Relays bool      // it is one of those that carry containers' packets between others
 	Report *Report   // nil if it has never reported
 	Heard  time.Time // when it was last known to be up; zero: not since this daemon started
 	Silent string    // why Report is stale or missing although the host is up
@@ -175,6 +176,8 @@ type Config struct {
 	Services Services
 	// Workers returns the IDs of the members that are workers. It may be nil.
 	Workers func() []string
+	// Relays returns the IDs of the members that carry containers' packets between others. It may be nil.
+	Relays func() []string
 	// Shown returns the IDs of the members that are down, but may lack only their daemon. It may be nil.
 	Shown func() []string
 	// Ask fetches the Report of a member, which may be this host.
@@ -327,7 +330,7 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus) []Host {
 	ctx, cancel := context.WithTimeout(ctx, o.askTime())
 	defer cancel()
 
-	workers, shown := idsOf(o.cfg.Workers), idsOf(o.cfg.Shown)
+	workers, relays, shown := idsOf(o.cfg.Workers), idsOf(o.cfg.Relays), idsOf(o.cfg.Shown)
 	nodes, onWorker := status.Nodes, slices.Contains(workers, status.Self)
 	if len(nodes) == 0 { // the status query failed; keep the cached reports
 		return nil
@@ -338,7 +341,8 @@ func (o *Overview) ask(ctx context.Context, status api.ClusterStatus) []Host {
 	for i, n := range nodes {
 		h := o.hosts[n.ID]
 		h.ClusterNodeStatus, h.Silent, h.Worker = n, "", slices.Contains(workers, n.ID)
-		h.Version, h.OnlyDaemon = untrusted.Line(h.Version), !h.Up() && slices.Contains(shown, n.ID)
+		h.Relays, h.OnlyDaemon = slices.Contains(relays, n.ID), !h.Up() && slices.Contains(shown, n.ID)
+		h.Version = untrusted.Line(h.Version)
 
 		other := n.ID != status.Self
 		if other && onWorker {

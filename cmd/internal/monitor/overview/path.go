@@ -115,7 +115,7 @@ func unfinished(v View) (api.Finding, bool) {
 
 // findBrokenPairs adds the pairs of live hosts whose tunnel does not work. A host that has lost many gets one finding.
 func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
-	relays := names(v.Hosts, func(h Host) bool { return h.Up() && !h.Worker && !h.DialOut })
+	relays := names(v.Hosts, func(h Host) bool { return h.Up() && h.Relays })
 
 	lost, stranded := map[string][]string{}, map[string]bool{}
 	for _, p := range v.Pairs() {
@@ -129,11 +129,8 @@ func findBrokenPairs(v View, add func(kind, string, api.Finding)) {
 	}
 
 	if hosts := slices.Sorted(maps.Keys(stranded)); len(hosts) > 0 {
-		add(noPath, "", api.Finding{
-			Severity: api.SeverityError, Hosts: hosts,
-			Cause:  fmt.Sprintf("Containers on %s cannot reach each other: these hosts only dial out, and there is no relay.", list(hosts)),
-			Advice: "A relay is a manager that runs containers and can be dialled. Start one, or make one with `minictl node promote`.",
-		})
+		cause, advice := api.NoRelay(list(hosts))
+		add(noPath, "", api.Finding{Severity: api.SeverityError, Hosts: hosts, Cause: cause, Advice: advice})
 	}
 
 	for len(lost) > 0 {

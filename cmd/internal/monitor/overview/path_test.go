@@ -60,11 +60,23 @@ func TestPathFaults(t *testing.T) {
 			c.cut("ba", "bc")
 		}, []string{"1 of 3 hosts down, some hosts' containers cannot reach each other", "Host c is down.",
 			"Containers on a and b cannot reach each other: these hosts only dial out, and there is no relay."}},
+		{"a manager that is too young to relay", func(c *cluster, n []api.ClusterNodeStatus) {
+			n[0].DialOut, n[1].DialOut, n[2].Status = true, true, "Down"
+			c.cut("ba")
+		}, []string{"1 of 4 hosts down, some hosts' containers cannot reach each other", "Host c is down.",
+			"Containers on a and b cannot reach each other: these hosts only dial out, and there is no relay."}},
+		{"a relay does not help", func(c *cluster, n []api.ClusterNodeStatus) {
+			n[0].DialOut, n[1].DialOut = true, true
+			c.cut("ba")
+		}, []string{broken, "Containers on a cannot reach those on b:"}},
 	} {
 		c := encrypted()
 		tt.change(c, c.status.Nodes)
 
-		v := c.overview().Look(t.Context())
+		o := c.overview()
+		o.cfg.Relays = func() []string { return []string{"c"} }
+
+		v := o.Look(t.Context())
 		ok := v.Verdict == tt.want[0] && len(v.Findings) == len(tt.want)-1
 		for i := 0; ok && i < len(v.Findings); i++ {
 			ok = strings.HasPrefix(v.Findings[i].String(), tt.want[i+1])

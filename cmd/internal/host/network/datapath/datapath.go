@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
@@ -150,15 +151,12 @@ func (dp *DataPath) RecordsChanged(ctx context.Context, networks []string) error
 	return errors.Join(dp.cfg.Networks.SetPeers(ctx, networks), dp.cfg.Backends.UpdateNetworks(ctx, networks), dp.cfg.Ingress.RecordsChanged(ctx, networks))
 }
 
-// minWorkerMTU is the least that a worker may impose on every overlay. It is that of IPv6, and of Tailscale.
-const minWorkerMTU = 1280
-
 // pathMTU returns the smallest MTU of the members' data paths.
 func pathMTU(own int, members []cluster.Member) int {
 	smallest := own
 	for _, m := range members {
 		if m.IsWorker() && m.MTU > 0 {
-			m.MTU = max(m.MTU, minWorkerMTU)
+			m.MTU = max(m.MTU, api.MinWorkerMTU)
 		}
 		if m.MTU > 0 && (smallest == 0 || m.MTU < smallest) {
 			smallest = m.MTU

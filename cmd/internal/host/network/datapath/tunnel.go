@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/encryption"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/paths"
@@ -29,6 +30,7 @@ type Device interface {
 // Guard filters packets inside the tunnel.
 type Guard interface {
 	GuardTunnel(ctx context.Context, namespace string, udpPort uint16) error
+	RepairTunnel(ctx context.Context) (diff string, err error)
 }
 
 // TunnelConfig is what a [Tunnel] is built from.
@@ -39,6 +41,9 @@ type TunnelConfig struct {
 	Device  Device // nil on a witness
 	Guard   Guard
 	File    string // see paths.Config
+
+	// Repaired counts things of a kind, nft or link, that another program had changed.
+	Repaired func(kind string, n int, found string)
 }
 
 // Tunnel is this host's WireGuard tunnel to the others, and knows which way packets for a host take. While the cluster is not
@@ -98,7 +103,18 @@ func (t *Tunnel) repair(ctx context.Context) {
 	t.op.Lock()
 	defer t.op.Unlock()
 
-	t.ensure(ctx, t.current())
+	if t.ensure(ctx, t.current()).namespace == "" {
+		return
+	}
+
+	diff, err := t.cfg.Guard.RepairTunnel(ctx)
+	if diff != "" {
+		t.cfg.Repaired("nft", 1, "inside the tunnel, "+diff)
+		t.cfg.Log.Warn("repaired the packet rules inside the tunnel: another program has changed them", "found", diff)
+	}
+	if err != nil && ctx.Err() == nil {
+		t.cfg.Log.Error("cannot check the packet rules inside the tunnel, will retry", "err", err)
+	}
 }
 
 // ensure implements apply and repair. Callers hold op.
@@ -135,6 +151,7 @@ func (t *Tunnel) ensure(ctx context.Context, now tunnelState) tunnelState {
 func (t *Tunnel) setUp(ctx context.Context, now *tunnelState) {
 	changes, err := t.paths.Set(ctx, *t.spec)
 	if changes.Repaired > 0 {
+		t.cfg.Repaired("link", changes.Repaired, "the tunnel to other hosts was changed")
 		t.cfg.Log.Warn("repaired the tunnel to other hosts: another program has changed it", "count", changes.Repaired)
 	}
 
@@ -185,17 +202,17 @@ func tunnelSpec(self cluster.Node, members []cluster.Member, keys encryption.Key
 		Self: paths.Host{ID: string(self.ID), Number: self.ID.Number()},
 	}
 
-	// The oldest come first, so that a host that joins changes no lane. Managers precede workers, who write their own dates.
+	for _, m := range node.PacketRelays(members) {
+		s.Relays = append(s.Relays, string(m.ID))
+	}
+
+	// Of two peers with one key or number, the first is kept. Managers precede workers, who write their own dates.
 	members = cluster.Hosts(members)
 	slices.SortFunc(members, func(a, b cluster.Member) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Joined.Compare(b.Joined), cmp.Compare(a.ID, b.ID))
 	})
 
 	for _, m := range members {
-		if m.Relays() {
-			s.Relays = append(s.Relays, string(m.ID))
-		}
-
 		if key, ok := keys.Public[m.ID]; ok {
 			s.Peers = append(s.Peers, paths.Host{ID: string(m.ID), Number: m.ID.Number(), Key: key, Endpoints: endpoints(self, m.Node)})
 		}

@@ -1,13 +1,19 @@
 package datapath
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/encryption"
+	"github.com/minictl/minictl/cluster/node"
+	"github.com/minictl/minictl/netdriver/paths"
+	"github.com/minictl/minictl/netdriver/wireguard"
 )
 
 func at(public, local string, dialOut bool) cluster.Node {
@@ -50,6 +56,34 @@ func TestRelays(t *testing.T) {
 
 	if got := fmt.Sprint(tunnelSpec(members[0].Node, members, encryption.Keys{}, 1500).Relays); got != "[old new]" {
 		t.Errorf("the relays are %s", got)
+	}
+}
+
+func TestEachRelayHasALane(t *testing.T) {
+	if lanes := len(paths.Addresses(1)); lanes != 1+node.MaxPacketRelays {
+		t.Errorf("%d lanes for %d relays", lanes, node.MaxPacketRelays)
+	}
+}
+
+// damaged is a device and its guard, which always find something to repair.
+type damaged struct{ Device }
+
+func (damaged) Set(context.Context, wireguard.Spec) (wireguard.Changes, error) {
+	return wireguard.Changes{Repaired: 2}, errors.New("no pinger is to be opened")
+}
+func (damaged) GuardTunnel(context.Context, string, uint16) error { return nil }
+func (damaged) RepairTunnel(context.Context) (string, error)      { return "the table was gone", nil }
+
+func TestRepairsAreCounted(t *testing.T) {
+	counts := map[string]int{}
+	tunnel := NewTunnel(TunnelConfig{
+		Log: slog.New(slog.DiscardHandler), Device: damaged{}, Guard: damaged{},
+		Repaired: func(kind string, n int, _ string) { counts[kind] += n },
+	})
+	tunnel.spec, tunnel.state.namespace = &paths.Spec{}, "guarded"
+
+	if tunnel.repair(t.Context()); fmt.Sprint(counts) != "map[link:2 nft:1]" {
+		t.Error(counts)
 	}
 }
 

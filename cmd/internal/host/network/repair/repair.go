@@ -61,6 +61,9 @@ func New(cfg Config) *Repairer { return &Repairer{cfg: cfg} }
 // Counts returns the number of repairs by kind; see [Kinds].
 func (rp *Repairer) Counts() map[string]int { return rp.drift.counts() }
 
+// Count records repairs that another part has made on its own.
+func (rp *Repairer) Count(kind string, n int, found string) { rp.drift.add(kind, n, found) }
+
 // Summary says what has been repaired, or returns "".
 func (rp *Repairer) Summary() string { return rp.drift.summary() }
 

@@ -40,17 +40,21 @@ func (v View) ifRelaysDie(spare int, next string) []string {
 // relayWords name a relay that has no substitute.
 func (v View) relayWords() (out []string) {
 	for _, m := range v.relays(true) {
-		cut := node.CutWithout(v.Members, m.ID)
+		cut := node.CutIfDead(v.Members, m.ID)
 		if len(cut.Hosts) == 0 {
 			continue
 		}
 
 		lost := "they and their containers lose each other"
-		if !cut.Control {
+		switch {
+		case len(cluster.Hosts(v.relays(true))) > 1:
+			lost = "their containers lose each other, whose packets only the three oldest managers that can be dialled relay"
+		case !cut.Control:
 			lost = "their containers lose each other, whose packets no witness relays"
 		}
+
 		remedy := "Join or promote a second manager that can be dialled"
-		if down := cluster.Hosts(v.relays(false)); len(down) > 0 {
+		if down := slices.DeleteFunc(node.PacketRelays(v.Members), func(r cluster.Member) bool { return r.Alive }); len(down) > 0 {
 			remedy = "Bring " + strings.Join(Names(down), " or ") + " back"
 		}
 

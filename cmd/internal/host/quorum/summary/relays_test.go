@@ -25,6 +25,8 @@ func TestRelays(t *testing.T) {
 		{"A X +W y", "x", led, "their containers lose each other, whose packets no witness relays", "must not die"},
 		{"A B X y", "x", led, "Any one of them may die", "single point"},
 		{"A B- X y", "x", led, "Bring b back", "Join or"},
+		{"A B- C- D E f- x y", "x", led, "a is a single point of failure", "d is a single"},
+		{"A B- C- D E f- x y", "x", led, "only the three oldest managers that can be dialled relay. Bring b or c back", "witness"},
 		{"A B X Y Z", "x", led, "Any 2 of them may die, but not all of a, b", "single point"},
 		{"A x", "x", led, "on a third machine that can be dialled", "single point"},
 		{"A X Y", "x", lost, "look at the links from this host and from y to a", "link between"},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/nl"
@@ -109,8 +110,8 @@ func (t *prober) measure() {
 
 // lacksRelay reports whether this host and another only dial out, and no live host can relay between them.
 func (s *Survey) lacksRelay(to cluster.Member) bool {
-	relays := func(m cluster.Member) bool { return m.Alive && m.Relays() && !m.Witness }
-	return s.cluster.Self().DialOut && to.DialOut && !slices.ContainsFunc(s.cluster.Members(), relays)
+	alive := func(m cluster.Member) bool { return m.Alive }
+	return s.cluster.Self().DialOut && to.DialOut && !slices.ContainsFunc(node.PacketRelays(s.cluster.Members()), alive)
 }
 
 // knock sends a probe to the peer's WireGuard port. It holds nothing but its token, and WireGuard ignores it.
