@@ -237,4 +237,14 @@ secrets:
 	if n := len(lines(h1.MustMinictl("secret", "ls", "-q"))); n != 1 {
 		t.Errorf("%d secrets are left, and the last two releases have one", n)
 	}
+
+	// A service that comes first runs the image that a later one builds, at a home that is not the command's host.
+	p.write("Dockerfile", "FROM busybox\nCMD [\"grep\", \"again\", \"/data/posts\"]\n")
+	p.write("compose.yaml", `
+services:
+  check: {image: made, volumes: ["./data:/data", "/etc:/host:ro"], deploy: {mode: replicated-job}}
+  maker: {image: "made:latest", build: ., scale: 0}
+`)
+	home := strings.TrimSpace(h1.MustMinictl("node", "inspect", "-f", "{{.Description.Hostname}}", "self"))
+	wantMatch(t, "a shared image", p.run(h2, 0, "minictl deploy -p tools --home "+home), `tools_check: completed`)
 }

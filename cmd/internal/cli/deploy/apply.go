@@ -2,7 +2,9 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/cli/dial"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
@@ -42,7 +45,7 @@ func (d *deployer) apply(ctx context.Context, s *stack, p plan) (*rollout, error
 
 		for _, next := range r.due() {
 			next.begun = true // also if the request fails, since it may have arrived
-			if err := d.begin(ctx, s, next.step); err != nil {
+			if err := d.insist(ctx, s, next.step); err != nil {
 				return r, fmt.Errorf("%s %s: %w", next.action, next.Spec.Name, err)
 			}
 		}
@@ -65,6 +68,26 @@ func (d *deployer) lookAgain(ctx context.Context, s *stack) error {
 	}
 }
 
+// insist begins a step through a daemon's restart or an election, and while the leader rolls the service back.
+func (d *deployer) insist(ctx context.Context, s *stack, st step) error {
+	for began := time.Now(); ; {
+		err := d.begin(ctx, s, st)
+		if err == nil || !passing(err) || time.Since(began) > giveUpAfter {
+			return err
+		}
+
+		if err := d.lookAgain(ctx, s); err != nil || s.has(st) { // only the answer may have been lost
+			return err
+		}
+	}
+}
+
+// passing reports whether a request has failed for another reason than being refused.
+func passing(err error) bool {
+	_, unreachable := errors.AsType[*dial.NodeError](err)
+	return unreachable || client.IsErrConnectionFailed(err) || errdefs.IsUnavailable(err) || strings.Contains(err.Error(), "update out of sequence")
+}
+
 // begin gives the daemon a service's spec.
 func (d *deployer) begin(ctx context.Context, s *stack, st step) (err error) {
 	spec, there := s.withIDs(st.Spec), s.service(st.Spec.Name)
@@ -77,9 +100,6 @@ func (d *deployer) begin(ctx context.Context, s *stack, st step) (err error) {
 	}
 
 	if there != nil && st.action != replace {
-		if spec.TaskTemplate.ForceUpdate = there.Spec.TaskTemplate.ForceUpdate; st.action == restart {
-			spec.TaskTemplate.ForceUpdate++
-		}
 		r, err := d.cl.ServiceUpdate(ctx, there.ID, client.ServiceUpdateOptions{Version: there.Version, Spec: spec, EncodedRegistryAuth: auth})
 		d.warn(r.Warnings)
 		return err
@@ -130,6 +150,8 @@ func (d *deployer) removeServices(ctx context.Context, s *stack, p plan, early b
 		if _, err := d.cl.ServiceRemove(ctx, there.ID, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove %s: %w", st.Spec.Name, err)
 		}
+
+		s.services = slices.DeleteFunc(s.services, func(v swarm.Service) bool { return v.Spec.Name == st.Spec.Name })
 		fmt.Fprintf(d.c.Out, "%s: removed\n", st.Spec.Name)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 
@@ -17,7 +18,7 @@ type count struct {
 	completed int
 	// stopped is set if a replica has ended without completing, and nothing will start it again.
 	stopped bool
-	// waiting is the oldest task that is on its way, if any.
+	// waiting is a task that is on its way, if any: one that finds no host, or else the oldest.
 	waiting *swarm.Task
 }
 
@@ -45,6 +46,11 @@ func countOf(s *swarm.Service, tasks []swarm.Task) (c count) {
 		}
 	}
 
+	// After a change of constraints or ports, such a task is the successor of one that still counts.
+	c.waiting = cmp.Or(find(tasks, func(t *swarm.Task) bool {
+		return t.Status.State == swarm.TaskStatePending && t.Status.Err != "" && wanted(*t) && current(s, *t)
+	}), c.waiting)
+
 	c.wanted = replicasOf(s.Spec)
 	if isGlobal(s.Spec) {
 		c.wanted = max(len(replicas), 1) // the leader creates the tasks for all hosts at once
@@ -68,7 +74,7 @@ func replicasIn(s *swarm.Service, tasks []swarm.Task) map[replica][]swarm.Task {
 
 		switch {
 		case t.DesiredState == swarm.TaskStateRemove:
-		case !current(s, t): // what ended before it belongs to an earlier time with the present spec
+		case !current(s, t), failedElsewhere(s, t): // what ended before it belongs to an earlier time with the present spec
 			out[r] = slices.DeleteFunc(out[r], ended)
 		case wanted(t) || ended(t): // any other was given up, as on a host that is down
 			out[r] = append(out[r], t)
@@ -79,11 +85,23 @@ func replicasIn(s *swarm.Service, tasks []swarm.Task) map[replica][]swarm.Task {
 		switch i := slices.IndexFunc(attempts, func(t swarm.Task) bool { return !ended(t) }); {
 		case i >= 0: // while a replica moves, its older task still serves
 			out[r] = attempts[:i+1]
-		case len(attempts) == 0, isGlobal(s.Spec) && !mayComplete(s.Spec): // not begun; or the host has left or is drained
+		case len(attempts) == 0, dismissed(s.Spec, attempts[len(attempts)-1]):
 			delete(out, r)
 		}
 	}
 	return out
+}
+
+// failedElsewhere reports whether a global service's task has ended badly under other constraints. These may exclude its host.
+func failedElsewhere(s *swarm.Service, t swarm.Task) bool {
+	none := &swarm.Placement{}
+	was, now := cmp.Or(t.Spec.Placement, none), cmp.Or(s.Spec.TaskTemplate.Placement, none)
+	return isGlobal(s.Spec) && unfinished(t) && !slices.Equal(was.Constraints, now.Constraints)
+}
+
+// dismissed reports whether a global service no longer wants a replica on its last task's host.
+func dismissed(spec swarm.ServiceSpec, last swarm.Task) bool {
+	return isGlobal(spec) && last.Status.State == swarm.TaskStateShutdown && !givenUp(spec, last)
 }
 
 // current reports whether a task is of its service's present spec. The leader replaces one whose host no longer suits.
@@ -93,7 +111,7 @@ func current(s *swarm.Service, t swarm.Task) bool {
 	}
 
 	t.Spec.Placement = s.Spec.TaskTemplate.Placement
-	return reflect.DeepEqual(t.Spec, s.Spec.TaskTemplate)
+	return reflect.DeepEqual(t.Spec, s.Spec.TaskTemplate) || plain(t.Spec) == plain(s.Spec.TaskTemplate) // empty is absent to the leader
 }
 
 func wanted(t swarm.Task) bool {
@@ -107,6 +125,8 @@ func ended(t swarm.Task) bool {
 	}
 	return false
 }
+
+func unfinished(t swarm.Task) bool { return ended(t) && t.Status.State != swarm.TaskStateComplete }
 
 // hasStarted includes a container that has crashed since, as in compose: it may be waiting for its dependent.
 func hasStarted(t swarm.Task) bool {

@@ -119,6 +119,9 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 
 	want := &release{Format: releaseFormat, Home: site.Home, Folder: site.Folder}
 	images := &images{deployer: d, stack: s, fresh: map[string]bool{}}
+	if err := images.buildAll(ctx, app.Services); err != nil {
+		return err
+	}
 	for _, v := range app.Services {
 		spec, err := images.pin(ctx, v)
 		if err != nil {
@@ -233,7 +236,7 @@ func (d *deployer) release(ctx context.Context, s *stack, h history, want *relea
 	}
 
 	first := h.lastDone() == nil
-	back, _ := withoutOneShots(s, before)
+	back := wayBack(s, p)
 	h, added, err := h.add(ctx, d.cl, s.name, want, state)
 	if err != nil {
 		return err
@@ -256,8 +259,10 @@ func (d *deployer) release(ctx context.Context, s *stack, h history, want *relea
 		return fmt.Errorf("%w\nThe stack was rolled back", err)
 	}
 
-	if err := h.last().finish(ctx, d.cl); err != nil {
-		return err
+	if added || r.failures() == nil { // repeating a deploy that has failed does not make it one to go back to
+		if err := h.last().finish(ctx, d.cl); err != nil {
+			return err
+		}
 	}
 	d.collect(ctx, garbageOf(s, h))
 	return d.conclude(s, r, p)
@@ -272,7 +277,7 @@ func (d *deployer) undo(ctx context.Context, s *stack, failed *rollout, back *re
 	touched := *back
 	touched.Services = slices.DeleteFunc(slices.Clone(back.Services), func(v service) bool {
 		p := failed.progressOf(v.Spec.Name)
-		return s.service(v.Spec.Name) != nil && (p == nil || !p.begun || p.action == keep)
+		return s.service(v.Spec.Name) != nil && (p == nil || !p.begun)
 	})
 
 	fmt.Fprintln(d.c.Out, "Rolling back")
@@ -291,7 +296,7 @@ func (d *deployer) conclude(s *stack, r *rollout, p plan) error {
 		}
 	}
 	if err := r.failures(); err != nil {
-		return errors.Join(err, errors.New("the deploy did not cause that, and its changes stay"))
+		return errors.Join(err, errors.New("this command has not touched what failed, so nothing was rolled back"))
 	}
 
 	if p.changes() {

@@ -100,6 +100,8 @@ func (s settings) takeContainer(c *swarm.ContainerSpec) {
 		delete(c.Labels, api.LabelRunOptions)
 		s.takeRunOptions(options)
 	}
+
+	delete(c.Labels, labelRestarts)
 	for key, value := range c.Labels {
 		s["label "+key] = value
 	}
@@ -163,13 +165,22 @@ func (s settings) takeFields(object any) {
 
 // set adds a value unless it is empty. Values under one name add up.
 func (s settings) set(name string, value any) {
+	if text := plain(value); text != "" {
+		s[name] += text
+	}
+}
+
+// plain returns a value as JSON without its empty parts, or "" if nothing else is left.
+func plain(value any) string {
 	var tree any
 	b, _ := json.Marshal(value) // API types
 	_ = json.Unmarshal(b, &tree)
-	if tree = pruned(tree); tree != nil && tree != "" {
-		b, _ = json.Marshal(tree)
-		s[name] += string(b)
+	if tree = pruned(tree); tree == nil || tree == "" {
+		return ""
 	}
+
+	b, _ = json.Marshal(tree)
+	return string(b)
 }
 
 // pruned returns a JSON tree without its empty objects and lists, or nil if nothing else is left.

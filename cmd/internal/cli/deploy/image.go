@@ -33,9 +33,29 @@ const labelTagged = "io.minictl.deploy.tagged"
 type images struct {
 	*deployer
 	stack *stack
-	fresh map[string]bool // the names that this deploy has built or pulled
+	fresh map[string]bool // what this deploy has built or pulled, or a dry run would have, by fullRef
 	// skipped says what a dry run would have done.
 	skipped []string
+}
+
+// buildAll comes before any image is pinned, since a service may run the image that another one builds.
+func (i *images) buildAll(ctx context.Context, services []compose.Service) error {
+	for _, s := range services {
+		if ref := s.Spec.TaskTemplate.ContainerSpec.Image; s.Build != nil && !i.noBuild && !i.fresh[fullRef(ref)] {
+			if err := i.build(ctx, ref, s.Build); err != nil {
+				return fmt.Errorf("service %s: %w", s.Spec.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// fullRef spells out the tag that a reference leaves out.
+func fullRef(ref string) string {
+	if image.DigestOf(ref) != "" {
+		return ref
+	}
+	return cmp.Or(image.TagOf(ref), ref)
 }
 
 // pin returns a service's spec with the digest of its image, and with the image's volumes, which compose keeps.
@@ -52,8 +72,9 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 	}
 
 	there := i.stack.service(spec.Name)
-	if runs(there, ref) && !i.fresh[ref] && (img == nil || !img.Metadata.LastTagTime.After(taggedAt(there))) {
+	if runs(there, ref) && (img == nil || !i.renewed(ref) && !img.Metadata.LastTagTime.After(taggedAt(there))) {
 		ref, img = there.Spec.TaskTemplate.ContainerSpec.Image, nil
+		spec.TaskTemplate.ContainerSpec.Image = ref // also in a dry run on a host that lacks it
 	}
 	if img == nil || !suits(img, s.Platform) {
 		if img, err = i.obtain(ctx, s, ref); img == nil {
@@ -80,14 +101,15 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 	return spec, nil
 }
 
-// renew builds a service's image, or pulls it if its policy wants that of one that is here.
+// renewed reports whether this deploy has really built or pulled an image.
+func (i *images) renewed(ref string) bool { return i.fresh[fullRef(ref)] && !i.dryRun }
+
+// renew pulls a service's image if its policy wants that of one that is here.
 func (i *images) renew(ctx context.Context, s compose.Service) error {
 	ref, policy := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(i.pull, s.Pull)
 	switch {
-	case i.fresh[ref]:
+	case i.fresh[fullRef(ref)]:
 		return nil
-	case s.Build != nil && !i.noBuild:
-		return i.build(ctx, ref, s.Build)
 	case policy == types.PullPolicyAlways:
 		return i.fetch(ctx, ref, s.Platform)
 	}
@@ -109,17 +131,15 @@ func (i *images) renew(ctx context.Context, s compose.Service) error {
 // obtain returns an image, and pulls it if it is not here. In a dry run it may return nil.
 func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mobyimage.InspectResponse, error) {
 	img, err := i.inspect(ctx, ref)
-	if err != nil || img != nil && suits(img, s.Platform) {
+	if err != nil || img != nil && suits(img, s.Platform) || i.dryRun && i.fresh[fullRef(s.Spec.TaskTemplate.ContainerSpec.Image)] {
 		return img, err
 	}
 
 	if cmp.Or(i.pull, s.Pull) == types.PullPolicyNever && image.DigestOf(ref) == "" {
 		return nil, fmt.Errorf("image %s is not on this host, and the pull policy is never", ref)
 	}
-	if s.Build == nil || !i.dryRun {
-		if err := i.fetch(ctx, ref, s.Platform); err != nil {
-			return nil, err
-		}
+	if err := i.fetch(ctx, ref, s.Platform); err != nil {
+		return nil, err
 	}
 
 	if img, err = i.inspect(ctx, ref); err == nil && img == nil && !i.dryRun {
@@ -178,15 +198,14 @@ func (i *images) build(ctx context.Context, ref string, b *compose.Build) error 
 
 // announce says that an image is about to be built or pulled, and reports whether that is to happen.
 func (i *images) announce(verb, ref string) bool {
-	what := verb + " " + shortImage(ref)
+	i.fresh[fullRef(ref)] = true
 	if i.dryRun {
-		if !slices.Contains(i.skipped, what) {
+		if what := verb + " " + shortImage(ref); !slices.Contains(i.skipped, what) {
 			i.skipped = append(i.skipped, what)
 		}
 		return false
 	}
 
-	i.fresh[ref] = true
 	fmt.Fprintf(i.c.Out, "%s%sing %s\n", strings.ToUpper(verb[:1]), verb[1:], shortImage(ref))
 	return true
 }

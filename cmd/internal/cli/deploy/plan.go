@@ -1,7 +1,9 @@
 package deploy
 
 import (
+	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -17,6 +19,9 @@ const (
 	replace action = "replace" // removed and created, because a service's mode cannot change
 	remove  action = "remove"
 )
+
+// labelRestarts is a container label that counts up to get new replicas. A forced update would also move the image with its tag.
+const labelRestarts = "io.minictl.deploy.restarts"
 
 // step is the plan for one service.
 type step struct {
@@ -51,21 +56,61 @@ func (p plan) stepFor(s *stack, want service) step {
 		return step{action: create, service: want}
 	}
 
+	why := p.whyRestart(s, there, want)
+	want.Spec = succeeding(there.Spec, want.Spec, why != "")
+
 	switch changes := diff(s.byName(there.Spec), want.Spec); {
 	case modeOf(there.Spec) != modeOf(want.Spec):
 		return step{action: replace, service: want, why: changes}
 	case len(changes) > 0:
 		return step{action: update, service: want, why: changes}
-	case countOf(there, s.tasksOf(there)).stopped, paused(there):
-		return step{action: restart, service: want, why: []string{"it has failed or stopped"}}
+	case why != "":
+		return step{action: restart, service: want, why: []string{why}}
+	}
+	return step{action: keep, service: want}
+}
+
+// whyRestart says why a service needs new replicas even if its containers' settings stay, or returns "".
+func (p plan) whyRestart(s *stack, there *swarm.Service, want service) string {
+	if countOf(there, s.tasksOf(there)).stopped || paused(there) {
+		return "it has failed or stopped"
 	}
 
 	for _, d := range want.DependsOn {
 		if on := p.step(d.Service); d.Restart && on != nil && on.action != keep {
-			return step{action: restart, service: want, why: []string{"it depends on " + d.Service}}
+			return "it depends on " + d.Service
 		}
 	}
-	return step{action: keep, service: want}
+	return ""
+}
+
+// succeeding returns a spec with the counters of the one before it, so that they replace the replicas only in a restart.
+func succeeding(was, spec swarm.ServiceSpec, restart bool) swarm.ServiceSpec {
+	n := restartsOf(was)
+	if restart {
+		n++
+	}
+
+	spec = clone(spec)
+	c, labels := spec.TaskTemplate.ContainerSpec, map[string]string{}
+	maps.Copy(labels, c.Labels)
+	if labels[labelRestarts] = strconv.Itoa(n); n == 0 {
+		delete(labels, labelRestarts)
+	}
+
+	c.Labels, spec.TaskTemplate.ForceUpdate = labels, was.TaskTemplate.ForceUpdate
+	return spec
+}
+
+func restartsOf(spec swarm.ServiceSpec) int {
+	n, _ := strconv.Atoi(spec.TaskTemplate.ContainerSpec.Labels[labelRestarts]) // most have none
+	return n
+}
+
+// has reports whether a step's spec is the one that the daemon has.
+func (s *stack) has(st step) bool {
+	there := s.service(st.Spec.Name)
+	return there != nil && restartsOf(there.Spec) == restartsOf(st.Spec) && len(diff(s.byName(there.Spec), st.Spec)) == 0
 }
 
 func (p plan) step(name string) *step {
@@ -89,6 +134,18 @@ func withoutOneShots(s *stack, r *release) (_ *release, left []string) {
 		return once
 	})
 	return &out, left
+}
+
+// wayBack returns what to restore if a plan fails: the services that it changes or removes, as they are now. It leaves out what
+// may be a one-shot service that has failed, which would only fail again.
+func wayBack(s *stack, p plan) *release {
+	back, _ := withoutOneShots(s, s.running())
+	back.Services = slices.DeleteFunc(back.Services, func(v service) bool {
+		st, there := p.step(v.Spec.Name), s.service(v.Spec.Name)
+		stopped := countOf(there, s.tasksOf(there)).stopped
+		return st == nil || st.action == keep || stopped && (st.action == restart || mayComplete(v.Spec))
+	})
+	return back
 }
 
 // absent returns the names of the services that from has and to lacks.

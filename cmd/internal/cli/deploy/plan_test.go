@@ -103,6 +103,29 @@ func TestGoingBackRepeatsNoOneShot(t *testing.T) {
 	}
 }
 
+func TestUndoRepeatsNothingThatHadFailed(t *testing.T) {
+	s := stackOf(swarm.TaskStateFailed, want("seed", noRestart), want("fix", noRestart), want("web"))
+	back := wayBack(s, newPlan(s, releaseOf(want("seed", noRestart), want("fix", noRestart, imageOf("app:2")), want("web", imageOf("app:2"))), nil))
+	if len(back.Services) != 1 || back.service("web") == nil {
+		t.Errorf("%+v go back", back.Services)
+	}
+}
+
+// The daemon would answer a forced update with the image that the tag has now.
+func TestRestartIsNoForcedUpdate(t *testing.T) {
+	s := stackOf(swarm.TaskStateFailed, want("web", noRestart))
+	again := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]
+	if again.Spec.TaskTemplate.ForceUpdate != 0 || s.has(again) {
+		t.Fatalf("the restart is %+v", again.Spec.TaskTemplate)
+	}
+
+	s.store(again.service)
+	s.addTask("web", swarm.TaskStateRunning)
+	if next := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]; next.action != keep || !s.has(next) {
+		t.Errorf("the next deploy would %s the service", next.action)
+	}
+}
+
 func TestConflictsComeAllAtOnce(t *testing.T) {
 	foreign := func(s *service) { s.Spec.Labels = nil }
 	s := stackOf(swarm.TaskStateRunning, want("proxy", foreign, publishes(80)), want("db", foreign))

@@ -93,7 +93,7 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 	switch {
 	case there == nil:
 		return &serviceError{service: p.Spec.Name, why: "it was removed meanwhile"}
-	case len(diff(s.byName(there.Spec), p.Spec)) > 0: // the daemon has rolled it back
+	case !s.has(p.step): // the daemon has rolled it back
 		return p.lastFailure("it was changed meanwhile")
 	case paused(there):
 		return p.lastFailure(there.UpdateStatus.Message)

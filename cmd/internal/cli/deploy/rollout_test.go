@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
 )
 
 // rehearsal drives a rollout against a stack that the test changes.
@@ -164,4 +166,65 @@ func TestOptionalDependency(t *testing.T) {
 	r.s.addTask("seed", swarm.TaskStateFailed)
 	r.begins("web")
 	r.ends("")
+}
+
+func TestConstraintThatNoHostMeets(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", func(s *service) {
+		s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==typo"}}
+	}))
+	r.begins("web")
+	r.s.service("web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+	old := r.s.tasks[0]
+	r.s.addTask("web", swarm.TaskStatePending)
+	r.s.tasks[0] = old // it serves until its successor has a host
+
+	r.ends("")
+	r.now = r.now.Add(unplacedFor)
+	r.ends("web has failed: no suitable node")
+}
+
+func TestRestartThatIsRolledBackHasFailed(t *testing.T) {
+	web := want("web", func(s *service) { s.DependsOn = []compose.Dependency{{Service: "db", Restart: true}} })
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db"), web), want("db", imageOf("db:2")), web)
+	r.begins("db")
+	r.s.addTask("db", swarm.TaskStateRunning)
+	r.begins("web")
+	r.s.addTask("web", swarm.TaskStateFailed)
+	r.s.store(web)
+	r.ends("web has failed: exit 3")
+}
+
+func TestScalingAStoppedServiceStartsIt(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateFailed, want("web", noRestart)), want("web", noRestart, func(s *service) {
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
+	}))
+	r.begins("web")
+	r.ends("")
+}
+
+func TestEmptyFieldKeepsAReplica(t *testing.T) {
+	s := stackOf(swarm.TaskStateRunning, want("web"))
+	s.tasks[0].Spec.Resources = &swarm.ResourceRequirements{}
+	if web := s.service("web"); !countOf(web, s.tasksOf(web)).whole() {
+		t.Error("the replica does not count, and the leader would not replace it")
+	}
+}
+
+func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		s := stackOf(swarm.TaskStateRunning, want("agent", func(s *service) { s.Spec.Mode.Global = &swarm.GlobalService{} }))
+		other := s.tasks[0]
+		other.NodeID, other.Status.State = "other", swarm.TaskStateRejected
+		s.tasks, s.away = append(s.tasks, other), map[string]bool{"other": away}
+
+		if agent := s.service("agent"); countOf(agent, s.tasksOf(agent)).whole() != away {
+			t.Errorf("the host is away: %t, and the service is whole: %t", away, !away)
+		}
+
+		agent := s.service("agent")
+		agent.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=other"}}
+		if !countOf(agent, s.tasksOf(agent)).whole() {
+			t.Error("a host counts that the constraints now leave out")
+		}
+	}
 }

@@ -26,6 +26,7 @@ type stack struct {
 	name     string
 	services []swarm.Service // of all stacks, since names and ports are shared
 	tasks    []swarm.Task    // of this stack
+	away     map[string]bool // the IDs of the hosts that take no replicas
 	networks []network.Summary
 	secrets  []swarm.Secret
 	configs  []swarm.Config
@@ -54,8 +55,13 @@ func readStack(ctx context.Context, cl client.APIClient, name string) (*stack, e
 	return s, g.Wait()
 }
 
-// refresh reads the services and tasks again. The tasks come last, so that they include the cause of what a service shows.
+// refresh reads the hosts, services and tasks again. The tasks come last, so that they include the cause of what a service shows.
 func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
+	nodes, err := cl.NodeList(ctx, client.NodeListOptions{})
+	if err != nil {
+		return err
+	}
+
 	services, err := cl.ServiceList(ctx, client.ServiceListOptions{})
 	if err != nil {
 		return err
@@ -66,7 +72,10 @@ func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
 		return err
 	}
 
-	s.services, s.tasks = services.Items, tasks.Items
+	s.services, s.tasks, s.away = services.Items, tasks.Items, map[string]bool{}
+	for _, n := range nodes.Items {
+		s.away[n.ID] = n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive
+	}
 	return nil
 }
 
@@ -93,9 +102,11 @@ func (s *stack) network(nameOrID string) *network.Summary {
 	return find(s.networks, func(v *network.Summary) bool { return v.Name == nameOrID || v.ID == nameOrID })
 }
 
-// tasksOf returns a service's tasks, oldest first.
+// tasksOf returns a service's tasks, oldest first. Where a global service gets no new task, one that has failed does not count.
 func (s *stack) tasksOf(service *swarm.Service) []swarm.Task {
-	tasks := slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool { return t.ServiceID != service.ID })
+	tasks := slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool {
+		return t.ServiceID != service.ID || isGlobal(service.Spec) && s.away[t.NodeID] && unfinished(t)
+	})
 	slices.SortFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	return tasks
 }
