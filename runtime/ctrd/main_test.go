@@ -107,6 +107,8 @@ func (h host) start(t testing.TB) *Runtime {
 		t.Fatalf("start: %v", err)
 	}
 	t.Cleanup(func() {
+		defer r.Close()
+
 		ctx := context.WithoutCancel(t.Context())
 		if r.life.Err() == nil {
 			ids, _ := r.Containers(ctx)
@@ -115,13 +117,16 @@ func (h host) start(t testing.TB) *Runtime {
 					t.Errorf("remove %s: %v", id, err)
 				}
 			}
-			if left := cgroupDirs(h.Cgroup); len(left) > 0 {
-				t.Errorf("cgroups stay: %v", left)
-			}
+			h.awaitNoCgroups(t)
 		}
-		r.Close()
 	})
 	return r
+}
+
+// awaitNoCgroups waits, because the parent stays while any daemon of this machine is starting a container.
+func (h host) awaitNoCgroups(t testing.TB) {
+	t.Helper()
+	eventually(t, "the cgroup "+h.Cgroup+" is removed", func() bool { return len(cgroupDirs(h.Cgroup)) == 0 })
 }
 
 type testWriter struct{ t testing.TB }

@@ -129,9 +129,7 @@ func TestStartErrors(t *testing.T) {
 	}
 
 	t.Log(err)
-	if left := cgroupDirs(h.Cgroup); len(left) > 0 {
-		t.Errorf("cgroups stay after a failed start: %v", left)
-	}
+	h.awaitNoCgroups(t)
 }
 
 func TestStdin(t *testing.T) {
