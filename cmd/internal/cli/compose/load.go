@@ -76,7 +76,7 @@ func (p *Project) load(ctx context.Context, o Options) error {
 		o.Profiles = profiles
 	})
 	if err != nil {
-		return explain(err, p.files)
+		return p.located(explain(err, p.files))
 	}
 
 	p.Name, p.model = model.Name, model

@@ -224,3 +224,14 @@ secrets: {token: {environment: TOKEN}, key: {file: 'a,b'}}
 		t.Errorf("got:\n%s\nand the secrets %v", strings.Join(got, "\n"), app.Secrets)
 	}
 }
+
+func TestMisspeltKeyHasItsLine(t *testing.T) {
+	for keys, want := range map[string]string{
+		"restrat: always": "compose.yaml:2: services.web.restrat: compose has no such key",
+		"depends_on: {db: {condition: service_helthy}}": "compose.yaml:2: services.web.depends_on.db.condition: ",
+	} {
+		if _, err := translate(t, Options{Dir: web(keys).write(t)}, afar); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: %v", keys, err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,6 +44,23 @@ func (p *Project) refusal(problems []problem) error {
 		fmt.Fprintf(&lines, "\n  %s: %s", at, e.text)
 	}
 	return fmt.Errorf("cannot deploy %s as it is written:%s", p.Name, &lines)
+}
+
+// located gives a line to the loader's complaint about a key, and plain words if the key is unknown.
+func (p *Project) located(err error) error {
+	m := regexp.MustCompile(`^validating .+?: (\S+\.\S+) (.+)$`).FindStringSubmatch(err.Error())
+	if m == nil {
+		return err
+	}
+
+	key, text := m[1], m[2]
+	if text == "false schema" {
+		text = "compose has no such key: check its spelling and indentation"
+	}
+	if at := locate(p.documents(), strings.Split(key, ".")); at.line > 0 {
+		return fmt.Errorf("%s:%d: %s: %s", p.shown(at.file), at.line, key, text)
+	}
+	return err
 }
 
 // shown returns a path as messages name it: from the project's folder if it is inside.
