@@ -115,10 +115,10 @@ func (d *deployer) begin(ctx context.Context, s *stack, st step) (err error) {
 	return err
 }
 
-// warn prints the daemon's warnings, less the advice on a flag that deploy has chosen with more knowledge.
+// warn prints the daemon's warnings, less the advice on what deploy has chosen with more knowledge: the order, and the digest.
 func (d *deployer) warn(warnings []string) {
 	for _, w := range warnings {
-		if !strings.Contains(w, "--update-order") {
+		if !strings.Contains(w, "--update-order") && !strings.Contains(w, "that was built or loaded on") {
 			d.c.Warn([]string{w})
 		}
 	}

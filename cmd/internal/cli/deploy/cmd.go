@@ -76,6 +76,9 @@ func runDeploy(ctx context.Context, c *console.Console, files compose.Options, o
 		return err
 	}
 	c.Warn(project.Warnings)
+	if len(project.Name) > maxStackName {
+		return fmt.Errorf("the project name %s has more than %d characters: choose a shorter one with -p", project.Name, maxStackName)
+	}
 
 	d, err := newDeployer(ctx, c, o)
 	if err != nil {

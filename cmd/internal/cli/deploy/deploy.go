@@ -251,7 +251,8 @@ func (d *deployer) release(ctx context.Context, s *stack, h history, want *relea
 		return fmt.Errorf("%w\nThe services that were created stay, for minictl service logs. Deploy again, or run minictl stack rm %s", err, s.name)
 	case err != nil:
 		if undoErr := d.undo(ctx, s, r, back, absent(want, before)); undoErr != nil {
-			return fmt.Errorf("%w\nThe rollback has failed too: %w", err, undoErr)
+			return fmt.Errorf("%w\nThe rollback has failed too: %w\nThe stack may be partly updated: deploy again, or run minictl stack rollback %s",
+				err, undoErr, s.name)
 		}
 		if added {
 			_, _ = d.cl.ConfigRemove(ctx, h.last().config.ID, client.ConfigRemoveOptions{}) // if it stays, it counts as interrupted
@@ -305,5 +306,6 @@ func (d *deployer) conclude(s *stack, r *rollout, p plan) error {
 		fmt.Fprintf(d.c.Out, "%s is up to date.\n", s.name)
 	}
 	d.showAddresses(s)
+	d.c.Warn(complaints(s))
 	return nil
 }

@@ -28,6 +28,7 @@ func diff(was, now swarm.ServiceSpec) (out []string) {
 		after, has := b[name]
 		switch {
 		case had == has && before == after:
+		case name == "service label "+labelImage && a["image"] != b["image"]: // it would say the same again
 		case !had:
 			out = append(out, "+ "+name)
 		case !has:

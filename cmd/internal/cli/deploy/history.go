@@ -22,6 +22,9 @@ import (
 // releaseFormat is the version of a stored release.
 const releaseFormat = 1
 
+// maxStackName leaves room for a release's number in the 64 characters of a config's name.
+const maxStackName = 48
+
 // maxRelease bounds a release's size when it is unpacked.
 const maxRelease = 64 << 20
 

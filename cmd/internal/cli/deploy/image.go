@@ -73,7 +73,9 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 
 	there := i.stack.service(spec.Name)
 	if runs(there, ref) && (img == nil || !i.renewed(ref) && !img.Metadata.LastTagTime.After(taggedAt(there))) {
-		ref, img = there.Spec.TaskTemplate.ContainerSpec.Image, nil
+		if ref = there.Spec.TaskTemplate.ContainerSpec.Image; img != nil && digestOf(img, ref) != image.DigestOf(ref).String() {
+			img = nil
+		}
 		spec.TaskTemplate.ContainerSpec.Image = ref // also in a dry run on a host that lacks it
 	}
 	if img == nil || !suits(img, s.Platform) {
@@ -135,7 +137,7 @@ func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mo
 		return img, err
 	}
 
-	if cmp.Or(i.pull, s.Pull) == types.PullPolicyNever && image.DigestOf(ref) == "" {
+	if cmp.Or(i.pull, s.Pull) == types.PullPolicyNever && ref == s.Spec.TaskTemplate.ContainerSpec.Image {
 		return nil, fmt.Errorf("image %s is not on this host, and the pull policy is never", ref)
 	}
 	if err := i.fetch(ctx, ref, s.Platform); err != nil {

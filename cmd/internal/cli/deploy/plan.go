@@ -44,6 +44,9 @@ func newPlan(s *stack, r *release, unwanted []string) (p plan) {
 		if r.service(v.Spec.Name) == nil && slices.Contains(unwanted, v.Spec.Name) {
 			early := slices.ContainsFunc(r.Services, func(want service) bool { return sharedPort(v.Spec, want.Spec) != nil })
 			p = append(p, step{action: remove, service: service{Spec: v.Spec}, early: early})
+			if early {
+				p[len(p)-1].why = []string{"before all else, to free its port, which is closed until its successor runs"}
+			}
 		}
 	}
 	return p

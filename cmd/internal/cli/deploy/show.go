@@ -61,6 +61,20 @@ func (d *deployer) showAddresses(s *stack) {
 	w.Flush()
 }
 
+// complaints returns what is wrong with replicas that run, such as a port that some host could not open.
+func complaints(s *stack) (out []string) {
+	for _, v := range s.own() {
+		for _, t := range s.tasksOf(&v) {
+			if t.Status.State == swarm.TaskStateRunning && wanted(t) && t.Status.Err != "" {
+				out = append(out, v.Spec.Name+": "+t.Status.Err)
+			}
+		}
+	}
+
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
 // address is a run of ports on which a service answers.
 type address struct {
 	ip          string

@@ -13,6 +13,8 @@ import (
 const (
 	// labelStack is docker's label on all that belongs to a stack.
 	labelStack = "com.docker.stack.namespace"
+	// labelImage is docker's label for a service's image as the files name it.
+	labelImage = "com.docker.stack.image"
 	// labelRole marks the secrets and configs that deploy has made, and so may remove.
 	labelRole = "io.minictl.deploy"
 
