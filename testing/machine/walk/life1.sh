@@ -42,6 +42,22 @@ meet web
 step "the other host's page" soon page
 step 'oom_score_adj is 0' as_asked
 
+# A build whose step uses the network, deployed to the other host with a directory that travels.
+write_app() {
+  mkdir -p /root/app/conf && cd /root/app && echo travelled >conf/file || return
+  printf 'FROM busybox\nRUN mkdir /www && wget -qO /www/index.html http://10.9.9.2:8080/\n' >Dockerfile
+  echo 'services: {web: {build: ., command: httpd -f -h /www, init: true, restart: always, ports: ["8090:80"],
+    volumes: ["./conf:/conf:ro"], deploy: {placement: {constraints: [node.hostname==host2]}}}}' >compose.yaml
+}
+deploy_app() (write_app && minictl deploy)
+if [ "$host" = 1 ]; then
+  step 'deploy' deploy_app
+  step 'the built page' prints 'It works' http_get 10.9.9.2 8090
+  step 'service exec' prints travelled minictl service exec app_web cat /conf/file
+  step 'stack rm' minictl stack rm app
+fi
+meet deployed
+
 # For the shutdown: one container that checks the network on its stop signal, one that must stay stopped, and ten that
 # ignore SIGTERM.
 last_words='trap "ping -c 1 -w 5 10.9.9.'$other' >/seen/ping; exit 5" USR1; while :; do sleep 1; done'
