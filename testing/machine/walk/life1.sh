@@ -17,6 +17,7 @@ fi
 meet measured
 
 shops
+[ "$host" = 2 ] || step 'a stand-in for redis' minictl tag httpd redis
 
 # The README's first screen as typed, except for the token. Each host waits while the other runs its line.
 line=0
@@ -31,6 +32,7 @@ while read -r at typed; do
     meet "served$line"
   fi
 done < <(grep '^    host[12]# ' README.md)
+[ "$host" = 2 ] || step 'remove the database' minictl service rm db
 step 'the service by name' prints shop:2 minictl exec "bbox$host" wget -qO- http://web/
 step 'doctor finds nothing' soon minictl doctor
 
