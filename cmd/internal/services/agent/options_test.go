@@ -144,7 +144,10 @@ func TestChosenName(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
+		r.mu.Lock()
 		r.containers["db"] = &container.InspectResponse{ID: "db", Name: "/db", Config: &container.Config{}, State: &container.State{}}
+		r.mu.Unlock()
+
 		r.put(object.KeyTask+"t", taskWith("t", named, swarm.TaskStateRunning))
 		if st := r.is(swarm.TaskStateRejected); !strings.Contains(st.Err, "minictl rm -f db") {
 			t.Errorf("because %q", st.Err)
