@@ -49,19 +49,24 @@ func TestHostsAnywhere(t *testing.T) {
 		wantMatch(t, "the bytes that "+h.Name()+" has fetched", out, `^1500000\n`)
 	}
 
-	path := func(from, to *lab.Host, want string) {
+	// path waits for a path through one of the relays, where "" is none, and returns that one.
+	path := func(from, to *lab.Host, relays ...string) (relay string) {
 		t.Helper()
 		l.Eventually(patient, func() error {
 			format := fmt.Sprintf(`{{range .Nodes}}{{if eq .Name %q}}{{.Path.Encrypted}} {{.Path.Down}} via {{.Path.Relay}}.{{end}}{{end}}`, to.Name())
-			if got := from.MustMinictl("cluster", "status", "-f", format); strings.TrimSpace(got) != "true false via "+want+"." {
-				return errf("from %s to %s: %s, want via %q", from.Name(), to.Name(), got, want)
+			got := strings.TrimSpace(from.MustMinictl("cluster", "status", "-f", format))
+			for _, relay = range relays {
+				if got == "true false via "+relay+"." {
+					return nil
+				}
 			}
-			return nil
+			return errf("from %s to %s: %s, want via one of %q", from.Name(), to.Name(), got, relays)
 		})
+		return relay
 	}
 	path(home1, home2, "")
 	path(public, far, "")
-	path(home1, far, "cloud")
+	path(home1, far, "cloud", "public") // whichever has answered first
 
 	if wire.Contains(marker) || wire.Contains("y\ny\ny\ny\ny\ny\ny\ny\n") {
 		t.Error("containers' bytes are on the wire in clear")
@@ -82,7 +87,7 @@ func TestHostsAnywhere(t *testing.T) {
 		t.Errorf("%d of %d requests were not answered:\n%s", len(failures), asked, strings.Join(failures, "\n"))
 	}
 
-	wantMatch(t, "doctor", cloud.MustMinictl("doctor"), `(?s)far - home1 +ok: [^\n]*encrypted, via cloud.*forwarded ports +ok\n\nNothing is wrong`)
+	wantMatch(t, "doctor", cloud.MustMinictl("doctor"), `(?s)far - home1 +ok: [^\n]*encrypted, via (cloud|public).*forwarded ports +ok\n\nNothing is wrong`)
 	wantMatch(t, "doctor between containers", home1.MustMinictl("doctor", "on-home1", "on-far:80"), `\n\nNothing is wrong`)
 	wantMatch(t, "doctor on a service", cloud.MustMinictl("doctor", "web"), `\n\nNothing is wrong`)
 
@@ -93,7 +98,11 @@ func TestHostsAnywhere(t *testing.T) {
 	awaitPing(t, l, public, "on-public", "on-far")
 	awaitPing(t, l, home2, "on-home2", "on-far")
 
-	cloud.Halt()
-	path(home1, far, "public")
+	used, spare := cloud, public
+	if path(home1, far, "cloud", "public") == "public" {
+		used, spare = public, cloud
+	}
+	used.Halt()
+	path(home1, far, spare.Name())
 	awaitPing(t, l, home1, "on-home1", "on-far")
 }

@@ -94,6 +94,8 @@ func apiRoutes() []apiRoute {
 		{"POST", "/cluster/join", true, nil, ""},
 		{"POST", "/cluster/find", true, nil, ""},
 		{"POST", "/cluster/dial", false, nil, ""},
+		{"POST", "/grpc", false, nil, ""},
+		{"POST", "/session", false, nil, ""},
 		{"POST", "/cluster/update", true, nil, ""},
 		{"POST", "/cluster/doctor", true, nil, ""},
 		{"POST", "/cluster/accept", true, nil, ""},
