@@ -1,4 +1,4 @@
-# A user's first steps: run a container with a network and a published port, and reach it by name.
+# A user's first steps: run a container with a network and a published port, and reach it by name. Then build an image.
 set -e
 minictl-daemon daemon >/run/daemon.log 2>&1 &
 daemon=$!
@@ -15,6 +15,9 @@ for driver in bridge overlay; do
   minictl rm -f web1
   minictl network rm net1
 done
+
+printf 'FROM busybox\nRUN ip -4 addr show eth0 >/built\n' | minictl build -q -t built -
+minictl run --rm --network none built grep inet /built
 kill $daemon
 wait $daemon
 trap - EXIT
