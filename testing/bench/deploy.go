@@ -111,10 +111,16 @@ func (b *bench) editedDeploy(dir string) error {
 
 // up builds and runs the compose project in dir.
 func (e *engine) up(dir string) (call, error) {
-	if e.docker == nil {
-		return e.run("deploy", "--project-directory", dir)
+	if e.docker != nil {
+		return e.compose().run("--project-directory", dir, "up", "-d", "--build")
 	}
-	return e.compose().run("--project-directory", dir, "up", "-d", "--build")
+
+	// On the host, though entering it is timed too: elsewhere root would unpack the program for each command.
+	began := time.Now()
+	if _, said, code := e.host.Minictl("deploy", "--project-directory", dir); code != 0 {
+		return call{}, fmt.Errorf("deploy: exit code %d: %s", code, said)
+	}
+	return call{wall: time.Since(began)}, nil
 }
 
 func (e *engine) down(dir string) (err error) {
