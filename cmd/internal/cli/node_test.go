@@ -33,7 +33,8 @@ func manager(t *testing.T, nodes map[string]*clitest.Daemon) *clitest.Daemon {
 
 		node, err := net.Dial("unix", strings.TrimPrefix(nodes[name].Host, "unix://"))
 		if err != nil {
-			panic(err)
+			clitest.Fail(http.StatusBadGateway, err.Error())(w, r)
+			return
 		}
 		defer node.Close()
 

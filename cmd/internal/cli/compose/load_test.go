@@ -165,7 +165,7 @@ func FuzzApplication(f *testing.F) {
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, keys string) {
 		if strings.Contains(keys, "..") || strings.Contains(keys, "_file") || strings.Contains(keys, "seccomp") {
-			t.Skip("it would read this machine's files")
+			return // it would read this machine's files
 		}
 		text := web(keys)["compose.yaml"]
 		p, err := Load(t.Context(), Options{Name: "shop", Dir: dir, Files: []string{"-"}, Stdin: strings.NewReader(text)})
