@@ -202,7 +202,8 @@ test-upgrade: deps build images server-images ## a cluster of an older commit, u
 	  CI=true MINICTL_OLD_BIN=$$old/src/bin/minictl $(GO) test -tags $(TAGS),upgrade -count=1 -v -run 'TestUpgrade$$' ./testing/e2e
 
 .PHONY: test-swarm
-test-swarm: test-deps build images bench-deps ## the same steps on a real Swarm and on minictl, compared: make test-swarm SEED=1,2 STEPS=50
+test-swarm: test-deps build images ## the same steps on a real Swarm and on minictl, compared: make test-swarm SEED=1,2 STEPS=50
+	@testing/bench/peer.sh bookworm
 	CI=true $(GO) test -tags $(TAGS),swarm -count=1 -timeout 0 -v ./testing/swarm \
 	  $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS))
 
@@ -238,8 +239,8 @@ bench: deps build images server-images bench-deps bin/cli-plugins/docker-compose
 	$(GO) build -o bin/bench ./testing/bench
 	bin/bench
 
-bench-deps: ## unpack Debian's Docker Engine into bin/peer; nothing is installed
-	@testing/bench/peer.sh
+bench-deps: ## unpack Debian 13's Docker Engine into bin/peer; nothing is installed
+	@testing/bench/peer.sh trixie
 
 check: ## the linters
 	$(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run

@@ -33,7 +33,8 @@ func (b *bench) attach() error {
 		return err
 	}
 
-	there, first := 0, 0.0
+	var there int
+	var first sample
 	for _, n := range []int{10, 100, 1000} {
 		if err := b.fill(there, n); err != nil {
 			return err
@@ -53,10 +54,9 @@ func (b *bench) attach() error {
 		}
 
 		f := figure{what: fmt.Sprintf("`network connect` to an overlay with %d endpoints on two hosts", n), values: took, format: "%.1f ms"}
-		if first == 0 {
-			first = took.median()
-		} else {
-			f.target = ratioAttach * first
+		f.against, f.peer, f.ratio = "with 10", first, ratioAttach
+		if first == nil {
+			first = took
 		}
 		b.table.add(f)
 	}

@@ -9,47 +9,33 @@ import (
 	"time"
 )
 
-func TestSample(t *testing.T) {
-	for _, c := range []struct {
-		s      sample
-		median float64
-		spread string
-	}{
-		{nil, 0, ""},
-		{sample{7}, 7, ""},
-		{sample{9, 1}, 5, "1 to 9"},
-		{sample{3, 200.25, 1}, 3, "1 to 200.2"},
-	} {
-		if m, s := c.s.median(), c.s.spread("%.4g"); m != c.median || s != c.spread {
-			t.Errorf("%v: %v, %q, want %v, %q", c.s, m, s, c.median, c.spread)
-		}
-	}
-}
-
 func TestTableSaysWhetherTargetsAreMet(t *testing.T) {
 	var tab table
 	if got := tab.String(); got != "" {
 		t.Errorf("an empty table: %q", got)
 	}
 
-	tab.add(figure{what: "a", values: sample{300}, target: 300, peer: sample{600, 1000, 400}, ratio: 0.5})
-	tab.add(figure{what: "b", values: sample{301}, target: 300, ratio: 0.5})
-	tab.add(figure{what: "c", values: sample{50}, target: 50, more: true, format: "%.0f"})
+	six := sample{10, 20, 30, 40, 50, 60}
+	tab.peer, tab.alone = dockerName, "it is away"
+	tab.add(figure{what: "a", values: six, target: 60, peer: sample{20, 40, 60, 80, 100, 150}, ratio: 0.5})
+	tab.add(figure{what: "b", values: six, target: 59, ratio: 0.5})
+	tab.add(figure{what: "c", values: six, target: 61, more: true, format: "%.0f", against: "x", peer: six, ratio: 1})
 	tab.add(figure{what: "d", values: sample{49}, peer: sample{50}, ratio: 1, more: true, format: "%.0f"})
-	tab.add(figure{what: "e", values: sample{2, 1}, format: "%.1f MB", peer: sample{1}, ratio: 1.4})
+	tab.add(figure{what: "e", values: sample{2, 1}, format: "%.1f MB", target: 100})
 	tab.add(figure{what: "f", values: sample{0}, format: "%.0f", none: true})
 	tab.add(figure{what: "g", values: sample{1}, format: "%.0f", none: true})
-	tab.alone = "it is away"
+	tab.add(figure{what: "h", values: sample{4, 63, 5}, format: "%.0f s", target: 8, always: true})
 	text := tab.String()
 	lines := strings.Split(text, "\n")[2:]
 	for i, want := range []string{
-		"| a | **300 ms**, 1 | **600 ms** (400 to 1000), 3 | 0.50 | ≤ 300 ms: met, ≤ 0.50 of it: met |",
-		"| b | **301 ms**, 1 | not measured |  | ≤ 300 ms: **missed** |",
-		"| c | **50**, 1 |  |  | ≥ 50: met |",
-		"| d | **49**, 1 | **50**, 1 | 0.98 | ≥ 1.00 of it: **missed** |",
-		"| e | **1.5 MB** (1 to 2), 2 | **1.0 MB**, 1 | 1.50 | ≤ 1.40 of it: **missed** |",
-		"| f | **0**, 1 |  |  | ≤ 0: met |",
-		"| g | **1**, 1 |  |  | ≤ 0: **missed** |",
+		"| a | **35 ms** (10 to 60) | 60 ms | Docker 26: 70 ms | **0.50** (0.40 to 0.50) | ≤ 60 ms: met, ≤ 0.50 of it: met | 6 |",
+		"| b | **35 ms** (10 to 60) | 60 ms |  |  | ≤ 59 ms: cannot tell | 6 |",
+		"| c | **35** (10 to 60) | 10 | x: 35 | **1.00** (1.00 to 1.00) | ≥ 61: **missed**, ≥ 1.00 of it: met | 6 |",
+		"| d | **49** |  | Docker 26: 50 | **0.98** | ≥ 1.00 of it: **missed** | 1 |",
+		"| e | **1.5 MB** | 2.0 MB |  |  | ≤ 100.0 MB: cannot tell | 2 |",
+		"| f | **0** |  |  |  | ≤ 0: met | 1 |",
+		"| g | **1** |  |  |  | ≤ 0: **missed** | 1 |",
+		"| h | **5 s** | 63 s |  |  | ≤ 8 s at worst: **missed** | 3 |",
 	} {
 		if !strings.HasPrefix(lines[i], want) {
 			t.Errorf("got  %s\nwant %s", lines[i], want)
@@ -76,13 +62,16 @@ func TestParseRollup(t *testing.T) {
 
 func TestChoose(t *testing.T) {
 	for only, want := range map[string]string{"": "", "run,names": "", "services": "", "serv": `no part "serv"`, "run,walk": `no part "walk"`} {
-		b := &bench{n: 1, cuts: 1}
-		if err := b.choose(only); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		b := &bench{cuts: 1, slice: 1}
+		if err := b.choose(only, ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("-only %q: %v", only, err)
 		}
 	}
-	if err := new(bench).choose(""); err == nil {
-		t.Error("-n 0 is accepted")
+	if err := new(bench).choose("", ""); err == nil {
+		t.Error("-cuts 0 is accepted")
+	}
+	if err := (&bench{cuts: 1, slice: 1}).choose("net", "udp,tcp"); err == nil {
+		t.Error("-kinds tcp is accepted")
 	}
 }
 

@@ -281,7 +281,7 @@ func (g *growing) reach() error {
 		if _, err := cli(h, "start", "prober-"+h.Name()); err == nil {
 			continue // created in an earlier round; a power cut may have stopped it
 		}
-		if _, err := cli(h, "load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
+		if _, err := cli(h, "load", "-q", "-i", busybox); err != nil {
 			return err
 		}
 		if _, err := cli(h, "run", "-d", "--name", "prober-"+h.Name(), "--network", overlay, "busybox", "sleep", "86400"); err != nil {
@@ -290,7 +290,7 @@ func (g *growing) reach() error {
 	}
 
 	var late, runs sample
-	for i := range g.n {
+	for i := range g.rounds(commandRounds) {
 		here, there := g.hosts[i%len(g.hosts)], g.hosts[(i+1)%len(g.hosts)]
 		name := fmt.Sprintf("reached%d", i)
 		c, err := cli(here, "run", "-d", "--name", name, "--network", overlay, "busybox", "sleep", "86400")

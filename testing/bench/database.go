@@ -81,7 +81,7 @@ func (t *trio) outage(ctx context.Context, via *lab.Host) (time.Duration, error)
 	defer pool.Close()
 
 	var old time.Time
-	err = t.until(func() (err error) {
+	err = until(func() (err error) {
 		if n := pool.Stat().IdleConns(); n < idleClients {
 			return fmt.Errorf("%d clients of %d are connected", n, idleClients)
 		}
@@ -99,7 +99,7 @@ func (t *trio) outage(ctx context.Context, via *lab.Host) (time.Duration, error)
 		updated <- err
 	}()
 
-	err = t.until(func() error {
+	err = until(func() error {
 		started, err := serverStart(ctx, pool.Config().ConnConfig)
 		if err == nil && started.Equal(old) {
 			last, err = time.Now(), errors.New("the old server still answers")

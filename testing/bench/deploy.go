@@ -43,7 +43,7 @@ func (b *bench) unchangedDeploy(dir string) error {
 	if err := b.each(func(e *engine) error { _, err := e.up(dir); return err }); err != nil {
 		return err
 	}
-	took, err := b.turns(b.n, func(e *engine) (float64, error) {
+	took, err := b.turns(b.rounds(commandRounds), func(e *engine) (float64, error) {
 		c, err := e.up(dir)
 		return ms(c.wall), err
 	})

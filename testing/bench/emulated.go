@@ -34,7 +34,7 @@ func onKernel(ctx context.Context, kernel string) error {
 	}
 	defer os.RemoveAll(dir)
 
-	const peerDir = dockerd.Unpacked
+	const peerDir = dockerd.Unpacked + "/" + string(dockerRelease)
 	programs := []string{self, "busybox", "runc", "nft", "ip"}
 	for _, p := range []string{"bin/minictl", "bin/minictl-daemon", "bin/minictl-shim", peerDir + "/usr/sbin/dockerd", peerDir + "/usr/bin/docker",
 		peerDir + "/usr/bin/containerd", peerDir + "/usr/bin/containerd-shim-runc-v2", peerDir + "/usr/sbin/xtables-nft-multi"} {

@@ -21,7 +21,7 @@ func (b *bench) list() error {
 		return err
 	}
 
-	p, err := b.turns(b.n, func(e *engine) (float64, error) {
+	p, err := b.turns(b.rounds(commandRounds), func(e *engine) (float64, error) {
 		c, err := e.run("ps", "-a")
 		if n := strings.Count(c.out, "\n"); err == nil && n < listedContainers {
 			err = fmt.Errorf("ps -a lists %d containers of %d", n, listedContainers)
@@ -33,10 +33,7 @@ func (b *bench) list() error {
 	}
 
 	b.table.add(versus(fmt.Sprintf("`ps -a` with %d containers", listedContainers), p, 1))
-	return b.each(func(e *engine) error {
-		_, err := e.run("container", "prune", "-f")
-		return err
-	})
+	return b.everywhere("container", "prune", "-f")
 }
 
 // createMany makes containers that do not run.

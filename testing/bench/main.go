@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/minictl/minictl/testing/bench/probe"
 	"github.com/minictl/minictl/testing/lab"
@@ -35,12 +37,17 @@ func main() {
 		names = append(names, p.name)
 	}
 
-	only := flag.String("only", "", "measure these `parts` only, separated by commas (services: all that begin so): "+strings.Join(names, ", "))
-	flag.IntVar(&b.n, "n", 20, "repeat each `run --rm` so often")
+	only := flag.String("only", "", "measure these `parts`, separated by commas: all, a group such as net, or any of "+strings.Join(names, ", "))
+	kinds := flag.String("kinds", "", "probe networks with these `kinds` only: tcp1, tcp1back, tcp4, tcp4back, udp, rr, conns; for dns: dns1, dns8")
+	flag.IntVar(&b.n, "n", 0, "measure commands and networks in so many `rounds` (default 20 and 40)")
+	flag.DurationVar(&b.slice, "slice", 40*time.Millisecond, "probe a network for so long in each round")
 	flag.IntVar(&b.changes, "updates", updateTimes, "update a service so often while its lost requests are counted")
 	flag.IntVar(&b.cuts, "cuts", trioSize, "cut the power of a service's host so often")
 	flag.Float64Var(&b.rate, "rate", visitsRate, "have services asked by so many requests a second while they change")
-	flag.BoolVar(&b.docker, "docker", true, "measure Docker Engine beside it, when make bench-deps has brought it here")
+	docker := flag.Bool("docker", true, "compare with Docker Engine, when make bench-deps has brought it here")
+	flag.BoolVar(&b.swarm, "swarm", false, "compare the parts on three hosts, too, which takes Docker many minutes")
+	other := flag.String("other", "", "compare with this minictl `binary` in place of Docker")
+	otherFlags := flag.String("other-flags", "", "compare with a minictl whose daemons have these `flags` in place of Docker")
 	kernel := flag.String("kernel", "", "measure in an emulated machine with the kernel in this `folder`, such as bin/kernel")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -55,13 +62,14 @@ func main() {
 	}
 
 	b.Interrupt = ctx.Done()
-	err := b.choose(*only)
+	if *other != "" {
+		*other, _ = filepath.Abs(*other) // a bad path shows when it is started
+	}
+	b.choosePeer(build{otherName, *other, strings.Fields(*otherFlags)}, *docker)
+
+	err := b.choose(*only, *kinds)
 	if err == nil {
 		err = b.Run(b.measure)
-	}
-
-	if b.table.alone = b.dockerGone; !b.docker {
-		b.table.alone = "left out (-docker=false)"
 	}
 
 	fmt.Print(b.table)
@@ -77,24 +85,29 @@ func main() {
 // bench holds the lab, which is built on first use, and the results.
 type bench struct {
 	lab.Program
-	n int
+	self string // this program, which is the probe, too
 
-	changes int     // service updates under load
-	cuts    int     // power cuts
-	rate    float64 // requests per second
+	only, kinds []string
+	n           int           // rounds, or 0 for each part's own number
+	slice       time.Duration // of a network's round
+	changes     int           // service updates under load
+	cuts        int           // power cuts
+	rate        float64       // requests per second
+	swarm       bool          // the peer gets three hosts, too
+	startPeer   starter       // nil if there is no peer
 
-	only  []string
-	table table
-
-	lab      *lab.Lab
-	h1, h2   *lab.Host
-	networks bool // the overlay and its cluster are there
-
-	docker       bool   // compare with docker
-	dockerGone   string // why docker is unavailable
-	dockerEngine *engine
-	dockerSecond *engine
+	lab          *lab.Lab
+	ours, theirs *engine
+	h1, h2       *lab.Host // ours
+	afterPart    []func() error
+	table        table
 }
+
+// commandRounds is how often a command is timed.
+const commandRounds = 20
+
+// rounds returns the number that -n asks for, or else the usual one.
+func (b *bench) rounds(usual int) int { return cmp.Or(b.n, usual) }
 
 // part is one group of figures.
 type part struct {
@@ -103,7 +116,12 @@ type part struct {
 }
 
 // is reports whether name selects the part, exactly or as its group prefix.
-func (p part) is(name string) bool { return p.name == name || strings.HasPrefix(p.name, name+"-") }
+func (p part) is(name string) bool {
+	return name == "all" || p.name == name || strings.HasPrefix(p.name, name+"-")
+}
+
+// usualParts are measured without -only, in under ten minutes.
+const usualParts = "sizes,start,memory,run,exec,net,dns,services-address,services-power,services-plain,services-updates"
 
 // parts returns the parts in running order. Those that need fresh daemons come first.
 func (b *bench) parts() []part {
@@ -112,7 +130,8 @@ func (b *bench) parts() []part {
 		{"start", b.starts},
 		{"memory", b.memory},
 		{"idle", b.idle},
-		{"run", b.runs},
+		{"run-networks", b.runs},
+		{"run-floor", b.floor},
 		{"trace", b.trace},
 		{"exec", b.execs},
 		{"streams", b.streams},
@@ -121,14 +140,18 @@ func (b *bench) parts() []part {
 		{"list", b.list},
 		{"pull", b.pull},
 		{"names", b.names},
-		{"net", b.network},
+		{"net-overlay", b.acrossHosts},
+		{"net-local", func() error { return b.onOneHost("overlay on one host", overlay) }},
+		{"net-bridge", func() error { return b.onOneHost("bridge", "bridge") }},
+		{"net-port", b.publishedPort},
+		{"net-service", b.servicePort},
 		{"encrypted", b.encrypted},
 		{"dns", b.dns},
 		{"services-address", b.serviceAddress},
 		{"services-change", b.serviceChange},
-		{"services-ports", func() error { return b.onTrio(b.remotePort) }},
 		{"services-power", func() error { return b.onTrios(b.powerCuts) }},
 		{"services-create", func() error { return b.onTrios((*trio).replicas) }},
+		{"services-plain", func() error { return b.onTrio(b.againstPlain) }},
 		{"services-updates", func() error { return b.onTrios(b.updates) }},
 		{"services-database", func() error { return b.onTrios((*trio).database) }},
 		{"services-idle", func() error { return b.onTrios((*trio).idleServices) }},
@@ -144,87 +167,48 @@ func (b *bench) parts() []part {
 	}
 }
 
-func (b *bench) choose(only string) error {
-	if b.n < 1 || b.cuts < 1 {
-		return errors.New("-n, -cuts: want at least 1")
+func (b *bench) choose(only, kinds string) error {
+	if b.n < 0 || b.cuts < 1 || b.slice <= 0 {
+		return errors.New("-n, -cuts, -slice: want more than 0")
 	}
-	if only == "" {
-		return nil
-	}
-	b.only = strings.Split(only, ",")
+
+	b.only = strings.Split(cmp.Or(only, usualParts), ",")
 	for _, o := range b.only {
 		if !slices.ContainsFunc(b.parts(), func(p part) bool { return p.is(o) }) {
 			return fmt.Errorf("-only: no part %q: see -help", o)
 		}
 	}
-	return nil
+
+	if kinds != "" {
+		b.kinds = strings.Split(kinds, ",")
+	}
+	return checkKinds(b.kinds)
 }
 
 // measure runs the chosen parts. One that fails does not keep the others from running.
-func (b *bench) measure() error {
+func (b *bench) measure() (err error) {
+	if b.self, err = os.Executable(); err != nil {
+		return err
+	}
+
 	for _, p := range b.parts() {
-		if b.only != nil && !slices.ContainsFunc(b.only, p.is) {
+		if !slices.ContainsFunc(b.only, p.is) {
 			continue
 		}
-		fmt.Fprintln(os.Stderr, "measuring", p.name)
-		if err := p.measure(); err != nil {
+
+		b.Logf("%s measuring %s", time.Now().Format(time.TimeOnly), p.name)
+		if err := errors.Join(p.measure(), b.endPart()); err != nil {
 			b.Errorf("%s: %w", p.name, err)
 		}
 	}
 	return nil
 }
 
-// hosts starts two hosts with a daemon and the busybox image, on first use.
-func (b *bench) hosts() error {
-	if b.h1 != nil {
-		return nil
+// endPart removes what the part has started.
+func (b *bench) endPart() (err error) {
+	for _, undo := range b.afterPart {
+		err = errors.Join(err, undo())
 	}
-	if b.lab == nil {
-		b.lab = lab.New(b)
-	}
-
-	image, err := filepath.Abs("bin/images/busybox.tar")
-	if err != nil {
-		return err
-	}
-
-	h1, h2 := b.lab.Host("host1"), b.lab.Host("host2")
-	for _, h := range []*lab.Host{h1, h2} {
-		h.Daemon()
-		if _, err := cli(h, "load", "-q", "-i", image); err != nil {
-			return err
-		}
-	}
-
-	b.h1, b.h2 = h1, h2
-	return nil
-}
-
-// overlay is the network that spans the two hosts.
-const overlay = "bench"
-
-// cluster joins the two hosts and gives them an overlay; done once.
-func (b *bench) cluster() error {
-	if err := b.hosts(); err != nil || b.networks {
-		return err
-	}
-	out, err := b.h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"), error(nil)
-	i := strings.Index(out, "cluster join ")
-	if i < 0 {
-		return fmt.Errorf("no line to join with in what cluster init printed:\n%s", out)
-	}
-	line, _, _ := strings.Cut(out[i:], "\n")
-	b.h2.MustMinictl(strings.Fields(line)...)
-	if _, err = cli(b.h1, "network", "create", "-d", "overlay", overlay); err == nil {
-		b.networks = true
-	}
+	b.afterPart = nil
 	return err
-}
-
-// on returns the named host.
-func (b *bench) on(name string) *lab.Host {
-	if name == b.h2.Name() {
-		return b.h2
-	}
-	return b.h1
 }

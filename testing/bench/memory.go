@@ -74,10 +74,7 @@ func (b *bench) memory() error {
 
 	b.table.add(figure{what: "a container's shim, private", values: private, format: "%.1f MB", target: targetShimMB})
 	b.table.add(figure{what: "… resident, the program's pages shared with the others", values: resident, format: "%.1f MB"})
-	return b.each(func(e *engine) error {
-		_, err := e.run(remove...)
-		return err
-	})
+	return b.everywhere(remove...)
 }
 
 // daemonMemory reports the total memory of each engine's daemons.
@@ -140,7 +137,7 @@ func (b *bench) idle() error {
 		if err != nil {
 			return err
 		}
-		p.add(&all[i], ms(after-before[i]))
+		p.add(all[i], ms(after-before[i]))
 	}
 
 	b.table.add(versus(fmt.Sprintf("processor time of the daemon in %.0f idle seconds, two hosts joined", idleTime.Seconds()), p, 1))

@@ -13,7 +13,7 @@ import (
 const (
 	moveFiles   = 16
 	moveFileMiB = 64
-	moveRepeats = 5
+	moveRepeats = fewRounds
 	moveDir     = "/var/lib/minictl/volumes/big/_data"
 )
 
@@ -32,7 +32,7 @@ func (b *bench) moves(t *trio) error {
 		}
 
 		t.hosts[0], t.hosts[1] = t.hosts[1], t.hosts[0]
-		return c, t.until(func() error {
+		return c, until(func() error {
 			if _, errs, code := t.hosts[1].Minictl("volume", "rm", "big"); code != 0 {
 				return fmt.Errorf("remove the old copy: %s", errs)
 			}
@@ -69,9 +69,10 @@ func (b *bench) moveRate(t *trio, move func() (call, error)) error {
 	}
 
 	after, err := peakMemory(daemon)
-	b.table.add(figure{what: "`volume move` of 1 GiB, against tar through nc", values: ours, peer: piped,
+	b.table.add(figure{what: "`volume move` of 1 GiB", values: ours, against: "tar through nc", peer: piped,
 		format: "%.0f MB/s", more: true, ratio: 0.8})
-	b.table.add(figure{what: "… against the same and sync", values: ours, peer: synced, format: "%.0f MB/s", more: true, ratio: 0.8})
+	b.table.add(figure{what: "… the same", values: ours, against: "tar through nc, and sync", peer: synced,
+		format: "%.0f MB/s", more: true, ratio: 0.8})
 	b.table.add(figure{what: "… growth of a daemon's peak memory", values: sample{after - before}, format: "%.0f MB"})
 	return err
 }
@@ -85,7 +86,7 @@ func (t *trio) tarPipe(from, to *lab.Host) (arrived, onDisk time.Duration, err e
 
 	// With -e, nc hands tar the socket. That is faster than a pipe, which BusyBox's nc fills in small pieces.
 	receiver := to.Start("busybox", "nc", "-l", "-p", "9000", "-e", "/bin/tar", "-xBf", "-", "-C", dir)
-	err = t.until(func() error {
+	err = until(func() error {
 		if !strings.Contains(to.MustRun("ss", "-lnt"), ":9000") {
 			return fmt.Errorf("nc does not listen: %s", receiver.Output())
 		}

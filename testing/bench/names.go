@@ -16,28 +16,22 @@ func (b *bench) names() error {
 		return err
 	}
 
-	for _, h := range []string{"host1", "host2"} {
-		if _, err := cli(b.on(h), "run", "-d", "--name", "prober-"+h, "--network", overlay, "busybox", "sleep", "86400"); err != nil {
+	hosts := []*engine{b.ours, b.ours.second}
+	for i, e := range hosts {
+		if err := b.idler(e, fmt.Sprint("prober", i)); err != nil {
 			return err
 		}
 	}
 
 	answered := 0.0
 	var pings sample
-	remove := map[string][]string{"host1": {"rm", "-f", "prober-host1"}, "host2": {"rm", "-f", "prober-host2"}}
 	for i := range nameContainers {
-		here, there := "host2", "host1"
-		if i%2 == 1 {
-			here, there = there, here
-		}
-
 		name := fmt.Sprintf("name%d", i)
-		if _, err := cli(b.on(here), "run", "-d", "--name", name, "--network", overlay, "busybox", "sleep", "86400"); err != nil {
+		if err := b.idler(hosts[1-i%2], name); err != nil {
 			return err
 		}
 
-		remove[here] = append(remove[here], name)
-		c, err := cli(b.on(there), "exec", "prober-"+there, "ping", "-c", "1", "-W", "1", name)
+		c, err := hosts[i%2].run("exec", fmt.Sprint("prober", i%2), "ping", "-c", "1", "-W", "1", name)
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "%v\n%s", err, strings.TrimSpace(c.out))
 			continue
@@ -53,10 +47,5 @@ func (b *bench) names() error {
 	})
 
 	b.table.add(figure{what: "… `exec` with that ping", values: pings})
-	for h, args := range remove {
-		if _, err := cli(b.on(h), args...); err != nil {
-			return err
-		}
-	}
 	return nil
 }

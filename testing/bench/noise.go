@@ -1,9 +1,5 @@
 package main
 
-import (
-	"os"
-)
-
 // ratioNoise is the acceptable slowdown caused by one noisy container.
 const ratioNoise = 2
 
@@ -11,11 +7,6 @@ const ratioNoise = 2
 // the daemon's memory for a while.
 func (b *bench) noise() error {
 	if err := b.cluster(); err != nil {
-		return err
-	}
-
-	self, err := os.Executable()
-	if err != nil {
 		return err
 	}
 
@@ -37,8 +28,8 @@ func (b *bench) noise() error {
 	}{
 		{"writes log lines", []string{"busybox", "yes", "a line of a log, about as long as such lines are"}},
 		{"ends and is started again", []string{"--restart", "always", "busybox", "true"}},
-		{"asks for names that no server answers", []string{"--dns", "192.0.2.53", "-v", self + ":" + probeBin + ":ro", "busybox", probeBin, "probe", "flood", "example", "86400"}},
-		{"begins connections without end", []string{"-v", self + ":" + probeBin + ":ro", "busybox", probeBin, "probe", "begin", b.h2.Addr().String(), "86400"}},
+		{"asks for names that no server answers", []string{"--dns", "192.0.2.53", "-v", b.self + ":" + probeBin + ":ro", "busybox", probeBin, "probe", "flood", "example", "86400"}},
+		{"begins connections without end", []string{"-v", b.self + ":" + probeBin + ":ro", "busybox", probeBin, "probe", "begin", b.h2.Addr().String(), "86400"}},
 	} {
 		if _, err := cli(b.h1, append([]string{"run", "-d", "--name", "loud", "--network", overlay}, n.run...)...); err != nil {
 			return err
@@ -47,9 +38,12 @@ func (b *bench) noise() error {
 		if err != nil {
 			return err
 		}
-		b.table.add(versus("`run --rm` while another container "+n.does+" (beside it: while none does)", pair{loud.start, calm.start}, ratioNoise))
-		b.table.add(versus("… `exec nslookup`, likewise", pair{loud.name, calm.name}, ratioNoise))
-		b.table.add(versus("… `exec wget` from the other host, likewise", pair{loud.page, calm.page}, ratioNoise))
+		row := func(what string, loud, calm sample) {
+			b.table.add(figure{what: what, values: loud, against: "while none does", peer: calm, ratio: ratioNoise})
+		}
+		row("`run --rm` while another container "+n.does, loud.start, calm.start)
+		row("… `exec nslookup`, likewise", loud.name, calm.name)
+		row("… `exec wget` from the other host, likewise", loud.page, calm.page)
 		b.table.add(figure{what: "… the daemon's memory then", values: loud.memory, format: "%.0f MB"})
 		if _, err := cli(b.h1, "rm", "-f", "loud"); err != nil {
 			return err
@@ -67,7 +61,7 @@ func (b *bench) noise() error {
 type waits struct{ start, name, page, memory sample }
 
 func (b *bench) others() (w waits, err error) {
-	for range b.n {
+	for range b.rounds(commandRounds) {
 		c, err := cli(b.h1, "run", "--rm", "--network", overlay, "busybox", "true")
 		if err != nil {
 			return w, err

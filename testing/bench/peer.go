@@ -11,55 +11,46 @@ import (
 // waitLimit bounds every wait, with room for a busy machine.
 const waitLimit = 2 * time.Minute
 
-// hasDocker reports whether docker is to be measured, and can be.
-func (b *bench) hasDocker() bool {
-	if _, err := dockerd.Dir(); err != nil {
-		b.dockerGone = err.Error()
+// The Docker Engine that minictl is compared with.
+const (
+	dockerName    = "Docker 26"
+	dockerRelease = dockerd.Trixie
+)
+
+// choosePeer decides what minictl is compared with: the second minictl if there is one, else Docker if it is wanted and there.
+func (b *bench) choosePeer(other build, docker bool) {
+	_, missing := dockerRelease.Dir()
+	switch {
+	case other.bin != "" || len(other.flags) > 0:
+		b.table.peer, b.startPeer = otherName, other.start
+	case !docker:
+		b.table.alone = "left out (-docker=false)"
+	case missing != nil:
+		b.table.alone = missing.Error()
+	default:
+		b.table.peer, b.startPeer = dockerName, startSwarm
 	}
-	return b.docker && b.dockerGone == ""
 }
 
-// peer starts a two-host docker swarm with an attachable overlay and the busybox image, on first use. It returns nil if
-// docker is unavailable or disabled.
-func (b *bench) peer() (*engine, error) {
-	if b.dockerEngine != nil || !b.hasDocker() {
-		return b.dockerEngine, nil
+// startSwarm forms a Swarm. Of two hosts, only one is a manager, as only one of minictl's votes.
+func startSwarm(hosts ...*lab.Host) ([]*engine, error) {
+	others := dockerd.Manager
+	if len(hosts) == 2 {
+		others = dockerd.Worker
 	}
 
-	both, err := startSwarm(dockerd.Worker, b.lab.Host("docker1"), b.lab.Host("docker2"))
-	if err != nil {
-		return nil, err
-	}
-	if _, err := both[0].run("network", "create", "-d", "overlay", "--attachable", overlay); err != nil {
-		return nil, err
-	}
-
-	b.dockerEngine, b.dockerSecond = both[0], both[1]
-	return both[0], nil
-}
-
-// startSwarm forms a Swarm whose hosts have the busybox image.
-func startSwarm(others dockerd.Role, hosts ...*lab.Host) ([]*engine, error) {
-	started, err := dockerd.Swarm(others, hosts...)
-	if err != nil {
-		return nil, err
-	}
-
+	started, err := dockerRelease.Swarm(others, hosts...)
 	var all []*engine
 	for _, d := range started {
-		e := dockerOn(d)
-		if _, err := e.run("load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
-			return nil, err
-		}
-		all = append(all, &e)
+		all = append(all, dockerOn(d))
 	}
-	return all, nil
+	return all, err
 }
 
-func dockerOn(d *dockerd.Engine) engine {
+func dockerOn(d *dockerd.Engine) *engine {
 	socket := d.Host.Path(dockerd.Socket)
-	return engine{
-		name: "docker", docker: d, host: d.Host, socket: socket, runc: "/run/docker/runtime-runc/moby", pids: d.Pids,
+	return &engine{
+		name: dockerName, docker: d, host: d.Host, socket: socket, runc: "/run/docker/runtime-runc/moby", pids: d.Pids,
 		client: client{bin: d.Program("docker"), args: []string{"-H", "unix://" + socket}, config: d.Host.Dir()},
 	}
 }
@@ -79,4 +70,11 @@ func await(ctx context.Context, ask func() error) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// until is like await, within waitLimit.
+func until(ask func() error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
+	defer cancel()
+	return await(ctx, ask)
 }

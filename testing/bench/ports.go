@@ -7,7 +7,7 @@ const (
 	targetPublish    = 1000 // ms to publish publishPorts
 	targetPublishMem = 20   // MB for them
 	publishPorts     = 10000
-	publishRepeats   = 3
+	publishRepeats   = fewRounds
 )
 
 // publish measures the extra time and daemon memory for a container with ten thousand ports. Docker is left out,

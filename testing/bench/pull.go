@@ -23,7 +23,7 @@ const (
 	pullLayers  = 6
 	pullFiles   = 50
 	pullFile    = 1_000_000
-	pullRepeats = 3
+	pullRepeats = fewRounds
 )
 
 // pull times the pull of a large image, unpacking included, beside containerd's own client, whose daemon is docker's.
@@ -39,7 +39,7 @@ func (b *bench) pull() error {
 
 	name := addr + "/bench/large:1"
 	p, err := b.turns(pullRepeats, func(e *engine) (float64, error) {
-		if e.name != ourName {
+		if e.docker != nil {
 			return ctrPull(e, name, ca)
 		}
 		c, err := e.run("pull", "-q", name)
@@ -91,7 +91,7 @@ func ctrPull(e *engine, name, ca string) (float64, error) {
 	return took, nil
 }
 
-// registry starts a registry that host1 trusts on a separate machine, and pushes the image. ca is the path of its CA
+// registry starts a registry that the engines trust on a separate machine, and pushes the image. ca is the path of its CA
 // certificate.
 func (b *bench) registry() (addr, ca string, err error) {
 	far := b.lab.Client("registry")
@@ -107,10 +107,11 @@ func (b *bench) registry() (addr, ca string, err error) {
 		return "", "", err
 	}
 
-	certs := b.h1.Path("/etc/docker/certs.d/" + addr)
 	ca = filepath.Join(far.Dir(), "ca.crt")
-	err = errors.Join(os.MkdirAll(certs, 0o755), os.WriteFile(filepath.Join(certs, "ca.crt"), reg.CA, 0o644), os.WriteFile(ca, reg.CA, 0o644))
-	if err != nil {
+	err = b.each(func(e *engine) error {
+		return writeFiles(e.host.Path("/etc/docker/certs.d/"+addr), map[string]string{"ca.crt": string(reg.CA)})
+	})
+	if err := errors.Join(err, os.WriteFile(ca, reg.CA, 0o644)); err != nil {
 		return "", "", err
 	}
 

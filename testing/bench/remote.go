@@ -25,33 +25,16 @@ func (b *bench) remoteExec() (err error) {
 	}()
 
 	id := strings.TrimSpace(b.h2.MustMinictl("ps", "-q", "--filter", "name="+service+".1."))
-	ways := []func() (call, error){
-		func() (call, error) { return cli(b.h2, "exec", id, "true") },
-		func() (call, error) { return cli(b.h1, "--node", "host2", "exec", id, "true") },
-		func() (call, error) { return cli(b.h1, "service", "exec", service, "true") },
-	}
-
-	var took [3]sample
-	for round := range b.n {
-		for turn := range ways {
-			i := (round + turn) % len(ways) // each goes first as often as the others
-			c, err := ways[i]()
-			if err != nil {
-				return err
-			}
-			took[i] = append(took[i], ms(c.wall))
-		}
+	local := b.ours.second.timing("exec", id, "true")
+	remote := []*timed{b.ours.timing("--node", "host2", "exec", id, "true"), b.ours.timing("service", "exec", service, "true")}
+	if err := race(b.rounds(commandRounds), local, remote[0], remote[1]); err != nil {
+		return err
 	}
 
 	for i, what := range []string{"`--node HOST exec CONTAINER true`", "`service exec SERVICE true`"} {
-		local, remote := took[0], took[i+1]
-
-		var extra sample
-		for round := range remote {
-			extra = append(extra, remote[round]-local[round])
-		}
-		b.table.add(versus(what+", from another host (beside it: `exec` on the container's own)", pair{remote, local}, 0))
-		b.table.add(figure{what: "… more than `exec` in the same round", values: extra, format: "%.1f ms", target: remoteExtra})
+		took := remote[i].took
+		b.table.add(figure{what: what + ", from another host", values: took, against: "`exec` on the container's own", peer: local.took})
+		b.table.add(figure{what: "… more than `exec` in the same round", values: took.minus(local.took), format: "%.1f ms", target: remoteExtra})
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 // Targets for services on three hosts.
 const (
 	targetWholeS     = 8.0
+	ratioPlain       = 1.2 // of as many plain containers
 	targetServicesMB = 20.0
 	targetServices   = 1.0 // per cent of a processor
 )
@@ -29,7 +30,6 @@ const (
 	fewReplicas     = 3
 	manyReplicas    = 30
 	createRepeats   = 3
-	portRepeats     = 7
 	idleServices    = 50
 	idleServiceTime = 20 * time.Second
 )
@@ -93,7 +93,7 @@ func (t *trio) created(n int, g goal) ([]figure, error) {
 		if err != nil {
 			return nil, err
 		}
-		if i > 0 { // the first one brings the image to all hosts
+		if i > 0 { // the first finds cold caches
 			took, used = append(took, wall.Seconds()), append(used, (after-before).Seconds())
 		}
 
@@ -125,7 +125,7 @@ func (t *trio) running(n int, on []*engine) error {
 	api := http.Client{Transport: &http.Transport{DialContext: dial}, Timeout: time.Second} // a dead leader never answers
 	defer api.CloseIdleConnections()
 
-	return t.until(func() error {
+	return until(func() error {
 		resp, err := api.Get("http://engine/tasks?filters=" + url.QueryEscape(string(query)))
 		if err != nil {
 			return err
@@ -157,26 +157,14 @@ func (t *trio) cpu() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// remove removes services and waits until their containers are gone.
-func (t *trio) remove(services ...string) error {
-	if _, err := t.run(append([]string{"service", "rm"}, services...)...); err != nil {
-		return err
-	}
-	return t.until(func() error {
-		for _, e := range t.engines {
-			if c, err := e.run("ps", "-aq"); err != nil || c.out != "" {
-				return errors.Join(err, fmt.Errorf("%s still has containers: %s", e.host.Name(), c.out))
-			}
-		}
-		return nil
-	})
-}
+// remove removes a service and waits until its containers are gone.
+func (t *trio) remove(service string) error { return removeService(service, t.engines...) }
 
 // answer waits until n replicas have answered by the port of some hosts.
 func (t *trio) answer(n int, on []*engine) error {
 	seen := map[string]bool{}
 	var mu sync.Mutex
-	return t.until(func() error {
+	return until(func() error {
 		var all sync.WaitGroup
 		for _, e := range on {
 			for range (n + len(on) - 1) / len(on) { // a host prefers its own replicas
@@ -199,44 +187,46 @@ func (t *trio) answer(n int, on []*engine) error {
 	})
 }
 
-// remotePort measures a published port on a host with a replica, and on one that has to forward.
-func (b *bench) remotePort(t *trio) error {
-	args := []string{"service", "create", "--quiet", "--name", "far", "--network", shop, "--constraint", "node.hostname==" + t.hosts[1].Name(),
-		"--mount", "type=bind,source=" + t.self + ",target=" + probeBin + ",readonly"}
-	if _, err := t.run(append(append(args, probe.Published()...), "busybox", probeBin, "probe", "serve")...); err != nil {
+// againstPlain compares a service's replicas with as many plain containers, started at once on the same hosts.
+func (b *bench) againstPlain(t *trio) error {
+	service := &timed{do: func() (float64, error) {
+		began := time.Now()
+		if err := t.serve("web", "--detach", "--replicas", fmt.Sprint(manyReplicas), "-p", webPort+":80"); err != nil {
+			return 0, err
+		}
+
+		err := t.answer(manyReplicas, t.engines)
+		return time.Since(began).Seconds(), errors.Join(err, t.remove("web"))
+	}}
+
+	plain := &timed{do: func() (float64, error) {
+		took, err := atOnce(manyReplicas, func(i int) (call, error) {
+			return t.engines[i%trioSize].run("run", "-d", "--network", shop, "--mount", probeMount(t.self), "busybox", probeBin, "probe", "desk")
+		})
+		if err != nil {
+			return 0, err
+		}
+
+		_, err = atOnce(trioSize, func(i int) (call, error) {
+			c, err := t.engines[i].run("ps", "-q")
+			if err != nil {
+				return c, err
+			}
+			return t.engines[i].run(append([]string{"rm", "-f"}, strings.Fields(c.out)...)...)
+		})
+		return took, err
+	}}
+
+	if err := race(b.rounds(fewRounds), service, plain); err != nil {
 		return err
 	}
 
-	client := onHost(t.visitor, t.self)
-	paths := []*path{
-		{what: "a service's port on the replica's host", target: probe.PublishedOn(t.hosts[1].Addr().String()), client: client},
-		{what: "a service's port on a host without a replica", target: probe.PublishedOn(t.hosts[0].Addr().String()), client: client},
-	}
-
-	metrics := []metric{
-		{kind: "tcp1", what: "TCP, one stream", format: "%.2f Gbit/s", more: true},
-		{kind: "rr", what: "a byte there and back, both ends on one processor", format: "%.1f µs"},
-		{kind: "conns", what: "new connections, both ends on one processor", format: "%.0f /s", more: true},
-	}
-
-	for range portRepeats {
-		for _, m := range metrics {
-			for _, p := range paths {
-				if err := p.measure(m.kind); err != nil {
-					return fmt.Errorf("%s, %s: %w", p.what, m.what, err)
-				}
-			}
-		}
-	}
-
-	for _, m := range metrics {
-		for _, p := range paths {
-			f := p.figure(m.kind, m.what, m.format)
-			f.more = m.more
-			b.table.add(f)
-		}
-	}
-	return t.remove("far")
+	b.table.add(figure{
+		what:   fmt.Sprintf("`service create --replicas %d` on 3 hosts, until all answer by a port", manyReplicas),
+		values: service.took, format: "%.2f s",
+		against: fmt.Sprintf("%d × `run -d` at once", manyReplicas), peer: plain.took, ratio: ratioPlain,
+	})
+	return nil
 }
 
 func (b *bench) powerCuts(t *trio) ([]figure, error) {
@@ -274,15 +264,13 @@ func (b *bench) powerCut(t *trio, g goal) ([]figure, error) {
 	}
 
 	_, err := t.run("service", "rm", "web")
-	return []figure{
-		{what: "a host's power cut: until 3 replicas on the other hosts " + g.what, values: took, format: "%.1f s"},
-		{what: "… the worst of them", values: sample{slices.Max(took)}, format: "%.1f s", target: targetWholeS},
-	}, err
+	what := "a host's power cut: until 3 replicas on the other hosts " + g.what
+	return []figure{{what: what, values: took, format: "%.1f s", target: targetWholeS, always: true}}, err
 }
 
 // spread rebalances a service after a host returns, and waits until each host has one replica.
 func (t *trio) spread(service string) error {
-	err := t.until(func() error {
+	err := until(func() error {
 		c, err := t.run("node", "ls", "--format", "{{.Status}}")
 		if n := strings.Count(c.out, "Ready"); err == nil && n != trioSize {
 			err = fmt.Errorf("%d hosts of %d are ready", n, trioSize)
@@ -303,7 +291,7 @@ func (t *trio) spread(service string) error {
 		}
 	}
 
-	return t.until(func() error {
+	return until(func() error {
 		c, err := t.run("service", "ps", service, "--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}")
 		for _, h := range t.hosts {
 			if n := strings.Count(c.out, h.Name()+" Running"); err == nil && n != 1 {

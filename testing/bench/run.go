@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Targets, relative to docker's time for the same work in the same run.
@@ -16,82 +18,101 @@ const (
 	ratioMany    = 0.4
 )
 
+// ratioFloor is the target for a run on an overlay, relative to runc's alone.
+const ratioFloor = 2.5
+
 // targetOverlayMs is the absolute target for a run on an overlay.
 const targetOverlayMs = 300
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// kind is one way to run a container.
-type kind struct {
-	what, network string
-	target, ratio float64
-	wall, cpu     pair
-}
-
 // runs times `run --rm busybox true` until the container is removed. A host sets up an overlay for its first container
 // and removes it with the last, so the overlay is measured both cold and warm.
 func (b *bench) runs() error {
-	cold := kind{what: "an overlay without other containers here", network: overlay, target: targetOverlayMs, ratio: ratioCold}
-	if err := b.repeat(&cold); err != nil {
-		return err
+	run := func(what, network string, target, ratio float64) error {
+		return b.command(figure{what: "`run --rm busybox true`, " + what, target: target, ratio: ratio}, runTrue(network)...)
 	}
 
-	stop, err := b.keep("keep")
-	if err != nil {
-		return err
-	}
-
-	none := kind{what: "none", network: "none", ratio: ratioNone}
-	bridge := kind{what: "bridge", network: "bridge", ratio: ratioBridge}
-	warm := kind{what: "overlay", network: overlay, target: targetOverlayMs, ratio: ratioOverlay}
-	if err := b.repeat(&none, &bridge, &warm); err != nil {
-		return err
-	}
-
-	for _, k := range []kind{none, bridge, warm, cold} {
-		f := versus("`run --rm busybox true`, "+k.what, k.wall, k.ratio)
-		f.target = k.target
-		b.table.add(f)
-		b.table.add(versus("… processor time of all it takes", k.cpu, 0))
-	}
-	return stop()
+	return errors.Join(
+		run("an overlay without other containers here", overlay, targetOverlayMs, ratioCold),
+		b.keep(),
+		run("overlay", overlay, targetOverlayMs, ratioOverlay),
+		run("bridge", "bridge", 0, ratioBridge),
+		run("none", "none", 0, ratioNone))
 }
 
-// keep runs a container that stays on each engine's overlay, until stop is called.
-func (b *bench) keep(name string) (stop func() error, err error) {
-	stop = func() error {
-		return b.each(func(e *engine) error {
-			_, err := e.run("rm", "-f", name)
-			return err
-		})
+func runTrue(network string) []string {
+	return []string{"run", "--rm", "--network", network, "busybox", "true"}
+}
+
+// idler runs a container on the overlay until the part ends.
+func (b *bench) idler(e *engine, name string) error {
+	_, err := e.run("run", "-d", "--name", name, "--network", overlay, "busybox", "sleep", "86400")
+	if err == nil {
+		b.afterPart = append(b.afterPart, func() error { _, err := e.run("rm", "-f", name); return err })
 	}
-	return stop, b.each(func(e *engine) error {
-		_, err := e.run("run", "-d", "--name", name, "--network", overlay, "busybox", "sleep", "86400")
+	return err
+}
+
+// keep runs an idler named keep on each engine.
+func (b *bench) keep() error {
+	return b.each(func(e *engine) error { return b.idler(e, "keep") })
+}
+
+// command times a command on each engine, for the row f and one of processor time.
+func (b *bench) command(f figure, args ...string) error {
+	if err := b.everywhere(args...); err != nil { // the first finds cold caches
 		return err
+	}
+
+	var used pair
+	took, err := b.turns(b.rounds(commandRounds), func(e *engine) (float64, error) {
+		wall, cpu, err := e.costOf(args...)
+		used.add(e, ms(cpu))
+		return ms(wall), err
 	})
-}
-
-// repeat lets the kinds and the engines take turns, so that a passing load hits all of them.
-func (b *bench) repeat(kinds ...*kind) error {
-	all, err := b.engines()
 	if err != nil {
 		return err
 	}
 
-	for i := range b.n + 1 {
-		for _, k := range kinds {
-			for j := range all {
-				wall, cpu, err := all[j].costOf("run", "--rm", "--network", k.network, "busybox", "true")
-				if err != nil {
-					return err
-				}
-				if i > 0 { // the first finds cold caches
-					k.wall.add(&all[j], ms(wall))
-					k.cpu.add(&all[j], ms(cpu))
-				}
-			}
-		}
+	f.values, f.peer = took.ours, took.theirs
+	b.table.add(f)
+	b.table.add(versus("… processor time of all it takes", used, 0))
+	return nil
+}
+
+// timing returns the way that times a command, in ms.
+func (c client) timing(args ...string) *timed {
+	return &timed{do: func() (float64, error) {
+		done, err := c.run(args...)
+		return ms(done.wall), err
+	}}
+}
+
+// floor compares a run on an overlay with runc's alone: the same files and command, in a network namespace without links.
+func (b *bench) floor() error {
+	if err := b.cluster(); err != nil {
+		return err
 	}
+	if err := b.idler(b.ours, "keep"); err != nil {
+		return err
+	}
+
+	const bundle = "/var/lib/minictl/floor"
+	b.h1.MustRun("sh", "-ec", `mkdir -p "$1/rootfs"; cd "$1"; "$0" export keep | tar -xC rootfs; runc spec
+		sed -i 's/"sh"/"true"/; s/"terminal": true/"terminal": false/; s,"linux": {,& "cgroupsPath": "/floor"\,,' config.json`, b.ours.bin, bundle)
+
+	ours := b.ours.timing(runTrue(overlay)...)
+	runc := &timed{do: func() (float64, error) {
+		began := time.Now()
+		b.h1.MustRun("runc", "run", "--bundle", bundle, "floor")
+		return ms(time.Since(began)), nil
+	}}
+	if err := race(b.rounds(2*commandRounds), ours, runc); err != nil {
+		return err
+	}
+
+	b.table.add(figure{what: "`run --rm busybox true`, overlay", values: ours.took, against: "`runc run`", peer: runc.took, ratio: ratioFloor})
 	return nil
 }
 
@@ -111,43 +132,28 @@ func (e *engine) costOf(args ...string) (wall, cpu time.Duration, err error) {
 
 // execs times `exec` in a running container.
 func (b *bench) execs() error {
-	stop, err := b.keep("exec")
-	if err != nil {
+	if err := b.keep(); err != nil {
 		return err
 	}
-
-	var used pair
-	p, err := b.turns(b.n, func(e *engine) (float64, error) {
-		wall, cpu, err := e.costOf("exec", "exec", "true")
-		used.add(e, ms(cpu))
-		return ms(wall), err
-	})
-	if err != nil {
-		return err
-	}
-
-	b.table.add(versus("`exec CONTAINER true`", p, ratioExec))
-	b.table.add(versus("… processor time of all it takes", used, 0))
-	return stop()
+	return b.command(figure{what: "`exec CONTAINER true`", ratio: ratioExec}, "exec", "keep", "true")
 }
 
-// manyContainers is how many `run -d` follow each other; concurrentRuns how many `run --rm` begin at once. Each of the two
-// is done manyRepeats times.
+// manyContainers is how many `run -d` follow each other; concurrentRuns how many `run --rm` begin at once.
 const (
 	manyContainers = 30
 	concurrentRuns = 20
-	manyRepeats    = 3
 )
 
 // concurrent starts containers at the same time and waits until the last is gone.
 func (b *bench) concurrent() error {
-	stop, err := b.keep("keep")
-	if err != nil {
+	if err := b.keep(); err != nil {
 		return err
 	}
 
 	for _, network := range []string{"none", overlay} {
-		p, err := b.turns(manyRepeats, func(e *engine) (float64, error) { return e.atOnce(network) })
+		p, err := b.turns(fewRounds, func(e *engine) (float64, error) {
+			return atOnce(concurrentRuns, func(int) (call, error) { return e.run(runTrue(network)...) })
+		})
 		if err != nil {
 			return err
 		}
@@ -159,30 +165,24 @@ func (b *bench) concurrent() error {
 		f.format = "%.2f s"
 		b.table.add(f)
 	}
-	return stop()
+	return nil
 }
 
-// atOnce returns the seconds until all concurrent runs have ended.
-func (e *engine) atOnce(network string) (float64, error) {
-	errs := make([]error, concurrentRuns)
-	var all sync.WaitGroup
+// atOnce returns the seconds until n commands have ended.
+func atOnce(n int, run func(i int) (call, error)) (float64, error) {
+	var all errgroup.Group
 	begin := time.Now()
-	for i := range concurrentRuns {
-		all.Go(func() { _, errs[i] = e.run("run", "--rm", "--network", network, "busybox", "true") })
+	for i := range n {
+		all.Go(func() error { _, err := run(i); return err })
 	}
-	all.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return 0, err
-		}
-	}
-	return time.Since(begin).Seconds(), nil
+	err := all.Wait()
+	return time.Since(begin).Seconds(), err
 }
 
 // many starts containers on an overlay one after another, leaves them running meanwhile, and removes all.
 func (b *bench) many() error {
 	var removed pair
-	started, err := b.turns(manyRepeats, func(e *engine) (float64, error) {
+	started, err := b.turns(fewRounds, func(e *engine) (float64, error) {
 		remove := []string{"rm", "-f"}
 		begin := time.Now()
 		for i := range manyContainers {

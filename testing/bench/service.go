@@ -19,8 +19,8 @@ import (
 
 // Targets for services.
 const (
-	targetVIP    = 3  // extra round-trip time in µs, over a direct connection
-	targetChange = 50 // ms on a host
+	ratioVIP     = 1.1 // a round trip, of one straight to the replica
+	targetChange = 50  // ms on a host
 )
 
 const (
@@ -31,41 +31,27 @@ const (
 
 // serviceAddress compares connecting to a service's virtual address with connecting directly to its remote replica.
 func (b *bench) serviceAddress() error {
-	e, err := b.ours()
+	if err := b.cluster(); err != nil {
+		return err
+	}
+
+	through, err := b.betweenContainers(b.ours, b.ours.second, overlay)
 	if err != nil {
 		return err
 	}
 
-	self, err := os.Executable()
+	// The direct client has no balancer table, like a container without services.
+	direct := &path{what: "straight to the replica", to: through.to}
+	if direct.from, err = b.clientIn(b.ours, "direct", overlay); err != nil {
+		return err
+	}
+
+	replica, err := netip.ParseAddr(direct.to)
 	if err != nil {
 		return err
 	}
 
-	second, err := b.second(&e)
-	if err == nil {
-		err = serveProbe(second, self, "svc-far", overlay)
-	}
-	if err == nil {
-		err = serveProbe(e.client, self, "svc-from", overlay)
-	}
-	if err == nil {
-		err = serveProbe(e.client, self, "svc-straight", overlay)
-	}
-	if err != nil {
-		return err
-	}
-
-	far, err := second.run("inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", "svc-far")
-	if err != nil {
-		return err
-	}
-
-	replica, err := netip.ParseAddr(strings.TrimSpace(far.out))
-	if err != nil {
-		return err
-	}
-
-	from, err := e.run("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "svc-from")
+	from, err := b.ours.run("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "client")
 	if err != nil {
 		return err
 	}
@@ -80,33 +66,8 @@ func (b *bench) serviceAddress() error {
 		return err
 	}
 
-	for _, m := range []struct {
-		kind, what, format string
-		more               bool
-	}{
-		{"rr", "a byte there and back, both ends on one processor", "%.1f µs", false},
-		{"conns", "new connections, both ends on one processor", "%.0f /s", true},
-	} {
-		// The direct client has no balancer table, like a container without services.
-		straight := &path{what: "straight to the replica", target: replica.String(), client: e.inside("svc-straight")}
-		through := &path{what: "through a service's address", target: vip.String(), client: e.inside("svc-from")}
-		for range serviceRepeats {
-			if err := errors.Join(straight.measure(m.kind), through.measure(m.kind)); err != nil {
-				return err
-			}
-		}
-		b.table.add(straight.figure(m.kind, m.what, m.format))
-		f := through.figure(m.kind, m.what, m.format)
-		if f.more = m.more; !m.more {
-			f.target = straight.values[m.kind].median() + targetVIP
-		}
-		b.table.add(f)
-	}
-
-	if _, err = second.run("rm", "-f", "svc-far"); err == nil {
-		_, err = e.run("rm", "-f", "svc-from", "svc-straight")
-	}
-	return err
+	through.to, direct.targets = vip.String(), map[string]float64{"rr": ratioVIP}
+	return b.compare("a service's address", []string{"rr", "conns"}, through, direct)
 }
 
 // serviceChange times a backend change of one service on a host with many services and sandboxes.

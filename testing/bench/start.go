@@ -10,7 +10,7 @@ import (
 )
 
 // startRepeats is how often a daemon is started.
-const startRepeats = 5
+const startRepeats = fewRounds
 
 // sizes reports the size of the minictl binary and of the shim that it embeds.
 func (b *bench) sizes() error {
@@ -43,11 +43,7 @@ func (b *bench) starts() error {
 	}
 	defer os.Unsetenv("MINICTL_BIN")
 
-	if b.lab == nil {
-		b.lab = lab.New(b)
-	}
-
-	h := b.lab.Host("fresh")
+	h := b.ground().Host("fresh")
 	var cold, warm sample
 	for range startRepeats {
 		for _, s := range []*sample{&cold, &warm} {

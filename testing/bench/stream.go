@@ -9,7 +9,7 @@ import (
 // streamBytes is what a container prints, in lines of 100 characters.
 const (
 	streamBytes   = 64_000_000
-	streamRepeats = 3
+	streamRepeats = fewRounds
 )
 
 // printer returns the command of a container that prints streamBytes.
@@ -63,8 +63,5 @@ func (b *bench) streams() error {
 		b.table.add(f)
 	}
 
-	return b.each(func(e *engine) error {
-		_, err := e.run("rm", "printed")
-		return err
-	})
+	return b.everywhere("rm", "printed")
 }

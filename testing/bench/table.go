@@ -1,51 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
 	"slices"
 	"strings"
 )
-
-// sample holds the repeated measurements of one figure.
-type sample []float64
-
-func (s sample) sorted() sample { return slices.Sorted(slices.Values(s)) }
-
-// median returns the median, or 0 for an empty sample.
-func (s sample) median() float64 {
-	o := s.sorted()
-	switch n := len(o); {
-	case n == 0:
-		return 0
-	case n%2 == 0:
-		return (o[n/2-1] + o[n/2]) / 2
-	default:
-		return o[n/2]
-	}
-}
-
-// spread formats the minimum and maximum. It returns "" for fewer than two values.
-func (s sample) spread(format string) string {
-	if len(s) < 2 {
-		return ""
-	}
-	o := s.sorted()
-	return fmt.Sprintf(format+" to "+format, o[0], o[len(o)-1])
-}
-
-// cell formats the median, range and count.
-func (s sample) cell(format string) string {
-	if len(s) == 0 {
-		return ""
-	}
-	c := "**" + fmt.Sprintf(format, s.median()) + "**"
-	if r := s.spread("%.4g"); r != "" {
-		c += " (" + r + ")"
-	}
-	return fmt.Sprintf("%s, %d", c, len(s))
-}
 
 // pair holds minictl's sample and the one it is compared with, which may be empty.
 type pair struct{ ours, theirs sample }
@@ -64,17 +26,18 @@ type figure struct {
 	what   string
 	values sample
 	format string // of a value, such as "%.0f ms"
-	// target is the goal in the same unit, or 0 for none. It is an upper bound, or a lower bound if more is set.
-	target float64
-	more   bool
-	none   bool // the target is 0
-	// peer is what Docker Engine (or the program that what names) took for the same work in the same run.
-	peer sample
-	// ratio is the goal relative to the peer's median, or 0 for none.
-	ratio float64
+	more   bool   // more is better, and targets are lower bounds
+
+	target float64 // in the same unit, or 0 for none
+	none   bool    // the target is 0
+	always bool    // the target holds for the worst value, not the median
+
+	against string  // what peer measures, or "" for the other engine
+	peer    sample  // the same work in the same rounds
+	ratio   float64 // the target relative to peer, or 0 for none
 }
 
-// versus returns a figure that compares a pair against a target ratio.
+// versus returns a figure that compares minictl with the other engine.
 func versus(what string, p pair, ratio float64) figure {
 	return figure{what: what, values: p.ours, peer: p.theirs, ratio: ratio}
 }
@@ -82,39 +45,75 @@ func versus(what string, p pair, ratio float64) figure {
 // table is the figures as markdown, each with the load at the time it was taken.
 type table struct {
 	lines []string
-	// alone is the reason why docker was not measured, or "".
-	alone string
+	peer  string // the other engine's name
+	alone string // why there is none, or ""
 }
 
 func (t *table) add(f figure) {
-	if f.format == "" {
-		f.format = "%.0f ms"
+	if len(f.values) == 0 {
+		return
 	}
-	peer, ratio := f.peer.cell(f.format), ""
-	if len(f.peer) > 0 && f.peer.median() > 0 {
-		ratio = fmt.Sprintf("%.2f", f.values.median()/f.peer.median())
-	} else if f.ratio > 0 {
-		peer = "not measured"
+
+	f.format = cmp.Or(f.format, "%.0f ms")
+	if f.against == "" && t.peer == otherName {
+		f.ratio = 0 // those targets are Docker's
 	}
-	t.lines = append(t.lines, fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", f.what, f.values.cell(f.format), peer, ratio, f.verdict(), load()))
+
+	var worst, peer, ratio string
+	if len(f.values) > 1 {
+		worst = fmt.Sprintf(f.format, f.worst())
+	}
+	if f.compared() {
+		peer = fmt.Sprintf("%s: "+f.format, cmp.Or(f.against, t.peer), f.peer.median())
+		ratio = cell(f.values.over(f.peer), "%.2f")
+	}
+
+	cells := []string{f.what, cell(f.values, f.format), worst, peer, ratio, f.verdict(), fmt.Sprint(len(f.values)), load()}
+	t.lines = append(t.lines, "| "+strings.Join(cells, " | ")+" |")
+}
+
+// cell formats the median, and its interval without the unit.
+func cell(s sample, format string) string {
+	text := "**" + fmt.Sprintf(format, s.median()) + "**"
+	if i := s.interval(); i.bounded() {
+		number, _, _ := strings.Cut(format, " ")
+		text += fmt.Sprintf(" ("+number+" to "+number+")", i.low, i.high)
+	}
+	return text
+}
+
+func (f figure) compared() bool { return f.peer.median() > 0 }
+
+func (f figure) worst() float64 {
+	if f.more {
+		return slices.Min(f.values)
+	}
+	return slices.Max(f.values)
 }
 
 // verdict formats the targets and whether they were met.
 func (f figure) verdict() string {
-	var out []string
-	say := func(value, target float64, text string) {
-		met, sign := value <= target, "≤ "
-		if f.more {
-			met, sign = value >= target, "≥ "
-		}
-		out = append(out, sign+text+map[bool]string{true: ": met", false: ": **missed**"}[met])
-	}
-	if f.target > 0 || f.none {
-		say(f.values.median(), f.target, fmt.Sprintf(f.format, f.target))
+	sign := "≤ "
+	if f.more {
+		sign = "≥ "
 	}
 
-	if peer := f.peer.median(); f.ratio > 0 && peer > 0 {
-		say(f.values.median()/peer, f.ratio, fmt.Sprintf("%.2f of it", f.ratio))
+	var out []string
+	say := func(s sample, target float64, format string) {
+		i := s.interval()
+		if len(s) == 1 { // a size or a count
+			i = interval{s[0], s[0]}
+		}
+		out = append(out, sign+fmt.Sprintf(format, target)+": "+i.verdict(target, f.more))
+	}
+
+	if f.always {
+		say(sample{f.worst()}, f.target, f.format+" at worst")
+	} else if f.target > 0 || f.none {
+		say(f.values, f.target, f.format)
+	}
+	if f.ratio > 0 && f.compared() {
+		say(f.values.over(f.peer), f.ratio, "%.2f of it")
 	}
 	return strings.Join(out, ", ")
 }
@@ -124,8 +123,10 @@ func (t table) String() string {
 	if len(t.lines) == 0 {
 		return ""
 	}
-	head := fmt.Sprintf("| figure | minictl: median (range), n | Docker 20.10 | ratio | target | load on %d CPUs |\n|---|---|---|---|---|---|\n", runtime.NumCPU())
-	out := head + strings.Join(t.lines, "\n") + "\n"
+
+	out := fmt.Sprintf("| figure | median (95 %% interval) | worst | against | ratio (95 %% interval) | target | rounds | load on %d CPUs |\n",
+		runtime.NumCPU())
+	out += "|---|---|---|---|---|---|---|---|\n" + strings.Join(t.lines, "\n") + "\n"
 	if t.alone != "" {
 		out += "\nDocker was not measured: " + t.alone + ".\n"
 	}

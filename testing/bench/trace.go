@@ -41,13 +41,12 @@ type traced struct {
 // trace breaks down the time of `run --rm` and `exec`. The engines emit events at different points of their work, so
 // single phases are not comparable between them.
 func (b *bench) trace() error {
-	stop, err := b.keep("keep")
-	if err != nil {
+	if err := b.keep(); err != nil {
 		return err
 	}
 
 	run := func(network string) traced {
-		return traced{"`run --rm`, " + network, runPhases(), []string{"run", "--rm", "--network", network, "busybox", "true"}}
+		return traced{"`run --rm`, " + network, runPhases(), runTrue(network)}
 	}
 	for _, t := range []traced{run("none"), run(overlay), {"`exec`", execPhases(), []string{"exec", "keep", "true"}}} {
 		if err := b.traceOne(t); err != nil {
@@ -55,29 +54,20 @@ func (b *bench) trace() error {
 		}
 	}
 
-	if err := b.bareExec("keep"); err != nil {
-		return err
-	}
-	return stop()
+	return b.bareExec("keep")
 }
 
 func (b *bench) traceOne(t traced) error {
 	took := make([]pair, len(t.phases))
-	all, err := b.engines()
+	_, err := b.turns(b.rounds(commandRounds), func(e *engine) (float64, error) {
+		times, err := e.points(t)
+		for k := 1; k < len(times); k++ {
+			took[k-1].add(e, ms(times[k].Sub(times[k-1])))
+		}
+		return 0, err
+	})
 	if err != nil {
 		return err
-	}
-
-	for range b.n {
-		for i := range all {
-			times, err := all[i].points(t)
-			if err != nil {
-				return fmt.Errorf("%s: %w", all[i].name, err)
-			}
-			for k := range t.phases {
-				took[k].add(&all[i], ms(times[k+1].Sub(times[k])))
-			}
-		}
 	}
 
 	for k, p := range t.phases {
@@ -92,7 +82,7 @@ func (b *bench) traceOne(t traced) error {
 
 // bareExec times a direct `runc exec`, the lower bound for any engine. It includes the lab's cost of entering the host.
 func (b *bench) bareExec(container string) error {
-	p, err := b.turns(b.n, func(e *engine) (float64, error) {
+	p, err := b.turns(b.rounds(commandRounds), func(e *engine) (float64, error) {
 		id, err := e.run("inspect", "--format", "{{.Id}}", container)
 		if err != nil {
 			return 0, err

@@ -1,17 +1,14 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/minictl/minictl/testing/bench/probe"
-	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
 )
 
@@ -33,7 +30,7 @@ type trio struct {
 // onTrio runs measure on a fresh cluster of minictl.
 func (b *bench) onTrio(measure func(*trio) error) error { return b.onCluster(startCluster, measure) }
 
-// onTrios runs measure on a cluster of minictl, then on a Swarm, and puts figures of the same name into one row.
+// onTrios runs measure on a cluster of minictl, then with -swarm on one of the peer, and puts figures of the same name into one row.
 func (b *bench) onTrios(measure func(*trio) ([]figure, error)) error {
 	var ours, theirs []figure
 	err := b.onTrio(func(t *trio) (err error) {
@@ -41,9 +38,8 @@ func (b *bench) onTrios(measure func(*trio) ([]figure, error)) error {
 		return err
 	})
 
-	if err == nil && b.hasDocker() {
-		managers := func(hosts ...*lab.Host) ([]*engine, error) { return startSwarm(dockerd.Manager, hosts...) }
-		err = b.onCluster(managers, func(t *trio) (err error) {
+	if err == nil && b.swarm && b.startPeer != nil {
+		err = b.onCluster(b.startPeer, func(t *trio) (err error) {
 			theirs, err = measure(t)
 			return err
 		})
@@ -58,11 +54,11 @@ func (b *bench) onTrios(measure func(*trio) ([]figure, error)) error {
 	return err
 }
 
-func (b *bench) onCluster(start func(...*lab.Host) ([]*engine, error), measure func(*trio) error) (err error) {
+func (b *bench) onCluster(start starter, measure func(*trio) error) (err error) {
 	l := lab.New(b)
 	defer l.Close()
 
-	t := &trio{hosts: []*lab.Host{l.Host("host1"), l.Host("host2"), l.Host("host3")}}
+	t := &trio{self: b.self, hosts: []*lab.Host{l.Host("host1"), l.Host("host2"), l.Host("host3")}}
 	if t.engines, err = start(t.hosts...); err != nil {
 		return err
 	}
@@ -74,35 +70,11 @@ func (b *bench) onCluster(start func(...*lab.Host) ([]*engine, error), measure f
 	return measure(t)
 }
 
-// startCluster forms a cluster of minictl.
-func startCluster(hosts ...*lab.Host) (all []*engine, err error) {
-	var token string
-	for i, h := range hosts {
-		h.Daemon()
-		if i == 0 {
-			h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-			token = strings.TrimSpace(h.MustMinictl("cluster", "token", "-q"))
-		} else {
-			h.MustMinictl("cluster", "join", "--token", token, hosts[0].Addr().String())
-		}
-
-		e, err := minictlOn(h)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, &e)
-	}
-	return all, nil
-}
-
 // prepare adds the client, image and network that all measurements need.
 func (t *trio) prepare(l *lab.Lab) (err error) {
-	if t.self, err = os.Executable(); err != nil {
-		return err
-	}
-	t.visitor = l.Client("to-" + t.name)
-	if t.name == ourName { // startSwarm loads it on docker's hosts
-		if _, err := t.run("load", "-q", "-i", "bin/images/busybox.tar"); err != nil {
+	t.visitor = l.Client("visitor")
+	for _, e := range t.engines {
+		if _, err := e.run("load", "-q", "-i", busybox); err != nil {
 			return err
 		}
 	}
@@ -112,7 +84,7 @@ func (t *trio) prepare(l *lab.Lab) (err error) {
 
 // serve creates a service whose replicas answer with their host names.
 func (t *trio) serve(name string, more ...string) error {
-	args := []string{"service", "create", "--quiet", "--name", name, "--network", shop, "--mount", "type=bind,source=" + t.self + ",target=" + probeBin + ",readonly"}
+	args := []string{"service", "create", "--quiet", "--name", name, "--network", shop, "--mount", probeMount(t.self)}
 	_, err := t.run(append(append(args, more...), "busybox", probeBin, "probe", "desk")...)
 	return err
 }
@@ -129,20 +101,13 @@ func (t *trio) update(args ...string) (call, error) {
 
 // awaitReplicas waits until a service has all of its replicas.
 func (t *trio) awaitReplicas(service string) error {
-	return t.until(func() error {
+	return until(func() error {
 		c, err := t.run("service", "ls", "--filter", "name="+service, "--format", "{{.Replicas}}")
 		if have, want, ok := strings.Cut(strings.TrimSpace(c.out), "/"); err == nil && (!ok || have != want) {
 			err = fmt.Errorf("service %s has replicas %q", service, c.out)
 		}
 		return err
 	})
-}
-
-// until polls ask until it returns nil.
-func (t *trio) until(ask func() error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
-	defer cancel()
-	return await(ctx, ask)
 }
 
 // visits sends requests to a service while change runs. Half come from outside through the hosts' ports, and half from

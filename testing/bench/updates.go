@@ -87,7 +87,7 @@ func (b *bench) updates(t *trio) ([]figure, error) {
 
 // left waits until all replicas have moved off a host.
 func (t *trio) left(host string) error {
-	err := t.until(func() error {
+	err := until(func() error {
 		c, err := t.run("node", "ps", host, "--filter", "desired-state=running", "-q")
 		if err == nil && strings.TrimSpace(c.out) != "" {
 			err = fmt.Errorf("%s still has replicas", host)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"path/filepath"
 	"strings"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -12,11 +11,6 @@ const ratioWorker = 1.1
 
 // worker compares `run` on a worker with the same on a manager that does not lead. Of two managers, the first votes and leads.
 func (b *bench) worker() error {
-	image, err := filepath.Abs("bin/images/busybox.tar")
-	if err != nil {
-		return err
-	}
-
 	l := lab.New(b)
 	defer l.Close()
 
@@ -30,25 +24,25 @@ func (b *bench) worker() error {
 	worker.MustMinictl("cluster", "join", "--token", token, leader.Addr().String())
 	leader.MustMinictl("network", "create", "-d", "overlay", overlay)
 
-	hosts := []*lab.Host{worker, manager}
-	run := []string{"run", "--rm", "--network", overlay, "busybox", "true"}
-	for _, h := range hosts {
-		h.MustMinictl("load", "-q", "-i", image)
-		h.MustMinictl(run...) // the first start unpacks the image
-	}
-
-	var took [2]sample
-	for round := range b.n {
-		for turn := range hosts {
-			i := (round + turn) % len(hosts) // each goes first as often as the other
-			c, err := cli(hosts[i], run...)
-			if err != nil {
-				return err
-			}
-			took[i] = append(took[i], ms(c.wall))
+	var ways []*timed
+	for _, h := range []*lab.Host{worker, manager} {
+		c, err := minictl(h)
+		if err == nil {
+			_, err = c.run("load", "-q", "-i", busybox)
 		}
+		if err != nil {
+			return err
+		}
+		ways = append(ways, c.timing(runTrue(overlay)...))
 	}
 
-	b.table.add(versus("`run --rm` on an overlay, on a worker (beside it: on a manager that does not lead)", pair{took[0], took[1]}, ratioWorker))
+	if err := race(b.rounds(commandRounds), ways...); err != nil {
+		return err
+	}
+
+	b.table.add(figure{
+		what: "`run --rm` on an overlay, on a worker", values: ways[0].took,
+		against: "on a manager that does not lead", peer: ways[1].took, ratio: ratioWorker,
+	})
 	return nil
 }

@@ -1,9 +1,8 @@
-// Package dockerd runs Debian's Docker Engine on hosts of a lab, alone or as a Swarm. `make bench-deps` unpacks it.
+// Package dockerd runs Debian's Docker Engine on hosts of a lab, alone or as a Swarm. testing/bench/peer.sh unpacks it.
 package dockerd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,8 +14,17 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// Unpacked is where the engine's packages are, from the root of the checkout.
+// Unpacked has a folder of packages for each [Release], from the root of the checkout.
 const Unpacked = "bin/peer"
+
+// Release is the Debian release that an engine comes from.
+type Release string
+
+// The releases.
+const (
+	Bookworm Release = "bookworm" // Docker 20.10
+	Trixie   Release = "trixie"   // Docker 26
+)
 
 // Paths inside a host. Only /var/lib/minictl is on the real disk, where overlayfs works and data outlives a reboot.
 const (
@@ -38,22 +46,20 @@ disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.snapshotter.v1.a
 // waitLimit bounds every wait, with room for a busy machine.
 const waitLimit = 2 * time.Minute
 
-// ErrMissing means that the engine has not been unpacked.
-var ErrMissing = errors.New("there is no Docker Engine in " + Unpacked + " (make bench-deps)")
-
-// Dir returns the absolute path of [Unpacked], searching upward from the working directory.
-func Dir() (string, error) {
+// Dir returns the absolute path of the release's packages, searching upward from the working directory.
+func (r Release) Dir() (string, error) {
+	unpacked := filepath.Join(Unpacked, string(r))
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err
 	}
 
 	for ; ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, Unpacked, "usr/sbin/dockerd")); err == nil {
-			return filepath.Join(dir, Unpacked), nil
+		if _, err := os.Stat(filepath.Join(dir, unpacked, "usr/sbin/dockerd")); err == nil {
+			return filepath.Join(dir, unpacked), nil
 		}
 		if dir == "/" {
-			return "", ErrMissing
+			return "", fmt.Errorf("there is no Docker Engine in %s (testing/bench/peer.sh %s)", unpacked, r)
 		}
 	}
 }
@@ -67,8 +73,8 @@ type Engine struct {
 }
 
 // Start starts an engine and waits until it answers. After Stop or a reboot, it finds its earlier state.
-func Start(h *lab.Host) (*Engine, error) {
-	dir, err := Dir()
+func (r Release) Start(h *lab.Host) (*Engine, error) {
+	dir, err := r.Dir()
 	if err != nil {
 		return nil, err
 	}

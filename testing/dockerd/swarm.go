@@ -17,10 +17,10 @@ const (
 )
 
 // Swarm starts an engine on each host. The first creates a Swarm, which the others join in the given role.
-func Swarm(others Role, hosts ...*lab.Host) ([]*Engine, error) {
+func (r Release) Swarm(others Role, hosts ...*lab.Host) ([]*Engine, error) {
 	var engines []*Engine
 	for _, h := range hosts {
-		e, err := Start(h)
+		e, err := r.Start(h)
 		if err != nil {
 			return nil, err
 		}

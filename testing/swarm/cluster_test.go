@@ -73,11 +73,11 @@ func threeHosts(t *testing.T) []*lab.Host {
 func startSwarm(t *testing.T) *cluster {
 	c := &cluster{name: "Swarm", client: "docker", socket: dockerd.Socket, hosts: threeHosts(t)}
 	c.start = func(h *lab.Host) error {
-		_, err := dockerd.Start(h)
+		_, err := dockerd.Bookworm.Start(h)
 		return err
 	}
 
-	_, err := dockerd.Swarm(dockerd.Manager, c.hosts...)
+	_, err := dockerd.Bookworm.Swarm(dockerd.Manager, c.hosts...)
 	check(t, err)
 	return c
 }

@@ -28,7 +28,7 @@ func TestMoveFromSwarm(t *testing.T) {
 		l.Name(name, hosts[name].Addr())
 	}
 
-	engines, err := dockerd.Swarm(dockerd.Manager, l.Hosts()...)
+	engines, err := dockerd.Bookworm.Swarm(dockerd.Manager, l.Hosts()...)
 	check(t, err)
 	for _, h := range hosts {
 		h.Daemon()

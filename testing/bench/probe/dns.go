@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// queries measures lookups at 127.0.0.11: answers per second and the 99th percentile latency in ms. An empty answer, or
-// none within two seconds, is an error.
+// queries measures lookups at 127.0.0.11: answers per second, and the 99th percentile and the longest latency in ms. An empty
+// answer, or none within two seconds, is an error.
 func queries(clients int) func(name string, d time.Duration) ([]float64, error) {
 	return func(name string, d time.Duration) ([]float64, error) {
 		var mu sync.Mutex
@@ -29,7 +29,7 @@ func queries(clients int) func(name string, d time.Duration) ([]float64, error) 
 			})
 		}
 		wg.Wait()
-		return []float64{float64(len(took)) / time.Since(begin).Seconds(), quantile(took, 0.99)}, errors.Join(errs...)
+		return []float64{float64(len(took)) / time.Since(begin).Seconds(), quantile(took, 0.99), quantile(took, 1)}, errors.Join(errs...)
 	}
 }
 

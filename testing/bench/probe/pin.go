@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// everyCPU in place of a CPU undoes the pinning.
+const everyCPU = -1
 
 // pinProcess pins all threads to one CPU. The second pass catches threads created during the first.
 func pinProcess(cpu int) error {
@@ -22,7 +26,7 @@ func pinProcess(cpu int) error {
 			if err != nil {
 				return err
 			}
-			if err := pinThread(tid, cpu); err != nil {
+			if err := pinThread(tid, cpu); err != nil && !errors.Is(err, unix.ESRCH) { // it has ended
 				return err
 			}
 		}
@@ -33,7 +37,9 @@ func pinProcess(cpu int) error {
 // pinThread keeps a thread on one processor; 0 is the caller's.
 func pinThread(tid, cpu int) error {
 	var set unix.CPUSet
-	set.Set(cpu)
+	if set.Set(max(cpu, 0)); cpu == everyCPU {
+		set.Fill()
+	}
 	if err := unix.SchedSetaffinity(tid, &set); err != nil {
 		return fmt.Errorf("keep thread %d on processor %d: %w", tid, cpu, err)
 	}

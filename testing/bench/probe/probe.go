@@ -53,14 +53,18 @@ func at(host, port string) string {
 func clientCPU() int { return 0 }
 func serverCPU() int { return runtime.NumCPU() - 1 }
 
-// Main runs a probe. "serve" and "desk" start servers. "visit RATE SECONDS ADDRESS..." prints [Visits]. "wireguard
-// first|second PEER" runs one end of a tunnel. "KIND TARGET SECONDS" prints the results of one measurement.
+// Main runs a probe. "serve" and "desk" start servers, and "client SOCKET" takes a [Client]'s orders. "visit RATE SECONDS ADDRESS..."
+// prints [Visits]. "wireguard first|second PEER" runs one end of a tunnel. "KIND TARGET SECONDS" prints the results of one measurement.
 func Main(args []string) error {
+	runtime.GOMAXPROCS(runtime.NumCPU()) // or Go would lower it, a while after the process is pinned
+
 	switch {
 	case len(args) == 1 && args[0] == "serve":
 		return serve()
 	case len(args) == 1 && args[0] == "desk":
 		return desk()
+	case len(args) == 2 && args[0] == "client":
+		return obey(args[1])
 	case len(args) == 3 && args[0] == "wireguard":
 		return wireGuard(args[1] == "first", args[2])
 	case len(args) > 3 && args[0] == "visit":
@@ -76,26 +80,33 @@ func Main(args []string) error {
 		return err
 	}
 
-	work, ok := map[string]func(string, time.Duration) ([]float64, error){
-		"tcp1": streams(1, false), "tcp4": streams(4, false), "tcp1back": streams(1, true), "tcp4back": streams(4, true),
-		"udp": one(datagrams), "rr": one(roundTrips), "conns": one(connections),
-		"dns1": queries(1), "dns8": queries(8), "flood": flood, "begin": begin,
-	}[args[0]]
-	if !ok {
-		return fmt.Errorf("probe: unknown kind %q", args[0])
-	}
-
-	if err := pinProcess(clientCPU()); err != nil && !strings.HasPrefix(args[0], "dns") {
-		return err
-	}
-
-	v, err := work(args[1], time.Duration(secs*float64(time.Second)))
+	v, err := measure(order{args[0], args[1], time.Duration(secs * float64(time.Second))})
 	if err != nil {
 		return err
 	}
 
 	_, err = fmt.Println(strings.Trim(fmt.Sprint(v), "[]"))
 	return err
+}
+
+func measure(o order) ([]float64, error) {
+	work, ok := map[string]func(string, time.Duration) ([]float64, error){
+		"tcp1": streams(1, false), "tcp4": streams(4, false), "tcp1back": streams(1, true), "tcp4back": streams(4, true),
+		"udp": one(datagrams), "rr": roundTrips, "conns": one(connections),
+		"dns1": queries(1), "dns8": queries(8), "flood": flood, "begin": begin,
+	}[o.Kind]
+	if !ok {
+		return nil, fmt.Errorf("probe: unknown kind %q", o.Kind)
+	}
+
+	cpu := clientCPU()
+	if strings.HasPrefix(o.Kind, "dns") {
+		cpu = everyCPU // as the resolver is
+	}
+	if err := pinProcess(cpu); err != nil {
+		return nil, err
+	}
+	return work(o.Target, o.For)
 }
 
 // one adapts a measurement that has a single result.
@@ -136,15 +147,10 @@ func serve() error {
 	}()
 
 	for port, handle := range map[string]func(net.Conn){
-		portSink: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) },
-		portSource: func(c net.Conn) {
-			b := make([]byte, blockSize)
-			for err := error(nil); err == nil; {
-				_, err = c.Write(b)
-			}
-		},
-		portEcho:  func(c net.Conn) { _ = echo(c) },
-		portCount: func(c net.Conn) { _ = binary.Write(c, binary.BigEndian, tally{got.Load(), ownCPU()}) },
+		portSink:   func(c net.Conn) { _, _ = pump(c, net.Conn.Read, time.Hour) },
+		portSource: func(c net.Conn) { _, _ = pump(c, net.Conn.Write, time.Hour) },
+		portEcho:   func(c net.Conn) { _ = echo(c) },
+		portCount:  func(c net.Conn) { _ = binary.Write(c, binary.BigEndian, tally{got.Load(), ownCPU()}) },
 	} {
 		ln, err := net.Listen("tcp", ":"+port)
 		if err != nil {
@@ -177,6 +183,20 @@ func serve() error {
 // blockSize is how much a stream's end writes or reads at once.
 const blockSize = 128 << 10
 
+// warmUp is how long a new stream runs before it is measured, for its window and buffers to grow.
+const warmUp = 10 * time.Millisecond
+
+// pump reads or writes for a while, and returns the number of bytes.
+func pump(c net.Conn, move func(net.Conn, []byte) (int, error), d time.Duration) (moved int64, err error) {
+	b := make([]byte, blockSize)
+	for begin := time.Now(); err == nil && time.Since(begin) < d; {
+		var n int
+		n, err = move(c, b)
+		moved += int64(n)
+	}
+	return moved, err
+}
+
 // streams measures Gbit/s, and the CPU time of both ends in seconds per GB. With back set, the server sends.
 func streams(n int, back bool) func(host string, d time.Duration) ([]float64, error) {
 	port, move := portSink, net.Conn.Write
@@ -195,29 +215,31 @@ func streams(n int, back bool) func(host string, d time.Duration) ([]float64, er
 			conns = append(conns, c)
 		}
 
+		var moved atomic.Int64
+		run := func(d time.Duration) error {
+			moved.Store(0)
+			var g errgroup.Group
+			for _, c := range conns {
+				g.Go(func() error {
+					n, err := pump(c, move, d)
+					moved.Add(n)
+					return err
+				})
+			}
+			return g.Wait()
+		}
+
+		if err := run(warmUp); err != nil {
+			return nil, err
+		}
+
 		before, err := tallied(host)
 		if err != nil {
 			return nil, err
 		}
 
 		used, begin := ownCPU(), time.Now()
-		var moved atomic.Int64
-		var g errgroup.Group
-		for _, c := range conns {
-			g.Go(func() error {
-				b := make([]byte, blockSize)
-				for time.Since(begin) < d {
-					k, err := move(c, b)
-					moved.Add(int64(k))
-					if err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-		}
-
-		if err := g.Wait(); err != nil {
+		if err := run(d); err != nil {
 			return nil, err
 		}
 
@@ -264,11 +286,11 @@ func tallied(host string) (t tally, err error) {
 	return t, err
 }
 
-// roundTrips returns the median round-trip time of one byte, in µs.
-func roundTrips(host string, d time.Duration) (float64, error) {
+// roundTrips returns the median and the longest round-trip time of one byte, in µs.
+func roundTrips(host string, d time.Duration) ([]float64, error) {
 	c, err := net.Dial("tcp", at(host, portEcho))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer c.Close()
 
@@ -287,7 +309,8 @@ func roundTrips(host string, d time.Duration) (float64, error) {
 		}
 		return nil
 	})
-	return quantile(took, 0.5), err
+	took = took[min(1, len(took)):] // the first waits for the server to set up its thread
+	return []float64{quantile(took, 0.5), quantile(took, 1)}, err
 }
 
 // echo sends back what comes, on the client's processor.
@@ -325,7 +348,7 @@ func connections(host string, d time.Duration) (float64, error) {
 		}
 		return nil
 	})
-	return 1 / quantile(took, 0.5), err
+	return 1 / max(quantile(took, 0.5), 1e-9), err
 }
 
 // connect makes one connection and waits until the other end has closed it.
