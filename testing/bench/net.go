@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-const netRounds = 40
+const netRounds = 60
 
 // usualKinds returns the kinds of probes that most paths are measured with.
 func usualKinds() []string { return []string{"tcp1", "udp", "rr", "conns"} }
