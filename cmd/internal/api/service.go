@@ -1,6 +1,12 @@
 package api
 
 import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -31,6 +37,28 @@ type ServiceOptions struct {
 	Rollback         string // "previous" restores the spec from before the last update
 }
 
+// Docker's limits for services, secrets and configs.
+const (
+	MaxServiceName = 63 // what fits into a DNS label
+	MaxObjectName  = 64 // of a secret or a config
+
+	// The sizes are in bytes, and exclusive.
+	MaxSecret = 500 << 10
+	MaxConfig = 1000 << 10
+)
+
+// What a config with LabelArchive may unpack to. Each replica keeps its own copy in memory.
+const (
+	MaxArchiveSize    = 64 << 20
+	MaxArchiveEntries = 10_000
+)
+
+// LabelStack is docker's label on all that belongs to a stack.
+const LabelStack = "com.docker.stack.namespace"
+
+// LabelStackImage is docker's label for a service's image as the stack's files name it.
+const LabelStackImage = "com.docker.stack.image"
+
 // LabelComposeService on a container names its service in a compose file. The images that docker compose builds have it too.
 const LabelComposeService = "com.docker.compose.service"
 
@@ -53,6 +81,27 @@ type RunOptions struct {
 	HostConfig *container.HostConfig `json:",omitempty"`
 	// Endpoints holds fixed addresses and priorities, by the name of one of the service's networks. An address needs a single replica.
 	Endpoints map[string]*network.EndpointSettings `json:",omitempty"`
+}
+
+// RunOptionsOf decodes a spec's options, and refuses unknown fields. Config and HostConfig are never nil.
+func RunOptionsOf(spec swarm.TaskSpec) (o RunOptions, err error) {
+	if HasRunOptions(spec) {
+		d := json.NewDecoder(strings.NewReader(spec.ContainerSpec.Labels[LabelRunOptions]))
+		d.DisallowUnknownFields()
+		if err = d.Decode(&o); err == nil {
+			if _, end := d.Token(); !errors.Is(end, io.EOF) {
+				err = errors.New("text follows the JSON object")
+			}
+		}
+	}
+
+	o.Config, o.HostConfig = cmp.Or(o.Config, &container.Config{}), cmp.Or(o.HostConfig, &container.HostConfig{})
+	return o, err
+}
+
+// HasRunOptions reports whether a spec has any.
+func HasRunOptions(spec swarm.TaskSpec) bool {
+	return spec.ContainerSpec != nil && spec.ContainerSpec.Labels[LabelRunOptions] != ""
 }
 
 // LabelMayComplete is a container label. If it is "true", a replica that exits with 0 and is not restarted has done its work, as in

@@ -16,15 +16,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The cluster's limits. The sizes are in bytes, and exclusive.
-const (
-	maxConfig     = 1000 << 10
-	maxSecret     = 500 << 10
-	maxUnpacked   = 64 << 20
-	maxEntries    = 10_000
-	maxObjectName = 64
-)
-
 // content is what a secret or a config holds, with the owner and the mode that its file has by default.
 type content struct {
 	data     []byte
@@ -76,7 +67,7 @@ func packContent(source tree, limit int) (content, error) {
 	var packed bytes.Buffer
 	sum := sha256.New()
 	zip := gzip.NewWriter(&bounded{&packed, limit, fmt.Errorf("it is larger than %d KiB when compressed", limit>>10)})
-	plain := &bounded{io.MultiWriter(zip, sum), maxUnpacked, fmt.Errorf("it is larger than %d MiB", maxUnpacked>>20)}
+	plain := &bounded{io.MultiWriter(zip, sum), api.MaxArchiveSize, fmt.Errorf("it is larger than %d MiB", api.MaxArchiveSize>>20)}
 
 	if err := source.pack(plain, timeless); err != nil {
 		return content{}, err
@@ -115,7 +106,7 @@ func (t *translation) spec(name string, c content) swarm.ConfigSpec {
 	sum := sha256.Sum256(marshal([]any{t.Name, name, c.sum, c.labels, c.template}))
 	suffix := fmt.Sprintf(".%x", sum[:4])
 	name = notInNames.ReplaceAllString(name, "-")
-	name = slug(name[:min(len(name), maxObjectName-len(suffix))], maxObjectName) + suffix
+	name = slug(name[:min(len(name), api.MaxObjectName-len(suffix))], api.MaxObjectName) + suffix
 
 	out := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: t.labels(c.labels)}, Data: c.data}
 	if len(c.data) == 0 {

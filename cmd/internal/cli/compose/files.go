@@ -11,6 +11,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // The two kinds of files that a service can be given, by their keys.
@@ -91,9 +93,9 @@ func (s *service) file(r fileReference, c content) swarm.ConfigReferenceFileTarg
 
 // read returns the content of a secret or config of the project's own.
 func (t *translation) read(r fileReference) content {
-	d, limit := r.declared, maxConfig
+	d, limit := r.declared, api.MaxConfig
 	if r.kind == secrets {
-		limit = maxSecret
+		limit = api.MaxSecret
 	}
 	refuse := func(key, format string, args ...any) { t.refuse([]string{r.kind, r.Source, key}, format, args...) }
 

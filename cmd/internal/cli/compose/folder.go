@@ -14,6 +14,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // folder decides what becomes of relative mounts: read-only ones travel with their service, and all others stay on one host.
@@ -139,12 +141,12 @@ func (s *service) mountPoints(dir string) map[string]bool {
 
 // travel mounts a file or a directory as a config. Its error says why it cannot.
 func (s *service) travel(source tree, v types.ServiceVolumeConfig) error {
-	c, err := readContent(source, maxConfig)
+	c, err := readContent(source, api.MaxConfig)
 	if err != nil {
 		return err
 	}
 
-	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, maxObjectName), c)
+	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, api.MaxObjectName), c)
 	s.addConfigReference(name, c.target(v.Target))
 	return nil
 }

@@ -36,7 +36,7 @@ func sources(t *testing.T, app *Application, service string) string {
 }
 
 func TestRelativeMounts(t *testing.T) {
-	noise := make([]byte, maxConfig)
+	noise := make([]byte, api.MaxConfig)
 	rand.Read(noise)
 
 	for _, c := range []struct{ name, volumes, afar, onHome, note string }{

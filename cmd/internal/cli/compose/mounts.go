@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"encoding/json"
 	"io/fs"
 	"maps"
 	"path"
@@ -167,16 +166,14 @@ func KeepVolume(spec *swarm.ServiceSpec, stack, target string) {
 	target = path.Join("/", target)
 	c := spec.TaskTemplate.ContainerSpec
 
-	var run api.RunOptions
-	_ = json.Unmarshal([]byte(c.Labels[api.LabelRunOptions]), &run) // most services have none
-	host := value(run.HostConfig)
-	if len(host.VolumesFrom) > 0 || mounted(c, host.Tmpfs, target) {
+	run, _ := api.RunOptionsOf(spec.TaskTemplate) // the translation has written them
+	if len(run.HostConfig.VolumesFrom) > 0 || mounted(c, run.HostConfig.Tmpfs, target) {
 		return
 	}
 
 	c.Mounts = append(c.Mounts, mount.Mount{
 		Type: mount.TypeVolume, Source: keptName(spec.Name, target), Target: escape(target),
-		VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{labelStack: stack}},
+		VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{api.LabelStack: stack}},
 	})
 	for _, u := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
 		if u != nil {

@@ -5,20 +5,19 @@ import (
 	"encoding/hex"
 	"regexp"
 	"strings"
-)
 
-// maxServiceName is what fits into a DNS label.
-const maxServiceName = 63
+	"github.com/minictl/minictl/cmd/internal/api"
+)
 
 // fullName returns the name of a service in the cluster, where it has no dots and ends in a letter or digit.
 func (t *translation) fullName(service string) string {
 	name := t.Name + "_" + strings.ReplaceAll(service, ".", "-")
-	if len(name) <= maxServiceName && strings.TrimRight(name, "_-") == name {
+	if len(name) <= api.MaxServiceName && strings.TrimRight(name, "_-") == name {
 		return name
 	}
 
 	suffix := "-" + shortHash(service)
-	return name[:min(len(name), maxServiceName-len(suffix))] + suffix
+	return name[:min(len(name), api.MaxServiceName-len(suffix))] + suffix
 }
 
 // nameAfter returns a volume's name that shows a path, and differs for different paths.

@@ -42,7 +42,7 @@ func (s *service) translate() {
 	}
 
 	s.spec.Labels = s.t.labels(s.deploy().Labels)
-	s.spec.Labels[labelImage] = s.image()
+	s.spec.Labels[api.LabelStackImage] = s.image()
 	labels := s.t.labels(s.Labels)
 	labels[labelProject], labels[api.LabelComposeService], labels[api.LabelOwnNames] = s.t.Name, s.Name, "true"
 	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}

@@ -5,12 +5,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
-)
 
-// The labels of docker's stacks.
-const (
-	labelStack = "com.docker.stack.namespace"
-	labelImage = "com.docker.stack.image"
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // translation is the work of turning a Project into an Application.
@@ -90,7 +86,7 @@ func (t *translation) ordered() (out []*service) {
 func (t *translation) labels(own map[string]string) map[string]string {
 	out := map[string]string{}
 	maps.Copy(out, own)
-	out[labelStack] = t.Name
+	out[api.LabelStack] = t.Name
 	return out
 }
 

@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"strings"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // tree is a file or a directory of this client. It need not exist.
@@ -122,8 +124,8 @@ func (p packer) point(name string, isDir bool) error {
 }
 
 func (p packer) begin(name string, h *tar.Header) error {
-	if p.how == timeless && len(p.written) == maxEntries {
-		return fmt.Errorf("it has more than %d files", maxEntries)
+	if p.how == timeless && len(p.written) == api.MaxArchiveEntries {
+		return fmt.Errorf("it has more than %d files", api.MaxArchiveEntries)
 	}
 
 	h.Name, p.written[name] = name, h.Typeflag == tar.TypeDir

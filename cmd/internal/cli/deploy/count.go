@@ -2,12 +2,12 @@ package deploy
 
 import (
 	"cmp"
-	"reflect"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 )
 
 // count is how far the replicas of a service's present spec have come.
@@ -111,7 +111,7 @@ func current(s *swarm.Service, t swarm.Task) bool {
 	}
 
 	t.Spec.Placement = s.Spec.TaskTemplate.Placement
-	return reflect.DeepEqual(t.Spec, s.Spec.TaskTemplate) || plain(t.Spec) == plain(s.Spec.TaskTemplate) // empty is absent to the leader
+	return sparse.Equal(t.Spec, s.Spec.TaskTemplate) // as the leader compares
 }
 
 func wanted(t swarm.Task) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 )
 
 // diff names what differs between two specs. It shows no value but the image and the number of replicas, since any other may be
@@ -28,7 +29,7 @@ func diff(was, now swarm.ServiceSpec) (out []string) {
 		after, has := b[name]
 		switch {
 		case had == has && before == after:
-		case name == "service label "+labelImage && a["image"] != b["image"]: // it would say the same again
+		case name == "service label "+api.LabelStackImage && a["image"] != b["image"]: // it would say the same again
 		case !had:
 			out = append(out, "+ "+name)
 		case !has:
@@ -166,42 +167,9 @@ func (s settings) takeFields(object any) {
 
 // set adds a value unless it is empty. Values under one name add up.
 func (s settings) set(name string, value any) {
-	if text := plain(value); text != "" {
+	if text := sparse.JSON(value); text != "" {
 		s[name] += text
 	}
-}
-
-// plain returns a value as JSON without its empty parts, or "" if nothing else is left.
-func plain(value any) string {
-	var tree any
-	b, _ := json.Marshal(value) // API types
-	_ = json.Unmarshal(b, &tree)
-	if tree = pruned(tree); tree == nil || tree == "" {
-		return ""
-	}
-
-	b, _ = json.Marshal(tree)
-	return string(b)
-}
-
-// pruned returns a JSON tree without its empty objects and lists, or nil if nothing else is left.
-func pruned(tree any) any {
-	switch v := tree.(type) {
-	case map[string]any:
-		for key, value := range v {
-			if v[key] = pruned(value); v[key] == nil {
-				delete(v, key)
-			}
-		}
-		if len(v) == 0 {
-			return nil
-		}
-	case []any:
-		if len(v) == 0 {
-			return nil
-		}
-	}
-	return tree
 }
 
 // nameOf returns compose's name for a field of the API, such as shm_size for ShmSize.

@@ -13,7 +13,7 @@ import (
 // want returns a service of the stack shop, with changes.
 func want(name string, changes ...func(*service)) service {
 	s := service{Spec: swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: name, Labels: map[string]string{labelStack: "shop"}},
+		Annotations:  swarm.Annotations{Name: name, Labels: map[string]string{api.LabelStack: "shop"}},
 		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "app:1"}},
 	}}
 	for _, change := range changes {

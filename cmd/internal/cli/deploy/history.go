@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 )
 
@@ -157,7 +158,7 @@ func (h history) add(ctx context.Context, cl configClient, stack string, r *rele
 	number := strconv.Itoa(next.number)
 	next.config.Spec = swarm.ConfigSpec{Data: r.encode(), Annotations: swarm.Annotations{
 		Name:   stack + ".release." + number,
-		Labels: map[string]string{labelStack: stack, labelRole: roleRelease, labelNumber: number, labelState: state},
+		Labels: map[string]string{api.LabelStack: stack, labelRole: roleRelease, labelNumber: number, labelState: state},
 	}}
 	created, err := cl.ConfigCreate(ctx, client.ConfigCreateOptions{Spec: next.config.Spec})
 	if err != nil {

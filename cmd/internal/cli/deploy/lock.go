@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // The lock is a config that its holder keeps rewriting, as in Kubernetes' leader election. No clocks are compared: the holder
@@ -43,7 +45,7 @@ type lock struct {
 }
 
 func newLock(cl configClient, stack, holder string, waiting func(holder string)) *lock {
-	labels := map[string]string{labelStack: stack, labelRole: roleLock, labelHolder: holder, labelToken: rand.Text()}
+	labels := map[string]string{api.LabelStack: stack, labelRole: roleLock, labelHolder: holder, labelToken: rand.Text()}
 	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: stack + ".lock", Labels: labels}, Data: []byte("A deploy is running.\n")}
 	return &lock{cl: cl, spec: spec, waiting: waiting}
 }

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -126,11 +125,7 @@ func opensOnAll(s *swarm.Service, open swarm.PortConfig) bool {
 
 // boundPorts returns a task's ports that are open on one address.
 func boundPorts(t swarm.Task, host string) (out []address) {
-	var o api.RunOptions
-	if json.Unmarshal([]byte(t.Spec.ContainerSpec.Labels[api.LabelRunOptions]), &o) != nil || o.HostConfig == nil {
-		return nil
-	}
-
+	o, _ := api.RunOptionsOf(t.Spec) // the daemon has accepted them
 	for port, bindings := range o.HostConfig.PortBindings {
 		for _, b := range bindings {
 			n, err := strconv.ParseUint(b.HostPort, 10, 16)

@@ -8,13 +8,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 const (
-	// labelStack is docker's label on all that belongs to a stack.
-	labelStack = "com.docker.stack.namespace"
-	// labelImage is docker's label for a service's image as the files name it.
-	labelImage = "com.docker.stack.image"
 	// labelRole marks the secrets and configs that deploy has made, and so may remove.
 	labelRole = "io.minictl.deploy"
 
@@ -69,7 +67,7 @@ func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
 		return err
 	}
 
-	tasks, err := cl.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("label", labelStack+"="+s.name)})
+	tasks, err := cl.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("label", api.LabelStack+"="+s.name)})
 	if err != nil {
 		return err
 	}
@@ -81,7 +79,7 @@ func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
 	return nil
 }
 
-func (s *stack) owns(labels map[string]string) bool { return labels[labelStack] == s.name }
+func (s *stack) owns(labels map[string]string) bool { return labels[api.LabelStack] == s.name }
 
 // own returns the stack's services.
 func (s *stack) own() []swarm.Service {

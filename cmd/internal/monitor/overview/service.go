@@ -159,7 +159,7 @@ func readServices(ctx context.Context, b Services) ([]Service, error) {
 }
 
 func describeService(s tally.Service) Service {
-	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[object.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
+	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image
 	}

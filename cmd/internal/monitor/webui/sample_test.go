@@ -88,7 +88,7 @@ func (c *cluster) service(name, image string, since time.Time, networks []string
 	s := tally.Service{Service: &object.Service{ID: "id-" + name}}
 	s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec = name, &swarm.ContainerSpec{Image: image + "@" + digits}
 	if stack, _, ok := strings.Cut(name, "_"); ok {
-		s.Spec.Labels = map[string]string{object.LabelStack: stack}
+		s.Spec.Labels = map[string]string{api.LabelStack: stack}
 	}
 
 	for i, host := range hosts {

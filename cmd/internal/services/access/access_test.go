@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -68,7 +69,7 @@ func (s state) deploy(name, on string) object.Task {
 	mark := func(what string) string { return name + "-" + what }
 
 	spec := swarm.ServiceSpec{
-		Annotations: swarm.Annotations{Name: name, Labels: map[string]string{"password": mark("label"), object.LabelStack: "shop"}},
+		Annotations: swarm.Annotations{Name: name, Labels: map[string]string{"password": mark("label"), api.LabelStack: "shop"}},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: &swarm.ContainerSpec{
 				Image: mark("image"), Env: []string{mark("env")}, Args: []string{mark("arg")},

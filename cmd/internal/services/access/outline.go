@@ -25,8 +25,8 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 	}
 
 	// Labels hold such things as a proxy's passwords.
-	if stack, ok := s.Spec.Labels[object.LabelStack]; ok {
-		out.Spec.Labels[object.LabelStack] = stack
+	if stack, ok := s.Spec.Labels[api.LabelStack]; ok {
+		out.Spec.Labels[api.LabelStack] = stack
 	}
 	if delay, _ := object.StopDelay(s.Spec.Labels); delay > 0 {
 		out.Spec.Labels[object.LabelStopDelay] = delay.String()

@@ -46,7 +46,7 @@ func overlay[T any](to, from *T, prefix, allowed string) (refused []string) {
 
 // applyOptions adds a task's api.RunOptions to its request. ids holds the IDs of its networks by name.
 func applyOptions(req container.CreateRequest, t *object.Task, ids map[string]string) error {
-	o, err := object.RunOptions(t.Spec)
+	o, err := api.RunOptionsOf(t.Spec)
 	if err != nil {
 		return apierror.Invalid("invalid label %s: %v", api.LabelRunOptions, err)
 	}
@@ -139,7 +139,7 @@ func join(h *container.HostConfig, joined map[string]object.Joined) (err error) 
 // request returns the create request for a task whose files and templates are filled in.
 func (a *Agent) request(ctx context.Context, t *object.Task) (container.CreateRequest, error) {
 	req := request(a.withDefaults(t))
-	if !object.HasOptions(t.Spec) {
+	if !api.HasRunOptions(t.Spec) {
 		return req, nil
 	}
 

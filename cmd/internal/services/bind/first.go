@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -188,12 +189,12 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 
 // stackPause returns how long to wait for more services of the stack that s is in.
 func (tb *Table) stackPause(s *object.Service) (wait time.Duration) {
-	stack := s.Spec.Labels[object.LabelStack]
+	stack := s.Spec.Labels[api.LabelStack]
 	if stack == "" || len(filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
 		return 0
 	}
 	for _, o := range tb.given.Services {
-		if o.Spec.Labels[object.LabelStack] == stack {
+		if o.Spec.Labels[api.LabelStack] == stack {
 			wait = max(wait, stackPause-tb.given.Now.Sub(o.Created))
 		}
 	}

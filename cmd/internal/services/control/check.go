@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/template"
@@ -20,10 +21,8 @@ import (
 )
 
 const (
-	maxServiceName = 63 // what fits into a DNS label
-	maxObjectName  = 64
-	maxPort        = 65535
-	maxTasks       = 5000 // 100 on each of the 50 hosts that a cluster is made for
+	maxPort  = 65535
+	maxTasks = 5000 // 100 on each of the 50 hosts that a cluster is made for
 
 	minNanoCPUs = 1e6
 	minMemory   = 4 << 20
@@ -53,8 +52,8 @@ func checkName(s *swarm.ServiceSpec) error {
 	if !dnsName.MatchString(s.Name) {
 		return rpcError(invalidArgument, "name must be valid as a DNS name component")
 	}
-	if len(s.Name) > maxServiceName {
-		return rpcError(invalidArgument, "name must be %d characters or fewer", maxServiceName)
+	if len(s.Name) > api.MaxServiceName {
+		return rpcError(invalidArgument, "name must be %d characters or fewer", api.MaxServiceName)
 	}
 	return nil
 }

@@ -17,9 +17,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxConfig is the exclusive size limit of a config, in bytes.
-const maxConfig = 1000 << 10
-
 // ConfigList lists the configs that match f.
 func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config, error) {
 	if err := f.Only("name", "id", "label"); err != nil {
@@ -56,8 +53,8 @@ func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
-	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= maxConfig {
-		return "", rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", maxConfig)
+	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= api.MaxConfig {
+		return "", rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", api.MaxConfig)
 	}
 	if err := cmp.Or(c.checkMarks("config", spec.Annotations, spec.Data), checkArchive(spec)); err != nil {
 		return "", err

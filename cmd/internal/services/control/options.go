@@ -36,14 +36,14 @@ func (c *Control) checkUpgraded(what string) error {
 // checkOptions validates a spec's api.RunOptions against the rest of it and against the networks. agent.Check sees to the
 // container itself, and needs the IDs of the service's networks by name, which this returns.
 func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec) (ids map[string]string, err error) {
-	if !object.HasOptions(s.TaskTemplate) {
+	if !api.HasRunOptions(s.TaskTemplate) {
 		return nil, nil
 	}
 	if err := c.checkUpgraded("service " + s.Name + " has settings of docker run"); err != nil {
 		return nil, err
 	}
 
-	run, err := object.RunOptions(s.TaskTemplate)
+	run, err := api.RunOptionsOf(s.TaskTemplate)
 	if err != nil {
 		return nil, invalid("service %s: invalid label %s: %v", s.Name, api.LabelRunOptions, err)
 	}

@@ -15,9 +15,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// maxSecret is the exclusive size limit of a secret, in bytes.
-const maxSecret = 500 << 10
-
 // SecretList lists the secrets that match f, without their data.
 func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret, error) {
 	if err := f.Only("names", "name", "id", "label"); err != nil {
@@ -76,8 +73,8 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	if spec.Driver != nil {
 		return "", unsupported("secret drivers are not supported; give the secret its data")
 	}
-	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= maxSecret {
-		return "", rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", maxSecret)
+	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= api.MaxSecret {
+		return "", rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", api.MaxSecret)
 	}
 	if err := c.checkMarks("secret", spec.Annotations, spec.Data); err != nil {
 		return "", err
@@ -211,7 +208,7 @@ func checkObject(a swarm.Annotations, templating *swarm.Driver) error {
 	if a.Name == "" {
 		return rpcError(invalidArgument, "name must be provided")
 	}
-	if len(a.Name) > maxObjectName || !objectName.MatchString(a.Name) {
+	if len(a.Name) > api.MaxObjectName || !objectName.MatchString(a.Name) {
 		return rpcError(invalidArgument,
 			"invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]")
 	}

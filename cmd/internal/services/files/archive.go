@@ -14,13 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/tree"
-)
-
-// What an archive may unpack to. Each replica keeps its own copy in memory.
-const (
-	maxUnpacked = 64 << 20
-	maxEntries  = 10_000
 )
 
 // CheckArchive refuses data that is not a gzipped tar archive of files, directories and links within the limits.
@@ -38,7 +33,7 @@ func checkArchive(data []byte) error {
 	}
 
 	// Headers and padding count too, or they could keep this busy.
-	bounded := &io.LimitedReader{R: flat, N: 2 * maxUnpacked}
+	bounded := &io.LimitedReader{R: flat, N: 2 * api.MaxArchiveSize}
 	archive, c := tar.NewReader(bounded), contents{kinds: map[string]byte{".": tar.TypeDir}}
 	for {
 		h, err := archive.Next()
@@ -59,7 +54,7 @@ func checkArchive(data []byte) error {
 	return errTooLarge
 }
 
-var errTooLarge = fmt.Errorf("it unpacks to more than %d MiB or %d files", maxUnpacked>>20, maxEntries)
+var errTooLarge = fmt.Errorf("it unpacks to more than %d MiB or %d files", api.MaxArchiveSize>>20, api.MaxArchiveEntries)
 
 // contents is what an archive's entries have made so far.
 type contents struct {
@@ -87,14 +82,14 @@ func (c *contents) add(h *tar.Header) error {
 	}
 	c.kinds[name] = h.Typeflag
 
-	for dir := path.Dir(name); c.kinds[dir] != tar.TypeDir && len(c.kinds) <= maxEntries; dir = path.Dir(dir) {
+	for dir := path.Dir(name); c.kinds[dir] != tar.TypeDir && len(c.kinds) <= api.MaxArchiveEntries; dir = path.Dir(dir) {
 		if _, seen := c.kinds[dir]; seen {
 			return fmt.Errorf("%q is below %q, which is not a directory", h.Name, dir)
 		}
 		c.kinds[dir] = tar.TypeDir
 	}
 
-	if c.entries++; h.Size > maxUnpacked-c.size || max(c.entries, len(c.kinds)) > maxEntries {
+	if c.entries++; h.Size > api.MaxArchiveSize-c.size || max(c.entries, len(c.kinds)) > api.MaxArchiveEntries {
 		return errTooLarge
 	}
 	c.size += max(h.Size, 0)

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // pack returns an archive of entries whose files hold zeros. It ends after a header that announces more than a little.
@@ -65,7 +67,7 @@ func TestCheckArchive(t *testing.T) {
 		{pack(t, link, tar.Header{Name: "etc"}), "twice"},
 		{pack(t, tar.Header{Name: "a", Typeflag: tar.TypeLink, Linkname: "b"}), "hard link"},
 		{pack(t, tar.Header{Name: "a", Typeflag: tar.TypeFifo}), "not a file"},
-		{pack(t, tar.Header{Name: "a", Size: maxUnpacked + 1}), "more than 64 MiB"},
+		{pack(t, tar.Header{Name: "a", Size: api.MaxArchiveSize + 1}), "more than 64 MiB"},
 		{pack(t, deep...), "10000 files"},
 	} {
 		if err := CheckArchive(c.data); err == nil || !strings.Contains(err.Error(), c.want) {

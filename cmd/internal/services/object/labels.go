@@ -12,9 +12,6 @@ const (
 	LabelServiceName = "com.docker.swarm.service.name"
 )
 
-// LabelStack names the stack that a service or its container belongs to.
-const LabelStack = "com.docker.stack.namespace"
-
 // LabelName on a task's container is the name that it takes when it starts, if its service has chosen one.
 const LabelName = "io.minictl.container-name"
 

@@ -2,13 +2,9 @@ package object
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -58,62 +54,17 @@ func CutService[S ~string](mode S) (rest string, ok bool) {
 	return strings.CutPrefix(string(mode), "service:")
 }
 
-// HasOptions reports whether a spec has api.RunOptions.
-func HasOptions(spec swarm.TaskSpec) bool { return optionsLabel(spec) != "" }
-
-func optionsLabel(spec swarm.TaskSpec) string {
-	if spec.ContainerSpec == nil {
-		return ""
-	}
-	return spec.ContainerSpec.Labels[api.LabelRunOptions]
-}
-
-// RunOptions decodes a spec's options, and refuses unknown fields. Config and HostConfig are never nil.
-func RunOptions(spec swarm.TaskSpec) (o api.RunOptions, err error) {
-	d := json.NewDecoder(strings.NewReader(cmp.Or(optionsLabel(spec), "{}")))
-	d.DisallowUnknownFields()
-	if err = d.Decode(&o); err == nil {
-		if _, end := d.Token(); !errors.Is(end, io.EOF) {
-			err = errors.New("text follows the JSON object")
-		}
-	}
-
-	o.Config, o.HostConfig = cmp.Or(o.Config, &mobycontainer.Config{}), cmp.Or(o.HostConfig, &mobycontainer.HostConfig{})
-	return o, err
-}
-
-// digests remembers the results of OptionsOf by label, because every plan asks several times for every task.
-var digests = struct {
-	sync.Mutex
-	byLabel map[string]Options
-}{byLabel: map[string]Options{}}
-
-// maxDigests is more than a cluster has services.
-const maxDigests = 4096
-
 // OptionsOf returns what a spec's options mean. Invalid ones mean nothing: the API refuses them, and hosts reject their tasks.
 func OptionsOf(spec swarm.TaskSpec) Options {
-	label := optionsLabel(spec)
-	if label == "" {
+	if !api.HasRunOptions(spec) {
 		return Options{}
 	}
 
-	digests.Lock()
-	defer digests.Unlock()
-
-	o, known := digests.byLabel[label]
-	if known {
-		return o
+	run, err := api.RunOptionsOf(spec)
+	if err != nil {
+		return Options{}
 	}
-	if len(digests.byLabel) >= maxDigests {
-		clear(digests.byLabel)
-	}
-
-	if run, err := RunOptions(spec); err == nil {
-		o = digest(run)
-	}
-	digests.byLabel[label] = o
-	return o
+	return digest(run)
 }
 
 func digest(run api.RunOptions) Options {

@@ -17,7 +17,7 @@ func NeedsOptions(ctx context.Context, s store.Store) (string, error) {
 		return "", err
 	}
 	for _, v := range services {
-		if HasOptions(v.Spec.TaskTemplate) {
+		if api.HasRunOptions(v.Spec.TaskTemplate) {
 			return "service " + v.Spec.Name, nil
 		}
 	}

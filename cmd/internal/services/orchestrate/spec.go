@@ -2,13 +2,12 @@ package orchestrate
 
 import (
 	"cmp"
-	"encoding/json"
-	"reflect"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -51,10 +50,10 @@ func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 
 func compare(s *object.Service, t *object.Task) differences {
 	now, was := s.Spec.TaskTemplate, t.Spec
-	d := differences{placement: !equal(now.Placement, was.Placement)}
+	d := differences{placement: !sparse.Equal(now.Placement, was.Placement)}
 	now.Placement, was.Placement = nil, nil
-	d.task = !equal(now, was)
-	d.endpoint = !equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
+	d.task = !sparse.Equal(now, was)
+	d.endpoint = !sparse.Equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
 	return d
 }
 
@@ -66,44 +65,4 @@ func endpointSpec(e swarm.Endpoint) swarm.EndpointSpec {
 		spec.Ports[i].PublishMode = cmp.Or(port.PublishMode, swarm.PortConfigPublishModeIngress)
 	}
 	return spec
-}
-
-// equal treats empty objects and lists as absent, as docker does.
-func equal(a, b any) bool { return reflect.DeepEqual(a, b) || reflect.DeepEqual(plain(a), plain(b)) }
-
-func plain(v any) any {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return v
-	}
-	var out any
-	if json.Unmarshal(b, &out) != nil {
-		return v
-	}
-	return strip(out)
-}
-
-// strip recursively removes empty objects and lists. It returns nil if nothing is left.
-func strip(v any) any {
-	switch v := v.(type) {
-	case map[string]any:
-		for key, value := range v {
-			if value = strip(value); value == nil {
-				delete(v, key)
-			} else {
-				v[key] = value
-			}
-		}
-		if len(v) == 0 {
-			return nil
-		}
-	case []any:
-		for i := range v {
-			v[i] = strip(v[i])
-		}
-		if len(v) == 0 {
-			return nil
-		}
-	}
-	return v
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -199,7 +200,7 @@ func previousEndpoint(s *object.Service) swarm.Endpoint {
 	if s.Previous.EndpointSpec != nil {
 		spec = *s.Previous.EndpointSpec
 	}
-	if equal(endpointSpec(e), endpointSpec(swarm.Endpoint{Spec: spec})) {
+	if sparse.Equal(endpointSpec(e), endpointSpec(swarm.Endpoint{Spec: spec})) {
 		return e
 	}
 

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -13,9 +14,6 @@ const (
 	ScopeGlobal = "global"
 	ScopeSwarm  = "swarm"
 )
-
-// labelStack marks what stack deploy has created.
-const labelStack = "com.docker.stack.namespace"
 
 // AskScope records the scope that a request names. It refuses one that the driver cannot have.
 func (n *Network) AskScope(asked string) error {
@@ -38,7 +36,7 @@ func (n *Network) InScope(scope string) bool {
 
 // listedScope returns the scope in lists of networks.
 func (n *Network) listedScope() string {
-	if n.Global() && (n.Ingress || n.Labels[labelStack] != "") {
+	if n.Global() && (n.Ingress || n.Labels[api.LabelStack] != "") {
 		return cmp.Or(n.AskedScope, ScopeSwarm)
 	}
 	return cmp.Or(n.AskedScope, n.Scope)

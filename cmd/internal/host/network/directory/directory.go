@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
 )
@@ -54,7 +55,7 @@ func byNetwork(services map[string]*object.Service) map[string][]Service {
 	for _, id := range slices.Sorted(maps.Keys(services)) {
 		s := services[id]
 		for _, n := range s.Spec.TaskTemplate.Networks {
-			here := Service{Stack: s.Spec.Labels[object.LabelStack], Addrs: s.Addresses(n.Target)}
+			here := Service{Stack: s.Spec.Labels[api.LabelStack], Addrs: s.Addresses(n.Target)}
 			for _, name := range append([]string{s.Spec.Name}, n.Aliases...) {
 				here.Names = append(here.Names, strings.ToLower(name))
 			}

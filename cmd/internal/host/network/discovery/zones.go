@@ -111,7 +111,7 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 		}
 	}
 
-	nm.addServices(&v, spec.Config.Labels[object.LabelStack], status.Endpoints)
+	nm.addServices(&v, spec.Config.Labels[api.LabelStack], status.Endpoints)
 
 	for _, ep := range status.Endpoints {
 		// Only a container with a default route gets external names resolved.
