@@ -30,7 +30,7 @@ func (tb *Table) Advice(s *object.Service) (out []string) {
 		return out
 	}
 
-	for _, m := range filter(Writable(t.Spec), func(m mount.Mount) bool { return m.Type == mount.TypeBind }) {
+	for _, m := range filter(Writable(t), func(m mount.Mount) bool { return m.Type == mount.TypeBind }) {
 		out = append(out, fmt.Sprintf("service %s writes to the bind mount %s, and is free to move to a host where that path has other data. "+
 			"Use a volume, add --constraint node.hostname==HOST, or mount it readonly.", name, m.Source))
 	}

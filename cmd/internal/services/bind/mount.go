@@ -62,8 +62,8 @@ func Example(s *object.Service, slot int) *object.Task {
 }
 
 // Writable returns the mounts through which a task writes data that outlives it.
-func Writable(spec swarm.TaskSpec) []mount.Mount {
-	return mounts(spec, func(m mount.Mount) bool {
+func Writable(t *object.Task) []mount.Mount {
+	return filter(t.Mounts(), func(m mount.Mount) bool {
 		switch {
 		case m.ReadOnly:
 			return false
@@ -76,7 +76,7 @@ func Writable(spec swarm.TaskSpec) []mount.Mount {
 
 // PerSlot reports whether each replica writes to a place of its own.
 func PerSlot(t *object.Task) bool {
-	return slices.ContainsFunc(Writable(t.Spec), func(m mount.Mount) bool { return varies(m, t, nextSlot) })
+	return slices.ContainsFunc(Writable(t), func(m mount.Mount) bool { return varies(m, t, nextSlot) })
 }
 
 func nextSlot(t *object.Task) { t.Slot++ }
@@ -89,8 +89,8 @@ func plumbing(source string) bool {
 }
 
 // MountsHostPath reports whether a task depends on files that may differ from host to host.
-func MountsHostPath(spec swarm.TaskSpec) bool {
-	return len(mounts(spec, func(m mount.Mount) bool { return m.Type == mount.TypeBind && !plumbing(m.Source) })) > 0
+func MountsHostPath(t *object.Task) bool {
+	return len(filter(t.Mounts(), func(m mount.Mount) bool { return m.Type == mount.TypeBind && !plumbing(m.Source) })) > 0
 }
 
 // Local returns the names of the volumes that the task keeps on n's disks if it runs there.
@@ -105,7 +105,7 @@ func Local(t *object.Task, n object.Node) (names []string) {
 
 // Remote returns the names of the volumes on a server that the task writes to if it runs on n.
 func Remote(t *object.Task, n object.Node) (names []string) {
-	for _, m := range Writable(t.Spec) {
+	for _, m := range Writable(t) {
 		if m.Type == mount.TypeVolume && !local(m, t, n) {
 			names = append(names, expand(m, t, n))
 		}
@@ -134,20 +134,11 @@ func driver(m mount.Mount) mount.Driver {
 
 // named returns the mounts of the local driver's volumes that the task's successor would use too.
 func named(t *object.Task) []mount.Mount {
-	return mounts(t.Spec, func(m mount.Mount) bool {
+	return filter(t.Mounts(), func(m mount.Mount) bool {
 		d := driver(m).Name
 		return m.Type == mount.TypeVolume && m.Source != "" && (d == "" || d == volume.Driver) &&
 			!varies(m, t, func(o *object.Task) { o.ID += "x" })
 	})
-}
-
-func mounts(spec swarm.TaskSpec, keep func(mount.Mount) bool) (out []mount.Mount) {
-	for _, m := range object.Mounts(spec) {
-		if keep(m) {
-			out = append(out, m)
-		}
-	}
-	return out
 }
 
 // varies reports whether a change to the task changes the volume's name.

@@ -144,6 +144,8 @@ type Task struct {
 
 	Rev    store.Revision `json:"-"` // of the key
 	Status Status         `json:"-"` // State is empty until the host reports
+
+	options *Options // see DecodeOptions
 }
 
 // Status is a task's state as reported by its host.

@@ -67,6 +67,21 @@ func OptionsOf(spec swarm.TaskSpec) Options {
 	return digest(run)
 }
 
+// Options returns what the task's options mean.
+func (t *Task) Options() Options {
+	if t.options != nil {
+		return *t.options
+	}
+	return OptionsOf(t.Spec)
+}
+
+// DecodeOptions saves Options that work from now on. Every plan asks several times for every task, whose spec never changes.
+func (t *Task) DecodeOptions() {
+	if api.HasRunOptions(t.Spec) {
+		t.options = new(OptionsOf(t.Spec))
+	}
+}
+
 func digest(run api.RunOptions) Options {
 	h := run.HostConfig
 	o := Options{Name: run.Name, Exclusive: run.Name != "", Ports: hostPorts(h.PortBindings), Binds: binds(h.Binds)}
@@ -148,9 +163,12 @@ func binds(all []string) (out []mount.Mount) {
 }
 
 // Mounts returns a spec's mounts, including the Binds of its options.
-func Mounts(spec swarm.TaskSpec) []mount.Mount {
-	if spec.ContainerSpec == nil {
+func Mounts(spec swarm.TaskSpec) []mount.Mount { return (&Task{Spec: spec}).Mounts() }
+
+// Mounts returns the task's mounts, including the Binds of its options.
+func (t *Task) Mounts() []mount.Mount {
+	if t.Spec.ContainerSpec == nil {
 		return nil
 	}
-	return append(slices.Clip(spec.ContainerSpec.Mounts), OptionsOf(spec).Binds...)
+	return append(slices.Clip(t.Spec.ContainerSpec.Mounts), t.Options().Binds...)
 }

@@ -10,7 +10,7 @@ import (
 func BenchmarkPlan(b *testing.B) {
 	w := newSim(b, 5)
 	for i := range 50 {
-		w.create(fmt.Sprint("s", i), 10)
+		w.create(fmt.Sprint("s", i), 10, options(`{"Config": {"ExposedPorts": {"80/tcp": {}}}, "HostConfig": {"ShmSize": 1048576}}`))
 	}
 	w.run(10 * time.Second)
 	w.update("s7", scale(11))

@@ -64,7 +64,7 @@ func (p *plan) lenderOn(node string, t *object.Task, j object.Join) *object.Task
 
 // joinable returns the nodes that have all of t's lenders, or why there is none. Both are empty if t joins nothing.
 func (p *plan) joinable(t *object.Task) (nodes []string, waiting string) {
-	joins := object.OptionsOf(t.Spec).Joins
+	joins := t.Options().Joins
 	if len(joins) == 0 {
 		return nil, ""
 	}
@@ -87,7 +87,7 @@ func (p *plan) joinable(t *object.Task) (nodes []string, waiting string) {
 
 // join tells a task that has just been assigned which containers it joins.
 func (p *plan) join(t *object.Task) {
-	for _, j := range object.OptionsOf(t.Spec).Joins {
+	for _, j := range t.Options().Joins {
 		lender := p.lenderOn(t.Node, t, j)
 		joined := object.Joined{Container: lender.Status.Container}
 		if j.Namespace {
@@ -107,7 +107,7 @@ func (p *plan) checkJoins(s *object.Service, t *object.Task) {
 		return
 	}
 
-	for _, j := range object.OptionsOf(t.Spec).Joins {
+	for _, j := range t.Options().Joins {
 		was := t.Joined[j.Service]
 		if !slices.ContainsFunc(p.lenders[j.Service], func(o *object.Task) bool {
 			restarted := was.PID != 0 && o.Status.PID != 0 && was.PID != o.Status.PID
@@ -170,7 +170,7 @@ func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v bi
 		why = cmp.Or(why, "its volumes are on another host")
 	}
 
-	if joins := object.OptionsOf(t.Spec).Joins; len(joins) > 0 {
+	if joins := t.Options().Joins; len(joins) > 0 {
 		return "it joins the container of service " + joins[0].Service + " on " + n.Name() + ": " + why
 	}
 	return "service " + p.joiners[s.Spec.Name][0].Spec.Name + " joins its container, so it belongs on " + n.Name() + ": " + why

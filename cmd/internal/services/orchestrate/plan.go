@@ -327,7 +327,7 @@ func (p *plan) abandoned(t *object.Task) bool {
 		return false
 	}
 	n := p.nodes[t.Node]
-	return len(bind.Writable(t.Spec)) == 0 || n.Status.State == swarm.NodeStateDown && len(bind.Remote(t, n)) == 0
+	return len(bind.Writable(t)) == 0 || n.Status.State == swarm.NodeStateDown && len(bind.Remote(t, n)) == 0
 }
 
 // findLeaving finds the tasks whose node is drained or no longer satisfies them.
