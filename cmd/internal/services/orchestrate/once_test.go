@@ -95,3 +95,23 @@ func TestExitWithZeroFailsAnUpdate(t *testing.T) {
 		t.Errorf("the update is %+v\n%s", w.services["web"].Update, w)
 	}
 }
+
+func TestUpdateReplacesAReplicaOnADeadHost(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("web", 1, noRestart)
+	w.run(10 * time.Second)
+	w.down(1)
+	if w.run(time.Minute); w.ids != 1 {
+		t.Fatalf("it was restarted\n%s", w)
+	}
+
+	w.update("web", image("v2"))
+	if w.run(time.Minute); w.ids != 2 || !running(w.sorted()[1]) {
+		t.Fatalf("the update has not replaced it\n%s", w)
+	}
+
+	w.back(1, false)
+	if w.run(time.Minute); head(w, "web") != w.sorted()[1] || w.ids != 2 {
+		t.Errorf("after its host has returned\n%s", w)
+	}
+}

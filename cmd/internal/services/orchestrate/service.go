@@ -49,7 +49,9 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
 	p.classify(s, sl)
 	if sl.head == nil {
-		if !finished(sl) && !p.tooSoon(s, sl) {
+		// An update does not wait for a host that is down, whatever the restart policy.
+		stranded := sl.unreachable != nil && sl.unreachable == sl.newest() && p.outdated(s, sl.unreachable)
+		if (stranded || !finished(sl)) && !p.tooSoon(s, sl) {
 			p.fill(s, sl)
 		}
 		return
