@@ -62,7 +62,8 @@ const LabelStackImage = "com.docker.stack.image"
 // LabelComposeService on a container names its service in a compose file. The images that docker compose builds have it too.
 const LabelComposeService = "com.docker.compose.service"
 
-// LabelOwnNames is a container label. If it is "true", a replica resolves its service's names to its own addresses, as in compose.
+// LabelOwnNames is a container label. If it is "true", names work as in compose: a replica resolves its service's names to its own
+// addresses, and while no other replica is ready, it is reached from its start.
 const LabelOwnNames = "io.minictl.own-names"
 
 // LabelRunOptions is the container label of a service that holds its RunOptions as JSON. As a label, they survive updates by

@@ -297,6 +297,26 @@ func TestLife(t *testing.T) {
 	})
 }
 
+// A replica from a compose file gets connections before it is ready, unless another one can take them.
+func TestReachedFromItsStart(t *testing.T) {
+	for other, deeds := range map[swarm.TaskState][]string{
+		swarm.TaskStateStarting: {"create " + it, "start " + it, "serve " + it},
+		swarm.TaskStateRunning:  {"create " + it, "start " + it},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.put(object.KeyTask+"o", object.Task{ID: "o", Service: "s", Name: "web", Node: "host2", Slot: 2, Desired: swarm.TaskStateRunning})
+			r.put(object.KeyStatus+"o", object.Status{Node: "host2", State: other})
+
+			task := taskWith("t", "", swarm.TaskStateRunning) // its pid is 0, so it never listens
+			task.Spec.ContainerSpec.Labels[api.LabelOwnNames] = "true"
+			task.Spec.Networks = []swarm.NetworkAttachmentConfig{{Target: "shop"}}
+			r.put(object.KeyTask+"t", task)
+			r.is(swarm.TaskStateStarting, deeds...)
+		})
+	}
+}
+
 // The cluster knows which of the services' ports something else has on this host, as long as it has them.
 func TestClosedPorts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

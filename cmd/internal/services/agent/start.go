@@ -84,6 +84,13 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 	if _, err := r.a.cfg.Containers.ContainerStart(ctx, r.container); err != nil {
 		return fmt.Errorf("starting container failed: %w", err)
 	}
+
+	// In compose files, peers become healthy by reaching each other, and dependents connect without waiting for a health check.
+	if t.Spec.ContainerSpec.Labels[api.LabelOwnNames] == "true" {
+		if serves, _ := r.a.siblings(t); !serves {
+			_, _ = r.a.cfg.Balancer.Serve(ctx, r.container, t) // serve does it again, and reports what fails
+		}
+	}
 	return nil
 }
 

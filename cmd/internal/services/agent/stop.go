@@ -71,7 +71,13 @@ func (a *Agent) stopDelay(ctx context.Context, t *object.Task) time.Duration {
 
 // prolongsOutage reports whether no replica of t's service serves, while something waits for t to end: a successor, or
 // whoever stops a database to get at its files.
-func (a *Agent) prolongsOutage(t *object.Task) (waits bool) {
+func (a *Agent) prolongsOutage(t *object.Task) bool {
+	serves, waits := a.siblings(t)
+	return !serves && (waits || t.SoleWriter || len(t.Volumes) > 0)
+}
+
+// siblings reports whether another task of t's service serves, and whether one has yet to.
+func (a *Agent) siblings(t *object.Task) (serves, waits bool) {
 	var serving []string
 	a.mu.Lock()
 	for _, o := range a.view.Tasks {
@@ -86,7 +92,7 @@ func (a *Agent) prolongsOutage(t *object.Task) (waits bool) {
 	}
 	a.mu.Unlock()
 
-	return (waits || t.SoleWriter || len(t.Volumes) > 0) && !slices.ContainsFunc(serving, a.cfg.Alive)
+	return slices.ContainsFunc(serving, a.cfg.Alive), waits
 }
 
 // stopContainer gives a container its stop signal and grace period.
