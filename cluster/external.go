@@ -59,16 +59,22 @@ type encryptedRecord struct {
 	Encrypted clusterRecord `json:"encrypted"`
 }
 
+// optionsRecord replaces both once a service may have run options, and stops the releases that would ignore those.
+type optionsRecord struct {
+	Options clusterRecord `json:"options"`
+}
+
 func decodeClusterRecord(b []byte) (clusterRecord, error) {
 	var either struct {
 		clusterRecord
 		encryptedRecord
+		optionsRecord
 	}
 	if err := json.Unmarshal(b, &either); err != nil {
 		return clusterRecord{}, fmt.Errorf("decode the cluster's identity: %w: %w", err, errdefs.ErrDataLoss)
 	}
 
-	f := cmp.Or(either.Encrypted, either.clusterRecord)
+	f := cmp.Or(either.Options, either.Encrypted, either.clusterRecord)
 	if f.Cluster == "" || f.Epoch == "" {
 		return f, fmt.Errorf("decode the cluster's identity: it is incomplete: %w", errdefs.ErrDataLoss)
 	}
@@ -114,6 +120,29 @@ func (en *enlister) keepOutOldReleases(ctx context.Context) error {
 		return err
 	}
 	return store.PutJSON(ctx, en.store, []store.Cond{unchanged}, map[string]any{keyspace.Cluster: encryptedRecord{plain}})
+}
+
+// RequireOptions keeps hosts whose release does not know services' run options from coming in through an external store, for
+// good. Without such a store, Config.Admit decides.
+func (c *Cluster) RequireOptions(ctx context.Context) error {
+	if c.View.ExternalStore() == "" {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, opTimeout)
+	defer cancel()
+
+	p, _, err := store.Get(ctx, c.Replica.Store(), keyspace.Cluster, true)
+	if err != nil {
+		return err
+	}
+
+	var done optionsRecord
+	f, err := decodeClusterRecord(p.Value)
+	if err != nil || json.Unmarshal(p.Value, &done) == nil && done.Options == f {
+		return err
+	}
+	return store.PutJSON(ctx, c.Replica.Store(), nil, map[string]any{keyspace.Cluster: optionsRecord{f}}) // the identity never changes
 }
 
 // warnIfRemoved logs why the other members ignore this host, if it was removed.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/keyspace"
 	"github.com/minictl/minictl/cluster/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/external"
@@ -396,6 +397,28 @@ func TestExternalChange(t *testing.T) {
 			if cl.View.ExternalStore() != name || cl.View.Clustered() != (c.store != nil) {
 				t.Errorf("store %q, clustered %v", cl.View.ExternalStore(), cl.View.Clustered())
 			}
+		}
+	})
+}
+
+func TestExternalRequiresOptions(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a, b, r := externalPair(t)
+		must(t, a.RequireOptions(t.Context()))
+		must(t, b.RequireOptions(t.Context()))
+
+		var older struct { // all that earlier releases read
+			clusterRecord
+			Encrypted clusterRecord
+		}
+		_, err := store.GetJSON(t.Context(), a.Replica.Store(), keyspace.Cluster, true, &older)
+		if must(t, err); older.Cluster+older.Encrypted.Cluster != "" {
+			t.Errorf("an older release finds the identity %+v", older)
+		}
+
+		c := externalHost(t, "c", r)
+		if c.open(t); !c.View.Clustered() {
+			t.Error("this release cannot come in")
 		}
 	})
 }

@@ -32,6 +32,7 @@ func (d *daemon) newServices() *control.Control {
 		MaySeal:   func() bool { return d.cluster.View.Upgraded() && !d.cluster.View.Self().IsWorker() },
 
 		WithoutOptions: func() []string { return withoutOptions(d.cluster.View.Members()) },
+		RequireOptions: d.cluster.RequireOptions,
 	})
 }
 

@@ -72,6 +72,8 @@ type Config struct {
 	Workers func() []string
 	// WithoutOptions returns the names of the hosts whose release does not know api.RunOptions. Optional.
 	WithoutOptions func() []string
+	// RequireOptions keeps further such hosts out. It goes with WithoutOptions.
+	RequireOptions func(context.Context) error
 }
 
 // Control is the stateless API back end.

@@ -20,8 +20,8 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// checkUpgraded refuses what a host of an earlier release would ignore.
-func (c *Control) checkUpgraded(what string) error {
+// checkUpgraded refuses what a host of an earlier release would ignore, or else keeps such hosts out.
+func (c *Control) checkUpgraded(ctx context.Context, what string) error {
 	if c.WithoutOptions == nil {
 		return nil
 	}
@@ -29,6 +29,9 @@ func (c *Control) checkUpgraded(what string) error {
 	if hosts := c.WithoutOptions(); len(hosts) > 0 {
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s, which the minictl on %s does not know: upgrade it there first",
 			what, strings.Join(hosts, ", ")))
+	}
+	if err := c.RequireOptions(ctx); err != nil {
+		return c.Cluster.Explain("keep older hosts out", err)
 	}
 	return nil
 }
@@ -39,7 +42,7 @@ func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec) (ids m
 	if !api.HasRunOptions(s.TaskTemplate) {
 		return nil, nil
 	}
-	if err := c.checkUpgraded("service " + s.Name + " has settings of docker run"); err != nil {
+	if err := c.checkUpgraded(ctx, "service "+s.Name+" has settings of docker run"); err != nil {
 		return nil, err
 	}
 
@@ -200,10 +203,10 @@ func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, other
 }
 
 // checkMarks validates the labels that say how to read a secret's or config's data.
-func (c *Control) checkMarks(noun string, a swarm.Annotations, data []byte) error {
+func (c *Control) checkMarks(ctx context.Context, noun string, a swarm.Annotations, data []byte) error {
 	for _, mark := range marks {
 		if object.Marked(a, mark) {
-			if err := c.checkUpgraded(noun + " " + a.Name + " has the label " + mark); err != nil {
+			if err := c.checkUpgraded(ctx, noun+" "+a.Name+" has the label "+mark); err != nil {
 				return err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -155,17 +156,19 @@ func TestOptionsWaitForAllHosts(t *testing.T) {
 		saysOrPasses(t, "config", err, want)
 	}
 
+	closed := false
+	c.RequireOptions = func(context.Context) error { closed = true; return nil }
 	c.WithoutOptions = func() []string { return []string{"host2"} }
 	create("which the minictl on host2 does not know")
 	_, err := c.ServiceCreate(ctx, web(), api.ServiceOptions{})
 	saysOrPasses(t, "a plain service", err, "")
-	if what, err := object.NeedsOptions(ctx, c.Store); what != "" || err != nil {
+	if what, err := object.NeedsOptions(ctx, c.Store); what != "" || err != nil || closed {
 		t.Errorf("an old host is kept out by %q, %v", what, err)
 	}
 
 	c.WithoutOptions = func() []string { return nil }
 	create("")
-	if what, err := object.NeedsOptions(ctx, c.Store); what != "service db" || err != nil {
+	if what, err := object.NeedsOptions(ctx, c.Store); what != "service db" || err != nil || !closed {
 		t.Errorf("an old host is kept out by %q, %v", what, err)
 	}
 }
