@@ -119,7 +119,7 @@ func (s *Store) registryHost(host string, auth *image.Auth) (docker.RegistryHost
 		transport = docker.NewHTTPFallback(hangupFallback{transport})
 	}
 
-	client := &http.Client{Transport: transport}
+	client := &http.Client{Transport: impatient{transport}}
 	h := docker.RegistryHost{
 		Client: client, Host: host, Scheme: "https", Path: "/v2",
 		Capabilities: docker.HostCapabilityPull | docker.HostCapabilityResolve | docker.HostCapabilityPush,
