@@ -66,6 +66,9 @@ services:
     security_opt: ["no-new-privileges:true"]
     depends_on: {migrate: {condition: service_completed_successfully}}
   sidecar: {<<: *all, command: httpd -f -p 9090, network_mode: "service:web"}
+  heir: {<<: *all, command: httpd -f, volumes_from: [migrate], depends_on: {migrate: {condition: service_completed_successfully}}}
+  left: {<<: *all, command: httpd -f -h /etc, healthcheck: {test: "wget -qO- right/passwd", interval: 200ms, retries: 1000}}
+  right: {<<: *all, command: httpd -f -h /etc, healthcheck: {test: "wget -qO- left/passwd", interval: 200ms, retries: 1000}}
   lan: {<<: *all, command: httpd -f, networks: {lan: {ipv4_address: 10.9.0.200}}}
 networks:
   lan: {driver: macvlan, driver_opts: {parent: eth0}, ipam: {config: [{subnet: 10.9.0.0/24}]}}
@@ -94,6 +97,7 @@ secrets: {key: {file: key}, empty: {file: empty}}
 	for service, script := range map[string]string{
 		"db":      "stat -c '%n %a %u %F' /data /data/* /new; grep ' /scratch \\| /dev/shm ' /proc/mounts; ping -c1 db | head -1",
 		"web":     "stat -c '%n %a %u %s' /www/index.html /run/secrets/* /log; cat /run/secrets/key /log; wget -qO- sql:5432/row; id; ulimit -n",
+		"heir":    "cat /migrate.sh /log",
 		"lan":     "hostname -i",
 		"sidecar": "wget -qO- 127.0.0.1:8080",
 	} {

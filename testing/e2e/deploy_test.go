@@ -239,6 +239,19 @@ secrets:
 		t.Errorf("%d secrets are left, and the last two releases have one", n)
 	}
 
+	// The port passes to a service that the present one must wait for.
+	p.write("compose.yaml", strings.NewReplacer(`    ports: ["8080:80"]`, "", "  store:\n", "  store:\n    ports: [\"8080:80\"]\n").Replace(file))
+	wantMatch(t, "a port that moves", p.run(laptop, 0, remote+"deploy"), `port 8080/tcp is closed before all else`)
+	if got := fetch(t, laptop, "http://"+h2.Addr().String()+":8080/posts"); got != "seedwritten\n" {
+		t.Errorf("on the port that has moved, the data is %q", got)
+	}
+
+	// After stack rm, a deploy from another place finds the data: in a volume, and in a folder.
+	p.write("compose.yaml", "services: {show: {image: busybox, command: 'grep -q ${WORD} /data/posts', volumes: [./data:/data]}}")
+	p.run(h2, 0, "minictl stack rm blog && WORD=written minictl deploy")
+	p.run(h2, 0, "WORD=again minictl deploy -p folder && minictl stack rm folder")
+	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder"), `its home is host2, where it has data`)
+
 	// A service that comes first runs the image that a later one builds, at a home that is not the command's host.
 	p.write("Dockerfile", "FROM busybox\nCMD [\"grep\", \"again\", \"/data/posts\"]\n")
 	p.write("compose.yaml", `

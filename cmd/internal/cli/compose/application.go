@@ -12,12 +12,15 @@ import (
 type Application struct {
 	Name     string
 	Services []Service // each after those that it depends on
+	Builds   []Build   // each after those whose image it uses
 	Networks []Network
 	Volumes  []Volume
 	// Secrets and Configs are named after their content, so a changed file changes the services that use it.
 	Secrets []swarm.SecretSpec
 	Configs []swarm.ConfigSpec
 
+	// WritesHome is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
+	WritesHome bool
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
@@ -29,9 +32,9 @@ type Service struct {
 	// Spec has the image as the files name it. Its references to secrets and configs lack their IDs.
 	Spec      swarm.ServiceSpec
 	DependsOn []Dependency
-	Pull      string // compose's pull_policy; empty means missing
+	Pull      string // compose's pull_policy; empty means missing. It is build if the files name no image.
 	Platform  string
-	Build     *Build // nil if the image is not built here
+	AtHome    bool // it is kept on the Site's Home
 }
 
 // Dependency is one entry of depends_on.
@@ -44,6 +47,8 @@ type Dependency struct {
 
 // Build is a service's build section, as the arguments of minictl build.
 type Build struct {
+	Service    string // full name
+	Image      string
 	Args       []string // flags, then the context
 	Dockerfile string   // dockerfile_inline, for standard input
 	Env        []string // NAME=VALUE for the secrets that Args take from the environment; .env may be all that has them

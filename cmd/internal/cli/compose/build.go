@@ -3,8 +3,12 @@ package compose
 import (
 	"cmp"
 	"encoding/csv"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,14 +16,58 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// builtFrom returns the services whose images the service's build uses.
-func (s *service) builtFrom() (names []string) {
-	for _, context := range sorted(value(s.Build).AdditionalContexts) {
-		if name, ok := strings.CutPrefix(context, types.ServicePrefix); ok {
-			names = append(names, name)
+// dropBuild leaves a service to its image if there is nothing to build that from. Projects publish one file for their
+// developers and their users, and compose pulls before it builds.
+func (p *Project) dropBuild(s *types.ServiceConfig) {
+	b := s.Build
+	if b == nil || s.Image == "" || s.PullPolicy == types.PullPolicyBuild || b.DockerfileInline != "" || !filepath.IsAbs(b.Context) {
+		return
+	}
+
+	file := dockerfile(b)
+	for _, name := range []string{file, filepath.Join(filepath.Dir(file), strings.ToLower(filepath.Base(file)))} {
+		if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+			return
 		}
 	}
-	return names
+
+	s.Build = nil
+	p.Warnings = append(p.Warnings, fmt.Sprintf("%s does not exist, so %s runs the image %s without a build", p.shown(file), s.Name, s.Image))
+}
+
+// addBuilds adds the services' builds, each after those that it uses. These may be of a profile that is off.
+func (t *translation) addBuilds(active []*service) {
+	finished := map[string]bool{} // false while it is being visited
+
+	var visit func(s *service)
+	visit = func(s *service) {
+		if done, begun := finished[s.Name]; begun || s.Build == nil {
+			if begun && !done {
+				s.refuse("build.additional_contexts", "its image is built from itself, directly or through others: remove one context")
+			}
+			return
+		}
+
+		finished[s.Name] = false
+		for _, context := range sorted(s.Build.AdditionalContexts) {
+			if base := t.baseOf(context); base != nil {
+				visit(base)
+			}
+		}
+		finished[s.Name], t.app.Builds = true, append(t.app.Builds, s.build())
+	}
+
+	for _, s := range active {
+		visit(s)
+	}
+}
+
+// baseOf returns the service that a build's context names, or nil.
+func (t *translation) baseOf(context string) *service {
+	if name, ok := strings.CutPrefix(context, types.ServicePrefix); ok {
+		return &service{ServiceConfig: t.model.AllServices()[name], t: t}
+	}
+	return nil
 }
 
 // flags collects the arguments of minictl build.
@@ -41,11 +89,8 @@ func (f *flags) addIf(on bool, name string) {
 }
 
 // build translates the build section.
-func (s *service) build() *Build {
+func (s *service) build() Build {
 	b := s.Build
-	if b == nil {
-		return nil
-	}
 
 	var f flags
 	f.add("-t", appendNew([]string{s.image()}, b.Tags...)...)
@@ -53,8 +98,8 @@ func (s *service) build() *Build {
 	f.add("--target", b.Target)
 	f.add("--network", b.Network)
 	f.add("--platform", s.buildPlatform())
-	f.add("--cache-from", b.CacheFrom...)
-	f.add("--cache-to", b.CacheTo...)
+	f.add("--cache-from", s.caches(b.CacheFrom)...)
+	f.add("--cache-to", s.caches(b.CacheTo)...)
 	f.add("--no-cache-filter", b.NoCacheFilter...)
 	f.add("--add-host", slices.Sorted(slices.Values(b.ExtraHosts.AsList(":")))...)
 	f.add("--allow", b.Entitlements...)
@@ -80,7 +125,21 @@ func (s *service) build() *Build {
 	f.add("--build-context", s.buildContexts()...)
 	secrets, env := s.buildSecrets()
 	f.add("--secret", secrets...)
-	return &Build{Args: append(f, b.Context), Dockerfile: b.DockerfileInline, Env: env}
+	return Build{Service: s.t.fullName(s.Name), Image: s.image(), Args: append(f, b.Context), Dockerfile: b.DockerfileInline, Env: env}
+}
+
+var cacheType = regexp.MustCompile(`(?:^|,)type=([^,]*)`)
+
+// caches leaves out the kinds of cache that the builder lacks, as compose's specification asks.
+func (s *service) caches(given []string) (out []string) {
+	for _, c := range given {
+		if m := cacheType.FindStringSubmatch(c); m != nil && !slices.Contains([]string{"registry", "local", "inline"}, m[1]) {
+			s.t.note("%s is built without its cache of type %s, which is not supported", s.Name, m[1])
+			continue
+		}
+		out = append(out, c)
+	}
+	return out
 }
 
 // dockerfile returns the value of -f. Compose's is relative to the context, and the flag's to the working directory.
@@ -104,12 +163,7 @@ func (s *service) buildPlatform() string {
 
 func (s *service) buildContexts() (out []string) {
 	for name, context := range sorted(s.Build.AdditionalContexts) {
-		if from, ok := strings.CutPrefix(context, types.ServicePrefix); ok {
-			base := s.t.services[from]
-			if base == nil {
-				s.refuse("build.additional_contexts", "%s is in a profile that is off, so it is not built: give it scale: 0 instead", from)
-				continue
-			}
+		if base := s.t.baseOf(context); base != nil {
 			context = "docker-image://" + base.image()
 		}
 		out = append(out, name+"="+context)

@@ -61,6 +61,9 @@ func (s *service) setProcess() {
 		if !rules.ValidName(s.ContainerName) {
 			s.refuse("container_name", "%q is no name for a container: use letters, digits and _.-", s.ContainerName)
 		}
+		if s.global() {
+			s.refuse("container_name", "a global service has a container on each host, and they cannot share a name: leave it out")
+		}
 	}
 }
 
@@ -241,6 +244,9 @@ func (s *service) setNamespaces() {
 		name, access, _ := strings.Cut(rest, ":")
 		h.VolumesFrom = append(h.VolumesFrom,
 			strings.TrimSuffix(strings.TrimPrefix(s.join(kind+":"+name), types.ContainerPrefix)+":"+access, ":"))
+		if lender := s.t.named(kind, name); lender != nil {
+			s.lenders = append(s.lenders, lender)
+		}
 	}
 }
 
@@ -259,16 +265,25 @@ func (s *service) join(mode string) string {
 	}
 	s.exclusive = true
 
-	for _, other := range sorted(s.t.services) {
-		if kind == "service" && other.Name == name || kind == "container" && other.containerName() == name {
-			shared := tie{kind: namespace, name: other.Name}
-			s.ties, other.ties, other.exclusive = appendNew(s.ties, shared), appendNew(other.ties, shared), true
-			return types.ServicePrefix + s.t.fullName(other.Name)
-		}
+	other := s.t.named(kind, name)
+	if other == nil {
+		s.need(true, "it joins the container "+name)
+		return mode
 	}
 
-	s.need(true, "it joins the container "+name)
-	return mode
+	shared := tie{kind: namespace, name: other.Name}
+	s.ties, other.ties, other.exclusive = appendNew(s.ties, shared), appendNew(other.ties, shared), true
+	return types.ServicePrefix + s.t.fullName(other.Name)
+}
+
+// named returns the active service that has a name as a service or as a container, or nil.
+func (t *translation) named(kind, name string) *service {
+	for _, s := range sorted(t.services) {
+		if kind == "service" && s.Name == name || kind == "container" && s.containerName() == name {
+			return s
+		}
+	}
+	return nil
 }
 
 // containerName returns the name of the service's first container under compose.

@@ -28,6 +28,7 @@ func TestEveryKey(t *testing.T) {
 	const (
 		here    = "cmd/internal/cli/compose:"
 		loader  = "the loader has applied it"
+		idle    = "it has none in compose either, and a note says so"
 		unknown = "the loader's schema refuses it"
 	)
 	value := func(json string) fields.Rule { return fields.Rule{Value: json} }
@@ -58,11 +59,11 @@ func TestEveryKey(t *testing.T) {
 
 		"Provider": refused("provider"), "Models": refused("models"), "Gpus": refused("gpus"), "UseAPISocket": refused("use_api_socket"),
 		"PreStart": refused("pre_start"), "PostStart": refused("post_start"), "PreStop": refused("pre_stop"),
-		"CPUCount": refused("cpu_count"), "CPUPercent": refused("cpu_percent"), "CredentialSpec": refused("credential_spec"),
+		"CPUCount": {Inert: idle}, "CPUPercent": {Inert: idle}, "CredentialSpec": {Inert: idle},
 		"CPURTPeriod": refused("cpu_rt_period"), "CPURTRuntime": refused("cpu_rt_runtime"), "StorageOpt": refused("storage_opt"),
-		"Isolation": refused("isolation"), "Limits.Devices": refused("devices"), "Reservations.Devices": refused("devices"),
-		"GenericResources": refused("generic_resources"), "Reservations.Pids": refused("pids"), "Volume.Driver": refused("driver"),
-		"Secret.Driver": refused("driver"), "Secret.DriverOpts": refused("driver"), "ExternalLinks": {Value: `["a:b"]`, Refused: "external_links"},
+		"Isolation": refused("isolation"), "Limits.Devices": {Inert: idle}, "Reservations.Devices": refused("devices"),
+		"GenericResources": refused("generic_resources"), "Reservations.Pids": {Inert: idle}, "Volume.Driver": refused("driver"),
+		"Secret.Driver": refused("driver"), "Secret.DriverOpts": refused("driver"), "ExternalLinks": value(`["a:b"]`),
 
 		"Service.Restart": value(`"always"`), "Deploy.Mode": value(`"global"`), "EndpointMode": value(`"dnsrr"`),
 		"RestartPolicy.Condition": value(`"none"`), "FailureAction": value(`"pause"`), "Order": value(`"start-first"`),
@@ -115,12 +116,11 @@ func TestEveryKey(t *testing.T) {
 		}
 
 		// The daemon and minictl build must take what the translation makes.
-		web := serviceOf(t, app, "web")
-		err = agent.Check(web.Spec.TaskTemplate, map[string]string{m.Network.Name: m.Network.Name})
-		if web.Build != nil {
-			err = errors.Join(err, build.NewCommand(nil).ParseFlags(web.Build.Args))
+		err = agent.Check(serviceOf(t, app, "web").Spec.TaskTemplate, map[string]string{m.Network.Name: m.Network.Name})
+		for _, b := range app.Builds {
+			err = errors.Join(err, build.NewCommand(nil).ParseFlags(b.Args))
 		}
-		return fields.Outcome{Err: err, Effect: []any{app.Services, app.Networks, len(app.Volumes), app.Secrets, app.Configs}}
+		return fields.Outcome{Err: err, Effect: []any{app.Services, app.Builds, app.Networks, len(app.Volumes), app.Secrets, app.Configs}}
 	})
 }
 

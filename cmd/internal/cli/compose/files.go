@@ -75,6 +75,23 @@ func (s *service) setFiles() {
 	}
 }
 
+// inheritFiles gives the service its own copies of the files that volumes_from brings. The lender's go when its container ends.
+func (s *service) inheritFiles() {
+	own := s.container()
+	for _, lender := range slices.Backward(s.lenders) { // the last one wins
+		for _, r := range lender.container().Secrets {
+			if !mounted(own, s.host.Tmpfs, r.File.Name) {
+				own.Secrets = append(own.Secrets, r)
+			}
+		}
+		for _, r := range lender.container().Configs {
+			if !mounted(own, s.host.Tmpfs, r.File.Name) {
+				own.Configs = append(own.Configs, r)
+			}
+		}
+	}
+}
+
 // file applies the owner and the mode that a reference asks for.
 func (s *service) file(r fileReference, c content) swarm.ConfigReferenceFileTarget {
 	file := c.target(r.Target)
@@ -110,6 +127,7 @@ func (t *translation) read(r fileReference) content {
 		refuse("environment", "%s is not set: export it, or add it to .env", d.Environment)
 	case len(d.Content) >= limit:
 		refuse("content", "it is larger than %d KiB: put it into the image or a volume", limit>>10)
+	case d.File == "/dev/null": // a way to make a secret optional
 	case d.File != "":
 		switch read, err := readContent(tree{root: d.File}, limit); {
 		case errors.Is(err, fs.ErrNotExist):

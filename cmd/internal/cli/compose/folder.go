@@ -98,7 +98,7 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 	f.stay[why] = appendNew(f.stay[why], f.written(source.root))
 	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
 	if s.t.site.Folder != "" {
-		s.need(true, "it mounts "+f.written(source.root))
+		s.usePath(v, "it mounts "+f.written(source.root))
 		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
 		return
 	}

@@ -192,3 +192,24 @@ configs: {` + long + `: {content: "pw=$PW"}}
 		t.Errorf("names that a new password leaves alone: %v", kept)
 	}
 }
+
+func TestVolumesFromBringsItsOwnFiles(t *testing.T) {
+	app := mustTranslate(t, files{"a": "", "b": "", "compose.yaml": `
+services:
+  data: {image: a, volumes: ["./a:/a:ro", "./b:/b:ro"], secrets: [optional]}
+  web: {image: a, volumes_from: [data], volumes: ["/srv:/b"]}
+secrets: {optional: {file: /dev/null}}
+`}.write(t), afar)
+
+	if got := sources(t, app, "web"); got != "/a=config /b=/srv" || len(containerOf(t, app, "web").Secrets) != 1 {
+		t.Errorf("web has %s and %s", got, marshal(containerOf(t, app, "web").Secrets))
+	}
+}
+
+func TestWritesHome(t *testing.T) {
+	for volume, want := range map[string]bool{"./data:/d": true, "/srv:/d": true, "'/srv:/d:ro'": false, "/var/run/docker.sock:/d": false, "/d": false} {
+		if app := mustTranslate(t, web("volumes: ["+volume+"]").write(t), onHome); app.WritesHome != want {
+			t.Errorf("%s: %t", volume, app.WritesHome)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -28,6 +29,8 @@ type Options struct {
 	Profiles []string
 	EnvFiles []string
 	Stdin    io.Reader // for -f -
+	// Proxy holds the variables for the proxies in docker's configuration file. Services get those that they do not set.
+	Proxy map[string]*string
 }
 
 // Project is a set of compose files, merged and with their variables filled in.
@@ -35,6 +38,8 @@ type Project struct {
 	Name     string
 	Dir      string
 	Warnings []string
+	// What COMPOSE_REMOVE_ORPHANS and COMPOSE_IGNORE_ORPHANS ask for.
+	RemoveOrphans, IgnoreOrphans bool
 
 	model    *types.Project // a mount's source is relative if it was written so; all other paths are absolute
 	files    []types.ConfigFile
@@ -45,10 +50,12 @@ type Project struct {
 func Load(ctx context.Context, o Options) (*Project, error) {
 	p := &Project{}
 	var err error
-	p.Warnings = warningsOf(func() { err = p.load(ctx, o) })
+	logged := warningsOf(func() { err = p.load(ctx, o) })
 	if err != nil {
 		return nil, err
 	}
+
+	p.Warnings = append(logged, p.Warnings...)
 	return p, nil
 }
 
@@ -80,11 +87,17 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	}
 
 	p.Name, p.model = model.Name, model
-	for name, s := range model.Services {
+	p.RemoveOrphans, _ = strconv.ParseBool(env["COMPOSE_REMOVE_ORPHANS"]) // as in compose, anything else is false
+	p.IgnoreOrphans, _ = strconv.ParseBool(env["COMPOSE_IGNORE_ORPHANS"])
+
+	for name, s := range sorted(model.Services) {
 		p.readEnvFiles(&s)
 		p.readLabelFiles(&s)
+		p.dropBuild(&s)
+		s.Environment = types.MappingWithEquals{}.OverrideBy(o.Proxy).OverrideBy(s.Environment)
 		model.Services[name] = s
 	}
+	p.joinLinked()
 	return nil
 }
 

@@ -134,12 +134,12 @@ secrets:
   password: {environment: NO_PASSWORD}
 `,
 		"compose.override.yaml": "services:\n  web:\n    restart: sometimes\n",
-		"base.yaml":             "services:\n  base:\n    image: app\n    cpu_count: 2\n",
+		"base.yaml":             "services:\n  base:\n    image: app\n    isolation: hyperv\n",
 		"sub/compose.yaml":      "services:\n  db:\n    image: db\n    logging: {driver: gelf}\n",
 	}.write(t)}, afar)
 
 	want := `cannot deploy shop as it is written:
-  base.yaml:4: services.worker.cpu_count: it is for Windows containers: leave it out
+  base.yaml:4: services.worker.isolation: it is for Windows containers: leave it out
   compose.override.yaml:3: services.web.restart: "sometimes" is unknown: choose "no", always, unless-stopped, on-failure or on-failure:5
   compose.yaml:3: services.web.gpus: GPUs cannot be requested: list their files under devices, such as /dev/dri
   compose.yaml:9: services.web.env_file: gone.env does not exist: create it, or add required: false
@@ -206,22 +206,60 @@ services:
       additional_contexts: {base: 'service:zbase'}
       secrets: [token, {source: key, target: id}]
       ssh: [default]
-  zbase: {image: base:1, scale: 0, build: {dockerfile_inline: FROM scratch}}
+      cache_from: [type=gha, app:cache]
+  zbase: {image: base:1, profiles: [off], depends_on: [app], build: {dockerfile_inline: FROM scratch}}
 secrets: {token: {environment: TOKEN}, key: {file: 'a,b'}}
 `}.write(t)
 	app := mustTranslate(t, dir, afar)
 
 	var got []string
-	for _, s := range app.Services {
-		got = append(got, strings.ReplaceAll(filepath.ToSlash(fmt.Sprint(s.Spec.TaskTemplate.ContainerSpec.Image, *s.Build)), dir, "DIR"))
+	for _, b := range app.Builds {
+		got = append(got, strings.ReplaceAll(filepath.ToSlash(fmt.Sprint(b)), dir, "DIR"))
 	}
 	want := []string{
-		"base:1{[-t base:1 -f - DIR] FROM scratch []}",
-		"shop-app{[-t shop-app -t app:7 -f DIR/src/docker/File --build-arg VERSION=7 --ssh default --build-context base=docker-image://base:1 " +
-			`--secret id=token,env=TOKEN --secret id=id,"src=DIR/a,b" DIR/src]  [TOKEN=t0ken]}`,
+		"{shop_zbase base:1 [-t base:1 -f - DIR] FROM scratch []}",
+		"{shop_app shop-app [-t shop-app -t app:7 -f DIR/src/docker/File --cache-from app:cache --build-arg VERSION=7 --ssh default " +
+			`--build-context base=docker-image://base:1 --secret id=token,env=TOKEN --secret id=id,"src=DIR/a,b" DIR/src]  [TOKEN=t0ken]}`,
 	}
 	if !slices.Equal(got, want) || len(app.Secrets) > 0 {
 		t.Errorf("got:\n%s\nand the secrets %v", strings.Join(got, "\n"), app.Secrets)
+	}
+	if len(app.Services) != 1 || app.Services[0].Pull != "build" {
+		t.Errorf("the services are %+v", app.Services)
+	}
+
+	_, err := translate(t, Options{Dir: files{"compose.yaml": "services: {a: {build: {additional_contexts: {a: 'service:a'}}}}"}.write(t)}, afar)
+	wantText(t, "the error", err, "its image is built from itself")
+}
+
+func TestImageWithoutItsSource(t *testing.T) {
+	for file, builds := range map[string]int{"README": 0, "Dockerfile": 1, "dockerfile": 1} {
+		f := web("build: .")
+		f[file] = ""
+		p, err := Load(t.Context(), Options{Dir: f.write(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if app, err := p.Application(afar); err != nil || len(app.Builds) != builds || len(p.Warnings) != 1-builds {
+			t.Errorf("with %s: %+v, %v, %q", file, app, err, p.Warnings)
+		}
+	}
+}
+
+func TestSettingsOfTheClient(t *testing.T) {
+	f := web("environment: [NO_PROXY=own]")
+	f[".env"] = "COMPOSE_REMOVE_ORPHANS=1"
+	p, err := Load(t.Context(), Options{Dir: f.write(t), Proxy: map[string]*string{"HTTP_PROXY": new("proxy"), "NO_PROXY": new("local")}})
+	if err != nil || !p.RemoveOrphans || p.IgnoreOrphans {
+		t.Fatalf("%+v, %v", p, err)
+	}
+
+	app, err := p.Application(afar)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if env := containerOf(t, app, "web").Env; !slices.Equal(env, []string{"HTTP_PROXY=proxy", "NO_PROXY=own"}) {
+		t.Errorf("the environment is %q", env)
 	}
 }
 

@@ -140,7 +140,7 @@ func marshal(v any) []byte {
 	return text
 }
 
-var swarmTemplate = regexp.MustCompile(`{{\s*\.(Task|Node|Service)\.`)
+var swarmTemplate = regexp.MustCompile(`{{[^}]*\.(Task|Node|Service)\.`)
 
 // literal protects text from the templates that services expand and compose does not.
 func (s *service) literal(text string) string {

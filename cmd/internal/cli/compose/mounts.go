@@ -67,10 +67,17 @@ func (s *service) mountHostPath(v types.ServiceVolumeConfig) {
 	case name == "docker.sock" || name == "minictl.sock":
 		s.need(true, "it mounts "+source+", which shows only that host's containers")
 	default:
-		s.need(true, "it mounts "+source)
-		s.exclusive = s.exclusive || !v.ReadOnly
+		s.usePath(v, "it mounts "+source)
 	}
 	s.bindMount(v, source)
+}
+
+// usePath keeps the service on the host that has a mount's files.
+func (s *service) usePath(v types.ServiceVolumeConfig, reason string) {
+	s.need(true, reason)
+	if !v.ReadOnly {
+		s.exclusive, s.writesHost = true, true
+	}
 }
 
 func (s *service) bindMount(v types.ServiceVolumeConfig, source string) {
@@ -114,7 +121,7 @@ func (s *service) mountVolume(v types.ServiceVolumeConfig) {
 
 	switch options := declared.DriverOpts; {
 	case binds(options["o"]):
-		s.need(true, "its volume "+v.Source+" is the directory "+options["device"])
+		s.usePath(v, "its volume "+v.Source+" is the directory "+options["device"])
 	case options["type"] == "tmpfs":
 		s.ties = appendNew(s.ties, tie{kind: memory, name: declared.Name})
 	case options["type"] == "": // all other types are on a server
@@ -135,7 +142,9 @@ func (s *service) volumeDriver(key string, v types.VolumeConfig) *mount.Driver {
 	at, options := []string{"volumes", key, "driver_opts"}, maps.Clone(v.DriverOpts)
 	switch device, kinds := options["device"], []string{"tmpfs", "nfs", "nfs4", "cifs", "smb3"}; {
 	case v.Driver != "" && v.Driver != "local":
-	case options["type"] == "" || device == "" || options["size"] != "":
+	case options["size"] != "":
+		s.t.refuse(at, "a local volume has no quota: leave out size")
+	case options["type"] == "" || device == "":
 		s.t.refuse(at, "the local driver takes type, device and o: give the first two, or leave all out")
 	case !binds(options["o"]) && !slices.Contains(kinds, options["type"]):
 		s.t.refuse(at, "volumes of type %s are not supported: mount it on the host, and bind that directory", options["type"])

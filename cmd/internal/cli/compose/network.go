@@ -42,13 +42,8 @@ func (s *service) setNetworks() {
 		s.need(true, "it uses the host's network")
 		s.exclusive = true
 	}
-	if s.MacAddress != "" && len(s.Networks) == 0 {
-		s.refuse("mac_address", "it needs a network of the project's: replace network_mode with networks")
-	}
-	for _, link := range s.ExternalLinks {
-		if name, alias, ok := strings.Cut(link, ":"); ok && alias != name {
-			s.refuse("external_links", "%s cannot be renamed: use that name, or give it the alias %s on a network that both are on", name, alias)
-		}
+	if len(s.ExternalLinks) > 0 && len(s.Networks) == 0 {
+		s.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
 	}
 
 	s.setResolver()
@@ -108,22 +103,13 @@ func (s *service) aliases(given types.ServiceNetworkConfig) (names []string) {
 	if given.ServiceNameAliasEnabled() {
 		names = append(names, s.Name)
 	}
-	names = appendNew(appendNew(names, given.Aliases...), s.containerName())
-
-	for _, other := range sorted(s.t.services) {
-		for _, link := range other.Links {
-			if name, alias, ok := strings.Cut(link, ":"); ok && name == s.Name {
-				names = appendNew(names, alias)
-			}
-		}
-	}
-	return names
+	return appendNew(appendNew(names, given.Aliases...), s.containerName())
 }
 
 // endpoint returns the settings of an attachment that Swarm lacks.
 func (s *service) endpoint(key string, given types.ServiceNetworkConfig) *network.EndpointSettings {
 	at := func(field string) []string { return []string{"services", s.Name, "networks", key, field} }
-	e := &network.EndpointSettings{GwPriority: given.GatewayPriority}
+	e := &network.EndpointSettings{GwPriority: given.GatewayPriority, Links: s.links()}
 
 	fixed := network.EndpointIPAMConfig{
 		IPv4Address: s.t.address(at("ipv4_address"), given.Ipv4Address), IPv6Address: s.t.address(at("ipv6_address"), given.Ipv6Address),

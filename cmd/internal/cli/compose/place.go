@@ -42,6 +42,7 @@ func (t *translation) place(all []*service) {
 			case s.placed():
 			case reason != "":
 				*constraints = []string{"node.hostname==" + t.site.Home}
+				s.atHome, t.app.WritesHome = true, t.app.WritesHome || s.writesHost
 				t.note("%s runs on %s, because %s", s.Name, t.site.Home, reason)
 			case len(inherited) > 0:
 				*constraints = inherited

@@ -46,9 +46,11 @@ func (p *Project) refusal(problems []problem) error {
 	return fmt.Errorf("cannot deploy %s as it is written:%s", p.Name, &lines)
 }
 
+var complaint = regexp.MustCompile(`^validating .+?: (\S+\.\S+) (.+)$`)
+
 // located gives a line to the loader's complaint about a key, and plain words if the key is unknown.
 func (p *Project) located(err error) error {
-	m := regexp.MustCompile(`^validating .+?: (\S+\.\S+) (.+)$`).FindStringSubmatch(err.Error())
+	m := complaint.FindStringSubmatch(err.Error())
 	if m == nil {
 		return err
 	}

@@ -32,6 +32,9 @@ type service struct {
 	ties       []tie  // what it shares with whoever is on its host
 	exclusive  bool   // it has something that its successor cannot have at the same time
 	usesFolder bool   // it has a relative mount that does not travel
+	writesHost bool   // it writes to a path of its host
+	atHome     bool
+	lenders    []*service // of volumes_from
 }
 
 // translate does all that does not depend on the translation of other services.
@@ -48,6 +51,7 @@ func (s *service) translate() {
 	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}
 
 	s.refuseUnsupported()
+	s.noteIdleKeys()
 	s.setMode()
 	s.setRestart()
 	s.setProcess()
@@ -62,11 +66,15 @@ func (s *service) translate() {
 
 // finish returns the translated service.
 func (s *service) finish() Service {
+	s.inheritFiles()
 	s.setUpdates()
 	s.lower()
 
-	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: s.platform(), Build: s.build()}
-	if s.PullPolicy == types.PullPolicyRefresh && s.PullRefreshAfter != "" {
+	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: s.platform(), AtHome: s.atHome}
+	switch {
+	case s.Image == "": // in a registry, its name is somebody else's
+		out.Pull = types.PullPolicyBuild
+	case s.PullPolicy == types.PullPolicyRefresh && s.PullRefreshAfter != "":
 		out.Pull = "every_" + s.PullRefreshAfter
 	}
 
@@ -78,11 +86,7 @@ func (s *service) finish() Service {
 	return out
 }
 
-func (s *service) image() string { return s.t.imageOf(s.ServiceConfig) }
-
-func (t *translation) imageOf(s types.ServiceConfig) string {
-	return cmp.Or(s.Image, t.Name+"-"+strings.ToLower(s.Name))
-}
+func (s *service) image() string { return cmp.Or(s.Image, s.t.Name+"-"+strings.ToLower(s.Name)) }
 
 func (s *service) platform() string {
 	return cmp.Or(s.Platform, s.t.model.Environment["DOCKER_DEFAULT_PLATFORM"])

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -137,10 +138,49 @@ services:
 		t.Errorf("app depends on %v, want migrate and its link", got)
 	}
 
-	wantText(t, "zdb's networks", at(serviceOf(t, app, "zdb"), "T.Networks"), `"mysql"`)
 	wantText(t, "app's networks", at(serviceOf(t, app, "app-test"), "T.Networks"), `"app.test"`)
 	if len(app.Notes) != 1 || !strings.HasPrefix(app.Notes[0], "zdb will not come back") {
 		t.Errorf("notes: %q", app.Notes)
+	}
+}
+
+func TestLinks(t *testing.T) {
+	app := mustTranslate(t, files{"compose.yaml": `
+services:
+  one: {image: db}
+  two: {image: db, network_mode: bridge}
+  a: {image: app, links: ["one:db"], external_links: ["theirs:cache"]}
+  b: {image: app, links: ["two:db"], network_mode: bridge}
+  alone: {image: app, network_mode: bridge}
+`}.write(t), afar)
+
+	for name, want := range map[string]string{
+		"one":   `[{"Target":"shop_default","Aliases":["one","shop-one-1"]}] null`,
+		"two":   `[{"Target":"shop_links","Aliases":["two","shop-two-1"]}] null`,
+		"a":     `[{"Target":"shop_default","Aliases":["a","shop-a-1"]}] {"shop_default":{"Links":["shop_one:db","theirs:cache"]}}`,
+		"b":     `[{"Target":"shop_links","Aliases":["b","shop-b-1"]}] {"shop_links":{"Links":["shop_two:db"]}}`,
+		"alone": "null null",
+	} {
+		s := serviceOf(t, app, name)
+		if got := at(s, "T.Networks") + " " + at(s, "Run.Endpoints"); got != want {
+			t.Errorf("%s has %s", name, got)
+		}
+	}
+	if len(app.Networks) != 2 {
+		t.Errorf("the networks are %v", app.Networks)
+	}
+}
+
+func TestNotesAndRefusals(t *testing.T) {
+	for keys, want := range map[string]string{
+		"cpu_count: 2": "the key cpu_count of web has no effect",
+		"network_mode: bridge, mac_address: '02:42:00:00:00:01'": "the key mac_address of web has no effect",
+		`environment: ['A={{ index .Service.Labels "a" }}']`:     "web has templates",
+		"container_name: agent, deploy: {mode: global}":          "services.web.container_name: a global service",
+		"network_mode: bridge, external_links: [db]":             "services.web.external_links: they need a network",
+	} {
+		app, err := translate(t, Options{Dir: web(keys).write(t)}, afar)
+		wantText(t, keys, fmt.Sprint(value(app).Notes, err), want)
 	}
 }
 

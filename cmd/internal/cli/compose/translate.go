@@ -34,6 +34,7 @@ func (p *Project) Application(site Site) (*Application, error) {
 		s.translate()
 	}
 	t.folder.explain()
+	t.addBuilds(ordered)
 	t.addNetworks()
 	t.place(ordered)
 	t.refuseConflicts(ordered)
@@ -56,7 +57,7 @@ func (p *Project) Application(site Site) (*Application, error) {
 	return &t.app, nil
 }
 
-// ordered returns the services, each after those that it depends on or is built from.
+// ordered returns the services, each after those that it depends on. The loader has refused cycles.
 func (t *translation) ordered() (out []*service) {
 	begun := map[*service]bool{}
 
@@ -67,11 +68,8 @@ func (t *translation) ordered() (out []*service) {
 		}
 		begun[s] = true
 
-		for _, name := range slices.Concat(slices.Sorted(maps.Keys(s.DependsOn)), s.builtFrom()) {
-			other := t.services[name]
-			if visit(other); other != nil && !slices.Contains(out, other) {
-				s.refuse("depends_on", "%s and %s wait for each other, through depends_on and build.additional_contexts: remove one", s.Name, name)
-			}
+		for name := range sorted(s.DependsOn) {
+			visit(t.services[name])
 		}
 		out = append(out, s)
 	}

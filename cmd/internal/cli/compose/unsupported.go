@@ -26,15 +26,10 @@ func (s *service) refuseUnsupported() {
 	}{
 		{"gpus", len(s.Gpus) > 0, gpus},
 		{"deploy.resources.reservations.devices", len(reserved.Devices) > 0, gpus},
-		{"deploy.resources.limits.devices", len(limits.Devices) > 0, gpus},
 		{"deploy.resources.reservations.generic_resources", len(reserved.GenericResources)+len(limits.GenericResources) > 0,
 			"no host offers any: label the hosts, and use deploy.placement.constraints"},
-		{"deploy.resources.reservations.pids", reserved.Pids != 0, "processes cannot be reserved: move it to limits"},
 		{"cpu_rt_period", s.CPURTPeriod != 0, realTime},
 		{"cpu_rt_runtime", s.CPURTRuntime != 0, realTime},
-		{"cpu_count", s.CPUCount != 0, windows},
-		{"cpu_percent", s.CPUPercent != 0, windows},
-		{"credential_spec", s.CredentialSpec != nil, windows},
 		{"isolation", s.Isolation != "" && s.Isolation != "default", windows},
 		{"storage_opt", len(s.StorageOpt) > 0, "a container's own files have no quota: leave it out"},
 		{"models", len(s.Models) > 0, "there is no model runner: run the model's server as a service"},
@@ -54,6 +49,21 @@ func (s *service) refuseUnsupported() {
 	} {
 		if k.given {
 			s.refuse(k.key, "%s", k.advice)
+		}
+	}
+}
+
+// noteIdleKeys names the keys that compose accepts, and that do nothing there on Linux.
+func (s *service) noteIdleKeys() {
+	resources := s.deploy().Resources
+	for key, given := range sorted(map[string]bool{
+		"cpu_count": s.CPUCount != 0, "cpu_percent": s.CPUPercent != 0, "credential_spec": s.CredentialSpec != nil,
+		"deploy.resources.limits.devices":    len(value(resources.Limits).Devices) > 0,
+		"deploy.resources.reservations.pids": value(resources.Reservations).Pids != 0,
+		"mac_address":                        s.MacAddress != "" && len(s.Networks) == 0,
+	}) {
+		if given {
+			s.t.note("the key %s of %s has no effect, as in compose", key, s.Name)
 		}
 	}
 }

@@ -23,7 +23,7 @@ const lookEvery = 100 * time.Millisecond
 // apply carries out the steps for services, and waits until all have succeeded or one has failed. It returns how far each came.
 func (d *deployer) apply(ctx context.Context, s *stack, p plan) (*rollout, error) {
 	r := newRollout(p, s)
-	if err := d.removeServices(ctx, s, p, true); err != nil {
+	if err := d.makeRoom(ctx, s, p); err != nil {
 		return r, err
 	}
 
@@ -54,6 +54,25 @@ func (d *deployer) apply(ctx context.Context, s *stack, p plan) (*rollout, error
 			return r, err
 		}
 	}
+}
+
+// makeRoom frees what passes from one service to another. The order of depends_on may be the wrong one for that.
+func (d *deployer) makeRoom(ctx context.Context, s *stack, p plan) error {
+	for _, st := range p {
+		there := s.service(st.Spec.Name)
+		if st.yields == nil || there == nil {
+			continue
+		}
+
+		without := step{action: update, service: service{Spec: withoutPorts(s.byName(there.Spec), st.yields)}}
+		if err := d.insist(ctx, s, without); err != nil {
+			return fmt.Errorf("free the ports of %s: %w", st.Spec.Name, err)
+		}
+		if err := d.lookAgain(ctx, s); err != nil {
+			return err
+		}
+	}
+	return d.removeServices(ctx, s, p, true)
 }
 
 // lookAgain refreshes the stack. It outlasts a daemon's restart or an election: losing the lock is what ends the attempts.

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -20,12 +21,12 @@ func conflicts(s *stack, app *compose.Application, unwanted []string, volumes ma
 
 	for _, v := range app.Volumes {
 		if v.External && !volumes[v.Name] {
-			out = append(out, fmt.Sprintf("volume %s is external, and not on this host: minictl volume create %[1]s", v.Name))
+			out = append(out, fmt.Sprintf("volume %s is external, and on no host: minictl volume create %[1]s", v.Name))
 		}
 	}
 
 	for _, want := range app.Services {
-		out = append(out, serviceConflicts(s, want, unwanted)...)
+		out = append(out, serviceConflicts(s, app, want, unwanted)...)
 		out = append(out, missingFiles(s, app, want)...)
 	}
 
@@ -57,6 +58,12 @@ func networkConflict(s *stack, n compose.Network) string {
 	case o.IPAM != nil && !hasSubnets(there.IPAM, o.IPAM.Config):
 		return "has other subnets" + fix + s.name
 	}
+
+	for _, key := range slices.Sorted(maps.Keys(n.Options.Options)) {
+		if there.Options[key] != n.Options.Options[key] {
+			return "has another " + key + fix + s.name
+		}
+	}
 	return ""
 }
 
@@ -66,19 +73,27 @@ func hasSubnets(has network.IPAM, wanted []network.IPAMConfig) bool {
 	})
 }
 
-func serviceConflicts(s *stack, want compose.Service, unwanted []string) (out []string) {
-	name := want.Spec.Name
+func serviceConflicts(s *stack, app *compose.Application, want compose.Service, unwanted []string) (out []string) {
+	name, wants := want.Spec.Name, claimsOf(want.Spec)
 	for _, there := range s.services {
-		other, own := there.Spec.Name, s.owns(there.Spec.Labels)
-		switch port := sharedPort(there.Spec, want.Spec); {
+		other, own, spec := there.Spec.Name, s.owns(there.Spec.Labels), s.byName(there.Spec)
+		switch {
 		case other == name && !own:
 			out = append(out, fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", name))
-		case other == name || port == nil || slices.Contains(unwanted, other):
-		case own:
-			out = append(out, fmt.Sprintf("port %d/%s of %s is still published by %s: add --prune if that service is to go, "+
-				"or else deploy once with neither publishing it", port.PublishedPort, port.Protocol, name, other))
-		default:
-			out = append(out, fmt.Sprintf("port %d/%s of %s is published by the service %s", port.PublishedPort, port.Protocol, name, other))
+			continue
+		case other == name, slices.Contains(unwanted, other):
+			continue
+		case slices.ContainsFunc(app.Services, func(v compose.Service) bool { return v.Spec.Name == other }):
+			spec = withoutPorts(spec, portsOf(spec)) // the plan frees them
+		}
+
+		for _, c := range contested(claimsOf(spec), wants) {
+			text := fmt.Sprintf("%s of %s is %s by the service %s", c.what, name, c.verb, other)
+			if own {
+				text = fmt.Sprintf("%s of %s is still %s by %s: add --prune if that service is to go, or else deploy once with neither having it",
+					c.what, name, c.verb, other)
+			}
+			out = append(out, text)
 		}
 	}
 	return out

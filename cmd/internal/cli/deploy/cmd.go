@@ -29,7 +29,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			files.Stdin = c.In
+			files.Stdin, files.Proxy = c.In, c.Config().ParseProxyConfig(c.Host(), nil)
 			return runDeploy(cmd.Context(), c, files, o)
 		},
 	}
@@ -80,6 +80,7 @@ func runDeploy(ctx context.Context, c *console.Console, files compose.Options, o
 		return fmt.Errorf("the project name %s has more than %d characters: choose a shorter one with -p", project.Name, maxStackName)
 	}
 
+	o.prune = o.prune || project.RemoveOrphans
 	d, err := newDeployer(ctx, c, o)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -53,9 +54,20 @@ func countOf(s *swarm.Service, tasks []swarm.Task) (c count) {
 
 	c.wanted = replicasOf(s.Spec)
 	if isGlobal(s.Spec) {
-		c.wanted = max(len(replicas), 1) // the leader creates the tasks for all hosts at once
+		c.wanted = max(hostsOf(s, tasks, replicas), 1)
 	}
 	return c
+}
+
+// hostsOf counts the hosts that are to run a global service. The leader creates their tasks at once, but updates them in turn.
+func hostsOf(s *swarm.Service, tasks []swarm.Task, replicas map[replica][]swarm.Task) int {
+	hosts := maps.Clone(replicas)
+	for _, t := range tasks {
+		if !current(s, t) && wanted(t) && !ended(t) {
+			hosts[replica{node: t.NodeID}] = nil
+		}
+	}
+	return len(hosts)
 }
 
 type replica struct {
@@ -146,12 +158,16 @@ func mayComplete(spec swarm.ServiceSpec) bool {
 	return isJob(spec) || spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == "true"
 }
 
+func neverRestarts(spec swarm.TaskSpec) bool {
+	return spec.RestartPolicy != nil && spec.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
+}
+
 // givenUp reports whether a replica whose last task has ended gets no other.
 func givenUp(spec swarm.ServiceSpec, last swarm.Task) bool {
 	switch r := spec.TaskTemplate.RestartPolicy; {
 	case r == nil:
 		return false
-	case r.Condition == swarm.RestartPolicyConditionNone:
+	case neverRestarts(spec.TaskTemplate):
 		return true
 	case r.Condition == swarm.RestartPolicyConditionOnFailure && last.Status.State == swarm.TaskStateComplete:
 		return true

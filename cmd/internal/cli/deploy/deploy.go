@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
@@ -27,11 +26,9 @@ type options struct {
 // deployer is one run of deploy or stack rollback.
 type deployer struct {
 	options
-	c  *console.Console
-	cl *client.Client
-	// nodes are the cluster's hosts, and self the one that cl talks to.
-	nodes []swarm.Node
-	self  swarm.Node
+	c    *console.Console
+	cl   *client.Client
+	self string // the ID of the host that cl talks to
 }
 
 func newDeployer(ctx context.Context, c *console.Console, o options) (*deployer, error) {
@@ -40,26 +37,14 @@ func newDeployer(ctx context.Context, c *console.Console, o options) (*deployer,
 		return nil, err
 	}
 
-	nodes, err := cl.NodeList(ctx, client.NodeListOptions{}) // outside a cluster and on a worker, its error says what to do
-	if err != nil {
+	if _, err := cl.NodeList(ctx, client.NodeListOptions{}); err != nil { // outside a cluster and on a worker, it says what to do
 		return nil, err
 	}
 	info, err := cl.Info(ctx, client.InfoOptions{})
 	if err != nil {
 		return nil, err
 	}
-
-	d := &deployer{options: o, c: c, cl: cl, nodes: nodes.Items}
-	d.self = d.node(info.Info.Swarm.NodeID)
-	return d, nil
-}
-
-// node returns a host by its name or ID, or the zero Node.
-func (d *deployer) node(ref string) swarm.Node {
-	if n := find(d.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
-		return *n
-	}
-	return swarm.Node{}
+	return &deployer{options: o, c: c, cl: cl, self: info.Info.Swarm.NodeID}, nil
 }
 
 // locked runs do on a stack's state and history, while no other deploy does.
@@ -94,13 +79,16 @@ func whoAmI() string {
 
 // deploy makes a stack what a project says.
 func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stack, h history) error {
-	site, err := d.site(project, h)
+	site, err := d.site(ctx, project, s, h)
 	if err != nil {
 		return err
 	}
 	app, err := project.Application(site)
 	if err != nil {
 		return err
+	}
+	if len(h) == 0 && d.home == "" && site.Home != s.node(d.self).Description.Hostname {
+		app.Notes = append(app.Notes, "its home is "+site.Home+", where it has data from before: --home chooses another host")
 	}
 
 	orphans := orphansOf(s, app)
@@ -109,7 +97,7 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 		unwanted, orphans = orphans, nil
 	}
 
-	volumes, err := d.existingVolumes(ctx, app.Volumes)
+	volumes, err := d.existingVolumes(ctx, s, app.Volumes)
 	if err != nil {
 		return err
 	}
@@ -117,17 +105,10 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 		return fmt.Errorf("%s cannot be deployed, and nothing was changed:\n  %s", s.name, strings.Join(found, "\n  "))
 	}
 
-	want := &release{Format: releaseFormat, Home: site.Home, Folder: site.Folder}
 	images := &images{deployer: d, stack: s, fresh: map[string]bool{}}
-	if err := images.buildAll(ctx, app.Services); err != nil {
+	want := &release{Format: releaseFormat, Home: site.Home, Folder: site.Folder}
+	if want.Services, err = images.services(ctx, app); err != nil {
 		return err
-	}
-	for _, v := range app.Services {
-		spec, err := images.pin(ctx, v)
-		if err != nil {
-			return fmt.Errorf("service %s: %w", v.Spec.Name, err)
-		}
-		want.Services = append(want.Services, service{Spec: spec, DependsOn: v.DependsOn})
 	}
 
 	if len(images.fresh) > 0 { // that may have taken minutes
@@ -136,9 +117,9 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 		}
 	}
 
-	p, resources := newPlan(s, want, unwanted), d.missing(s, app, volumes)
+	p, resources := newPlan(s, want, unwanted), d.missing(s, app, site, volumes)
 	showPlan(d.c.Out, s.name, p, images.skipped, resources, app.Notes)
-	if len(orphans) > 0 {
+	if len(orphans) > 0 && !project.IgnoreOrphans {
 		d.c.Warn([]string{"the files no longer have " + strings.Join(orphans, ", ") + ": --prune removes them"})
 	}
 	if d.dryRun {
@@ -150,32 +131,9 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 			return err
 		}
 	}
+
+	want.Services = append(want.Services, bystanders(s, h, p)...)
 	return d.release(ctx, s, h, want, p, stateDeploying)
-}
-
-// site returns where a project's stack is. That is decided by the first deploy, so that data is never left behind by deploying
-// from elsewhere.
-func (d *deployer) site(project *compose.Project, h history) (compose.Site, error) {
-	var site compose.Site
-	if last := h.last(); last != nil {
-		site = compose.Site{Home: last.Home, Folder: last.Folder}
-	}
-
-	first := site.Home == ""
-	if first {
-		site.Home = d.self.Description.Hostname
-	}
-	if d.home != "" {
-		if site.Home = d.node(d.home).Description.Hostname; site.Home == "" {
-			return site, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
-		}
-	}
-
-	site.Here = d.c.Local() && site.Home == d.self.Description.Hostname
-	if site.Here && (first || d.home != "" && site.Folder != "") {
-		site.Folder = project.Dir
-	}
-	return site, nil
 }
 
 // orphansOf returns the names of the stack's services that an application does not know.
@@ -278,7 +236,7 @@ func (d *deployer) undo(ctx context.Context, s *stack, failed *rollout, back *re
 	touched := *back
 	touched.Services = slices.DeleteFunc(slices.Clone(back.Services), func(v service) bool {
 		p := failed.progressOf(v.Spec.Name)
-		return s.service(v.Spec.Name) != nil && (p == nil || !p.begun)
+		return s.service(v.Spec.Name) != nil && (p == nil || !p.begun && p.yields == nil)
 	})
 
 	fmt.Fprintln(d.c.Out, "Rolling back")

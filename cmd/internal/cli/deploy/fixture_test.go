@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -43,6 +44,26 @@ func noRestart(s *service) {
 	s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelMayComplete: "true"}
 }
 
+func global(s *service) { s.Spec.Mode.Global = &swarm.GlobalService{} }
+
+func scaled(n uint64) func(*service) {
+	return func(s *service) { s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
+}
+
+func runOptions(label string) func(*service) {
+	return func(s *service) {
+		s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelRunOptions: label}
+	}
+}
+
+func withData(s *service) {
+	s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
+}
+
+func host(name string, state swarm.NodeState) swarm.Node {
+	return swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: state}}
+}
+
 func job(s *service) {
 	noRestart(s)
 	s.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
@@ -54,7 +75,7 @@ func releaseOf(services ...service) *release {
 
 // stackOf returns the stack shop, where each of the services has one task in the given state.
 func stackOf(state swarm.TaskState, services ...service) *stack {
-	s := &stack{name: "shop"}
+	s := &stack{name: "shop", nodes: []swarm.Node{host("host1", swarm.NodeStateReady), host("host2", swarm.NodeStateReady)}}
 	for _, v := range services {
 		s.store(v)
 		s.addTask(v.Spec.Name, state)
@@ -82,7 +103,7 @@ func (s *stack) addTask(name string, state swarm.TaskState) *swarm.Task {
 
 	n := len(s.tasks)
 	t := swarm.Task{
-		ID: fmt.Sprint("task", n), Meta: swarm.Meta{CreatedAt: time.Unix(int64(n), 0)}, ServiceID: name, Slot: 1,
+		ID: fmt.Sprint("task", n), Meta: swarm.Meta{CreatedAt: time.Unix(int64(n), 0)}, ServiceID: name, Slot: 1, NodeID: "host1",
 		Spec: clone(s.service(name).Spec).TaskTemplate, DesiredState: swarm.TaskStateRunning,
 		Status: swarm.TaskStatus{State: state, Timestamp: time.Unix(int64(n), 0)},
 	}

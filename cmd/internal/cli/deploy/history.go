@@ -67,6 +67,32 @@ func (s *stack) running() *release {
 	return r
 }
 
+// bystanders returns the stack's services that a plan leaves out: orphans, and those of a profile that is off. They belong to its
+// release all the same, or going back to that would remove them.
+func bystanders(s *stack, h history, p plan) (out []service) {
+	for _, v := range s.running().Services {
+		if p.step(v.Spec.Name) != nil {
+			continue
+		}
+		if last := h.last(); last != nil {
+			if was := last.service(v.Spec.Name); was != nil && len(diff(v.Spec, was.Spec)) == 0 {
+				v = *was
+			}
+		}
+		out = append(out, v)
+	}
+	return out
+}
+
+// same reports whether two releases differ only in the order of their services.
+func (r *release) same(other *release) bool {
+	sorted := func(r release) []byte {
+		r.Services = slices.SortedFunc(slices.Values(r.Services), func(a, b service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
+		return r.encode()
+	}
+	return bytes.Equal(sorted(*r), sorted(*other))
+}
+
 // record is a release in the history, where it is stored as the config STACK.release.NUMBER.
 type record struct {
 	release
@@ -105,10 +131,16 @@ func decodeRelease(data []byte) (r release, err error) {
 	switch {
 	case r.Format > releaseFormat:
 		return r, fmt.Errorf("it has format %d, and this minictl knows %d: use a newer minictl", r.Format, releaseFormat)
-	case err != nil || slices.ContainsFunc(r.Services, func(s service) bool { return s.Spec.TaskTemplate.ContainerSpec == nil }):
+	case err != nil || slices.ContainsFunc(r.Services, service.damaged):
 		return r, errDamaged
 	}
 	return r, nil
+}
+
+// damaged reports whether a service has a null where the API has none.
+func (s service) damaged() bool {
+	c := s.Spec.TaskTemplate.ContainerSpec
+	return c == nil || slices.Contains(c.Secrets, nil) || slices.Contains(c.Configs, nil)
 }
 
 func (r *release) encode() []byte {
@@ -149,7 +181,7 @@ func (h history) previous() *record {
 func (h history) add(ctx context.Context, cl configClient, stack string, r *release, state string) (_ history, added bool, err error) {
 	next := record{release: *r, number: 1, state: state}
 	if last := h.last(); last != nil {
-		if bytes.Equal(last.encode(), r.encode()) {
+		if last.same(r) {
 			return h, false, nil
 		}
 		next.number = last.number + 1

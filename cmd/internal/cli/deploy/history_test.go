@@ -1,9 +1,13 @@
 package deploy
 
 import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -73,6 +77,17 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
+// A deploy without a profile leaves its service running, so going back to that deploy must too.
+func TestReleaseHasWhatItLeavesRunning(t *testing.T) {
+	with, without := releaseOf(want("debug", after("web", "service_started")), want("web")), releaseOf(want("web"))
+	s := stackOf(swarm.TaskStateRunning, want("debug"), want("old"), want("web"))
+
+	without.Services = append(without.Services, bystanders(s, history{{release: *with}}, newPlan(s, without, []string{"old"}))...)
+	if !with.same(without) {
+		t.Errorf("the release has %+v", without.Services)
+	}
+}
+
 func TestNewerRelease(t *testing.T) {
 	if _, err := decodeRelease((&release{Format: releaseFormat + 1}).encode()); err == nil || !strings.Contains(err.Error(), "use a newer minictl") {
 		t.Error(err)
@@ -81,11 +96,23 @@ func TestNewerRelease(t *testing.T) {
 
 // Anybody who may create a config can write a release. Whatever is accepted can be planned.
 func FuzzRelease(f *testing.F) {
-	f.Add(releaseOf(want("web", publishes(80)), want("init", job)).encode())
-	f.Add(releaseOf(service{}).encode())
-	f.Fuzz(func(_ *testing.T, data []byte) {
-		if r, err := decodeRelease(data); err == nil {
-			newPlan(stackOf(swarm.TaskStateRunning, want("web")), &r, nil)
+	for _, r := range []*release{releaseOf(want("web", publishes(80), after("web", "")), want("init", job)), releaseOf(service{})} {
+		text, _ := json.Marshal(r)
+		f.Add(text)
+	}
+	f.Add([]byte(`{"services": [{"spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Secrets": [null]}}}}]}`))
+	f.Add([]byte(`{"services": [{"spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Configs": [null]}}}}]}`))
+
+	f.Fuzz(func(_ *testing.T, text []byte) {
+		var data bytes.Buffer
+		z := gzip.NewWriter(&data)
+		_, _ = z.Write(text)
+		z.Close()
+
+		if r, err := decodeRelease(data.Bytes()); err == nil {
+			s := stackOf(swarm.TaskStateRunning, want("web"))
+			newRollout(newPlan(s, &r, nil), s).observe(s, time.Time{})
+			garbageOf(s, history{{release: r}})
 		}
 	})
 }

@@ -38,16 +38,24 @@ type images struct {
 	skipped []string
 }
 
-// buildAll comes before any image is pinned, since a service may run the image that another one builds.
-func (i *images) buildAll(ctx context.Context, services []compose.Service) error {
-	for _, s := range services {
-		if ref := s.Spec.TaskTemplate.ContainerSpec.Image; s.Build != nil && !i.noBuild && !i.fresh[fullRef(ref)] {
-			if err := i.build(ctx, ref, s.Build); err != nil {
-				return fmt.Errorf("service %s: %w", s.Spec.Name, err)
+// services returns an application's services with their images pinned. All builds come first, since a service may run another one's.
+func (i *images) services(ctx context.Context, app *compose.Application) (out []service, err error) {
+	for _, b := range app.Builds {
+		if !i.noBuild && !i.fresh[fullRef(b.Image)] {
+			if err := i.build(ctx, b); err != nil {
+				return nil, fmt.Errorf("service %s: build %s: %w", b.Service, b.Image, err)
 			}
 		}
 	}
-	return nil
+
+	for _, v := range app.Services {
+		spec, err := i.pin(ctx, v)
+		if err != nil {
+			return nil, fmt.Errorf("service %s: %w", v.Spec.Name, err)
+		}
+		out = append(out, service{Spec: i.stack.byName(spec), DependsOn: v.DependsOn}) // the files may have a network's ID
+	}
+	return out, nil
 }
 
 // fullRef spells out the tag that a reference leaves out.
@@ -106,9 +114,17 @@ func (i *images) pin(ctx context.Context, s compose.Service) (swarm.ServiceSpec,
 // renewed reports whether this deploy has really built or pulled an image.
 func (i *images) renewed(ref string) bool { return i.fresh[fullRef(ref)] && !i.dryRun }
 
+// policy returns when a service's image is pulled. The flag does not apply to one that only a build can make.
+func (o options) policy(s compose.Service) string {
+	if s.Pull == types.PullPolicyBuild {
+		return types.PullPolicyNever
+	}
+	return cmp.Or(o.pull, s.Pull)
+}
+
 // renew pulls a service's image if its policy wants that of one that is here.
 func (i *images) renew(ctx context.Context, s compose.Service) error {
-	ref, policy := s.Spec.TaskTemplate.ContainerSpec.Image, cmp.Or(i.pull, s.Pull)
+	ref, policy := s.Spec.TaskTemplate.ContainerSpec.Image, i.policy(s)
 	switch {
 	case i.fresh[fullRef(ref)]:
 		return nil
@@ -137,8 +153,8 @@ func (i *images) obtain(ctx context.Context, s compose.Service, ref string) (*mo
 		return img, err
 	}
 
-	if cmp.Or(i.pull, s.Pull) == types.PullPolicyNever && ref == s.Spec.TaskTemplate.ContainerSpec.Image {
-		return nil, fmt.Errorf("image %s is not on this host, and the pull policy is never", ref)
+	if i.policy(s) == types.PullPolicyNever && ref == s.Spec.TaskTemplate.ContainerSpec.Image {
+		return nil, fmt.Errorf("image %s is not on this host, and is not to be pulled: build, load or pull it first", ref)
 	}
 	if err := i.fetch(ctx, ref, s.Platform); err != nil {
 		return nil, err
@@ -175,15 +191,15 @@ func (i *images) fetch(ctx context.Context, ref, platform string) error {
 }
 
 // build runs minictl build, so that a build means the same in both commands.
-func (i *images) build(ctx context.Context, ref string, b *compose.Build) error {
-	if !i.announce("build", ref) {
+func (i *images) build(ctx context.Context, b compose.Build) error {
+	if !i.announce("build", b.Image) {
 		return nil
 	}
 
 	for _, kv := range b.Env {
 		name, value, _ := strings.Cut(kv, "=")
 		if err := os.Setenv(name, value); err != nil {
-			return fmt.Errorf("build %s: secret %s: %w", ref, name, err)
+			return fmt.Errorf("secret %s: %w", name, err)
 		}
 	}
 
@@ -192,10 +208,7 @@ func (i *images) build(ctx context.Context, ref string, b *compose.Build) error 
 	cmd := build.NewCommand(&c)
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs(b.Args)
-	if err := cmd.ExecuteContext(ctx); err != nil {
-		return fmt.Errorf("build %s: %w", ref, err)
-	}
-	return nil
+	return cmd.ExecuteContext(ctx)
 }
 
 // announce says that an image is about to be built or pulled, and reports whether that is to happen.

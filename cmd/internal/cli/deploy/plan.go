@@ -28,28 +28,60 @@ type step struct {
 	action action
 	service
 	why []string
-	// early is set for a removal that frees a port for another service. Others wait until the deploy has succeeded.
+	// renews is set if the service gets other containers, rather than more, fewer or the same again.
+	renews bool
+	// early is set for a removal that frees something for another service. Others wait until the deploy has succeeded.
 	early bool
+	// yields are the ports that the service gives up before all else, because another one takes them over.
+	yields []swarm.PortConfig
 }
 
 type plan []step
 
 // newPlan returns the steps from a stack to a release. Of the services that the release lacks, it removes those in unwanted.
 func newPlan(s *stack, r *release, unwanted []string) (p plan) {
+	var gained []claim
 	for _, want := range r.Services {
 		p = append(p, p.stepFor(s, want))
+		gained = append(gained, s.gains(want.Spec)...)
 	}
 
 	for _, v := range s.own() {
-		if r.service(v.Spec.Name) == nil && slices.Contains(unwanted, v.Spec.Name) {
-			early := slices.ContainsFunc(r.Services, func(want service) bool { return sharedPort(v.Spec, want.Spec) != nil })
-			p = append(p, step{action: remove, service: service{Spec: v.Spec}, early: early})
-			if early {
-				p[len(p)-1].why = []string{"before all else, to free its port, which is closed until its successor runs"}
-			}
+		switch st := p.step(v.Spec.Name); {
+		case st != nil:
+			st.yield(v.Spec, gained)
+		case slices.Contains(unwanted, v.Spec.Name):
+			p = append(p, removal(s.byName(v.Spec), gained))
 		}
 	}
 	return p
+}
+
+// gains returns the claims that a spec has, and its service has not yet.
+func (s *stack) gains(spec swarm.ServiceSpec) []claim {
+	var has []claim
+	if there := s.service(spec.Name); there != nil {
+		has = claimsOf(there.Spec)
+	}
+	return slices.DeleteFunc(claimsOf(spec), func(c claim) bool { return c.among(has) })
+}
+
+// yield plans to free those ports of a service's present spec that others gain.
+func (st *step) yield(now swarm.ServiceSpec, gained []claim) {
+	for _, p := range portsOf(now) {
+		if name := portName(p); (claim{what: name}).among(gained) && !slices.Contains(portsOf(st.Spec), p) {
+			st.yields, st.why = append(st.yields, p), append(st.why, name+" is closed before all else, until another service has it")
+		}
+	}
+}
+
+// removal plans to remove a service: at once if another one takes something over, as after a change of its name.
+func removal(spec swarm.ServiceSpec, gained []claim) step {
+	st := step{action: remove, service: service{Spec: spec}}
+	if c := find(claimsOf(spec), func(c *claim) bool { return c.among(gained) }); c != nil {
+		st.early, st.why = true, []string{"before all else, because another service takes over " + c.what}
+	}
+	return st
 }
 
 // stepFor plans one service. p has the steps of its dependencies.
@@ -64,23 +96,28 @@ func (p plan) stepFor(s *stack, want service) step {
 
 	switch changes := diff(s.byName(there.Spec), want.Spec); {
 	case modeOf(there.Spec) != modeOf(want.Spec):
-		return step{action: replace, service: want, why: changes}
+		return step{action: replace, service: want, why: changes, renews: true}
 	case len(changes) > 0:
-		return step{action: update, service: want, why: changes}
+		return step{action: update, service: want, why: changes, renews: len(diff(s.containersOf(there.Spec), s.containersOf(want.Spec))) > 0}
 	case why != "":
 		return step{action: restart, service: want, why: []string{why}}
 	}
 	return step{action: keep, service: want}
 }
 
+// containersOf returns the part of a spec that its containers are made from.
+func (s *stack) containersOf(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	return s.byName(swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec})
+}
+
 // whyRestart says why a service needs new replicas even if its containers' settings stay, or returns "".
 func (p plan) whyRestart(s *stack, there *swarm.Service, want service) string {
-	if countOf(there, s.tasksOf(there)).stopped || paused(there) {
+	if s.countOf(there).stopped || paused(there) {
 		return "it has failed or stopped"
 	}
 
 	for _, d := range want.DependsOn {
-		if on := p.step(d.Service); d.Restart && on != nil && on.action != keep {
+		if on := p.step(d.Service); d.Restart && on != nil && on.renews {
 			return "it depends on " + d.Service
 		}
 	}
@@ -130,7 +167,7 @@ func withoutOneShots(s *stack, r *release) (_ *release, left []string) {
 	out := *r
 	out.Services = slices.DeleteFunc(slices.Clone(r.Services), func(want service) bool {
 		there := s.service(want.Spec.Name)
-		once := isJob(want.Spec) || there != nil && countOf(there, s.tasksOf(there)).completed > 0
+		once := isJob(want.Spec) || there != nil && s.countOf(there).completed > 0
 		if once && (there == nil || len(diff(s.byName(there.Spec), want.Spec)) > 0) {
 			left = append(left, want.Spec.Name)
 		}
@@ -145,7 +182,7 @@ func wayBack(s *stack, p plan) *release {
 	back, _ := withoutOneShots(s, s.running())
 	back.Services = slices.DeleteFunc(back.Services, func(v service) bool {
 		st, there := p.step(v.Spec.Name), s.service(v.Spec.Name)
-		stopped := countOf(there, s.tasksOf(there)).stopped
+		stopped := s.countOf(there).stopped
 		return st == nil || st.action == keep || stopped && (st.action == restart || mayComplete(v.Spec))
 	})
 	return back
@@ -159,22 +196,4 @@ func absent(from, to *release) (names []string) {
 		}
 	}
 	return names
-}
-
-// sharedPort returns a port that both services publish on all hosts, or nil.
-func sharedPort(a, b swarm.ServiceSpec) *swarm.PortConfig {
-	public := func(p swarm.PortConfig) swarm.PortConfig {
-		return swarm.PortConfig{Protocol: p.Protocol, PublishedPort: p.PublishedPort}
-	}
-
-	taken := map[swarm.PortConfig]swarm.PortConfigPublishMode{}
-	for _, p := range portsOf(a) {
-		taken[public(p)] = p.PublishMode
-	}
-
-	const ingress = swarm.PortConfigPublishModeIngress
-	return find(portsOf(b), func(p *swarm.PortConfig) bool {
-		mode, both := taken[public(*p)]
-		return both && p.PublishedPort != 0 && (mode == ingress || p.PublishMode == ingress)
-	})
 }

@@ -63,6 +63,11 @@ func TestDiffNamesChangesWithoutTheirValues(t *testing.T) {
 func TestPlan(t *testing.T) {
 	const running, complete, failed = swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed
 	follows := func(s *service) { s.DependsOn = []compose.Dependency{{Service: "db", Restart: true}} }
+	named := runOptions(`{"Name": "front"}`)
+
+	lost := stackOf(running, want("web", noRestart))
+	lost.nodes[0].Status.State, lost.tasks[0].DesiredState = swarm.NodeStateDown, swarm.TaskStateShutdown
+
 	for name, c := range map[string]struct {
 		there    *stack
 		release  *release
@@ -81,13 +86,33 @@ func TestPlan(t *testing.T) {
 		"an orphan's port": {
 			stackOf(running, want("old", publishes(80))), releaseOf(want("web", publishes(80))), []string{"old"}, "create web, remove old early",
 		},
+		"on a dead host":   {lost, releaseOf(want("web", noRestart)), nil, "restart web"},
+		"an orphan's name": {stackOf(running, want("old", named)), releaseOf(want("web", named)), []string{"old"}, "create web, remove old early"},
+		"data that an orphan has shared": {
+			stackOf(running, want("old", withData), want("web", withData)), releaseOf(want("web", withData)), []string{"old"}, "keep web, remove old",
+		},
+		"swapped ports": {
+			stackOf(running, want("a", publishes(1)), want("b", publishes(2))), releaseOf(want("a", publishes(2)), want("b", publishes(1))), nil,
+			"update a yields, update b yields",
+		},
+		"a dependency is scaled": {
+			stackOf(running, want("db"), want("web")), releaseOf(want("db", scaled(2)), want("web", follows)), nil, "update db, keep web",
+		},
+		"a dependency is new": {stackOf(running, want("web")), releaseOf(want("db"), want("web", follows)), nil, "create db, keep web"},
 		"depends_on with restart": {
 			stackOf(running, want("db"), want("web")), releaseOf(want("db", imageOf("db:2")), want("web", follows)), nil, "update db, restart web",
 		},
 	} {
 		var steps []string
 		for _, st := range newPlan(c.there, c.release, c.unwanted) {
-			steps = append(steps, fmt.Sprint(st.action, " ", st.Spec.Name, map[bool]string{true: " early"}[st.early]))
+			text := fmt.Sprint(st.action, " ", st.Spec.Name)
+			if st.early {
+				text += " early"
+			}
+			if st.yields != nil {
+				text += " yields"
+			}
+			steps = append(steps, text)
 		}
 		if got := strings.Join(steps, ", "); got != c.steps {
 			t.Errorf("%s: %s, want %s", name, got, c.steps)
@@ -127,25 +152,39 @@ func TestRestartIsNoForcedUpdate(t *testing.T) {
 }
 
 func TestConflictsComeAllAtOnce(t *testing.T) {
-	foreign := func(s *service) { s.Spec.Labels = nil }
-	s := stackOf(swarm.TaskStateRunning, want("proxy", foreign, publishes(80)), want("db", foreign))
+	foreign, named := func(s *service) { s.Spec.Labels = nil }, runOptions(`{"Name": "front"}`)
+	s := stackOf(swarm.TaskStateRunning, want("proxy", foreign, publishes(80)), want("db", foreign), want("old", named), want("api", publishes(81)))
 	s.networks = []network.Summary{
 		{Network: network.Network{Name: "local", Scope: "local"}},
 		{Network: network.Network{Name: "open", Scope: "swarm", Driver: "overlay"}},
+		{Network: network.Network{Name: "lan", Scope: "swarm", Options: map[string]string{"parent": "eth0"}}},
 	}
 
-	web := want("web", publishes(80)).Spec
+	web := want("web", publishes(80), named).Spec
 	web.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key"}, {SecretName: "own"}}
 	app := &compose.Application{
-		Services: []compose.Service{{Spec: web}, {Spec: want("db").Spec}},
-		Networks: []compose.Network{{Name: "gone", External: true}, {Name: "local"}, {Name: "open", Options: client.NetworkCreateOptions{Internal: true}}},
-		Volumes:  []compose.Volume{{Name: "media", External: true}, {Name: "there", External: true}},
-		Secrets:  []swarm.SecretSpec{{Annotations: swarm.Annotations{Name: "own"}}},
+		Services: []compose.Service{{Spec: web}, {Spec: want("db", publishes(81)).Spec}, {Spec: want("api").Spec}},
+		Networks: []compose.Network{
+			{Name: "gone", External: true}, {Name: "local"}, {Name: "open", Options: client.NetworkCreateOptions{Internal: true}},
+			{Name: "lan", Options: client.NetworkCreateOptions{Options: map[string]string{"parent": "eth1"}}},
+		},
+		Volumes: []compose.Volume{{Name: "media", External: true}, {Name: "there", External: true}},
+		Secrets: []swarm.SecretSpec{{Annotations: swarm.Annotations{Name: "own"}}},
 	}
 
 	got := conflicts(s, app, nil, map[string]bool{"there": true})
-	begin := []string{"network gone", "network local", "network open has internal", "port 80/tcp of web", "secret key", "service db", "volume media"}
+	begin := []string{
+		"network gone", "network lan has another parent", "network local", "network open has internal", "port 80/tcp of web", "secret key",
+		"service db", "the container name front of web is still used by old", "volume media",
+	}
 	if !slices.EqualFunc(got, begin, strings.HasPrefix) {
 		t.Errorf("conflicts:\n%s", strings.Join(got, "\n"))
+	}
+}
+
+func TestBuiltImageIsNeverPulled(t *testing.T) {
+	o := options{pull: "always"}
+	if built, named := o.policy(compose.Service{Pull: "build"}), o.policy(compose.Service{Pull: "never"}); built != "never" || named != "always" {
+		t.Errorf("the policies are %s and %s", built, named)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 )
 
-// existingVolumes returns which of the volumes are on this host or on the one that is to fill them, or bound to a replica on any.
-func (d *deployer) existingVolumes(ctx context.Context, volumes []compose.Volume) (map[string]bool, error) {
+// existingVolumes returns which of the volumes exist. It asks other hosts only for those that no replica is bound to.
+func (d *deployer) existingVolumes(ctx context.Context, s *stack, volumes []compose.Volume) (map[string]bool, error) {
 	if len(volumes) == 0 {
 		return nil, nil
 	}
@@ -39,23 +39,28 @@ func (d *deployer) existingVolumes(ctx context.Context, volumes []compose.Volume
 		exists[v.Name] = true
 	}
 
-	for _, v := range volumes { // an interrupted deploy may have filled one that no replica has yet
-		if v.Seed == nil || exists[v.Name] {
-			continue
-		}
-		cl, err := d.clientOn(v.Host)
-		if err == nil {
-			_, err = cl.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
-		}
-		if exists[v.Name] = err == nil; err != nil && !errdefs.IsNotFound(err) {
-			return nil, fmt.Errorf("look for volume %s on %s: %w", v.Name, v.Host, err)
+	for _, v := range volumes {
+		for _, n := range s.nodes {
+			host := n.Description.Hostname
+			fills := v.Host == host // an interrupted deploy may have done so
+			if exists[v.Name] || n.ID == d.self || !fills && (!v.External || n.Status.State != swarm.NodeStateReady) {
+				continue
+			}
+
+			cl, err := d.clientOn(s, host)
+			if err == nil {
+				_, err = cl.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
+			}
+			if exists[v.Name] = err == nil; fills && err != nil && !errdefs.IsNotFound(err) {
+				return nil, fmt.Errorf("look for volume %s on %s: %w", v.Name, host, err)
+			}
 		}
 	}
 	return exists, nil
 }
 
-func (d *deployer) clientOn(host string) (*client.Client, error) {
-	if host == d.self.Description.Hostname {
+func (d *deployer) clientOn(s *stack, host string) (*client.Client, error) {
+	if s.node(host).ID == d.self {
 		return d.cl, nil
 	}
 	return d.c.ClientOn(host)
@@ -68,7 +73,11 @@ type resource struct {
 }
 
 // missing returns what an application needs and the stack lacks. Creating a resource adds it to the stack.
-func (d *deployer) missing(s *stack, app *compose.Application, volumes map[string]bool) (out []resource) {
+func (d *deployer) missing(s *stack, app *compose.Application, site compose.Site, volumes map[string]bool) (out []resource) {
+	if was := s.formerSite(); app.WritesHome && (was.Home != site.Home || was.Folder != site.Folder) {
+		out = append(out, resource{create: func(ctx context.Context) error { return d.remember(ctx, s, site) }})
+	}
+
 	for _, n := range app.Networks {
 		if s.network(n.Name) == nil {
 			out = append(out, resource{"network " + n.Name, func(ctx context.Context) error { return d.createNetwork(ctx, s, n) }})
@@ -77,7 +86,7 @@ func (d *deployer) missing(s *stack, app *compose.Application, volumes map[strin
 
 	for _, v := range app.Volumes {
 		if v.Seed != nil && !volumes[v.Name] {
-			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seed(ctx, v) }})
+			out = append(out, resource{"volume " + v.Name + " from " + v.Path, func(ctx context.Context) error { return d.seed(ctx, s, v) }})
 		}
 	}
 
@@ -107,8 +116,8 @@ func (d *deployer) createNetwork(ctx context.Context, s *stack, n compose.Networ
 }
 
 // seed fills a new volume. An import that fails leaves none, so the next deploy starts over.
-func (d *deployer) seed(ctx context.Context, v compose.Volume) error {
-	cl, err := d.clientOn(v.Host)
+func (d *deployer) seed(ctx context.Context, s *stack, v compose.Volume) error {
+	cl, err := d.clientOn(s, v.Host)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ const (
 	tolerated = 3
 	// unplacedFor is how long a replica may find no host, or a service have no replica that could serve.
 	unplacedFor = 30 * time.Second
+	// slowAfter is how long a replica may stay in one state before the progress says where it is, and what to type.
+	slowAfter = 30 * time.Second
 )
 
 // rollout follows a plan while it is applied. It decides what may begin and what has failed.
@@ -28,6 +30,10 @@ type rollout struct {
 	services []*progress
 	// earlier holds the IDs of the tasks whose failure does not count.
 	earlier map[string]bool
+	// leaving holds the services that are removed early, and whose replicas must have ended before anything begins, by ID.
+	// stopping names one that still has some.
+	leaving  map[string]string
+	stopping string
 }
 
 // progress is how far one step has come.
@@ -37,9 +43,13 @@ type progress struct {
 	count
 	done   bool
 	failed *serviceError
+	awaits *compose.Dependency // what holds it up, or would if it had to begin
 
 	failures map[string]swarm.Task // by ID, since the daemon keeps only a few
 	unplaced time.Time             // since when; zero if it is not
+	stage    string                // of the waiting task
+	entered  time.Time             // that stage
+	slow     string                // what it does, if that takes long
 }
 
 // serviceError says why a service has failed.
@@ -52,10 +62,15 @@ type serviceError struct {
 func (e *serviceError) Error() string { return e.service + " has failed: " + e.why }
 
 func newRollout(p plan, s *stack) *rollout {
-	r := &rollout{earlier: map[string]bool{}}
+	r := &rollout{earlier: map[string]bool{}, leaving: map[string]string{}}
 	for _, st := range p {
 		if st.action != remove {
 			r.services = append(r.services, &progress{step: st, begun: st.action == keep, failures: map[string]swarm.Task{}})
+		}
+
+		overlaps := st.Spec.UpdateConfig != nil && st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
+		if there := s.service(st.Spec.Name); st.early && !overlaps && there != nil {
+			r.leaving[there.ID] = st.Spec.Name
 		}
 	}
 
@@ -72,6 +87,7 @@ func (r *rollout) observe(s *stack, now time.Time) {
 			tasks := s.tasksOf(there)
 			p.count = countOf(there, tasks)
 			p.done = p.whole() && !updating(there)
+			p.watch(s, now)
 			for _, t := range tasks {
 				if failure.Of(t, mayComplete(p.Spec)) != "" && !r.earlier[t.ID] {
 					p.failures[t.ID] = t
@@ -84,6 +100,41 @@ func (r *rollout) observe(s *stack, now time.Time) {
 		if p.begun && p.failed == nil {
 			p.failed = r.judge(p, s, now)
 		}
+	}
+	for _, p := range r.services {
+		p.awaits = r.awaited(p)
+	}
+
+	r.stopping = ""
+	for _, t := range s.tasks {
+		if !ended(t) && !s.silent(t) {
+			r.stopping = cmp.Or(r.stopping, r.leaving[t.ServiceID])
+		}
+	}
+}
+
+// watch notices a replica that stays in one state for long.
+func (p *progress) watch(s *stack, now time.Time) {
+	t := p.waiting
+	if p.slow = ""; t == nil || t.NodeID == "" {
+		return
+	}
+	if stage := t.ID + " " + string(t.Status.State); stage != p.stage {
+		p.stage, p.entered = stage, now
+	}
+	if now.Sub(p.entered) < slowAfter {
+		return
+	}
+
+	switch host := s.node(t.NodeID).Description.Hostname; t.Status.State {
+	case swarm.TaskStatePreparing:
+		p.slow = fmt.Sprintf("%s is still getting the image: minictl --node %[1]s pull %s shows how that goes", host, t.Spec.ContainerSpec.Image)
+	case swarm.TaskStateStarting:
+		p.slow = fmt.Sprintf("its replica on %s is not ready yet: see minictl service logs %s", host, p.Spec.Name)
+	case swarm.TaskStateRunning:
+		p.slow = fmt.Sprintf("its replica on %s has not completed yet: see minictl service logs %s", host, p.Spec.Name)
+	default:
+		p.slow = fmt.Sprintf("its replica on %s has not started yet: see minictl service ps --no-trunc %s", host, p.Spec.Name)
 	}
 }
 
@@ -113,7 +164,7 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 		return p.lastFailure("")
 	}
 
-	switch why := p.stuck(there); {
+	switch why := p.stuck(s, there); {
 	case why == "":
 		p.unplaced = time.Time{}
 	case p.unplaced.IsZero():
@@ -125,9 +176,13 @@ func (r *rollout) judge(p *progress, s *stack, now time.Time) *serviceError {
 }
 
 // stuck says why a service gets no further by itself, or returns "".
-func (p *progress) stuck(there *swarm.Service) string {
+func (p *progress) stuck(s *stack, there *swarm.Service) string {
+	stranded := func(t swarm.Task) bool { return !ended(t) && s.silent(t) }
+
 	switch t := p.waiting; {
 	case t != nil && t.Status.State == swarm.TaskStatePending:
+		return t.Status.Err
+	case t != nil && t.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(s.tasks, stranded): // its predecessor may run on
 		return t.Status.Err
 	case t == nil && !updating(there):
 		return "it lacks replicas: see minictl service ps --no-trunc " + p.Spec.Name
@@ -166,29 +221,36 @@ func (p *progress) lastFailure(otherwise string) *serviceError {
 // due returns the steps that may begin now.
 func (r *rollout) due() (out []*progress) {
 	for _, p := range r.services {
-		if !p.begun && r.awaited(p) == nil {
+		if !p.begun && p.awaits == nil && r.stopping == "" {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// awaited returns a dependency that a step waits for, or nil.
+// awaited returns a dependency that a step waits for, or nil. As in compose, an unchanged one passes on its own.
 func (r *rollout) awaited(p *progress) *compose.Dependency {
-	return find(p.DependsOn, func(d *compose.Dependency) bool {
-		on := r.progressOf(d.Service)
-		switch {
+	for _, d := range p.DependsOn {
+		switch on := r.progressOf(d.Service); {
 		case on == nil, on.failed != nil && !d.Required:
-			return false
-		case !on.begun, on.failed != nil:
-			return true
-		case d.Condition == types.ServiceConditionCompletedSuccessfully:
-			return on.completed < on.wanted
-		case d.Condition == types.ServiceConditionHealthy:
-			return !on.whole()
+		case !on.begun, on.failed != nil, !on.meets(d.Condition):
+			return &d
+		case on.action == keep && on.awaits != nil:
+			return on.awaits
 		}
-		return on.started < on.wanted
-	})
+	}
+	return nil
+}
+
+// meets reports whether a service is as far as a condition of depends_on asks.
+func (c count) meets(condition string) bool {
+	switch condition {
+	case types.ServiceConditionCompletedSuccessfully:
+		return c.completed >= c.wanted
+	case types.ServiceConditionHealthy:
+		return c.whole()
+	}
+	return c.started >= c.wanted
 }
 
 func (r *rollout) progressOf(name string) *progress {
@@ -206,7 +268,7 @@ func (r *rollout) fatal() *serviceError {
 			return p.failed
 		}
 
-		if d := r.awaited(p); !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
+		if d := p.awaits; !p.begun && d != nil && r.progressOf(d.Service).failed != nil {
 			return r.progressOf(d.Service).failed
 		}
 	}
@@ -233,11 +295,13 @@ func (r *rollout) unsettled() []*progress {
 
 // status says in a few words where a step stands.
 func (r *rollout) status(p *progress) string {
-	switch d := r.awaited(p); {
+	switch {
 	case p.failed != nil:
 		return "failed"
-	case !p.begun && d != nil:
-		return "waits for " + d.Service
+	case !p.begun && r.stopping != "":
+		return "waits for " + r.stopping + " to stop"
+	case !p.begun && p.awaits != nil:
+		return "waits for " + p.awaits.Service
 	case !p.begun:
 		return ""
 	case p.done && p.completed > 0 && p.running == 0:
@@ -248,6 +312,8 @@ func (r *rollout) status(p *progress) string {
 		return "verifying the update"
 	case p.waiting != nil && p.waiting.Status.Err != "":
 		return "waits: " + p.waiting.Status.Err
+	case p.slow != "":
+		return p.slow
 	case len(p.failures) > 0:
 		return "restarting after: " + p.lastFailure("").why
 	}

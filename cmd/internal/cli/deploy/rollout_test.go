@@ -195,9 +195,7 @@ func TestRestartThatIsRolledBackHasFailed(t *testing.T) {
 }
 
 func TestScalingAStoppedServiceStartsIt(t *testing.T) {
-	r := rehearse(t, stackOf(swarm.TaskStateFailed, want("web", noRestart)), want("web", noRestart, func(s *service) {
-		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
-	}))
+	r := rehearse(t, stackOf(swarm.TaskStateFailed, want("web", noRestart)), want("web", noRestart, scaled(2)))
 	r.begins("web")
 	r.ends("")
 }
@@ -212,10 +210,12 @@ func TestEmptyFieldKeepsAReplica(t *testing.T) {
 
 func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
 	for _, away := range []bool{false, true} {
-		s := stackOf(swarm.TaskStateRunning, want("agent", func(s *service) { s.Spec.Mode.Global = &swarm.GlobalService{} }))
+		s := stackOf(swarm.TaskStateRunning, want("agent", global))
 		other := s.tasks[0]
 		other.NodeID, other.Status.State = "other", swarm.TaskStateRejected
-		s.tasks, s.away = append(s.tasks, other), map[string]bool{"other": away}
+		if s.tasks = append(s.tasks, other); away {
+			s.nodes = append(s.nodes, host("other", swarm.NodeStateDown))
+		}
 
 		if agent := s.service("agent"); countOf(agent, s.tasksOf(agent)).whole() != away {
 			t.Errorf("the host is away: %t, and the service is whole: %t", away, !away)
@@ -227,4 +227,66 @@ func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
 			t.Error("a host counts that the constraints now leave out")
 		}
 	}
+}
+
+func TestOrderHoldsThroughAnUnchangedService(t *testing.T) {
+	app := want("app", after("db", "service_healthy"))
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db"), app), want("db", imageOf("db:2")), app, want("web", after("app", "service_started")))
+	r.begins("db")
+	r.s.addTask("db", swarm.TaskStateStarting)
+	r.begins("")
+	r.s.addTask("db", swarm.TaskStateRunning)
+	r.begins("web")
+}
+
+func TestGlobalDependencyIsAwaitedOnEveryHost(t *testing.T) {
+	s := stackOf(swarm.TaskStateRunning, want("agent", global))
+	old := s.tasks[0]
+	old.ID, old.NodeID = "old", "host2"
+
+	r := rehearse(t, s, want("agent", global, imageOf("app:2")), want("web", after("agent", "service_healthy")))
+	r.begins("agent")
+	s.addTask("agent", swarm.TaskStateRunning)
+	s.tasks = append(s.tasks, old)
+	r.begins("")
+
+	s.nodes[1].Spec.Availability = swarm.NodeAvailabilityPause // no update comes there
+	r.begins("web")
+}
+
+func TestPredecessorOnADeadHost(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db")), want("db", imageOf("db:2")))
+	r.begins("db")
+	next := r.s.addTask("db", swarm.TaskStateReady)
+	next.NodeID, next.DesiredState, next.Status.Err = "host2", swarm.TaskStateReady, "host1 may still write"
+	r.s.tasks[0].Status.State = swarm.TaskStateRunning
+
+	for _, state := range []swarm.NodeState{swarm.NodeStateReady, swarm.NodeStateDown} {
+		r.s.nodes[0].Status.State = state
+		r.ends("")
+		r.now = r.now.Add(unplacedFor)
+	}
+	r.ends("db has failed: host1 may still write")
+}
+
+func TestLongWaitIsExplained(t *testing.T) {
+	r := rehearse(t, stackOf(""), want("web"))
+	r.begins("web")
+	r.s.addTask("web", swarm.TaskStatePreparing)
+
+	for _, status := range []string{"starting (0/1)", "host1 is still getting the image: minictl --node host1 pull app:1 shows how that goes"} {
+		if r.ends(""); r.status(r.services[0]) != status {
+			t.Errorf("the status is %q, want %q", r.status(r.services[0]), status)
+		}
+		r.now = r.now.Add(slowAfter)
+	}
+}
+
+func TestRenamedServiceWaitsForItsData(t *testing.T) {
+	s := stackOf(swarm.TaskStateRunning, want("db", withData))
+	r := &rehearsal{rollout: newRollout(newPlan(s, releaseOf(want("postgres", withData)), []string{"db"}), s), t: t, s: s}
+	s.services = nil
+	r.begins("")
+	s.tasks[0].Status.State = swarm.TaskStateShutdown
+	r.begins("postgres")
 }

@@ -53,7 +53,7 @@ func (d *deployer) showAddresses(s *stack) {
 
 	w := tabwriter.NewWriter(d.c.Out, 0, 0, 3, ' ', 0)
 	for _, v := range services {
-		for _, a := range d.addressesOf(&v, s.tasksOf(&v)) {
+		for _, a := range s.addressesOf(&v, d.self) {
 			fmt.Fprintf(w, "  %s\t%s\t%s\n", v.Spec.Name, a, a.where)
 		}
 	}
@@ -93,22 +93,23 @@ func (a address) String() string {
 	return net.JoinHostPort(a.ip, ports)
 }
 
-func (d *deployer) addressesOf(s *swarm.Service, tasks []swarm.Task) []address {
+// addressesOf returns where a service answers. The host with the ID self stands for all.
+func (s *stack) addressesOf(v *swarm.Service, self string) []address {
 	var all []address
-	for _, p := range s.Endpoint.Ports {
+	for _, p := range v.Endpoint.Ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost {
-			all = append(all, address{d.self.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
+			all = append(all, address{s.node(self).Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "and on every other host"})
 		}
 	}
 
-	for _, t := range tasks {
+	for _, t := range s.tasksOf(v) {
 		if t.Status.State != swarm.TaskStateRunning || !wanted(t) {
 			continue
 		}
 
-		host := d.node(t.NodeID)
+		host := s.node(t.NodeID)
 		for _, p := range t.Status.PortStatus.Ports {
-			if p.PublishMode == swarm.PortConfigPublishModeHost && opensOnAll(s, p) {
+			if p.PublishMode == swarm.PortConfigPublishModeHost && opensOnAll(v, p) {
 				all = append(all, address{host.Status.Addr, p.PublishedPort, p.PublishedPort, p.Protocol, "on " + host.Description.Hostname})
 			}
 		}

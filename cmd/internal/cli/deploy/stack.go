@@ -19,6 +19,7 @@ const (
 	roleFile    = "file"
 	roleRelease = "release"
 	roleLock    = "lock"
+	roleHome    = "home"
 )
 
 // stack is what the cluster holds, as far as one stack depends on it.
@@ -26,7 +27,7 @@ type stack struct {
 	name     string
 	services []swarm.Service // of all stacks, since names and ports are shared
 	tasks    []swarm.Task    // of this stack
-	away     map[string]bool // the IDs of the hosts that take no replicas
+	nodes    []swarm.Node
 	networks []network.Summary
 	secrets  []swarm.Secret
 	configs  []swarm.Config
@@ -72,10 +73,7 @@ func (s *stack) refresh(ctx context.Context, cl client.APIClient) error {
 		return err
 	}
 
-	s.services, s.tasks, s.away = services.Items, tasks.Items, map[string]bool{}
-	for _, n := range nodes.Items {
-		s.away[n.ID] = n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive
-	}
+	s.nodes, s.services, s.tasks = nodes.Items, services.Items, tasks.Items
 	return nil
 }
 
@@ -102,14 +100,46 @@ func (s *stack) network(nameOrID string) *network.Summary {
 	return find(s.networks, func(v *network.Summary) bool { return v.Name == nameOrID || v.ID == nameOrID })
 }
 
-// tasksOf returns a service's tasks, oldest first. Where a global service gets no new task, one that has failed does not count.
-func (s *stack) tasksOf(service *swarm.Service) []swarm.Task {
-	tasks := slices.DeleteFunc(slices.Clone(s.tasks), func(t swarm.Task) bool {
-		return t.ServiceID != service.ID || isGlobal(service.Spec) && s.away[t.NodeID] && unfinished(t)
-	})
+// node returns a host by its name or ID, or the zero Node.
+func (s *stack) node(ref string) swarm.Node {
+	if n := find(s.nodes, func(n *swarm.Node) bool { return n.ID == ref || n.Description.Hostname == ref }); n != nil {
+		return *n
+	}
+	return swarm.Node{}
+}
+
+// silent reports whether a task's host is down, or its daemon is.
+func (s *stack) silent(t swarm.Task) bool {
+	state := s.node(t.NodeID).Status.State
+	return state != "" && state != swarm.NodeStateReady
+}
+
+// tasksOf returns the tasks that tell how a service is doing, oldest first.
+func (s *stack) tasksOf(service *swarm.Service) (tasks []swarm.Task) {
+	for _, t := range s.tasks {
+		if t.ServiceID != service.ID {
+			continue
+		}
+
+		// Such a replica is lost with its host, which cannot say so.
+		n := s.node(t.NodeID)
+		if n.Status.State == swarm.NodeStateDown && !ended(t) && neverRestarts(t.Spec) {
+			t.Status.State = swarm.TaskStateOrphaned
+		}
+
+		// Where a global service gets no new task, one that has failed or is outdated stays so.
+		away := s.silent(t) || unless(n.Spec.Availability, swarm.NodeAvailabilityActive) != ""
+		if !isGlobal(service.Spec) || !away || !unfinished(t) && current(service, t) {
+			tasks = append(tasks, t)
+		}
+	}
+
 	slices.SortFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
 	return tasks
 }
+
+// countOf says how far a service has come.
+func (s *stack) countOf(service *swarm.Service) count { return countOf(service, s.tasksOf(service)) }
 
 // byName returns a service's spec with its networks named, as a release has them.
 func (s *stack) byName(spec swarm.ServiceSpec) swarm.ServiceSpec {
