@@ -3,7 +3,6 @@ package shim
 import (
 	"fmt"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -27,7 +26,7 @@ func (s *stdio) accept() {
 func (s *stdio) serve(c *net.UnixConn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(requestTimeout))
-	r, files, err := wire.ReadRequest(c)
+	r, fds, err := wire.ReadRequest(c)
 	if err != nil {
 		_ = wire.Send(c, wire.Reply{Error: err.Error()}, nil)
 		return
@@ -37,7 +36,7 @@ func (s *stdio) serve(c *net.UnixConn) {
 	case wire.OpAttach:
 		s.attach(c, r)
 	case wire.OpPut:
-		s.fds.put(r.Name, files)
+		s.fds.put(r.Name, fds)
 		_ = wire.Send(c, wire.Reply{}, nil)
 	case wire.OpGet:
 		s.fds.send(c, r.Name)
@@ -95,45 +94,41 @@ func discard(c *net.UnixConn) (n int64, err error) {
 
 // fdStore keeps descriptors by name.
 type fdStore struct {
-	mu    sync.Mutex
-	files map[string][]*os.File
+	mu   sync.Mutex
+	kept map[string]wire.FDs
 }
 
-func newFDStore() *fdStore { return &fdStore{files: map[string][]*os.File{}} }
+func newFDStore() *fdStore { return &fdStore{kept: map[string]wire.FDs{}} }
 
-// put replaces what is stored under name and owns files from then on.
-func (st *fdStore) put(name string, files []*os.File) {
+// put replaces what is stored under name and owns fds from then on.
+func (st *fdStore) put(name string, fds wire.FDs) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	for _, f := range st.files[name] {
-		f.Close()
-	}
-	if len(files) == 0 {
-		delete(st.files, name)
+	st.kept[name].Close()
+	if len(fds) == 0 {
+		delete(st.kept, name)
 		return
 	}
-	st.files[name] = files
+	st.kept[name] = fds
 }
 
 // send answers a get.
 func (st *fdStore) send(c *net.UnixConn, name string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	files := st.files[name]
-	if files == nil {
+	fds := st.kept[name]
+	if fds == nil {
 		_ = wire.Send(c, wire.Reply{NotFound: true, Error: fmt.Sprintf("no descriptors named %q", name)}, nil)
 		return
 	}
-	_ = wire.Send(c, wire.Reply{FDs: len(files)}, files)
+	_ = wire.Send(c, wire.Reply{FDs: len(fds)}, fds)
 }
 
 func (st *fdStore) close() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	for name, files := range st.files {
-		for _, f := range files {
-			f.Close()
-		}
-		delete(st.files, name)
+	for name, fds := range st.kept {
+		fds.Close()
+		delete(st.kept, name)
 	}
 }

@@ -2,11 +2,13 @@ package shim
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -282,6 +284,34 @@ func TestFDStore(t *testing.T) {
 	}
 	if _, err := wire.Get(t.Context(), f.opts.Socket, "n"); err == nil {
 		t.Error("deleted descriptors come back")
+	}
+}
+
+// A descriptor that Go's poller watches would wake the shim with each packet.
+func TestKeptSocketsAreNotPolled(t *testing.T) {
+	f := newFixture(t, wire.Stdio{})
+	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	socket := os.NewFile(uintptr(fd), "socket") // still blocking, so the poller leaves this one alone
+	defer socket.Close()
+
+	var st syscall.Stat_t
+	if err := errors.Join(syscall.SetNonblock(fd, true), syscall.Fstat(fd, &st)); err != nil {
+		t.Fatal(err)
+	}
+	if err := wire.Put(t.Context(), f.opts.Socket, "n", []*os.File{socket}); err != nil {
+		t.Fatal(err)
+	}
+
+	infos, _ := filepath.Glob("/proc/self/fdinfo/*")
+	for _, info := range infos {
+		text, _ := os.ReadFile(info) // some are closed by now
+		if bytes.Contains(text, fmt.Appendf(nil, " ino:%x sdev:%x", st.Ino, st.Dev)) {
+			t.Errorf("the socket is polled:\n%s", text)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -59,12 +60,17 @@ func Put(ctx context.Context, socket, name string, files []*os.File) error {
 	}
 	defer c.Close()
 
-	if err := Send(c, Request{Op: OpPut, Name: name, FDs: len(files)}, files); err != nil {
+	fds, err := fdsOf(files)
+	if err == nil {
+		err = Send(c, Request{Op: OpPut, Name: name, FDs: len(fds)}, fds)
+	}
+	runtime.KeepAlive(files)
+	if err != nil {
 		return fmt.Errorf("store descriptors %s: %w", name, err)
 	}
 
 	line, extra, err := readLine(c)
-	closeAll(extra)
+	extra.Close()
 	if err == nil {
 		_, err = parseReply(line)
 	}
@@ -86,18 +92,23 @@ func Get(ctx context.Context, socket, name string) ([]*os.File, error) {
 		return nil, fmt.Errorf("fetch descriptors %s: %w", name, err)
 	}
 
-	line, files, err := readLine(c)
+	line, fds, err := readLine(c)
 	if err != nil {
 		return nil, fmt.Errorf("fetch descriptors %s: %w", name, err)
 	}
 
 	r, err := parseReply(line)
-	if err == nil && r.FDs != len(files) {
-		err = fmt.Errorf("%d announced, %d came", r.FDs, len(files))
+	if err == nil && r.FDs != len(fds) {
+		err = fmt.Errorf("%d announced, %d came", r.FDs, len(fds))
 	}
 	if err != nil {
-		closeAll(files)
+		fds.Close()
 		return nil, fmt.Errorf("fetch descriptors %s: %w", name, err)
+	}
+
+	var files []*os.File
+	for _, fd := range fds {
+		files = append(files, os.NewFile(uintptr(fd), name))
 	}
 	return files, nil
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"syscall"
 )
 
@@ -63,40 +62,54 @@ func parseRequest(line []byte) (Request, error) {
 	return r, nil
 }
 
-// ReadRequest reads a connection's request, and nothing past it. The caller owns the returned files.
-func ReadRequest(c *net.UnixConn) (Request, []*os.File, error) {
-	line, files, err := readLine(c)
-	if err != nil {
-		return Request{}, nil, err
+// FDs are descriptors that are only kept and passed on. As files, Go's poller would watch them, and every query to a container's
+// resolver would wake its shim.
+type FDs []int
+
+// Close closes all of them.
+func (fds FDs) Close() {
+	for _, fd := range fds {
+		_ = syscall.Close(fd)
 	}
-	r, err := parseRequest(line)
-	if err == nil && r.FDs != len(files) {
-		err = fmt.Errorf("read request: %d descriptors announced, %d came", r.FDs, len(files))
-	}
-	if err != nil {
-		closeAll(files)
-		return Request{}, nil, err
-	}
-	return r, files, nil
 }
 
-// Send writes a request or reply as one message, with files if any.
-func Send(c *net.UnixConn, msg any, files []*os.File) error {
-	b, err := json.Marshal(msg)
-	if err != nil {
-		return err
-	}
-
-	fds := make([]int, 0, len(files))
+// fdsOf returns the descriptors of files, which are valid while those are open.
+func fdsOf(files []*os.File) (fds FDs, err error) {
 	for _, f := range files {
 		// Not f.Fd: that makes the descriptor blocking, for its other owners too.
 		raw, err := f.SyscallConn()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if err := raw.Control(func(fd uintptr) { fds = append(fds, int(fd)) }); err != nil {
-			return err
+			return nil, err
 		}
+	}
+	return fds, nil
+}
+
+// ReadRequest reads a connection's request, and nothing past it. The caller owns the returned descriptors.
+func ReadRequest(c *net.UnixConn) (Request, FDs, error) {
+	line, fds, err := readLine(c)
+	if err != nil {
+		return Request{}, nil, err
+	}
+	r, err := parseRequest(line)
+	if err == nil && r.FDs != len(fds) {
+		err = fmt.Errorf("read request: %d descriptors announced, %d came", r.FDs, len(fds))
+	}
+	if err != nil {
+		fds.Close()
+		return Request{}, nil, err
+	}
+	return r, fds, nil
+}
+
+// Send writes a request or reply as one message, with descriptors if any.
+func Send(c *net.UnixConn, msg any, fds FDs) error {
+	b, err := json.Marshal(msg)
+	if err != nil {
+		return err
 	}
 
 	var oob []byte
@@ -105,25 +118,24 @@ func Send(c *net.UnixConn, msg any, files []*os.File) error {
 	}
 
 	_, _, err = c.WriteMsgUnix(append(b, '\n'), oob, nil)
-	runtime.KeepAlive(files)
 	return err
 }
 
 // readLine reads up to a newline, which ends a message of its own: the peer
 // sends nothing more before it has our answer. The kernel never merges a
 // message that carries descriptors with the following one.
-func readLine(c *net.UnixConn) ([]byte, []*os.File, error) {
+func readLine(c *net.UnixConn) ([]byte, FDs, error) {
 	var (
-		line  []byte
-		files []*os.File
-		buf   = make([]byte, maxLine)
-		oob   = make([]byte, syscall.CmsgSpace(4*maxFDs))
+		line []byte
+		fds  FDs
+		buf  = make([]byte, maxLine)
+		oob  = make([]byte, syscall.CmsgSpace(4*maxFDs))
 	)
 
 	for !bytes.HasSuffix(line, []byte{'\n'}) {
 		n, on, flags, _, err := c.ReadMsgUnix(buf, oob)
 		more, perr := parseRights(oob[:on])
-		files = append(files, more...)
+		fds = append(fds, more...)
 		switch {
 		case err != nil:
 		case perr != nil:
@@ -136,16 +148,16 @@ func readLine(c *net.UnixConn) ([]byte, []*os.File, error) {
 			err = errors.New("descriptors were cut off")
 		}
 		if err != nil {
-			closeAll(files)
+			fds.Close()
 			return nil, nil, fmt.Errorf("read message: %w", err)
 		}
 		line = append(line, buf[:n]...)
 	}
-	return line, files, nil
+	return line, fds, nil
 }
 
 // parseRights takes the descriptors out of a control message.
-func parseRights(oob []byte) ([]*os.File, error) {
+func parseRights(oob []byte) (FDs, error) {
 	if len(oob) == 0 {
 		return nil, nil
 	}
@@ -155,22 +167,16 @@ func parseRights(oob []byte) ([]*os.File, error) {
 		return nil, err
 	}
 
-	var files []*os.File
+	var fds FDs
 	for _, m := range msgs {
-		fds, err := syscall.ParseUnixRights(&m)
+		some, err := syscall.ParseUnixRights(&m)
 		if err != nil {
 			continue // another kind of message
 		}
-		for _, fd := range fds {
+		for _, fd := range some {
 			syscall.CloseOnExec(fd)
-			files = append(files, os.NewFile(uintptr(fd), "received"))
+			fds = append(fds, fd)
 		}
 	}
-	return files, nil
-}
-
-func closeAll(files []*os.File) {
-	for _, f := range files {
-		f.Close()
-	}
+	return fds, nil
 }

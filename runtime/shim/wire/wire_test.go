@@ -86,9 +86,9 @@ func TestRequestWithFiles(t *testing.T) {
 		}
 		defer f.Close()
 
-		files := make([]*os.File, n)
+		files := make(FDs, n)
 		for i := range files {
-			files[i] = f
+			files[i] = int(f.Fd())
 		}
 
 		if err := Send(a, Request{Op: OpPut, Name: "x", FDs: n}, files); err != nil {
@@ -99,7 +99,7 @@ func TestRequestWithFiles(t *testing.T) {
 		if err != nil || r.Name != "x" || len(got) != n {
 			t.Errorf("%d files: %+v, %d, %v", n, r, len(got), err)
 		}
-		closeAll(got)
+		got.Close()
 	}
 }
 
