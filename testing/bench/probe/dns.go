@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 // answer, or none within two seconds, is an error.
 func queries(clients int) func(name string, d time.Duration) ([]float64, error) {
 	return func(name string, d time.Duration) ([]float64, error) {
+		// With fewer, a client that has its answer would wait for Go's scheduler.
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2 * clients))
+
 		var mu sync.Mutex
 		var took []float64
 		var errs []error
