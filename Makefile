@@ -201,6 +201,10 @@ test-upgrade: deps build images server-images ## a cluster of an older commit, u
 	  git worktree add --detach $$old/src $(FROM) && $(MAKE) -C $$old/src build && \
 	  CI=true MINICTL_OLD_BIN=$$old/src/bin/minictl $(GO) test -tags $(TAGS),upgrade -count=1 -v -run 'TestUpgrade$$' ./testing/e2e
 
+.PHONY: test-bridge
+test-bridge: test-deps build images server-images bin/minictl-failpoint bin/minictl-race bin/cli-plugins/docker-compose ## the end-to-end tests without the fast path
+	MINICTL_DAEMON_FLAGS=--fast-path=false $(call gotest,bridge) ./testing/e2e
+
 .PHONY: test-swarm
 test-swarm: test-deps build images ## the same steps on a real Swarm and on minictl, compared: make test-swarm SEED=1,2 STEPS=50
 	@testing/bench/peer.sh bookworm

@@ -58,7 +58,7 @@ func count(ns string, now map[port]uint64) (err error) {
 	}
 
 	for index, n := range dropped {
-		name, ferr := c.IngressFilter(index)
+		name, ferr := c.Filter(index, nl.GuardFilter)
 		if err = errors.Join(err, ferr); name != "" {
 			now[port{ns, index}] = n
 		}

@@ -22,11 +22,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/netdriver/bpf"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
@@ -81,41 +80,20 @@ func Set(c *nl.Conn, index int, s Spec) error {
 
 	s.Addresses = slices.DeleteFunc(slices.Clone(s.Addresses), func(a netip.Addr) bool { return !a.IsValid() })
 	slices.SortFunc(s.Addresses, netip.Addr.Compare)
-	if have, err := c.IngressFilter(index); err != nil || have == s.name() {
+	if have, err := c.Filter(index, nl.GuardFilter); err != nil || have == s.name() {
 		return err
 	}
 
-	prog, err := load(s)
+	prog, err := bpf.Classifier("minictl_guard", program(s))
 	if err != nil {
 		return fmt.Errorf("guard port against forged sources: %w; a network with -o %s=false does without", err, Option)
 	}
 	defer prog.Close() // the filter keeps a reference
-	return c.SetIngressFilter(index, prog.FD(), s.name())
+	return c.SetFilter(index, nl.GuardFilter, prog.FD(), s.name())
 }
 
 // Clear removes a port's guard, if any.
-func Clear(c *nl.Conn, index int) error { return c.RemoveIngressFilter(index) }
-
-// load loads the program into the kernel. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure load
-// raises that limit and retries.
-func load(s Spec) (*ebpf.Program, error) {
-	spec := &ebpf.ProgramSpec{Name: "minictl_guard", Type: ebpf.SchedCLS, License: "MIT", Instructions: program(s)}
-	prog, err := ebpf.NewProgram(spec)
-	if err == nil {
-		return prog, nil
-	}
-	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
-	if unix.Setrlimit(unix.RLIMIT_MEMLOCK, &all) != nil {
-		return nil, err
-	}
-	return ebpf.NewProgram(spec)
-}
-
-// The program's verdicts (linux/pkt_cls.h): continue with the next filter, or drop.
-const (
-	pass = -1 // TC_ACT_UNSPEC
-	shot = 2  // TC_ACT_SHOT
-)
+func Clear(c *nl.Conn, index int) error { return c.RemoveFilter(index, nl.GuardFilter) }
 
 // ingress is BPF_F_INGRESS, which makes bpf_redirect deliver a packet as if the link had received it.
 const ingress = 1
@@ -306,7 +284,7 @@ func (p *writer) end(host Host) {
 		p.add(asm.Mov.Imm(asm.R1, int32(host.Index)), asm.Mov.Imm(asm.R2, ingress), asm.FnRedirect.Call(), asm.Return())
 		p.label("bridge")
 	}
-	p.add(asm.Mov.Imm(asm.R0, pass), asm.Return())
+	p.add(asm.Mov.Imm(asm.R0, bpf.Continue), asm.Return())
 	p.label("shot")
-	p.add(asm.Mov.Imm(asm.R0, shot), asm.Return())
+	p.add(asm.Mov.Imm(asm.R0, bpf.Drop), asm.Return())
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver/bpf"
 )
 
 var fullSpec = Spec{
@@ -110,7 +112,7 @@ func TestHost(t *testing.T) {
 	needRoot(t)
 	w := fullSpec
 	w.Host = Host{Index: 1, MAC: net.HardwareAddr{0x02, 0x42, 10, 0, 0, 1}}
-	prog, err := load(w)
+	prog, err := bpf.Classifier("test", program(w))
 	if err != nil {
 		t.Fatalf("%+v", err)
 	}
@@ -118,8 +120,8 @@ func TestHost(t *testing.T) {
 
 	const redirect = 7 // TC_ACT_REDIRECT
 	for frame, want := range map[string]int32{
-		ip4("02420a000001 02420a000002 ", own4): redirect, ip4("02420a000001 02420a000002 ", other4): shot, ip4("02420a000003 02420a000002 ", own4): pass,
-		ip4(own, own4): pass, arp("02420a000001 02420a000002 ", "02420a000002", own4): redirect,
+		ip4("02420a000001 02420a000002 ", own4): redirect, ip4("02420a000001 02420a000002 ", other4): bpf.Drop, ip4("02420a000003 02420a000002 ", own4): bpf.Continue,
+		ip4(own, own4): bpf.Continue, arp("02420a000001 02420a000002 ", "02420a000002", own4): redirect,
 	} {
 		b, err := hex.DecodeString(strings.ReplaceAll(frame, " ", ""))
 		if err != nil {
@@ -147,7 +149,7 @@ func needRoot(tb testing.TB) {
 func run(t *testing.T, w Spec) (passes func(frame string) bool) {
 	t.Helper()
 	needRoot(t)
-	prog, err := load(w)
+	prog, err := bpf.Classifier("test", program(w))
 	if err != nil {
 		t.Fatalf("%+v", err)
 	}
@@ -174,7 +176,7 @@ func verdict(t *testing.T, prog *ebpf.Program, frame []byte) bool {
 	if err != nil {
 		t.Fatalf("%x: %v", frame, err)
 	}
-	return int32(code) == pass
+	return int32(code) == bpf.Continue
 }
 
 // Frames of its own with a random byte changed anywhere pass only if the byte is none of the source's.
@@ -213,7 +215,7 @@ func FuzzProgram(f *testing.F) {
 	}
 
 	needRoot(f)
-	prog, err := load(fullSpec)
+	prog, err := bpf.Classifier("test", program(fullSpec))
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -4,8 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // The parts of iproute2's JSON that a listing shows.
@@ -139,7 +142,7 @@ func guardText(t testing.TB, path, port string) string {
 			Name string `json:"bpf_name"`
 		} `json:"options"`
 	}
-	runJSON(t, path, &filters, "tc", "-j", "filter", "show", "dev", port, "ingress")
+	runJSON(t, path, &filters, "tc", "-j", "filter", "show", "dev", port, "ingress", "pref", strconv.Itoa(int(nl.GuardFilter)))
 	for _, f := range filters {
 		if f.Options.Name != "" {
 			return "  guard " + f.Options.Name + "\n"

@@ -8,8 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IngressFilter returns the name of our BPF classifier on a device's ingress, or "" if there is none.
-func (c *Conn) IngressFilter(index int) (string, error) {
+// Filter is one of our BPF classifiers on a device's ingress. Its value is its priority.
+type Filter uint16
+
+// The filters, in the order in which they run.
+const (
+	GuardFilter Filter = iota + 1
+	FastPathFilter
+)
+
+// Filter returns the name of a device's classifier, or "" if there is none.
+func (c *Conn) Filter(index int, which Filter) (string, error) {
 	list, err := c.h.FilterList(ref(index), netlink.HANDLE_MIN_INGRESS)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // no such qdisc
 		return "", nil
@@ -19,7 +28,7 @@ func (c *Conn) IngressFilter(index int) (string, error) {
 	}
 
 	for _, f := range list {
-		if b, ok := f.(*netlink.BpfFilter); ok && b.Priority == ingressFilter(index).Priority {
+		if b, ok := f.(*netlink.BpfFilter); ok && b.Priority == uint16(which) {
 			return b.Name, nil
 		}
 	}
@@ -41,32 +50,31 @@ func (c *Conn) IngressDrops() (map[int]uint64, error) {
 	return out, nil
 }
 
-// SetIngressFilter attaches a BPF classifier to a device's ingress in direct-action mode (tc-bpf(8)). It replaces our
-// previous one.
-func (c *Conn) SetIngressFilter(index, fd int, name string) error {
+// SetFilter attaches a BPF program to a device in direct-action mode (tc-bpf(8)), in place of the previous one.
+func (c *Conn) SetFilter(index int, which Filter, fd int, name string) error {
 	q := &netlink.GenericQdisc{QdiscType: "clsact", QdiscAttrs: netlink.QdiscAttrs{
 		LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT,
 	}}
 	if err := c.h.QdiscAdd(q); err != nil && !errors.Is(err, unix.EEXIST) {
 		return wrap(err, "add a clsact qdisc to link", index)
 	}
-	f := ingressFilter(index)
+	f := which.on(index)
 	f.Fd, f.Name = fd, name
 	return wrap(c.h.FilterReplace(f), "filter what comes in by link", index)
 }
 
-// RemoveIngressFilter detaches our classifier, if any.
-func (c *Conn) RemoveIngressFilter(index int) error {
-	name, err := c.IngressFilter(index)
+// RemoveFilter detaches a classifier, if it is there.
+func (c *Conn) RemoveFilter(index int, which Filter) error {
+	name, err := c.Filter(index, which)
 	if err != nil || name == "" {
 		return err
 	}
-	return wrap(ignoreMissing(c.h.FilterDel(ingressFilter(index))), "unfilter what comes in by link", index)
+	return wrap(ignoreMissing(c.h.FilterDel(which.on(index))), "unfilter what comes in by link", index)
 }
 
-// ingressFilter identifies our filter, which has the highest priority.
-func ingressFilter(index int) *netlink.BpfFilter {
+// on identifies the filter on a device.
+func (f Filter) on(index int) *netlink.BpfFilter {
 	return &netlink.BpfFilter{DirectAction: true, FilterAttrs: netlink.FilterAttrs{
-		LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Handle: 1, Priority: 1, Protocol: unix.ETH_P_ALL,
+		LinkIndex: index, Parent: netlink.HANDLE_MIN_INGRESS, Handle: 1, Priority: uint16(f), Protocol: unix.ETH_P_ALL,
 	}}
 }

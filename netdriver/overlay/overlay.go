@@ -4,6 +4,8 @@
 // The tunnel learns nothing from traffic. SetPeers supplies each remote endpoint's address, MAC and host, and the
 // driver writes them as permanent neighbour and FDB entries. It compares against the kernel's tables instead of a
 // cache, so a daemon that restarts or crashes midway needs no recovery step.
+//
+// Frames between known endpoints bypass br0; see netdriver/fastpath.
 package overlay
 
 import (
@@ -20,6 +22,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/guard"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
@@ -29,12 +32,18 @@ import (
 type Config struct {
 	Log      *slog.Logger
 	NetnsDir string // where the networks' namespace files live; /run/netns makes them visible to `ip netns`
+
+	BridgeOnly bool // no fast path
 }
 
 // Driver creates overlay networks. Its methods must be called from the daemon's own network namespace.
 type Driver struct {
 	log *slog.Logger
 	dir string
+
+	bridgeOnly    bool
+	newFastPath   func() (*fastpath.Path, error)
+	checkFastPath func() error
 
 	mu       sync.Mutex
 	path     netdriver.DataPath
@@ -45,6 +54,8 @@ type Driver struct {
 
 // network is the desired state of one network. The observed state is always read from the kernel.
 type network struct {
+	id netdriver.NetworkID
+
 	mu        sync.Mutex
 	gone      bool // removed; a caller that waited for mu must look it up again
 	spec      *netdriver.Network
@@ -52,12 +63,18 @@ type network struct {
 	peers     []netdriver.Peer
 	lastMAC   map[netip.Addr]nl.HardwareAddr // what containers may have cached; omits MACs derived from IPv4 addresses
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
+
+	tunnel  tunnelPort     // as last written
+	cleared bool           // the namespace has no fast path but fast
+	fast    *fastpath.Path // nil while the bridge forwards everything
+	slow    error          // why the fast path was given up; written with the Driver's mutex held too
 }
 
 // localEndpoint is an endpoint on this host.
 type localEndpoint struct {
 	endpoint netdriver.Endpoint
 	sandbox  netdriver.Sandbox
+	port     int // its index; 0 until the endpoint is attached
 }
 
 var (
@@ -69,10 +86,13 @@ var (
 // New returns a Driver without a data path, so new networks are local to this host until SetDataPath. An earlier
 // daemon's tunnels keep working until SetDataPath, and its entries until SetPeers.
 func New(c Config) *Driver {
-	return &Driver{
-		log: c.Log.With("component", "overlay"), dir: c.NetnsDir,
+	d := &Driver{
+		log: c.Log.With("component", "overlay"), dir: c.NetnsDir, bridgeOnly: c.BridgeOnly, newFastPath: fastpath.New,
 		networks: make(map[netdriver.NetworkID]*network),
 	}
+	d.checkFastPath = sync.OnceValue(d.tryFastPath)
+
+	return d
 }
 
 // Type returns "overlay".
@@ -118,6 +138,7 @@ func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
 		return fmt.Errorf("remove network %s: %w", n.Name, err)
 	}
 
+	d.closeFastPath(nw, nil)
 	nw.gone = true
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -147,6 +168,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		delete(nw.endpoints, e.ID)
 		if !present { // the namespace was made for this endpoint
 			err = errors.Join(err, removeNamespace(d.file(n.ID)))
+			d.closeFastPath(nw, nil)
 		}
 		return netdriver.Attachment{}, fmt.Errorf("join network %s: %w", n.Name, err)
 	}
@@ -160,7 +182,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 		return 0, err
 	}
 
-	c, err := d.open(ctx, &want)
+	c, err := d.open(ctx, nw, &want)
 	if err != nil {
 		return 0, err
 	}
@@ -170,7 +192,10 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	// learn the wrong port.
 	err = d.syncTables(ctx, c, nw)
 	if err == nil {
-		err = d.attach(ctx, c, want, nw.endpoints[id])
+		err = nw.attach(ctx, c, want, id)
+	}
+	if err == nil {
+		err = d.syncFastPath(c, nw)
 	}
 	if err == nil {
 		if e := nw.endpoints[id].endpoint; len(e.MAC) > 0 { // Attach has announced it
@@ -277,7 +302,7 @@ func (d *Driver) acquire(id netdriver.NetworkID) *network {
 		d.mu.Lock()
 		nw := d.networks[id]
 		if nw == nil {
-			nw = &network{endpoints: make(map[netdriver.EndpointID]localEndpoint), lastMAC: make(map[netip.Addr]nl.HardwareAddr)}
+			nw = &network{id: id, endpoints: make(map[netdriver.EndpointID]localEndpoint), lastMAC: make(map[netip.Addr]nl.HardwareAddr)}
 			d.networks[id] = nw
 		}
 		d.mu.Unlock()

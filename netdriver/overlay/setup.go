@@ -13,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sandbox"
 )
@@ -30,7 +31,7 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 		return err
 	}
 
-	c, err := d.open(ctx, &want)
+	c, err := d.open(ctx, nw, &want)
 	if err != nil {
 		return err
 	}
@@ -38,18 +39,17 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 
 	errs := []error{d.syncTables(ctx, c, nw)}
 	for _, id := range slices.Sorted(maps.Keys(nw.endpoints)) {
-		p := nw.endpoints[id]
-		if !sandbox.Exists(p.sandbox.Path) {
+		if !sandbox.Exists(nw.endpoints[id].sandbox.Path) {
 			continue // the container is gone; its Leave is on the way
 		}
-		errs = append(errs, d.attach(ctx, c, want, p))
+		errs = append(errs, nw.attach(ctx, c, want, id))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, d.syncFastPath(c, nw))...)
 }
 
 // open sets up the namespace and its devices and returns a Conn to it. It adjusts want if an earlier daemon's tunnel is
 // kept.
-func (d *Driver) open(ctx context.Context, want *deviceSpec) (*nl.Conn, error) {
+func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.Conn, error) {
 	d.tune()
 
 	if !sandbox.Exists(want.file) {
@@ -59,6 +59,7 @@ func (d *Driver) open(ctx context.Context, want *deviceSpec) (*nl.Conn, error) {
 		if _, err := sandbox.Create(ctx, want.file); err != nil {
 			return nil, err
 		}
+		d.forgetLinks(nw)
 	}
 
 	c, err := nl.At(want.file)
@@ -80,6 +81,15 @@ func (d *Driver) open(ctx context.Context, want *deviceSpec) (*nl.Conn, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// forgetLinks forgets the links of a namespace that is gone, because a new one reuses their indexes.
+func (d *Driver) forgetLinks(nw *network) {
+	d.closeFastPath(nw, nil)
+	for id, p := range nw.endpoints {
+		p.port = 0
+		nw.endpoints[id] = p
+	}
 }
 
 // adopt copies the MTU of a tunnel that is kept because the data path is not known yet.
@@ -306,12 +316,13 @@ func repairTunnel(c *nl.Conn, l nl.Link, want deviceSpec) error {
 }
 
 // attach connects one endpoint to br0.
-func (d *Driver) attach(ctx context.Context, c *nl.Conn, want deviceSpec, p localEndpoint) error {
+func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id netdriver.EndpointID) error {
 	br, err := c.Link(bridgeName)
 	if err != nil {
 		return err
 	}
 
+	p := nw.endpoints[id]
 	var onLink []netip.Prefix
 	for _, addr := range p.endpoint.Addresses() {
 		for _, s := range want.subnets {
@@ -321,9 +332,12 @@ func (d *Driver) attach(ctx context.Context, c *nl.Conn, want deviceSpec, p loca
 		}
 	}
 
-	return sandbox.Attach(ctx, c, sandbox.Interface{
+	p.port, err = sandbox.Attach(ctx, c, sandbox.Interface{
 		Endpoint: p.endpoint, Sandbox: p.sandbox, Bridge: br.Index, MTU: want.mtu, Open: want.open, OnLink: onLink,
 	})
+	nw.endpoints[id] = p
+
+	return err
 }
 
 // removeNamespace removes a network's namespace and its devices, if it exists.

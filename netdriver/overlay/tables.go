@@ -123,7 +123,7 @@ func compare[K comparable](want, have []nl.Entry, key func(nl.Entry) K) (set, de
 	return set, del
 }
 
-// syncTables updates the entries of the tunnel device, if there is one. It continues after errors.
+// syncTables updates the entries of the tunnel device, if there is one, and the fast path. It continues after errors.
 func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) error {
 	_, err := d.reconcileTables(ctx, c, nw)
 	return err
@@ -133,7 +133,8 @@ func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) error 
 func (d *Driver) reconcileTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
 	tunnel, err := c.Link(tunnelName)
 	if errdefs.IsNotFound(err) {
-		return plan{}, nil
+		nw.tunnel = tunnelPort{}
+		return plan{}, d.syncFastPath(c, nw)
 	}
 	if err != nil {
 		return plan{}, err
@@ -165,7 +166,8 @@ func (d *Driver) reconcileTables(ctx context.Context, c *nl.Conn, nw *network) (
 	}
 
 	todo = diff(want, have)
-	if err := apply(ctx, c, tunnel, todo); err != nil {
+	nw.tunnel = tunnelPort{index: tunnel.Index, fdb: want.fdb}
+	if err := errors.Join(apply(ctx, c, tunnel, todo), d.syncFastPath(c, nw)); err != nil {
 		return todo, err
 	}
 	return todo, c.Announce(tunnel.Master, nw.changedMACs(todo.setNeighbours))

@@ -27,28 +27,27 @@ type Interface struct {
 	Host     bool           // the host has an address on the bridge; see guard.Host
 }
 
-// Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
-// once the port is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
-func Attach(ctx context.Context, c *nl.Conn, p Interface) error {
-	if err := attach(ctx, c, p); err != nil {
-		return errors.Join(fmt.Errorf("attach %s: %w", p.Endpoint.Interface, err), Detach(c, p.Endpoint.ID))
+// Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns the
+// port's index once that is forwarding, so that the first packet is not lost. On error it leaves nothing of the endpoint behind.
+func Attach(ctx context.Context, c *nl.Conn, p Interface) (int, error) {
+	port, fresh, err := ensurePair(c, p)
+	if err == nil {
+		err = setPair(ctx, c, port, fresh, p)
 	}
-	return nil
+	if err != nil {
+		return 0, errors.Join(fmt.Errorf("attach %s: %w", p.Endpoint.Interface, err), Detach(c, p.Endpoint.ID))
+	}
+	return port.Index, nil
 }
 
-// attach creates the pair, configures both ends and pins the MAC to the port.
-func attach(ctx context.Context, c *nl.Conn, p Interface) error {
-	port, fresh, err := ensurePair(c, p)
-	if err != nil {
-		return err
-	}
-
+// setPair configures both ends of the pair and pins the MAC to the port.
+func setPair(ctx context.Context, c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 	if err := setPort(c, port, p); err != nil {
 		return err
 	}
 
 	var in *nl.Conn
-	err = Do(p.Sandbox.Path, func() (err error) {
+	err := Do(p.Sandbox.Path, func() (err error) {
 		if in, err = nl.Here(); err != nil {
 			return err
 		}
@@ -256,7 +255,7 @@ func setPort(c *nl.Conn, port nl.Link, p Interface) error {
 		return err
 	}
 
-	if port.Master != p.Bridge {
+	if p.Host && port.Master != p.Bridge {
 		if err := guard.Clear(c, port.Index); err != nil { // the guard holds the old bridge's index
 			return err
 		}

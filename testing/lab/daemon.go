@@ -19,6 +19,9 @@ const Socket = "/run/minictl/minictl.sock"
 // binEnv names the binary under test; without it, bin/minictl of this checkout is taken.
 const binEnv = "MINICTL_BIN"
 
+// flagsEnv holds flags for every daemon, so that the tests can run with another setting.
+const flagsEnv = "MINICTL_DAEMON_FLAGS"
+
 // Binary returns the absolute path of the binary under test.
 func Binary() (string, error) {
 	if b := os.Getenv(binEnv); b != "" {
@@ -121,7 +124,7 @@ func (h *Host) linkUnpacked() {
 // the host's directory and survives restarts.
 func (h *Host) Daemon(flags ...string) *Process {
 	h.lab.tb.Helper()
-	return h.serve("daemon", flags)
+	return h.serve("daemon", append(strings.Fields(os.Getenv(flagsEnv)), flags...))
 }
 
 // Witness is like Daemon, but starts "minictl witness". The host's daemon methods then apply to the witness.

@@ -26,13 +26,15 @@ var (
 	packages = flag.String("packages", "", "packages to test on each release's kernel, instead of the default selection")
 )
 
-// onEveryKernel are the packages that use nftables and conntrack, where kernels differ most.
-var onEveryKernel = []string{"netdriver/firewall", "netdriver/balance", "netdriver/mesh", "netdriver/probe", "netdriver/wireguard"}
+// onEveryKernel are the packages that use nftables, conntrack and BPF's redirections, where kernels differ most.
+var onEveryKernel = []string{
+	"netdriver/firewall", "netdriver/balance", "netdriver/mesh", "netdriver/probe", "netdriver/wireguard", "netdriver/overlay",
+}
 
 // onOneKernel are the other packages that use the kernel. To save time, they are divided among the releases.
 var onOneKernel = []string{
 	"netdriver/bare", "netdriver/bridge", "netdriver/cni", "netdriver/guard", "netdriver/macvlan", "netdriver/ipvlan",
-	"netdriver/overlay", "netdriver/nl", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox", "runtime/cgroup",
+	"netdriver/nl", "netdriver/portmap", "netdriver/remote", "netdriver/sandbox", "runtime/cgroup",
 	"netdriver/wire", "runtime/ctrd", "runtime/ctrd/imagestore",
 }
 

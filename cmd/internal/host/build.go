@@ -286,6 +286,7 @@ func (h *Host) buildCommands() {
 		Images:     cfg.Images,
 		Cluster:    cfg.View,
 		Replica:    cfg.Replica,
+		Overlay:    cfg.Overlay,
 		Resolver:   cfg.Resolver,
 		Containers: h.Containers,
 		Networks:   h.Networks,

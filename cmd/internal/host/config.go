@@ -148,6 +148,7 @@ type (
 	Overlay interface {
 		networks.Overlay
 		datapath.Overlay
+		sysinfo.Overlay
 	}
 
 	// Balancer is netdriver/balance.

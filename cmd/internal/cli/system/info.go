@@ -88,6 +88,10 @@ func writeInfo(out io.Writer, i system.Info, store string) {
 		line(2, kv[0], kv[1])
 	}
 
+	for _, kv := range i.SystemStatus {
+		line(1, kv[0], kv[1])
+	}
+
 	line(1, "Logging Driver", i.LoggingDriver)
 	line(1, "Cgroup Driver", i.CgroupDriver)
 	line(1, "Cgroup Version", i.CgroupVersion)
