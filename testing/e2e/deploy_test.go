@@ -138,13 +138,15 @@ services:
 secrets:
   key: {file: key.txt}
 `
-	p.write("compose.yaml", file+"networks: {default: {name: proxy, external: true}}\n")
+	p.write("compose.yaml", strings.Replace(file, "secrets: [key]", "networks: [default, safe]", 1)+
+		"networks: {default: {name: proxy, external: true}, safe: {driver_opts: {encrypted: ''}}}\n")
 	p.write("site/index.html", "first")
 	p.write("data/posts", "seed")
 	p.write("key.txt", "hunter2")
 
 	out := p.run(laptop, 1, remote+"deploy")
 	wantMatch(t, "a missing network", out, `nothing was changed:\n  network proxy is external, and does not exist`)
+	wantMatch(t, "no encryption", out, `the cluster is not encrypted, as network blog_safe must be`)
 
 	p.write("compose.yaml", file)
 	wantMatch(t, "a dry run", p.run(laptop, 0, remote+"deploy --dry-run"), `create +volume blog_\S+ from \S*data\n(?s:.*)create +service blog_web`)

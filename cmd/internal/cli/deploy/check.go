@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/moby/moby/api/types/network"
 
@@ -65,6 +66,17 @@ func networkConflict(s *stack, n compose.Network) string {
 		}
 	}
 	return ""
+}
+
+// encryptedNetworks returns the new networks that ask for encryption. As in docker, the option needs no value.
+func encryptedNetworks(s *stack, app *compose.Application) (names []string) {
+	for _, n := range app.Networks {
+		text, given := n.Options.Options["encrypted"]
+		if on, err := strconv.ParseBool(text); given && (on || err != nil) && s.network(n.Name) == nil {
+			names = append(names, "network "+n.Name)
+		}
+	}
+	return names
 }
 
 func hasSubnets(has network.IPAM, wanted []network.IPAMConfig) bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
@@ -101,8 +102,8 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 	if err != nil {
 		return err
 	}
-	if found := conflicts(s, app, unwanted, volumes); len(found) > 0 {
-		return fmt.Errorf("%s cannot be deployed, and nothing was changed:\n  %s", s.name, strings.Join(found, "\n  "))
+	if err := d.check(ctx, s, app, unwanted, volumes); err != nil {
+		return err
 	}
 
 	images := &images{deployer: d, stack: s, fresh: map[string]bool{}}
@@ -134,6 +135,25 @@ func (d *deployer) deploy(ctx context.Context, project *compose.Project, s *stac
 
 	want.Services = append(want.Services, bystanders(s, h, p)...)
 	return d.release(ctx, s, h, want, p, stateDeploying)
+}
+
+// check lists all that keeps an application from being deployed, in one error.
+func (d *deployer) check(ctx context.Context, s *stack, app *compose.Application, unwanted []string, volumes map[string]bool) error {
+	found := conflicts(s, app, unwanted, volumes)
+	if names := encryptedNetworks(s, app); len(names) > 0 {
+		status, err := clusterapi.New(d.cl).Status(ctx)
+		if err != nil {
+			return err
+		}
+		if status.Encryption != "on" {
+			found = append(found, "the cluster is not encrypted, as "+strings.Join(names, ", ")+" must be: minictl cluster update --encrypt")
+		}
+	}
+
+	if len(found) > 0 {
+		return fmt.Errorf("%s cannot be deployed, and nothing was changed:\n  %s", s.name, strings.Join(found, "\n  "))
+	}
+	return nil
 }
 
 // orphansOf returns the names of the stack's services that an application does not know.
