@@ -207,7 +207,9 @@ secrets: {optional: {file: /dev/null}}
 }
 
 func TestWritesHome(t *testing.T) {
-	for volume, want := range map[string]bool{"./data:/d": true, "/srv:/d": true, "'/srv:/d:ro'": false, "/var/run/docker.sock:/d": false, "/d": false} {
+	for volume, want := range map[string]bool{
+		"./data:/d": true, "/srv:/d": true, "'/srv:/d:ro'": false, "/var/run/docker.sock:/d": false, "/d": false,
+	} {
 		if app := mustTranslate(t, web("volumes: ["+volume+"]").write(t), onHome); app.WritesHome != want {
 			t.Errorf("%s: %t", volume, app.WritesHome)
 		}
