@@ -38,6 +38,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		overview.Stream:    reporter.Serve,
 		move.Stream:        d.mover.Serve,
 		remote.Stream:      d.proxy.Serve,
+		remote.LineStream:  d.proxy.ServeLine,
 		logs.Stream:        logs.Serve(d.host.Engine),
 	}
 	maps.Copy(streams, d.survey.Streams())

@@ -17,6 +17,7 @@ func policy() authz.Policy {
 	calls := map[string]authz.Callers{}
 	for name, callers := range map[string]authz.Callers{
 		remote.Stream:      authz.Managers,
+		remote.LineStream:  authz.Managers,
 		logs.Stream:        authz.Managers,
 		overview.Stream:    authz.Managers,
 		images.StreamImage: authz.Members,

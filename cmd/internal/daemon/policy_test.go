@@ -36,7 +36,9 @@ func TestWorkersReadNoOtherHostsLogs(t *testing.T) {
 }
 
 func TestWorkersReachNoOtherHostsAPI(t *testing.T) {
-	if policy().MayCall(&cluster.Node{Role: cluster.Worker}, authz.Stream(remote.Stream)) == nil {
-		t.Error("a worker may open the stream")
+	for _, stream := range []string{remote.Stream, remote.LineStream} {
+		if policy().MayCall(&cluster.Node{Role: cluster.Worker}, authz.Stream(stream)) == nil {
+			t.Errorf("a worker may open the stream %s", stream)
+		}
 	}
 }

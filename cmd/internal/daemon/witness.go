@@ -131,7 +131,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
 	proxy := remote.New(h.Members, cl.Peers)
 	streams := look.Streams()
-	streams[remote.Stream] = proxy.Serve
+	streams[remote.Stream], streams[remote.LineStream] = proxy.Serve, proxy.ServeLine
 	cl.Start(cluster.Handlers{OnMembers: members.Send, Streams: streams})
 
 	if join.Remote == "" && !cl.View.Clustered() {

@@ -13,10 +13,27 @@ import (
 	"sync"
 )
 
-// Conn is a framed connection. Read returns io.EOF only after the other end's CloseWrite. A Read that has failed, even by its
-// deadline, fails for good.
+// Conn is a connection that carries a Stream.
 type Conn struct {
 	net.Conn
+	stream *Stream
+}
+
+// New frames conn. It reads from in, which is conn or a buffer of it.
+func New(conn net.Conn, in io.Reader) *Conn { return &Conn{conn, NewStream(conn, in)} }
+
+// Read implements net.Conn.
+func (c *Conn) Read(b []byte) (int, error) { return c.stream.Read(b) }
+
+// Write implements net.Conn.
+func (c *Conn) Write(b []byte) (int, error) { return c.stream.Write(b) }
+
+// CloseWrite ends this direction. The other stays open.
+func (c *Conn) CloseWrite() error { return c.stream.CloseWrite() }
+
+// Stream is both directions. Read returns io.EOF only after the other end's CloseWrite. A Read that has failed, even by its
+// deadline, fails for good.
+type Stream struct {
 	in io.Reader
 
 	mu  sync.Mutex
@@ -24,46 +41,46 @@ type Conn struct {
 	out io.WriteCloser // nil after CloseWrite
 }
 
-// bufferSize holds what io.Copy writes at a time, and its frame.
-const bufferSize = 32<<10 + 16
+// bufferSize holds what io.Copy writes at a time, in two frames.
+const bufferSize = 32<<10 + 32
 
-// New frames conn. It reads from in, which is conn or a buffer of it.
-func New(conn net.Conn, in io.Reader) *Conn {
-	buf := bufio.NewWriterSize(conn, bufferSize)
+// NewStream frames out and in. If in is a *bufio.Reader, what follows the stream's end stays in it.
+func NewStream(out io.Writer, in io.Reader) *Stream {
+	buf := bufio.NewWriterSize(out, bufferSize)
 
-	return &Conn{Conn: conn, in: httputil.NewChunkedReader(in), buf: buf, out: httputil.NewChunkedWriter(buf)}
+	return &Stream{in: httputil.NewChunkedReader(in), buf: buf, out: httputil.NewChunkedWriter(buf)}
 }
 
-// Read implements net.Conn.
-func (c *Conn) Read(b []byte) (int, error) { return c.in.Read(b) }
+// Read implements io.Reader.
+func (s *Stream) Read(b []byte) (int, error) { return s.in.Read(b) }
 
-// Write implements net.Conn.
-func (c *Conn) Write(b []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// Write implements io.Writer.
+func (s *Stream) Write(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	if c.out == nil {
+	if s.out == nil {
 		return 0, net.ErrClosed
 	}
-	if _, err := c.out.Write(b); err != nil {
+	if _, err := s.out.Write(b); err != nil {
 		return 0, err
 	}
-	if err := c.buf.Flush(); err != nil {
+	if err := s.buf.Flush(); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // CloseWrite ends this direction. The other stays open.
-func (c *Conn) CloseWrite() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (s *Stream) CloseWrite() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	if c.out == nil {
+	if s.out == nil {
 		return nil
 	}
-	_ = c.out.Close() // Flush reports the error
-	c.out = nil
+	_ = s.out.Close() // Flush reports the error
+	s.out = nil
 
-	return c.buf.Flush()
+	return s.buf.Flush()
 }

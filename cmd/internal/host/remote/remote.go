@@ -1,8 +1,8 @@
 // Package remote carries API connections between hosts, for `minictl --node`. It knows no routes: a manager passes a client's
 // bytes through the control port, and the target serves them like those of a local client.
 //
-//	client ── api.DialPath ── Dial ══ control port ══ Serve ── socket pair ── the API's server
-//	       └─────────────────── package chunked ───────────┘
+//	client ── api.DialPath ── Dial ══ control port ══ ServeLine ── socket pair ── the API's server
+//	       └───────────────────── package chunked ─────────────┘
 package remote
 
 import (
@@ -20,10 +20,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// Stream is the name of the stream that Serve serves. It gives root on this host, so only managers may open it.
-const Stream = "api"
+// The names of the streams. They give root on this host, so only managers may open them.
+const (
+	// LineStream carries one connection after another. ServeLine serves it.
+	LineStream = "api-line"
+	// Stream carries one connection, and is all that older hosts know. Serve serves it.
+	Stream = "api"
+)
 
-// request opens a Stream.
+// request opens a connection.
 type request struct {
 	User string `json:"user"` // see api.Caller
 }
@@ -44,18 +49,27 @@ type Proxy struct {
 	members Members
 	peers   Peers
 	queue   *connqueue.Listener
+	idle    idleLines
 }
 
 // New returns a Proxy. Somebody must serve the API on its Listener.
 func New(members Members, peers Peers) *Proxy {
-	return &Proxy{members: members, peers: peers, queue: connqueue.New(&net.UnixAddr{Net: "unix", Name: "the cluster's port"})}
+	return &Proxy{
+		members: members, peers: peers,
+		queue: connqueue.New(&net.UnixAddr{Net: "unix", Name: "the cluster's port"}),
+		idle:  idleLines{kept: map[cluster.NodeID][]idleLine{}},
+	}
 }
 
 // Listener returns the connections from other hosts. Each has the method Caller() api.Caller.
 func (p *Proxy) Listener() net.Listener { return p.queue }
 
-// dialTimeout bounds the wait for a host that is not yet known to be down.
-const dialTimeout = 5 * time.Second
+const (
+	// dialTimeout bounds the wait for a host that is not yet known to be down.
+	dialTimeout = 5 * time.Second
+	// hangUpTimeout bounds the wait for a line to be free again.
+	hangUpTimeout = 500 * time.Millisecond
+)
 
 // Dial connects a user to the API of a node, and returns that node's name. It needs no leader.
 func (p *Proxy) Dial(ctx context.Context, ref, user string) (io.ReadWriteCloser, string, error) {
@@ -70,11 +84,33 @@ func (p *Proxy) Dial(ctx context.Context, ref, user string) (io.ReadWriteCloser,
 	ctx, cancel := context.WithTimeout(ctx, p.peers.PatienceWith(m.ID, dialTimeout))
 	defer cancel()
 
-	conn, err := p.peers.Duplex(ctx, m.ID, Stream, request{User: user})
+	conn, err := p.open(ctx, m.ID, request{User: user})
 	if err != nil {
 		return nil, "", explain(m, err)
 	}
 	return conn, m.Name, nil
+}
+
+// open returns a connection on an idle line, or else on a new stream.
+func (p *Proxy) open(ctx context.Context, to cluster.NodeID, req request) (io.ReadWriteCloser, error) {
+	for l := p.idle.take(to); l != nil; l = p.idle.take(to) {
+		if l.ask(ctx, req) == nil {
+			return p.connOn(l, to), nil
+		}
+	}
+
+	stream, err := p.peers.Duplex(ctx, to, LineStream, req)
+	if errdefs.IsNotImplemented(err) {
+		return p.peers.Duplex(ctx, to, Stream, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p.connOn(newLine(stream), to), nil
+}
+
+func (p *Proxy) connOn(l *line, to cluster.NodeID) *lineConn {
+	return &lineConn{Stream: l.frame(), line: l, patience: p.peers.PatienceWith(to, hangUpTimeout), keep: func(l *line) { p.idle.put(to, l) }}
 }
 
 // explain says why a node took no connection.

@@ -8,8 +8,10 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -23,9 +25,25 @@ import (
 
 // oneHost is a cluster in which every stream leads back to its proxy, unless it fails.
 type oneHost struct {
-	proxy *Proxy
-	down  bool
-	fails error
+	proxy   *Proxy
+	down    bool
+	fails   error
+	old     bool // it has no lines
+	streams []io.Closer
+}
+
+func newHost(t *testing.T) *oneHost {
+	h := &oneHost{}
+	h.proxy = New(h, h)
+	t.Cleanup(h.cut)
+	return h
+}
+
+// cut ends all streams, as a demotion or a restart does.
+func (h *oneHost) cut() {
+	for _, s := range h.streams {
+		s.Close()
+	}
 }
 
 func (h *oneHost) Member(ref string) (cluster.Member, error) {
@@ -37,38 +55,49 @@ func (h *oneHost) Member(ref string) (cluster.Member, error) {
 
 func (h *oneHost) PatienceWith(cluster.NodeID, time.Duration) time.Duration { return time.Hour }
 
-func (h *oneHost) Duplex(ctx context.Context, _ cluster.NodeID, _ string, request any) (io.ReadWriteCloser, error) {
-	if h.fails != nil {
+func (h *oneHost) Duplex(ctx context.Context, _ cluster.NodeID, name string, request any) (io.ReadWriteCloser, error) {
+	serve := h.proxy.ServeLine
+	switch {
+	case h.fails != nil:
 		return nil, h.fails
+	case name == Stream:
+		serve = h.proxy.Serve
+	case h.old:
+		return nil, errdefs.ErrNotImplemented
 	}
+
 	body, _ := json.Marshal(request)
-	r, err := h.proxy.Serve(ctx, body)
+	r, err := serve(ctx, body)
 	if err != nil {
 		return nil, err
 	}
+	h.streams = append(h.streams, r)
 	return r.(io.ReadWriteCloser), nil
 }
 
-// connect returns both ends of a connection.
-func connect(t *testing.T) (client *chunked.Conn, server conn) {
-	t.Helper()
-	h := &oneHost{}
-	h.proxy = New(h, h)
+// client is the near end of a connection.
+type client struct {
+	*chunked.Stream
+	io.Closer
+}
 
+// connect returns both ends of a connection.
+func (h *oneHost) connect(t *testing.T, user string) (client, conn) {
+	t.Helper()
 	accepted := make(chan net.Conn, 1)
 	go func() {
 		c, _ := h.proxy.Listener().Accept()
 		accepted <- c
 	}()
 
-	stream, name, err := h.proxy.Dial(t.Context(), "id1", "uid 7")
+	stream, name, err := h.proxy.Dial(t.Context(), "id1", user)
 	if err != nil || name != "host1" {
 		t.Fatalf("dial: %q, %v", name, err)
 	}
 
-	client, server = chunked.New(stream.(net.Conn), stream), (<-accepted).(conn)
-	t.Cleanup(func() { client.Close(); server.Close() })
-	return client, server
+	near, server := client{chunked.NewStream(stream, stream), stream}, (<-accepted).(conn)
+	t.Cleanup(func() { server.Close(); near.Close() })
+	return near, server
 }
 
 // hungUp waits for the sign by which the API's server knows that its client is gone.
@@ -89,9 +118,11 @@ func hungUp(t *testing.T, c conn, wait time.Duration) (gone bool) {
 	return gone
 }
 
-func TestHalfCloseIsNoHangUp(t *testing.T) {
-	client, server := connect(t)
-	if got, want := server.Caller(), (api.Caller{Node: "host1", User: "uid 7"}); got != want {
+// talk takes a connection through a half-close to its hang-up.
+func (h *oneHost) talk(t *testing.T, user string) {
+	t.Helper()
+	client, server := h.connect(t, user)
+	if got, want := server.Caller(), (api.Caller{Node: "host1", User: user}); got != want {
 		t.Errorf("the caller is %+v", got)
 	}
 
@@ -107,14 +138,81 @@ func TestHalfCloseIsNoHangUp(t *testing.T) {
 		t.Fatalf("the client reads %q, %v", got, err)
 	}
 
+	io.WriteString(server, "unread, and not for the next client")
 	client.Close()
 	if !hungUp(t, server, time.Minute) {
 		t.Error("the server does not notice that its client is gone")
 	}
 }
 
+func TestConnectionsShareALine(t *testing.T) {
+	h := newHost(t)
+	for _, user := range []string{"uid 7", "uid 8", "uid 9"} {
+		h.talk(t, user)
+	}
+	if len(h.streams) != 1 {
+		t.Errorf("%d streams", len(h.streams))
+	}
+
+	h.cut()
+	h.talk(t, "uid 7")
+
+	h.cut()
+	h.fails = fmt.Errorf("only managers may: %w", errdefs.ErrPermissionDenied)
+	if _, _, err := h.proxy.Dial(t.Context(), "id1", ""); err == nil || !strings.Contains(err.Error(), "only managers") {
+		t.Errorf("after a demotion: %v", err)
+	}
+}
+
+func TestOlderHost(t *testing.T) {
+	h := newHost(t)
+	h.old = true
+	h.talk(t, "uid 7")
+}
+
+// farEnd is a line's stream that knows only whether it is closed.
+type farEnd struct {
+	io.ReadWriter
+	closed atomic.Bool
+}
+
+func (f *farEnd) Close() error { f.closed.Store(true); return nil }
+
+func TestIdleLinesAreFewAndExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		idle := &New(nil, nil).idle
+		var ends [maxIdle + 1]farEnd
+		for i := range ends {
+			idle.put("id1", newLine(&ends[i]))
+		}
+
+		synctest.Wait()
+		if !ends[0].closed.Load() || ends[1].closed.Load() || idle.take("id2") != nil || idle.take("id1") == nil {
+			t.Error("want all but the oldest kept, for their own host")
+		}
+
+		<-time.After(idleTime + time.Second)
+		if !ends[1].closed.Load() || ends[maxIdle].closed.Load() || idle.take("id1") != nil {
+			t.Error("want all closed but the one in use")
+		}
+	})
+}
+
+func TestHangUpOnASilentHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		l := newLine(near)
+		c := &lineConn{Stream: l.frame(), line: l, patience: time.Second, keep: func(*line) { t.Error("the line is kept") }}
+
+		c.Close()
+		if _, err := far.Read(make([]byte, 1)); err == nil {
+			t.Error("the line is open")
+		}
+	})
+}
+
 func TestAnEarlyAnswerArrives(t *testing.T) {
-	client, server := connect(t)
+	client, server := newHost(t).connect(t, "")
 
 	go func() {
 		server.Read(make([]byte, 1))

@@ -20,9 +20,55 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/chunked"
 )
 
-// Serve is the cluster.StreamFunc of Stream. It hands the API's server one end of a socket pair, on which that tells a half-close
-// from a hang-up as it does for a local client.
+// Serve is the cluster.StreamFunc of Stream.
 func (p *Proxy) Serve(ctx context.Context, body json.RawMessage) (io.ReadCloser, error) {
+	server, err := p.connect(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+
+	stream, framed := net.Pipe()
+	go unframe(framed, server) // it ends when the stream is closed
+
+	return stream, nil
+}
+
+// ServeLine is the cluster.StreamFunc of LineStream.
+func (p *Proxy) ServeLine(ctx context.Context, body json.RawMessage) (io.ReadCloser, error) {
+	server, err := p.connect(ctx, body)
+	if err != nil {
+		return nil, err
+	}
+
+	stream, ours := net.Pipe()
+	go p.carry(context.WithoutCancel(ctx), newLine(ours), server) // it ends when the stream is closed
+
+	return stream, nil
+}
+
+// carry serves a line's connections, of which server has the first.
+func (p *Proxy) carry(ctx context.Context, l *line, server *net.UnixConn) {
+	defer l.Close()
+
+	for {
+		framed := l.frame()
+		unframe(framed, server)
+		_ = framed.CloseWrite() // on a broken line, the read below fails too
+
+		body, err := l.in.ReadSlice('\n')
+		if err != nil {
+			return
+		}
+		if server, err = p.connect(ctx, body); err != nil {
+			return // the manager learns why on a new line
+		}
+		_, _ = io.WriteString(l, ack)
+	}
+}
+
+// connect hands the API's server one end of a socket pair, on which that tells a half-close from a hang-up as it does for a
+// local client. It returns the other end.
+func (p *Proxy) connect(ctx context.Context, body json.RawMessage) (*net.UnixConn, error) {
 	var req request
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, fmt.Errorf("read the request for this host's API: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -43,11 +89,7 @@ func (p *Proxy) Serve(ctx context.Context, body json.RawMessage) (io.ReadCloser,
 		servers.Close()
 		return nil, apierror.Unavailable("its daemon is stopping")
 	}
-
-	stream, framed := net.Pipe()
-	go unframe(framed, ours) // it ends when the stream is closed
-
-	return stream, nil
+	return ours, nil
 }
 
 // conn is the server's end of a connection from another host.
@@ -60,8 +102,8 @@ type conn struct {
 func (c conn) Caller() api.Caller { return c.caller }
 
 // unframe copies between a client and the server until the client hangs up.
-func unframe(framed net.Conn, server *net.UnixConn) {
-	client := chunked.New(framed, framed)
+func unframe(framed io.ReadWriter, server *net.UnixConn) {
+	client := chunked.NewStream(framed, framed)
 
 	var wg sync.WaitGroup
 	wg.Go(func() {
