@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,14 +73,9 @@ func runExec(ctx context.Context, cl execClient, c *console.Console, o *execOpti
 		return err
 	}
 
-	if !o.detach {
-		// Check this first: "No such container" is more useful than "not a terminal".
-		if _, err := cl.ContainerInspect(ctx, o.container, client.ContainerInspectOptions{}); err != nil {
-			return err
-		}
-		if err := checkTTY(c.In, o.interactive, o.tty); err != nil {
-			return err
-		}
+	if err := checkTTY(c.In, o.interactive, o.tty); err != nil && !o.detach {
+		_, missing := cl.ContainerInspect(ctx, o.container, client.ContainerInspectOptions{})
+		return cmp.Or(missing, err) // "No such container" is more useful than "not a terminal"
 	}
 
 	created, err := cl.ExecCreate(ctx, o.container, request)
