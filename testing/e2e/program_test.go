@@ -35,6 +35,8 @@ func TestProgram(t *testing.T) {
 	h.MustMinictl("daemon", "--help")
 	h.MustRun("test", "!", "-e", programs)
 
+	cachesForRoot(t, h, bin)
+
 	// run starts the daemon, stops it, and returns the executable that it ran.
 	run := func(flags ...string) string {
 		t.Helper()
@@ -84,4 +86,14 @@ func TestProgram(t *testing.T) {
 	h.MustRun("rm", "-rf", programs)
 	h.MustRun("mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", "/var/lib/minictl")
 	wantMatch(t, "without a place to run it from", run("--data-root", "/run/data"), `memfd:minictl`)
+}
+
+// cachesForRoot runs a service command where no daemon has been, as a CI job does.
+func cachesForRoot(t *testing.T, h *lab.Host, bin string) {
+	sh(h, "cd /run && mkdir -p job joe/.cache open && chown 1000 joe && chmod 777 open && ln -s job link")
+
+	for home, want := range map[string]string{"job": `^/run/job/.cache/minictl/programs/\w+/minictl\n$`, "joe": "^$", "open": "^$", "link": "^$"} {
+		h.MustRun("env", "-u", "XDG_CACHE_HOME", "HOME=/run/"+home, bin, "deploy", "--help")
+		wantMatch(t, "the cache in "+home, sh(h, "find /run/"+home+"/ -type f && rm -rf /run/job/.cache"), want)
+	}
 }

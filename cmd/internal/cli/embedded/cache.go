@@ -12,11 +12,10 @@ import (
 // programs is the directory that caches the unpacked daemon.
 const programs = "/var/lib/minictl/programs"
 
-// commandCopy returns an unpacked copy for a short-lived command. Root uses only the daemon's, because under sudo $HOME
-// may be another user's.
+// commandCopy returns an unpacked copy for a short-lived command. Root needs none of its own where a daemon has left one.
 func (p program) commandCopy() (path string, ok bool) {
-	if os.Geteuid() == 0 {
-		return p.kept(programs)
+	if path, ok := p.kept(programs); ok && os.Geteuid() == 0 {
+		return path, true
 	}
 	return p.userCopy()
 }
@@ -24,12 +23,12 @@ func (p program) commandCopy() (path string, ok bool) {
 // userCopy returns the copy in the user's cache, which it creates on first use.
 func (p program) userCopy() (path string, ok bool) {
 	cache, err := os.UserCacheDir()
-	if err != nil {
+	if err != nil || !filepath.IsAbs(cache) {
 		return "", false
 	}
 
 	dir := filepath.Join(cache, "minictl")
-	if os.MkdirAll(dir, 0o700) != nil || !private(dir) {
+	if os.Geteuid() == 0 && !makeForRoot(cache) || os.MkdirAll(dir, 0o700) != nil || !private(dir) {
 		return "", false
 	}
 
@@ -39,6 +38,21 @@ func (p program) userCopy() (path string, ok bool) {
 	}
 	path, err = p.keep(dir)
 	return path, err == nil
+}
+
+// makeForRoot creates dir, and reports whether only root can change where that path leads. Under sudo, $HOME may be another
+// user's: root must neither run a program from there nor leave files there.
+func makeForRoot(dir string) bool {
+	if parent := filepath.Dir(dir); parent != dir && !makeForRoot(parent) {
+		return false
+	}
+	_ = os.Mkdir(dir, 0o700) // most exist
+
+	var st unix.Stat_t
+	if unix.Lstat(dir, &st) != nil || st.Uid != 0 || st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return false
+	}
+	return st.Mode&0o022 == 0 || st.Mode&unix.S_ISVTX != 0 // in a sticky directory, others cannot replace what is root's
 }
 
 // private reports whether only this user can write to dir.
