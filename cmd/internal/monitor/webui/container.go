@@ -119,3 +119,16 @@ func fold(id string, all []row) containers {
 	}
 	return c
 }
+
+// lastRun is fold for a service whose replicas have all stopped: it lists the newest of each.
+func lastRun(id string, all []row) containers {
+	c := containers{ID: id}
+	for _, r := range all {
+		if slices.ContainsFunc(all, func(o row) bool { return o.Short == r.Short && o.Since.After(r.Since) }) {
+			c.Earlier = append(c.Earlier, r)
+		} else {
+			c.Listed = append(c.Listed, r)
+		}
+	}
+	return c
+}

@@ -13,20 +13,21 @@ async function refresh() {
   try {
     const answer = await fetch(location.pathname, { headers: tag ? { "If-None-Match": tag } : {} });
     if (answer.status === 200) {
-      const next = new DOMParser().parseFromString(await answer.text(), "text/html");
-      document.title = next.title;
-      for (const [id, open] of chosen) next.getElementById(id)?.toggleAttribute("open", open);
+      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      document.title = page.title;
+      for (const [id, open] of chosen) page.getElementById(id)?.toggleAttribute("open", open);
 
       const focused = document.activeElement.closest("details")?.id;
-      for (const part of next.querySelectorAll("[data-part]")) {
+      for (const part of page.querySelectorAll("[data-part]")) {
         const old = document.getElementById(part.id);
         if (old.innerHTML !== part.innerHTML) old.replaceWith(document.importNode(part, true));
       }
       if (focused) document.getElementById(focused)?.firstElementChild.focus({ preventScroll: true });
       tag = answer.headers.get("ETag");
     }
-    live.textContent = answer.status === 200 || answer.status === 304 ? "live" : "HTTP error " + answer.status;
-    live.className = answer.ok || answer.status === 304 ? "" : "error";
+    const fresh = answer.status === 200 || answer.status === 304;
+    live.textContent = fresh ? "live" : "HTTP error " + answer.status;
+    live.className = fresh ? "" : "error";
   } catch {
     if (live.className !== "error") live.textContent = "no answer since " + new Date().toLocaleTimeString();
     live.className = "error";

@@ -53,15 +53,17 @@ func stacks(v overview.View, all []row) (out []stack, others []row) {
 			row.Short = rest
 		}
 		row.Containers = fold("earlier-"+s.ID, of[s.Name])
-		if s.Done() { // its stopped replicas are all that there is to see
-			row.Containers = containers{Listed: of[s.Name]}
+		if s.Done() {
+			row.Containers = lastRun("earlier-"+s.ID, of[s.Name])
 		}
 		in[s.Stack] = append(in[s.Stack], row)
 	}
 
 	for name, services := range in {
 		s := stack{Name: name, Services: services}
-		s.Open = len(v.Services) <= maxUnfolded || len(in) == 1 || s.Label().Class != "ok" && s.Label().Class != ""
+		class := s.Label().Class
+		quiet := class == "ok" || class == ""
+		s.Open = !quiet || len(v.Services) <= maxUnfolded || len(in) == 1
 		out = append(out, s)
 	}
 	slices.SortFunc(out, func(a, b stack) int { return cmp.Or(cmp.Compare(a.rank(), b.rank()), byName(a.Name, b.Name)) })
@@ -90,7 +92,8 @@ func (s stack) Label() label {
 	n := map[string]int{}
 	done := 0
 	for _, service := range s.Services {
-		if n[service.Label.Class]++; service.Done() {
+		n[service.Label.Class]++
+		if service.Done() {
 			done++
 		}
 	}

@@ -187,3 +187,14 @@ func BenchmarkPage(b *testing.B) {
 	}
 	b.ReportMetric(float64(get(v, nil).Body.Len()), "bytes")
 }
+
+// TestEarlierRuns checks that a one-shot service shows its last run, and folds those of earlier deploys.
+func TestEarlierRuns(t *testing.T) {
+	text := words(look(t, shop, 0, func(c *cluster) {
+		exited(c.replica("host1", "shop_migrate.1", "shop:2.3", time.Now().Add(-72*time.Hour), nil))
+	}))
+
+	if !regexp.MustCompile(`shop_migrate.1 exited 3 h host2 \S+ 1 earlier replica [\w ]+ shop_migrate.1 exited 3 days host1`).MatchString(text) {
+		t.Error(text)
+	}
+}
