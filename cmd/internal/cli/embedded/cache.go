@@ -14,21 +14,22 @@ const programs = "/var/lib/minictl/programs"
 
 // commandCopy returns an unpacked copy for a short-lived command. Root needs none of its own where a daemon has left one.
 func (p program) commandCopy() (path string, ok bool) {
-	if path, ok := p.kept(programs); ok && os.Geteuid() == 0 {
+	root := os.Geteuid() == 0
+	if path, ok := p.kept(programs); ok && root {
 		return path, true
 	}
-	return p.userCopy()
+
+	cache, err := os.UserCacheDir()
+	if err != nil || !filepath.IsAbs(cache) || root && !makeForRoot(cache) {
+		return "", false
+	}
+	return p.userCopy(cache)
 }
 
 // userCopy returns the copy in the user's cache, which it creates on first use.
-func (p program) userCopy() (path string, ok bool) {
-	cache, err := os.UserCacheDir()
-	if err != nil || !filepath.IsAbs(cache) {
-		return "", false
-	}
-
+func (p program) userCopy(cache string) (path string, ok bool) {
 	dir := filepath.Join(cache, "minictl")
-	if os.Geteuid() == 0 && !makeForRoot(cache) || os.MkdirAll(dir, 0o700) != nil || !private(dir) {
+	if os.MkdirAll(dir, 0o700) != nil || !private(dir) {
 		return "", false
 	}
 
@@ -36,7 +37,7 @@ func (p program) userCopy() (path string, ok bool) {
 	if path, ok := p.kept(dir); ok {
 		return path, true
 	}
-	path, err = p.keep(dir)
+	path, err := p.keep(dir)
 	return path, err == nil
 }
 

@@ -101,8 +101,7 @@ func TestKeep(t *testing.T) {
 
 func TestUserCopy(t *testing.T) {
 	p, cache := carried(t), t.TempDir()
-	t.Setenv("XDG_CACHE_HOME", cache)
-	path, ok := p.userCopy()
+	path, ok := p.userCopy(cache)
 	if got, _ := os.ReadFile(path); !ok || string(got) != content || !strings.HasPrefix(path, cache+"/minictl/programs/") {
 		t.Errorf("%s holds %q, %v", path, got, ok)
 	}
@@ -110,7 +109,7 @@ func TestUserCopy(t *testing.T) {
 	if err := os.Chmod(cache+"/minictl", 0o777); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := p.userCopy(); ok {
+	if _, ok := p.userCopy(cache); ok {
 		t.Error("used a cache that others can write to")
 	}
 }
