@@ -35,6 +35,8 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	ctx, done := untilHalt(ctx)
 	defer done()
 
+	syscall.Umask(0o022) // with a stricter one, only root could enter a container's root directory
+
 	lock, err := acquire(cfg)
 	if err != nil {
 		return err
